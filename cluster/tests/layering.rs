@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Crate, and the crates of ours that it may use, with optional ones. What is not here may use none. `keelson-bugs` is
 /// used under the feature `seeded-bugs` alone: see `seeded_bugs_are_asked_for`.
-const ARROWS: [(&str, &[&str]); 27] = [
+const ARROWS: &[(&str, &[&str])] = &[
     ("keelson-proto", &[]),
     ("keelson-net", &[]),
     ("keelson-wal", &["keelson-bugs"]),
@@ -54,6 +54,8 @@ const ARROWS: [(&str, &[&str]); 27] = [
     ("keelson-print", &[]),
     ("keelson-crate-source", &[]),
     ("keelson-machinery", &["keelson-crate-source"]),
+    ("keelson-cron", &["keelson-machinery"]),
+    ("keelson-pods", &["keelson-machinery"]),
     ("keelson-cel", &["keelson-machinery"]),
     ("keelson-client", &["keelson-machinery"]),
     (
@@ -61,6 +63,8 @@ const ARROWS: [(&str, &[&str]); 27] = [
         &[
             "keelson-bugs",
             "keelson-machinery",
+            "keelson-cron",
+            "keelson-pods",
             "keelson-cel",
             "keelson-client",
             "keelson-net",
@@ -68,11 +72,17 @@ const ARROWS: [(&str, &[&str]); 27] = [
             "keelson-proto",
         ],
     ),
-    ("keelson-controllers", &["keelson-machinery", "keelson-client"]),
-    ("keelson-scheduler", &["keelson-machinery", "keelson-client"]),
+    (
+        "keelson-controllers",
+        &["keelson-cron", "keelson-pods", "keelson-machinery", "keelson-client"],
+    ),
+    (
+        "keelson-scheduler",
+        &["keelson-pods", "keelson-machinery", "keelson-client"],
+    ),
     (
         "keelson-kubelet",
-        &["keelson-machinery", "keelson-client", "keelson-proto"],
+        &["keelson-machinery", "keelson-client", "keelson-pods", "keelson-proto"],
     ),
     ("keelson-proxy", &["keelson-machinery", "keelson-client"]),
     ("keelson-dns", &["keelson-machinery", "keelson-client"]),
@@ -137,7 +147,7 @@ fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
 #[test]
 fn crates_use_only_what_the_arrows_allow() {
     let found = dependencies();
-    let allowed: BTreeMap<&str, &[&str]> = ARROWS.into_iter().collect();
+    let allowed: BTreeMap<&str, &[&str]> = ARROWS.iter().copied().collect();
     let mut wrong = Vec::new();
     for (name, used) in &found {
         let Some(may) = allowed.get(name.as_str()) else {

@@ -2,10 +2,10 @@
 //!
 //! Layout: `<cgroup_parent>/kubepods[/burstable|/besteffort]/pod<uid>`; the runtime makes the containers' below.
 use crate::pod::PodExt;
-use crate::pod::qos::Qos;
 use crate::pod::resources::{self, PodLimits};
 use crate::{Error, Result};
 use k8s_openapi::api::core::v1::Pod;
+use keelson_pods::Qos;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};

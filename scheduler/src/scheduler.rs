@@ -8,6 +8,7 @@ use crate::report::Reporter;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use keelson_client::leader::Leadership;
 use keelson_client::{Client, Event};
+use keelson_pods::status::is_terminal;
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -37,13 +38,6 @@ fn scheduler_name(pod: &Pod) -> &str {
         .and_then(|s| s.scheduler_name.as_deref())
         .filter(|n| !n.is_empty())
         .unwrap_or("default-scheduler")
-}
-
-fn is_terminal(pod: &Pod) -> bool {
-    matches!(
-        pod.status.as_ref().and_then(|s| s.phase.as_deref()),
-        Some("Succeeded" | "Failed")
-    )
 }
 
 impl Scheduler {

@@ -18,7 +18,6 @@ mod certificates;
 mod claims;
 mod cluster;
 mod config;
-mod cron;
 pub mod custom;
 mod definitions;
 mod diff;
@@ -54,7 +53,6 @@ mod workloads;
 pub(crate) use api_service::local_condition;
 pub use catalogue::{Catalogue, Group, Version};
 pub use kind::{Form, Kind, Name, Subresource, built_in, find};
-pub use pod::qos_class;
 pub use sources::{CUSTOM_PRIORITY, Priority, Sources, built_in_priority};
 
 /// Context of a write.

@@ -4,10 +4,11 @@ pub mod dns;
 pub mod expand;
 pub mod fields;
 pub mod hosts;
-pub mod qos;
 pub mod resources;
 pub mod security;
 pub mod services;
+
+pub use keelson_pods::is_sidecar;
 
 use k8s_openapi::api::core::v1::{Container, EphemeralContainer, Pod, PodSpec};
 use sha2::{Digest, Sha256};
@@ -22,7 +23,6 @@ pub trait PodExt {
     fn namespace(&self) -> &str;
     fn spec(&self) -> &PodSpec;
     fn terminating(&self) -> bool;
-    fn phase(&self) -> &str;
     /// It has succeeded or failed: nothing of it runs again.
     fn over(&self) -> bool;
     fn host_network(&self) -> bool;
@@ -48,14 +48,8 @@ impl PodExt for Pod {
     fn terminating(&self) -> bool {
         self.metadata.deletion_timestamp.is_some()
     }
-    fn phase(&self) -> &str {
-        self.status
-            .as_ref()
-            .and_then(|s| s.phase.as_deref())
-            .unwrap_or("Pending")
-    }
     fn over(&self) -> bool {
-        matches!(self.phase(), "Succeeded" | "Failed")
+        keelson_pods::status::is_terminal(self)
     }
     fn host_network(&self) -> bool {
         self.spec().host_network == Some(true)
@@ -91,11 +85,6 @@ impl RestartPolicy {
             RestartPolicy::Never => false,
         }
     }
-}
-
-/// An init container that goes on beside the main ones (KEP-753).
-pub fn is_sidecar(c: &Container) -> bool {
-    c.restart_policy.as_deref() == Some("Always")
 }
 
 /// The rule for one container: its own (sidecars; KEP-5307) before the pod's. Init containers of a pod with

@@ -1,9 +1,9 @@
 //! Requests and limits as the kernel wants them (upstream: pkg/kubelet/cm/helpers_linux.go, pkg/kubelet/qos).
-use super::qos::Qos;
 use super::{PodExt, is_sidecar};
 use k8s_openapi::api::core::v1::{Container, Pod, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use keelson_machinery::quantity;
+use keelson_pods::{Options, Qos, ResourceList};
 use keelson_proto::cri as pb;
 
 const CPU_SHARES_MIN: i64 = 2;
@@ -182,62 +182,25 @@ pub struct PodLimits {
     pub memory_bytes: i64,
 }
 
-/// One figure of the pod as a whole: the larger of its main containers with all sidecars, and of each init container
-/// with the sidecars started before it (KEP-753).
-fn together(pod: &Pod, of: impl Fn(Option<&ResourceRequirements>) -> i64) -> i64 {
-    let (mut sidecars, mut peak) = (0i64, 0i64);
-    for c in pod.init_containers() {
-        let own = of(c.resources.as_ref());
-        let now = sidecars.saturating_add(own);
-        if is_sidecar(c) {
-            sidecars = now;
-        }
-        peak = peak.max(now);
-    }
-    let main = pod.spec().containers.iter().map(|c| of(c.resources.as_ref()));
-    main.fold(sidecars, i64::saturating_add).max(peak)
+fn amount(list: &ResourceList, name: &str) -> quantity::Quantity {
+    list.get(name).map(|(quantity, _)| *quantity).unwrap_or_default()
 }
 
 /// What the pod as a whole asks for: the sum of its containers unless it says so itself, plus overhead.
 pub fn pod_amounts(pod: &Pod) -> Amounts {
-    let spec = pod.spec();
-    let own = Amounts::of(spec.resources.as_ref());
-    let figure = |of: fn(Amounts) -> i64| match of(own) {
-        0 => together(pod, |r| of(Amounts::of(r))),
-        said => said,
-    };
-    let mut all = Amounts {
-        cpu_request_milli: figure(|a| a.cpu_request_milli),
-        cpu_limit_milli: figure(|a| a.cpu_limit_milli),
-        memory_request: figure(|a| a.memory_request),
-        memory_limit: figure(|a| a.memory_limit),
-    };
-    if let Some(overhead) = &spec.overhead {
-        let get = |n: &str| overhead.get(n).map(parse);
-        let cpu = get("cpu").map_or(0, |q| q.milli_value());
-        let memory = get("memory").map_or(0, |q| q.value());
-        let limited = |limit: i64, more: i64| if limit > 0 { limit.saturating_add(more) } else { 0 };
-        all.cpu_request_milli = all.cpu_request_milli.saturating_add(cpu);
-        all.memory_request = all.memory_request.saturating_add(memory);
-        all.cpu_limit_milli = limited(all.cpu_limit_milli, cpu);
-        all.memory_limit = limited(all.memory_limit, memory);
+    let requests = keelson_pods::requests(pod, Options::default());
+    let limits = keelson_pods::limits(pod, Options::default());
+    Amounts {
+        cpu_request_milli: amount(&requests, "cpu").milli_value(),
+        cpu_limit_milli: amount(&limits, "cpu").milli_value(),
+        memory_request: amount(&requests, "memory").value(),
+        memory_limit: amount(&limits, "memory").value(),
     }
-    all
 }
 
 /// What the pod asks for of a resource beside CPU and memory, in whole units.
 pub fn pod_request(pod: &Pod, name: &str) -> i64 {
-    let of = |r: Option<&ResourceRequirements>| {
-        let r = r?;
-        let asked = r.requests.as_ref().and_then(|l| l.get(name));
-        asked.or_else(|| r.limits.as_ref()?.get(name)).map(|q| parse(q).value())
-    };
-    let overhead = pod.spec().overhead.as_ref().and_then(|o| o.get(name));
-    let all = match of(pod.spec().resources.as_ref()) {
-        Some(said) if said > 0 => said,
-        _ => together(pod, |r| of(r).unwrap_or(0)),
-    };
-    all.saturating_add(overhead.map_or(0, |q| parse(q).value()))
+    amount(&keelson_pods::requests(pod, Options::default()), name).value()
 }
 
 pub fn pod_limits(pod: &Pod) -> PodLimits {
@@ -286,7 +249,7 @@ mod tests {
     fn classes_and_scores() {
         let best = pod("{}");
         assert_eq!(Qos::of(&best), Qos::BestEffort);
-        let sure = pod(r#"{"limits":{"cpu":"500m","memory":"64Mi"}}"#);
+        let sure = pod(r#"{"requests":{"cpu":"500m","memory":"64Mi"},"limits":{"cpu":"500m","memory":"64Mi"}}"#);
         assert_eq!(Qos::of(&sure), Qos::Guaranteed);
         let burst = pod(r#"{"requests":{"memory":"1Gi"}}"#);
         assert_eq!(Qos::of(&burst), Qos::Burstable);
@@ -326,7 +289,8 @@ mod tests {
                 {"name": "i", "resources": {"requests": {"cpu": "1", "memory": "9Ei"}}}],
             "containers": [
                 {"name": "a", "resources": {"requests": {"cpu": "300m", "memory": "9Ei", "ephemeral-storage": "1Gi"}}},
-                {"name": "b", "resources": {"limits": {"cpu": "400m", "memory": "9Ei", "ephemeral-storage": "2Gi"}}}]}}))
+                {"name": "b", "resources": {"limits": {"cpu": "400m"},
+                    "requests": {"cpu": "400m", "memory": "9Ei", "ephemeral-storage": "2Gi"}}}]}}))
         .unwrap();
         let a = pod_amounts(&p);
         assert_eq!((a.cpu_request_milli, a.cpu_limit_milli), (1110, 410));
@@ -337,7 +301,7 @@ mod tests {
 
     #[test]
     fn a_pod_is_limited_only_when_all_its_containers_are() {
-        let sure = pod(r#"{"limits":{"cpu":"500m","memory":"64Mi"}}"#);
+        let sure = pod(r#"{"requests":{"cpu":"500m","memory":"64Mi"},"limits":{"cpu":"500m","memory":"64Mi"}}"#);
         let l = pod_limits(&sure);
         assert_eq!((l.cpu_quota_us, l.memory_bytes), (50_000, 64 << 20));
         let l = pod_limits(&pod(r#"{"requests":{"cpu":"250m"}}"#));

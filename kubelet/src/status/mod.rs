@@ -11,10 +11,10 @@ use crate::admission::Refusal;
 use crate::agent::Agent;
 use crate::cri::PodView;
 use crate::pod::PodExt;
-use crate::pod::qos::Qos;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStatus, HostIP, Pod, PodIP, PodStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use keelson_pods::Qos;
 use std::collections::HashMap;
 
 /// What the worker knows beside the runtime.

@@ -3,7 +3,6 @@
 //! A decision runs PreFilter, Filter, PostFilter if nothing fits, Score, Reserve; then, off the scheduling loop,
 //! PreBind, Bind, PostBind. A plugin implements the traits of the points it wants and registers for each.
 
-pub mod affinity;
 pub mod event;
 pub mod profile;
 pub mod resources;

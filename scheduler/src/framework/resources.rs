@@ -1,5 +1,5 @@
 //! What pods ask for and what nodes have, as integers.
-use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
+use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as ApiQuantity;
 use keelson_machinery::quantity::Quantity;
 use std::collections::BTreeMap;
@@ -29,16 +29,19 @@ fn parse(q: &ApiQuantity) -> Quantity {
 
 impl Resources {
     pub fn from_list(list: &List) -> Self {
+        Self::from_quantities(list.iter().map(|(name, q)| (name.as_str(), parse(q))))
+    }
+
+    fn from_quantities<'a>(list: impl Iterator<Item = (&'a str, Quantity)>) -> Self {
         let mut r = Resources::default();
         for (name, q) in list {
-            let q = parse(q);
-            match name.as_str() {
+            match name {
                 "cpu" => r.milli_cpu = q.milli_value(),
                 "memory" => r.memory_bytes = q.value(),
                 "ephemeral-storage" => r.ephemeral_storage_bytes = q.value(),
                 "pods" => r.pods = q.value(),
                 _ => {
-                    r.scalars.insert(name.clone(), q.value());
+                    r.scalars.insert(name.to_owned(), q.value());
                 }
             }
         }
@@ -79,17 +82,6 @@ impl Resources {
         }
     }
 
-    /// Component-wise maximum.
-    pub fn raise_to(&mut self, other: &Resources) {
-        self.milli_cpu = self.milli_cpu.max(other.milli_cpu);
-        self.memory_bytes = self.memory_bytes.max(other.memory_bytes);
-        self.ephemeral_storage_bytes = self.ephemeral_storage_bytes.max(other.ephemeral_storage_bytes);
-        for (k, v) in &other.scalars {
-            let e = self.scalars.entry(k.clone()).or_default();
-            *e = (*e).max(*v);
-        }
-    }
-
     pub fn is_zero(&self) -> bool {
         self.milli_cpu == 0
             && self.memory_bytes == 0
@@ -98,71 +90,20 @@ impl Resources {
     }
 }
 
-fn container_requests(c: &Container, with_defaults: bool) -> Resources {
-    let list = c.resources.as_ref().and_then(|r| r.requests.as_ref());
-    let mut r = list.map(Resources::from_list).unwrap_or_default();
-    if with_defaults {
-        if !list.is_some_and(|l| l.contains_key("cpu")) {
-            r.milli_cpu = DEFAULT_MILLI_CPU;
-        }
-        if !list.is_some_and(|l| l.contains_key("memory")) {
-            r.memory_bytes = DEFAULT_MEMORY_BYTES;
-        }
-    }
-    r
-}
-
-/// Whether an init container is a sidecar (KEP-753): it runs beside the containers.
-pub fn is_restartable_init(c: &Container) -> bool {
-    c.restart_policy.as_deref() == Some("Always")
-}
-
-/// What a pod asks of a node: the larger of its running containers together and of each init container with
-/// the sidecars started before it, plus overhead; pod-level requests (KEP-2837) override the sum.
-/// `with_defaults` fills absent requests in as scoring wants them.
+/// What a pod asks of a node, or still holds there during a resize. `with_defaults` fills in absent requests as
+/// scoring wants them.
 pub fn pod_requests(pod: &Pod, with_defaults: bool) -> Resources {
-    let Some(spec) = &pod.spec else {
-        return Resources::default();
+    let defaults = [
+        ("cpu", Quantity::from_milli(DEFAULT_MILLI_CPU)),
+        ("memory", Quantity::from_units(DEFAULT_MEMORY_BYTES)),
+    ];
+    let options = keelson_pods::Options {
+        use_status: true,
+        exclude_overhead: false,
+        container_defaults: if with_defaults { &defaults } else { &[] },
     };
-    let mut total = Resources::default();
-    for c in &spec.containers {
-        total.add(&container_requests(c, with_defaults));
-    }
-    let mut sidecars = Resources::default();
-    let mut init_peak = Resources::default();
-    for c in spec.init_containers.iter().flatten() {
-        let mut r = container_requests(c, with_defaults);
-        if is_restartable_init(c) {
-            total.add(&r);
-            sidecars.add(&r);
-            init_peak.raise_to(&sidecars);
-        } else {
-            r.add(&sidecars);
-            init_peak.raise_to(&r);
-        }
-    }
-    total.raise_to(&init_peak);
-    apply_pod_level(spec, &mut total);
-    if let Some(overhead) = &spec.overhead {
-        total.add(&Resources::from_list(overhead));
-    }
-    total
-}
-
-fn apply_pod_level(spec: &PodSpec, total: &mut Resources) {
-    let Some(list) = spec.resources.as_ref().and_then(|r| r.requests.as_ref()) else {
-        return;
-    };
-    let level = Resources::from_list(list);
-    if list.contains_key("cpu") {
-        total.milli_cpu = level.milli_cpu;
-    }
-    if list.contains_key("memory") {
-        total.memory_bytes = level.memory_bytes;
-    }
-    for (k, v) in level.scalars {
-        total.scalars.insert(k, v);
-    }
+    let requests = keelson_pods::requests(pod, options);
+    Resources::from_quantities(requests.into_iter().map(|(name, (quantity, _))| (name, quantity)))
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! Pods and nodes as plugins see them.
-use super::affinity::NodeAffinity;
-use super::resources::{Resources, is_restartable_init, pod_requests};
+use super::resources::{Resources, pod_requests};
 use k8s_openapi::api::core::v1::{Node, Pod};
+use keelson_pods::affinity::NodeAffinity;
+use keelson_pods::is_sidecar;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -85,7 +86,7 @@ fn host_ports(pod: &Pod) -> Vec<HostPort> {
     let Some(spec) = &pod.spec else {
         return Vec::new();
     };
-    let sidecars = spec.init_containers.iter().flatten().filter(|c| is_restartable_init(c));
+    let sidecars = spec.init_containers.iter().flatten().filter(|c| is_sidecar(c));
     spec.containers
         .iter()
         .chain(sidecars)

@@ -13,8 +13,8 @@ mod taint_toleration;
 mod tests;
 
 use crate::config::PluginChoice;
-use crate::framework::affinity;
 use crate::framework::{Profile, ProfileBuilder};
+use keelson_pods::affinity;
 use std::sync::Arc;
 
 /// Every plugin there is.

@@ -1,10 +1,10 @@
 //! `spec.nodeSelector` and `spec.affinity.nodeAffinity`.
-use crate::framework::affinity::NodeAffinity as Affinity;
 use crate::framework::{
     Candidates, ClusterEvent, Code, CycleState, Filter, NodeInfo, Plugin, PodInfo, PreFilter, Rejection, Score,
     Snapshot, Verdict, default_normalize,
 };
 use k8s_openapi::api::core::v1::Node;
+use keelson_pods::affinity::NodeAffinity as Affinity;
 
 pub const NAME: &str = "NodeAffinity";
 

@@ -1,8 +1,8 @@
 //! Cordoned nodes take only pods that tolerate it.
-use super::taint_toleration::tolerates;
 use crate::framework::CycleState;
 use crate::framework::{ClusterEvent, Code, Filter, NodeInfo, Plugin, PodInfo, Rejection, Verdict};
 use k8s_openapi::api::core::v1::{Node, Taint};
+use keelson_pods::taints::pod_tolerates;
 
 pub const NAME: &str = "NodeUnschedulable";
 pub struct NodeUnschedulable;
@@ -14,7 +14,7 @@ fn refuses(pod: &PodInfo, node: &Node) -> bool {
         effect: "NoSchedule".into(),
         ..Taint::default()
     };
-    cordoned && !tolerates(&pod.pod, &taint)
+    cordoned && !pod_tolerates(&pod.pod, &taint)
 }
 
 impl Plugin for NodeUnschedulable {

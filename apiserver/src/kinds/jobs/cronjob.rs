@@ -2,8 +2,10 @@
 use super::super::field::{Errors, Field};
 use super::super::tree::text;
 use super::super::workloads::{is_news, name_warning};
-use super::super::{Context, Strategy, cron, pod, standard};
+use super::super::{Context, Strategy, pod, standard};
 use super::spec;
+use jiff::tz::TimeZone;
+use keelson_cron::Schedule;
 use serde_json::Value;
 
 /// CronJob names become Job names with eleven characters more.
@@ -89,7 +91,7 @@ fn schedule(schedule: &Field, has_zone: bool, old: Option<&Value>, errors: &mut 
     if schedule.text().is_empty() {
         return schedule.required("", errors);
     }
-    if let Err(why) = cron::check(schedule.text()) {
+    if let Err(why) = Schedule::parse(schedule.text(), TimeZone::UTC) {
         schedule.invalid(&why, errors);
     }
     let had_zone = old.is_some_and(|old| text(&old["spec"]["schedule"]).contains("TZ"));
@@ -108,7 +110,7 @@ fn time_zone(zone: &Field, errors: &mut Errors) {
     } else if name.eq_ignore_ascii_case("local") {
         let why = "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones";
         zone.invalid(why, errors);
-    } else if !cron::is_time_zone(name) {
+    } else if keelson_cron::time_zone(name).is_none() {
         zone.invalid(&format!("unknown time zone {name}"), errors);
     }
 }

@@ -12,7 +12,6 @@ mod mounts;
 pub(super) mod prepare;
 mod probe;
 mod projected;
-mod qos;
 mod resize;
 pub(super) mod resources;
 mod security;
@@ -25,7 +24,6 @@ pub(super) mod warnings;
 
 pub(super) use affinity::node_selector;
 pub(super) use probe::port;
-pub use qos::class as qos_class;
 
 pub struct Pod;
 

@@ -1,7 +1,8 @@
 //! What the server itself writes into new pods (upstream: podStrategy.PrepareForCreate, DropDisabledPodFields).
 use super::super::tree::{self, items, text};
 use super::annotations::APP_ARMOR;
-use super::{names, qos};
+use super::names;
+use keelson_pods::Qos;
 use serde_json::{Map, Value, json};
 
 /// Fields of pods' specs that belong to features which this version ships disabled; `*` is every item of a list.
@@ -16,7 +17,7 @@ const DISABLED: [&[&str]; 6] = [
 
 pub fn create(object: &mut Value) {
     grace_period(object);
-    let mut status = json!({"phase": "Pending", "qosClass": qos::class(object)});
+    let mut status = json!({"phase": "Pending", "qosClass": Qos::from_spec(object).as_str()});
     if !tree::is_empty(&object["spec"]["schedulingGates"]) {
         status["conditions"] = json!([{
             "type": "PodScheduled", "status": "False", "reason": "SchedulingGated",

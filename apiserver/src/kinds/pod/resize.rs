@@ -3,7 +3,7 @@ use super::super::field::{Errors, Field};
 use super::super::standard;
 use super::super::tree::{self, items, same, text};
 use super::annotations::MIRROR;
-use super::qos;
+use keelson_pods::Qos;
 use serde_json::Value;
 
 /// Keeps everything but what a resize may change; other containers than the pod has stay, to be refused.
@@ -48,9 +48,7 @@ pub fn validate(mut errors: Errors, object: &Value, old: &Value) -> Errors {
         return refused;
     }
     let (e, spec) = (&mut errors, root.at("spec"));
-    let class = text(&old["status"]["qosClass"]);
-    let class = if class.is_empty() { qos::class(old) } else { class };
-    if class != qos::class(object) {
+    if Qos::of(old) != Qos::from_spec(object) {
         let why = "Pod QOS Class may not change as a result of resizing";
         spec.invalid_as(&text(&object["status"]["qosClass"]).into(), why, e);
     }

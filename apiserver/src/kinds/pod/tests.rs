@@ -128,14 +128,14 @@ fn a_finished_container_does_not_come_back() {
 #[test]
 fn quality_of_service() {
     let mut p = pod();
-    assert_eq!(qos_class(&p), "BestEffort");
+    assert_eq!(keelson_pods::Qos::from_spec(&p).as_str(), "BestEffort");
     p["spec"]["containers"][0]["resources"] = json!({"requests": {"cpu": "1"}});
-    assert_eq!(qos_class(&p), "Burstable");
+    assert_eq!(keelson_pods::Qos::from_spec(&p).as_str(), "Burstable");
     let full = json!({"cpu": "1", "memory": "1Gi"});
     p["spec"]["containers"][0]["resources"] = json!({"requests": full, "limits": full});
-    assert_eq!(qos_class(&p), "Guaranteed");
+    assert_eq!(keelson_pods::Qos::from_spec(&p).as_str(), "Guaranteed");
     p["spec"]["initContainers"] = json!([container("i")]);
-    assert_eq!(qos_class(&p), "Burstable");
+    assert_eq!(keelson_pods::Qos::from_spec(&p).as_str(), "Burstable");
 }
 
 #[test]

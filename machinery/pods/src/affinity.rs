@@ -33,6 +33,7 @@ fn compile_requirements(list: Option<&Vec<NodeSelectorRequirement>>) -> Option<S
 }
 
 impl Term {
+    /// Compiles a term.
     pub fn new(t: &NodeSelectorTerm) -> Self {
         match (
             compile_requirements(t.match_expressions.as_ref()),
@@ -51,6 +52,7 @@ impl Term {
         }
     }
 
+    /// Whether the node meets all requirements.
     pub fn matches(&self, node: &Node) -> bool {
         self.valid
             && self.labels.matches_map(node.metadata.labels.as_ref())
@@ -83,6 +85,7 @@ pub struct NodeAffinity {
 }
 
 impl NodeAffinity {
+    /// Compiles the pod's node selector and node affinity.
     pub fn of(pod: &Pod) -> Self {
         let Some(spec) = &pod.spec else {
             return Self::default();
@@ -98,6 +101,7 @@ impl NodeAffinity {
         out
     }
 
+    /// Compiles an affinity that belongs to no pod.
     pub fn compile(affinity: &v1::NodeAffinity) -> Self {
         NodeAffinity {
             node_selector: Vec::new(),
@@ -115,14 +119,17 @@ impl NodeAffinity {
         }
     }
 
+    /// Whether every node is allowed.
     pub fn is_unrestricted(&self) -> bool {
         self.node_selector.is_empty() && self.required.is_none()
     }
 
+    /// Whether there are preferred terms.
     pub fn has_preferences(&self) -> bool {
         !self.preferred.is_empty()
     }
 
+    /// Whether the node matches the node selector and a required term.
     pub fn allows(&self, node: &Node) -> bool {
         let labels = node.metadata.labels.as_ref();
         self.node_selector
@@ -134,6 +141,7 @@ impl NodeAffinity {
                 .is_none_or(|terms| terms.iter().any(|t| t.matches(node)))
     }
 
+    /// The sum of the weights of the preferred terms that the node matches.
     pub fn preference(&self, node: &Node) -> i64 {
         self.preferred
             .iter()

@@ -1,4 +1,7 @@
-//! The syntax of CronJobs' schedules, as the CronJob controller reads it (upstream: github.com/robfig/cron).
+//! The syntax of schedules.
+use crate::calendar::{Calendar, Field};
+use crate::{Rule, time_zone};
+use jiff::tz::TimeZone;
 use keelson_machinery::codec::parse_duration;
 
 const MONTHS: [&str; 12] = [
@@ -6,15 +9,7 @@ const MONTHS: [&str; 12] = [
 ];
 const DAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 const UNITS: [&str; 8] = ["ns", "us", "µs", "μs", "ms", "s", "m", "h"];
-const DESCRIPTORS: [&str; 7] = [
-    "@yearly",
-    "@annually",
-    "@monthly",
-    "@weekly",
-    "@daily",
-    "@midnight",
-    "@hourly",
-];
+const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
 struct Bounds {
     min: u64,
@@ -23,81 +18,60 @@ struct Bounds {
     names: &'static [&'static str],
 }
 
-/// Minutes, hours, days of the month, months, days of the week.
-const FIELDS: [Bounds; 5] = [
-    Bounds {
-        min: 0,
-        max: 59,
-        names: &[],
-    },
-    Bounds {
-        min: 0,
-        max: 23,
-        names: &[],
-    },
-    Bounds {
-        min: 1,
-        max: 31,
-        names: &[],
-    },
-    Bounds {
-        min: 1,
-        max: 12,
-        names: &MONTHS,
-    },
-    Bounds {
-        min: 0,
-        max: 6,
-        names: &DAYS,
-    },
-];
-
-/// What is wrong with a schedule.
-pub fn check(schedule: &str) -> Result<(), String> {
-    let mut rest = schedule;
-    if let Some(zone) = ["TZ=", "CRON_TZ="].iter().find_map(|p| schedule.strip_prefix(p)) {
-        let Some((zone, after)) = zone.split_once(' ') else {
-            return Err("invalid schedule format: a time zone must be followed by a schedule".into());
-        };
-        if !is_time_zone(zone) {
-            return Err(format!("provided bad location {zone}: unknown time zone {zone}"));
-        }
-        rest = after.trim();
-    }
-    if rest.starts_with('@') {
-        return descriptor(rest);
-    }
-    let fields: Vec<&str> = rest.split_whitespace().collect();
-    if fields.len() != FIELDS.len() {
-        let found = fields.len();
-        return Err(format!(
-            "expected exactly 5 fields, found {found}: [{}]",
-            fields.join(" ")
-        ));
-    }
-    for (field, bounds) in fields.iter().zip(&FIELDS) {
-        for expression in field.split(',').filter(|e| !e.is_empty()) {
-            range(expression, bounds)?;
-        }
-    }
-    Ok(())
-}
-
-/// Whether the name is one of the time zone database, which tells upper from lower case.
-pub fn is_time_zone(name: &str) -> bool {
-    matches!(name, "" | "UTC" | "Local")
-        || jiff::tz::TimeZone::get(name).is_ok_and(|zone| zone.iana_name() == Some(name))
-}
-
-fn descriptor(text: &str) -> Result<(), String> {
-    let Some(duration) = text.strip_prefix("@every ") else {
-        let known = DESCRIPTORS.contains(&text);
-        return known
-            .then_some(())
-            .ok_or_else(|| format!("unrecognized descriptor: {text}"));
+/// Splits off a leading `TZ=name` or `CRON_TZ=name`.
+pub(crate) fn zone_prefix(text: &str) -> Result<(Option<TimeZone>, &str), String> {
+    let Some(rest) = ["TZ=", "CRON_TZ="].iter().find_map(|p| text.strip_prefix(p)) else {
+        return Ok((None, text));
     };
-    if parse_duration(duration).is_some() {
-        return Ok(());
+    let Some((name, rest)) = rest.split_once(' ') else {
+        return Err("invalid schedule format: a time zone must be followed by a schedule".into());
+    };
+    let zone = time_zone(name).ok_or_else(|| format!("provided bad location {name}: unknown time zone {name}"))?;
+    Ok((Some(zone), rest.trim()))
+}
+
+/// Five fields, or a descriptor.
+pub(crate) fn rule(text: &str) -> Result<Rule, String> {
+    let fields = match text {
+        "@yearly" | "@annually" => "0 0 1 1 *",
+        "@monthly" => "0 0 1 * *",
+        "@weekly" => "0 0 * * 0",
+        "@daily" | "@midnight" => "0 0 * * *",
+        "@hourly" => "0 * * * *",
+        _ if text.starts_with('@') => return every(text),
+        _ => text,
+    };
+    let fields: Vec<&str> = fields.split_whitespace().collect();
+    let [minutes, hours, days, months, weekdays] = fields[..] else {
+        let (count, fields) = (fields.len(), fields.join(" "));
+        return Err(format!("expected exactly 5 fields, found {count}: [{fields}]"));
+    };
+    let read = |text, min, max, names| field(text, &Bounds { min, max, names });
+    Ok(Rule::Calendar(Calendar {
+        minutes: read(minutes, 0, 59, &[])?,
+        hours: read(hours, 0, 23, &[])?,
+        days: read(days, 1, 31, &[])?,
+        months: read(months, 1, 12, &MONTHS)?,
+        weekdays: read(weekdays, 0, 6, &DAYS)?,
+    }))
+}
+
+fn field(text: &str, bounds: &Bounds) -> Result<Field, String> {
+    let mut union = Field::default();
+    for expression in text.split(',').filter(|e| !e.is_empty()) {
+        let part = range(expression, bounds)?;
+        union.bits |= part.bits;
+        union.star |= part.star;
+    }
+    Ok(union)
+}
+
+fn every(text: &str) -> Result<Rule, String> {
+    let Some(duration) = text.strip_prefix("@every ") else {
+        return Err(format!("unrecognized descriptor: {text}"));
+    };
+    if let Some(nanos) = parse_duration(duration) {
+        return Ok(Rule::Every((nanos / NANOS_PER_SECOND).max(1)));
     }
     let number = |c: char| c.is_ascii_digit() || c == '.';
     let unsigned = duration.trim_start_matches(['-', '+']);
@@ -115,7 +89,7 @@ fn descriptor(text: &str) -> Result<(), String> {
 }
 
 /// `*`, `5`, `MON-FRI`, `*/15`, …
-fn range(expression: &str, bounds: &Bounds) -> Result<(), String> {
+fn range(expression: &str, bounds: &Bounds) -> Result<Field, String> {
     let mut parts = expression.split('/');
     let (range, step, more) = (parts.next().unwrap_or_default(), parts.next(), parts.next());
     let ends: Vec<&str> = range.split('-').collect();
@@ -130,7 +104,7 @@ fn range(expression: &str, bounds: &Bounds) -> Result<(), String> {
             number_or_name(first, bounds)?;
             return Err(format!("too many hyphens: {expression}"));
         }
-        [] => return Ok(()),
+        [] => return Ok(Field::default()),
     };
     let step = match step {
         None => 1,
@@ -160,7 +134,11 @@ fn range(expression: &str, bounds: &Bounds) -> Result<(), String> {
     if step == 0 {
         return Err(format!("step of range should be a positive number: {expression}"));
     }
-    Ok(())
+    let numbers = (start..=end).filter(|n| (n - start).is_multiple_of(step));
+    Ok(Field {
+        bits: numbers.map(|n| 1 << n).sum(),
+        star: step == 1 && matches!(ends[..], ["*" | "?", ..]),
+    })
 }
 
 fn number_or_name(text: &str, bounds: &Bounds) -> Result<u64, String> {
@@ -190,6 +168,10 @@ fn number(text: &str) -> Result<u64, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn check(text: &str) -> Result<(), String> {
+        crate::Schedule::parse(text, TimeZone::UTC).map(drop)
+    }
 
     #[test]
     fn schedules_of_upstream() {
