@@ -26,8 +26,10 @@ mod nodelifecycle;
 mod options;
 mod podgc;
 mod replicaset;
+mod replicationcontroller;
 mod rootca;
 mod serviceaccount;
+mod statefulset;
 mod tainteviction;
 mod ttlafterfinished;
 

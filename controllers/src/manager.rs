@@ -24,6 +24,8 @@ macro_rules! controllers {
 controllers!(
     deployment,
     replicaset,
+    replicationcontroller,
+    statefulset,
     endpointslice,
     endpoints,
     endpointslicemirroring,

@@ -11,7 +11,7 @@ pub const EXPECTATIONS_MAX: Duration = Duration::from_secs(5 * 60);
 
 #[derive(Debug)]
 struct Expected {
-    creations: i64,
+    creations: usize,
     /// Keys of the objects whose deletion was asked.
     deletions: HashSet<String>,
     since: Instant,
@@ -23,28 +23,34 @@ pub struct Expectations {
 }
 
 impl Expectations {
+    /// Adds `count` creations to what `owner` waits for.
     pub fn expect_creations(&self, owner: &str, count: usize) {
-        self.set(owner, count as i64, HashSet::new());
+        self.raise(owner, |e| e.creations += count);
     }
+    /// Adds the deletions of `keys` to what `owner` waits for.
     pub fn expect_deletions(&self, owner: &str, keys: impl IntoIterator<Item = String>) {
-        self.set(owner, 0, keys.into_iter().collect());
+        self.raise(owner, |e| e.deletions.extend(keys));
     }
+    /// Adds both.
     pub fn expect(&self, owner: &str, creations: usize, deletions: impl IntoIterator<Item = String>) {
-        self.set(owner, creations as i64, deletions.into_iter().collect());
+        self.expect_creations(owner, creations);
+        self.expect_deletions(owner, deletions);
     }
-    fn set(&self, owner: &str, creations: i64, deletions: HashSet<String>) {
-        self.by_owner.lock().insert(
-            owner.to_owned(),
-            Expected {
-                creations,
-                deletions,
-                since: Instant::now(),
-            },
+    fn raise(&self, owner: &str, change: impl FnOnce(&mut Expected)) {
+        change(
+            self.by_owner
+                .lock()
+                .entry(owner.to_owned())
+                .or_insert_with(|| Expected {
+                    creations: 0,
+                    deletions: HashSet::new(),
+                    since: Instant::now(),
+                }),
         );
     }
     pub fn creation_observed(&self, owner: &str) {
         if let Some(e) = self.by_owner.lock().get_mut(owner) {
-            e.creations -= 1;
+            e.creations = e.creations.saturating_sub(1);
         }
     }
     pub fn deletion_observed(&self, owner: &str, key: &str) {
@@ -60,7 +66,7 @@ impl Expectations {
         let mut m = self.by_owner.lock();
         let e = m.get(owner)?;
         let left = EXPECTATIONS_MAX.checked_sub(e.since.elapsed()).filter(|d| !d.is_zero());
-        if (e.creations <= 0 && e.deletions.is_empty()) || left.is_none() {
+        if (e.creations == 0 && e.deletions.is_empty()) || left.is_none() {
             m.remove(owner);
             return None;
         }
@@ -71,6 +77,17 @@ impl Expectations {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn creations_and_deletions_add_up() {
+        let e = Expectations::default();
+        e.expect_creations("a", 1);
+        e.expect_deletions("a", ["x".to_owned()]);
+        e.deletion_observed("a", "x");
+        assert!(e.pending("a").is_some());
+        e.creation_observed("a");
+        assert!(e.pending("a").is_none());
+    }
 
     #[test]
     fn a_controller_waits_for_what_it_asked() {

@@ -8,9 +8,18 @@ const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
 pub fn fnv1a_32(bytes: &[u8], seed: u32) -> u32 {
     bytes
         .iter()
-        .fold(seed, |h, b| (h ^ u32::from(*b)).wrapping_mul(0x0100_0193))
+        .fold(seed, |h, b| (h ^ u32::from(*b)).wrapping_mul(FNV_PRIME))
 }
-/// Offset basis of FNV-1a.
+
+/// FNV-1, which names ControllerRevisions.
+pub fn fnv1_32(bytes: &[u8]) -> u32 {
+    bytes
+        .iter()
+        .fold(FNV_BASIS, |h, b| h.wrapping_mul(FNV_PRIME) ^ u32::from(*b))
+}
+
+const FNV_PRIME: u32 = 0x0100_0193;
+/// Offset basis of FNV-1 and FNV-1a.
 pub const FNV_BASIS: u32 = 0x811c_9dc5;
 
 /// Upstream `rand.SafeEncodeString`.

@@ -3,6 +3,8 @@ pub mod definition;
 pub mod discovery;
 pub mod expectations;
 pub mod hash;
+pub mod history;
+pub mod owned;
 pub mod owner;
 pub mod pod_control;
 pub mod pods;

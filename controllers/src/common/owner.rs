@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference}
 use keelson_client::api::Object;
 use keelson_client::events::controller_ref;
 use keelson_client::informer::OWNER_INDEX;
-use keelson_client::{Api, Patch, PatchParams, Store};
+use keelson_client::{Api, Client, DynamicObject, Patch, PatchParams, Store};
 use keelson_machinery::labels::Selector;
 use serde_json::json;
 use std::sync::Arc;
@@ -20,10 +20,13 @@ pub fn controller_of(meta: &ObjectMeta) -> Option<&OwnerReference> {
         .find(|r| r.controller == Some(true))
 }
 
+fn group(api_version: &str) -> &str {
+    api_version.split_once('/').map_or("", |(group, _)| group)
+}
+
 /// The key of the controlling owner, if it is of kind `K`.
 pub fn owner_key<K: Object>(meta: &ObjectMeta) -> Option<String> {
     let r = controller_of(meta)?;
-    let group = |v: &str| v.split_once('/').map_or(String::new(), |(g, _)| g.to_owned());
     (r.kind == K::KIND && group(&r.api_version) == group(K::API_VERSION))
         .then(|| format!("{}/{}", meta.namespace.as_deref().unwrap_or_default(), r.name))
 }
@@ -76,6 +79,8 @@ pub fn index_orphans<K: Object>(store: &Store<K>) {
 /// object that another owner controls.
 pub fn candidates<K: Object>(store: &Store<K>, owner: &ObjectMeta, selector: &Selector) -> Vec<Arc<K>> {
     let mut found = store.by_index(OWNER_INDEX, owner.uid.as_deref().unwrap_or_default());
+    // A reference from another namespace is void, whatever uid it names.
+    found.retain(|o| o.metadata().namespace == owner.namespace);
     let orphans = store.by_index(ORPHAN_INDEX, owner.namespace.as_deref().unwrap_or_default());
     found.extend(
         orphans
@@ -85,61 +90,107 @@ pub fn candidates<K: Object>(store: &Store<K>, owner: &ObjectMeta, selector: &Se
     found
 }
 
-/// Applies [`claim`] to `candidates` and returns those that `owner` controls then. An owner that holds its objects by
-/// a `finalizer` puts it on what it adopts, or it would lose sight of it, and takes it off what it releases: nobody
-/// else would.
-pub async fn claim_all<O: Object, K: Object>(
-    owner: &O,
-    selector: &Selector,
-    candidates: Vec<Arc<K>>,
-    finalizer: Option<&str>,
-    owners: &Api<O>,
-    objects: &Api<K>,
-) -> Result<Vec<Arc<K>>, Error> {
-    let meta = owner.metadata();
+/// An owner as [`claim_all`] needs it, whatever its kind.
+pub struct Claimant<'a> {
+    pub client: &'a Client,
+    pub meta: &'a ObjectMeta,
+    pub reference: OwnerReference,
+    /// Where the API serves the owner.
+    pub path: String,
+    pub selector: &'a Selector,
+    /// A condition that its objects meet besides the selector.
+    pub fits: &'a (dyn Fn(&ObjectMeta) -> bool + Sync),
+    /// Added on adoption, or the owner would lose sight of the object; removed on release, since nobody else would.
+    pub finalizer: Option<&'a str>,
+}
+
+impl<'a> Claimant<'a> {
+    /// An owner that claims all that it selects, and has no finalizer.
+    pub fn new<O: Object>(client: &'a Client, owner: &'a O, selector: &'a Selector) -> Self {
+        let meta = owner.metadata();
+        let api = Api::<O>::namespaced(client.clone(), meta.namespace.as_deref().unwrap_or_default());
+        Claimant {
+            client,
+            meta,
+            reference: controller_ref(owner),
+            path: api.path(meta.name.as_deref(), None),
+            selector,
+            fits: &|_| true,
+            finalizer: None,
+        }
+    }
+
+    fn claim(&self, object: &ObjectMeta) -> Claim {
+        match claim(self.meta, self.selector, object) {
+            claim if (self.fits)(object) => claim,
+            Claim::Keep | Claim::Release if self.meta.deletion_timestamp.is_none() => Claim::Release,
+            _ => Claim::Ignore,
+        }
+    }
+
+    /// Fails if the cache is behind the owner's deletion. The orphans may then be the owner's own, which it must
+    /// neither take back nor replace.
+    async fn confirm_alive(&self) -> Result<(), Error> {
+        match self
+            .client
+            .json::<DynamicObject>(http::Method::GET, &self.path, None)
+            .await
+        {
+            Ok(fresh) if fresh.metadata.uid == self.meta.uid && fresh.metadata.deletion_timestamp.is_none() => Ok(()),
+            Err(e) if !e.is_not_found() => Err(e.into()),
+            _ => Err(Error::Behind),
+        }
+    }
+
+    fn patch(&self, object: &ObjectMeta, adopting: bool) -> Patch {
+        let (reference, finalizers) = if adopting {
+            (json!(self.reference), "finalizers")
+        } else {
+            (
+                json!({"$patch": "delete", "uid": self.meta.uid}),
+                "$deleteFromPrimitiveList/finalizers",
+            )
+        };
+        let mut patch = json!({"metadata": {"uid": object.uid, "ownerReferences": [reference]}});
+        if let Some(finalizer) = self.finalizer {
+            patch["metadata"][finalizers] = json!([finalizer]);
+        }
+        Patch::Strategic(patch)
+    }
+}
+
+/// Applies [`claim`] to `candidates` and returns those that `owner` controls then.
+pub async fn claim_all<K: Object>(owner: &Claimant<'_>, candidates: Vec<Arc<K>>) -> Result<Vec<Arc<K>>, Error> {
+    let api = Api::<K>::namespaced(
+        owner.client.clone(),
+        owner.meta.namespace.as_deref().unwrap_or_default(),
+    );
     let mut mine = Vec::with_capacity(candidates.len());
-    // Asked once, before the first adoption: the local copy of the owner may be behind its deletion.
-    let mut may_adopt: Option<bool> = None;
+    let mut alive = false;
     for object in candidates {
-        let m = object.metadata();
-        let name = m.name.as_deref().unwrap_or_default();
-        let (change, finalizers) = match claim(meta, selector, m) {
+        let meta = object.metadata();
+        let adopting = match owner.claim(meta) {
             Claim::Keep => {
                 mine.push(object);
                 continue;
             }
             Claim::Ignore => continue,
-            Claim::Adopt => {
-                if may_adopt.is_none() {
-                    let fresh = owners.get_opt(meta.name.as_deref().unwrap_or_default()).await?;
-                    may_adopt =
-                        Some(fresh.is_some_and(|f| {
-                            f.metadata().uid == meta.uid && f.metadata().deletion_timestamp.is_none()
-                        }));
-                }
-                if may_adopt != Some(true) {
-                    continue;
-                }
-                (json!([controller_ref(owner)]), "finalizers")
-            }
-            Claim::Release => (
-                json!([{"$patch": "delete", "uid": meta.uid}]),
-                "$deleteFromPrimitiveList/finalizers",
-            ),
+            Claim::Adopt => true,
+            Claim::Release => false,
         };
-        let mut patch = json!({"metadata": {"uid": m.uid, "ownerReferences": change}});
-        if let Some(f) = finalizer {
-            patch["metadata"][finalizers] = json!([f]);
+        if adopting && !alive {
+            owner.confirm_alive().await?;
+            alive = true;
         }
-        let adopting = claim(meta, selector, m) == Claim::Adopt;
-        match objects
-            .patch(name, &PatchParams::default(), &Patch::Strategic(patch))
+        let name = meta.name.as_deref().unwrap_or_default();
+        match api
+            .patch(name, &PatchParams::default(), &owner.patch(meta, adopting))
             .await
         {
-            Ok(o) if adopting => mine.push(Arc::new(o)),
+            Ok(adopted) if adopting => mine.push(Arc::new(adopted)),
             Ok(_) => {}
             // Gone, or another object of the same name: nothing to claim.
-            Err(e) if e.is_not_found() || e.reason() == "Invalid" => {}
+            Err(e) if e.is_not_found() || e.is_invalid() => {}
             Err(e) => return Err(e.into()),
         }
     }

@@ -1,11 +1,15 @@
 //! Creates and deletes pods for an owner, and says so in its events.
+use super::expectations::Expectations;
+use super::key;
 use futures::future::join_all;
-use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
+use k8s_openapi::api::core::v1::{ObjectReference, Pod, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::api::Object;
-use keelson_client::events::{controller_ref, object_ref};
-use keelson_client::{Api, Client, DeleteParams, Error, EventRecorder};
+use keelson_client::events::controller_ref;
+use keelson_client::{Api, DeleteParams, Error, EventRecorder};
+use std::borrow::Borrow;
 use std::future::Future;
+use std::sync::Arc;
 
 /// Longest prefix of a generated name (253 less the five random characters).
 const NAME_PREFIX_BYTES_MAX: usize = 248;
@@ -46,69 +50,90 @@ pub fn namespace_terminating(e: &Error) -> bool {
     }
 }
 
-#[derive(Clone)]
-pub struct PodControl {
-    pub client: Client,
-    pub events: EventRecorder,
+/// Deletes `pod`, and no later pod of its name. Returns false if it was gone already.
+pub async fn delete_pod(api: &Api<Pod>, pod: &Pod) -> Result<bool, Error> {
+    let params = DeleteParams {
+        precondition_uid: pod.metadata.uid.clone(),
+        ..DeleteParams::default()
+    };
+    match api
+        .delete(pod.metadata.name.as_deref().unwrap_or_default(), &params)
+        .await
+    {
+        Ok(()) => Ok(true),
+        Err(e) if e.is_not_found() || e.is_conflict() => Ok(false),
+        Err(e) => Err(e),
+    }
 }
 
-impl PodControl {
-    fn api(&self, namespace: Option<&str>) -> Api<Pod> {
-        Api::namespaced(self.client.clone(), namespace.unwrap_or_default())
+/// Creates and deletes the pods of one owner, and raises its expectations by what succeeds.
+pub struct PodControl<'a> {
+    pub(super) api: Api<Pod>,
+    pub(super) events: &'a EventRecorder,
+    pub(super) expectations: &'a Expectations,
+    pub(super) owner: ObjectReference,
+    pub(super) owner_key: String,
+}
+
+impl PodControl<'_> {
+    /// Creates `pods` by [`slow_start`]. Returns how many were created, and a failure. A namespace that is being
+    /// deleted is no failure.
+    pub async fn create(&self, pods: &[impl Borrow<Pod> + Sync]) -> (usize, Option<Error>) {
+        self.expectations.expect_creations(&self.owner_key, pods.len());
+        let (created, failure) = slow_start(pods.len(), |i| self.create_one(pods[i].borrow())).await;
+        for _ in created..pods.len() {
+            self.expectations.creation_observed(&self.owner_key);
+        }
+        (created, failure.filter(|e| !namespace_terminating(e)))
     }
 
-    pub async fn create<O: Object>(&self, owner: &O, pod: &Pod) -> Result<Pod, Error> {
-        match self.api(pod.metadata.namespace.as_deref()).create(pod).await {
-            Ok(p) => {
-                let name = p.metadata.name.as_deref().unwrap_or_default();
-                let about = object_ref(owner);
-                self.events
-                    .event(&about, "Normal", "SuccessfulCreate", format!("Created pod: {name}"));
-                Ok(p)
+    async fn create_one(&self, pod: &Pod) -> Result<(), Error> {
+        let created = self.api.create(pod).await.inspect_err(|e| {
+            if !namespace_terminating(e) {
+                self.event("Warning", "FailedCreate", format!("Error creating: {e}"));
             }
-            Err(e) => {
-                if !namespace_terminating(&e) {
-                    let about = object_ref(owner);
-                    self.events
-                        .event(&about, "Warning", "FailedCreate", format!("Error creating: {e}"));
-                }
-                Err(e)
-            }
-        }
+        })?;
+        let name = created.metadata.name.unwrap_or_default();
+        self.event("Normal", "SuccessfulCreate", format!("Created pod: {name}"));
+        Ok(())
     }
 
-    /// A pod that is gone already counts as an error, [`Error::is_not_found`], so that callers can correct
-    /// what they expect.
-    pub async fn delete<O: Object>(&self, owner: &O, pod: &Pod) -> Result<(), Error> {
-        let name = pod.metadata.name.as_deref().unwrap_or_default();
-        let params = DeleteParams {
-            precondition_uid: pod.metadata.uid.clone(),
-            ..DeleteParams::default()
-        };
-        let about = object_ref(owner);
-        match self.api(pod.metadata.namespace.as_deref()).delete(name, &params).await {
-            Ok(()) => {
-                self.events
-                    .event(&about, "Normal", "SuccessfulDelete", format!("Deleted pod: {name}"));
-                Ok(())
+    /// Deletes `pods` all at once. Returns those that are now gone or terminating, and a failure.
+    pub async fn delete(&self, pods: &[Arc<Pod>]) -> (Vec<Arc<Pod>>, Option<Error>) {
+        self.expectations
+            .expect_deletions(&self.owner_key, pods.iter().map(|p| key(&p.metadata)));
+        let results = join_all(pods.iter().map(|pod| delete_pod(&self.api, pod))).await;
+        let (mut gone, mut failure) = (Vec::new(), None);
+        for (pod, result) in pods.iter().zip(results) {
+            if matches!(result, Ok(true)) {
+                let name = pod.metadata.name.as_deref().unwrap_or_default();
+                self.event("Normal", "SuccessfulDelete", format!("Deleted pod: {name}"));
+            } else {
+                self.expectations
+                    .deletion_observed(&self.owner_key, &key(&pod.metadata));
             }
-            Err(e) => {
-                if !e.is_not_found() {
-                    self.events
-                        .event(&about, "Warning", "FailedDelete", format!("Error deleting: {e}"));
+            match result {
+                Ok(_) => gone.push(pod.clone()),
+                Err(e) => {
+                    self.event("Warning", "FailedDelete", format!("Error deleting: {e}"));
+                    failure = Some(e);
                 }
-                Err(e)
             }
         }
+        (gone, failure)
+    }
+
+    fn event(&self, kind: &str, reason: &str, message: String) {
+        self.events.event(&self.owner, kind, reason, message);
     }
 }
 
 /// Calls `f` `count` times in batches of 1, 2, 4, …, and stops after the first batch with a failure, so that a
 /// refusal that would meet all of them is not asked for a thousand times. Returns how many succeeded.
-pub async fn slow_start<F, Fut>(count: usize, f: F) -> (usize, Option<Error>)
+pub async fn slow_start<F, Fut, E>(count: usize, f: F) -> (usize, Option<E>)
 where
     F: Fn(usize) -> Fut,
-    Fut: Future<Output = Result<(), Error>>,
+    Fut: Future<Output = Result<(), E>>,
 {
     let (mut done, mut batch) = (0, BATCH_INITIAL.min(count));
     let mut next = 0;
@@ -151,7 +176,7 @@ mod tests {
         .await;
         assert!(failed.is_some());
         assert_eq!((done, calls.lock().len()), (6, 7));
-        let (done, failed) = slow_start(20, |_| async { Ok(()) }).await;
+        let (done, failed) = slow_start(20, |_| async { Ok::<_, Error>(()) }).await;
         assert!(failed.is_none());
         assert_eq!(done, 20);
     }

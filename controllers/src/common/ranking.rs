@@ -3,7 +3,7 @@ use super::pods::{is_ready, node_name, phase, ready_since, restarts_max};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use std::cmp::Ordering;
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -28,33 +28,20 @@ fn age_rank(t: &Time, now: Timestamp) -> u32 {
     seconds.ilog2()
 }
 
-/// Absent before present, then younger before older by rank.
-fn by_age(a: Option<&Time>, b: Option<&Time>, now: Timestamp) -> Ordering {
-    match (a, b) {
-        (None, None) => Ordering::Equal,
-        (None, Some(_)) => Ordering::Less,
-        (Some(_), None) => Ordering::Greater,
-        (Some(a), Some(b)) => age_rank(a, now).cmp(&age_rank(b, now)),
-    }
-}
-
-/// Orders `a` before `b` when `a` should be deleted first. `doubled` counts the related pods on each node.
-fn compare(a: &Pod, b: &Pod, doubled: &HashMap<&str, usize>, now: Timestamp) -> Ordering {
-    let (node_a, node_b) = (node_name(a), node_name(b));
-    let crowd = |n: &str| doubled.get(n).copied().unwrap_or(0);
-    (!node_a.is_empty())
-        .cmp(&!node_b.is_empty())
-        .then_with(|| phase_order(a).cmp(&phase_order(b)))
-        .then_with(|| is_ready(a).cmp(&is_ready(b)))
-        .then_with(|| deletion_cost(a).cmp(&deletion_cost(b)))
-        .then_with(|| crowd(node_b).cmp(&crowd(node_a)))
-        .then_with(|| by_age(ready_since(a), ready_since(b), now))
-        .then_with(|| restarts_max(b).cmp(&restarts_max(a)))
-        .then_with(|| {
-            let created = |p: &Pod| p.metadata.creation_timestamp.clone();
-            by_age(created(a).as_ref(), created(b).as_ref(), now)
-        })
-        .then_with(|| a.metadata.uid.cmp(&b.metadata.uid))
+/// The pod with the lowest rank is deleted first. `doubled` counts the related pods on each node.
+fn rank(pod: &Pod, doubled: &HashMap<&str, usize>, now: Timestamp) -> impl Ord + use<> {
+    let node = node_name(pod);
+    (
+        !node.is_empty(),
+        phase_order(pod),
+        is_ready(pod),
+        deletion_cost(pod),
+        Reverse(doubled.get(node).copied().unwrap_or(0)),
+        ready_since(pod).map(|t| age_rank(t, now)),
+        Reverse(restarts_max(pod)),
+        pod.metadata.creation_timestamp.as_ref().map(|t| age_rank(t, now)),
+        pod.metadata.uid.clone(),
+    )
 }
 
 /// The `count` pods of `pods` to delete; `related` are all active pods of the same application.
@@ -64,7 +51,7 @@ pub fn pods_to_delete(mut pods: Vec<Arc<Pod>>, related: &[Arc<Pod>], count: usiz
         for p in related {
             *doubled.entry(node_name(p)).or_default() += 1;
         }
-        pods.sort_by(|a, b| compare(a, b, &doubled, now));
+        pods.sort_by_cached_key(|pod| rank(pod, &doubled, now));
     }
     pods.truncate(count);
     pods

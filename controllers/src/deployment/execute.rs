@@ -2,14 +2,14 @@
 use super::conditions::{self, PROGRESSING};
 use super::plan::{Plan, Step, spec};
 use super::revision::{REVISION, same_template};
+use crate::common::owned::Owned;
 use crate::common::owner::controller_of;
 use crate::common::pod_control::namespace_terminating;
-use crate::common::status::write_status;
 use crate::common::{Context, Error, Outcome, key};
-use k8s_openapi::api::apps::v1::{Deployment, DeploymentStatus, ReplicaSet};
+use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::events::object_ref;
-use keelson_client::{Api, DeleteParams, Patch, PatchParams, Store};
+use keelson_client::{Api, DeleteParams, Patch, PatchParams};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -23,13 +23,12 @@ fn scaled(ctx: &Context, d: &Deployment, name: &str, from: i32, to: i32) {
     );
 }
 
-pub async fn execute(ctx: &Context, sets: &Store<ReplicaSet>, d: &Deployment, plan: Plan) -> Outcome {
-    let namespace = d.metadata.namespace.as_deref().unwrap_or_default();
-    let api = Api::<ReplicaSet>::namespaced(ctx.client.clone(), namespace);
+pub async fn execute(frame: &Owned<Deployment>, d: &Deployment, plan: Plan) -> Outcome {
+    let api = frame.api::<ReplicaSet>(d);
     let mut versions = plan.versions;
     for step in plan.steps {
         match step {
-            Step::Create(rs) => create(ctx, sets, d, &api, *rs).await?,
+            Step::Create(rs) => create(frame, d, &api, *rs).await?,
             Step::Update {
                 name,
                 annotations,
@@ -50,7 +49,7 @@ pub async fn execute(ctx: &Context, sets: &Store<ReplicaSet>, d: &Deployment, pl
                 let change = json!({"metadata": {"annotations": annotations}, "spec": {"replicas": to}});
                 write(&api, &mut versions, &name, change).await?;
                 if from != to {
-                    scaled(ctx, d, &name, from, to);
+                    scaled(&frame.ctx, d, &name, from, to);
                 }
             }
             Step::Delete { name } => match api.delete(&name, &DeleteParams::default()).await {
@@ -59,16 +58,15 @@ pub async fn execute(ctx: &Context, sets: &Store<ReplicaSet>, d: &Deployment, pl
             },
         }
     }
-    let deployments = Api::<Deployment>::namespaced(ctx.client.clone(), namespace);
     let mut current = d.clone();
     if let Some(revision) = plan.revision {
         let annotations = current.metadata.annotations.get_or_insert_default();
         annotations.insert(REVISION.to_owned(), revision);
         current.metadata.managed_fields = None;
         let name = current.metadata.name.clone().unwrap_or_default();
-        current = deployments.replace(&name, &current).await?;
+        current = frame.api(d).replace(&name, &current).await?;
     }
-    write_status(&deployments, &current, |d| &mut d.status, plan.status).await?;
+    frame.write_status(&current, |d| &mut d.status, plan.status).await?;
     Ok(plan.check_after)
 }
 
@@ -90,8 +88,7 @@ async fn write(
 }
 
 async fn create(
-    ctx: &Context,
-    sets: &Store<ReplicaSet>,
+    frame: &Owned<Deployment>,
     d: &Deployment,
     api: &Api<ReplicaSet>,
     mut rs: ReplicaSet,
@@ -102,12 +99,12 @@ async fn create(
     match api.create(&rs).await {
         Ok(_) => {
             if size > 0 {
-                scaled(ctx, d, &name, 0, size);
+                scaled(&frame.ctx, d, &name, 0, size);
             }
             Ok(())
         }
         Err(e) if e.is_already_exists() => {
-            let there = match sets.get(&key(&rs.metadata)) {
+            let there = match frame.children.get(&key(&rs.metadata)) {
                 Some(there) => (*there).clone(),
                 None => api.get(&name).await?,
             };
@@ -123,7 +120,7 @@ async fn create(
             // Another set has the name: count the collision, which changes the hash at the next attempt.
             let mut status = d.status.clone().unwrap_or_default();
             status.collision_count = Some(status.collision_count.unwrap_or(0) + 1);
-            update_status(ctx, d, status).await?;
+            frame.write_status(d, |d| &mut d.status, status).await?;
             Err(e.into())
         }
         Err(e) if namespace_terminating(&e) => Err(e.into()),
@@ -137,18 +134,13 @@ async fn create(
                     conditions::new(PROGRESSING, "False", "ReplicaSetCreateError", message.clone(), now),
                 );
                 // The error below is what matters; it brings the reconcile back.
-                let _ = update_status(ctx, d, status).await;
+                let _ = frame.write_status(d, |d| &mut d.status, status).await;
             }
-            ctx.events
+            frame
+                .ctx
+                .events
                 .event(&object_ref(d), "Warning", "ReplicaSetCreateError", message);
             Err(e.into())
         }
     }
-}
-
-async fn update_status(ctx: &Context, d: &Deployment, status: DeploymentStatus) -> Result<(), Error> {
-    let namespace = d.metadata.namespace.as_deref().unwrap_or_default();
-    let api = Api::<Deployment>::namespaced(ctx.client.clone(), namespace);
-    write_status(&api, d, |d| &mut d.status, status).await?;
-    Ok(())
 }

@@ -1,22 +1,21 @@
 //! One look at a Job that is not over: pods come and go, and its status says so.
 use super::tally::{self, Tally, condition, is_indexed, is_suspended};
 use super::{Controller, PODS_PER_SYNC_MAX, has_finalizer, pods, track};
-use crate::common::pod_control::{namespace_terminating, slow_start};
+use crate::common::Outcome;
+use crate::common::owned::Look;
 use crate::common::pods::is_ready;
-use crate::common::{Outcome, key};
 use futures::future::join_all;
 use k8s_openapi::api::batch::v1::{Job, JobStatus};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::events::object_ref;
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 impl Controller {
-    pub(super) async fn advance(&self, k: &str, job: &Job, pods: Vec<Arc<Pod>>) -> Outcome {
-        let now = Timestamp::now();
-        let waits = self.expectations.pending(k);
-        let leaving = self.leaving.lock().get(k).cloned().unwrap_or_default();
+    pub(super) async fn advance(&self, look: &Look<Job>, pods: Vec<Arc<Pod>>, leaving: HashSet<String>) -> Outcome {
+        let (k, job, now) = (look.key.as_str(), &*look.owner, Timestamp::now());
         let backoff = self.backoffs.lock().get(k).copied().unwrap_or_default();
         let mut tally = Tally::new(job, &pods, &leaving, backoff);
         let mut status = job.status.clone().unwrap_or_default();
@@ -28,8 +27,8 @@ impl Controller {
         let mut active = tally.active.len() as i32;
         let mut failure = None;
         if finish.is_some() {
-            let (gone, ready, e) = self.delete(k, job, &tally.active, false).await;
-            if gone != tally.active.len() || waits.is_some() {
+            let (gone, ready, e) = self.delete(job, &tally.active, false).await;
+            if gone != tally.active.len() || !look.expectations_met {
                 finish = None;
             }
             active -= gone as i32;
@@ -37,9 +36,9 @@ impl Controller {
             tally.ready -= ready as i32;
             failure = e;
         } else {
-            let managed = waits.is_none() && job.metadata.deletion_timestamp.is_none();
+            let managed = look.expectations_met && job.metadata.deletion_timestamp.is_none();
             if managed {
-                let (now_active, e, wait) = self.manage(k, job, &mut tally, &pods, now).await;
+                let (now_active, e, wait) = self.manage(job, &mut tally, &pods, now).await;
                 active = now_active;
                 failure = e;
                 again = again.into_iter().chain(wait).min();
@@ -62,7 +61,7 @@ impl Controller {
         self.track(k, job, status, &pods, &leaving, finish, &tally).await?;
         match failure {
             Some(e) => Err(e.into()),
-            None => Ok(again.into_iter().chain(waits).min()),
+            None => Ok(again),
         }
     }
 
@@ -90,7 +89,6 @@ impl Controller {
     /// Creates or deletes pods. Returns how many are active then, what failed, and when to look again.
     async fn manage(
         &self,
-        k: &str,
         job: &Job,
         tally: &mut Tally,
         pods: &[Arc<Pod>],
@@ -103,7 +101,7 @@ impl Controller {
         let mut victims = pods::to_delete(&tally.active, limit, surplus);
         victims.truncate(PODS_PER_SYNC_MAX);
         if !victims.is_empty() {
-            let (gone, ready, e) = self.delete(k, job, &victims, true).await;
+            let (gone, ready, e) = self.delete(job, &victims, true).await;
             tally.terminating += gone as i32;
             tally.ready -= ready as i32;
             return (active - gone as i32, e, None);
@@ -142,68 +140,28 @@ impl Controller {
         if new.is_empty() {
             return (active, None, wait);
         }
-        let (created, e) = self.create(k, job, &new).await;
+        let (created, e) = self.frame.pods(job).create(&new).await;
         (active + created as i32, e, wait)
-    }
-
-    async fn create(&self, k: &str, job: &Job, new: &[Pod]) -> (usize, Option<keelson_client::Error>) {
-        self.expectations.expect_creations(k, new.len());
-        let (done, failure) = slow_start(new.len(), |i| {
-            let pod = new.get(i);
-            async move {
-                let Some(pod) = pod else {
-                    return Ok(());
-                };
-                match self.control.create(job, pod).await {
-                    Err(e) if namespace_terminating(&e) => {
-                        self.expectations.creation_observed(k);
-                        Ok(())
-                    }
-                    other => other.map(|_| ()),
-                }
-            }
-        })
-        .await;
-        for _ in done..new.len() {
-            self.expectations.creation_observed(k);
-        }
-        (done, failure)
     }
 
     /// Deletes pods; `uncounted` takes their finalizers too, so that their end does not count. Returns how many
     /// went, how many of those were ready, and what failed.
     async fn delete(
         &self,
-        k: &str,
         job: &Job,
         victims: &[Arc<Pod>],
         uncounted: bool,
     ) -> (usize, usize, Option<keelson_client::Error>) {
-        if victims.is_empty() {
-            return (0, 0, None);
-        }
-        self.expectations
-            .expect_deletions(k, victims.iter().map(|p| key(&p.metadata)));
-        let results = join_all(victims.iter().map(|p| async move {
+        let freed = join_all(victims.iter().map(|p| async move {
             if uncounted && has_finalizer(p) {
                 self.remove_finalizer(p).await?;
             }
-            self.control.delete(job, p).await
+            Ok(p.clone())
         }))
         .await;
-        let (mut gone, mut ready, mut failure) = (0, 0, None);
-        for (p, r) in victims.iter().zip(results) {
-            if r.is_err() {
-                self.expectations.deletion_observed(k, &key(&p.metadata));
-            }
-            match r {
-                Err(e) if !e.is_not_found() => failure = Some(e),
-                _ => {
-                    gone += 1;
-                    ready += usize::from(is_ready(p));
-                }
-            }
-        }
-        (gone, ready, failure)
+        let victims: Vec<_> = freed.iter().flatten().cloned().collect();
+        let (gone, failure) = self.frame.pods(job).delete(&victims).await;
+        let ready = gone.iter().filter(|p| is_ready(p)).count();
+        (gone.len(), ready, failure.or(freed.into_iter().find_map(Result::err)))
     }
 }

@@ -2,7 +2,6 @@
 use super::tally::{self, Tally};
 use super::{Controller, has_finalizer, pods, track};
 use crate::common::owner::{controller_of, owner_key};
-use crate::common::status::write_status;
 use crate::common::{Error, Outcome};
 use futures::future::join_all;
 use k8s_openapi::api::batch::v1::{Job, JobCondition, JobStatus};
@@ -27,12 +26,13 @@ impl Controller {
         tally: &Tally,
     ) -> Result<(), Error> {
         let now = Timestamp::now();
-        let namespace = job.metadata.namespace.as_deref().unwrap_or_default();
-        let api = Api::<Job>::namespaced(self.ctx.client.clone(), namespace);
         let step = track::step(job, status, pods, leaving, tally.per_index.as_ref(), finish, now);
         let mut current = job.clone();
-        if let Some(new) = write_status(&api, job, |j| &mut j.status, step.status.clone()).await? {
-            self.written.note(&new.metadata);
+        if let Some(new) = self
+            .frame
+            .write_status(job, |j| &mut j.status, step.status.clone())
+            .await?
+        {
             current = new;
         }
         self.backoffs.lock().insert(k.to_owned(), tally.backoff);
@@ -43,9 +43,9 @@ impl Controller {
         track::settle(&mut status, &track::holding(pods, &left));
         let end = step.finish.as_ref().filter(|_| !step.more && failure.is_none());
         let finished = track::finish(&mut status, end, tally.terminating, now);
-        if let Some(new) = write_status(&api, &current, |j| &mut j.status, status.clone()).await? {
-            self.written.note(&new.metadata);
-        }
+        self.frame
+            .write_status(&current, |j| &mut j.status, status.clone())
+            .await?;
         if let (true, Some(end)) = (finished, end) {
             self.tell_end(job, &status, end);
         }
@@ -123,7 +123,7 @@ impl Controller {
 
     /// Takes the finalizer off a pod that no Job counts any more: its Job is gone, or gave it up.
     pub(super) async fn release_orphan(&self, k: &str) -> Outcome {
-        let Some(pod) = self.pods.get(k).filter(|p| has_finalizer(p)) else {
+        let Some(pod) = self.frame.children.get(k).filter(|p| has_finalizer(p)) else {
             return Ok(None);
         };
         if controller_of(&pod.metadata).is_some() && (owner_key::<Job>(&pod.metadata).is_none() || self.counts(&pod)) {

@@ -1,20 +1,19 @@
-//! ReplicaSets: as many pods as asked for.
+//! ReplicaSets: as many pods as asked for. ReplicationControllers run the same code, through [`Replicated`].
 mod status;
 
-use crate::common::expectations::Expectations;
-use crate::common::owner::{claim_all, owner_key};
-use crate::common::pod_control::{PodControl, namespace_terminating, pod_from_template, slow_start};
-use crate::common::pods::{is_active, is_terminal, is_terminating, next_available};
+use crate::common::owned::{Look, Owned, Owner, Reconcile};
+use crate::common::owner::controller_of;
+use crate::common::pod_control::pod_from_template;
+use crate::common::pods::{is_active, is_terminating, next_available};
 use crate::common::ranking::pods_to_delete;
-use crate::common::status::write_status;
-use crate::common::{Context, Error, Outcome, key, owner};
-use futures::future::join_all;
-use k8s_openapi::api::apps::v1::ReplicaSet;
+use crate::common::{Context, Outcome};
+use k8s_openapi::api::apps::v1::{ReplicaSet, ReplicaSetStatus};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::informer::OWNER_INDEX;
-use keelson_client::{Api, Event, Store, WorkQueue};
 use keelson_machinery::labels::Selector;
+use serde::Serialize;
+use std::borrow::Cow;
 use std::sync::Arc;
 
 pub const NAME: &str = "replicaset-controller";
@@ -23,218 +22,105 @@ pub const ACCOUNT: &str = "replicaset-controller";
 /// Pods created or deleted in one reconcile (upstream `BurstReplicas`).
 const BURST_PODS_MAX: usize = 500;
 
-struct Controller {
-    ctx: Context,
-    sets: Store<ReplicaSet>,
-    pods: Store<Pod>,
-    queue: WorkQueue<String>,
-    expectations: Expectations,
-    control: PodControl,
+/// A kind that behaves as a ReplicaSet.
+pub trait Replicated: Owner<Child = Pod> {
+    /// The kind's own status.
+    type Status: Serialize + Send;
+    /// Its metadata, spec and conditions as those of a ReplicaSet.
+    fn as_replica_set(&self) -> Cow<'_, ReplicaSet>;
+    /// Converts a ReplicaSet's status to its own.
+    fn status_from(status: ReplicaSetStatus) -> Self::Status;
+    /// Where it keeps its status.
+    fn status_mut(&mut self) -> &mut Option<Self::Status>;
+}
+
+impl Owner for ReplicaSet {
+    type Child = Pod;
+
+    fn selector(&self) -> Option<Selector> {
+        Selector::from_structured(&self.spec.as_ref()?.selector).ok()
+    }
+}
+
+impl Replicated for ReplicaSet {
+    type Status = ReplicaSetStatus;
+
+    fn as_replica_set(&self) -> Cow<'_, ReplicaSet> {
+        Cow::Borrowed(self)
+    }
+    fn status_from(status: ReplicaSetStatus) -> ReplicaSetStatus {
+        status
+    }
+    fn status_mut(&mut self) -> &mut Option<ReplicaSetStatus> {
+        &mut self.status
+    }
+}
+
+struct Controller<R: Replicated> {
+    frame: Arc<Owned<R>>,
 }
 
 pub async fn run(ctx: Context) {
-    let sets = ctx.factory.informer::<ReplicaSet>();
-    let pods = ctx.factory.informer::<Pod>();
-    let c = Arc::new(Controller {
-        sets: sets.store(),
-        pods: pods.store(),
-        queue: WorkQueue::new("replicaset"),
-        expectations: Expectations::default(),
-        control: PodControl {
-            client: ctx.client.clone(),
-            events: ctx.events.clone(),
-        },
-        ctx: ctx.clone(),
-    });
-    owner::index_orphans(&c.pods);
-    let q = c.queue.clone();
-    sets.on_event(move |e| q.add(key(&e.object().metadata)));
-    let h = c.clone();
-    pods.on_event(move |e| h.on_pod(e));
-    sets.wait_synced().await;
-    pods.wait_synced().await;
-    let queue = c.queue.clone();
-    ctx.work(&queue, move |k| {
-        let c = c.clone();
-        async move { c.reconcile(&k).await }
-    })
-    .await;
+    replicate::<ReplicaSet>(ctx, "replicaset").await;
 }
 
-impl Controller {
-    fn on_pod(&self, event: &Event<Pod>) {
-        match event {
-            Event::Added(p) if p.metadata.deletion_timestamp.is_none() => match owner_key::<ReplicaSet>(&p.metadata) {
-                Some(k) => {
-                    self.expectations.creation_observed(&k);
-                    self.queue.add(k);
-                }
-                None => self.enqueue_adopters(p),
-            },
-            Event::Added(p) => self.pod_leaves(p),
-            Event::Updated(old, new) => {
-                let (was, is) = (
-                    owner_key::<ReplicaSet>(&old.metadata),
-                    owner_key::<ReplicaSet>(&new.metadata),
-                );
-                if was != is
-                    && let Some(k) = was
-                {
-                    self.queue.add(k);
-                }
-                if new.metadata.deletion_timestamp.is_some() {
-                    self.pod_leaves(new);
-                } else if let Some(k) = is {
-                    self.queue.add(k);
-                } else if old.metadata.labels != new.metadata.labels || owner::controller_of(&old.metadata).is_some() {
-                    self.enqueue_adopters(new);
-                }
-            }
-            Event::Deleted(p) => self.pod_leaves(p),
-        }
-    }
+/// Runs the controller of kind `R`, with a workqueue named `queue`.
+pub async fn replicate<R: Replicated>(ctx: Context, queue: &'static str) {
+    let frame = Owned::<R>::start(ctx, queue).await;
+    frame.clone().run(Arc::new(Controller { frame })).await;
+}
 
-    fn pod_leaves(&self, pod: &Pod) {
-        if let Some(k) = owner_key::<ReplicaSet>(&pod.metadata) {
-            self.expectations.deletion_observed(&k, &key(&pod.metadata));
-            self.queue.add(k);
-        }
-    }
-
-    /// An orphan is of interest to every set that selects it.
-    fn enqueue_adopters(&self, pod: &Pod) {
-        if owner::controller_of(&pod.metadata).is_some() {
-            return;
-        }
-        for rs in self
-            .sets
-            .list_namespace(pod.metadata.namespace.as_deref().unwrap_or_default())
-        {
-            if selector_of(&rs).is_some_and(|s| !s.is_empty() && s.matches_map(pod.metadata.labels.as_ref())) {
-                self.queue.add(key(&rs.metadata));
-            }
-        }
-    }
-
-    async fn reconcile(&self, k: &str) -> Outcome {
-        let Some(rs) = self.sets.get(k) else {
-            self.expectations.forget(k);
-            return Ok(None);
-        };
-        let Some(selector) = selector_of(&rs) else {
-            return Err(Error::Other(format!("{k}: invalid selector")));
-        };
-        let waits = self.expectations.pending(k);
-        let namespace = rs.metadata.namespace.as_deref().unwrap_or_default();
-        let active = self.claim(&rs, &selector, namespace).await?;
+impl<R: Replicated> Reconcile<R> for Controller<R> {
+    async fn reconcile(&self, look: &Look<R>) -> Outcome {
+        let rs = look.owner.as_replica_set();
+        let (active, inactive): (Vec<_>, Vec<_>) = self.frame.candidates(look).into_iter().partition(|p| is_active(p));
+        let active = self.frame.claim_among(look, active).await?;
         let mut failure = None;
-        if waits.is_none() && rs.metadata.deletion_timestamp.is_none() {
-            failure = self.manage(k, &rs, &active).await.err();
+        if look.expectations_met && rs.metadata.deletion_timestamp.is_none() {
+            failure = self.manage(&look.owner, &rs, &active).await;
         }
         let now = Timestamp::now();
-        let uid = rs.metadata.uid.as_deref().unwrap_or_default();
-        let terminating = self.pods.by_index(OWNER_INDEX, uid);
-        let terminating = terminating
-            .iter()
-            .filter(|p| is_terminating(p) && selector.matches_map(p.metadata.labels.as_ref()))
-            .count();
+        let own =
+            |p: &Pod| controller_of(&p.metadata).is_some() && look.selector.matches_map(p.metadata.labels.as_ref());
+        let terminating = inactive.iter().filter(|p| is_terminating(p) && own(p)).count();
         let failed = failure.as_ref().map(ToString::to_string);
-        let new = status::calculate(&rs, &active, terminating, failed, now);
-        let api = Api::<ReplicaSet>::namespaced(self.ctx.client.clone(), namespace);
-        write_status(&api, &*rs, |r| &mut r.status, new).await?;
+        let status = R::status_from(status::calculate(&rs, &active, terminating, failed, now));
+        self.frame.write_status(&look.owner, R::status_mut, status).await?;
         if let Some(e) = failure {
             return Err(e.into());
         }
-        let min_ready = rs.spec.as_ref().and_then(|s| s.min_ready_seconds).unwrap_or(0);
-        let by_time = (min_ready > 0)
-            .then(|| next_available(active.iter().map(|p| &**p), min_ready, now))
-            .flatten();
-        Ok(by_time.into_iter().chain(waits).min())
+        let min_ready = rs.spec.as_ref().and_then(|s| s.min_ready_seconds).filter(|s| *s > 0);
+        Ok(min_ready.and_then(|seconds| next_available(active.iter().map(|p| &**p), seconds, now)))
     }
+}
 
-    /// The active pods that the set controls, after adoption and release.
-    async fn claim(&self, rs: &ReplicaSet, selector: &Selector, namespace: &str) -> Result<Vec<Arc<Pod>>, Error> {
-        let mut candidates = owner::candidates(&self.pods, &rs.metadata, selector);
-        candidates.retain(|p| is_active(p));
-        let sets = Api::<ReplicaSet>::namespaced(self.ctx.client.clone(), namespace);
-        let pods = Api::<Pod>::namespaced(self.ctx.client.clone(), namespace);
-        claim_all(rs, selector, candidates, None, &sets, &pods).await
-    }
-
-    async fn manage(&self, k: &str, rs: &ReplicaSet, active: &[Arc<Pod>]) -> Result<(), keelson_client::Error> {
-        let want = replicas(rs);
-        if active.len() < want {
-            let count = (want - active.len()).min(BURST_PODS_MAX);
-            let Some(template) = rs.spec.as_ref().and_then(|s| s.template.as_ref()) else {
-                return Ok(());
-            };
-            let pod = pod_from_template(rs, template);
-            self.expectations.expect_creations(k, count);
-            let (done, failure) = slow_start(count, |_| async {
-                match self.control.create(rs, &pod).await {
-                    Err(e) if namespace_terminating(&e) => {
-                        // No event will come for it; nothing is wrong either.
-                        self.expectations.creation_observed(k);
-                        Ok(())
-                    }
-                    other => other.map(|_| ()),
-                }
-            })
-            .await;
-            for _ in done..count {
-                self.expectations.creation_observed(k);
-            }
-            return failure.map_or(Ok(()), Err);
+impl<R: Replicated> Controller<R> {
+    /// Creates the pods that are missing or deletes the surplus, and returns what failed.
+    async fn manage(&self, owner: &R, rs: &ReplicaSet, active: &[Arc<Pod>]) -> Option<keelson_client::Error> {
+        let spec = rs.spec.as_ref()?;
+        let wanted = usize::try_from(spec.replicas.unwrap_or(1)).unwrap_or(0);
+        let count = wanted.abs_diff(active.len()).min(BURST_PODS_MAX);
+        if count == 0 {
+            None
+        } else if active.len() < wanted {
+            let pod = pod_from_template(owner, spec.template.as_ref()?);
+            self.frame.pods(owner).create(&vec![&pod; count]).await.1
+        } else {
+            let victims = pods_to_delete(active.to_vec(), &self.related(owner), count, Timestamp::now());
+            self.frame.pods(owner).delete(&victims).await.1
         }
-        let surplus = (active.len() - want).min(BURST_PODS_MAX);
-        if surplus == 0 {
-            return Ok(());
-        }
-        let victims = pods_to_delete(active.to_vec(), &self.related(rs), surplus, Timestamp::now());
-        self.expectations
-            .expect_deletions(k, victims.iter().map(|p| key(&p.metadata)));
-        let results = join_all(victims.iter().map(|p| async move {
-            let r = self.control.delete(rs, p).await;
-            if r.is_err() {
-                self.expectations.deletion_observed(k, &key(&p.metadata));
-            }
-            r
-        }))
-        .await;
-        results
-            .into_iter()
-            .filter_map(Result::err)
-            .find(|e| !e.is_not_found())
-            .map_or(Ok(()), Err)
     }
 
     /// Active pods of all sets with the same owner, for the ranking of what to delete.
-    fn related(&self, rs: &ReplicaSet) -> Vec<Arc<Pod>> {
-        let own = || {
-            self.pods
-                .by_index(OWNER_INDEX, rs.metadata.uid.as_deref().unwrap_or_default())
+    fn related(&self, set: &R) -> Vec<Arc<Pod>> {
+        let mut pods = match controller_of(set.metadata()) {
+            Some(owner) => {
+                let siblings = self.frame.owners.by_index(OWNER_INDEX, &owner.uid);
+                siblings.iter().flat_map(|s| self.frame.controlled_by(s)).collect()
+            }
+            None => self.frame.controlled_by(set),
         };
-        let pods: Vec<_> = match owner::controller_of(&rs.metadata) {
-            Some(r) => self
-                .sets
-                .by_index(OWNER_INDEX, &r.uid)
-                .iter()
-                .flat_map(|s| {
-                    self.pods
-                        .by_index(OWNER_INDEX, s.metadata.uid.as_deref().unwrap_or_default())
-                })
-                .collect(),
-            None => own(),
-        };
-        pods.into_iter().filter(|p| !is_terminal(p) && is_active(p)).collect()
+        pods.retain(|p| is_active(p));
+        pods
     }
-}
-
-fn replicas(rs: &ReplicaSet) -> usize {
-    let n = rs.spec.as_ref().and_then(|s| s.replicas).unwrap_or(1);
-    usize::try_from(n).unwrap_or(0)
-}
-
-fn selector_of(rs: &ReplicaSet) -> Option<Selector> {
-    Selector::from_structured(&rs.spec.as_ref()?.selector).ok()
 }

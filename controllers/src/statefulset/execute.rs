@@ -1,0 +1,119 @@
+//! Makes the writes of a plan, and records them as events of the set.
+use super::identity::{Ordinal, new_pod, pod_name};
+use super::plan::{Plan, Source, Step, Task};
+use super::revisions::Revisions;
+use super::spec;
+use crate::common::Error;
+use crate::common::history::{name_of, template_of};
+use crate::common::owned::Owned;
+use crate::common::pod_control::{delete_pod, namespace_terminating, slow_start};
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use keelson_client::events::object_ref;
+use keelson_client::{Patch, PatchParams};
+
+type Answer = Result<(), keelson_client::Error>;
+
+/// Writes on behalf of one set.
+pub struct Executor<'a> {
+    pub frame: &'a Owned<StatefulSet>,
+    pub set: &'a StatefulSet,
+    pub revisions: &'a Revisions,
+}
+
+impl Executor<'_> {
+    /// Runs the stages of `plan` until one fails.
+    pub async fn execute(&self, plan: &Plan) -> Result<(), Error> {
+        for (reason, message) in &plan.warnings {
+            self.event("Warning", reason, message.clone());
+        }
+        for stage in &plan.stages {
+            if let (_, Some(failure)) = slow_start(stage.len(), |i| self.run(&stage[i])).await {
+                return Err(failure);
+            }
+        }
+        Ok(())
+    }
+
+    async fn run(&self, (ordinal, steps): &Task) -> Result<(), Error> {
+        let (pods, name) = (self.frame.api::<Pod>(self.set), pod_name(self.set, *ordinal));
+        for step in steps {
+            match step {
+                Step::CreateClaim(claim) => self.create_claim(&name, claim).await?,
+                Step::UpdateClaim(claim) => {
+                    let claim_name = claim.metadata.name.as_deref().unwrap_or_default();
+                    let answer = self.frame.api(self.set).replace(claim_name, &**claim).await;
+                    self.record("Update", &name, answer.map(drop))?;
+                }
+                Step::CreatePod(source) => {
+                    let pod = self.pod(*ordinal, *source)?;
+                    self.record("Create", &name, pods.create(&pod).await.map(drop))?;
+                }
+                Step::PatchPod(patch) => {
+                    let answer = pods
+                        .patch(&name, &PatchParams::default(), &Patch::Merge(patch.clone()))
+                        .await;
+                    self.record("Update", &name, answer.map(drop))?;
+                }
+                Step::DeletePod(pod) => match delete_pod(&pods, pod).await {
+                    Ok(false) => {}
+                    answer => self.record("Delete", &name, answer.map(drop))?,
+                },
+            }
+        }
+        Ok(())
+    }
+
+    fn pod(&self, ordinal: Ordinal, source: Source) -> Result<Pod, Error> {
+        let (current, update) = (&self.revisions.current, name_of(&self.revisions.update));
+        Ok(match source {
+            Source::Current if name_of(current) != update => {
+                new_pod(self.set, ordinal, name_of(current), &template_of(current)?)
+            }
+            _ => new_pod(self.set, ordinal, update, &spec(self.set).template),
+        })
+    }
+
+    async fn create_claim(&self, pod: &str, claim: &PersistentVolumeClaim) -> Result<(), Error> {
+        let (name, set) = (claim.metadata.name.as_deref().unwrap_or_default(), self.set_name());
+        if let Err(e) = self.frame.api(self.set).create(claim).await {
+            return Err(self.failed("Create", &format!("Claim {name} for Pod {pod}"), e));
+        }
+        self.event(
+            "Normal",
+            "SuccessfulCreate",
+            format!("Create Claim {name} Pod {pod} in StatefulSet {set} success"),
+        );
+        Ok(())
+    }
+
+    fn record(&self, verb: &str, pod: &str, answer: Answer) -> Result<(), Error> {
+        answer.map_err(|e| self.failed(verb, &format!("Pod {pod}"), e))?;
+        let message = format!("{verb} Pod {pod} in StatefulSet {} successful", self.set_name());
+        self.event("Normal", &format!("Successful{verb}"), message);
+        Ok(())
+    }
+
+    fn failed(&self, verb: &str, what: &str, error: keelson_client::Error) -> Error {
+        // Names are fixed, so the server refuses what a cache that is behind would create twice.
+        if error.is_already_exists() || error.is_conflict() {
+            return Error::Behind;
+        }
+        if !namespace_terminating(&error) {
+            let message = format!("{verb} {what} in StatefulSet {} failed error: {error}", self.set_name());
+            self.event("Warning", &format!("Failed{verb}"), message);
+        }
+        error.into()
+    }
+
+    fn set_name(&self) -> &str {
+        self.set.metadata.name.as_deref().unwrap_or_default()
+    }
+
+    fn event(&self, kind: &str, reason: &str, message: String) {
+        self.frame
+            .ctx
+            .events
+            .event(&object_ref(self.set), kind, reason, message);
+    }
+}
