@@ -44,7 +44,11 @@ pub(crate) async fn connection(
     let serving = tls.serving();
     let acceptor = tokio_rustls::TlsAcceptor::from(serving.config.clone());
     let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
-    let caller = tls.caller(&serving, stream.get_ref().1.peer_certificates());
+    let chain = stream.get_ref().1.peer_certificates();
+    if let Some(left) = chain.and_then(|c| crate::auth::x509::seconds_left(c.first()?)) {
+        api.metrics.certificate_seconds.observe(left);
+    }
+    let caller = serving.caller(tls.front_proxy.as_ref(), chain);
     let (peer, proxy) = (Arc::new(Peer(caller.user)), caller.proxy);
     let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
         let named = proxy.as_ref().and_then(|p| p.take_user(request.headers_mut()));

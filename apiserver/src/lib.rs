@@ -27,6 +27,6 @@ pub mod streaming;
 mod connection;
 mod options;
 mod server;
-mod tls;
+pub mod tls;
 pub use options::{Access, Limits, Options};
 pub use server::Server;

@@ -125,6 +125,11 @@ impl Server {
         })
     }
 
+    /// Serves the metrics of another component of this process at `/metrics?component=<name>`.
+    pub fn serve_metrics_of(&self, name: &'static str, registry: keelson_metrics::Registry) {
+        self.api.metrics.components.lock().insert(name, registry);
+    }
+
     pub fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }

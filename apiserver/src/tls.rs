@@ -10,10 +10,12 @@ use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use std::sync::Arc;
 
+type Verifier = Arc<dyn ClientCertVerifier>;
+
 /// What holds for new connections; files that have changed are in force from the next one on.
-pub struct Tls {
+pub(crate) struct Tls {
     files: Watched<Arc<Serving>>,
-    front_proxy: Option<Arc<FrontProxy>>,
+    pub front_proxy: Option<Arc<FrontProxy>>,
 }
 
 /// One state of the files.
@@ -21,7 +23,7 @@ pub struct Serving {
     pub config: Arc<ServerConfig>,
     /// Where proxies have an authority of their own: one verifier for users, one for proxies. Else the connection's
     /// verifier has said all.
-    verifiers: Option<[Arc<dyn ClientCertVerifier>; 2]>,
+    verifiers: Option<(Option<Verifier>, Verifier)>,
 }
 
 /// Who is at the other end of a connection.
@@ -50,7 +52,10 @@ impl Tls {
                 .zip(&names)
                 .map(|(pem, name)| File { pem, name })
                 .collect();
-            serving(&files).map(Arc::new)
+            let [cert, key, users, proxies @ ..] = &files[..] else {
+                return Err("a certificate, a key and an authority are needed".to_owned());
+            };
+            Serving::new(cert, key, Some(users), proxies.first()).map(Arc::new)
         };
         Ok(Tls {
             files: Watched::open(paths, parse)?,
@@ -61,36 +66,12 @@ impl Tls {
     pub fn serving(&self) -> Arc<Serving> {
         Arc::clone(&self.files.latest())
     }
-
-    /// Who showed this chain, which the handshake under `serving` has accepted.
-    pub fn caller(&self, serving: &Serving, chain: Option<&[CertificateDer<'_>]>) -> Caller {
-        let Some((end, rest)) = chain.and_then(<[_]>::split_first) else {
-            return Caller::default();
-        };
-        let Some([users, proxies]) = &serving.verifiers else {
-            return Caller {
-                user: x509::user_of(end),
-                proxy: None,
-            };
-        };
-        let signed_for = |v: &Arc<dyn ClientCertVerifier>| v.verify_client_cert(end, rest, UnixTime::now()).is_ok();
-        let named = x509::user_of(end);
-        let trusted = |p: &&Arc<FrontProxy>| named.as_ref().is_some_and(|n| p.trusts(&n.name));
-        Caller {
-            proxy: self
-                .front_proxy
-                .as_ref()
-                .filter(trusted)
-                .filter(|_| signed_for(proxies))
-                .cloned(),
-            user: named.clone().filter(|_| signed_for(users)),
-        }
-    }
 }
 
-struct File<'a> {
-    pem: &'a [u8],
-    name: &'a str,
+/// PEM text, and what errors call it.
+pub struct File<'a> {
+    pub pem: &'a [u8],
+    pub name: &'a str,
 }
 
 impl File<'_> {
@@ -102,7 +83,7 @@ impl File<'_> {
 }
 
 /// Certificates are optional: tokens and anonymous requests come without.
-fn verifier(authorities: &[&File<'_>]) -> Result<Arc<dyn ClientCertVerifier>, String> {
+fn verifier(authorities: &[&File<'_>]) -> Result<Verifier, String> {
     let mut roots = RootCertStore::empty();
     for file in authorities {
         for c in file.certificates()? {
@@ -121,28 +102,53 @@ fn verifier(authorities: &[&File<'_>]) -> Result<Arc<dyn ClientCertVerifier>, St
         })
 }
 
-/// The files are the server's certificate and key, the authority of users and, if there is one, that of proxies.
-fn serving(files: &[File<'_>]) -> Result<Serving, String> {
-    let [cert, key, users, proxies @ ..] = files else {
-        return Err("a certificate, a key and an authority are needed".to_owned());
-    };
-    let (all, verifiers) = match proxies.first() {
-        None => (verifier(&[users])?, None),
-        Some(proxies) => (
-            verifier(&[users, proxies])?,
-            Some([verifier(&[users])?, verifier(&[proxies])?]),
-        ),
-    };
-    let secret = PrivateKeyDer::from_pem_slice(key.pem).map_err(|e| format!("read {}: {e}", key.name))?;
-    let mut config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .map_err(|e| format!("choose TLS versions: {e}"))?
-        .with_client_cert_verifier(all)
-        .with_single_cert(cert.certificates()?, secret)
-        .map_err(|e| format!("use {}: {e}", cert.name))?;
-    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    Ok(Serving {
-        config: Arc::new(config),
-        verifiers,
-    })
+impl Serving {
+    /// From the server's certificate and key, and the authorities of users and of proxies where there are such.
+    pub fn new(
+        cert: &File<'_>,
+        key: &File<'_>,
+        users: Option<&File<'_>>,
+        proxies: Option<&File<'_>>,
+    ) -> Result<Self, String> {
+        let of_users = users.map(|users| verifier(&[users])).transpose()?;
+        let (all, verifiers) = match proxies {
+            None => (of_users.unwrap_or_else(WebPkiClientVerifier::no_client_auth), None),
+            Some(proxies) => {
+                let both: Vec<_> = users.into_iter().chain([proxies]).collect();
+                (verifier(&both)?, Some((of_users, verifier(&[proxies])?)))
+            }
+        };
+        let secret = PrivateKeyDer::from_pem_slice(key.pem).map_err(|e| format!("read {}: {e}", key.name))?;
+        let mut config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .map_err(|e| format!("choose TLS versions: {e}"))?
+            .with_client_cert_verifier(all)
+            .with_single_cert(cert.certificates()?, secret)
+            .map_err(|e| format!("use {}: {e}", cert.name))?;
+        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        Ok(Serving {
+            config: Arc::new(config),
+            verifiers,
+        })
+    }
+
+    /// Who showed this chain, which a handshake under this configuration has accepted.
+    pub fn caller(&self, front_proxy: Option<&Arc<FrontProxy>>, chain: Option<&[CertificateDer<'_>]>) -> Caller {
+        let Some((end, rest)) = chain.and_then(<[_]>::split_first) else {
+            return Caller::default();
+        };
+        let Some((users, proxies)) = &self.verifiers else {
+            return Caller {
+                user: x509::user_of(end),
+                proxy: None,
+            };
+        };
+        let signed_for = |v: &Verifier| v.verify_client_cert(end, rest, UnixTime::now()).is_ok();
+        let named = x509::user_of(end);
+        let trusted = |p: &&Arc<FrontProxy>| named.as_ref().is_some_and(|n| p.trusts(&n.name));
+        Caller {
+            proxy: front_proxy.filter(trusted).filter(|_| signed_for(proxies)).cloned(),
+            user: named.clone().filter(|_| users.as_ref().is_some_and(signed_for)),
+        }
+    }
 }

@@ -11,8 +11,10 @@ use crate::{addons, containerd, network, status};
 use k8s_openapi::api::core::v1::Node;
 use keelson_apiserver as apiserver;
 use keelson_apiserver::auth::front_proxy::FrontProxy;
+use keelson_apiserver::endpoints::component_registry;
 use keelson_client::{Api, Client, Transport};
 use keelson_kvstore as kvstore;
+use keelson_metrics::Registry;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::pem::PemObject;
@@ -29,6 +31,8 @@ use tokio_util::sync::CancellationToken;
 /// RocksDB's block cache, bytes: small, since the API server's watch caches sit above it.
 const STORE_CACHE_BYTES: usize = 8 << 20;
 const CLUSTER_DOMAIN: &str = "cluster.local";
+/// The label `host` of requests that reach the API server by a function call.
+const IN_PROCESS: &str = "in-process";
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a dead containerd is looked for. It is a separate process that may outlive us, so no wait on it
 /// is possible after a restart.
@@ -109,16 +113,25 @@ pub async fn start(layout: &Layout, state: &State, keys: &Pki) -> Cluster {
         "keelson",
     );
 
-    storage_and_api(&supervisor, &current, layout, state, keys);
-    controllers(&supervisor, &current, keys);
+    let (of_controllers, of_scheduler) = (component_registry(), component_registry());
+    let metrics = [
+        ("kube-controller-manager", of_controllers.clone()),
+        ("kube-scheduler", of_scheduler.clone()),
+    ];
+    storage_and_api(&supervisor, &current, layout, state, keys, metrics);
+    controllers(&supervisor, &current, keys, of_controllers);
     let scheduler = client(
         Switch::transport(&current, "system:kube-scheduler", &[]),
         "kube-scheduler",
     );
     supervisor.keep("scheduler", move |stop| {
-        let c = scheduler.clone();
+        let c = scheduler.clone().measured(&of_scheduler, IN_PROCESS);
+        let options = keelson_scheduler::Options {
+            metrics: of_scheduler.clone(),
+            ..Default::default()
+        };
         async move {
-            keelson_scheduler::run(Default::default(), c, stop)
+            keelson_scheduler::run(options, c, stop)
                 .await
                 .context(|| "run the scheduler")
         }
@@ -157,7 +170,14 @@ pub async fn start(layout: &Layout, state: &State, keys: &Pki) -> Cluster {
 
 /// The datastore and, on it, the API server: a store that fails takes the server with it, a server that fails
 /// leaves the store.
-fn storage_and_api(supervisor: &Supervisor, current: &Arc<Current>, layout: &Layout, state: &State, keys: &Pki) {
+fn storage_and_api(
+    supervisor: &Supervisor,
+    current: &Arc<Current>,
+    layout: &Layout,
+    state: &State,
+    keys: &Pki,
+    metrics: [(&'static str, Registry); 2],
+) {
     let (kv, kv_seen) = watch::channel::<Option<kvstore::Kv>>(None);
     let kv = Arc::new(kv);
     let (pair, ca) = (keys.pair("etcd-server"), keys.etcd_ca());
@@ -220,6 +240,7 @@ fn storage_and_api(supervisor: &Supervisor, current: &Arc<Current>, layout: &Lay
     let current = current.clone();
     supervisor.keep("apiserver", move |stop| {
         let (options, current, mut kv) = (options.clone(), current.clone(), kv_seen.clone());
+        let metrics = metrics.clone();
         async move {
             let store = tokio::select! {
                 store = kv.wait_for(Option::is_some) => store.context(|| "wait for the datastore")?.clone(),
@@ -232,6 +253,9 @@ fn storage_and_api(supervisor: &Supervisor, current: &Arc<Current>, layout: &Lay
             let server = apiserver::Server::start(options, storage)
                 .await
                 .context(|| "start the API server")?;
+            for (name, registry) in metrics {
+                server.serve_metrics_of(name, registry);
+            }
             let server = Arc::new(server);
             current.send_replace(Some(server.clone()));
             let gone = tokio::select! {
@@ -249,13 +273,14 @@ fn storage_and_api(supervisor: &Supervisor, current: &Arc<Current>, layout: &Lay
     });
 }
 
-fn controllers(supervisor: &Supervisor, current: &Arc<Current>, keys: &Pki) {
+fn controllers(supervisor: &Supervisor, current: &Arc<Current>, keys: &Pki, metrics: Registry) {
     let (current, ca) = (current.clone(), keys.ca());
     supervisor.keep("controller-manager", move |stop| {
-        let (current, ca) = (current.clone(), ca.clone());
+        let (current, ca, metrics) = (current.clone(), ca.clone(), metrics.clone());
         async move {
             let root_ca_pem = std::fs::read_to_string(&ca).context(|| format!("read {}", ca.display()))?;
             let options = keelson_controllers::Options {
+                metrics: metrics.clone(),
                 root_ca_pem,
                 ..Default::default()
             };
@@ -266,7 +291,7 @@ fn controllers(supervisor: &Supervisor, current: &Arc<Current>, keys: &Pki) {
                     Switch::service_account(&current, name)
                 };
                 // Upstream's controllers are one program: tools know the fields that it owns by its name.
-                client(transport, "kube-controller-manager")
+                client(transport, "kube-controller-manager").measured(&metrics, IN_PROCESS)
             };
             keelson_controllers::run(options, client_for, stop)
                 .await

@@ -10,6 +10,7 @@ use std::process::Command;
 const ARROWS: &[(&str, &[&str])] = &[
     ("keelson-proto", &[]),
     ("keelson-net", &[]),
+    ("keelson-metrics", &[]),
     ("keelson-wal", &["keelson-bugs"]),
     ("keelson-mvcc", &["keelson-bugs", "keelson-proto"]),
     (
@@ -21,6 +22,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         "keelson-kvstore",
         &[
             "keelson-bugs",
+            "keelson-metrics",
             "keelson-net",
             "keelson-proto",
             "keelson-wal",
@@ -57,7 +59,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("keelson-cron", &["keelson-machinery"]),
     ("keelson-pods", &["keelson-machinery"]),
     ("keelson-cel", &["keelson-machinery"]),
-    ("keelson-client", &["keelson-machinery"]),
+    ("keelson-client", &["keelson-metrics", "keelson-machinery"]),
     (
         "keelson-apiserver",
         &[
@@ -67,6 +69,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "keelson-pods",
             "keelson-cel",
             "keelson-client",
+            "keelson-metrics",
             "keelson-net",
             "keelson-kvstore",
             "keelson-proto",
@@ -74,11 +77,17 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     (
         "keelson-controllers",
-        &["keelson-cron", "keelson-pods", "keelson-machinery", "keelson-client"],
+        &[
+            "keelson-metrics",
+            "keelson-cron",
+            "keelson-pods",
+            "keelson-machinery",
+            "keelson-client",
+        ],
     ),
     (
         "keelson-scheduler",
-        &["keelson-pods", "keelson-machinery", "keelson-client"],
+        &["keelson-metrics", "keelson-pods", "keelson-machinery", "keelson-client"],
     ),
     (
         "keelson-kubelet",

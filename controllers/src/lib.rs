@@ -8,7 +8,7 @@
 //! exists only where a deadline does; the pure core of each controller takes objects and gives back
 //! decisions, so that tests need no server.
 //!
-//! Entry points: [`Options`], [`run`]. A crash or a cancel leaves at worst objects created but not yet
+//! Entry points: [`Options`], [`run`], [`CONTROLLERS`]. A crash or a cancel leaves at worst objects created but not yet
 //! counted in a status: the next start reads everything again and continues.
 
 mod common;
@@ -30,14 +30,19 @@ mod replicationcontroller;
 mod rootca;
 mod serviceaccount;
 mod statefulset;
+mod table;
 mod tainteviction;
 mod ttlafterfinished;
 
 pub use options::Options;
+pub use table::{CONTROLLERS, Controller};
 
 use futures::future::BoxFuture;
 use keelson_client::Client;
 use tokio_util::sync::CancellationToken;
+
+/// The manager's own identity, which the shared informers and the Lease use.
+pub const MANAGER: &str = "kube-controller-manager";
 
 /// What ends the controller manager before its stop token does.
 #[derive(Debug, thiserror::Error)]
@@ -46,8 +51,6 @@ pub enum Error {
     Options(String),
     #[error("leader election lost")]
     LeadershipLost,
-    #[error("controller {0} ended unexpectedly")]
-    ControllerEnded(&'static str),
 }
 
 /// Runs the controllers until `stop`.

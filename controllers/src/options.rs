@@ -1,23 +1,25 @@
+//! Settings of the controller manager.
+use crate::{CONTROLLERS, Controller};
+use keelson_client::leader::LeaderElection;
+use keelson_metrics::Registry;
+use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// Default number of workers per controller; upstream uses 5 for most of its controllers.
-pub const CONCURRENT_SYNCS: usize = 5;
 
 /// Settings of the controller manager; the defaults are those of kube-controller-manager.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Wait for the Lease `kube-system/kube-controller-manager` before doing anything.
-    pub leader_elect: bool,
-    /// Holder identity in the Lease; must differ between processes.
-    pub identity: String,
+    /// Wait for this Lease before doing anything.
+    pub leader_election: Option<LeaderElection>,
+    /// Where the controllers report their metrics.
+    pub metrics: Registry,
     /// Names of controllers to run, in the syntax of `--controllers`: `*` is all, `-name` leaves one out.
     pub controllers: Vec<String>,
     /// Pod network, e.g. `10.244.0.0/16`; when set, nodes without a `spec.podCIDR` get a /24 of it.
     pub cluster_cidr: Option<String>,
     /// PEM bundle published as ConfigMap `kube-root-ca.crt` in every namespace; empty publishes nothing.
     pub root_ca_pem: String,
-    /// Workers per controller.
-    pub concurrent_syncs: usize,
+    /// Workers by name of controller, where they differ from the table's.
+    pub workers: BTreeMap<&'static str, usize>,
     /// A node whose Lease and status are older than this is Unknown (`--node-monitor-grace-period`).
     pub node_monitor_grace_period: Duration,
     /// Terminated pods kept before pod GC deletes the oldest; 0 or less keeps all.
@@ -27,12 +29,12 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Self {
         Options {
-            leader_elect: false,
-            identity: String::new(),
+            leader_election: None,
+            metrics: Registry::default(),
             controllers: vec!["*".to_owned()],
             cluster_cidr: None,
             root_ca_pem: String::new(),
-            concurrent_syncs: CONCURRENT_SYNCS,
+            workers: BTreeMap::new(),
             node_monitor_grace_period: Duration::from_secs(50),
             terminated_pod_gc_threshold: 12_500,
         }
@@ -40,39 +42,79 @@ impl Default for Options {
 }
 
 impl Options {
-    /// Whether `name` is to run: an explicit entry wins over `*`.
-    pub fn enabled(&self, name: &str) -> bool {
-        for entry in &self.controllers {
-            if entry == name {
-                return true;
-            }
-            if entry.strip_prefix('-') == Some(name) {
-                return false;
+    /// Whether `controller` is selected: the first entry that names it wins over `*`.
+    pub fn enabled(&self, controller: &Controller) -> bool {
+        match self
+            .controllers
+            .iter()
+            .find(|entry| controller.is_called(name_in(entry)))
+        {
+            Some(entry) => !entry.starts_with('-'),
+            None => controller.on_by_default && self.controllers.iter().any(|entry| entry == "*"),
+        }
+    }
+
+    /// How many workers `controller` gets.
+    pub fn workers_of(&self, controller: &Controller) -> usize {
+        self.workers.get(controller.name).copied().unwrap_or(controller.workers)
+    }
+
+    /// Says what is wrong with these settings.
+    pub fn validate(&self) -> Result<(), String> {
+        for name in self
+            .controllers
+            .iter()
+            .filter(|entry| *entry != "*")
+            .map(|entry| name_in(entry))
+        {
+            if !CONTROLLERS.iter().any(|c| c.is_called(name)) {
+                return Err(format!("{name:?} is not in the list of known controllers"));
             }
         }
-        self.controllers.iter().any(|e| e == "*")
+        Ok(())
     }
+}
+
+fn name_in(entry: &str) -> &str {
+    entry.strip_prefix('-').unwrap_or(entry)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn options(list: &str) -> Options {
+        Options {
+            controllers: list.split(',').map(str::to_owned).collect(),
+            ..Options::default()
+        }
+    }
+
     #[test]
     fn an_explicit_entry_wins_over_the_star() {
-        let all = Options::default();
-        assert!(all.enabled("deployment-controller"));
-        let some = Options {
-            controllers: vec!["*".into(), "-job-controller".into()],
-            ..Options::default()
-        };
-        assert!(!some.enabled("job-controller"));
-        assert!(some.enabled("deployment-controller"));
-        let one = Options {
-            controllers: vec!["job-controller".into()],
-            ..Options::default()
-        };
-        assert!(one.enabled("job-controller"));
-        assert!(!one.enabled("deployment-controller"));
+        for (list, name, enabled) in [
+            ("*", "job", true),
+            ("*,-job-controller", "job", false),
+            ("*,-job", "job", false),
+            ("*,-job", "deployment", true),
+            ("job-controller", "job", true),
+            ("job", "deployment", false),
+            ("*", "tokencleaner", false),
+            ("*,tokencleaner", "tokencleaner", true),
+        ] {
+            let controller = CONTROLLERS.iter().find(|c| c.is_called(name)).unwrap();
+            assert_eq!(options(list).enabled(controller), enabled, "{name} in {list}");
+        }
+    }
+
+    #[test]
+    fn unknown_names_are_refused() {
+        assert_eq!(options("*,-route,bootstrapsigner").validate(), Ok(()));
+        assert!(
+            options("*,-jobs")
+                .validate()
+                .unwrap_err()
+                .starts_with("\"jobs\" is not")
+        );
     }
 }

@@ -13,6 +13,7 @@
 mod cache;
 mod config;
 pub mod framework;
+mod metrics;
 mod options;
 pub mod plugins;
 mod queue;
@@ -25,6 +26,7 @@ use config::Config;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use keelson_client::leader::Leadership;
 use keelson_client::{Api, Client, Informer, ListParams};
+use keelson_metrics::Registry;
 use queue::Queue;
 use report::Reporter;
 use scheduler::Scheduler;
@@ -66,12 +68,15 @@ async fn elect(options: Options, client: Client, stop: CancellationToken) -> Res
         );
     }
     let Some(election) = config.election.apply(options.leader_election)? else {
-        schedule(&config, client, Leadership::unopposed(stop)).await;
+        schedule(&config, &options.metrics, client, Leadership::unopposed(stop)).await;
         return Ok(());
     };
-    election
-        .run(client.clone(), stop.clone(), |lead| schedule(&config, client, lead))
-        .await;
+    let status = election.status_gauge(&options.metrics);
+    let work = |leadership| async {
+        let _leading = status.enter();
+        schedule(&config, &options.metrics, client.clone(), leadership).await;
+    };
+    election.run(client.clone(), stop.clone(), work).await;
     if stop.is_cancelled() {
         Ok(())
     } else {
@@ -79,7 +84,7 @@ async fn elect(options: Options, client: Client, stop: CancellationToken) -> Res
     }
 }
 
-async fn schedule(config: &Config, client: Client, leadership: Leadership) {
+async fn schedule(config: &Config, metrics: &Registry, client: Client, leadership: Leadership) {
     // Whatever ends this future ends its informers too.
     let stop = leadership.lost().child_token();
     let _end = stop.clone().drop_guard();
@@ -97,6 +102,7 @@ async fn schedule(config: &Config, client: Client, leadership: Leadership) {
         client.clone(),
         Reporter::new(client.clone(), name),
         leadership,
+        metrics,
     ));
     let nodes =
         Informer::new(Api::<Node>::all(client.clone()), ListParams::default()).with_transform(|n: &mut Node| {

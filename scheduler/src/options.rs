@@ -1,4 +1,5 @@
 use keelson_client::leader::LeaderElection;
+use keelson_metrics::Registry;
 use std::path::PathBuf;
 
 /// Settings of the scheduler; the defaults are those of kube-scheduler.
@@ -10,6 +11,8 @@ pub struct Options {
     pub leader_election: Option<LeaderElection>,
     /// A `kubescheduler.config.k8s.io/v1` KubeSchedulerConfiguration file.
     pub config: Option<PathBuf>,
+    /// Where the scheduler reports its metrics.
+    pub metrics: Registry,
 }
 
 impl Default for Options {
@@ -18,6 +21,7 @@ impl Default for Options {
             scheduler_name: "default-scheduler".to_owned(),
             leader_election: None,
             config: None,
+            metrics: Registry::default(),
         }
     }
 }

@@ -28,6 +28,9 @@ pub struct QueuedPod {
     pub refused_by: BTreeSet<&'static str>,
     /// When it came last, for the order among equals: a pod that found no node comes again, behind those that wait.
     pub since: Instant,
+    /// When its first and its latest attempt began.
+    pub first_popped: Instant,
+    pub popped: Instant,
     /// End of its last attempt, where backoff starts.
     tried: Option<Instant>,
     /// Set when the last attempt ended in an error rather than a refusal.
@@ -175,6 +178,8 @@ impl Queue {
             attempts: 0,
             refused_by: BTreeSet::new(),
             since: now,
+            first_popped: now,
+            popped: now,
             tried: None,
             failed: false,
         };
@@ -241,6 +246,10 @@ impl Queue {
         };
         let mut pod = self.entries.get(&key)?.pod.clone();
         self.leave(&key);
+        if pod.attempts == 0 {
+            pod.first_popped = now;
+        }
+        pod.popped = now;
         pod.attempts += 1;
         self.enter(key, pod.clone(), Part::InFlight);
         Some(pod)
@@ -339,6 +348,17 @@ impl Queue {
                 self.events.push(event);
             }
         }
+    }
+
+    /// How many pods wait in each part, by upstream's name of the part.
+    pub fn pending(&self) -> [(&'static str, usize); 4] {
+        let ungated = self.active.len() + self.backoff.len() + self.unschedulable.len() + self.in_flight;
+        [
+            ("active", self.active.len()),
+            ("backoff", self.backoff.len()),
+            ("unschedulable", self.unschedulable.len()),
+            ("gated", self.entries.len().saturating_sub(ungated)),
+        ]
     }
 
     /// Sizes of active, backoff, unschedulable and in flight.

@@ -3,11 +3,13 @@ use crate::cache::Cache;
 use crate::framework::profile::Failure;
 use crate::framework::types::{node_name, pod_key};
 use crate::framework::{ClusterEvent, CycleState, PodInfo, Profile, Snapshot};
+use crate::metrics::Metrics;
 use crate::queue::{Queue, QueuedPod};
 use crate::report::Reporter;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use keelson_client::leader::Leadership;
 use keelson_client::{Client, Event};
+use keelson_metrics::Registry;
 use keelson_pods::status::is_terminal;
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
@@ -23,7 +25,8 @@ const BINDINGS_IN_FLIGHT_MAX: usize = 256;
 pub struct Scheduler {
     profiles: HashMap<String, Arc<Profile>>,
     cache: Mutex<Cache>,
-    queue: Mutex<Queue>,
+    queue: Arc<Mutex<Queue>>,
+    metrics: Metrics,
     /// Rung whenever the queue may have something to pop.
     bell: Notify,
     client: Client,
@@ -47,11 +50,14 @@ impl Scheduler {
         client: Client,
         reporter: Reporter,
         leadership: Leadership,
+        registry: &Registry,
     ) -> Self {
+        let queue = Arc::new(Mutex::new(queue));
         Scheduler {
             profiles,
             cache: Mutex::default(),
-            queue: Mutex::new(queue),
+            metrics: Metrics::new(registry, &queue),
+            queue,
             bell: Notify::new(),
             client,
             reporter,
@@ -204,6 +210,7 @@ impl Scheduler {
                 .map_err(Failure::Error)
         });
         tracing::debug!(pod = %pod.info.key, took_us = began.elapsed().as_micros() as u64, ok = decision.is_ok(), "decided");
+        self.metrics.algorithm_seconds.observe_seconds(began.elapsed());
         match decision {
             Ok(node) => {
                 self.cache.lock().assume(pod.info.clone(), &node.name);
@@ -234,6 +241,7 @@ impl Scheduler {
         match bound {
             Ok(()) => {
                 self.queue.lock().done(&pod);
+                self.metrics.scheduled(&pod, scheduler_name(&pod.info.pod));
                 self.reporter.scheduled(&pod.info, node);
             }
             Err(e) => {
@@ -261,6 +269,8 @@ impl Scheduler {
             Failure::NoNodes => Some(BTreeSet::new()),
             Failure::Error(_) => None,
         };
+        let result = if refused_by.is_some() { "unschedulable" } else { "error" };
+        self.metrics.attempted(&pod, scheduler_name(&pod.info.pod), result);
         let hint = |p: &PodInfo, r: &BTreeSet<&'static str>, e: &ClusterEvent| self.hint(p, r, e);
         let waits = self.queue.lock().retry(&pod, refused_by, Instant::now(), &hint);
         if waits {

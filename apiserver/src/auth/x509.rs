@@ -26,6 +26,12 @@ pub fn user_of(der: &[u8]) -> Option<UserInfo> {
     Some(user)
 }
 
+/// The time until a certificate expires.
+pub(crate) fn seconds_left(der: &[u8]) -> Option<f64> {
+    let (_, certificate) = X509Certificate::from_der(der).ok()?;
+    Some(certificate.validity().time_to_expiration()?.as_seconds_f64())
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]

@@ -1,4 +1,4 @@
-//! `/healthz`, `/livez`, `/readyz`, `/version`, `/metrics`.
+//! `/healthz`, `/livez`, `/readyz`, `/version`.
 
 use super::Api;
 use super::request::Info;
@@ -10,18 +10,18 @@ use std::sync::atomic::Ordering;
 
 /// What this server stands in for.
 pub const GIT_VERSION: &str = concat!("v1.35.4+keelson.", env!("CARGO_PKG_VERSION"));
+pub const PLATFORM: &str = if cfg!(target_arch = "aarch64") {
+    "linux/arm64"
+} else {
+    "linux/amd64"
+};
 
 pub fn version() -> Response<Body> {
-    let arch = if cfg!(target_arch = "aarch64") {
-        "arm64"
-    } else {
-        "amd64"
-    };
     let v = json!({
         "major": "1", "minor": "35", "emulationMajor": "1", "emulationMinor": "35",
         "minCompatibilityMajor": "1", "minCompatibilityMinor": "34",
         "gitVersion": GIT_VERSION, "gitCommit": "", "gitTreeState": "clean", "buildDate": "1970-01-01T00:00:00Z",
-        "goVersion": "", "compiler": "rustc", "platform": format!("linux/{arch}"),
+        "goVersion": "", "compiler": "rustc", "platform": PLATFORM,
     });
     respond::json_value(200, &v)
 }
@@ -75,16 +75,4 @@ pub async fn respond(api: &Api, info: &Info) -> Option<Response<Body>> {
         "text/plain; charset=utf-8",
         text,
     ))
-}
-
-pub fn metrics(api: &Api) -> Response<Body> {
-    let mut text = String::from(
-        "# HELP apiserver_request_total Counter of apiserver requests broken out for each verb and HTTP response code.\n# TYPE apiserver_request_total counter\n",
-    );
-    for ((verb, code), n) in api.counts.lock().iter() {
-        text.push_str(&format!(
-            "apiserver_request_total{{code=\"{code}\",verb=\"{verb}\"}} {n}\n"
-        ));
-    }
-    respond::bytes(200, "text/plain; version=0.0.4; charset=utf-8", text)
 }

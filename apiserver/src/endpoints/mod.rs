@@ -9,6 +9,7 @@ mod health;
 mod impersonate;
 mod kept;
 mod list;
+mod metrics;
 mod negotiate;
 mod openapi;
 mod pieces;
@@ -20,6 +21,8 @@ mod watch;
 mod websocket;
 mod yaml;
 
+pub use health::GIT_VERSION;
+pub use metrics::component_registry;
 pub use request::{Info, Query, unescape};
 
 use crate::aggregation::Aggregation;
@@ -34,13 +37,12 @@ use futures::future::BoxFuture;
 use http::{Request, Response};
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
+use keelson_metrics::InFlight;
 use negotiate::{Form, Include};
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
 /// Who somebody is, and what they may do.
@@ -61,8 +63,7 @@ pub struct Api {
     pub advertise: String,
     /// Set when the bootstrap objects are written.
     pub ready: AtomicBool,
-    /// Answers by verb and code.
-    pub counts: Mutex<BTreeMap<(String, u16), u64>>,
+    pub(crate) metrics: metrics::Metrics,
     documents: openapi::Documents,
     reads: Semaphore,
     writes: Semaphore,
@@ -92,7 +93,7 @@ impl Api {
             streaming,
             advertise,
             ready: AtomicBool::new(false),
-            counts: Mutex::default(),
+            metrics: metrics::Metrics::new(),
             documents: openapi::Documents::default(),
             reads: places(limits.reads_in_flight),
             writes: places(limits.writes_in_flight),
@@ -108,6 +109,7 @@ impl Api {
 
     async fn guarded(&self, peer: &Peer, request: Request<Body>) -> Response<Body> {
         let info = Info::parse(request.method(), request.uri());
+        let (verb, began) = (metrics::verb(&info, request.headers()), Instant::now());
         let encoding = resources::error_encoding(request.headers());
         let outcome = AssertUnwindSafe(self.answer(peer, &info, request)).catch_unwind().await;
         let response = match outcome {
@@ -121,11 +123,7 @@ impl Api {
                 )
             }
         };
-        *self
-            .counts
-            .lock()
-            .entry((info.verb, response.status().as_u16()))
-            .or_default() += 1;
+        metrics::record(self, &info, verb, response.status(), began.elapsed());
         response
     }
 
@@ -177,10 +175,15 @@ impl Api {
         }
     }
 
-    fn admit_in_flight(&self, info: &Info) -> Result<tokio::sync::SemaphorePermit<'_>, ApiError> {
+    fn admit_in_flight(&self, info: &Info) -> Result<(tokio::sync::SemaphorePermit<'_>, InFlight<'_>), ApiError> {
         let reads = matches!(info.verb.as_str(), "get" | "list" | "head" | "options");
-        let lane = if reads { &self.reads } else { &self.writes };
+        let (lane, gauge) = if reads {
+            (&self.reads, &self.metrics.reads_in_flight)
+        } else {
+            (&self.writes, &self.metrics.writes_in_flight)
+        };
         lane.try_acquire()
+            .map(|permit| (permit, gauge.enter()))
             .map_err(|_| ApiError::too_many_requests("too many requests, please try again later", 1))
     }
 
@@ -235,7 +238,7 @@ impl Api {
         }
         match info.path.trim_end_matches('/') {
             "/version" => return Ok(health::version()),
-            "/metrics" => return Ok(health::metrics(self)),
+            "/metrics" => return metrics::respond(self, info),
             "/.well-known/openid-configuration" => {
                 return Ok(respond::json_value(200, &self.access.tokens.openid_configuration()));
             }

@@ -444,7 +444,9 @@ impl Call<'_> {
             .registry
             .delete_collection(&self.ask(dry), &options, chosen)
             .await?;
-        let list = json!({"kind": self.resource.list_kind, "apiVersion": self.resource.api_version(), "metadata": {}, "items": gone});
+        let mut list =
+            json!({"kind": self.resource.list_kind, "apiVersion": self.resource.api_version(), "metadata": {}});
+        list["items"] = Value::Array(gone);
         respond::value(200, &list, self.wanted.encoding)
     }
 }

@@ -13,6 +13,8 @@ const ORPHAN: &str = "orphan";
 const FOREGROUND: &str = "foregroundDeletion";
 /// Objects that a collection's deletion reads at a time.
 const COLLECTION_PAGE: u64 = 500;
+/// Objects of a collection that are deleted at once, so that they share an fsync.
+const COLLECTION_DELETES_MAX: usize = 50;
 
 /// `metav1.DeleteOptions`, what is used of it.
 #[derive(Clone, Debug, Default)]
@@ -192,16 +194,25 @@ impl Registry {
         let mut gone = Vec::new();
         loop {
             let page = self.cacher(&ask.resource)?.list(&list).await?;
-            for o in &page.items {
-                let one = Ask {
-                    name: o.meta.name.clone(),
-                    namespace: o.meta.namespace.clone(),
-                    ..ask.clone()
-                };
-                match self.delete(&one, options).await {
-                    Ok(Deleted::Gone(v) | Deleted::Marked(v)) => gone.push(v),
-                    Err(e) if e.reason == "NotFound" => {}
-                    Err(e) => return Err(e),
+            // A handful of objects go one by one, in the order of their names.
+            let at_once = (page.items.len() / 8).clamp(1, COLLECTION_DELETES_MAX);
+            for batch in page.items.chunks(at_once) {
+                let mut deletions = Vec::with_capacity(batch.len());
+                for o in batch {
+                    let one = Ask {
+                        name: o.meta.name.clone(),
+                        namespace: o.meta.namespace.clone(),
+                        ..ask.clone()
+                    };
+                    deletions.push(async move { self.delete(&one, options).await });
+                }
+                // Each runs to its end even if another fails: a deletion also releases addresses and ports.
+                for outcome in futures::future::join_all(deletions).await {
+                    match outcome {
+                        Ok(Deleted::Gone(v) | Deleted::Marked(v)) => gone.push(v),
+                        Err(e) if e.reason == "NotFound" => {}
+                        Err(e) => return Err(e),
+                    }
                 }
             }
             if page.continue_token.is_empty() {

@@ -36,9 +36,12 @@ const BEHIND_PAUSE_MAX: Duration = Duration::from_secs(1000);
 pub struct Context {
     /// Acts as this controller's own identity.
     pub client: Client,
+    /// Its `stop` is cancelled when this run of the controller ends.
     pub factory: InformerFactory,
     pub options: Arc<Options>,
     pub events: EventRecorder,
+    /// How many items [`Context::work`] reconciles at once.
+    pub workers: usize,
 }
 
 /// Why a reconcile did not finish; it is logged and tried again with backoff.
@@ -82,7 +85,8 @@ impl Context {
         F: Fn(T) -> Fut + Send + Sync + Clone + 'static,
         Fut: Future<Output = Outcome> + Send + 'static,
     {
-        work_off(queue, self.options.concurrent_syncs, reconcile).await;
+        queue.measure(&self.options.metrics);
+        work_off(queue, self.workers, reconcile).await;
     }
 }
 

@@ -22,10 +22,6 @@ use keelson_client::{Event, Store};
 use keelson_machinery::labels::Selector;
 use std::sync::Arc;
 
-pub const NAME: &str = "deployment-controller";
-/// The ServiceAccount it acts as, whose role is bootstrapped under this name.
-pub const ACCOUNT: &str = "deployment-controller";
-
 impl Owner for Deployment {
     type Child = ReplicaSet;
 

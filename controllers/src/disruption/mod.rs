@@ -23,9 +23,6 @@ use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub const NAME: &str = "disruption-controller";
-/// The ServiceAccount it acts as, whose role is bootstrapped under this name.
-pub const ACCOUNT: &str = "disruption-controller";
 const TARGET: &str = "DisruptionTarget";
 /// How long a pod may be the target of a disruption without being deleted, in seconds.
 const TARGET_MAX_S: i64 = 2 * 60;

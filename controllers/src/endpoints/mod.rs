@@ -8,10 +8,6 @@ use keelson_client::informer::split_key;
 use keelson_client::{Api, DeleteParams, Event, Store, WorkQueue};
 use std::sync::Arc;
 
-pub const NAME: &str = "endpoints-controller";
-/// The ServiceAccount it acts as, whose role is bootstrapped under this name.
-pub const ACCOUNT: &str = "endpoint-controller";
-
 struct Controller {
     ctx: Context,
     services: Store<Service>,

@@ -10,9 +10,6 @@ use keelson_client::events::object_ref;
 use keelson_client::{Event, Store, WorkQueue};
 use std::sync::Arc;
 
-pub const NAME: &str = "endpointslice-mirroring-controller";
-/// The ServiceAccount it acts as, whose role is bootstrapped under this name.
-pub const ACCOUNT: &str = "endpointslicemirroring-controller";
 /// Value of the label `endpointslice.kubernetes.io/managed-by`.
 const MANAGED_BY: &str = "endpointslicemirroring-controller.k8s.io";
 /// Asks, with the value `true`, not to mirror.

@@ -25,9 +25,6 @@ use tally::{Backoff, is_finished};
 
 pub use tally::{find, is_finished as job_is_finished};
 
-pub const NAME: &str = "job-controller";
-/// The ServiceAccount it acts as, whose role is bootstrapped under this name.
-pub const ACCOUNT: &str = "job-controller";
 /// Pods created or deleted in one reconcile (upstream `MaxPodCreateDeletePerSync`).
 const PODS_PER_SYNC_MAX: usize = 500;
 const MANAGED_BY: &str = "kubernetes.io/job-controller";

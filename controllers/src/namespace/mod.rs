@@ -13,9 +13,6 @@ use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub const NAME: &str = "namespace-controller";
-/// The ServiceAccount it acts as, whose role is bootstrapped under this name.
-pub const ACCOUNT: &str = "namespace-controller";
 const FINALIZER: &str = "kubernetes";
 /// Objects that remain are counted up to this.
 const LIST_ITEMS_MAX: u32 = 500;

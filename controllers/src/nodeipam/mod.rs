@@ -9,9 +9,6 @@ use std::collections::{BTreeSet, HashMap};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-pub const NAME: &str = "node-ipam-controller";
-/// The ServiceAccount it acts as, whose role is bootstrapped under this name.
-pub const ACCOUNT: &str = "node-controller";
 /// Addresses that a node gets (`--node-cidr-mask-size` 24).
 const NODE_ADDRESSES: u32 = 256;
 

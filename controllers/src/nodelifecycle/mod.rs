@@ -18,9 +18,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-pub const NAME: &str = "node-lifecycle-controller";
-/// The ServiceAccount it acts as, whose role is bootstrapped under this name.
-pub const ACCOUNT: &str = "node-controller";
 const LEASE_NAMESPACE: &str = "kube-node-lease";
 const NODE_INDEX: &str = "node";
 /// A node that has not said anything since it was made (`--node-startup-grace-period`).

@@ -16,9 +16,6 @@ use serde::Serialize;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-pub const NAME: &str = "replicaset-controller";
-/// The ServiceAccount it acts as, whose role is bootstrapped under this name.
-pub const ACCOUNT: &str = "replicaset-controller";
 /// Pods created or deleted in one reconcile (upstream `BurstReplicas`).
 const BURST_PODS_MAX: usize = 500;
 

@@ -10,10 +10,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use keelson_machinery::labels::Selector;
 use std::borrow::Cow;
 
-pub const NAME: &str = "replicationcontroller-controller";
-/// The ServiceAccount it acts as, whose role is bootstrapped under this name.
-pub const ACCOUNT: &str = "replication-controller";
-
 pub async fn run(ctx: Context) {
     replicate::<ReplicationController>(ctx, "replicationmanager").await;
 }

@@ -7,18 +7,12 @@ use keelson_client::{Api, Event, Informer, ListParams, Store, WorkQueue};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub const NAME: &str = "root-ca-certificate-publisher-controller";
-/// The ServiceAccount it acts as, whose role is bootstrapped under this name.
-pub const ACCOUNT: &str = "root-ca-cert-publisher";
 const CONFIG_MAP: &str = "kube-root-ca.crt";
 const DATA_KEY: &str = "ca.crt";
 const DESCRIPTION: &str = "kubernetes.io/description";
 const DESCRIPTION_TEXT: &str = "Contains a CA bundle that can be used to verify the kube-apiserver when using internal endpoints such as the internal service IP or kubernetes.default.svc. No other usage is guaranteed across distributions of Kubernetes clusters.";
 
 pub async fn run(ctx: Context) {
-    if ctx.options.root_ca_pem.is_empty() {
-        return std::future::pending().await;
-    }
     let namespaces = ctx.factory.informer::<Namespace>();
     // Only these: a copy of every ConfigMap in the cluster would cost memory for nothing.
     let maps = Informer::new(

@@ -4,9 +4,6 @@ use k8s_openapi::api::core::v1::{Namespace, ServiceAccount};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::{Api, Event, WorkQueue};
 
-pub const NAME: &str = "serviceaccount-controller";
-/// The ServiceAccount it acts as, whose role is bootstrapped under this name.
-pub const ACCOUNT: &str = "service-account-controller";
 const DEFAULT: &str = "default";
 
 pub async fn run(ctx: Context) {

@@ -24,9 +24,6 @@ use keelson_client::{Event, Store};
 use keelson_machinery::labels::Selector;
 use std::sync::{Arc, LazyLock};
 
-pub const NAME: &str = "statefulset-controller";
-/// The ServiceAccount it acts as, whose role is bootstrapped under this name.
-pub const ACCOUNT: &str = "statefulset-controller";
 /// The index of sets by the keys of their claims, less the ordinal.
 const CLAIM_INDEX: &str = "claim-prefix";
 

@@ -12,10 +12,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-pub const NAME: &str = "taint-eviction-controller";
-/// The ServiceAccount it acts as, whose role is bootstrapped under this name.
-pub const ACCOUNT: &str = "node-controller";
-
 struct Controller {
     ctx: Context,
     nodes: Store<Node>,

@@ -51,7 +51,7 @@ impl DynamicApi {
         self.metadata_only = true;
         self
     }
-    fn endpoint(&self) -> Endpoint<'_> {
+    pub(crate) fn endpoint(&self) -> Endpoint<'_> {
         let g = &self.gvr;
         let mut e = Endpoint::json(
             &self.client,

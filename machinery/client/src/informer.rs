@@ -4,6 +4,7 @@
 //! handlers are called one event at a time, in the order of the watch; what disappears between two watches
 //! is told as deleted. The bound of the store is what the server holds.
 mod backoff;
+mod metadata;
 mod reflector;
 mod shared;
 mod source;
@@ -11,6 +12,7 @@ mod store;
 
 use crate::api::Object;
 use crate::{Api, Client, DynamicApi, DynamicObject, ListParams};
+pub use metadata::{Change, follow_metadata};
 use parking_lot::Mutex;
 use reflector::Reflector;
 use shared::Shared;
@@ -90,7 +92,7 @@ impl<K: HasMeta> Informer<K> {
     /// Calls `f` for each change, in order, on the informer's task: it must not block (put a key on a queue),
     /// nor add handlers itself.
     pub fn on_event(&self, f: impl Fn(&Event<K>) + Send + Sync + 'static) {
-        self.shared.add_handler(Box::new(f));
+        self.shared.add_handler(Arc::new(f), None);
     }
     pub fn store(&self) -> Store<K> {
         self.shared.store.clone()
@@ -100,14 +102,9 @@ impl<K: HasMeta> Informer<K> {
     pub fn run(self, stop: CancellationToken) -> InformerHandle<K> {
         let handle = InformerHandle {
             shared: self.shared.clone(),
+            scope: None,
         };
-        let reflector = Reflector {
-            source: self.source,
-            params: self.params,
-            shared: self.shared,
-            resource_version: String::new(),
-            lists_only: false,
-        };
+        let reflector = Reflector::new(self.source, self.params, self.shared);
         tokio::spawn(async move { stop.run_until_cancelled_owned(reflector.run()).await });
         handle
     }
@@ -116,11 +113,14 @@ impl<K: HasMeta> Informer<K> {
 /// A running informer; cheap to clone.
 pub struct InformerHandle<K> {
     shared: Arc<Shared<K>>,
+    /// Ends the handlers that are added through this handle.
+    scope: Option<CancellationToken>,
 }
 impl<K> Clone for InformerHandle<K> {
     fn clone(&self) -> Self {
         InformerHandle {
             shared: self.shared.clone(),
+            scope: self.scope.clone(),
         }
     }
 }
@@ -138,7 +138,7 @@ impl<K: HasMeta> InformerHandle<K> {
     }
     /// A handler added late is first told of what the store holds, as Added.
     pub fn on_event(&self, f: impl Fn(&Event<K>) + Send + Sync + 'static) {
-        self.shared.add_handler(Box::new(f));
+        self.shared.add_handler(Arc::new(f), self.scope.as_ref());
     }
 }
 
@@ -152,6 +152,8 @@ async fn wait(mut synced: watch::Receiver<bool>) {
 pub struct InformerFactory {
     pub client: Client,
     pub stop: CancellationToken,
+    /// In a scoped factory: what stops the shared informers, which outlive `stop`.
+    root: Option<CancellationToken>,
     running: Arc<Mutex<Running>>,
 }
 
@@ -166,25 +168,40 @@ impl InformerFactory {
         InformerFactory {
             client,
             stop,
+            root: None,
             running: Arc::default(),
         }
+    }
+    /// A factory of the same informers for one of their users, with a `stop` of its own. Cancelling that removes the
+    /// handlers that were added through this factory, and leaves the informers running.
+    #[must_use]
+    pub fn scoped(&self) -> Self {
+        InformerFactory {
+            stop: self.stop.child_token(),
+            root: Some(self.root().clone()),
+            ..self.clone()
+        }
+    }
+    fn root(&self) -> &CancellationToken {
+        self.root.as_ref().unwrap_or(&self.stop)
     }
     /// The one informer of kind `K` in all namespaces; started at the first call. It indexes by
     /// `namespace` and by `owner` (uid of the controlling ownerReference). Further indexes come by
     /// [`Store::add_index`].
     #[inline(never)]
     pub fn informer<K: Object>(&self) -> InformerHandle<K> {
+        let scope = self.root.as_ref().map(|_| self.stop.clone());
         let mut running = self.running.lock();
         let known = running.by_type.get(&TypeId::of::<K>());
         if let Some(h) = known.and_then(|h| h.downcast_ref::<InformerHandle<K>>()) {
-            return h.clone();
+            return InformerHandle { scope, ..h.clone() };
         }
         let handle = Informer::new(Api::<K>::all(self.client.clone()), ListParams::default())
             .with_index(OWNER_INDEX, |o| controller_uid(o).into_iter().collect())
-            .run(self.stop.clone());
+            .run(self.root().clone());
         running.synced.push(handle.shared.synced.subscribe());
         running.by_type.insert(TypeId::of::<K>(), Box::new(handle.clone()));
-        handle
+        InformerHandle { scope, ..handle }
     }
     /// Returns when every informer handed out so far has synced, or the factory is stopped.
     pub async fn wait_synced(&self) {

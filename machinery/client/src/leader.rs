@@ -4,6 +4,8 @@
 //! request that renewed it was sent, on its own monotonic clock; clocks of other machines are never compared. A
 //! process that stood still for longer holds it no more when it goes on: client-go gives it another `renew_deadline`
 //! then, in which two lead.
+mod guard;
+
 use crate::{Api, Client, Error, Result};
 use futures::future::BoxFuture;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};

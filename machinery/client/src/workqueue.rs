@@ -4,11 +4,13 @@
 //! while it is processed is handed out again after `done`. Nothing here spawns a task or a timer: workers
 //! that wait sleep until the earliest delayed item is due. The queue holds each distinct item once, so its
 //! bound is the number of objects that exist.
+use crate::metrics::{QueueLoad, QueueMetrics};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use keelson_metrics::Registry;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, HashMap, HashSet, VecDeque};
+use std::collections::{BinaryHeap, HashMap, VecDeque};
 use std::hash::Hash;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -44,9 +46,9 @@ struct Inner<T> {
 
 struct State<T> {
     queue: VecDeque<T>,
-    /// Items to be processed: those in `queue`, and those added while being processed.
-    dirty: HashSet<T>,
-    processing: HashSet<T>,
+    /// Items to be processed: those in `queue`, and those added while being processed. Each with the time it came.
+    dirty: HashMap<T, Instant>,
+    processing: HashMap<T, Instant>,
     /// When a delayed item is due. `due` may hold stale entries; this map decides.
     delayed: HashMap<T, Instant>,
     due: BinaryHeap<Reverse<(Instant, u64)>>,
@@ -54,15 +56,20 @@ struct State<T> {
     sequence: u64,
     failures: HashMap<T, u32>,
     shut_down: bool,
+    metrics: Option<QueueMetrics>,
 }
 
 impl<T: Clone + Eq + Hash> State<T> {
     /// True when a worker has to be woken.
     fn add(&mut self, item: T) -> bool {
-        if self.shut_down || !self.dirty.insert(item.clone()) {
+        if self.shut_down || self.dirty.contains_key(&item) {
             return false;
         }
-        if self.processing.contains(&item) {
+        self.dirty.insert(item.clone(), Instant::now());
+        if let Some(metrics) = &self.metrics {
+            metrics.adds.inc();
+        }
+        if self.processing.contains_key(&item) {
             return false;
         }
         self.queue.push_back(item);
@@ -97,18 +104,37 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
                 name,
                 state: Mutex::new(State {
                     queue: VecDeque::new(),
-                    dirty: HashSet::new(),
-                    processing: HashSet::new(),
+                    dirty: HashMap::new(),
+                    processing: HashMap::new(),
                     delayed: HashMap::new(),
                     due: BinaryHeap::new(),
                     due_items: HashMap::new(),
                     sequence: 0,
                     failures: HashMap::new(),
                     shut_down: false,
+                    metrics: None,
                 }),
                 wake: Notify::new(),
             }),
         }
+    }
+    /// Reports `workqueue_*` to `registry` from now on, under the queue's name.
+    pub fn measure(&self, registry: &Registry) {
+        let queue = Arc::downgrade(&self.inner);
+        let load = move || {
+            let Some(queue) = queue.upgrade() else {
+                return QueueLoad::default();
+            };
+            let s = queue.state.lock();
+            QueueLoad {
+                depth: s.dirty.len(),
+                running: s.processing.values().map(Instant::elapsed).collect(),
+            }
+        };
+        let metrics = QueueMetrics::new(registry, self.inner.name, Arc::new(load));
+        let mut s = self.inner.state.lock();
+        metrics.adds.add(s.dirty.len() as u64);
+        s.metrics = Some(metrics);
     }
     pub fn add(&self, item: T) {
         if self.inner.state.lock().add(item) {
@@ -123,6 +149,9 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
         let at = Instant::now() + delay;
         {
             let mut s = self.inner.state.lock();
+            if let Some(metrics) = &s.metrics {
+                metrics.retries.inc();
+            }
             if s.shut_down || s.delayed.get(&item).is_some_and(|&earlier| earlier <= at) {
                 return;
             }
@@ -172,10 +201,13 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
                     self.inner.wake.notify_one();
                     return None;
                 }
-                let next = s.promote(Instant::now());
+                let now = Instant::now();
+                let next = s.promote(now);
                 if let Some(item) = s.queue.pop_front() {
-                    s.dirty.remove(&item);
-                    s.processing.insert(item.clone());
+                    if let (Some(added), Some(metrics)) = (s.dirty.remove(&item), &s.metrics) {
+                        metrics.waited.observe_seconds(now.saturating_duration_since(added));
+                    }
+                    s.processing.insert(item.clone(), now);
                     if !s.queue.is_empty() || next.is_some() {
                         self.inner.wake.notify_one();
                     }
@@ -193,8 +225,10 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
     }
     pub fn done(&self, item: &T) {
         let mut s = self.inner.state.lock();
-        s.processing.remove(item);
-        if s.dirty.contains(item) {
+        if let (Some(began), Some(metrics)) = (s.processing.remove(item), &s.metrics) {
+            metrics.worked.observe_seconds(began.elapsed());
+        }
+        if s.dirty.contains_key(item) {
             s.queue.push_back(item.clone());
             self.inner.wake.notify_one();
         }

@@ -176,6 +176,12 @@ impl Cacher {
         Ok(loaded.map_err(ApiError::internal)?.map(Arc::new))
     }
 
+    /// How many objects there are, if the cache is loaded. It does not load it.
+    pub fn count(&self) -> Option<usize> {
+        let state = self.state.lock();
+        (state.revision > 0).then(|| state.objects.len())
+    }
+
     /// Starts the feed if it rests, and waits for the first load.
     async fn loaded(self: &Arc<Self>) -> Result<(), ApiError> {
         *self.used.lock() = Instant::now();

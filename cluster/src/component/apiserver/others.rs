@@ -70,7 +70,7 @@ const FLAGS: [Row; 54] = [
     (
         "delete-collection-workers",
         false,
-        Idle("objects of a collection are deleted one after the other"),
+        Idle("the size of a collection decides how many objects are deleted at once"),
     ),
     (
         "disable-http2-serving",

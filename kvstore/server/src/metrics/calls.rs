@@ -1,8 +1,8 @@
 //! Counts of gRPC calls, in the names of grpc-go's Prometheus middleware.
 
-use super::instruments::{Counter, Histogram};
-use super::page::{Page, float};
 use ahash::AHashMap;
+use keelson_metrics::{Counter, Histogram};
+use keelson_metrics::{Page, float};
 use keelson_proto::{ETCD_DESCRIPTORS, HEALTH_DESCRIPTORS};
 use parking_lot::RwLock;
 use prost_reflect::{DescriptorPool, MethodDescriptor};

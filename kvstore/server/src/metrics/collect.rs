@@ -1,13 +1,14 @@
 //! Writes the page: what was counted, and what the member knows at this moment.
 
-use super::instruments::InFlight;
-use super::page::{Page, float};
-use super::{Metrics, peers, process};
+use super::{Metrics, peers};
 use crate::core::{Core, VERSION};
 use crate::facts;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::header::CONTENT_TYPE;
+use keelson_metrics::InFlight;
+use keelson_metrics::process;
+use keelson_metrics::{Page, float};
 use std::sync::Arc;
 
 const TEXT_FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";

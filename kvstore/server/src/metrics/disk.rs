@@ -1,6 +1,6 @@
 //! The log's disk with a stopwatch.
 
-use super::instruments::{Counter, Histogram, SECONDS};
+use keelson_metrics::{Counter, Histogram, SECONDS};
 use keelson_raft::Disk;
 use std::fs::File;
 use std::io;

@@ -1,7 +1,7 @@
 //! Counts of health checks.
 
-use super::instruments::{Counter, Gauge};
-use super::page::{Page, float};
+use keelson_metrics::{Counter, Gauge};
+use keelson_metrics::{Page, float};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 

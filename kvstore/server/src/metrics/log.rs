@@ -1,10 +1,10 @@
 //! The replicated log, counted.
 
-use super::instruments::InFlight;
 use super::{Metrics, RaftCounts};
 use crate::log::Log;
 use async_trait::async_trait;
 use bytes::Bytes;
+use keelson_metrics::InFlight;
 use keelson_mvcc::Response;
 use keelson_raft::{Error as RaftError, LeaderState, Member, Members, Stats};
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! `/metrics`: etcd's names and types, in Prometheus' text format.
 //!
-//! What is counted on the way is counted in atomics (`instruments.rs`); what the member knows anyway (revisions, sizes,
+//! What is counted on the way is counted in atomics; what the member knows anyway (revisions, sizes,
 //! watchers, raft) is read when somebody asks. Names of Go's runtime are left out: there is no such runtime here.
 //! `keelson_tasks` counts tasks, where a dashboard would look at goroutines. What etcd has and this has not is listed,
 //! with reasons, in `tests/metrics.rs`.
@@ -9,18 +9,15 @@ mod calls;
 mod collect;
 mod disk;
 mod health;
-mod instruments;
 mod log;
-mod page;
 mod peers;
-mod process;
 
 pub use calls::{Call, Calls};
 pub use collect::serve;
 pub use disk::{LogTimes, TimedDisk};
-pub use instruments::{Counter, Exponential, Gauge, Histogram, SECONDS};
+pub use keelson_metrics::process::resident_bytes;
+pub use keelson_metrics::{Counter, Exponential, Gauge, Histogram, SECONDS};
 pub use log::{MeteredLog, count_leaders};
-pub use process::resident_bytes;
 
 use health::HealthCounts;
 use keelson_mvcc::{Commit, LeaseChange, Store};

@@ -1,7 +1,7 @@
 //! What the log counts of its peers: messages there and back.
 
-use super::page::Page;
 use crate::core::Core;
+use keelson_metrics::Page;
 use keelson_raft::{PeerStats, ROUND_TRIP_BUCKETS_MICROS};
 
 const MICROS: f64 = 1e6;

@@ -2,7 +2,6 @@
 //! from the last resourceVersion seen (bookmarks included), and a new list when that is gone
 //! (upstream: client-go/tools/cache/reflector.go).
 use super::backoff::Backoff;
-use super::shared::Shared;
 use super::source::{Events, HasMeta, Source};
 use crate::{Error, ListParams, Result, WatchEvent};
 use futures::StreamExt;
@@ -16,14 +15,22 @@ const PAGE_OBJECTS: u32 = 500;
 /// A watch that ends sooner than this without an event counts as failed, or a broken server would be asked in a loop.
 const WATCH_DURATION_MIN: Duration = Duration::from_secs(1);
 
+/// Where a reflector delivers.
+pub(super) trait Sink<K>: Send + Sync {
+    fn put(&self, o: K);
+    fn delete(&self, o: K);
+    /// All objects that exist, by key.
+    fn replace(&self, objects: BTreeMap<String, K>);
+}
+
 pub(super) struct Reflector<K: HasMeta> {
-    pub source: Box<dyn Source<K>>,
-    pub params: ListParams,
-    pub shared: Arc<Shared<K>>,
+    source: Box<dyn Source<K>>,
+    params: ListParams,
+    sink: Arc<dyn Sink<K>>,
     /// Empty before the first list, and after the server said that it is gone.
-    pub resource_version: String,
+    resource_version: String,
     /// The server refused WatchList: it is not asked again.
-    pub lists_only: bool,
+    lists_only: bool,
 }
 
 /// How a watch ended.
@@ -37,6 +44,16 @@ enum Ended {
 }
 
 impl<K: HasMeta> Reflector<K> {
+    pub fn new(source: Box<dyn Source<K>>, params: ListParams, sink: Arc<dyn Sink<K>>) -> Self {
+        Reflector {
+            source,
+            params,
+            sink,
+            resource_version: String::new(),
+            lists_only: false,
+        }
+    }
+
     pub async fn run(mut self) {
         let mut backoff = Backoff::default();
         loop {
@@ -118,7 +135,7 @@ impl<K: HasMeta> Reflector<K> {
                     initial_events_end: true,
                 } => {
                     self.resource_version = resource_version;
-                    self.shared.replace(objects);
+                    self.sink.replace(objects);
                     return Ok(stream);
                 }
                 WatchEvent::Bookmark { .. } => {}
@@ -157,7 +174,7 @@ impl<K: HasMeta> Reflector<K> {
             }
         };
         self.resource_version = version;
-        self.shared.replace(objects);
+        self.sink.replace(objects);
         Ok(())
     }
 
@@ -177,8 +194,8 @@ impl<K: HasMeta> Reflector<K> {
                 WatchEvent::Bookmark { resource_version, .. } => resource_version.clone(),
             };
             match event {
-                WatchEvent::Added(o) | WatchEvent::Modified(o) => self.shared.put(o),
-                WatchEvent::Deleted(o) => self.shared.delete(o),
+                WatchEvent::Added(o) | WatchEvent::Modified(o) => self.sink.put(o),
+                WatchEvent::Deleted(o) => self.sink.delete(o),
                 WatchEvent::Bookmark { .. } => {}
             }
             if !version.is_empty() {

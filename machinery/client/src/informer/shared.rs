@@ -1,5 +1,6 @@
 //! The store and the handlers of one informer, changed together.
 use super::Event;
+use super::reflector::Sink;
 use super::source::HasMeta;
 use super::store::{Store, key_of};
 use parking_lot::Mutex;
@@ -7,8 +8,9 @@ use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
-pub(super) type Handler<K> = Box<dyn Fn(&Event<K>) + Send + Sync>;
+pub(super) type Handler<K> = Arc<dyn Fn(&Event<K>) + Send + Sync>;
 type Transform<K> = Arc<dyn Fn(&mut K) + Send + Sync>;
 
 pub(super) struct Shared<K> {
@@ -30,12 +32,19 @@ impl<K: HasMeta> Shared<K> {
         }
     }
 
-    /// Adds a handler and first tells it what the store holds.
+    /// Adds a handler and first tells it what the store holds. It is removed when `scope` is cancelled.
     #[inline(never)]
-    pub fn add_handler(&self, f: Handler<K>) {
+    pub fn add_handler(self: &Arc<Self>, f: Handler<K>, scope: Option<&CancellationToken>) {
         let mut handlers = self.handlers.lock();
         for o in self.store.list() {
             call(&f, &Event::Added(o));
+        }
+        if let Some(scope) = scope {
+            let (shared, f) = (self.clone(), f.clone());
+            after(
+                scope.clone(),
+                Box::new(move || shared.handlers.lock().retain(|h| !Arc::ptr_eq(h, &f))),
+            );
         }
         handlers.push(f);
     }
@@ -49,12 +58,6 @@ impl<K: HasMeta> Shared<K> {
         }
     }
 
-    pub fn put(&self, mut o: K) {
-        self.prepare(&mut o);
-        let handlers = self.handlers.lock();
-        self.put_and_tell(&handlers, key_of(&o), o);
-    }
-
     fn put_and_tell(&self, handlers: &[Handler<K>], key: String, o: K) {
         let o = Arc::new(o);
         let event = match self.store.put(key, o.clone()) {
@@ -65,9 +68,17 @@ impl<K: HasMeta> Shared<K> {
         };
         tell(handlers, &event);
     }
+}
+
+impl<K: HasMeta> Sink<K> for Shared<K> {
+    fn put(&self, mut o: K) {
+        self.prepare(&mut o);
+        let handlers = self.handlers.lock();
+        self.put_and_tell(&handlers, key_of(&o), o);
+    }
 
     /// Removes the object; the event carries its last state, as the server sent it.
-    pub fn delete(&self, mut o: K) {
+    fn delete(&self, mut o: K) {
         self.prepare(&mut o);
         let handlers = self.handlers.lock();
         if self.store.remove(&key_of(&o)).is_some() {
@@ -77,7 +88,7 @@ impl<K: HasMeta> Shared<K> {
 
     /// Makes the store hold exactly `objects`: what it held and they lack was deleted unseen. An object of
     /// another uid under the same name is a delete and an add.
-    pub fn replace(&self, objects: BTreeMap<String, K>) {
+    fn replace(&self, objects: BTreeMap<String, K>) {
         let handlers = self.handlers.lock();
         for key in self.store.keys() {
             let gone = match (objects.get(&*key), self.store.get(&key)) {
@@ -96,6 +107,14 @@ impl<K: HasMeta> Shared<K> {
         drop(handlers);
         self.synced.send_replace(true);
     }
+}
+
+/// Not generic, so that the task is compiled once for all kinds.
+fn after(scope: CancellationToken, clean_up: Box<dyn FnOnce() + Send>) {
+    tokio::spawn(async move {
+        scope.cancelled().await;
+        clean_up();
+    });
 }
 
 fn same_version<K: HasMeta>(a: &K, b: &K) -> bool {

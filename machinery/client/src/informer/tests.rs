@@ -264,3 +264,54 @@ async fn dynamic_kinds_have_informers_too() {
     h.wait_synced().await;
     assert_eq!(h.store().get("d/a").unwrap().kind, "ConfigMap");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_scope_ends_its_handlers_and_leaves_the_informer() {
+    let fake = Fake::new();
+    let factory = InformerFactory::new(fake.client(), CancellationToken::new());
+    let listen = |scoped: &InformerFactory| {
+        let (tx, events) = mpsc::unbounded_channel();
+        scoped
+            .informer::<ConfigMap>()
+            .on_event(move |e| tx.send(text(e)).unwrap());
+        events
+    };
+    let first = factory.scoped();
+    let (mut ended, mut other) = (listen(&first), listen(&factory.scoped()));
+    let w = fake.next().await.stream();
+    w.bookmark("5", true);
+    first.stop.cancel();
+    assert_eq!(ended.recv().await, None, "the handler is dropped");
+    w.send("ADDED", cm("a", 6));
+    assert_eq!(other.recv().await.unwrap(), "+a@6");
+}
+
+#[tokio::test(start_paused = true)]
+async fn metadata_is_followed_and_listed_again_after_a_gap() {
+    let fake = Fake::new();
+    let gvr = crate::GroupVersionResource {
+        group: String::new(),
+        version: "v1".into(),
+        resource: "configmaps".into(),
+    };
+    let (tx, mut changes) = mpsc::unbounded_channel();
+    let api = DynamicApi::new(fake.client(), gvr, None);
+    tokio::spawn(follow_metadata(api, ListParams::default(), move |change| {
+        let told = match change {
+            Change::Listed(all) => format!("={}", all.into_iter().filter_map(|m| m.uid).collect::<String>()),
+            Change::Put(m) => format!("+{}", m.uid.unwrap()),
+            Change::Deleted(m) => format!("-{}", m.uid.unwrap()),
+        };
+        tx.send(told).unwrap();
+    }));
+    let w = fake.next().await.stream();
+    w.send("ADDED", cm("a", 3));
+    w.bookmark("5", true);
+    w.send("ADDED", cm("b", 6));
+    w.send("DELETED", cm("a", 7));
+    w.error(410, "Expired");
+    fake.next().await.stream().bookmark("9", true);
+    for want in ["=u-a", "+u-b", "-u-a", "="] {
+        assert_eq!(changes.recv().await.unwrap(), want);
+    }
+}

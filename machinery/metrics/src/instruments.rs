@@ -24,12 +24,14 @@ fn shard_of_this_thread() -> usize {
 }
 
 impl Counter {
+    #[inline]
     pub fn add(&self, n: u64) {
         if let Some(shard) = self.0.get(shard_of_this_thread()) {
             shard.0.fetch_add(n, Ordering::Relaxed);
         }
     }
 
+    #[inline]
     pub fn inc(&self) {
         self.add(1);
     }
@@ -55,9 +57,7 @@ impl Gauge {
     pub fn get(&self) -> i64 {
         self.0.load(Ordering::Relaxed)
     }
-}
 
-impl Gauge {
     /// One more until the answer is dropped.
     pub fn enter(&self) -> InFlight<'_> {
         InFlight::enter(self)
@@ -96,7 +96,8 @@ pub const SECONDS: Exponential = Exponential {
 };
 
 impl Exponential {
-    fn bounds(self) -> Vec<f64> {
+    /// The bounds, ascending.
+    pub fn bounds(self) -> Vec<f64> {
         std::iter::successors(Some(self.first), |b| Some(b * self.factor))
             .take(self.count)
             .collect()

@@ -10,6 +10,7 @@ const UTIME: usize = 11;
 const STIME: usize = 12;
 const START_TICKS: usize = 19;
 
+/// Writes the `process_*` families.
 pub fn write(page: &mut Page) {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     // The name is in brackets and may hold anything.

@@ -1,5 +1,4 @@
-//! Prometheus' text format, version 0.0.4. Families have a type and no help: what a name means is in etcd's
-//! documentation.
+//! Prometheus' text format, version 0.0.4.
 
 use super::instruments::Histogram;
 use std::fmt::Write;
@@ -7,6 +6,7 @@ use std::fmt::Write;
 /// Labels of a sample.
 pub type Labels<'a> = &'a [(&'a str, &'a str)];
 
+/// The answer to one scrape.
 #[derive(Default)]
 pub struct Page {
     text: String,
@@ -32,15 +32,23 @@ fn number(value: f64) -> String {
 }
 
 impl Page {
+    /// What was written.
     pub fn into_text(self) -> String {
         self.text
     }
 
-    pub fn family(&mut self, name: &str, kind: &str) {
+    /// Describes the family that follows, in one line.
+    pub fn help(&mut self, name: &str, help: &str) {
         // Writing to a string cannot fail, here and below.
+        let _ = writeln!(self.text, "# HELP {name} {help}");
+    }
+
+    /// Begins a family; `kind` is `counter`, `gauge` or `histogram`.
+    pub fn family(&mut self, name: &str, kind: &str) {
         let _ = writeln!(self.text, "# TYPE {name} {kind}");
     }
 
+    /// One series of the current family.
     pub fn sample(&mut self, name: &str, labels: Labels<'_>, value: f64) {
         self.text.push_str(name);
         self.labels(labels, None);
@@ -68,21 +76,25 @@ impl Page {
         }
     }
 
+    /// A family of one gauge without labels.
     pub fn gauge(&mut self, name: &str, value: f64) {
         self.family(name, "gauge");
         self.sample(name, &[], value);
     }
 
+    /// A family of one counter without labels.
     pub fn counter(&mut self, name: &str, value: u64) {
         self.family(name, "counter");
         self.sample(name, &[], float(value));
     }
 
+    /// A family of one histogram without labels.
     pub fn histogram(&mut self, name: &str, histogram: &Histogram) {
         self.family(name, "histogram");
         self.histogram_sample(name, &[], histogram);
     }
 
+    /// One histogram of the current family.
     pub fn histogram_sample(&mut self, name: &str, labels: Labels<'_>, histogram: &Histogram) {
         let (buckets, count, sum) = histogram.read();
         let bounds = buckets.iter().map(|(bound, below)| (number(*bound), *below));

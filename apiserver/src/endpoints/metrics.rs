@@ -1,0 +1,215 @@
+//! `/metrics`, with kube-apiserver's names and labels.
+//!
+//! A request updates one counter and one histogram. Everything else is read at the time of a scrape.
+
+use super::health::{GIT_VERSION, PLATFORM};
+use super::{Api, Info, respond};
+use crate::kinds::Catalogue;
+use http::{HeaderMap, Response, StatusCode, header};
+use keelson_client::Body;
+use keelson_machinery::status::ApiError;
+use keelson_metrics::{CONTENT_TYPE, Counter, Family, Gauge, Histogram, Page, Registry};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The labels of the request counter, those that differ most often first. Other families have a prefix of them.
+const LABELS: &[&str] = &[
+    "resource",
+    "verb",
+    "subresource",
+    "scope",
+    "group",
+    "version",
+    "component",
+    "code",
+    "dry_run",
+];
+const DURATION_LABELS: usize = 7;
+const TERMINATION_LABELS: usize = 8;
+const REQUEST_SECONDS: [f64; 23] = [
+    0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2.0, 3.0, 4.0, 5.0, 6.0, 8.0, 10.0, 15.0, 20.0, 30.0,
+    45.0, 60.0,
+];
+const CERTIFICATE_HOURS: [f64; 14] = [
+    0.0, 0.5, 1.0, 2.0, 6.0, 12.0, 24.0, 48.0, 96.0, 168.0, 720.0, 2160.0, 4320.0, 8640.0,
+];
+/// Paths outside the resources that have series of their own.
+const NAMED_PATHS: [&str; 7] = ["/healthz", "/livez", "/readyz", "/metrics", "/version", "/api", "/apis"];
+
+/// A registry for a component of the control plane, which starts with `kubernetes_build_info`.
+pub fn component_registry() -> Registry {
+    let registry = Registry::default();
+    let labels = &["major", "minor", "git_version", "compiler", "platform"];
+    let info = registry.gauges(
+        "kubernetes_build_info",
+        "Always 1; the labels give the version.",
+        labels,
+    );
+    info.with(&["1", "35", GIT_VERSION, "rustc", PLATFORM]).set(1);
+    registry
+}
+
+pub(crate) struct Metrics {
+    registry: Registry,
+    requests: Arc<Family<Counter>>,
+    terminations: Arc<Family<Counter>>,
+    seconds: Arc<Family<Histogram>>,
+    pub reads_in_flight: Arc<Gauge>,
+    pub writes_in_flight: Arc<Gauge>,
+    pub certificate_seconds: Arc<Histogram>,
+    /// Other components of this process, by name.
+    pub components: Mutex<BTreeMap<&'static str, Registry>>,
+}
+
+impl Metrics {
+    pub fn new() -> Self {
+        let registry = component_registry();
+        let help = "Time until the answer began, without watches and streams.";
+        let seconds = registry.histograms(
+            "apiserver_request_duration_seconds",
+            help,
+            &LABELS[..DURATION_LABELS],
+            &REQUEST_SECONDS,
+        );
+        // Upstream subtracts the time in admission webhooks and fairness queues, and this server has neither.
+        registry.alias("apiserver_request_sli_duration_seconds", help, seconds.clone());
+        let in_flight = registry.gauges(
+            "apiserver_current_inflight_requests",
+            "Requests in progress, without watches and streams.",
+            &["request_kind"],
+        );
+        let certificates = registry.histograms(
+            "apiserver_client_certificate_expiration_seconds",
+            "Remaining lifetime of the client certificate of each new connection.",
+            &[],
+            &CERTIFICATE_HOURS.map(|hours| hours * 3600.0),
+        );
+        Metrics {
+            requests: registry.counters("apiserver_request_total", "Requests answered.", LABELS),
+            terminations: registry.counters(
+                "apiserver_request_terminations_total",
+                "Requests ended for overload or for a timeout.",
+                &LABELS[..TERMINATION_LABELS],
+            ),
+            reads_in_flight: in_flight.with(&["readOnly"]),
+            writes_in_flight: in_flight.with(&["mutating"]),
+            certificate_seconds: certificates.with(&[]),
+            components: Mutex::default(),
+            seconds,
+            registry,
+        }
+    }
+}
+
+/// The label `verb` of a request.
+pub fn verb(info: &Info, headers: &HeaderMap) -> &'static str {
+    if matches!(
+        info.subresource.as_str(),
+        "log" | "exec" | "attach" | "portforward" | "proxy"
+    ) {
+        return "CONNECT";
+    }
+    let is_apply = |v: &http::HeaderValue| v.as_bytes().starts_with(b"application/apply-patch");
+    match info.verb.as_str() {
+        "get" | "head" => "GET",
+        "list" => "LIST",
+        "watch" => "WATCH",
+        "create" | "post" => "POST",
+        "update" | "put" => "PUT",
+        "patch" if headers.get(header::CONTENT_TYPE).is_some_and(is_apply) => "APPLY",
+        "patch" => "PATCH",
+        "delete" | "deletecollection" => "DELETE",
+        _ => "other",
+    }
+}
+
+fn is_served(catalogue: &Catalogue, info: &Info) -> bool {
+    let kind = catalogue.find(&info.group, &info.version, &info.resource);
+    kind.is_some_and(|k| info.subresource.is_empty() || k.subresources.iter().any(|s| *s.name == *info.subresource))
+}
+
+/// Counts an answered request.
+pub fn record(api: &Api, info: &Info, verb: &'static str, status: StatusCode, took: Duration) {
+    let code = status.as_str();
+    // Only what is served becomes a label, so that made-up paths create no series.
+    let labels = if info.is_resource && (status.is_success() || is_served(&api.registry.catalogue(), info)) {
+        let scope = if !info.name.is_empty() || verb == "POST" {
+            "resource"
+        } else if info.namespace.is_empty() {
+            "cluster"
+        } else {
+            "namespace"
+        };
+        let dry_run = info.query.get("dryRun").map_or("", |_| "All");
+        [
+            info.resource.as_str(),
+            verb,
+            &info.subresource,
+            scope,
+            &info.group,
+            &info.version,
+            "apiserver",
+            code,
+            dry_run,
+        ]
+    } else {
+        let path = NAMED_PATHS.into_iter().find(|path| *path == info.path);
+        ["", verb, path.unwrap_or(""), "", "", "", "", code, ""]
+    };
+    let metrics = &api.metrics;
+    metrics.requests.with(&labels).inc();
+    if !matches!(verb, "WATCH" | "CONNECT") {
+        metrics.seconds.with(&labels[..DURATION_LABELS]).observe_seconds(took);
+    }
+    // An eviction's 429 comes from a disruption budget.
+    if status == 504 || (status == 429 && info.subresource != "eviction") {
+        metrics.terminations.with(&labels[..TERMINATION_LABELS]).inc();
+    }
+}
+
+/// The server's own page, or with `?component=` that of another component in this process.
+pub fn respond(api: &Api, info: &Info) -> Result<Response<Body>, ApiError> {
+    let text = match info.query.get("component") {
+        None => api.metrics.registry.render() + &state(api),
+        Some(name) => {
+            let registry = api.metrics.components.lock().get(name).cloned();
+            let absent = || ApiError::new(404, "NotFound", format!("no component {name:?} runs in this process"));
+            registry.ok_or_else(absent)?.render()
+        }
+    };
+    Ok(respond::bytes(200, CONTENT_TYPE, text))
+}
+
+/// The series that come and go with kinds and APIServices.
+fn state(api: &Api) -> String {
+    const OBJECTS: &str = "apiserver_resource_objects";
+    const UNAVAILABLE: &str = "aggregator_unavailable_apiservice";
+    let catalogue = api.registry.catalogue();
+    let mut counts = BTreeMap::new();
+    for kind in catalogue
+        .kinds()
+        .filter(|k| k.is_stored() && k.group == k.storage_version.0)
+    {
+        if let Some(count) = api.registry.cacher(kind).ok().and_then(|cache| cache.count()) {
+            counts.insert((&*kind.group, &*kind.plural), count);
+        }
+    }
+    let mut page = Page::default();
+    page.help(OBJECTS, "Objects of each resource whose watch cache is loaded.");
+    page.family(OBJECTS, "gauge");
+    for ((group, resource), count) in counts {
+        page.sample(OBJECTS, &[("group", group), ("resource", resource)], count as f64);
+    }
+    page.help(UNAVAILABLE, "1 while the APIService is not available.");
+    page.family(UNAVAILABLE, "gauge");
+    for remote in catalogue.remotes() {
+        page.sample(
+            UNAVAILABLE,
+            &[("name", &remote.name)],
+            f64::from(!remote.is_available()),
+        );
+    }
+    page.into_text()
+}

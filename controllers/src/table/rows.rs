@@ -1,0 +1,195 @@
+//! The rows. After a change, `UPDATE_EXPECT=1 cargo test -p keelson-controllers --lib table` rewrites the manual's table.
+use super::{Controller, row};
+use crate::MANAGER;
+
+/// The `run` function of a module.
+macro_rules! run {
+    ($($module:ident)::+) => {
+        Ok(|ctx| Box::pin(crate::$($module)::+::run(ctx)))
+    };
+}
+
+/// To add such a controller, put `run!(module)` in the place of `Err(NOT_BUILT)`; the manual has its row already.
+pub(super) const NOT_BUILT: &str = "it is not built";
+const CLOUD: &str = "a cloud-controller-manager runs it";
+const GATED: &str = "its feature gate is off in Kubernetes 1.35";
+
+/// Every controller that kube-controller-manager knows by name.
+pub static CONTROLLERS: &[Controller] = &[
+    // Workloads
+    row("deployment-controller", run!(deployment))
+        .old("deployment")
+        .flag("concurrent-deployment-syncs"),
+    row("replicaset-controller", run!(replicaset))
+        .old("replicaset")
+        .flag("concurrent-replicaset-syncs"),
+    row("replicationcontroller-controller", run!(replicationcontroller))
+        .old("replicationcontroller")
+        .account("replication-controller")
+        .flag("concurrent-rc-syncs")
+        .starts_with(&["v1/replicationcontrollers"]),
+    row("statefulset-controller", run!(statefulset))
+        .old("statefulset")
+        .flag("concurrent-statefulset-syncs")
+        .starts_with(&["apps/v1/statefulsets"]),
+    row("daemonset-controller", Err(NOT_BUILT))
+        .old("daemonset")
+        .account("daemon-set-controller")
+        .workers(2)
+        .flag("concurrent-daemonset-syncs")
+        .starts_with(&["apps/v1/daemonsets"]),
+    row("job-controller", run!(job)).old("job").flag("concurrent-job-syncs"),
+    row("cronjob-controller", Err(NOT_BUILT))
+        .old("cronjob")
+        .flag("concurrent-cron-job-syncs")
+        .starts_with(&["batch/v1/cronjobs"]),
+    row("ttl-after-finished-controller", run!(ttlafterfinished))
+        .old("ttl-after-finished")
+        .flag("concurrent-ttl-after-finished-syncs")
+        .starts_with(&["batch/v1/jobs"]),
+    row("horizontal-pod-autoscaler-controller", Err(NOT_BUILT))
+        .old("horizontalpodautoscaling")
+        .account("horizontal-pod-autoscaler")
+        .flag("concurrent-horizontal-pod-autoscaler-syncs")
+        .starts_with(&["autoscaling/v2/horizontalpodautoscalers"]),
+    row("disruption-controller", run!(disruption))
+        .old("disruption")
+        .starts_with(&["policy/v1/poddisruptionbudgets"]),
+    // Namespaces and garbage
+    row("resourcequota-controller", Err(NOT_BUILT))
+        .old("resourcequota")
+        .flag("concurrent-resource-quota-syncs")
+        .starts_with(&["v1/resourcequotas"]),
+    row("namespace-controller", run!(namespace))
+        .old("namespace")
+        .workers(10)
+        .flag("concurrent-namespace-syncs"),
+    row("garbage-collector-controller", run!(garbagecollector))
+        .old("garbagecollector")
+        .account("generic-garbage-collector")
+        .workers(20)
+        .flag("concurrent-gc-syncs"),
+    row("pod-garbage-collector-controller", run!(podgc))
+        .old("podgc")
+        .account("pod-garbage-collector"),
+    // Services
+    row("endpoints-controller", run!(endpoints))
+        .old("endpoint")
+        .account("endpoint-controller")
+        .flag("concurrent-endpoint-syncs"),
+    row("endpointslice-controller", run!(endpointslice))
+        .old("endpointslice")
+        .flag("concurrent-service-endpoint-syncs"),
+    row("endpointslice-mirroring-controller", run!(endpointslicemirroring))
+        .old("endpointslicemirroring")
+        .account("endpointslicemirroring-controller")
+        .flag("mirroring-concurrent-service-endpoint-syncs"),
+    row("service-cidr-controller", Err(NOT_BUILT)).account("service-cidrs-controller"),
+    // Nodes
+    row("node-ipam-controller", run!(nodeipam))
+        .old("nodeipam")
+        .account("node-controller")
+        .needs("--allocate-node-cidrs", |o| o.cluster_cidr.is_some()),
+    row("node-lifecycle-controller", run!(nodelifecycle))
+        .old("nodelifecycle")
+        .account("node-controller"),
+    row("taint-eviction-controller", run!(tainteviction)).account("node-controller"),
+    row("ttl-controller", Err(NOT_BUILT)).old("ttl"),
+    // Volumes and devices
+    row("persistentvolume-binder-controller", Err(NOT_BUILT))
+        .old("persistentvolume-binder")
+        .account("persistent-volume-binder")
+        .workers(1)
+        .starts_with(&["v1/persistentvolumes", "v1/persistentvolumeclaims"]),
+    row("persistentvolume-attach-detach-controller", Err(NOT_BUILT))
+        .old("attachdetach")
+        .account("attachdetach-controller")
+        .workers(1)
+        .starts_with(&["v1/persistentvolumes", "storage.k8s.io/v1/volumeattachments"]),
+    row("persistentvolume-expander-controller", Err(NOT_BUILT))
+        .old("persistentvolume-expander")
+        .account("expand-controller")
+        .starts_with(&["v1/persistentvolumeclaims"]),
+    row("persistentvolumeclaim-protection-controller", Err(NOT_BUILT))
+        .old("pvc-protection")
+        .account("pvc-protection-controller")
+        .starts_with(&["v1/persistentvolumeclaims"]),
+    row("persistentvolume-protection-controller", Err(NOT_BUILT))
+        .old("pv-protection")
+        .account("pv-protection-controller")
+        .starts_with(&["v1/persistentvolumes"]),
+    row("volumeattributesclass-protection-controller", Err(NOT_BUILT))
+        .starts_with(&["storage.k8s.io/v1/volumeattributesclasses"]),
+    row("ephemeral-volume-controller", Err(NOT_BUILT))
+        .old("ephemeral-volume")
+        .flag("concurrent-ephemeralvolume-syncs"),
+    row("resourceclaim-controller", Err(NOT_BUILT))
+        .old("resource-claim-controller")
+        .account("resource-claim-controller")
+        .workers(10)
+        .starts_with(&[
+            "resource.k8s.io/v1/resourceclaims",
+            "resource.k8s.io/v1/resourceclaimtemplates",
+        ]),
+    // Identities and policies
+    row("serviceaccount-controller", run!(serviceaccount))
+        .old("serviceaccount")
+        .account("service-account-controller"),
+    row("serviceaccount-token-controller", Err(NOT_BUILT))
+        .old("serviceaccount-token")
+        .account(MANAGER)
+        .flag("concurrent-serviceaccount-token-syncs")
+        .starts_with(&["v1/secrets?type=kubernetes.io/service-account-token"]),
+    row("legacy-serviceaccount-token-cleaner-controller", Err(NOT_BUILT))
+        .old("legacy-service-account-token-cleaner")
+        .account("legacy-service-account-token-cleaner")
+        .workers(1)
+        .starts_with(&["v1/secrets?type=kubernetes.io/service-account-token"]),
+    row("root-ca-certificate-publisher-controller", run!(rootca))
+        .old("root-ca-cert-publisher")
+        .account("root-ca-cert-publisher")
+        .needs("--root-ca-file", |o| !o.root_ca_pem.is_empty()),
+    row("certificatesigningrequest-approving-controller", Err(NOT_BUILT))
+        .old("csrapproving")
+        .account("certificate-controller")
+        .starts_with(&["certificates.k8s.io/v1/certificatesigningrequests"]),
+    row("certificatesigningrequest-signing-controller", Err(NOT_BUILT))
+        .old("csrsigning")
+        .account("certificate-controller")
+        .starts_with(&["certificates.k8s.io/v1/certificatesigningrequests"]),
+    row("certificatesigningrequest-cleaner-controller", Err(NOT_BUILT))
+        .old("csrcleaner")
+        .account("certificate-controller")
+        .workers(1)
+        .starts_with(&["certificates.k8s.io/v1/certificatesigningrequests"]),
+    row("bootstrap-signer-controller", Err(NOT_BUILT))
+        .old("bootstrapsigner")
+        .account("bootstrap-signer")
+        .workers(1)
+        .off(),
+    row("token-cleaner-controller", Err(NOT_BUILT))
+        .old("tokencleaner")
+        .account("token-cleaner")
+        .workers(1)
+        .off(),
+    row("clusterrole-aggregation-controller", Err(NOT_BUILT)).old("clusterrole-aggregation"),
+    row("validatingadmissionpolicy-status-controller", Err(NOT_BUILT))
+        .flag("concurrent-validating-admission-policy-status-syncs")
+        .starts_with(&["admissionregistration.k8s.io/v1/validatingadmissionpolicies"]),
+    // Names only
+    row("service-lb-controller", Err(CLOUD)).old("service"),
+    row("node-route-controller", Err(CLOUD)).old("route"),
+    row("cloud-node-lifecycle-controller", Err(CLOUD)).old("cloud-node-lifecycle"),
+    row("storageversion-garbage-collector-controller", Err(GATED)).old("storage-version-gc"),
+    row("storage-version-migrator-controller", Err(GATED)).old("svm"),
+    row("device-taint-eviction-controller", Err(GATED)),
+    row("podcertificaterequest-cleaner-controller", Err(GATED)),
+    row(
+        "kube-apiserver-serving-clustertrustbundle-publisher-controller",
+        Err(GATED),
+    ),
+    row(
+        "selinux-warning-controller",
+        Err("it is not built, and off by default upstream"),
+    ),
+];

@@ -1,0 +1,23 @@
+//! Metrics in Prometheus' text format.
+//!
+//! What it is: counters, gauges and histograms on atomics, and a [`Registry`] that names them. What it is not: a server,
+//! or a global. Each component has its own registry, so that components in one process do not report each other's series.
+//!
+//! Invariants: an instrument takes no lock; finding an existing series allocates nothing; a family has at most
+//! [`SERIES_MAX`] series.
+//!
+//! Entry points: [`Registry`]; [`Page`] for a component that writes its samples itself. Nothing outlives the process.
+
+mod family;
+mod instruments;
+mod page;
+pub mod process;
+mod registry;
+
+pub use family::{Computed, Family, SERIES_MAX};
+pub use instruments::{Counter, Exponential, Gauge, Histogram, InFlight, SECONDS, Timed};
+pub use page::{Labels, Page, float};
+pub use registry::Registry;
+
+/// The `Content-Type` of a page. Prometheus 3 refuses an answer without it.
+pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";

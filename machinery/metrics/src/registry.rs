@@ -1,0 +1,119 @@
+//! The metrics of one component, by name.
+
+use crate::family::{AnyFamily, Instrument};
+use crate::{Computed, Counter, Family, Gauge, Histogram, Page, process};
+use parking_lot::Mutex;
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+type Text = &'static str;
+
+#[derive(Clone)]
+struct Entry {
+    help: Text,
+    family: Arc<dyn AnyFamily>,
+}
+
+/// The metrics of one component; clones share them. Asking for a name again gives the same family, so a part that
+/// restarts goes on counting.
+#[derive(Clone, Default)]
+pub struct Registry(Arc<Mutex<BTreeMap<Text, Entry>>>);
+
+impl std::fmt::Debug for Registry {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Registry").finish_non_exhaustive()
+    }
+}
+
+impl Registry {
+    /// A family of counters.
+    pub fn counters(&self, name: Text, help: Text, labels: &'static [Text]) -> Arc<Family<Counter>> {
+        self.register(name, help, Family::new(labels, Box::new(Counter::default)))
+    }
+
+    /// A family of gauges.
+    pub fn gauges(&self, name: Text, help: Text, labels: &'static [Text]) -> Arc<Family<Gauge>> {
+        self.register(name, help, Family::new(labels, Box::new(Gauge::default)))
+    }
+
+    /// A family of gauges that are computed at each scrape.
+    pub fn computed(&self, name: Text, help: Text, labels: &'static [Text]) -> Arc<Family<Computed>> {
+        self.register(name, help, Family::new(labels, Box::new(Computed::default)))
+    }
+
+    /// A family of histograms whose buckets have these ascending upper bounds.
+    pub fn histograms(
+        &self,
+        name: Text,
+        help: Text,
+        labels: &'static [Text],
+        bounds: &[f64],
+    ) -> Arc<Family<Histogram>> {
+        let bounds = bounds.to_vec();
+        self.register(
+            name,
+            help,
+            Family::new(labels, Box::new(move || Histogram::new(bounds.clone()))),
+        )
+    }
+
+    /// Reports `family` under a second name too.
+    pub fn alias(&self, name: Text, help: Text, family: Arc<Family<Histogram>>) {
+        self.0.lock().insert(name, Entry { help, family });
+    }
+
+    fn register<I: Instrument>(&self, name: Text, help: Text, family: Family<I>) -> Arc<Family<I>> {
+        let new = Arc::new(family);
+        let entry = Entry {
+            help,
+            family: new.clone(),
+        };
+        let known: Arc<dyn Any + Send + Sync> = self.0.lock().entry(name).or_insert(entry).family.clone();
+        debug_assert!(known.is::<Family<I>>(), "{name} has two types");
+        known.downcast().unwrap_or(new)
+    }
+
+    /// Every series, followed by those of the process.
+    pub fn render(&self) -> String {
+        let entries = self.0.lock().clone();
+        let mut page = Page::default();
+        for (name, entry) in entries {
+            entry.family.write(&mut page, name, entry.help);
+        }
+        process::write(&mut page);
+        page.into_text()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SERIES_MAX;
+
+    #[test]
+    fn a_name_is_one_family_of_one_registry() {
+        let registry = Registry::default();
+        for verb in ["PUT", "GET", "PUT"] {
+            registry
+                .counters("a_total", "Calls.", &["verb", "code"])
+                .with(&[verb, "200"])
+                .inc();
+        }
+        registry.gauges("b", "Has no series.", &[]);
+        registry.computed("c", "Half.", &[]).with(&[]).set(|| 0.5);
+        let expected = "# HELP a_total Calls.\n# TYPE a_total counter\n\
+            a_total{code=\"200\",verb=\"GET\"} 1\na_total{code=\"200\",verb=\"PUT\"} 2\n\
+            # HELP c Half.\n# TYPE c gauge\nc 0.5\n# TYPE process_cpu_seconds_total counter\n";
+        assert_eq!(&registry.render()[..expected.len()], expected);
+        assert!(!Registry::default().render().contains("a_total"));
+    }
+
+    #[test]
+    fn the_series_of_a_family_are_bounded() {
+        let registry = Registry::default();
+        let family = registry.gauges("many", "Many.", &["n"]);
+        (0..SERIES_MAX + 5).for_each(|n| family.with(&[&n.to_string()]).set(1));
+        assert_eq!(registry.render().matches("many{").count(), SERIES_MAX);
+    }
+}
