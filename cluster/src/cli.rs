@@ -38,8 +38,10 @@ enum Command {
     Manual { folder: PathBuf },
     /// Run the API server alone on an etcd, with kube-apiserver's flags
     KubeApiserver(Box<crate::component::ApiserverArgs>),
+    /// Run the controllers alone, with kube-controller-manager's flags
+    KubeControllerManager(Box<crate::component::ControllerManagerArgs>),
     /// Run the scheduler alone, with kube-scheduler's flags
-    KubeScheduler(crate::component::SchedulerArgs),
+    KubeScheduler(Box<crate::component::SchedulerArgs>),
     /// Run the datastore alone, with etcd's flags, or one of its tools (`keelson kvstore --help`)
     #[command(disable_help_flag = true)]
     Kvstore {
@@ -162,6 +164,7 @@ pub fn run() -> Result<()> {
         Command::Status(args) => crate::status::run(&Layout::new(&args.name.name)?, args.output),
         Command::Images(args) => images(&Layout::new(&args.name.name)?, args.command),
         Command::KubeApiserver(args) => component::run(Component::Apiserver(args)),
+        Command::KubeControllerManager(args) => component::run(Component::ControllerManager(args)),
         Command::KubeScheduler(args) => component::run(Component::Scheduler(args)),
         Command::SystemdUnit(args) => {
             let program = match args.program {

@@ -34,6 +34,8 @@ mod table;
 mod tainteviction;
 mod ttlafterfinished;
 
+pub use nodeipam::NodeRanges;
+pub use nodelifecycle::NodeEviction;
 pub use options::Options;
 pub use table::{CONTROLLERS, Controller};
 

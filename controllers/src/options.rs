@@ -1,5 +1,6 @@
 //! Settings of the controller manager.
-use crate::{CONTROLLERS, Controller};
+use crate::nodeipam::Pool;
+use crate::{CONTROLLERS, Controller, NodeEviction, NodeRanges};
 use keelson_client::leader::LeaderElection;
 use keelson_metrics::Registry;
 use std::collections::BTreeMap;
@@ -14,14 +15,20 @@ pub struct Options {
     pub metrics: Registry,
     /// Names of controllers to run, in the syntax of `--controllers`: `*` is all, `-name` leaves one out.
     pub controllers: Vec<String>,
-    /// Pod network, e.g. `10.244.0.0/16`; when set, nodes without a `spec.podCIDR` get a /24 of it.
+    /// Pod network, e.g. `10.244.0.0/16` or `10.244.0.0/16,fd00::/48`. Nodes without a `spec.podCIDR` get a part of it.
     pub cluster_cidr: Option<String>,
+    /// How large those parts are.
+    pub node_ranges: NodeRanges,
     /// PEM bundle published as ConfigMap `kube-root-ca.crt` in every namespace; empty publishes nothing.
     pub root_ca_pem: String,
     /// Workers by name of controller, where they differ from the table's.
     pub workers: BTreeMap<&'static str, usize>,
     /// A node whose Lease and status are older than this is Unknown (`--node-monitor-grace-period`).
     pub node_monitor_grace_period: Duration,
+    /// The same for a node that has never reported (`--node-startup-grace-period`).
+    pub node_startup_grace_period: Duration,
+    /// How fast the pods of failed nodes are evicted.
+    pub node_eviction: NodeEviction,
     /// Terminated pods kept before pod GC deletes the oldest; 0 or less keeps all.
     pub terminated_pod_gc_threshold: i64,
 }
@@ -33,9 +40,12 @@ impl Default for Options {
             metrics: Registry::default(),
             controllers: vec!["*".to_owned()],
             cluster_cidr: None,
+            node_ranges: NodeRanges::default(),
             root_ca_pem: String::new(),
             workers: BTreeMap::new(),
             node_monitor_grace_period: Duration::from_secs(50),
+            node_startup_grace_period: Duration::from_secs(60),
+            node_eviction: NodeEviction::default(),
             terminated_pod_gc_threshold: 12_500,
         }
     }
@@ -70,6 +80,9 @@ impl Options {
             if !CONTROLLERS.iter().any(|c| c.is_called(name)) {
                 return Err(format!("{name:?} is not in the list of known controllers"));
             }
+        }
+        if let Some(cidr) = &self.cluster_cidr {
+            Pool::parse(cidr, &self.node_ranges)?;
         }
         Ok(())
     }

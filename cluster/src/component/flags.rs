@@ -1,5 +1,6 @@
 //! Values of flags in the forms that Go's flags have.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Units of Go's `time.ParseDuration`, in nanoseconds; longer names before those that end them.
@@ -35,7 +36,16 @@ pub fn duration(text: &str) -> Result<Duration, String> {
         nanos += number * length;
         rest = &rest[unit.len()..];
     }
+    // Go counts nanoseconds in 64 bits, which also keeps every deadline representable.
+    if nanos > i64::MAX as f64 {
+        return Err(bad());
+    }
     Duration::try_from_secs_f64(nanos / 1e9).map_err(|_| bad())
+}
+
+/// The file that a flag names. An empty value names none: kubeadm writes such flags.
+pub fn file(flag: &Option<String>) -> Option<PathBuf> {
+    flag.as_deref().filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
 /// `30000-32767`, both included.

@@ -4,19 +4,29 @@
 //! Where there is nothing for it to act on, it is taken with a warning.
 
 mod apiserver;
+mod controller_manager;
+mod election;
 mod flags;
-mod health;
+mod others;
 mod scheduler;
+mod serving;
 
 pub use apiserver::ApiserverArgs;
+pub use controller_manager::ControllerManagerArgs;
 pub use scheduler::SchedulerArgs;
 
-use crate::fail::{Context, Result};
+use crate::fail::{Context, Failure, Result};
+use keelson_controllers::MANAGER;
 use std::ffi::OsString;
 use std::path::Path;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// How long the work has to end after a signal: the Lease is given up last.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Names under which this program is that component.
-const NAMES: [&str; 2] = ["kube-apiserver", "kube-scheduler"];
+const NAMES: [&str; 3] = ["kube-apiserver", MANAGER, "kube-scheduler"];
 
 /// The command line with the component as its subcommand, where the program was started under a component's name.
 pub fn command_line(mut args: Vec<OsString>) -> Vec<OsString> {
@@ -27,7 +37,41 @@ pub fn command_line(mut args: Vec<OsString>) -> Vec<OsString> {
     {
         args.insert(1, name);
     }
+    if args.get(1).is_some_and(|command| command == MANAGER) {
+        args.iter_mut().for_each(normalize);
+    }
     args
+}
+
+/// Upstream takes `_` for `-` in the name of a flag, and documents `--concurrent_rc_syncs` so.
+fn normalize(arg: &mut OsString) {
+    if let Some(flag) = arg.to_str().filter(|text| text.starts_with("--")) {
+        let (name, value) = flag.split_at(flag.find('=').unwrap_or(flag.len()));
+        *arg = (name.replace('_', "-") + value).into();
+    }
+}
+
+/// The label `host` of a client's metrics.
+fn host_label(config: &keelson_client::Config) -> String {
+    config.server.split('/').nth(2).unwrap_or_default().to_owned()
+}
+
+/// Awaits `work`. A signal cancels `stop`, upon which the work has to end.
+async fn until_signal<E: std::fmt::Display>(
+    what: &str,
+    work: impl Future<Output = Result<(), E>>,
+    stop: &CancellationToken,
+) -> Result<()> {
+    tokio::pin!(work);
+    tokio::select! {
+        ended = &mut work => return ended.context(|| format!("run {what}")),
+        stopped = crate::components::signalled() => stopped?,
+    }
+    stop.cancel();
+    match tokio::time::timeout(STOP_TIMEOUT, work).await {
+        Ok(ended) => ended.context(|| format!("run {what}")),
+        Err(_) => Err(Failure::new(format!("{what} did not stop in time"))),
+    }
 }
 
 fn runtime() -> Result<tokio::runtime::Runtime> {
@@ -42,13 +86,15 @@ fn runtime() -> Result<tokio::runtime::Runtime> {
 pub fn run(component: Component) -> Result<()> {
     let verbosity = match &component {
         Component::Apiserver(args) => args.verbosity(),
+        Component::ControllerManager(args) => args.verbosity,
         Component::Scheduler(_) => 0,
     };
     crate::logs::init_verbose(verbosity);
     runtime()?.block_on(async {
         match component {
             Component::Apiserver(args) => apiserver::run(*args).await,
-            Component::Scheduler(args) => scheduler::run(args).await,
+            Component::ControllerManager(args) => controller_manager::run(*args).await,
+            Component::Scheduler(args) => scheduler::run(*args).await,
         }
     })
 }
@@ -56,7 +102,8 @@ pub fn run(component: Component) -> Result<()> {
 /// What is run.
 pub enum Component {
     Apiserver(Box<ApiserverArgs>),
-    Scheduler(SchedulerArgs),
+    ControllerManager(Box<ControllerManagerArgs>),
+    Scheduler(Box<SchedulerArgs>),
 }
 
 #[cfg(test)]

@@ -5,17 +5,34 @@ use k8s_openapi::api::core::v1::{Node, NodeCondition, Taint};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use std::collections::HashMap;
+use std::time::Duration;
 
 pub const ZONE: &str = "topology.kubernetes.io/zone";
 const REGION: &str = "topology.kubernetes.io/region";
-/// Share of nodes not ready from which a zone counts as disrupted (`--unhealthy-zone-threshold`), in percent.
-const UNHEALTHY_ZONE_PERCENT: usize = 55;
-/// A zone up to this size evicts nobody while disrupted (`--large-cluster-size-threshold`).
-const SMALL_ZONE_NODES_MAX: usize = 50;
-/// Seconds between two nodes that get a NoExecute taint in a zone (`--node-eviction-rate` 0.1,
-/// `--secondary-node-eviction-rate` 0.01).
-const EVICTION_INTERVAL_S: u64 = 10;
-const EVICTION_INTERVAL_DISRUPTED_S: u64 = 100;
+
+/// How fast the failed nodes of a zone get the NoExecute taint that evicts their pods.
+#[derive(Clone, Debug)]
+pub struct NodeEviction {
+    /// Nodes per second (`--node-eviction-rate`).
+    pub rate: f64,
+    /// Nodes per second in an unhealthy zone (`--secondary-node-eviction-rate`).
+    pub secondary_rate: f64,
+    /// Share of nodes not ready from which a zone is unhealthy (`--unhealthy-zone-threshold`).
+    pub unhealthy_zone_threshold: f64,
+    /// A zone up to this size evicts nobody while unhealthy (`--large-cluster-size-threshold`).
+    pub small_zone_nodes_max: usize,
+}
+
+impl Default for NodeEviction {
+    fn default() -> Self {
+        NodeEviction {
+            rate: 0.1,
+            secondary_rate: 0.01,
+            unhealthy_zone_threshold: 0.55,
+            small_zone_nodes_max: 50,
+        }
+    }
+}
 
 pub fn condition<'a>(node: &'a Node, kind: &str) -> Option<&'a NodeCondition> {
     node.status
@@ -140,14 +157,25 @@ pub fn zone(node: &Node) -> String {
 /// How fast nodes of a zone may be evicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
-    /// Seconds between two nodes.
-    Every(u64),
+    /// The time between two nodes.
+    Every(Duration),
     Never,
+}
+
+impl Pace {
+    fn of(nodes_per_second: f64) -> Pace {
+        // Slower than one node in thirty years is never, and could overflow a deadline.
+        if nodes_per_second >= 1e-9 {
+            Pace::Every(Duration::from_secs_f64(nodes_per_second.recip()))
+        } else {
+            Pace::Never
+        }
+    }
 }
 
 /// The pace of each zone. Where all nodes of all zones are gone, it is more likely that the network to the
 /// API server is, and nobody is evicted.
-pub fn paces<'a>(nodes: impl Iterator<Item = &'a Node>) -> HashMap<String, Pace> {
+pub fn paces<'a>(nodes: impl Iterator<Item = &'a Node>, limits: &NodeEviction) -> HashMap<String, Pace> {
     let mut zones: HashMap<String, (usize, usize)> = HashMap::new();
     for n in nodes {
         let (all, bad) = zones.entry(zone(n)).or_default();
@@ -158,13 +186,13 @@ pub fn paces<'a>(nodes: impl Iterator<Item = &'a Node>) -> HashMap<String, Pace>
     zones
         .into_iter()
         .map(|(z, (all, bad))| {
-            let partly = bad > 2 && bad * 100 >= all * UNHEALTHY_ZONE_PERCENT && bad < all;
-            let pace = if all_gone || (partly && all <= SMALL_ZONE_NODES_MAX) {
+            let partly = bad > 2 && bad as f64 / all as f64 >= limits.unhealthy_zone_threshold && bad < all;
+            let pace = if all_gone || (partly && all <= limits.small_zone_nodes_max) {
                 Pace::Never
             } else if partly {
-                Pace::Every(EVICTION_INTERVAL_DISRUPTED_S)
+                Pace::of(limits.secondary_rate)
             } else {
-                Pace::Every(EVICTION_INTERVAL_S)
+                Pace::of(limits.rate)
             };
             (z, pace)
         })
@@ -224,11 +252,18 @@ mod tests {
     fn nobody_is_evicted_when_everybody_is_gone() {
         let all = |states: &[&str]| {
             let nodes: Vec<Node> = states.iter().map(|s| node("n", s, "z", json!([]))).collect();
-            paces(nodes.iter()).into_values().next().unwrap()
+            paces(nodes.iter(), &NodeEviction::default())
+                .into_values()
+                .next()
+                .unwrap()
         };
+        assert_eq!(Pace::of(0.0), Pace::Never);
         assert_eq!(all(&["Unknown"]), Pace::Never);
-        assert_eq!(all(&["Unknown", "True"]), Pace::Every(10));
+        assert_eq!(all(&["Unknown", "True"]), Pace::Every(Duration::from_secs(10)));
         assert_eq!(all(&["Unknown", "Unknown", "Unknown", "True"]), Pace::Never);
-        assert_eq!(all(&["Unknown", "Unknown", "True", "True"]), Pace::Every(10));
+        assert_eq!(
+            all(&["Unknown", "Unknown", "True", "True"]),
+            Pace::Every(Duration::from_secs(10))
+        );
     }
 }

@@ -3,6 +3,8 @@
 //! Time is taken when a heartbeat is seen here, not from the heartbeat, so that clocks need not agree.
 mod health;
 
+pub use health::NodeEviction;
+
 use crate::common::pods::is_ready;
 use crate::common::taints::{NOT_READY, UNREACHABLE, taints};
 use crate::common::{Context, Error, Outcome, key};
@@ -20,8 +22,6 @@ use std::time::{Duration, Instant};
 
 const LEASE_NAMESPACE: &str = "kube-node-lease";
 const NODE_INDEX: &str = "node";
-/// A node that has not said anything since it was made (`--node-startup-grace-period`).
-const STARTUP_GRACE: Duration = Duration::from_secs(60);
 
 struct Controller {
     ctx: Context,
@@ -170,7 +170,7 @@ impl Controller {
         };
         let grace = match health::condition(&node, "Ready") {
             Some(_) => self.ctx.options.node_monitor_grace_period,
-            None => STARTUP_GRACE,
+            None => self.ctx.options.node_startup_grace_period,
         };
         let heard = *self.heard.lock().entry(name.to_owned()).or_insert_with(Instant::now);
         let silent_in = grace.checked_sub(heard.elapsed()).filter(|d| !d.is_zero());
@@ -198,8 +198,10 @@ impl Controller {
     /// Whether the node may be evicted now, or when.
     fn may_evict(&self, node: &Node) -> Result<(), Option<Duration>> {
         let nodes = self.nodes.list();
-        let pace = paces(nodes.iter().map(|n| &**n)).get(&zone(node)).copied();
-        let Some(Pace::Every(seconds)) = pace else {
+        let pace = paces(nodes.iter().map(|n| &**n), &self.ctx.options.node_eviction)
+            .get(&zone(node))
+            .copied();
+        let Some(Pace::Every(interval)) = pace else {
             return Err(None);
         };
         if !awaits_eviction(node) {
@@ -211,7 +213,7 @@ impl Controller {
         if *at > now {
             return Err(Some(*at - now));
         }
-        *at = now + Duration::from_secs(seconds);
+        *at = now + interval;
         Ok(())
     }
 

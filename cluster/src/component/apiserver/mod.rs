@@ -117,7 +117,7 @@ pub struct ApiserverArgs {
     #[arg(short, long = "v", default_value_t = 0, action = ArgAction::Set)]
     v: u8,
     #[command(flatten)]
-    others: others::Others,
+    others: super::others::Others<others::Table>,
 }
 
 /// The address that clients on other machines use (upstream: apimachinery/pkg/util/net, ResolveBindAddress).

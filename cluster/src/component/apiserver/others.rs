@@ -1,24 +1,7 @@
-//! Flags of kube-apiserver that this server does not act on. Each says why: what it would turn on is not built, which is
-//! an error; or it asks for what is so anyway; or there is nothing that it could act on, which is a warning.
+//! Flags of kube-apiserver that this server does not act on, each with the reason.
 
-use clap::builder::ArgAction;
-use clap::error::ErrorKind;
-use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches};
-
-#[derive(Clone, Copy)]
-enum Verdict {
-    /// These values ask for what is so anyway; any other is refused.
-    Only(&'static [&'static str], &'static str),
-    /// Taken with a warning.
-    Idle(&'static str),
-    Missing(&'static str),
-}
-
-use Verdict::{Idle, Missing, Only};
-
-/// Whether the flag is a switch, which may stand without a value.
-type Row = (&'static str, bool, Verdict);
+use crate::component::others::Verdict::{Idle, Missing, Only};
+use crate::component::others::{Flags, Row};
 
 const AUDIT: &str = "there is no audit log";
 const WEBHOOKS: &str = "authentication and authorization by webhooks are not built";
@@ -196,50 +179,8 @@ const FLAGS: [Row; 54] = [
     ("watch-cache-sizes", false, Idle("the watch cache sizes itself")),
 ];
 
-/// What was given of them and has no effect: a sentence each, for the log.
-#[derive(Clone, Debug, Default)]
-pub struct Others {
-    pub warnings: Vec<String>,
-}
+pub struct Table;
 
-impl Args for Others {
-    fn augment_args(command: Command) -> Command {
-        command.args(FLAGS.iter().map(|(name, switch, _)| {
-            let arg = Arg::new(*name).long(*name).hide(true).action(ArgAction::Append);
-            match switch {
-                true => arg.num_args(0..=1).require_equals(true).default_missing_value("true"),
-                false => arg,
-            }
-        }))
-    }
-    fn augment_args_for_update(command: Command) -> Command {
-        Self::augment_args(command)
-    }
-}
-
-impl FromArgMatches for Others {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
-        let mut warnings = Vec::new();
-        for (name, _, verdict) in &FLAGS {
-            if matches.value_source(name) != Some(ValueSource::CommandLine) {
-                continue;
-            }
-            let refused = |why: &str| Error::raw(ErrorKind::InvalidValue, format!("--{name}: {why}\n"));
-            match verdict {
-                Missing(why) => return Err(refused(why)),
-                Idle(why) => warnings.push(format!("--{name} has no effect: {why}")),
-                Only(values, why) => {
-                    let given = matches.get_many::<String>(name).into_iter().flatten();
-                    if let Some(other) = given.into_iter().find(|v| !values.contains(&v.as_str())) {
-                        return Err(refused(&format!("{other:?} is not possible: {why}")));
-                    }
-                }
-            }
-        }
-        Ok(Others { warnings })
-    }
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
-        *self = Self::from_arg_matches(matches)?;
-        Ok(())
-    }
+impl Flags for Table {
+    const ROWS: &[Row] = &FLAGS;
 }

@@ -1,0 +1,77 @@
+//! How the controllers reach the API server, and as whom.
+
+use super::accounts::Account;
+use super::throttle::Throttled;
+use crate::component::{flags, host_label};
+use crate::fail::{Context, Result};
+use clap::{ArgAction, Args};
+use keelson_client::config::Auth;
+use keelson_client::net::NetTransport;
+use keelson_client::{Client, Config, Transport};
+use keelson_controllers::MANAGER;
+use keelson_metrics::Registry;
+use std::sync::Arc;
+
+#[derive(Args)]
+pub struct ConnectionArgs {
+    /// Kubeconfig of the API server and of the manager's identity (default: the pod's service account)
+    #[arg(long, value_name = "FILE")]
+    kubeconfig: Option<String>,
+    /// URL of the API server, in place of the kubeconfig's
+    #[arg(long, value_name = "URL")]
+    master: Option<String>,
+    /// Run each controller as a ServiceAccount of its own
+    #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+    use_service_account_credentials: bool,
+    /// Requests per second of each controller; 0 or less is no limit
+    #[arg(long, default_value_t = 0.0)]
+    kube_api_qps: f64,
+    /// Requests that a controller may send at once under that limit
+    #[arg(long, default_value_t = 30)]
+    kube_api_burst: u32,
+}
+
+impl ConnectionArgs {
+    pub fn config(&self) -> Result<Config> {
+        let master = self.master.clone().filter(|url| !url.is_empty());
+        let mut config = match (flags::file(&self.kubeconfig), &master) {
+            (Some(path), _) => Config::from_kubeconfig_file(&path).context(|| "use --kubeconfig")?,
+            (None, Some(url)) => Config::new(url),
+            (None, None) => Config::in_cluster().context(|| "give --kubeconfig, or run in a pod")?,
+        };
+        config.server = master.unwrap_or(config.server);
+        Ok(config)
+    }
+
+    /// The function that gives the client of each account.
+    pub fn clients(self, config: Config, metrics: Registry) -> Result<impl Fn(&str) -> Client + Send + Sync> {
+        let connect = |config| -> Result<Arc<dyn Transport>> {
+            Ok(Arc::new(NetTransport::new(config).context(|| "use --kubeconfig")?))
+        };
+        let host = host_label(&config);
+        // The accounts share connections that show no client certificate, which would win over their tokens.
+        let anonymous = connect(Config {
+            auth: Auth::None,
+            ..config.clone()
+        })?;
+        let own = connect(config)?;
+        let client = move |transport| Client::new(transport, MANAGER).measured(&metrics, &host);
+        Ok(move |account: &str| {
+            let mut transport = own.clone();
+            if self.use_service_account_credentials && account != MANAGER {
+                transport = Arc::new(Account::new(account, client(transport), anonymous.clone()));
+            }
+            if self.kube_api_qps > 0.0 {
+                // Upstream gives more to the two that delete in bulk.
+                let (rate, burst) = match account {
+                    "namespace-controller" => (20.0, 100.0),
+                    "generic-garbage-collector" => (2.0, 1.0),
+                    _ => (1.0, 1.0),
+                };
+                let burst = f64::from(self.kube_api_burst) * burst;
+                transport = Arc::new(Throttled::new(transport, self.kube_api_qps * rate, burst));
+            }
+            client(transport)
+        })
+    }
+}

@@ -1,0 +1,137 @@
+//! The port of the controller manager and of the scheduler: health, `/metrics` and `/configz`, by TLS.
+
+mod guard;
+mod trust;
+
+use crate::fail::{Context, Result};
+use bytes::Bytes;
+use clap::Args;
+use guard::{Guard, GuardArgs};
+use http::{HeaderValue, Request, Response, StatusCode, header, request::Parts};
+use http_body_util::Full;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use keelson_apiserver::tls::Caller;
+use keelson_client::transport::BoxError;
+use keelson_metrics::Registry;
+use serde_json::Value;
+use std::convert::Infallible;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use trust::{Trust, TrustArgs};
+
+/// Connections at once; more wait in the kernel's queue.
+const CONNECTIONS_MAX: usize = 256;
+const STREAMS_MAX: u32 = 16;
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A connection takes requests for this long, and has as long again to finish them.
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(20);
+const TEXT: &str = "text/plain; charset=utf-8";
+const JSON: &str = "application/json";
+
+#[derive(Args)]
+pub struct ServingArgs {
+    /// Address on which health and metrics are served
+    #[arg(long, default_value = "0.0.0.0")]
+    bind_address: IpAddr,
+    #[command(flatten)]
+    trust: TrustArgs,
+    #[command(flatten)]
+    guard: GuardArgs,
+}
+
+/// What a component shows.
+pub struct Pages {
+    pub metrics: Registry,
+    pub configz: Option<Value>,
+}
+
+struct Server {
+    trust: Trust,
+    guard: Guard,
+    pages: Pages,
+}
+
+impl ServingArgs {
+    /// Listens at once and serves until `stop`. Port 0 serves nothing.
+    pub async fn serve(self, component: &str, port: u16, pages: Pages, stop: CancellationToken) -> Result<()> {
+        if port == 0 {
+            return Ok(());
+        }
+        let authentication = self.guard.authentication_client(component)?;
+        let server = Server {
+            trust: Trust::open(self.trust, authentication.clone(), stop.clone())?,
+            guard: Guard::new(self.guard, authentication, component)?,
+            pages,
+        };
+        let addr = SocketAddr::new(self.bind_address, port);
+        let listener = TcpListener::bind(addr).await.context(|| format!("listen on {addr}"))?;
+        tokio::spawn(stop.run_until_cancelled_owned(Arc::new(server).accept(listener)));
+        Ok(())
+    }
+}
+
+impl Server {
+    async fn accept(self: Arc<Self>, listener: TcpListener) {
+        let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        while let Ok(place) = places.clone().acquire_owned().await {
+            let Ok((stream, _)) = listener.accept().await else {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+                continue;
+            };
+            let server = self.clone();
+            tokio::spawn(async move {
+                let _place = place;
+                if let Err(error) = server.connection(stream).await {
+                    tracing::debug!(%error, "serve a connection");
+                }
+            });
+        }
+    }
+
+    async fn connection(self: Arc<Self>, stream: TcpStream) -> Result<(), BoxError> {
+        let (tls, proxy) = self.trust.current();
+        let handshake = tokio_rustls::TlsAcceptor::from(tls.config.clone()).accept(stream);
+        let stream = timeout(HANDSHAKE_TIMEOUT, handshake).await??;
+        let caller = Arc::new(tls.caller(Some(&proxy), stream.get_ref().1.peer_certificates()));
+        let service = tower::service_fn(move |request: Request<_>| {
+            let (server, caller, (head, _)) = (self.clone(), caller.clone(), request.into_parts());
+            async move { Ok::<_, Infallible>(server.answer(&caller, head).await) }
+        });
+        let mut builder = hyper_util::server::conn::auto::Builder::new(TokioExecutor::new());
+        builder.http2().max_concurrent_streams(STREAMS_MAX);
+        let service = hyper_util::service::TowerToHyperService::new(service);
+        let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
+        if let Ok(ended) = timeout(CONNECTION_LIFETIME, connection.as_mut()).await {
+            return ended;
+        }
+        connection.as_mut().graceful_shutdown();
+        timeout(CONNECTION_LIFETIME, connection).await?
+    }
+
+    async fn answer(&self, caller: &Caller, mut head: Parts) -> Response<Full<Bytes>> {
+        let (status, content_type, text) = match self.guard.check(caller, &mut head).await {
+            Err(refusal) => (refusal.code, JSON, refusal.status().to_string()),
+            Ok(()) => match (head.uri.path(), &self.pages.configz) {
+                ("/healthz" | "/livez" | "/readyz", _) => (StatusCode::OK, TEXT, "ok".to_owned()),
+                ("/metrics", _) => (
+                    StatusCode::OK,
+                    keelson_metrics::CONTENT_TYPE,
+                    self.pages.metrics.render(),
+                ),
+                ("/configz", Some(config)) => (StatusCode::OK, JSON, config.to_string()),
+                _ => (StatusCode::NOT_FOUND, TEXT, "404 page not found\n".to_owned()),
+            },
+        };
+        let mut response = Response::new(Full::from(text));
+        *response.status_mut() = status;
+        response
+            .headers_mut()
+            .insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+        response
+    }
+}
