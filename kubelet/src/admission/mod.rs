@@ -13,6 +13,7 @@ use crate::pod::PodExt;
 use crate::pod::resources::{is_critical, pod_amounts, pod_request};
 use k8s_openapi::api::core::v1::Pod;
 use keelson_pods::Qos;
+use keelson_pods::ports::{HostPort, host_ports};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -40,6 +41,7 @@ type Requests = [i64; RESOURCES.len()];
 struct Held {
     requests: Requests,
     burstable: bool,
+    ports: Vec<HostPort>,
 }
 
 fn held(pod: &Pod) -> Held {
@@ -54,6 +56,7 @@ fn held(pod: &Pod) -> Held {
             other("hugepages-2Mi"),
         ],
         burstable: Qos::of(pod) == Qos::Burstable,
+        ports: host_ports(pod),
     }
 }
 
@@ -114,6 +117,12 @@ impl Admission {
         // The node's own services come first, whoever else is here.
         if !is_critical(pod) {
             self.fits(&ledger, pod.uid(), &wants.requests)?;
+        }
+        let others = ledger.pods.iter().filter(|(uid, _)| *uid != pod.uid());
+        let mut taken = others.flat_map(|(_, other)| &other.ports);
+        if taken.any(|port| wants.ports.iter().any(|wanted| wanted.conflicts_with(port))) {
+            let message = "Predicate NodePorts failed: node(s) didn't have free ports for the requested pod ports";
+            return Err(Refusal::new("NodePorts", message));
         }
         ledger.pods.insert(pod.uid().to_owned(), wants);
         self.share_out(&ledger);

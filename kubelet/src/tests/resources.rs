@@ -47,6 +47,28 @@ async fn a_full_node_refuses_new_pods_and_keeps_its_own() {
     node.runtime.running("e").await;
 }
 
+#[tokio::test]
+async fn a_host_port_belongs_to_one_pod_at_a_time() {
+    let node = Node::start().await;
+    let run = |name: &str, port: u16| {
+        let ports = json!([{"containerPort": 80, "hostPort": port}]);
+        node.run(
+            name,
+            json!({"containers": [{"name": name, "image": "app:1", "ports": ports}]}),
+        );
+    };
+    for (name, port) in [("a", 8001), ("b", 8002)] {
+        run(name, port);
+        node.runtime.running(name).await;
+    }
+    run("c", 8001);
+    assert_eq!(node.api.until(&path("c"), failed).await.0, "NodePorts");
+    node.api.delete(&path("a"), 30);
+    node.api.until(&path("a"), |p| when(p.is_null())).await;
+    run("d", 8001);
+    node.runtime.running("d").await;
+}
+
 /// `resources` of the container's status.
 fn shown(p: &Value, name: &str) -> Value {
     container(p, name)["resources"].clone()

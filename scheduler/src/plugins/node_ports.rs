@@ -6,7 +6,7 @@ pub struct NodePorts;
 
 fn clash(
     pod: &PodInfo,
-    mut used: impl Iterator<Item = impl std::borrow::Borrow<crate::framework::types::HostPort>>,
+    mut used: impl Iterator<Item = impl std::borrow::Borrow<keelson_pods::ports::HostPort>>,
 ) -> bool {
     used.any(|u| pod.host_ports.iter().any(|p| p.conflicts_with(u.borrow())))
 }
