@@ -1,5 +1,5 @@
 use crate::world::{World, from, until};
-use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Event, Pod};
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetStatus};
@@ -148,5 +148,24 @@ async fn budgets_say_what_they_cannot_count() {
             .then_some(())
     })
     .await;
+    w.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_budget_follows_a_scale_that_changes_no_pod() {
+    // Without nodes the first pod never becomes ready, and the set creates no other.
+    let w = World::start().await;
+    let (sets, budgets) = (w.api::<StatefulSet>("default"), w.api::<PodDisruptionBudget>("default"));
+    let set = json!({"metadata": {"name": "db"},
+        "spec": {"replicas": 3, "selector": {"matchLabels": {"app": "db"}}, "template": template("db")}});
+    sets.create(&from(set)).await.unwrap();
+    budgets
+        .create(&budget("db", "db", json!({"maxUnavailable": 1})))
+        .await
+        .unwrap();
+    status(&budgets, "db", |s| s.desired_healthy == 2).await;
+    let scale = Patch::Merge(json!({"spec": {"replicas": 5}}));
+    sets.patch("db", &PatchParams::default(), &scale).await.unwrap();
+    status(&budgets, "db", |s| s.desired_healthy == 4).await;
     w.stop().await;
 }

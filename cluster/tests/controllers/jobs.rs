@@ -160,3 +160,54 @@ async fn indexes_fail_by_themselves_and_a_pause_keeps_the_start() {
     assert!(s.start_time.is_some(), "it stays until the Job is resumed");
     w.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_success_policy_ends_a_job_and_a_foreign_job_is_left_alone() {
+    let w = World::start().await;
+    w.node("n1").await;
+    let (jobs, pods) = (w.api::<Job>("default"), w.api::<Pod>("default"));
+    let foreign = jobs
+        .create(&job("foreign", json!({"managedBy": "example.com/queue"})))
+        .await
+        .unwrap();
+    let spec = json!({"completionMode": "Indexed", "completions": 5, "parallelism": 2,
+        "successPolicy": {"rules": [{"succeededIndexes": "0"}]}});
+    jobs.create(&job("led", spec)).await.unwrap();
+    end(&pods, &running(&pods, "job-name=led", 2).await[0], "Succeeded").await;
+    let s = ended(&jobs, "led", "Complete").await;
+    let reasons: Vec<_> = s.conditions.iter().flatten().map(|c| c.reason.as_deref()).collect();
+    assert_eq!(reasons, [Some("SuccessPolicy"); 2]);
+    assert_eq!(s.completed_indexes.as_deref(), Some("0"));
+    assert_eq!((s.active, s.ready, s.terminating), (None, Some(0), Some(0)));
+    assert_eq!(jobs.get("foreign").await.unwrap().status, foreign.status);
+    running(&pods, "job-name=foreign", 0).await;
+    w.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_evicted_pod_is_replaced_once_it_has_failed_and_does_not_count() {
+    let w = World::start().await;
+    w.node("n1").await;
+    let (jobs, pods) = (w.api::<Job>("default"), w.api::<Pod>("default"));
+    let spec = json!({"backoffLimit": 0, "podReplacementPolicy": "Failed",
+        "podFailurePolicy": {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]}});
+    jobs.create(&job("j", spec)).await.unwrap();
+    let name = running(&pods, "job-name=j", 1).await.remove(0).metadata.name.unwrap();
+    let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}});
+    let _: Value = pods.create_subresource(&name, "eviction", &eviction).await.unwrap();
+    let waiting = until("the pod terminates", || async {
+        jobs.get("j").await.unwrap().status.filter(|s| s.terminating == Some(1))
+    })
+    .await;
+    assert_eq!((waiting.active, waiting.failed), (None, None));
+
+    // It failed long ago, so that the pause before the next pod is over.
+    let failed = Patch::Strategic(json!({"status": {"phase": "Failed",
+        "conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": "2020-01-01T00:00:00Z"}]}}));
+    pods.patch_status(&name, &PatchParams::default(), &failed)
+        .await
+        .unwrap();
+    end(&pods, &running(&pods, "job-name=j", 1).await[0], "Succeeded").await;
+    assert_eq!(ended(&jobs, "j", "Complete").await.failed, None);
+    w.stop().await;
+}

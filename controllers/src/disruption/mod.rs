@@ -15,6 +15,7 @@ use k8s_openapi::api::core::v1::{Pod, ReplicationController};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::api::Object;
 use keelson_client::events::object_ref;
 use keelson_client::{Api, Event, Patch, PatchParams, Store, WorkQueue};
 use keelson_machinery::labels::Selector;
@@ -69,6 +70,10 @@ pub async fn run(ctx: Context) {
     budgets.wait_synced().await;
     let h = c.clone();
     pods.on_event(move |e| h.on_pod(e));
+    deployments.on_event(on_owner(c.clone()));
+    replica_sets.on_event(on_owner(c.clone()));
+    stateful_sets.on_event(on_owner(c.clone()));
+    replication_controllers.on_event(on_owner(c.clone()));
     pods.wait_synced().await;
     deployments.wait_synced().await;
     replica_sets.wait_synced().await;
@@ -86,6 +91,25 @@ pub async fn run(ctx: Context) {
         }
     })
     .await;
+}
+
+/// Owners and pods arrive by different watches. A budget that was computed before its pods' owner, or that owner's
+/// new scale, reached the cache would otherwise stay wrong until the next event of a pod.
+fn on_owner<K: Object>(controller: Arc<Controller>) -> impl Fn(&Event<K>) {
+    move |event| {
+        let owner = event.object().metadata();
+        if matches!(event, Event::Updated(old, _) if old.metadata().generation == owner.generation) {
+            return;
+        }
+        for b in controller
+            .budgets
+            .list_namespace(owner.namespace.as_deref().unwrap_or_default())
+        {
+            if b.spec.as_ref().is_some_and(budget::needs_scale) {
+                controller.queue.add(Work::Budget(key(&b.metadata)));
+            }
+        }
+    }
 }
 
 fn selector_of(b: &PodDisruptionBudget) -> Option<Selector> {

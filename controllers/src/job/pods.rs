@@ -2,10 +2,12 @@
 use super::per_index::PerIndex;
 use super::tally::index_of;
 use crate::common::pod_control::pod_from_template;
-use crate::common::pods::{condition, is_ready, node_name, phase};
+use crate::common::pods::{condition, is_ready, node_name, phase, ready_since, restarts_max};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Container, EnvVar, EnvVarSource, ObjectFieldSelector, Pod};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use keelson_pods::is_sidecar;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
@@ -13,6 +15,8 @@ use std::sync::Arc;
 pub const FINALIZER: &str = "batch.kubernetes.io/job-tracking";
 pub const INDEX_KEY: &str = "batch.kubernetes.io/job-completion-index";
 const INDEX_ENV: &str = "JOB_COMPLETION_INDEX";
+/// The API server cuts a longer `generateName`, which would lose the index at its end.
+const GENERATE_NAME_BYTES_MAX: usize = 58;
 
 pub fn has_finalizer(pod: &Pod) -> bool {
     pod.metadata.finalizers.iter().flatten().any(|f| f == FINALIZER)
@@ -50,7 +54,9 @@ pub fn build(job: &Job) -> Option<Pod> {
 pub fn build_indexed(job: &Job, index: i32, per_index: Option<&PerIndex>) -> Option<Pod> {
     let mut pod = build(job)?;
     let name = job.metadata.name.as_deref().unwrap_or_default();
-    pod.metadata.generate_name = Some(format!("{name}-{index}-"));
+    let suffix = format!("-{index}-");
+    let prefix = name.get(..GENERATE_NAME_BYTES_MAX - suffix.len()).unwrap_or(name);
+    pod.metadata.generate_name = Some(format!("{prefix}{suffix}"));
     let put = |m: &mut Option<BTreeMap<String, String>>| {
         m.get_or_insert_default().insert(INDEX_KEY.into(), index.to_string());
     };
@@ -72,20 +78,26 @@ pub fn build_indexed(job: &Job, index: i32, per_index: Option<&PerIndex>) -> Opt
 }
 
 /// Least worth keeping first.
-fn worth(p: &Pod) -> (bool, u8, bool, std::cmp::Reverse<Timestamp>) {
+fn worth(p: &Pod) -> impl Ord + use<> {
     let order = match phase(p) {
         "Pending" => 0,
         "Unknown" => 1,
         _ => 2,
     };
     let created = p.metadata.creation_timestamp.as_ref().map_or(Timestamp::MAX, |t| t.0);
-    (!node_name(p).is_empty(), order, is_ready(p), std::cmp::Reverse(created))
+    let ready = ready_since(p).map_or(Timestamp::MAX, |t| t.0);
+    (
+        !node_name(p).is_empty(),
+        order,
+        is_ready(p),
+        Reverse((ready, restarts_max(p), created)),
+    )
 }
 
 /// Active pods to delete: at least `count`, and of an indexed Job every second pod of an index.
 pub fn to_delete(active: &[Arc<Pod>], completions: Option<i32>, count: usize) -> Vec<Arc<Pod>> {
     let mut pods = active.to_vec();
-    pods.sort_by_key(|p| worth(p));
+    pods.sort_by_cached_key(|p| worth(p));
     let mut doubles = Vec::new();
     if let Some(completions) = completions {
         let mut seen = HashSet::new();
@@ -103,10 +115,14 @@ pub fn to_delete(active: &[Arc<Pod>], completions: Option<i32>, count: usize) ->
     doubles
 }
 
-/// When a pod ended: by its containers, else by its readiness, else by its deletion.
+/// When a pod ended: by its containers and sidecars, else by its readiness, else by its deletion.
 pub fn finished_at(p: &Pod) -> Timestamp {
     let statuses = p.status.iter().flat_map(|s| s.container_statuses.iter().flatten());
+    let init = p.spec.iter().flat_map(|s| s.init_containers.iter().flatten());
+    let init_statuses = p.status.iter().flat_map(|s| s.init_container_statuses.iter().flatten());
+    let sidecars = init_statuses.filter(|s| init.clone().any(|c| c.name == s.name && is_sidecar(c)));
     let ends: Option<Vec<Timestamp>> = statuses
+        .chain(sidecars)
         .map(|c| Some(c.state.as_ref()?.terminated.as_ref()?.finished_at.as_ref()?.0))
         .collect();
     if let Some(end) = ends.and_then(|e| e.into_iter().max()) {
@@ -127,4 +143,40 @@ pub fn finished_at(p: &Pod) -> Timestamp {
     deleted
         .or_else(|| p.metadata.creation_timestamp.as_ref().map(|t| t.0))
         .unwrap_or(Timestamp::UNIX_EPOCH)
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use serde_json::{from_value, json};
+
+    fn second(n: i64) -> Timestamp {
+        Timestamp::from_second(n).unwrap()
+    }
+
+    #[test]
+    fn a_long_name_gives_way_to_the_index() {
+        let job = from_value(json!({"metadata": {"name": "j".repeat(60)}, "spec": {}})).unwrap();
+        let pod = build_indexed(&job, 12, None).unwrap();
+        assert_eq!(pod.metadata.generate_name.unwrap(), "j".repeat(54) + "-12-");
+    }
+
+    #[test]
+    fn a_pod_ends_with_its_last_sidecar() {
+        let ended = |name, at| json!([{"name": name, "state": {"terminated": {"finishedAt": second(at)}}}]);
+        let pod = json!({"spec": {"initContainers": [{"name": "s", "restartPolicy": "Always"}]},
+            "status": {"containerStatuses": ended("c", 10), "initContainerStatuses": ended("s", 40)}});
+        assert_eq!(finished_at(&from_value(pod).unwrap()), second(40));
+    }
+
+    #[test]
+    fn pods_with_the_least_progress_go_first() {
+        let pods: [Arc<Pod>; 3] = [(10, 0), (10, 3), (20, 0)].map(|(ready, restarts)| {
+            from_value(json!({"status": {"containerStatuses": [{"restartCount": restarts}],
+                "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": second(ready)}]}}))
+            .unwrap()
+        });
+        assert_eq!(to_delete(&pods, None, 2), [pods[2].clone(), pods[1].clone()]);
+    }
 }

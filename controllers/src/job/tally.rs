@@ -158,7 +158,10 @@ impl Tally {
             .iter()
             .filter(|p| policy::judge(policy, p) != Verdict::Ignore)
             .count();
-        let mut succeeded = status.succeeded.unwrap_or(0) + count(done.len() + new_succeeded.len());
+        let mut succeeded = status
+            .succeeded
+            .unwrap_or(0)
+            .saturating_add(count(done.len() + new_succeeded.len()));
         let mut indexes = Indexes::default();
         if let Some(limit) = limit {
             indexes = Indexes::parse(status.completed_indexes.as_deref().unwrap_or_default(), limit);
@@ -175,7 +178,7 @@ impl Tally {
             terminating: count(pods.iter().filter(|p| is_terminating(p)).count()),
             active,
             succeeded,
-            failed: status.failed.unwrap_or(0) + count(broken.len() + counted),
+            failed: status.failed.unwrap_or(0).saturating_add(count(broken.len() + counted)),
             per_index: PerIndex::new(job, pods, leaving, &indexes),
             succeeded_indexes: indexes,
             backoff: backoff.advance(&new_succeeded, &new_failed),
