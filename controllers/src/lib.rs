@@ -12,6 +12,8 @@
 //! counted in a status: the next start reads everything again and continues.
 
 mod common;
+mod cronjob;
+mod daemonset;
 mod deployment;
 mod disruption;
 mod endpoints;

@@ -32,14 +32,14 @@ pub static CONTROLLERS: &[Controller] = &[
         .old("statefulset")
         .flag("concurrent-statefulset-syncs")
         .starts_with(&["apps/v1/statefulsets"]),
-    row("daemonset-controller", Err(NOT_BUILT))
+    row("daemonset-controller", run!(daemonset))
         .old("daemonset")
         .account("daemon-set-controller")
         .workers(2)
         .flag("concurrent-daemonset-syncs")
         .starts_with(&["apps/v1/daemonsets"]),
     row("job-controller", run!(job)).old("job").flag("concurrent-job-syncs"),
-    row("cronjob-controller", Err(NOT_BUILT))
+    row("cronjob-controller", run!(cronjob))
         .old("cronjob")
         .flag("concurrent-cron-job-syncs")
         .starts_with(&["batch/v1/cronjobs"]),
