@@ -275,14 +275,21 @@ fn storage_and_api(
 
 fn controllers(supervisor: &Supervisor, current: &Arc<Current>, keys: &Pki, metrics: Registry) {
     let (current, ca) = (current.clone(), keys.ca());
+    let crate::pki::Pair { cert, key } = keys.pair("ca");
+    let with_keys = keelson_controllers::Options {
+        signing: keelson_controllers::Signing::all(Some(keelson_controllers::SigningFiles { cert, key })),
+        service_account_key_file: Some(keys.service_account_key()),
+        ..Default::default()
+    };
     supervisor.keep("controller-manager", move |stop| {
+        let with_keys = with_keys.clone();
         let (current, ca, metrics) = (current.clone(), ca.clone(), metrics.clone());
         async move {
             let root_ca_pem = std::fs::read_to_string(&ca).context(|| format!("read {}", ca.display()))?;
             let options = keelson_controllers::Options {
                 metrics: metrics.clone(),
                 root_ca_pem,
-                ..Default::default()
+                ..with_keys
             };
             let client_for = move |name: &str| {
                 let transport = if name == "kube-controller-manager" {

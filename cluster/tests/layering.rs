@@ -78,6 +78,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "keelson-controllers",
         &[
+            "keelson-cel",
             "keelson-metrics",
             "keelson-cron",
             "keelson-pods",

@@ -11,6 +11,8 @@
 //! Entry points: [`Options`], [`run`], [`CONTROLLERS`]. A crash or a cancel leaves at worst objects created but not yet
 //! counted in a status: the next start reads everything again and continues.
 
+mod certificates;
+mod clusterroleaggregation;
 mod common;
 mod cronjob;
 mod daemonset;
@@ -25,20 +27,27 @@ mod manager;
 mod namespace;
 mod nodeipam;
 mod nodelifecycle;
+mod nodettl;
 mod options;
 mod podgc;
+mod policystatus;
 mod replicaset;
 mod replicationcontroller;
+mod resourceclaim;
 mod rootca;
 mod serviceaccount;
+mod servicecidr;
 mod statefulset;
+mod storageversiongc;
 mod table;
 mod tainteviction;
+mod tokens;
 mod ttlafterfinished;
+mod volume;
 
 pub use nodeipam::NodeRanges;
 pub use nodelifecycle::NodeEviction;
-pub use options::Options;
+pub use options::{Options, Signing, SigningFiles};
 pub use table::{CONTROLLERS, Controller};
 
 use futures::future::BoxFuture;

@@ -1,9 +1,11 @@
 //! Settings of the controller manager.
+use crate::common::private_key::PrivateKey;
 use crate::nodeipam::Pool;
 use crate::{CONTROLLERS, Controller, NodeEviction, NodeRanges};
 use keelson_client::leader::LeaderElection;
 use keelson_metrics::Registry;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Settings of the controller manager; the defaults are those of kube-controller-manager.
@@ -31,7 +33,57 @@ pub struct Options {
     pub node_eviction: NodeEviction,
     /// Terminated pods kept before pod GC deletes the oldest; 0 or less keeps all.
     pub terminated_pod_gc_threshold: i64,
+    /// The authorities that sign CertificateSigningRequests.
+    pub signing: Signing,
+    /// Signs the tokens in service account Secrets (`--service-account-private-key-file`). Without it they stay empty.
+    pub service_account_key_file: Option<PathBuf>,
+    /// How long an auto-generated token Secret may go unused (`--legacy-service-account-token-clean-up-period`).
+    pub legacy_token_clean_up_period: Duration,
+    /// How often a claim that waits for a volume is examined again (`--pvclaimbinder-sync-period`).
+    pub claim_binder_sync_period: Duration,
+    /// How long an unhealthy node has to unmount a volume before it is detached by force. `None` waits for ever
+    /// (`--disable-force-detach-on-timeout`).
+    pub force_detach_after: Option<Duration>,
 }
+
+/// The PEM files of a certificate authority. They are read for each signature, so they can be replaced in place.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SigningFiles {
+    /// Holds exactly one certificate.
+    pub cert: PathBuf,
+    /// Its private key.
+    pub key: PathBuf,
+}
+
+/// The authority of each built-in signer (`--cluster-signing-*`). A signer without one signs nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Signing {
+    /// For `kubernetes.io/kubelet-serving`.
+    pub kubelet_serving: Option<SigningFiles>,
+    /// For `kubernetes.io/kube-apiserver-client-kubelet`.
+    pub kubelet_client: Option<SigningFiles>,
+    /// For `kubernetes.io/kube-apiserver-client`.
+    pub kube_apiserver_client: Option<SigningFiles>,
+    /// For `kubernetes.io/legacy-unknown`.
+    pub legacy_unknown: Option<SigningFiles>,
+    /// The longest lifetime of an issued certificate (`--cluster-signing-duration`).
+    pub duration: Duration,
+}
+
+impl Signing {
+    /// The same authority, or none, for all four signers.
+    pub fn all(files: Option<SigningFiles>) -> Self {
+        Signing {
+            kubelet_serving: files.clone(),
+            kubelet_client: files.clone(),
+            kube_apiserver_client: files.clone(),
+            legacy_unknown: files,
+            duration: YEAR,
+        }
+    }
+}
+
+const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
 impl Default for Options {
     fn default() -> Self {
@@ -47,6 +99,11 @@ impl Default for Options {
             node_startup_grace_period: Duration::from_secs(60),
             node_eviction: NodeEviction::default(),
             terminated_pod_gc_threshold: 12_500,
+            signing: Signing::all(None),
+            service_account_key_file: None,
+            legacy_token_clean_up_period: YEAR,
+            claim_binder_sync_period: Duration::from_secs(15),
+            force_detach_after: Some(Duration::from_secs(6 * 60)),
         }
     }
 }
@@ -84,7 +141,10 @@ impl Options {
         if let Some(cidr) = &self.cluster_cidr {
             Pool::parse(cidr, &self.node_ranges)?;
         }
-        Ok(())
+        if let Some(file) = &self.service_account_key_file {
+            PrivateKey::read(file)?;
+        }
+        crate::certificates::signer::check_files(&self.signing)
     }
 }
 

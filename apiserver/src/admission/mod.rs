@@ -19,6 +19,8 @@ mod node;
 mod pod;
 mod runtime_class;
 mod service_account;
+mod signers;
+mod storage;
 mod topology;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,14 +64,20 @@ pub struct Chain {
 }
 
 /// Upstream's plugins that can be switched off by name, in upstream's order.
-pub const PLUGINS: [&str; 8] = [
+pub const PLUGINS: [&str; 14] = [
     "NamespaceLifecycle",
     "ServiceAccount",
     "NodeRestriction",
     "TaintNodesByCondition",
     "Priority",
     "DefaultTolerationSeconds",
+    "DefaultStorageClass",
+    "StorageObjectInUseProtection",
+    "PersistentVolumeClaimResize",
     "RuntimeClass",
+    "CertificateApproval",
+    "CertificateSigning",
+    "CertificateSubjectRestriction",
     "PodTopologyLabels",
 ];
 
@@ -86,7 +94,13 @@ impl Chain {
             Box::new(pod::DefaultTolerationSeconds {
                 seconds: access.toleration_seconds,
             }),
+            Box::new(storage::DefaultClass(objects.clone())),
+            Box::new(storage::InUseProtection),
+            Box::new(storage::ClaimResize(objects.clone())),
             Box::new(runtime_class::RuntimeClass::new(objects.clone())),
+            Box::new(signers::Approval(authorizer.clone())),
+            Box::new(signers::Signing(authorizer.clone())),
+            Box::new(signers::SubjectRestriction),
             Box::new(topology::PodTopologyLabels::new(objects)),
         ];
         plugins.retain(|p| !access.disabled_plugins.iter().any(|d| d == p.name()));

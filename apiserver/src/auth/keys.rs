@@ -33,7 +33,7 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// From PEM: PKCS#8 private keys (EC P-256 or RSA) and public keys. The first private key signs.
+    /// From PEM: private keys (EC P-256 or RSA) and public keys. The first private key signs.
     pub fn from_pem(pem: &[u8]) -> Result<Self, Error> {
         let mut signer: Option<(EncodingKey, Algorithm, String)> = None;
         let mut verifiers: Vec<VerifyKey> = Vec::new();
@@ -41,9 +41,9 @@ impl Keys {
             let block = block.map_err(|e| Error::Pem(e.to_string()))?;
             let spki = match block.label.as_str() {
                 "PUBLIC KEY" => block.contents,
-                "PRIVATE KEY" => {
-                    let pair =
-                        rcgen::KeyPair::try_from(block.contents.as_slice()).map_err(|e| Error::Key(e.to_string()))?;
+                "PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY" => {
+                    let der = pkcs8(block).map_err(|e| Error::Key(e.to_string()))?;
+                    let pair = rcgen::KeyPair::try_from(der.as_slice()).map_err(|e| Error::Key(e.to_string()))?;
                     let spki = rcgen::PublicKeyData::subject_public_key_info(&pair);
                     if signer.is_none() {
                         let v = verifier(&spki)?;
@@ -77,6 +77,17 @@ impl Keys {
     pub fn jwks(&self) -> Value {
         json!({"keys": self.verifiers.iter().map(|v| v.jwk.clone()).collect::<Vec<_>>()})
     }
+}
+
+/// Converts the older formats, which kubeadm writes.
+fn pkcs8(block: Pem) -> Result<Vec<u8>, Box<dyn std::error::Error>> {
+    use rsa::{pkcs1::DecodeRsaPrivateKey, pkcs8::EncodePrivateKey};
+    let converted = match block.label.as_str() {
+        "RSA PRIVATE KEY" => rsa::RsaPrivateKey::from_pkcs1_der(&block.contents)?.to_pkcs8_der()?,
+        "EC PRIVATE KEY" => p256::SecretKey::from_sec1_der(&block.contents)?.to_pkcs8_der()?,
+        _ => return Ok(block.contents),
+    };
+    Ok(converted.as_bytes().to_vec())
 }
 
 /// The key id is upstream's: the SHA-256 of the public key's DER.

@@ -11,6 +11,7 @@ pub mod node;
 pub mod rbac;
 pub mod reviews;
 pub mod rule;
+pub(crate) mod secret_tokens;
 pub mod static_tokens;
 mod token_cache;
 pub mod tokens;

@@ -1,7 +1,7 @@
 //! ServiceAccount tokens: made for TokenRequests, bound to objects, and checked against those objects as
-//! they are now (upstream: pkg/serviceaccount, KEP-1205; legacy secret tokens are not supported).
-use super::UserInfo;
+//! they are now (upstream: pkg/serviceaccount, KEP-1205).
 use super::keys::{self, Keys};
+use super::{UserInfo, secret_tokens};
 use crate::kinds;
 use crate::objects::Objects;
 use crate::options::Access;
@@ -299,12 +299,13 @@ impl Tokens {
         let Ok(header) = jsonwebtoken::decode_header(token) else {
             return Ok(None);
         };
-        let candidates = self
+        let mut candidates = self
             .keys
             .verifiers
             .iter()
             .filter(|k| k.algorithm == header.alg && header.kid.as_ref().is_none_or(|kid| *kid == k.id));
         let claims = candidates
+            .clone()
             .filter_map(|k| {
                 let mut v = Validation::new(k.algorithm);
                 v.set_issuer(&self.issuers);
@@ -315,13 +316,19 @@ impl Tokens {
                 jsonwebtoken::decode::<Claims>(token, &k.key, &v).ok()
             })
             .next();
-        let Some(claims) = claims.map(|d| d.claims) else {
-            return Ok(None);
-        };
         let wanted = if audiences.is_empty() {
             &self.audiences
         } else {
             audiences
+        };
+        let Some(claims) = claims.map(|d| d.claims) else {
+            // A token from a Secret names no audience: it is for the API server.
+            let audiences: Vec<String> = self.audiences.iter().filter(|a| wanted.contains(a)).cloned().collect();
+            let user = match candidates.find_map(|k| secret_tokens::decode(token, k)) {
+                Some(claims) if !audiences.is_empty() => secret_tokens::user(&*self.objects, token, claims).await?,
+                _ => None,
+            };
+            return Ok(user.map(|user| Verified { user, audiences }));
         };
         let common: Vec<String> = claims.aud.iter().filter(|a| wanted.contains(a)).cloned().collect();
         if common.is_empty() {

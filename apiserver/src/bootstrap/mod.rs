@@ -96,6 +96,14 @@ fn wanted(options: &Options) -> Result<Vec<Wanted>, ApiError> {
             "metadata": {"name": "extension-apiserver-authentication", "namespace": "kube-system"},
             "data": data}),
     });
+    // Tells the token cleaner since when the use of tokens from Secrets is recorded.
+    rest.push(Wanted {
+        resource: resource("", "v1", "configmaps")?,
+        namespace: "kube-system",
+        object: json!({"apiVersion": "v1", "kind": "ConfigMap",
+            "metadata": {"name": "kube-apiserver-legacy-service-account-token-tracking", "namespace": "kube-system"},
+            "data": {"since": crate::auth::secret_tokens::today()}}),
+    });
     Ok(rest)
 }
 

@@ -1,9 +1,16 @@
 //! The controllers and the scheduler against the real API server and datastore, with hollow nodes.
 #![allow(clippy::unwrap_used)]
+mod attachments;
 mod budgets;
+mod certificates;
+mod cluster_objects;
 mod cronjobs;
 mod daemonsets;
 mod flows;
 mod jobs;
 mod mirrored;
+mod resource_claims;
+mod rest;
+mod tokens;
+mod volumes;
 mod world;

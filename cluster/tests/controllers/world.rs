@@ -48,6 +48,11 @@ fn keys(dir: &Path) {
 
 impl World {
     pub async fn start() -> Self {
+        Self::start_with(Default::default()).await
+    }
+
+    /// With other settings for the controllers.
+    pub async fn start_with(settings: keelson_controllers::Options) -> Self {
         // What the components say is shown with a test that fails; `RUST_LOG` asks for more.
         let filter = tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| "warn".into());
         let _ = tracing_subscriber::fmt()
@@ -66,7 +71,7 @@ impl World {
             tls_cert: file("tls.crt"),
             tls_key: file("tls.key"),
             client_ca: file("ca.crt"),
-            service_account_keys: vec![file("tls.key")],
+            service_account_keys: vec![file("tls.key"), testdata("rsa.key"), testdata("p256.key")],
             service_account_issuer: "https://kubernetes.default.svc.cluster.local".into(),
             service_cidr: "10.96.0.0/16".parse().unwrap(),
             node_port_range: (30000, 32767),
@@ -90,18 +95,18 @@ impl World {
             stop,
             _dir: dir,
         };
-        world.components();
+        world.components(settings);
         world
     }
 
-    fn components(&self) {
+    fn components(&self, settings: keelson_controllers::Options) {
         let (server, stop) = (self.server.clone(), self.stop.clone());
         tokio::spawn(async move {
             let options = keelson_controllers::Options {
                 root_ca_pem: "-----BEGIN CERTIFICATE-----".into(),
                 node_monitor_grace_period: GRACE,
                 cluster_cidr: Some("10.244.0.0/16".into()),
-                ..Default::default()
+                ..settings
             };
             let client_for = move |name: &str| {
                 let account = format!("system:serviceaccount:kube-system:{name}");
@@ -164,6 +169,13 @@ impl World {
             s.shutdown().await;
         }
     }
+}
+
+/// A key or certificate in the format that kubeadm writes.
+pub fn testdata(name: &str) -> std::path::PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../controllers/testdata")
+        .join(name)
 }
 
 pub fn now() -> String {

@@ -46,6 +46,20 @@ fn apply(c: &Cluster, server: &str) -> Vec<String> {
     let definition = "customresourcedefinition/boats.shapes.keelson.dev";
     c.kubectl(&["wait", "--for=condition=Established", definition, "--timeout=30s"]);
     out += &c.kubectl_with(&["apply", server, "-f", "-"], BOAT);
+    // Controllers complete these two.
+    for (object, field) in [
+        ("pv/shapes-disk", "{.status.phase}=Available"),
+        ("clusterrole/shapes-sum", "{.rules[0]}"),
+    ] {
+        c.kubectl(&[
+            "wait",
+            "-n",
+            "shapes",
+            object,
+            &format!("--for=jsonpath={field}"),
+            "--timeout=60s",
+        ]);
+    }
     out.lines().map(str::to_owned).collect()
 }
 

@@ -6,6 +6,7 @@
 
 mod apply;
 mod clientgo;
+mod credentials;
 mod harness;
 mod kubectl;
 mod lifecycle;
@@ -19,6 +20,7 @@ fn flows() -> Vec<Flow> {
     all.extend(store::flows());
     all.extend(kubectl::flows());
     all.extend(apply::flows());
+    all.extend(credentials::flows());
     all.extend(clientgo::flows());
     all.extend(workloads::flows());
     all.extend(lifecycle::last());

@@ -2,10 +2,13 @@
 use super::{Controller, row};
 use crate::MANAGER;
 
-/// The `run` function of a module.
+/// The `run` function of a module, or the one that is named.
 macro_rules! run {
     ($($module:ident)::+) => {
         Ok(|ctx| Box::pin(crate::$($module)::+::run(ctx)))
+    };
+    ($($module:ident)::+, $function:ident) => {
+        Ok(|ctx| Box::pin(crate::$($module)::+::$function(ctx)))
     };
 }
 
@@ -84,7 +87,9 @@ pub static CONTROLLERS: &[Controller] = &[
         .old("endpointslicemirroring")
         .account("endpointslicemirroring-controller")
         .flag("mirroring-concurrent-service-endpoint-syncs"),
-    row("service-cidr-controller", Err(NOT_BUILT)).account("service-cidrs-controller"),
+    row("service-cidr-controller", run!(servicecidr))
+        .account("service-cidrs-controller")
+        .starts_with(&["networking.k8s.io/v1/servicecidrs"]),
     // Nodes
     row("node-ipam-controller", run!(nodeipam))
         .old("nodeipam")
@@ -94,36 +99,45 @@ pub static CONTROLLERS: &[Controller] = &[
         .old("nodelifecycle")
         .account("node-controller"),
     row("taint-eviction-controller", run!(tainteviction)).account("node-controller"),
-    row("ttl-controller", Err(NOT_BUILT)).old("ttl"),
+    row("ttl-controller", run!(nodettl)).old("ttl"),
     // Volumes and devices
-    row("persistentvolume-binder-controller", Err(NOT_BUILT))
+    row("persistentvolume-binder-controller", run!(volume::binder))
         .old("persistentvolume-binder")
         .account("persistent-volume-binder")
         .workers(1)
         .starts_with(&["v1/persistentvolumes", "v1/persistentvolumeclaims"]),
-    row("persistentvolume-attach-detach-controller", Err(NOT_BUILT))
+    row("persistentvolume-attach-detach-controller", run!(volume::attach))
         .old("attachdetach")
         .account("attachdetach-controller")
         .workers(1)
         .starts_with(&["v1/persistentvolumes", "storage.k8s.io/v1/volumeattachments"]),
-    row("persistentvolume-expander-controller", Err(NOT_BUILT))
+    row("persistentvolume-expander-controller", run!(volume::expander))
         .old("persistentvolume-expander")
         .account("expand-controller")
         .starts_with(&["v1/persistentvolumeclaims"]),
-    row("persistentvolumeclaim-protection-controller", Err(NOT_BUILT))
-        .old("pvc-protection")
-        .account("pvc-protection-controller")
-        .starts_with(&["v1/persistentvolumeclaims"]),
-    row("persistentvolume-protection-controller", Err(NOT_BUILT))
-        .old("pv-protection")
-        .account("pv-protection-controller")
-        .starts_with(&["v1/persistentvolumes"]),
-    row("volumeattributesclass-protection-controller", Err(NOT_BUILT))
-        .starts_with(&["storage.k8s.io/v1/volumeattributesclasses"]),
-    row("ephemeral-volume-controller", Err(NOT_BUILT))
+    row(
+        "persistentvolumeclaim-protection-controller",
+        run!(volume::protection, run_claims),
+    )
+    .old("pvc-protection")
+    .account("pvc-protection-controller")
+    .starts_with(&["v1/persistentvolumeclaims"]),
+    row(
+        "persistentvolume-protection-controller",
+        run!(volume::protection, run_volumes),
+    )
+    .old("pv-protection")
+    .account("pv-protection-controller")
+    .starts_with(&["v1/persistentvolumes"]),
+    row(
+        "volumeattributesclass-protection-controller",
+        run!(volume::protection, run_attributes_classes),
+    )
+    .starts_with(&["storage.k8s.io/v1/volumeattributesclasses"]),
+    row("ephemeral-volume-controller", run!(volume::ephemeral))
         .old("ephemeral-volume")
         .flag("concurrent-ephemeralvolume-syncs"),
-    row("resourceclaim-controller", Err(NOT_BUILT))
+    row("resourceclaim-controller", run!(resourceclaim))
         .old("resource-claim-controller")
         .account("resource-claim-controller")
         .workers(10)
@@ -135,52 +149,74 @@ pub static CONTROLLERS: &[Controller] = &[
     row("serviceaccount-controller", run!(serviceaccount))
         .old("serviceaccount")
         .account("service-account-controller"),
-    row("serviceaccount-token-controller", Err(NOT_BUILT))
+    row("serviceaccount-token-controller", run!(tokens::service_account))
         .old("serviceaccount-token")
         .account(MANAGER)
+        .needs("--service-account-private-key-file", |o| {
+            o.service_account_key_file.is_some()
+        })
         .flag("concurrent-serviceaccount-token-syncs")
         .starts_with(&["v1/secrets?type=kubernetes.io/service-account-token"]),
-    row("legacy-serviceaccount-token-cleaner-controller", Err(NOT_BUILT))
-        .old("legacy-service-account-token-cleaner")
-        .account("legacy-service-account-token-cleaner")
-        .workers(1)
-        .starts_with(&["v1/secrets?type=kubernetes.io/service-account-token"]),
+    row(
+        "legacy-serviceaccount-token-cleaner-controller",
+        run!(tokens::legacy_cleaner),
+    )
+    .old("legacy-service-account-token-cleaner")
+    .account("legacy-service-account-token-cleaner")
+    .workers(1)
+    .starts_with(&["v1/secrets?type=kubernetes.io/service-account-token"]),
     row("root-ca-certificate-publisher-controller", run!(rootca))
         .old("root-ca-cert-publisher")
         .account("root-ca-cert-publisher")
         .needs("--root-ca-file", |o| !o.root_ca_pem.is_empty()),
-    row("certificatesigningrequest-approving-controller", Err(NOT_BUILT))
-        .old("csrapproving")
-        .account("certificate-controller")
-        .starts_with(&["certificates.k8s.io/v1/certificatesigningrequests"]),
-    row("certificatesigningrequest-signing-controller", Err(NOT_BUILT))
-        .old("csrsigning")
-        .account("certificate-controller")
-        .starts_with(&["certificates.k8s.io/v1/certificatesigningrequests"]),
-    row("certificatesigningrequest-cleaner-controller", Err(NOT_BUILT))
-        .old("csrcleaner")
-        .account("certificate-controller")
-        .workers(1)
-        .starts_with(&["certificates.k8s.io/v1/certificatesigningrequests"]),
-    row("bootstrap-signer-controller", Err(NOT_BUILT))
+    row(
+        "certificatesigningrequest-approving-controller",
+        run!(certificates::approver),
+    )
+    .old("csrapproving")
+    .account("certificate-controller")
+    .starts_with(&["certificates.k8s.io/v1/certificatesigningrequests"]),
+    row(
+        "certificatesigningrequest-signing-controller",
+        run!(certificates::signer),
+    )
+    .old("csrsigning")
+    .needs("--cluster-signing-cert-file", |o| {
+        crate::certificates::signer::signers(&o.signing).next().is_some()
+    })
+    .account("certificate-controller")
+    .starts_with(&["certificates.k8s.io/v1/certificatesigningrequests"]),
+    row(
+        "certificatesigningrequest-cleaner-controller",
+        run!(certificates::cleaner),
+    )
+    .old("csrcleaner")
+    .account("certificate-controller")
+    .workers(1)
+    .starts_with(&["certificates.k8s.io/v1/certificatesigningrequests"]),
+    row("bootstrap-signer-controller", run!(tokens::bootstrap, run_signer))
         .old("bootstrapsigner")
         .account("bootstrap-signer")
         .workers(1)
         .off(),
-    row("token-cleaner-controller", Err(NOT_BUILT))
+    row("token-cleaner-controller", run!(tokens::bootstrap, run_cleaner))
         .old("tokencleaner")
         .account("token-cleaner")
         .workers(1)
         .off(),
-    row("clusterrole-aggregation-controller", Err(NOT_BUILT)).old("clusterrole-aggregation"),
-    row("validatingadmissionpolicy-status-controller", Err(NOT_BUILT))
+    row("clusterrole-aggregation-controller", run!(clusterroleaggregation)).old("clusterrole-aggregation"),
+    row("validatingadmissionpolicy-status-controller", run!(policystatus))
         .flag("concurrent-validating-admission-policy-status-syncs")
         .starts_with(&["admissionregistration.k8s.io/v1/validatingadmissionpolicies"]),
+    row("storageversion-garbage-collector-controller", run!(storageversiongc))
+        .old("storage-version-gc")
+        .account("storage-version-garbage-collector")
+        .workers(1)
+        .off(),
     // Names only
     row("service-lb-controller", Err(CLOUD)).old("service"),
     row("node-route-controller", Err(CLOUD)).old("route"),
     row("cloud-node-lifecycle-controller", Err(CLOUD)).old("cloud-node-lifecycle"),
-    row("storageversion-garbage-collector-controller", Err(GATED)).old("storage-version-gc"),
     row("storage-version-migrator-controller", Err(GATED)).old("svm"),
     row("device-taint-eviction-controller", Err(GATED)),
     row("podcertificaterequest-cleaner-controller", Err(GATED)),

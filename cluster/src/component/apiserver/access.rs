@@ -9,7 +9,7 @@ use keelson_apiserver::auth::modes::Mode;
 use std::path::PathBuf;
 
 /// Upstream's admission plugins that are not built. To enable one is an error, to disable it changes nothing.
-const UNBUILT_PLUGINS: [&str; 26] = [
+const UNBUILT_PLUGINS: [&str; 20] = [
     "NamespaceAutoProvision",
     "NamespaceExists",
     "LimitPodHardAntiAffinityTopology",
@@ -21,14 +21,8 @@ const UNBUILT_PLUGINS: [&str; 26] = [
     "PodTolerationRestriction",
     "EventRateLimit",
     "ExtendedResourceToleration",
-    "DefaultStorageClass",
-    "StorageObjectInUseProtection",
     "OwnerReferencesPermissionEnforcement",
-    "PersistentVolumeClaimResize",
-    "CertificateApproval",
-    "CertificateSigning",
     "ClusterTrustBundleAttest",
-    "CertificateSubjectRestriction",
     "DefaultIngressClass",
     "DenyServiceExternalIPs",
     "MutatingAdmissionWebhook",

@@ -3,6 +3,7 @@
 mod accounts;
 mod configz;
 mod connection;
+mod keys;
 mod others;
 mod selection;
 mod settings;

@@ -16,7 +16,6 @@ const HTTP2: &str = "the port serves HTTP/1.1, and HTTP/2 with 16 streams";
 const SOCKET: &str = "the port always has SO_REUSEADDR and never SO_REUSEPORT";
 const AT_ONCE: &str = "the controllers start and stop at once";
 const MIGRATION: &str = "no controller moves to another manager's Lease";
-const NOT_BUILT: &str = "its controller is not built";
 
 pub struct Table;
 
@@ -72,9 +71,6 @@ impl Flags for Table {
         ("permit-port-sharing", true, Idle(SOCKET)),
         ("controller-shutdown-timeout", false, Idle(AT_ONCE)),
         ("controller-start-interval", false, Idle(AT_ONCE)),
-        ("service-account-private-key-file", false, Idle(NOT_BUILT)),
-        ("cluster-signing-cert-file", false, Idle(NOT_BUILT)),
-        ("cluster-signing-key-file", false, Idle(NOT_BUILT)),
         (
             "authentication-tolerate-lookup-failure",
             true,

@@ -20,6 +20,14 @@ pub struct Settings {
     /// Authorities to publish as ConfigMap kube-root-ca.crt (default: the kubeconfig's)
     #[arg(long, value_name = "FILE")]
     root_ca_file: Option<String>,
+    /// How often a claim that waits for a volume is examined again
+    #[arg(long, default_value = "15s", value_parser = flags::duration)]
+    pvclaimbinder_sync_period: Duration,
+    /// Do not detach a mounted volume from an unhealthy node after six minutes
+    #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+    disable_force_detach_on_timeout: bool,
+    #[command(flatten, next_help_heading = "Certificates and tokens")]
+    keys: super::keys::Keys,
     #[command(flatten, next_help_heading = "Nodes")]
     nodes: Nodes,
 }
@@ -73,6 +81,11 @@ impl Settings {
         if let Some(path) = flags::file(&self.root_ca_file) {
             options.root_ca_pem = root_ca(&Source::File(path)).context(|| "use --root-ca-file")?;
         }
+        options.claim_binder_sync_period = self.pvclaimbinder_sync_period;
+        if self.disable_force_detach_on_timeout {
+            options.force_detach_after = None;
+        }
+        self.keys.apply(options)?;
         self.nodes.apply(options)
     }
 }

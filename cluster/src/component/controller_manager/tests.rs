@@ -58,6 +58,24 @@ fn flags_reach_the_options() {
 }
 
 #[test]
+fn signers_have_a_common_authority_or_their_own() {
+    let files = |flag: &str| {
+        let ca = "../controllers/testdata/p256";
+        format!("--{flag}-cert-file={ca}.crt --{flag}-key-file={ca}.key ")
+    };
+    let (common, own) = (files("cluster-signing"), files("cluster-signing-kubelet-client"));
+    let signers =
+        |line: &str| options(line).map(|o| (o.signing.kubelet_client.is_some(), o.signing.kubelet_serving.is_some()));
+    assert_eq!(signers(&common), Ok((true, true)));
+    assert_eq!(signers(&own), Ok((true, false)));
+    assert_eq!(
+        signers("--cluster-signing-cert-file= --cluster-signing-key-file="),
+        Ok((false, false))
+    );
+    assert!(signers(&(common + &own)).unwrap_err().contains("at the same time"));
+}
+
+#[test]
 fn a_flag_without_effect_says_why() {
     let warnings = parse("--profiling --cloud-provider=external").unwrap().others.warnings;
     assert_eq!(warnings, ["--profiling has no effect: there are no Go profiles"]);
@@ -71,6 +89,8 @@ fn mistakes_end_the_start() {
         ("--allocate-node-cidrs", "needs --cluster-cidr"),
         ("--allocate-node-cidrs --cluster-cidr=10.0.0.0/25", "mask size"),
         ("--cloud-provider=aws", "cloud-controller-manager"),
+        ("--cluster-signing-key-file=a", "must be given together"),
+        ("--service-account-private-key-file=/dev/null", "read private key"),
         ("--root-ca-file=/dev/null", "no certificate"),
         ("--node-monitor-grace-period=9999999999h", "invalid duration"),
     ] {

@@ -1,0 +1,70 @@
+//! Credentials that the cluster issues are accepted by it.
+use crate::harness::{Cluster, Flow, flow};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use rcgen::{CertificateParams, DnType, KeyPair};
+use serde_json::{Value, json};
+
+pub fn flows() -> Vec<Flow> {
+    vec![
+        flow("credentials: an approved certificate logs in", certificate),
+        flow("credentials: a token from a Secret logs in", token),
+    ]
+}
+
+/// Creates `object`, runs `then`, and returns the field at `path` once it is filled in.
+fn issued(c: &Cluster, object: &Value, path: &str, then: impl FnOnce()) -> String {
+    let name = c.kubectl_with(&["create", "-f", "-", "-o", "name"], &object.to_string());
+    then();
+    let field = format!("jsonpath={{{path}}}");
+    c.kubectl(&["wait", name.trim(), "--for", &field, "--timeout=60s"]);
+    c.kubectl(&["get", name.trim(), "-o", &field]).trim().to_owned()
+}
+
+fn whoami(c: &Cluster, user: Value) -> Value {
+    let config = c.kubectl(&["config", "view", "--raw", "--minify", "--flatten", "-o", "json"]);
+    let mut config: Value = serde_json::from_str(&config).unwrap();
+    config["users"][0]["user"] = user;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, config.to_string()).unwrap();
+    let review = c.kubectl(&[
+        "--kubeconfig",
+        file.path().to_str().unwrap(),
+        "auth",
+        "whoami",
+        "-o",
+        "json",
+    ]);
+    serde_json::from_str::<Value>(&review).unwrap()["status"]["userInfo"].take()
+}
+
+fn certificate(c: &Cluster) {
+    let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
+    params.distinguished_name.push(DnType::CommonName, "ann");
+    params.distinguished_name.push(DnType::OrganizationName, "développeurs");
+    let request = STANDARD.encode(params.serialize_request(&key).unwrap().pem().unwrap());
+    let csr = json!({"apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest",
+        "metadata": {"name": "ann"}, "spec": {"request": request, "usages": ["digital signature", "client auth"],
+            "signerName": "kubernetes.io/kube-apiserver-client"}});
+    let certificate = issued(c, &csr, ".status.certificate", || {
+        c.kubectl(&["certificate", "approve", "ann"]);
+    });
+    let key = STANDARD.encode(key.serialize_pem());
+    let user = whoami(
+        c,
+        json!({"client-certificate-data": certificate, "client-key-data": key}),
+    );
+    assert_eq!(user["username"], "ann");
+    assert_eq!(user["groups"], json!(["développeurs", "system:authenticated"]));
+    c.kubectl(&["delete", "csr", "ann"]);
+}
+
+fn token(c: &Cluster) {
+    c.kubectl(&["create", "serviceaccount", "long-lived"]);
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/service-account-token",
+        "metadata": {"name": "long-lived", "annotations": {"kubernetes.io/service-account.name": "long-lived"}}});
+    let token = STANDARD.decode(issued(c, &secret, ".data.token", || ())).unwrap();
+    let user = whoami(c, json!({"token": String::from_utf8(token).unwrap()}));
+    assert_eq!(user["username"], "system:serviceaccount:default:long-lived");
+    c.kubectl(&["delete", "secret,serviceaccount", "long-lived"]);
+}

@@ -1,0 +1,69 @@
+//! The shell of a controller that reconciles one key at a time. Its workers are compiled once for all such controllers.
+use super::{Context, Outcome, key};
+use futures::future::BoxFuture;
+use keelson_client::informer::{HasMeta, InformerHandle};
+use keelson_client::{Event, WorkQueue};
+use std::sync::Arc;
+
+/// A controller whose unit of work is named by a string.
+pub trait Reconcile: Send + Sync + 'static {
+    /// Brings what `key` names one step closer to its desired state.
+    fn reconcile(&self, key: &str) -> impl Future<Output = Outcome> + Send;
+}
+
+type Erased = Arc<dyn Fn(String) -> BoxFuture<'static, Outcome> + Send + Sync>;
+
+/// Reconciles the keys of `queue` until stopped.
+pub async fn serve(ctx: &Context, queue: &WorkQueue<String>, controller: impl Reconcile) {
+    let controller = Arc::new(controller);
+    let erased: Erased = Arc::new(move |key| {
+        let controller = controller.clone();
+        Box::pin(async move { controller.reconcile(&key).await })
+    });
+    serve_erased(ctx, queue, erased).await;
+}
+
+async fn serve_erased(ctx: &Context, queue: &WorkQueue<String>, reconcile: Erased) {
+    ctx.work(queue, move |key| reconcile(key)).await;
+}
+
+/// Queues the `keys` of each object that changes, for both its old and its new state.
+pub fn enqueue<K: HasMeta, I: IntoIterator<Item = String>>(
+    informer: &InformerHandle<K>,
+    queue: &WorkQueue<String>,
+    keys: impl Fn(&K) -> I + Send + Sync + 'static,
+) {
+    let queue = queue.clone();
+    informer.on_event(move |event| {
+        let mut all: Vec<String> = keys(event.object()).into_iter().collect();
+        if let Event::Updated(old, _) = event {
+            all.extend(keys(old));
+        }
+        add_once(&queue, all);
+    });
+}
+
+/// A key that is added twice would be reconciled twice if a worker took it in between.
+fn add_once(queue: &WorkQueue<String>, mut keys: Vec<String>) {
+    keys.sort_unstable();
+    keys.dedup();
+    keys.into_iter().for_each(|key| queue.add(key));
+}
+
+/// Queues the key of each object that changes.
+pub fn enqueue_own<K: HasMeta>(informer: &InformerHandle<K>, queue: &WorkQueue<String>) {
+    enqueue(informer, queue, |object| [key(object.meta())]);
+}
+
+/// The keys of `objects`.
+pub fn keys<K: HasMeta>(objects: Vec<Arc<K>>) -> Vec<String> {
+    objects.iter().map(|object| key(object.meta())).collect()
+}
+
+/// The outcome of a reconcile's last write. An object that is gone needs no more work.
+pub fn done<T>(written: keelson_client::Result<T>) -> Outcome {
+    match written {
+        Err(e) if !e.is_not_found() => Err(e.into()),
+        _ => Ok(None),
+    }
+}

@@ -1,0 +1,67 @@
+//! The controllers of persistent volumes. They write API objects only: external provisioners and CSI drivers do the
+//! work on the storage itself.
+pub mod attach;
+pub mod binder;
+pub mod ephemeral;
+pub mod expander;
+mod objects;
+pub mod protection;
+
+use crate::common::Context;
+use crate::common::metadata::Meta;
+use k8s_openapi::api::core::v1::{self, Pod};
+use keelson_client::informer::InformerHandle;
+use objects::{Claim, Volume};
+
+/// Finds pods and volumes by the key of a claim that they name.
+const BY_CLAIM: &str = "volume-claim";
+
+fn pod_volumes(pod: &Pod) -> impl Iterator<Item = &v1::Volume> {
+    pod.spec.iter().flat_map(|s| s.volumes.iter().flatten())
+}
+
+/// The name of the claim behind a volume of `pod`.
+fn claim_name(pod: &Pod, volume: &v1::Volume) -> Option<String> {
+    match &volume.persistent_volume_claim {
+        Some(source) => Some(source.claim_name.clone()),
+        None => volume
+            .ephemeral
+            .as_ref()
+            .map(|_| format!("{}-{}", pod.name(), volume.name)),
+    }
+}
+
+fn claim_keys(pod: &Pod) -> Vec<String> {
+    let names = pod_volumes(pod).filter_map(|v| claim_name(pod, v));
+    names.map(|name| pod.sibling(&name)).collect()
+}
+
+/// The volumes by which `pod` uses `claim`. An ephemeral volume never uses a claim that was not created for its pod.
+fn uses<'a>(pod: &'a Pod, claim: &'a Claim) -> impl Iterator<Item = &'a v1::Volume> {
+    pod_volumes(pod)
+        .filter(|v| claim_name(pod, v).as_deref() == Some(claim.name()))
+        .filter(|v| v.ephemeral.is_none() || claim.is_controlled_by(&pod.metadata))
+}
+
+/// The shared pod informer, synced and indexed [`BY_CLAIM`].
+async fn pods(ctx: &Context) -> InformerHandle<Pod> {
+    let pods = ctx.factory.informer::<Pod>();
+    pods.store().add_index(BY_CLAIM, claim_keys);
+    pods.wait_synced().await;
+    pods
+}
+
+/// The shared volume informer, synced and indexed [`BY_CLAIM`].
+async fn volumes(ctx: &Context) -> InformerHandle<Volume> {
+    let volumes = ctx.factory.informer::<Volume>();
+    volumes.store().add_index(BY_CLAIM, |v| Vec::from_iter(v.claim_key()));
+    volumes.wait_synced().await;
+    volumes
+}
+
+/// The shared claim informer, synced.
+async fn claims(ctx: &Context) -> InformerHandle<Claim> {
+    let claims = ctx.factory.informer::<Claim>();
+    claims.wait_synced().await;
+    claims
+}
