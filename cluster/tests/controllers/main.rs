@@ -7,6 +7,7 @@ mod cluster_objects;
 mod cronjobs;
 mod daemonsets;
 mod flows;
+mod handover;
 mod jobs;
 mod mirrored;
 mod resource_claims;

@@ -53,6 +53,13 @@ impl World {
 
     /// With other settings for the controllers.
     pub async fn start_with(settings: keelson_controllers::Options) -> Self {
+        let world = Self::without_components().await;
+        world.components(settings);
+        world
+    }
+
+    /// Only the datastore and the API server.
+    pub async fn without_components() -> Self {
         // What the components say is shown with a test that fails; `RUST_LOG` asks for more.
         let filter = tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| "warn".into());
         let _ = tracing_subscriber::fmt()
@@ -88,15 +95,13 @@ impl World {
             server.transport("admin", &["system:masters", "system:authenticated"]),
             "test",
         );
-        let world = World {
+        World {
             server,
             store: Some(store),
             admin,
             stop,
             _dir: dir,
-        };
-        world.components(settings);
-        world
+        }
     }
 
     fn components(&self, settings: keelson_controllers::Options) {

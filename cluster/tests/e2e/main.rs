@@ -6,6 +6,7 @@
 
 mod apply;
 mod clientgo;
+mod controllers;
 mod credentials;
 mod harness;
 mod kubectl;
@@ -23,6 +24,7 @@ fn flows() -> Vec<Flow> {
     all.extend(credentials::flows());
     all.extend(clientgo::flows());
     all.extend(workloads::flows());
+    all.extend(controllers::flows());
     all.extend(lifecycle::last());
     all
 }
