@@ -30,12 +30,14 @@ async fn competing_claims_get_a_volume_each() {
     let w = World::start().await;
     let (claims, volumes) = (w.core(CLAIMS), w.collection(VOLUMES));
     let names = ["a", "b", "c", "d", "e", "f"];
+    // Static binding needs no StorageClass of this name.
+    let manual = |object| with(object, "storageClassName", json!("manual"));
     for name in names {
-        claims.create(name, claim("1Gi")).await;
+        claims.create(name, manual(claim("1Gi"))).await;
     }
-    w.await_event("a", "FailedBinding").await;
+    w.await_event("a", "ProvisioningFailed").await;
     for name in names {
-        volumes.create(name, volume("2Gi")).await;
+        volumes.create(name, manual(volume("2Gi"))).await;
     }
     let mut taken = HashSet::new();
     for name in names {
@@ -55,7 +57,7 @@ async fn competing_claims_get_a_volume_each() {
         .await;
     volumes.await_phase("b", "Released").await;
     claims
-        .create("heir", with(claim("1Gi"), "volumeName", json!("b")))
+        .create("heir", with(manual(claim("1Gi")), "volumeName", json!("b")))
         .await;
     assert!(w.await_event("heir", "FailedBinding").await.contains("already bound"));
     volumes.patch("b", json!({"spec": {"claimRef": null}})).await;
