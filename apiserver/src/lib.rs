@@ -6,7 +6,8 @@
 //! create/get/list/watch/update/patch/delete), `kinds/` (per-kind strategy: prepare, validate, columns),
 //! `auth/` (authentication, RBAC, tokens), `admission/`, `definitions/` (custom resources), `aggregation/` (APIs of
 //! other servers), `bootstrap/` (the objects every cluster starts with), `endpoints/` (request parsing, content
-//! negotiation, discovery, OpenAPI), `streaming/` (logs, exec, attach, port-forward, proxy). `objects` is how the server's own parts read and write stored objects.
+//! negotiation, discovery, OpenAPI), `streaming/` (logs, exec, attach, port-forward, proxy), `resource_metrics/` (usage of
+//! nodes and pods). `objects` is how the server's own parts read and write stored objects.
 
 #[macro_use]
 mod seeded;
@@ -26,6 +27,7 @@ pub mod streaming;
 
 mod connection;
 mod options;
+mod resource_metrics;
 mod server;
 pub mod tls;
 pub use options::{Access, Limits, Options};

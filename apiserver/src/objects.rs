@@ -26,12 +26,26 @@ pub trait Objects: Send + Sync + 'static {
     async fn list(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError>;
     /// All objects as they were a moment ago: nobody is asked for anything newer.
     async fn list_known(&self, resource: &Arc<Kind>) -> Result<Vec<Value>, ApiError> {
-        self.list(resource, "").await
+        self.list_known_in(resource, "").await
+    }
+    /// The same for one namespace.
+    async fn list_known_in(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError> {
+        self.list(resource, namespace).await
     }
     async fn create(&self, resource: &Arc<Kind>, namespace: &str, object: Value) -> Result<Value, ApiError>;
     /// Guarded by `metadata.resourceVersion` when the object carries one.
     async fn update(&self, resource: &Arc<Kind>, namespace: &str, name: &str, object: Value)
     -> Result<Value, ApiError>;
+    /// As `update`, through the subresource `status` where the implementation has subresources.
+    async fn update_status(
+        &self,
+        resource: &Arc<Kind>,
+        namespace: &str,
+        name: &str,
+        object: Value,
+    ) -> Result<Value, ApiError> {
+        self.update(resource, namespace, name, object).await
+    }
     /// First `Reset`, then changes in order. A cut watch is resumed or relisted by the implementation;
     /// the channel closes only when the server stops. Bounded: a slow reader holds only its own feed.
     async fn watch(&self, resource: &Arc<Kind>) -> Result<mpsc::Receiver<Change>, ApiError>;

@@ -178,6 +178,7 @@ async fn compose(options: &Options, storage: Arc<dyn Storage>, stop: &Cancellati
     registry.set_admission(chain);
     let streaming = Streaming::new(&options.kubelet, objects.clone(), stop.clone())
         .map_err(|e| failed("set up the way to kubelets")(&e))?;
+    registry.serve(|sources| sources.has_resource_metrics = options.kubelet.serves_resource_metrics);
     let mut authentication = Authentication::new(tokens.clone())
         .with_static_tokens(users)
         .with_anonymous(access.anonymous);

@@ -1,4 +1,4 @@
-//! Objects that this composition needs beside upstream's bootstrap ones: the DNS Service and two bindings.
+//! Objects that this composition needs beside upstream's bootstrap ones: the DNS Service and a few roles.
 
 use crate::fail::{Context, Result};
 use crate::state::State;
@@ -61,6 +61,15 @@ pub async fn ensure(client: &Client, state: &State) -> Result<()> {
         binding("keelson:proxy", "keelson:proxy", user),
     )
     .await?;
+    // Not under metrics-server's name for this role: its installer must be able to create and delete its own.
+    let role = json!({
+        "metadata": {
+            "name": "keelson:metrics-reader",
+            "labels": {"rbac.authorization.k8s.io/aggregate-to-view": "true"},
+        },
+        "rules": [{"apiGroups": ["metrics.k8s.io"], "resources": ["pods", "nodes"], "verbs": ["get", "list"]}],
+    });
+    create::<ClusterRole>(Api::all(client.clone()), role).await?;
     dns_service(client, state).await
 }
 

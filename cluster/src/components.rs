@@ -217,6 +217,7 @@ fn storage_and_api(
         kubelet: apiserver::streaming::Options {
             identity: Some((kubelet_client.cert, kubelet_client.key)),
             ca: Some(keys.ca()),
+            serves_resource_metrics: true,
             ..Default::default()
         },
         aggregation: apiserver::aggregation::Options {

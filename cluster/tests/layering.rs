@@ -58,6 +58,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("keelson-machinery", &["keelson-crate-source"]),
     ("keelson-cron", &["keelson-machinery"]),
     ("keelson-pods", &["keelson-machinery"]),
+    ("keelson-quota", &["keelson-machinery", "keelson-pods"]),
     ("keelson-cel", &["keelson-machinery"]),
     ("keelson-client", &["keelson-metrics", "keelson-machinery"]),
     (
@@ -67,6 +68,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "keelson-machinery",
             "keelson-cron",
             "keelson-pods",
+            "keelson-quota",
             "keelson-cel",
             "keelson-client",
             "keelson-metrics",
@@ -82,6 +84,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "keelson-metrics",
             "keelson-cron",
             "keelson-pods",
+            "keelson-quota",
             "keelson-machinery",
             "keelson-client",
         ],

@@ -5,8 +5,8 @@
 //! no sockets: every byte goes through [`keelson_client::Client`].
 //!
 //! Invariants: reconciles are level-triggered and idempotent; nothing is resynced on a clock, a timer
-//! exists only where a deadline does; the pure core of each controller takes objects and gives back
-//! decisions, so that tests need no server.
+//! exists only where a deadline does, and in the autoscaler; the pure core of each controller takes objects
+//! and gives back decisions, so that tests need no server.
 //!
 //! Entry points: [`Options`], [`run`], [`CONTROLLERS`]. A crash or a cancel leaves at worst objects created but not yet
 //! counted in a status: the next start reads everything again and continues.
@@ -29,11 +29,13 @@ mod nodeipam;
 mod nodelifecycle;
 mod nodettl;
 mod options;
+mod podautoscaler;
 mod podgc;
 mod policystatus;
 mod replicaset;
 mod replicationcontroller;
 mod resourceclaim;
+mod resourcequota;
 mod rootca;
 mod serviceaccount;
 mod servicecidr;
@@ -48,6 +50,7 @@ mod volume;
 pub use nodeipam::NodeRanges;
 pub use nodelifecycle::NodeEviction;
 pub use options::{Options, Signing, SigningFiles};
+pub use podautoscaler::AutoscalerOptions;
 pub use table::{CONTROLLERS, Controller};
 
 use futures::future::BoxFuture;

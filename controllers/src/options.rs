@@ -13,6 +13,8 @@ use std::time::Duration;
 pub struct Options {
     /// Wait for this Lease before doing anything.
     pub leader_election: Option<LeaderElection>,
+    /// Settings of the horizontal pod autoscaler.
+    pub autoscaler: crate::AutoscalerOptions,
     /// Where the controllers report their metrics.
     pub metrics: Registry,
     /// Names of controllers to run, in the syntax of `--controllers`: `*` is all, `-name` leaves one out.
@@ -89,6 +91,7 @@ impl Default for Options {
     fn default() -> Self {
         Options {
             leader_election: None,
+            autoscaler: Default::default(),
             metrics: Registry::default(),
             controllers: vec!["*".to_owned()],
             cluster_cidr: None,

@@ -14,9 +14,12 @@ use std::sync::Arc;
 
 mod certificates;
 mod escalation;
+mod limit_ranger;
 mod namespace;
 mod node;
 mod pod;
+mod policies;
+mod quota;
 mod runtime_class;
 mod service_account;
 mod signers;
@@ -64,8 +67,9 @@ pub struct Chain {
 }
 
 /// Upstream's plugins that can be switched off by name, in upstream's order.
-pub const PLUGINS: [&str; 14] = [
+pub const PLUGINS: &[&str] = &[
     "NamespaceLifecycle",
+    "LimitRanger",
     "ServiceAccount",
     "NodeRestriction",
     "TaintNodesByCondition",
@@ -79,6 +83,7 @@ pub const PLUGINS: [&str; 14] = [
     "CertificateSigning",
     "CertificateSubjectRestriction",
     "PodTopologyLabels",
+    "ResourceQuota",
 ];
 
 impl Chain {
@@ -87,6 +92,7 @@ impl Chain {
     pub fn standard(objects: Arc<dyn Objects>, rbac: Rbac, authorizer: Arc<dyn Authorizer>, access: &Access) -> Self {
         let mut plugins: Vec<Box<dyn Plugin>> = vec![
             Box::new(namespace::Lifecycle::new(objects.clone())),
+            Box::new(limit_ranger::LimitRanger::new(objects.clone())),
             Box::new(service_account::ServiceAccount::new(objects.clone())),
             Box::new(node::Restriction::new(objects.clone(), authorizer.clone())),
             Box::new(node::Taints),
@@ -101,11 +107,13 @@ impl Chain {
             Box::new(signers::Approval(authorizer.clone())),
             Box::new(signers::Signing(authorizer.clone())),
             Box::new(signers::SubjectRestriction),
-            Box::new(topology::PodTopologyLabels::new(objects)),
+            Box::new(topology::PodTopologyLabels::new(objects.clone())),
         ];
-        plugins.retain(|p| !access.disabled_plugins.iter().any(|d| d == p.name()));
         plugins.push(Box::new(certificates::Requester));
         plugins.push(Box::new(escalation::Escalation::new(rbac, authorizer.clone())));
+        // Last, so that it charges only what all others have admitted.
+        plugins.push(Box::new(quota::ResourceQuota::new(objects)));
+        plugins.retain(|p| !(PLUGINS.contains(&p.name()) && access.disabled_plugins.iter().any(|d| d == p.name())));
         Chain { plugins, authorizer }
     }
     pub async fn mutate(&self, request: &Request<'_>, object: &mut Value) -> Result<(), ApiError> {

@@ -6,8 +6,7 @@ use keelson_client::Body;
 use keelson_machinery::status::ApiError;
 use serde_json::{Value, json};
 
-use super::negotiate;
-use super::respond;
+use super::{negotiate, resource_metrics, respond};
 
 fn group_version(group: &str, version: &str) -> String {
     if group.is_empty() {
@@ -68,7 +67,10 @@ fn aggregated(catalogue: &Catalogue, version: &str, core: bool) -> Value {
     let groups = catalogue.groups.iter().filter(|g| g.name.is_empty() == core);
     let items: Vec<Value> = groups
         .map(|g| {
-            let resources = |v: &Version| v.kinds.iter().map(|k| aggregated_resource(k)).collect::<Vec<_>>();
+            let resources = |v: &Version| match v.is_resource_metrics {
+                true => resource_metrics::aggregated_resources(),
+                false => v.kinds.iter().map(|k| aggregated_resource(k)).collect(),
+            };
             let each = |v: &Version| match &v.remote {
                 Some(remote) => remote.documents().discovery(&v.name),
                 None => json!({"version": v.name, "freshness": "Current", "resources": resources(v)}),
@@ -142,6 +144,7 @@ pub fn respond(
             g
         }
         ["apis", name, version] if !catalogue.of(name, version).is_empty() => resource_list(catalogue, name, version),
+        ["apis", name, version] if catalogue.is_resource_metrics(name, version) => resource_metrics::resource_list(),
         _ => return None,
     };
     let encoding = match negotiate::accept(headers) {

@@ -30,9 +30,10 @@ pub fn check_fields(r: &Kind, fields: &FieldSelector) -> Result<(), ApiError> {
         let generic = path == "metadata.name" || path == "metadata.namespace";
         if !generic && !r.strategy().is_selectable(path) {
             let known = r.strategy().selectable_fields();
-            return Err(ApiError::bad_request(if known.is_empty() && r.custom().is_none() {
-                format!("{path:?} is not a known field selector: only \"metadata.name\", \"metadata.namespace\"")
-            } else if r.group == "batch" {
+            if known.is_empty() && r.custom().is_none() {
+                return Err(unknown_field(path));
+            }
+            return Err(ApiError::bad_request(if r.group == "batch" {
                 format!("field label {path:?} not supported for {}", r.kind)
             } else {
                 format!("field label not supported: {path}")
@@ -40,6 +41,13 @@ pub fn check_fields(r: &Kind, fields: &FieldSelector) -> Result<(), ApiError> {
         }
     }
     Ok(())
+}
+
+/// The refusal of a field selector by a resource that offers only name and namespace.
+pub fn unknown_field(path: &str) -> ApiError {
+    ApiError::bad_request(format!(
+        "{path:?} is not a known field selector: only \"metadata.name\", \"metadata.namespace\""
+    ))
 }
 
 pub fn options(r: &Kind, info: &Info) -> Result<ListOptions, ApiError> {

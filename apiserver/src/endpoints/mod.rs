@@ -15,6 +15,7 @@ mod openapi;
 mod pieces;
 mod quantities;
 mod request;
+mod resource_metrics;
 mod resources;
 mod respond;
 mod watch;
@@ -31,6 +32,7 @@ use crate::auth::{Attributes, Authenticator, Authorizer, Decision, UserInfo, for
 use crate::definitions::Definitions;
 use crate::options::Limits;
 use crate::registry::Registry;
+use crate::resource_metrics::ResourceMetrics;
 use crate::streaming::Streaming;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -65,6 +67,7 @@ pub struct Api {
     pub ready: AtomicBool,
     pub(crate) metrics: metrics::Metrics,
     documents: openapi::Documents,
+    resource_metrics: ResourceMetrics,
     reads: Semaphore,
     writes: Semaphore,
     request_timeout: Duration,
@@ -86,6 +89,7 @@ impl Api {
     ) -> Self {
         let places = |limit: usize| Semaphore::new(if limit == 0 { Semaphore::MAX_PERMITS } else { limit });
         Api {
+            resource_metrics: ResourceMetrics::new(registry.clone(), streaming.clone()),
             registry,
             definitions,
             aggregation,
@@ -198,6 +202,14 @@ impl Api {
             return self.streaming.serve(info, request).await;
         }
         let (mut head, body) = request.into_parts();
+        if info.group == crate::resource_metrics::GROUP
+            && self
+                .registry
+                .catalogue()
+                .is_resource_metrics(&info.group, &info.version)
+        {
+            return resource_metrics::serve(&self.resource_metrics, info, &head.headers).await;
+        }
         let upgrade = head.extensions.remove();
         let resource = resources::kind(self, info).await?;
         let mut wanted = negotiate::accept_of(&head.headers, resource.custom().is_none())?;

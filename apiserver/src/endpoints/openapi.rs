@@ -55,7 +55,8 @@ fn versions(catalogue: &Catalogue) -> impl Iterator<Item = (String, &str, &Versi
     let all = catalogue
         .groups
         .iter()
-        .flat_map(|g| g.versions.iter().map(move |v| (g, v)));
+        .flat_map(|g| g.versions.iter().map(move |v| (g, v)))
+        .filter(|(_, v)| !v.is_resource_metrics);
     all.map(|(g, v)| (place(&g.name, &v.name), &*g.name, v))
 }
 

@@ -201,7 +201,8 @@ fn rows(rows: Vec<printers::Row>, items: &[Value], include: Include) -> Vec<Valu
     rows.into_iter().zip(items).map(row).collect()
 }
 
-fn table_of(columns: Value, meta: &Value, rows: Vec<Value>) -> Value {
+/// A Table of the given columns and rows.
+pub fn table_of(columns: Value, meta: &Value, rows: Vec<Value>) -> Value {
     json!({"kind": "Table", "apiVersion": "meta.k8s.io/v1", "metadata": meta, "columnDefinitions": columns, "rows": rows})
 }
 

@@ -28,6 +28,8 @@ pub struct Version {
     pub kinds: Vec<Arc<Kind>>,
     /// The server that has this group version for itself, where it is another one; then there are no kinds.
     pub remote: Option<Arc<Remote>>,
+    /// Whether this is the server's own `metrics.k8s.io`, which has no kinds either.
+    pub is_resource_metrics: bool,
 }
 
 impl Catalogue {
@@ -54,6 +56,7 @@ impl Catalogue {
                     name: Name::Borrowed(version),
                     kinds: kinds_of(group, version),
                     remote: None,
+                    is_resource_metrics: false,
                 })
                 .collect(),
         });
@@ -76,6 +79,11 @@ impl Catalogue {
     /// The other server that serves a group version.
     pub fn remote(&self, group: &str, version: &str) -> Option<&Arc<Remote>> {
         self.version(group, version)?.remote.as_ref()
+    }
+
+    /// Whether the group version is the server's own `metrics.k8s.io`.
+    pub fn is_resource_metrics(&self, group: &str, version: &str) -> bool {
+        self.version(group, version).is_some_and(|v| v.is_resource_metrics)
     }
 
     pub fn remotes(&self) -> impl Iterator<Item = &Arc<Remote>> {

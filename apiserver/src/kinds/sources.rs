@@ -3,6 +3,7 @@
 use super::catalogue::{Catalogue, Group, Version};
 use super::kind::{Kind, Name};
 use crate::aggregation::Remote;
+use crate::resource_metrics;
 use keelson_machinery::definitions;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -63,6 +64,8 @@ pub struct Sources {
     pub custom: Vec<Arc<Kind>>,
     /// Of APIServices with a Service.
     pub remote: Vec<Arc<Remote>>,
+    /// Whether the server offers `metrics.k8s.io` where no other source does.
+    pub has_resource_metrics: bool,
 }
 
 impl Sources {
@@ -86,6 +89,7 @@ impl Sources {
                         name: kind.version.clone(),
                         kinds: vec![kind.clone()],
                         remote: None,
+                        is_resource_metrics: false,
                     },
                 )),
             }
@@ -98,8 +102,21 @@ impl Sources {
                 name: remote.version.clone().into(),
                 kinds: Vec::new(),
                 remote: Some(remote.clone()),
+                is_resource_metrics: false,
             };
             versions.push((remote.priority, version));
+        }
+        if self.has_resource_metrics {
+            let versions = groups.entry(resource_metrics::GROUP.into()).or_default();
+            if versions.iter().all(|(_, v)| v.name != resource_metrics::VERSION) {
+                let version = Version {
+                    name: resource_metrics::VERSION.into(),
+                    kinds: Vec::new(),
+                    remote: None,
+                    is_resource_metrics: true,
+                };
+                versions.push((resource_metrics::PRIORITY, version));
+            }
         }
         let mut ranked: Vec<(i64, Group)> = groups
             .into_iter()

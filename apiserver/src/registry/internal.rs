@@ -68,8 +68,9 @@ impl Objects for Arc<Registry> {
         self.all(resource, namespace).await
     }
 
-    async fn list_known(&self, resource: &Arc<Kind>) -> Result<Vec<Value>, ApiError> {
+    async fn list_known_in(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError> {
         let o = ListOptions {
+            namespace: namespace.to_owned(),
             resource_version: "0".to_owned(),
             ..ListOptions::default()
         };
@@ -90,6 +91,18 @@ impl Objects for Arc<Registry> {
     ) -> Result<Value, ApiError> {
         let updated = Registry::update(self, &Registry::internal(resource, namespace, name), object).await?;
         updated.object.into_tree(resource)
+    }
+
+    async fn update_status(
+        &self,
+        resource: &Arc<Kind>,
+        namespace: &str,
+        name: &str,
+        object: Value,
+    ) -> Result<Value, ApiError> {
+        let mut ask = Registry::internal(resource, namespace, name);
+        ask.subresource = "status".into();
+        Registry::update(self, &ask, object).await?.object.into_tree(resource)
     }
 
     async fn watch(&self, resource: &Arc<Kind>) -> Result<mpsc::Receiver<Change>, ApiError> {

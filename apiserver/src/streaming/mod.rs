@@ -57,6 +57,8 @@ pub struct Options {
     /// Which of a node's addresses is taken, the best first. Without an authority any address is as good; with one, the
     /// kubelet's certificate must be for it.
     pub address_types: Vec<String>,
+    /// Whether the server offers the kubelets' figures as `metrics.k8s.io` while no APIService claims that API.
+    pub serves_resource_metrics: bool,
 }
 
 impl Default for Options {
@@ -65,6 +67,7 @@ impl Default for Options {
             identity: None,
             ca: None,
             address_types: node::ADDRESS_TYPES.map(str::to_owned).to_vec(),
+            serves_resource_metrics: false,
         }
     }
 }

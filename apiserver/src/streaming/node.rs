@@ -1,8 +1,11 @@
 //! Where a node's kubelet listens (upstream: pkg/kubelet/client/kubelet_client.go).
 
-use super::Call;
 use super::dial::Backend;
 use super::tls::Trust;
+use super::{Call, Streaming, row};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Limited};
+use keelson_client::transport::empty;
 use keelson_machinery::status::ApiError;
 use serde_json::Value;
 
@@ -10,6 +13,30 @@ use serde_json::Value;
 const KUBELET_PORT: u16 = 10250;
 /// Addresses by preference, where nothing else is said.
 pub(super) const ADDRESS_TYPES: [&str; 5] = ["InternalIP", "ExternalIP", "InternalDNS", "Hostname", "ExternalDNS"];
+/// The largest answer that the server reads from a kubelet for its own use.
+const ANSWER_BYTES_MAX: usize = 16 << 20;
+
+impl Streaming {
+    /// Reads a document from a node's kubelet. The caller sets the deadline.
+    pub(crate) async fn kubelet_get(&self, node: &str, path: &str) -> Result<Bytes, String> {
+        let backend = async {
+            let found = self.objects.get(row("", "v1", "nodes")?, "", node).await?;
+            locate(
+                &found.ok_or_else(|| ApiError::not_found("", "nodes", node))?,
+                &self.address_types,
+            )
+        };
+        let backend = backend.await.map_err(|e| e.message)?;
+        let request = http::Request::get(path).header(http::header::HOST, backend.authority());
+        let request = request.body(empty()).map_err(|e| e.to_string())?;
+        let answer = backend.send(&self.tls, request).await.map_err(|e| e.to_string())?;
+        if !answer.status().is_success() {
+            return Err(format!("the kubelet answered {}", answer.status()));
+        }
+        let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await;
+        Ok(body.map_err(|e| e.to_string())?.to_bytes())
+    }
+}
 
 pub(super) async fn kubelet(call: &Call<'_>, node: &str) -> Result<Backend, ApiError> {
     locate(&call.core("nodes", "", node).await?, &call.streaming.address_types)

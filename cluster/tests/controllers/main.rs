@@ -1,6 +1,7 @@
 //! The controllers and the scheduler against the real API server and datastore, with hollow nodes.
 #![allow(clippy::unwrap_used)]
 mod attachments;
+mod autoscalers;
 mod budgets;
 mod certificates;
 mod cluster_objects;
@@ -10,6 +11,8 @@ mod flows;
 mod handover;
 mod jobs;
 mod mirrored;
+mod plain;
+mod quotas;
 mod resource_claims;
 mod rest;
 mod tokens;

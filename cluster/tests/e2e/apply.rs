@@ -45,6 +45,14 @@ fn apply(c: &Cluster, server: &str) -> Vec<String> {
     let mut out = c.kubectl_with(&["apply", server, "-f", "-"], SHAPES);
     let definition = "customresourcedefinition/boats.shapes.keelson.dev";
     c.kubectl(&["wait", "--for=condition=Established", definition, "--timeout=30s"]);
+    // Their controllers write a status once.
+    for (kind, field) in [
+        ("resourcequota", "used.pods"),
+        ("hpa", r#"conditions[?(@.type=="ScalingActive")].reason"#),
+    ] {
+        let written = format!("--for=jsonpath={{.status.{field}}}");
+        c.kubectl(&["wait", "-n", "shapes", kind, "--all", &written, "--timeout=60s"]);
+    }
     out += &c.kubectl_with(&["apply", server, "-f", "-"], BOAT);
     // Controllers complete these two.
     for (object, field) in [

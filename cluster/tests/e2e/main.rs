@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
 mod apply;
+mod autoscaling;
 mod clientgo;
 mod controllers;
 mod credentials;
@@ -23,6 +24,7 @@ fn flows() -> Vec<Flow> {
     all.extend(apply::flows());
     all.extend(credentials::flows());
     all.extend(clientgo::flows());
+    all.extend(autoscaling::flows());
     all.extend(workloads::flows());
     all.extend(controllers::flows());
     all.extend(lifecycle::last());

@@ -33,13 +33,6 @@ pub struct Version {
     pub name: String,
     pub served: bool,
     pub storage: bool,
-    pub subresources: Option<Subresources>,
-}
-
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Subresources {
-    pub scale: Option<serde_json::Value>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

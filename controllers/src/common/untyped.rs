@@ -3,6 +3,7 @@ use super::Context;
 use super::metadata::Meta;
 use keelson_client::informer::InformerHandle;
 use keelson_client::{Client, DynamicApi, DynamicObject, GroupVersionResource, Informer, ListParams, Result, json};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde_json::Value;
 
 /// A resource by group, version and plural.
@@ -11,11 +12,7 @@ pub struct Resource(pub &'static str, pub &'static str, pub &'static str);
 impl Resource {
     /// Access in `namespace`; with an empty one, across the cluster.
     pub fn api(&self, client: &Client, namespace: &str) -> DynamicApi {
-        let gvr = GroupVersionResource {
-            group: self.0.into(),
-            version: self.1.into(),
-            resource: self.2.into(),
-        };
+        let gvr = gvr(self.0, self.1, self.2);
         DynamicApi::new(
             client.clone(),
             gvr,
@@ -64,6 +61,34 @@ impl Resource {
             .json(http::Method::PUT, &path, Some(json::encode(self.2, &object)?))
             .await
     }
+}
+
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+
+/// Escapes one segment of a path, or one value of a query.
+pub fn escape(text: &str) -> PercentEncode<'_> {
+    utf8_percent_encode(text, RESERVED)
+}
+
+/// Names a resource that is known only at run time.
+pub fn gvr(group: &str, version: &str, resource: &str) -> GroupVersionResource {
+    GroupVersionResource {
+        group: group.into(),
+        version: version.into(),
+        resource: resource.into(),
+    }
+}
+
+/// GET of any path.
+pub async fn get(client: &Client, path_and_query: &str) -> Result<Value> {
+    client.json(http::Method::GET, path_and_query, None).await
+}
+
+/// PUT to any path.
+pub async fn put(client: &Client, path: &str, body: &Value) -> Result<Value> {
+    client
+        .json(http::Method::PUT, path, Some(json::encode(path, body)?))
+        .await
 }
 
 /// A top-level field; null if absent.

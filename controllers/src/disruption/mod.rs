@@ -6,14 +6,15 @@ mod scale;
 
 use crate::common::owner::controller_of;
 use crate::common::pods::{condition, is_ready, is_terminal};
+use crate::common::scale::Scales;
+use crate::common::selector::printed;
 use crate::common::status::write_status;
 use crate::common::time::{now, remaining};
 use crate::common::{Context, Outcome, key};
-use crate::garbagecollector::definitions;
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet, StatefulSet};
 use k8s_openapi::api::core::v1::{Pod, ReplicationController};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::api::Object;
 use keelson_client::events::object_ref;
@@ -50,7 +51,6 @@ pub async fn run(ctx: Context) {
     let replica_sets = ctx.factory.informer::<ReplicaSet>();
     let stateful_sets = ctx.factory.informer::<StatefulSet>();
     let replication_controllers = ctx.factory.informer::<ReplicationController>();
-    let definitions = definitions(&ctx);
     let c = Arc::new(Controller {
         budgets: budgets.store(),
         pods: pods.store(),
@@ -59,8 +59,7 @@ pub async fn run(ctx: Context) {
             replica_sets: replica_sets.store(),
             stateful_sets: stateful_sets.store(),
             replication_controllers: replication_controllers.store(),
-            definitions: definitions.store(),
-            client: ctx.client.clone(),
+            scales: Scales::new(ctx.client.clone()),
         },
         queue: WorkQueue::new("disruption"),
         ctx: ctx.clone(),
@@ -79,7 +78,6 @@ pub async fn run(ctx: Context) {
     replica_sets.wait_synced().await;
     stateful_sets.wait_synced().await;
     replication_controllers.wait_synced().await;
-    definitions.wait_synced().await;
     let queue = c.queue.clone();
     ctx.work(&queue, move |w| {
         let c = c.clone();
@@ -140,31 +138,6 @@ fn target_until(pod: &Pod, now: Timestamp) -> Option<Duration> {
     }
     let since = c.last_transition_time.as_ref();
     Some(since.and_then(|t| remaining(t, TARGET_MAX_S, now)).unwrap_or_default())
-}
-
-/// As upstream's events print a selector.
-fn printed(s: &LabelSelector) -> String {
-    let labels: String = s
-        .match_labels
-        .iter()
-        .flatten()
-        .map(|(k, v)| format!("{k}: {v},"))
-        .collect();
-    let expressions: String = s
-        .match_expressions
-        .iter()
-        .flatten()
-        .map(|e| {
-            let values = e.values.as_deref().unwrap_or_default().join(" ");
-            format!(
-                "LabelSelectorRequirement{{Key:{},Operator:{},Values:[{values}],}},",
-                e.key, e.operator
-            )
-        })
-        .collect();
-    format!(
-        "&LabelSelector{{MatchLabels:map[string]string{{{labels}}},MatchExpressions:[]LabelSelectorRequirement{{{expressions}}},}}"
-    )
 }
 
 impl Controller {

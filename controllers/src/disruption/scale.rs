@@ -1,14 +1,12 @@
 //! How many pods the owners of given pods want.
-use crate::common::definition::Definition;
-use crate::common::discovery::custom;
+use crate::common::mapper::group_of;
 use crate::common::owner::controller_of;
+use crate::common::scale::{self, Scales};
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet, StatefulSet};
-use k8s_openapi::api::autoscaling::v1::Scale;
 use k8s_openapi::api::core::v1::{Pod, ReplicationController};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use keelson_client::Store;
 use keelson_client::api::Object;
-use keelson_client::{Client, DynamicApi, GroupVersionResource, Store};
-use keelson_machinery::resources;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -28,17 +26,11 @@ pub struct Owners {
     pub replica_sets: Store<ReplicaSet>,
     pub stateful_sets: Store<StatefulSet>,
     pub replication_controllers: Store<ReplicationController>,
-    pub definitions: Store<Definition>,
-    /// May read every scale subresource.
-    pub client: Client,
+    pub scales: Scales,
 }
 
 /// An owner's uid, and how many pods it wants.
 type Wanted = (String, i32);
-
-fn split(api_version: &str) -> (&str, &str) {
-    api_version.split_once('/').unwrap_or(("", api_version))
-}
 
 /// The local copy of the object that `reference` means.
 fn find<K: Object>(store: &Store<K>, namespace: &str, reference: &OwnerReference) -> Option<Arc<K>> {
@@ -80,7 +72,7 @@ impl Owners {
     }
 
     fn known(&self, namespace: &str, reference: &OwnerReference) -> Option<Wanted> {
-        match (split(&reference.api_version).0, reference.kind.as_str()) {
+        match (group_of(&reference.api_version), reference.kind.as_str()) {
             ("apps" | "extensions", "ReplicaSet") => {
                 let set = find(&self.replica_sets, namespace, reference)?;
                 match controller_of(&set.metadata).filter(|r| r.kind == "Deployment") {
@@ -105,53 +97,21 @@ impl Owners {
 
     /// Reads the owner's scale subresource; `None` when the owner is gone.
     async fn ask(&self, namespace: &str, reference: &OwnerReference) -> Result<Option<Wanted>, Unknown> {
-        let (gvr, scales) = self.resource(reference)?;
-        let name = match gvr.group.as_str() {
-            "" => gvr.resource.clone(),
-            group => format!("{}.{group}", gvr.resource),
-        };
-        if !scales {
-            return Err(Unknown::Owner(format!(
-                "{name} does not implement the scale subresource"
-            )));
+        let OwnerReference {
+            api_version,
+            kind,
+            name,
+            uid,
+            ..
+        } = reference;
+        match self.scales.get(api_version, kind, namespace, name).await {
+            Ok(scale) => Ok((scale.uid() == uid).then(|| (uid.clone(), scale.replicas()))),
+            Err(scale::Error::Client(e)) if e.is_not_found() => Ok(None),
+            Err(scale::Error::Client(e)) => Err(e.into()),
+            Err(scale::Error::UnknownKind { .. }) => Err(Unknown::Owner(format!(
+                "no matches for kind {kind:?} in version {api_version:?}"
+            ))),
+            Err(e @ scale::Error::NotScalable(_)) => Err(Unknown::Owner(e.to_string())),
         }
-        let api = DynamicApi::new(self.client.clone(), gvr, Some(namespace.to_owned()));
-        match api.get_subresource::<Scale>(&reference.name, "scale").await {
-            Ok(s) if s.metadata.uid.as_ref() == Some(&reference.uid) => {
-                Ok(wanted(&s.metadata, Some(s.spec.and_then(|s| s.replicas).unwrap_or(0))))
-            }
-            Ok(_) => Ok(None),
-            Err(e) if e.is_not_found() => Ok(None),
-            Err(e) => Err(e.into()),
-        }
-    }
-
-    /// The resource of the owner's kind, and whether it has a scale.
-    fn resource(&self, reference: &OwnerReference) -> Result<(GroupVersionResource, bool), Unknown> {
-        let (group, version) = split(&reference.api_version);
-        if let Some(r) = resources::by_kind(group, version, &reference.kind) {
-            let gvr = GroupVersionResource {
-                group: r.group.into(),
-                version: r.version.into(),
-                resource: r.plural.into(),
-            };
-            return Ok((gvr, r.subresource("scale").is_some()));
-        }
-        let definitions = self.definitions.list();
-        let definition = definitions
-            .iter()
-            .filter(|d| d.spec.group == group && d.spec.names.kind == reference.kind)
-            .find_map(|d| Some((d, custom(d)?)));
-        let Some((definition, kind)) = definition else {
-            return Err(Unknown::Owner(format!(
-                "no matches for kind {:?} in version {:?}",
-                reference.kind, reference.api_version
-            )));
-        };
-        let served = definition.spec.versions.iter().find(|v| v.name == kind.gvr.version);
-        let scales = served
-            .and_then(|v| v.subresources.as_ref())
-            .is_some_and(|s| s.scale.is_some());
-        Ok((kind.gvr, scales))
     }
 }

@@ -12,8 +12,6 @@ macro_rules! run {
     };
 }
 
-/// To add such a controller, put `run!(module)` in the place of `Err(NOT_BUILT)`; the manual has its row already.
-pub(super) const NOT_BUILT: &str = "it is not built";
 const CLOUD: &str = "a cloud-controller-manager runs it";
 const GATED: &str = "its feature gate is off in Kubernetes 1.35";
 
@@ -50,7 +48,7 @@ pub static CONTROLLERS: &[Controller] = &[
         .old("ttl-after-finished")
         .flag("concurrent-ttl-after-finished-syncs")
         .starts_with(&["batch/v1/jobs"]),
-    row("horizontal-pod-autoscaler-controller", Err(NOT_BUILT))
+    row("horizontal-pod-autoscaler-controller", run!(podautoscaler))
         .old("horizontalpodautoscaling")
         .account("horizontal-pod-autoscaler")
         .flag("concurrent-horizontal-pod-autoscaler-syncs")
@@ -59,7 +57,7 @@ pub static CONTROLLERS: &[Controller] = &[
         .old("disruption")
         .starts_with(&["policy/v1/poddisruptionbudgets"]),
     // Namespaces and garbage
-    row("resourcequota-controller", Err(NOT_BUILT))
+    row("resourcequota-controller", run!(resourcequota))
         .old("resourcequota")
         .flag("concurrent-resource-quota-syncs")
         .starts_with(&["v1/resourcequotas"]),

@@ -1,4 +1,3 @@
-use super::rows::NOT_BUILT;
 use super::*;
 use crate::manager::triggers::parse;
 use std::collections::HashSet;
@@ -6,7 +5,7 @@ use std::collections::HashSet;
 fn line(c: &Controller) -> String {
     let code = |text: &str| format!("`{text}`");
     let (name, old) = (code(c.name), c.old_name.map(code).unwrap_or_default());
-    if let Some(why) = c.run.err().filter(|why| *why != NOT_BUILT) {
+    if let Err(why) = c.run {
         return format!("| {name} | {old} | | | never: {why} |\n");
     }
     let resource = |trigger: &&str| match parse(trigger) {

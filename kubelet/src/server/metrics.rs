@@ -93,6 +93,8 @@ pub async fn resource(state: &State) -> Response<Body> {
         Vec::new()
     });
     let node = stats::node();
+    // metrics-server drops a node whose samples have no timestamp.
+    let node_at_ms = Some(jiff::Timestamp::now().as_millisecond());
     let mut t = Text::default();
     let each = |t: &mut Text, name: &str, kind: &str, help: &str, of: &dyn Fn(&stats::ContainerUsage) -> f64| {
         t.family(name, kind, help);
@@ -122,10 +124,10 @@ pub async fn resource(state: &State) -> Response<Body> {
         "counter",
         "Cumulative cpu time consumed by the node in core-seconds",
     );
-    t.sample(name, &[], seconds(node.cpu_nanos));
+    t.sample_at(name, &[], seconds(node.cpu_nanos), node_at_ms);
     let name = "node_memory_working_set_bytes";
     t.family(name, "gauge", "Current working set of the node in bytes");
-    t.sample(name, &[], node.working_set_bytes as f64);
+    t.sample_at(name, &[], node.working_set_bytes as f64, node_at_ms);
     let name = "pod_cpu_usage_seconds_total";
     t.family(
         name,

@@ -9,11 +9,10 @@ use keelson_apiserver::auth::modes::Mode;
 use std::path::PathBuf;
 
 /// Upstream's admission plugins that are not built. To enable one is an error, to disable it changes nothing.
-const UNBUILT_PLUGINS: [&str; 20] = [
+const UNBUILT_PLUGINS: &[&str] = &[
     "NamespaceAutoProvision",
     "NamespaceExists",
     "LimitPodHardAntiAffinityTopology",
-    "LimitRanger",
     "AlwaysPullImages",
     "ImagePolicyWebhook",
     "PodSecurity",
@@ -28,7 +27,6 @@ const UNBUILT_PLUGINS: [&str; 20] = [
     "MutatingAdmissionWebhook",
     "ValidatingAdmissionPolicy",
     "ValidatingAdmissionWebhook",
-    "ResourceQuota",
     "AlwaysDeny",
 ];
 /// Does nothing upstream either.

@@ -78,7 +78,7 @@ fn modes_and_plugins() {
         ("--authorization-mode=RBAC,Webhook", "this mode is not built"),
         ("--authorization-mode=rbac", "\"rbac\" is not a valid mode"),
         ("--authorization-mode=RBAC,RBAC", "has mode specified more than once"),
-        ("--enable-admission-plugins=ResourceQuota", "this plugin is not built"),
+        ("--enable-admission-plugins=EventRateLimit", "this plugin is not built"),
         ("--enable-admission-plugins=Quota", "plugin \"Quota\" is unknown"),
         ("--audit-log-path=/x", "--audit-log-path: there is no audit log"),
         ("--allow-privileged=false", "privileged containers cannot be forbidden"),

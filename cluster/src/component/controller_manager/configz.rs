@@ -24,6 +24,13 @@ pub fn page(o: &Options) -> Value {
         "Generic": {"Controllers": o.controllers, "LeaderElection": election},
         "Workers": workers,
         "KubeCloudShared": {"AllocateNodeCIDRs": o.cluster_cidr.is_some(), "ClusterCIDR": o.cluster_cidr},
+        "HPAController": {
+            "HorizontalPodAutoscalerSyncPeriod": seconds(o.autoscaler.sync_period),
+            "HorizontalPodAutoscalerTolerance": o.autoscaler.tolerance,
+            "HorizontalPodAutoscalerDownscaleStabilizationWindow": seconds(o.autoscaler.downscale_stabilization),
+            "HorizontalPodAutoscalerCPUInitializationPeriod": seconds(o.autoscaler.cpu_initialization_period),
+            "HorizontalPodAutoscalerInitialReadinessDelay": seconds(o.autoscaler.initial_readiness_delay),
+        },
         "NodeIPAMController": {
             "NodeCIDRMaskSizeIPv4": o.node_ranges.ipv4_mask_size,
             "NodeCIDRMaskSizeIPv6": o.node_ranges.ipv6_mask_size,

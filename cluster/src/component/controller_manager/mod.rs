@@ -1,6 +1,7 @@
 //! `keelson kube-controller-manager`: the controllers as a process, on Keelson's API server or on a stock one.
 
 mod accounts;
+mod autoscaler;
 mod configz;
 mod connection;
 mod keys;
@@ -39,6 +40,8 @@ pub struct ControllerManagerArgs {
     selection: selection::Selection,
     #[command(flatten)]
     settings: settings::Settings,
+    #[command(flatten, next_help_heading = "Autoscaling")]
+    autoscaler: autoscaler::AutoscalerArgs,
     #[command(flatten)]
     others: Others<others::Table>,
 }
@@ -50,6 +53,7 @@ impl ControllerManagerArgs {
             metrics: component_registry(),
             controllers: self.selection.controllers.clone(),
             workers: self.selection.workers.clone(),
+            autoscaler: self.autoscaler.options()?,
             ..Options::default()
         };
         self.settings.apply(&mut options)?;

@@ -88,6 +88,8 @@ fn mistakes_end_the_start() {
         ("--concurrent-job-syncs=0", "not in 1.."),
         ("--allocate-node-cidrs", "needs --cluster-cidr"),
         ("--allocate-node-cidrs --cluster-cidr=10.0.0.0/25", "mask size"),
+        ("--horizontal-pod-autoscaler-sync-period=0s", "greater than 0"),
+        ("--horizontal-pod-autoscaler-tolerance=NaN", "at least 0"),
         ("--cloud-provider=aws", "cloud-controller-manager"),
         ("--cluster-signing-key-file=a", "must be given together"),
         ("--service-account-private-key-file=/dev/null", "read private key"),

@@ -1,0 +1,132 @@
+//! GET and LIST of NodeMetrics and PodMetrics, and their entries in discovery.
+
+use super::negotiate::{self, Form, Include};
+use super::{Info, list, respond};
+use crate::resource_metrics::{GROUP, Measured, RESOURCES, Resource, ResourceMetrics, VERBS, VERSION};
+use crate::storage::cacher::ListOptions;
+use http::{HeaderMap, Response};
+use keelson_client::Body;
+use keelson_machinery::status::ApiError;
+use serde_json::{Value, json};
+
+/// The `resources` of the version in aggregated discovery.
+pub fn aggregated_resources() -> Value {
+    let entry = |r: &Resource| {
+        json!({
+            "resource": r.plural, "responseKind": {"group": GROUP, "version": VERSION, "kind": r.kind},
+            "singularResource": r.kind.to_lowercase(), "verbs": VERBS,
+            "scope": if r.namespaced { "Namespaced" } else { "Cluster" },
+        })
+    };
+    RESOURCES.iter().map(entry).collect()
+}
+
+/// The APIResourceList of the version.
+pub fn resource_list() -> Value {
+    let resources = RESOURCES.map(|r| {
+        json!({
+            "name": r.plural, "singularName": r.kind.to_lowercase(), "namespaced": r.namespaced, "kind": r.kind,
+            "verbs": VERBS,
+        })
+    });
+    let version = format!("{GROUP}/{VERSION}");
+    json!({"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": version, "resources": resources})
+}
+
+/// Answers an authorized request for a resource of the group.
+pub async fn serve(metrics: &ResourceMetrics, info: &Info, headers: &HeaderMap) -> Result<Response<Body>, ApiError> {
+    let resource = resource(info)?;
+    let wanted = negotiate::accept_of(headers, false)?;
+    let include = Include::parse(info.query.text("includeObject"))?;
+    let found = metrics.list(resource, selection(info)?).await?;
+    let one = match info.verb.as_str() {
+        "get" => Some(
+            found
+                .first()
+                .ok_or_else(|| ApiError::not_found(GROUP, resource.plural, &info.name))?,
+        ),
+        _ => None,
+    };
+    let answer = match (wanted.form, one) {
+        (Form::Table, _) => table(resource, &found, include),
+        (Form::Object, Some(one)) => typed(resource.kind, one.object.clone()),
+        (Form::PartialMetadata, Some(one)) => respond::partial(&one.object),
+        (Form::Object, None) => {
+            let items: Value = found.into_iter().map(|m| m.object).collect();
+            typed(
+                &format!("{}List", resource.kind),
+                json!({"metadata": {}, "items": items}),
+            )
+        }
+        (Form::PartialMetadata, None) => {
+            let items: Value = found.iter().map(|m| respond::partial(&m.object)).collect();
+            json!({"kind": "PartialObjectMetadataList", "apiVersion": "meta.k8s.io/v1", "metadata": {}, "items": items})
+        }
+    };
+    respond::value(200, &answer, wanted.encoding)
+}
+
+fn resource(info: &Info) -> Result<&'static Resource, ApiError> {
+    let is_in_scope = |r: &Resource| match r.namespaced {
+        true => info.verb != "get" || !info.namespace.is_empty(),
+        false => info.namespace.is_empty(),
+    };
+    let found = RESOURCES
+        .iter()
+        .find(|r| r.plural == info.resource && info.subresource.is_empty() && is_in_scope(r));
+    match found {
+        None => Err(ApiError::new(
+            404,
+            "NotFound",
+            "the server could not find the requested resource",
+        )),
+        Some(r) if VERBS.contains(&info.verb.as_str()) => Ok(r),
+        Some(r) => Err(ApiError::method_not_allowed(GROUP, r.plural, &info.verb)),
+    }
+}
+
+fn selection(info: &Info) -> Result<ListOptions, ApiError> {
+    let (labels, mut fields) = list::selectors(info)?;
+    let mut paths = fields.terms.iter().map(|(path, ..)| path.as_str());
+    if let Some(path) = paths.find(|path| !matches!(*path, "metadata.name" | "metadata.namespace")) {
+        return Err(list::unknown_field(path));
+    }
+    if !info.name.is_empty() {
+        fields.terms.push(("metadata.name".into(), true, info.name.clone()));
+    }
+    Ok(ListOptions {
+        namespace: info.namespace.clone(),
+        labels,
+        fields,
+        ..ListOptions::default()
+    })
+}
+
+fn typed(kind: &str, mut object: Value) -> Value {
+    object["kind"] = kind.into();
+    object["apiVersion"] = format!("{GROUP}/{VERSION}").into();
+    object
+}
+
+fn table(resource: &Resource, found: &[Measured], include: Include) -> Value {
+    let columns = [
+        ("Name", "name"),
+        ("cpu", "quantity"),
+        ("memory", "quantity"),
+        ("Window", "duration"),
+    ];
+    let columns = columns.map(
+        |(name, format)| json!({"name": name, "type": "string", "format": format, "description": "", "priority": 0}),
+    );
+    let row = |Measured { object, total }: &Measured| {
+        let usage = total.quantities();
+        let mut row = json!({"cells": [object["metadata"]["name"], usage["cpu"], usage["memory"], object["window"]]});
+        match include {
+            Include::None => {}
+            Include::Metadata => row["object"] = respond::partial(object),
+            Include::Object => row["object"] = typed(resource.kind, object.clone()),
+        }
+        row
+    };
+    respond::table_of(json!(columns), &json!({}), found.iter().map(row).collect())
+}

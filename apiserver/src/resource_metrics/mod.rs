@@ -1,0 +1,158 @@
+//! `metrics.k8s.io/v1beta1`: the CPU and memory usage of nodes and pods, read from the kubelets when a client asks.
+//!
+//! No APIService is stored for it, so an installer can create `v1beta1.metrics.k8s.io` without a conflict. While that
+//! APIService names a Service, the catalogue sends the requests there.
+//!
+//! Invariants: no kubelet is called and no reading is kept while nobody asks; discovery never depends on a kubelet.
+
+mod reading;
+mod scraper;
+
+use crate::kinds::{self, Kind, Priority};
+use crate::registry::Registry;
+use crate::storage::cacher::{ListOptions, Object};
+use crate::streaming::Streaming;
+use futures::future::join_all;
+use keelson_machinery::quantity::{Format, Quantity};
+use keelson_machinery::status::ApiError;
+use keelson_machinery::{codec, resources, time};
+pub use reading::Usage;
+use scraper::Scraper;
+use serde_json::{Value, json};
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+pub const GROUP: &str = "metrics.k8s.io";
+pub const VERSION: &str = "v1beta1";
+/// The place in discovery that metrics-server has.
+pub const PRIORITY: Priority = Priority {
+    group: 100,
+    version: 100,
+};
+/// Without `delete` and `watch`, namespace deletion, quotas and garbage collection pass these resources by.
+pub const VERBS: [&str; 2] = ["get", "list"];
+
+/// A resource of the group. Its plural is also that of the core resource that it measures.
+pub struct Resource {
+    pub plural: &'static str,
+    pub kind: &'static str,
+    pub namespaced: bool,
+}
+
+pub const RESOURCES: [Resource; 2] = [
+    Resource {
+        plural: "nodes",
+        kind: "NodeMetrics",
+        namespaced: false,
+    },
+    Resource {
+        plural: "pods",
+        kind: "PodMetrics",
+        namespaced: true,
+    },
+];
+
+/// A NodeMetrics or PodMetrics object without `kind` and `apiVersion`, and its total usage.
+pub struct Measured {
+    pub object: Value,
+    pub total: Usage,
+}
+
+/// Measures nodes and pods.
+pub struct ResourceMetrics {
+    registry: Arc<Registry>,
+    scraper: Scraper,
+}
+
+impl ResourceMetrics {
+    pub fn new(registry: Arc<Registry>, streaming: Arc<Streaming>) -> Self {
+        ResourceMetrics {
+            registry,
+            scraper: Scraper::new(streaming),
+        }
+    }
+
+    /// The metrics of the selected nodes or pods. Those without figures are left out.
+    pub async fn list(&self, resource: &Resource, mut selection: ListOptions) -> Result<Vec<Measured>, ApiError> {
+        if resource.namespaced {
+            selection
+                .fields
+                .terms
+                .push(("status.phase".into(), true, "Running".into()));
+        }
+        let page = self
+            .registry
+            .cacher(core_kind(resource.plural)?)?
+            .list(&selection)
+            .await?;
+        match resource.namespaced {
+            true => self.pods(&page.items).await,
+            false => Ok(self.nodes(&page.items).await),
+        }
+    }
+
+    async fn nodes(&self, nodes: &[Arc<Object>]) -> Vec<Measured> {
+        let reports = join_all(nodes.iter().map(|node| self.scraper.report(&node.meta.name))).await;
+        let measured = nodes.iter().zip(reports).filter_map(|(node, report)| {
+            let total = report.node?;
+            Some(Measured::new(node, total, "usage", total.quantities()))
+        });
+        measured.collect()
+    }
+
+    async fn pods(&self, pods: &[Arc<Object>]) -> Result<Vec<Measured>, ApiError> {
+        let pod_type = resources::type_of("", "v1", "Pod").ok_or_else(|| ApiError::internal("no such type: Pod"))?;
+        let hosts = pods
+            .iter()
+            .map(|pod| codec::field_at(pod_type, pod.raw(), &["spec", "nodeName"]));
+        let hosts: Vec<String> = hosts.collect::<Result<_, _>>().map_err(ApiError::internal)?;
+        let nodes: BTreeSet<&String> = hosts.iter().filter(|host| !host.is_empty()).collect();
+        let reports = join_all(nodes.iter().map(|node| self.scraper.report(node))).await;
+        let reports: HashMap<_, _> = nodes.into_iter().zip(reports).collect();
+        let measured = pods.iter().zip(&hosts).filter_map(|(pod, host)| {
+            let key = (pod.meta.namespace.clone(), pod.meta.name.clone());
+            let containers = reports.get(host)?.pods.get(&key)?;
+            let total = containers.values().copied().reduce(Usage::plus)?;
+            let each = containers
+                .iter()
+                .map(|(name, usage)| json!({"name": name, "usage": usage.quantities()}));
+            Some(Measured::new(pod, total, "containers", each.collect()))
+        });
+        Ok(measured.collect())
+    }
+}
+
+fn core_kind(plural: &str) -> Result<&'static Arc<Kind>, ApiError> {
+    kinds::find("", "v1", plural).ok_or_else(|| ApiError::internal(format!("no such resource: {plural}")))
+}
+
+impl Measured {
+    fn new(of: &Object, total: Usage, field: &str, figures: Value) -> Self {
+        let now = jiff::Timestamp::now();
+        let mut metadata = json!({"name": of.meta.name, "creationTimestamp": time::format(now)});
+        if !of.meta.namespace.is_empty() {
+            metadata["namespace"] = of.meta.namespace.as_str().into();
+        }
+        if !of.meta.labels.is_empty() {
+            metadata["labels"] = of.meta.labels.iter().cloned().collect();
+        }
+        let object = json!({
+            "metadata": metadata,
+            "timestamp": time::format(jiff::Timestamp::from_millisecond(total.at_ms).unwrap_or(now)),
+            "window": format!("{}s", total.window_ms as f64 / 1e3),
+            field: figures,
+        });
+        Measured { object, total }
+    }
+}
+
+impl Usage {
+    /// `cpu` and `memory` as the API writes them.
+    pub fn quantities(&self) -> Value {
+        let cpu = Quantity {
+            nanos: self.cpu_nanocores.into(),
+        };
+        let memory = Quantity::from_units(self.memory_bytes);
+        json!({"cpu": cpu.to_text(Format::DecimalSi), "memory": memory.to_text(Format::BinarySi)})
+    }
+}

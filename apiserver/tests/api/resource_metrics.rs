@@ -1,0 +1,164 @@
+//! The server's own `metrics.k8s.io`, over a kubelet that the test plays.
+use super::harness::{Cluster, Store};
+use super::*;
+use http::{Method, Response};
+use hyper_util::rt::TokioIo;
+use keelson_client::transport::full;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+const METRICS: &str = "/apis/metrics.k8s.io/v1beta1";
+const API_SERVICES: &str = "/apis/apiregistration.k8s.io/v1/apiservices";
+
+async fn start() -> Cluster {
+    Cluster::start_with(tempfile::tempdir().unwrap(), Store::Embedded, |options| {
+        options.kubelet.serves_resource_metrics = true;
+        options.kubelet.ca = None;
+    })
+    .await
+}
+
+/// Each reading is ten seconds after the one before: the node uses two cores, and each pod half of one.
+fn reading(n: u64) -> String {
+    let at = 1_700_000_000_000 + n * 10_000;
+    let mut text = format!(
+        "node_cpu_usage_seconds_total {} {at}\nnode_memory_working_set_bytes 4096 {at}\n",
+        n * 20
+    );
+    for pod in ["web", "db", "ended"] {
+        let labels = format!(r#"{{container="c",namespace="default",pod="{pod}"}}"#);
+        text += &format!("container_cpu_usage_seconds_total{labels} {} {at}\n", n * 5);
+        text += &format!("container_memory_working_set_bytes{labels} 1024 {at}\n");
+    }
+    text
+}
+
+/// Returns its port, and counts the readings.
+async fn kubelet(readings: Arc<AtomicU64>) -> u16 {
+    let key = rcgen::KeyPair::generate().unwrap();
+    let cert = rcgen::CertificateParams::default().self_signed(&key).unwrap();
+    let config = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![cert.der().clone()], key.serialize_der().try_into().unwrap())
+        .unwrap();
+    let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    tokio::spawn(async move {
+        while let Ok((tcp, _)) = listener.accept().await {
+            let tls = TokioIo::new(acceptor.accept(tcp).await.unwrap());
+            let n = readings.fetch_add(1, Ordering::Relaxed);
+            let service =
+                hyper::service::service_fn(
+                    move |_| async move { Ok::<_, Infallible>(Response::new(full(reading(n)))) },
+                );
+            tokio::spawn(hyper::server::conn::http1::Builder::new().serve_connection(tls, service));
+        }
+    });
+    port
+}
+
+#[tokio::test]
+async fn usage_is_read_from_kubelets_on_request() {
+    let c = start().await;
+    let (admin, readings) = (c.admin(), Arc::new(AtomicU64::new(0)));
+    let reachable = json!({"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
+        "daemonEndpoints": {"kubeletEndpoint": {"Port": kubelet(readings.clone()).await}}});
+    for (name, status) in [("up", reachable), ("down", json!({}))] {
+        let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, "status": status});
+        admin.post("/api/v1/nodes", node).await.ok();
+    }
+    for (name, node, phase) in [
+        ("web", "up", "Running"),
+        ("db", "up", "Running"),
+        ("ended", "up", "Failed"),
+        ("lost", "down", "Running"),
+    ] {
+        let mut pod = pod(name, json!({"app": name}));
+        pod["spec"]["nodeName"] = node.into();
+        admin.post(PODS, pod).await.ok();
+        admin
+            .patch(
+                &format!("{PODS}/{name}/status"),
+                "merge",
+                json!({"status": {"phase": phase}}),
+            )
+            .await
+            .ok();
+    }
+    assert_eq!(
+        admin.get(METRICS).await.ok()["resources"][1]["verbs"],
+        json!(["get", "list"])
+    );
+    assert_eq!(readings.load(Ordering::Relaxed), 0);
+
+    let get = async |path: &str| admin.get(&format!("{METRICS}/{path}")).await;
+    for (path, expected) in [
+        ("nodes", "up"),
+        ("pods", "db web"),
+        ("pods?labelSelector=app%3Dweb", "web"),
+        ("namespaces/default/pods?fieldSelector=metadata.name%3Ddb", "db"),
+        ("namespaces/kube-system/pods", ""),
+    ] {
+        let list = get(path).await.ok();
+        let names: Vec<&str> = list["items"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(keelson_machinery::meta::name)
+            .collect();
+        assert_eq!(names.join(" "), expected, "{path}");
+    }
+    let web = get("namespaces/default/pods/web").await.ok();
+    assert_eq!(
+        web["containers"],
+        json!([{"name": "c", "usage": {"cpu": "500m", "memory": "1Ki"}}])
+    );
+    assert_eq!([&web["kind"], &web["metadata"]["labels"]["app"]], ["PodMetrics", "web"]);
+    let accept = [("accept", "application/json;as=Table;g=meta.k8s.io;v=v1")];
+    let table = admin
+        .send(Method::GET, &format!("{METRICS}/nodes/up"), &accept, Vec::new())
+        .await
+        .ok();
+    assert_eq!(table["rows"][0]["cells"], json!(["up", "2", "4Ki", "10s"]));
+
+    for (path, code) in [
+        ("nodes/down", 404),
+        ("pods/web", 404),
+        ("services", 404),
+        ("pods?watch=true", 405),
+        ("pods?fieldSelector=spec.nodeName%3Dup", 400),
+    ] {
+        assert_eq!(get(path).await.code, code, "{path}");
+    }
+    let jane = c.user("jane", &["system:authenticated"]);
+    assert_eq!(jane.get(&format!("{METRICS}/pods")).await.code, 403);
+}
+
+#[tokio::test]
+async fn an_api_service_takes_over_until_it_is_deleted() {
+    let c = start().await;
+    let admin = c.admin();
+    let code = async || {
+        // A consistent list returns when the server has seen all APIServices.
+        admin.get(API_SERVICES).await.ok();
+        admin.get(&format!("{METRICS}/nodes")).await.code
+    };
+    assert_eq!(code().await, 200);
+    let service = json!({"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService",
+        "metadata": {"name": "v1beta1.metrics.k8s.io"},
+        "spec": {"group": "metrics.k8s.io", "version": "v1beta1", "groupPriorityMinimum": 100, "versionPriority": 100,
+            "service": {"namespace": "kube-system", "name": "metrics-server"}}});
+    admin.post(API_SERVICES, service).await.ok();
+    assert_eq!(code().await, 503, "its Service does not exist");
+    let group = admin.get("/apis/metrics.k8s.io").await.ok();
+    assert_eq!(group["versions"].as_array().unwrap().len(), 1);
+    admin
+        .delete(&format!("{API_SERVICES}/v1beta1.metrics.k8s.io"))
+        .await
+        .ok();
+    assert_eq!(code().await, 200);
+}
