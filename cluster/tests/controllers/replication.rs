@@ -1,0 +1,69 @@
+//! ReplicationControllers.
+use crate::statefulsets::{list, patch, template};
+use crate::world::{World, from, until};
+use k8s_openapi::api::core::v1::{Pod, ReplicationController, ServiceAccount};
+use keelson_client::{Patch, PatchParams};
+use serde_json::{Value, json};
+
+/// Creates the ReplicationController `rc`.
+pub async fn create(w: &World, replicas: i32, template: Value) {
+    let rc = from(json!({"metadata": {"name": "rc"}, "spec": {"replicas": replicas, "template": template}}));
+    w.api::<ReplicationController>("default").create(&rc).await.unwrap();
+}
+
+/// Waits until it has just `replicas` pods, all ready, and no condition.
+pub async fn settled(w: &World, replicas: i32) {
+    until("the ReplicationController has settled", || async {
+        let status = list::<ReplicationController>(w).await.pop()?.status?;
+        (status.replicas == replicas && status.ready_replicas? == replicas && status.conditions.is_none()).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn it_reports_failures_releases_adopts_and_corrects_its_status() {
+    let w = World::start().await;
+    w.node("n").await;
+    let mut refused = template("rc", "v1");
+    refused["spec"]["serviceAccountName"] = "late".into();
+    create(&w, 1, refused).await;
+    let failure = until("a condition", || async {
+        list::<ReplicationController>(&w).await.pop()?.status?.conditions?.pop()
+    })
+    .await;
+    assert_eq!(
+        (&*failure.type_, failure.reason.as_deref()),
+        ("ReplicaFailure", Some("FailedCreate"))
+    );
+    let account: ServiceAccount = from(json!({"metadata": {"name": "late"}}));
+    w.api("default").create(&account).await.unwrap();
+    settled(&w, 1).await;
+
+    let pod = list::<Pod>(&w).await.remove(0).metadata;
+    let owner = &pod.owner_references.unwrap()[0];
+    assert_eq!((&*owner.api_version, &*owner.kind), ("v1", "ReplicationController"));
+    // A released pod is replaced; when it is adopted again, one of the two goes.
+    for (app, all) in [("other", 2), ("rc", 1)] {
+        patch::<Pod>(
+            &w,
+            pod.name.as_ref().unwrap(),
+            json!({"metadata": {"labels": {"app": app}}}),
+        )
+        .await;
+        until("one pod is owned", || async {
+            let pods = list::<Pod>(&w).await;
+            let owned = pods.iter().filter(|p| p.metadata.owner_references.is_some()).count();
+            ((pods.len(), owned) == (all, 1)).then_some(())
+        })
+        .await;
+    }
+
+    settled(&w, 1).await;
+    let wrong = Patch::Merge(json!({"status": {"readyReplicas": 0, "availableReplicas": 0}}));
+    w.api::<ReplicationController>("default")
+        .patch_status("rc", &PatchParams::default(), &wrong)
+        .await
+        .unwrap();
+    settled(&w, 1).await;
+    w.stop().await;
+}
