@@ -4,6 +4,7 @@ pub mod cluster;
 pub mod elle;
 #[cfg(test)]
 pub mod golden;
+pub mod identity;
 pub mod integrity;
 pub mod kube;
 pub mod lease;
@@ -150,6 +151,7 @@ pub fn all() -> Vec<Box<dyn Checker>> {
         Box::new(elle::ElleWr),
         Box::new(kube::KubeChecker),
         Box::new(cluster::ClusterChecker),
+        Box::new(identity::IdentityChecker),
         Box::new(liveness::LivenessChecker),
         Box::new(liveness::minimums::MinimumsChecker),
         Box::new(past::PastChecker),

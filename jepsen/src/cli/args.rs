@@ -48,7 +48,7 @@ pub(super) struct TargetArgs {
     /// The program [default: `keelson` beside this one, or $KEELSON_KVSTORE_BIN; for etcd $ETCD].
     #[arg(long)]
     pub(super) binary: Option<PathBuf>,
-    /// The program of API servers and schedulers [default: `keelson` beside this one, or $KEELSON_BIN].
+    /// The program of the control plane [default: `keelson` beside this one, or $KEELSON_BIN].
     #[arg(long)]
     pub(super) keelson: Option<PathBuf>,
     /// Another program as API server: upstream's, for a control.
@@ -57,6 +57,9 @@ pub(super) struct TargetArgs {
     /// Another program as scheduler.
     #[arg(long)]
     pub(super) kube_scheduler: Option<PathBuf>,
+    /// Another program as controller manager.
+    #[arg(long)]
+    pub(super) kube_controller_manager: Option<PathBuf>,
     /// Both schedulers schedule at once, without an election.
     #[arg(long)]
     pub(super) both_schedulers: bool,
@@ -142,6 +145,7 @@ impl TargetArgs {
         all.extend(path("keelson", &self.keelson));
         all.extend(path("kube-apiserver", &self.kube_apiserver));
         all.extend(path("kube-scheduler", &self.kube_scheduler));
+        all.extend(path("kube-controller-manager", &self.kube_controller_manager));
         all.extend(self.both_schedulers.then(|| "--both-schedulers".to_owned()));
         all.extend(self.flags.iter().map(|flag| format!("--flag={flag}")));
         all.extend(self.rate.map(|rate| format!("--rate={rate}")));

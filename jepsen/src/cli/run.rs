@@ -130,11 +130,13 @@ fn control_plane(asked: &TargetArgs) -> Result<Option<KubeSpec>, RunError> {
     let found =
         |path: PathBuf| std::fs::canonicalize(&path).map_err(|e| RunError::Usage(format!("{}: {e}", path.display())));
     let keelson = asked.keelson.clone().or_else(beside).or_else(named);
+    let manager = asked.kube_controller_manager.clone().or_else(|| keelson.clone());
     let Some(keelson) = keelson.or(asked.kube_apiserver.clone()) else {
         return Ok(None);
     };
     let mut kube = KubeSpec::new(&found(keelson)?);
     kube.both = asked.both_schedulers;
+    kube.controller_manager = manager.map(found).transpose()?;
     if let Some(path) = &asked.kube_apiserver {
         kube.apiserver = found(path.clone())?;
     }

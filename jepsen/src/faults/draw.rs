@@ -3,7 +3,7 @@
 use super::kind::Kind;
 use super::shape::Shape;
 use super::step::{Fault, Return, Victims, Way};
-use crate::world::kube::{SCHEDULERS, SERVERS};
+use crate::world::kube::{MANAGERS, SCHEDULERS, SERVERS};
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -88,6 +88,9 @@ pub(super) fn draw(rng: &mut StdRng, kind: Kind, nodes: usize) -> Fault {
         },
         Kind::KillScheduler => Fault::KillScheduler(parts(rng, SCHEDULERS)),
         Kind::PauseScheduler => Fault::PauseScheduler(parts(rng, SCHEDULERS)),
+        Kind::KillControllerManager => Fault::KillControllerManager(parts(rng, MANAGERS)),
+        Kind::PauseControllerManager => Fault::PauseControllerManager(parts(rng, MANAGERS)),
+        Kind::CutControllerManager => Fault::CutControllerManager(parts(rng, MANAGERS)),
     }
 }
 

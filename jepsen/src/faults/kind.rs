@@ -78,6 +78,23 @@ kinds! {
     KillScheduler = "kill-scheduler",
     /// SIGSTOP and SIGCONT of schedulers, longer than their Lease lasts or shorter.
     PauseScheduler = "pause-scheduler",
+    /// SIGKILL of controller managers, and a start later.
+    KillControllerManager = "kill-controller-manager",
+    /// SIGSTOP and SIGCONT of controller managers, longer than their Lease lasts or shorter.
+    PauseControllerManager = "pause-controller-manager",
+    /// Controller managers that reach no API server.
+    CutControllerManager = "cut-controller-manager",
+}
+
+/// How much of a cluster a run has; each layer includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Layer {
+    /// The members.
+    Store,
+    /// API servers and schedulers.
+    Api,
+    /// Controller managers.
+    Controllers,
 }
 
 impl Kind {
@@ -90,22 +107,28 @@ impl Kind {
         }
     }
 
-    /// Whether it strikes API servers or schedulers.
-    pub fn needs_kube(self) -> bool {
-        matches!(
-            self,
+    /// The layer that it strikes.
+    pub fn layer(self) -> Layer {
+        match self {
             Kind::KillApiserver
-                | Kind::PauseApiserver
-                | Kind::CutApiserver
-                | Kind::KillScheduler
-                | Kind::PauseScheduler
-        )
+            | Kind::PauseApiserver
+            | Kind::CutApiserver
+            | Kind::KillScheduler
+            | Kind::PauseScheduler => Layer::Api,
+            Kind::KillControllerManager | Kind::PauseControllerManager | Kind::CutControllerManager => {
+                Layer::Controllers
+            }
+            _ => Layer::Store,
+        }
     }
 
-    /// Why it cannot be done to this target, with API servers (`kube`) or without; `None` when it can.
-    pub fn impossible(self, target: &Target, kube: bool) -> Option<&'static str> {
-        if self.needs_kube() && !kube {
-            return Some("no workload of the run has API servers");
+    /// Why it cannot be done to this target in a run whose highest layer is `top`; `None` when it can.
+    pub fn impossible(self, target: &Target, top: Layer) -> Option<&'static str> {
+        if self.layer() > top {
+            return Some(match self.layer() {
+                Layer::Controllers => "no workload of the run has controller managers",
+                _ => "no workload of the run has API servers",
+            });
         }
         match (self, target) {
             (Kind::Clock, Target::Etcd(_)) => Some("Go asks the kernel for the time, where no shim is"),
@@ -140,12 +163,12 @@ const RANDOM_KINDS: std::ops::RangeInclusive<usize> = 2..=5;
 ///
 /// # Errors
 /// A sentence for a name that there is not, and for a fault that the target cannot have.
-pub fn choose(words: &[String], seed: u64, target: &Target, kube: bool) -> Result<Vec<Kind>, String> {
+pub fn choose(words: &[String], seed: u64, target: &Target, top: Layer) -> Result<Vec<Kind>, String> {
     let possible = || {
         Kind::ALL
             .iter()
             .copied()
-            .filter(|k| k.impossible(target, kube).is_none())
+            .filter(|k| k.impossible(target, top).is_none())
     };
     let mut chosen: Vec<Kind> = Vec::new();
     for word in words {
@@ -161,7 +184,7 @@ pub fn choose(words: &[String], seed: u64, target: &Target, kube: bool) -> Resul
             }
             name => {
                 let kind: Kind = name.parse()?;
-                if let Some(why) = kind.impossible(target, kube) {
+                if let Some(why) = kind.impossible(target, top) {
                     return Err(format!("{kind} is not for {}: {why}", target.name()));
                 }
                 chosen.push(kind);
@@ -183,39 +206,39 @@ mod tests {
         let (ours, etcd) = (Target::Keelson("k".into()), Target::Etcd("e".into()));
         let words = |text: &str| text.split(',').map(str::to_owned).collect::<Vec<_>>();
         assert_eq!(
-            choose(&words("pause,kill,kill"), 1, &ours, true).unwrap(),
+            choose(&words("pause,kill,kill"), 1, &ours, Layer::Controllers).unwrap(),
             [Kind::Kill, Kind::Pause]
         );
-        assert_eq!(choose(&words("none"), 1, &ours, true).unwrap(), []);
-        assert_eq!(choose(&words("all"), 1, &ours, true).unwrap(), Kind::ALL);
+        assert_eq!(choose(&words("none"), 1, &ours, Layer::Controllers).unwrap(), []);
+        assert_eq!(choose(&words("all"), 1, &ours, Layer::Controllers).unwrap(), Kind::ALL);
         assert_eq!(
-            choose(&words("all"), 1, &etcd, true).unwrap().len(),
+            choose(&words("all"), 1, &etcd, Layer::Controllers).unwrap().len(),
             Kind::ALL.len() - 1
         );
         assert!(
-            choose(&words("clock"), 1, &etcd, true)
+            choose(&words("clock"), 1, &etcd, Layer::Controllers)
                 .unwrap_err()
                 .contains("not for etcd")
         );
         assert!(
-            choose(&words("kil"), 1, &ours, true)
+            choose(&words("kil"), 1, &ours, Layer::Controllers)
                 .unwrap_err()
                 .contains("kill, pause")
         );
         assert!(
-            choose(&words("kill-apiserver"), 1, &ours, false)
+            choose(&words("kill-apiserver"), 1, &ours, Layer::Store)
                 .unwrap_err()
                 .contains("no workload")
         );
         assert!(
-            choose(&words("all"), 1, &ours, false)
+            choose(&words("all"), 1, &ours, Layer::Store)
                 .unwrap()
                 .iter()
-                .all(|k| !k.needs_kube())
+                .all(|k| k.layer() == Layer::Store)
         );
-        let random = choose(&words("random"), 5, &ours, true).unwrap();
+        let random = choose(&words("random"), 5, &ours, Layer::Controllers).unwrap();
         assert!(RANDOM_KINDS.contains(&random.len()));
-        assert_eq!(random, choose(&words("random"), 5, &ours, true).unwrap());
+        assert_eq!(random, choose(&words("random"), 5, &ours, Layer::Controllers).unwrap());
     }
 
     #[test]

@@ -45,7 +45,7 @@ mod scene;
 mod shape;
 mod step;
 
-pub use kind::{Kind, choose};
+pub use kind::{Kind, Layer, choose};
 pub use nemesis::Nemesis;
 pub use plan::Plan;
 pub use shape::Shape;

@@ -124,6 +124,9 @@ pub enum Fault {
     },
     KillScheduler(Vec<usize>),
     PauseScheduler(Vec<usize>),
+    KillControllerManager(Vec<usize>),
+    PauseControllerManager(Vec<usize>),
+    CutControllerManager(Vec<usize>),
 }
 
 impl Fault {
@@ -154,6 +157,9 @@ impl Fault {
             Fault::CutApiserver { .. } => Kind::CutApiserver,
             Fault::KillScheduler(_) => Kind::KillScheduler,
             Fault::PauseScheduler(_) => Kind::PauseScheduler,
+            Fault::KillControllerManager(_) => Kind::KillControllerManager,
+            Fault::PauseControllerManager(_) => Kind::PauseControllerManager,
+            Fault::CutControllerManager(_) => Kind::CutControllerManager,
         }
     }
 }

@@ -44,7 +44,12 @@ pub fn run(spec: &RunSpec, interrupted: &AtomicBool) -> Result<Ruling, RunError>
     )))?;
     let folder = Folder::create(&spec.folder).map_err(RunError::io(format!("make {}", spec.folder.display())))?;
     let kube = spec.control_plane(&workloads);
-    let kinds = faults::choose(&spec.faults, spec.seed, &spec.target, kube.is_some()).map_err(RunError::Usage)?;
+    let top = match &kube {
+        None => faults::Layer::Store,
+        Some(kube) if kube.controller_manager.is_none() => faults::Layer::Api,
+        Some(_) => faults::Layer::Controllers,
+    };
+    let kinds = faults::choose(&spec.faults, spec.seed, &spec.target, top).map_err(RunError::Usage)?;
     let plan = Plan::draw(spec.seed, &kinds, spec.time, spec.nodes);
     let flags = knobs(spec.seed, &spec.flags);
     let names = kinds.iter().map(|kind| kind.name().to_owned()).collect();

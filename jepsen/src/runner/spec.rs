@@ -2,6 +2,7 @@
 
 use crate::client::Timeouts;
 use crate::history::Meta;
+use crate::workload::kube::identity;
 use crate::workload::{self, Settings, Workload};
 use crate::world::kube::KubeSpec;
 use crate::world::{Target, WorldError};
@@ -64,12 +65,13 @@ impl RunError {
 }
 
 impl RunSpec {
-    /// The workloads by name; `all` are all of those on the datastore, `kube` all of those on API servers.
+    /// The workloads by name; `all` are all of those on the datastore, `kube` all of those on API servers for which
+    /// the run has the programs.
     ///
     /// # Errors
     /// [`RunError::Usage`] for a name that there is not.
     pub fn workloads(&self) -> Result<Vec<Box<dyn Workload>>, RunError> {
-        let chosen = workload::chosen(&self.workloads).map_err(RunError::Usage)?;
+        let mut chosen = workload::chosen(&self.workloads).map_err(RunError::Usage)?;
         if self.kube.is_none()
             && let Some(first) = chosen.iter().find(|w| workload::kube::is_one(w.name()))
         {
@@ -78,14 +80,25 @@ impl RunSpec {
                 first.name()
             )));
         }
+        if self.kube.as_ref().is_some_and(|kube| kube.controller_manager.is_none()) {
+            if self.workloads.iter().any(|name| name == identity::NAME) {
+                return Err(RunError::Usage(format!(
+                    "{} needs a controller manager: name it with --keelson or --kube-controller-manager",
+                    identity::NAME
+                )));
+            }
+            chosen.retain(|w| w.name() != identity::NAME);
+        }
         Ok(chosen)
     }
 
     /// The control plane, if any of the workloads needs it.
     pub(super) fn control_plane(&self, workloads: &[Box<dyn Workload>]) -> Option<KubeSpec> {
         let needed = workloads.iter().any(|w| workload::kube::is_one(w.name()));
+        let controlled = workloads.iter().any(|w| w.name() == identity::NAME);
         self.kube.clone().filter(|_| needed).map(|kube| KubeSpec {
             bug: self.bug.clone(),
+            controller_manager: kube.controller_manager.filter(|_| controlled),
             ..kube
         })
     }
@@ -131,6 +144,7 @@ impl RunSpec {
             options.insert("kube-schedulers".to_owned(), json!(schedulers));
             options.insert("kube-apiserver".to_owned(), json!(kube.apiserver));
             options.insert("kube-scheduler".to_owned(), json!(kube.scheduler));
+            options.insert("kube-controller-manager".to_owned(), json!(kube.controller_manager));
         }
         Meta {
             seed: self.seed,

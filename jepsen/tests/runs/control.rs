@@ -1,4 +1,4 @@
-//! Controls: a real etcd passes, upstream's API server and scheduler on it do, and a bug that was planted is found.
+//! Controls: a real etcd passes, upstream's control plane on it does, and a bug that was planted is found.
 #![allow(clippy::unwrap_used)]
 
 use crate::program::{Runner, finish, kvstore_with_bugs, said};
@@ -31,7 +31,9 @@ fn upstreams_control_plane_passes() {
         .arg("--kube-apiserver")
         .arg(peer("KUBE_APISERVER", "kube-apiserver"))
         .arg("--kube-scheduler")
-        .arg(peer("KUBE_SCHEDULER", "kube-scheduler"));
+        .arg(peer("KUBE_SCHEDULER", "kube-scheduler"))
+        .arg("--kube-controller-manager")
+        .arg(peer("KUBE_CONTROLLER_MANAGER", "kube-controller-manager"));
     let out = finish(command.spawn().unwrap());
     assert_eq!(out.status.code(), Some(0), "{}", said(&out));
 }

@@ -1,4 +1,4 @@
-//! The workloads on API servers pass under faults of the members, the servers and the schedulers.
+//! The workloads on API servers pass under faults of the members and of the control plane.
 #![allow(clippy::unwrap_used)]
 
 use crate::program::{Runner, finish, keelson, kvstore, said};
@@ -16,6 +16,7 @@ fn passes(arguments: &str) {
 
 const SERVERS: &str = "kube-rv,kube-watch,kube-page,kube-watchlist";
 const SCHEDULERS: &str = "kube-bind";
+const CONTROLLERS: &str = "kube-identity";
 
 #[test]
 fn api_servers_keep_their_promises() {
@@ -32,8 +33,15 @@ fn schedulers_neither_bind_twice_nor_fill_a_node_twice() {
 }
 
 #[test]
+fn stateful_sets_run_one_pod_per_identity() {
+    passes(&format!(
+        "--workload {CONTROLLERS} --faults kill-controller-manager,cut-controller-manager --time 12s --seed 3"
+    ));
+}
+
+#[test]
 fn no_workload_is_forgotten() {
-    let here: Vec<&str> = SERVERS.split(',').chain([SCHEDULERS]).collect();
+    let here: Vec<&str> = SERVERS.split(',').chain([SCHEDULERS, CONTROLLERS]).collect();
     for workload in keelson_jepsen::workload::kube::all() {
         assert!(here.contains(&workload.name()), "{} has no run", workload.name());
     }

@@ -1,4 +1,4 @@
-//! API servers and schedulers that are killed, stopped, or cut off. They are no members: who is struck stands in the
+//! Control-plane processes that are killed, stopped, or cut off. They are no members: who is struck stands in the
 //! detail, as `parts`.
 
 use crate::faults::scene::Act;
@@ -42,6 +42,17 @@ pub(super) fn cut(act: &Act<'_>, parts: &[Part], victims: &Victims) {
     super::network::dropping(act, &members, &flows, 100, names(parts));
 }
 
+/// Cuts `parts` off from all API servers.
+pub(super) fn isolate(act: &Act<'_>, parts: &[Part]) {
+    let ends = parts
+        .iter()
+        .flat_map(|part| ControlPlane::servers().map(|server| (part.host(), server.host())));
+    let flows: Vec<Flow> = ends
+        .flat_map(|(part, server)| Flow::between(End::Node(part), End::Node(server)))
+        .collect();
+    super::network::dropping(act, &[], &flows, 100, names(parts));
+}
+
 fn names(parts: &[Part]) -> Value {
     json!({"parts": parts.iter().map(|p| p.name()).collect::<Vec<_>>()})
 }
@@ -60,7 +71,7 @@ fn each(act: &Act<'_>, parts: &[Part], what: impl Fn(Part) -> Result<(), WorldEr
 
 /// Resumes and starts everything.
 pub(in crate::faults) fn mend(kube: &ControlPlane) -> Result<(), WorldError> {
-    for part in ControlPlane::parts() {
+    for part in kube.parts() {
         kube.up(part)?;
         kube.resume(part)?;
     }

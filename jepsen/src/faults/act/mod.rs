@@ -51,6 +51,9 @@ pub(super) fn run(act: &Act<'_>) {
         Fault::CutApiserver { servers, victims } => kube::cut(act, &parts(servers, Part::Apiserver), victims),
         Fault::KillScheduler(numbers) => kube::kill(act, &parts(numbers, Part::Scheduler)),
         Fault::PauseScheduler(numbers) => kube::pause(act, &parts(numbers, Part::Scheduler)),
+        Fault::KillControllerManager(numbers) => kube::kill(act, &parts(numbers, Part::ControllerManager)),
+        Fault::PauseControllerManager(numbers) => kube::pause(act, &parts(numbers, Part::ControllerManager)),
+        Fault::CutControllerManager(numbers) => kube::isolate(act, &parts(numbers, Part::ControllerManager)),
         Fault::Defrag(victims) => upkeep::defragment(act, victims),
     }
 }

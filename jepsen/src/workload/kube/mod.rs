@@ -58,6 +58,8 @@
 //!   `elected` (the default); `both` runs two schedulers at once, which must still never bind a Pod twice, but which
 //!   nothing in Kubernetes keeps from filling a node twice.
 //!
+//! `kube-identity` also has two controller managers; [`identity`] tells what it records.
+//!
 //! # Informers
 //! `informer-<workload>-<n>.jsonl` has the lines of [`InformerRecord`](crate::history::InformerRecord) of one client;
 //! its streams go one after another. Clients of `kube-watch` watch with and without selector, at either API server, from
@@ -81,6 +83,7 @@
 mod api;
 mod bind;
 mod client;
+pub mod identity;
 mod informer;
 mod object;
 mod page;
@@ -106,6 +109,7 @@ pub fn all() -> Vec<Box<dyn Workload>> {
         Box::new(page::KubePage::default()),
         Box::new(watch::KubeWatch::watch_list()),
         Box::new(bind::KubeBind::default()),
+        Box::new(identity::KubeIdentity::default()),
     ]
 }
 

@@ -1,4 +1,4 @@
-//! The control plane on the members: API servers and schedulers, processes of their own in namespaces of their own.
+//! The control plane on the members: API servers, schedulers and controller managers, each in its own namespace.
 //!
 //! A process that ends by itself (a scheduler that lost its Lease does) is started again after a while, as a service
 //! manager would; one that was killed stays down until it is started.
@@ -18,11 +18,15 @@ use std::path::{Path, PathBuf};
 pub const SERVERS: usize = 2;
 /// How many schedulers there are.
 pub const SCHEDULERS: usize = 2;
-/// API server N has the address 10.77.0.(100 + N), scheduler N 10.77.0.(110 + N).
+/// How many controller managers there are, in a run that has any.
+pub const MANAGERS: usize = 2;
+/// API server N has the address 10.77.0.(100 + N), scheduler N 10.77.0.(110 + N), controller manager N
+/// 10.77.0.(120 + N).
 const SERVER_BASE: usize = 100;
 const SCHEDULER_BASE: usize = 110;
+const MANAGER_BASE: usize = 120;
 const PORT: u16 = 6443;
-/// Timing of the schedulers' election: shorter than upstream's, so that a run sees many.
+/// Timing of the elections: shorter than upstream's, so that a run sees many.
 const ELECTION: [&str; 3] = [
     "--leader-elect-lease-duration=4s",
     "--leader-elect-renew-deadline=3s",
@@ -34,6 +38,8 @@ const ELECTION: [&str; 3] = [
 pub struct KubeSpec {
     pub apiserver: PathBuf,
     pub scheduler: PathBuf,
+    /// `None` runs no controller managers.
+    pub controller_manager: Option<PathBuf>,
     /// Both schedulers schedule at once, without an election.
     pub both: bool,
     /// A seeded bug: the value of `KEELSON_BUG`.
@@ -46,6 +52,7 @@ impl KubeSpec {
         KubeSpec {
             apiserver: keelson.to_owned(),
             scheduler: keelson.to_owned(),
+            controller_manager: Some(keelson.to_owned()),
             both: false,
             bug: None,
         }
@@ -57,6 +64,7 @@ impl KubeSpec {
 pub enum Part {
     Apiserver(usize),
     Scheduler(usize),
+    ControllerManager(usize),
 }
 
 impl Part {
@@ -65,6 +73,7 @@ impl Part {
         match self {
             Part::Apiserver(n) => SERVER_BASE + n,
             Part::Scheduler(n) => SCHEDULER_BASE + n,
+            Part::ControllerManager(n) => MANAGER_BASE + n,
         }
     }
 
@@ -72,6 +81,7 @@ impl Part {
         match self {
             Part::Apiserver(n) => n - 1,
             Part::Scheduler(n) => SERVERS + n - 1,
+            Part::ControllerManager(n) => SERVERS + SCHEDULERS + n - 1,
         }
     }
 
@@ -80,6 +90,7 @@ impl Part {
         match self {
             Part::Apiserver(n) => format!("apiserver-{n}"),
             Part::Scheduler(n) => format!("scheduler-{n}"),
+            Part::ControllerManager(n) => format!("controller-manager-{n}"),
         }
     }
 }
@@ -88,6 +99,7 @@ impl Part {
 #[derive(Debug)]
 pub struct ControlPlane {
     keeper: Keeper,
+    parts: Vec<Part>,
     namespaces: Vec<(usize, Namespace)>,
     pki: Pki,
 }
@@ -107,17 +119,29 @@ impl ControlPlane {
         let addresses: Vec<String> = Self::servers().map(|p| address(p.host())).collect();
         let pki = Pki::make(&dir, &addresses)?;
         let (mut daemons, mut namespaces) = (Vec::new(), Vec::new());
-        for part in Self::parts() {
+        let mut programs: Vec<_> = Self::servers().map(|part| (part, &spec.apiserver)).collect();
+        programs.extend(Self::schedulers().map(|part| (part, &spec.scheduler)));
+        if let Some(program) = &spec.controller_manager {
+            programs.extend((1..=MANAGERS).map(|n| (Part::ControllerManager(n), program)));
+        }
+        for &(part, program) in &programs {
             let logs = folder.join(part.name());
             std::fs::create_dir_all(&logs).doing(|| format!("make {}", logs.display()))?;
             let namespace = Namespace::plug(part.host())?;
-            let (program, verb, flags) = match part {
-                Part::Apiserver(n) => (&spec.apiserver, "kube-apiserver", apiserver(n, members, &pki)),
-                Part::Scheduler(n) => {
-                    let server = format!("https://{}:{PORT}", addresses[(n - 1) % addresses.len()]);
-                    let flags = scheduler(&pki.scheduler_kubeconfig(n, &server)?, spec.both);
-                    (&spec.scheduler, "kube-scheduler", flags)
-                }
+            let kubeconfig = |n: usize, token| {
+                let server = format!("https://{}:{PORT}", addresses[(n - 1) % addresses.len()]);
+                pki.kubeconfig(&part.name(), token, &server)
+            };
+            let (verb, flags) = match part {
+                Part::Apiserver(n) => ("kube-apiserver", apiserver(n, members, &pki)),
+                Part::Scheduler(n) => (
+                    "kube-scheduler",
+                    scheduler(&kubeconfig(n, pki::SCHEDULER_TOKEN)?, spec.both),
+                ),
+                Part::ControllerManager(n) => (
+                    "kube-controller-manager",
+                    controller_manager(&kubeconfig(n, pki::MANAGER_TOKEN)?),
+                ),
             };
             let verb = program.file_name().is_some_and(|n| n == "keelson").then_some(verb);
             let mut launch = Launch::new(program, &logs.join("log")).args(verb).args(flags);
@@ -131,14 +155,15 @@ impl ControlPlane {
         let keeper = Keeper::start(daemons, Spawner::new()?)?;
         Ok(ControlPlane {
             keeper,
+            parts: programs.into_iter().map(|(part, _)| part).collect(),
             namespaces,
             pki,
         })
     }
 
     /// All processes.
-    pub fn parts() -> impl Iterator<Item = Part> {
-        Self::servers().chain(Self::schedulers())
+    pub fn parts(&self) -> impl Iterator<Item = Part> {
+        self.parts.iter().copied()
     }
 
     pub fn servers() -> impl Iterator<Item = Part> {
@@ -246,5 +271,17 @@ fn scheduler(kubeconfig: &str, both: bool) -> Vec<String> {
     } else {
         flags.extend(ELECTION.map(str::to_owned));
     }
+    flags
+}
+
+/// Only StatefulSets are controlled: other controllers would write to the objects of the other workloads.
+fn controller_manager(kubeconfig: &str) -> Vec<String> {
+    let mut flags = vec![
+        format!("--kubeconfig={kubeconfig}"),
+        "--secure-port=0".to_owned(),
+        "--controllers=statefulset-controller".to_owned(),
+        "--use-service-account-credentials=true".to_owned(),
+    ];
+    flags.extend(ELECTION.map(str::to_owned));
     flags
 }

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 /// Of a user in `system:masters`.
 pub(super) const ADMIN_TOKEN: &str = "jepsen-admin";
-const SCHEDULER_TOKEN: &str = "jepsen-scheduler";
+pub(super) const SCHEDULER_TOKEN: &str = "jepsen-scheduler";
+pub(super) const MANAGER_TOKEN: &str = "jepsen-controller-manager";
 
 #[derive(Debug)]
 pub(super) struct Pki {
@@ -37,13 +38,13 @@ impl Pki {
         self.dir.join(name).to_string_lossy().into_owned()
     }
 
-    /// Writes the kubeconfig of a scheduler, and returns its path.
-    pub(super) fn scheduler_kubeconfig(&self, number: usize, server: &str) -> Result<String, WorldError> {
-        let path = self.file(&format!("scheduler-{number}.kubeconfig"));
+    /// Writes the kubeconfig of the process `name`, and returns its path.
+    pub(super) fn kubeconfig(&self, name: &str, token: &str, server: &str) -> Result<String, WorldError> {
+        let path = self.file(&format!("{name}.kubeconfig"));
         let text = format!(
             "apiVersion: v1\nkind: Config\ncurrent-context: jepsen\n\
              clusters:\n- name: jepsen\n  cluster: {{server: '{server}', certificate-authority: ca.crt}}\n\
-             users:\n- name: jepsen\n  user: {{token: {SCHEDULER_TOKEN}}}\n\
+             users:\n- name: jepsen\n  user: {{token: {token}}}\n\
              contexts:\n- name: jepsen\n  context: {{cluster: jepsen, user: jepsen}}\n"
         );
         std::fs::write(&path, text).doing(|| format!("write {path}"))?;
@@ -68,7 +69,8 @@ fn files(addresses: &[String]) -> Result<[(&'static str, String); 6], rcgen::Err
     let account = KeyPair::generate()?;
     let tokens = format!(
         "{ADMIN_TOKEN},jepsen,jepsen,\"system:masters\"\n\
-         {SCHEDULER_TOKEN},system:kube-scheduler,scheduler,\n"
+         {SCHEDULER_TOKEN},system:kube-scheduler,scheduler,\n\
+         {MANAGER_TOKEN},system:kube-controller-manager,controller-manager,\n"
     );
     Ok([
         ("ca.crt", ca),
