@@ -1,4 +1,4 @@
-use crate::world::{World, from, now, until};
+use crate::world::{GRACE, World, from, now, until};
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ConfigMap, Endpoints, Event, Namespace, Node, Pod, Service, ServiceAccount};
@@ -351,7 +351,11 @@ async fn pods_wait_for_a_node_that_fits_and_say_so() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_silent_node_is_unknown_tainted_and_its_pods_move() {
-    let w = World::start().await;
+    let settings = keelson_controllers::Options {
+        node_monitor_grace_period: GRACE,
+        ..Default::default()
+    };
+    let w = World::start_with(settings).await;
     let quiet = w.node("n1").await;
     let deployments = w.api::<Deployment>("default");
     let mut d = deployment("web", 1);

@@ -67,3 +67,24 @@ async fn it_reports_failures_releases_adopts_and_corrects_its_status() {
     settled(&w, 1).await;
     w.stop().await;
 }
+
+#[tokio::test]
+async fn an_owner_whose_events_are_batched_counts_every_pod() {
+    let w = World::start().await;
+    w.node("n").await.cancel();
+    create(&w, 0, template("rc", "v1")).await;
+    for replicas in [150, 140] {
+        patch::<ReplicationController>(&w, "rc", json!({"spec": {"replicas": replicas}})).await;
+        until("all pods are counted", || async {
+            list::<ReplicationController>(&w)
+                .await
+                .pop()?
+                .status
+                .filter(|s| s.replicas == replicas)
+        })
+        .await;
+    }
+    // No kubelet removes the deleted ones, so these are all that were ever created.
+    assert_eq!(list::<Pod>(&w).await.len(), 150);
+    w.stop().await;
+}

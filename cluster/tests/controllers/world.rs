@@ -109,7 +109,6 @@ impl World {
         tokio::spawn(async move {
             let options = keelson_controllers::Options {
                 root_ca_pem: "-----BEGIN CERTIFICATE-----".into(),
-                node_monitor_grace_period: GRACE,
                 cluster_cidr: Some("10.244.0.0/16".into()),
                 ..settings
             };

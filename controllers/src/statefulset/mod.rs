@@ -16,7 +16,7 @@ use crate::common::owned::{Look, Owned, Owner, Reconcile};
 use crate::common::pods::next_available;
 use crate::common::{Context, Outcome, key};
 use execute::Executor;
-use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetSpec};
+use k8s_openapi::api::apps::v1::{ControllerRevision, StatefulSet, StatefulSetSpec};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
@@ -75,6 +75,13 @@ pub async fn run(ctx: Context) {
     claims.on_event(move |event| handler.on_claim(event.object()));
     let handler = controller.clone();
     pods.on_event(move |event| handler.on_pod(event));
+    // A revision may reach the cache only after it has expired.
+    let (revisions, handler) = (frame.ctx.factory.informer::<ControllerRevision>(), frame.clone());
+    revisions.on_event(move |event| {
+        if let Event::Added(revision) = event {
+            handler.enqueue_owners_of(&revision.metadata);
+        }
+    });
     claims.wait_synced().await;
     frame.run(controller).await;
 }
