@@ -16,6 +16,7 @@ pub mod keys;
 mod leases;
 #[cfg(test)]
 pub(crate) mod memory;
+pub mod prefixed;
 
 pub type Revision = u64;
 

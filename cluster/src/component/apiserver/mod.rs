@@ -16,8 +16,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The only place in the store where objects are kept.
-const PREFIX: &str = "/registry";
 /// How long a start waits for the store before the process gives up, as upstream's.
 const STORE_WAIT_MAX: Duration = Duration::from_secs(60);
 const STORE_RETRY: Duration = Duration::from_millis(500);
@@ -39,8 +37,8 @@ pub struct ApiserverArgs {
     /// Key of that certificate
     #[arg(long, requires = "etcd_certfile")]
     etcd_keyfile: Option<PathBuf>,
-    /// Prefix of all keys in the etcd; no other than the default is supported
-    #[arg(long, default_value = PREFIX)]
+    /// Prefix of all keys in the etcd; clusters with different prefixes can share one etcd
+    #[arg(long, default_value = "/registry")]
     etcd_prefix: String,
     /// Time between two compactions of the etcd; 0 leaves them to others
     #[arg(long, default_value = "5m", value_parser = flags::duration)]
@@ -137,21 +135,15 @@ impl ApiserverArgs {
         self.v
     }
 
-    fn store(&self) -> Result<store::Options> {
-        if self.etcd_prefix.trim_end_matches('/') != PREFIX {
-            return Err(Failure::new(format!(
-                "--etcd-prefix {:?}: only {PREFIX} is supported",
-                self.etcd_prefix
-            )));
-        }
-        Ok(match &self.data_dir {
+    fn store(&self) -> store::Options {
+        match &self.data_dir {
             Some(folder) => store::Options::Own(folder.clone()),
             None => store::Options::Etcd(etcd::Options {
                 endpoints: self.etcd_servers.clone(),
                 ca: self.etcd_cafile.clone(),
                 identity: self.etcd_certfile.clone().zip(self.etcd_keyfile.clone()),
             }),
-        })
+        }
     }
 
     /// The server's options, and the certificate that has to be renewed, if it is one of ours.
@@ -210,9 +202,9 @@ pub async fn run(args: ApiserverArgs) -> Result<()> {
     for warning in &args.others.warnings {
         tracing::warn!("{warning}");
     }
-    let store = args.store()?;
+    let (store, prefix) = (args.store(), args.etcd_prefix.clone());
     let (options, own) = args.options()?;
-    let store = store::Store::open(store).await?;
+    let store = store::Store::open(store, &prefix).await?;
     let ended = serve(options, own, &store).await;
     store.close().await;
     ended

@@ -1,7 +1,7 @@
 //! Where the API server keeps its objects: an etcd, or a datastore in this process.
 
 use crate::fail::{Context, Result};
-use keelson_apiserver::storage::{Storage, embedded, etcd};
+use keelson_apiserver::storage::{Storage, embedded, etcd, prefixed::prefixed};
 use keelson_kvstore as kvstore;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,10 +19,14 @@ pub struct Store {
 }
 
 impl Store {
-    pub async fn open(options: Options) -> Result<Store> {
+    /// Opens the store, with all objects below `prefix`.
+    pub async fn open(options: Options, prefix: &str) -> Result<Store> {
         match options {
             Options::Etcd(options) => Ok(Store {
-                storage: Arc::new(etcd::connect(&options).context(|| "use --etcd-servers")?),
+                storage: prefixed(
+                    Arc::new(etcd::connect(&options).context(|| "use --etcd-servers")?),
+                    prefix,
+                ),
                 own: None,
             }),
             Options::Own(folder) => {
@@ -30,7 +34,7 @@ impl Store {
                 let server = kvstore::Server::start(kvstore::Options::new("default", folder)).await;
                 let server = server.context(|| format!("start the datastore in {shown}"))?;
                 Ok(Store {
-                    storage: Arc::new(embedded::embedded(server.kv())),
+                    storage: prefixed(Arc::new(embedded::embedded(server.kv())), prefix),
                     own: Some(server),
                 })
             }
