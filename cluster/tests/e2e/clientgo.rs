@@ -2,8 +2,6 @@
 //! in `cluster/tests/clientgo`; every one of them passes against upstream's own API server too.
 
 use crate::harness::{Cluster, Flow, Printed, WAIT, eventually, flow, tool};
-use std::path::{Path, PathBuf};
-use std::process::Command;
 
 pub fn flows() -> Vec<Flow> {
     vec![
@@ -33,27 +31,6 @@ pub fn flows() -> Vec<Flow> {
     ]
 }
 
-/// Builds the program into the test's own folder; Go's cache makes every time but the first one quick.
-fn program(c: &Cluster) -> PathBuf {
-    let out = c.dir.join("clientgo");
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clientgo");
-    let built = Command::new(tool("GO", "go"))
-        .args(["build", "-trimpath", "-o"])
-        .arg(&out)
-        .arg(".")
-        .current_dir(&source)
-        .env("CGO_ENABLED", "0")
-        .output()
-        .unwrap_or_else(|e| panic!("run go: {e}"));
-    assert!(
-        built.status.success(),
-        "go build in {}: {}",
-        source.display(),
-        String::from_utf8_lossy(&built.stderr)
-    );
-    out
-}
-
 /// The command that compacts the cluster's store, without the revision.
 fn compact(c: &Cluster) -> String {
     let status = c.status();
@@ -69,17 +46,7 @@ fn compact(c: &Cluster) -> String {
 }
 
 fn run(c: &Cluster, name: &str) -> Printed {
-    let out = Command::new(program(c))
-        .args(["--scenario", name, "--compact", &compact(c)])
-        .arg("--kubeconfig")
-        .arg(c.kubeconfig())
-        .output()
-        .unwrap();
-    Printed {
-        out: String::from_utf8_lossy(&out.stdout).into_owned(),
-        err: String::from_utf8_lossy(&out.stderr).into_owned(),
-        ok: out.status.success(),
-    }
+    c.go_run("clientgo", ".", &["--scenario", name, "--compact", &compact(c)])
 }
 
 fn scenario(c: &Cluster, name: &str) {

@@ -127,6 +127,19 @@ impl Cluster {
         p
     }
 
+    /// Runs a package of the Go module `cluster/tests/<module>` against the cluster, in that folder. Go keeps the
+    /// program in its cache. It is not optimized, which shortens the first build.
+    pub fn go_run(&self, module: &str, package: &str, args: &[&str]) -> Printed {
+        let mut go = Command::new(tool("GO", "go"));
+        go.args(["run", "-trimpath", "-gcflags=all=-N -l -dwarf=false", package])
+            .args(args)
+            .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(module))
+            .env("CGO_ENABLED", "0")
+            .env("KUBECONFIG", self.kubeconfig())
+            .envs(["KUBECACHEDIR", "HELM_CACHE_HOME", "HELM_CONFIG_HOME"].map(|name| (name, &self.dir)));
+        Printed::of(go.output().unwrap_or_else(|e| panic!("run go: {e}")))
+    }
+
     /// `keelson status -o json`.
     pub fn status(&self) -> serde_json::Value {
         let p = self.keelson(&["status", "-o", "json"]);

@@ -10,6 +10,7 @@ mod clientgo;
 mod controllers;
 mod credentials;
 mod harness;
+mod installers;
 mod kubectl;
 mod lifecycle;
 mod store;
@@ -25,6 +26,7 @@ fn flows() -> Vec<Flow> {
     all.extend(credentials::flows());
     all.extend(clientgo::flows());
     all.extend(autoscaling::flows());
+    all.extend(installers::flows());
     all.extend(workloads::flows());
     all.extend(controllers::flows());
     all.extend(lifecycle::last());

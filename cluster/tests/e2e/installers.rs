@@ -1,0 +1,72 @@
+//! Helm, Flux's apply engine and an operator on controller-runtime, all built from `cluster/tests/installers`.
+
+use crate::harness::{Cluster, Flow, flow};
+
+const MODULE: &str = "installers";
+
+pub fn flows() -> Vec<Flow> {
+    vec![
+        flow("installers: an operator serves a kind of two versions", |c| {
+            scenario(c, "operator")
+        }),
+        flow("installers: Flux finds drift, and only drift", |c| scenario(c, "flux")),
+        flow(
+            "installers: Helm installs, upgrades and rolls back a chart with a definition",
+            helm,
+        ),
+    ]
+}
+
+fn scenario(c: &Cluster, name: &str) {
+    let printed = c.go_run(MODULE, ".", &[name]);
+    assert!(printed.ok, "{}", printed.err);
+}
+
+fn helm(c: &Cluster) {
+    let try_helm = |args: &[&str]| {
+        let args = [args, &["--namespace=helm", "--wait", "--timeout=90s"]].concat();
+        c.go_run(MODULE, "helm.sh/helm/v4/cmd/helm", &args)
+    };
+    let helm = |args: &[&str]| {
+        let printed = try_helm(args);
+        assert!(printed.ok, "helm {args:?}: {}", printed.err);
+    };
+    let greeting = || c.get(&["-n", "helm", "greeting", "one", "--show-managed-fields"]);
+
+    helm(&["install", "one", "./chart", "--create-namespace"]);
+    assert_eq!(greeting()["metadata"]["managedFields"][0]["operation"], "Apply");
+    assert_eq!(
+        c.get(&["-n", "helm", "deployment", "one"])["status"]["readyReplicas"],
+        1
+    );
+    helm(&["upgrade", "one", "./chart", "--set=to=crew"]);
+    assert_eq!(greeting()["spec"]["to"], "crew");
+    helm(&["rollback", "one", "1"]);
+    assert_eq!(greeting()["spec"]["to"], "world");
+
+    c.kubectl(&[
+        "-n",
+        "helm",
+        "patch",
+        "greeting",
+        "one",
+        "--type=merge",
+        r#"-p={"spec":{"to":"me"}}"#,
+    ]);
+    let refused = try_helm(&["upgrade", "one", "./chart"]);
+    assert!(!refused.ok && refused.err.contains("kubectl-patch"), "{}", refused.err);
+    helm(&["upgrade", "one", "./chart", "--force-conflicts"]);
+    assert_eq!(greeting()["spec"]["to"], "world");
+
+    helm(&["uninstall", "one"]);
+    assert_eq!(
+        c.kubectl(&["-n", "helm", "get", "greetings,deployments", "-o", "name"]),
+        ""
+    );
+    c.kubectl(&[
+        "delete",
+        "--timeout=60s",
+        "namespace/helm",
+        "crd/greetings.tests.keelson.dev",
+    ]);
+}
