@@ -105,6 +105,10 @@ const ARROWS: &[(&str, &[&str])] = &[
         &["keelson-bench-load", "keelson-print", "keelson-proto"],
     ),
     ("keelson-bench-apiserver", &["keelson-bench-load", "keelson-print"]),
+    (
+        "keelson-bench-controllers",
+        &["keelson-bench-apiserver", "keelson-bench-load", "keelson-print"],
+    ),
     ("keelson-bugs", &[]),
     ("keelson-jepsen", &["keelson-print", "keelson-proto", "keelson-bugs"]),
     ("keelson-jepsen-clock", &[]),

@@ -16,6 +16,22 @@ pub enum Load {
     Watch,
     /// The memory of the watch cache of all pods, as they are and when nobody owns their fields.
     Cache,
+    ListCustom,
+    WatchCustom,
+    /// What many CustomResourceDefinitions cost.
+    Definitions,
+}
+
+impl Load {
+    /// Whether it needs the objects of the custom kind.
+    pub fn is_custom(self) -> bool {
+        matches!(self, Load::ListCustom | Load::WatchCustom)
+    }
+
+    /// Whether a second round finds what the first found.
+    pub fn is_repeatable(self) -> bool {
+        !matches!(self, Load::Cache | Load::Definitions)
+    }
 }
 
 pub struct Workload {
@@ -60,11 +76,20 @@ pub const ALL: &[Workload] = &[
         &[Rate(10.0), AtMost("memory growth", 20.0)],
     ),
     of("watch-x100", Load::Watch, 100, true, &[]),
+    of("list-custom", Load::ListCustom, 1, false, &[Rate(8.0)]),
+    of("watch-custom-x100", Load::WatchCustom, 100, false, &[]),
     of(
         "watch-cache",
         Load::Cache,
         1,
         false,
         &[AtMost("with managedFields over without", 1.3)],
+    ),
+    of(
+        "definitions-500",
+        Load::Definitions,
+        1,
+        false,
+        &[AtMost("memory growth", 100.0), AtMost("longer start", 1.0)],
     ),
 ];

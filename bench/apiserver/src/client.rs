@@ -13,6 +13,8 @@ use std::time::Duration;
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 pub const JSON: &str = "application/json";
 pub const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
+pub const MERGE_PATCH: &str = "application/merge-patch+json";
+pub const STRATEGIC_PATCH: &str = "application/strategic-merge-patch+json";
 
 /// Where an API server is, and how it is asked.
 #[derive(Clone)]
@@ -28,6 +30,7 @@ pub enum Method {
     Post,
     Put,
     Patch,
+    Delete,
 }
 
 /// One request. Buffers are kept from one to the next.
@@ -85,6 +88,7 @@ impl Client {
             Method::Post => self.block.push(0x83),
             Method::Put => self.field(2, ":method", "PUT", true),
             Method::Patch => self.field(2, ":method", "PATCH", true),
+            Method::Delete => self.field(2, ":method", "DELETE", true),
         }
         self.block.push(0x87);
         self.field(4, ":path", &request.path, false);

@@ -48,6 +48,14 @@ pub struct Outcome {
 }
 
 impl Outcome {
+    /// The outcome, or an error if any request failed.
+    pub fn succeeded(self) -> io::Result<Outcome> {
+        match &self.failure {
+            Some(why) => Err(io::Error::other(format!("{} requests failed: {why}", self.failures))),
+            None => Ok(self),
+        }
+    }
+
     fn add(&mut self, other: Outcome) {
         self.calls += other.calls;
         self.failures += other.failures;

@@ -3,19 +3,14 @@
 //! What it is not: a test. It asserts nothing; it prints what it measured.
 
 mod catalogue;
-mod client;
-mod hpack;
-mod load;
+mod custom;
 mod measure;
-mod objects;
-mod pki;
 mod report;
-mod servers;
 mod watching;
-mod work;
 
 use catalogue::Workload;
 use clap::Parser;
+use keelson_bench_apiserver::{client, load, objects, pki, servers, work};
 use keelson_bench_load::figures::matches;
 use keelson_bench_load::machine::Machine;
 use keelson_print::{eprintln, println};
@@ -142,6 +137,9 @@ fn run(args: &Args) -> io::Result<()> {
         if args.side.as_ref().is_none_or(|only| only == name) {
             let mut side = Side::start(&programs, &keys, &dir.path().join(name))?;
             measure::fill(&mut side, args.pods)?;
+            if wanted.iter().any(|w| w.load.is_custom()) {
+                custom::fill(&side, args.pods)?;
+            }
             println!("{name}: ready after {:.2} s", side.start.as_secs_f64());
             sides.push(side);
         }
@@ -150,6 +148,7 @@ fn run(args: &Args) -> io::Result<()> {
     let mut rows = Vec::new();
     for workload in wanted {
         let mut row = Row::new(workload);
+        let rounds = if workload.load.is_repeatable() { rounds } else { 1 };
         for round in 0..rounds {
             // Who is first changes from round to round.
             for n in 0..sides.len() {

@@ -1,13 +1,13 @@
 //! One round of a workload on one side.
 
 use crate::catalogue::{Load, Workload};
-use crate::client::{Client, Method, Request, Target};
+use crate::client::{Client, JSON, Method, Request, STRATEGIC_PATCH, Target};
 use crate::load::{Outcome, Plan, Until, run};
 use crate::objects::{self, FILLED, RENEWAL, TURN, WORK};
 use crate::report::{Figure, Sample};
 use crate::servers::Side;
-use crate::watching;
 use crate::work::{Creates, Gets, Lists, Patches, Updates};
+use crate::{custom, watching};
 use keelson_bench_load::process::Usage;
 use serde_json::{Value, json};
 use std::io;
@@ -45,13 +45,6 @@ fn read(client: &mut Client, path: &str) -> io::Result<Vec<u8>> {
     })
 }
 
-fn done(outcome: Outcome) -> io::Result<Outcome> {
-    match &outcome.failure {
-        Some(why) => Err(io::Error::other(format!("{} requests failed: {why}", outcome.failures))),
-        None => Ok(outcome),
-    }
-}
-
 /// A server that holds what a workload needs: so many pods, and some to work on.
 pub fn fill(side: &mut Side, pods: u64) -> io::Result<()> {
     let mut client = Client::open(&side.target)?;
@@ -64,7 +57,9 @@ pub fn fill(side: &mut Side, pods: u64) -> io::Result<()> {
         objects::ensure(&mut client, &objects::leases(), &lease)?;
     }
     let plan = plan(FILLING, Until::Calls(pods));
-    done(run(&side.target, plan, |_| Creates::new(FILLED, "web-6d8f4d9c7b"))?).map(drop)
+    run(&side.target, plan, |_| Creates::new(FILLED, "web-6d8f4d9c7b"))?
+        .succeeded()
+        .map(drop)
 }
 
 /// The objects of a connection's slots.
@@ -117,7 +112,7 @@ fn drive(target: &Target, workload: &Workload, time: Duration) -> io::Result<Out
         Load::Lease => write_back(target, plan, changed(lease_path, RENEWAL)?),
         Load::Patch => run(target, plan, |n| Patches {
             paths: share(n, plan).map(pod_path).collect(),
-            turn: 0,
+            content_type: STRATEGIC_PATCH,
         }),
         Load::List(accept) => {
             // Each reader has a connection of its own.
@@ -128,8 +123,13 @@ fn drive(target: &Target, workload: &Workload, time: Duration) -> io::Result<Out
             };
             run(target, plan, |_| Lists::of_pods(accept))
         }
-        Load::Watch => watching::run(target, workload.outstanding, pod_path(0), time),
-        Load::Cache => Ok(Outcome::default()),
+        Load::Watch => watching::run(target, workload.outstanding, &objects::pods(WORK), time),
+        Load::WatchCustom => watching::run(target, workload.outstanding, &custom::widgets(WORK), time),
+        Load::ListCustom => run(target, plan, |_| Lists {
+            path: custom::widgets(FILLED),
+            accept: JSON,
+        }),
+        Load::Cache | Load::Definitions => Ok(Outcome::default()),
     }
 }
 
@@ -147,13 +147,15 @@ fn write_back(target: &Target, plan: Plan, work: Vec<Updates>) -> io::Result<Out
 
 /// Warms the server up, then measures.
 pub fn on(side: &mut Side, workload: &Workload, time: Duration) -> io::Result<Sample> {
-    if workload.load == Load::Cache {
-        return cache(side);
+    match workload.load {
+        Load::Cache => return cache(side),
+        Load::Definitions => return custom::cost_of_definitions(side),
+        _ => {}
     }
-    done(drive(&side.target, workload, time / 4)?)?;
+    drive(&side.target, workload, time / 4)?.succeeded()?;
     side.forget_peak()?;
     let (all, server) = (side.usage()?, side.server_usage()?);
-    let outcome = done(drive(&side.target, workload, time)?)?;
+    let outcome = drive(&side.target, workload, time)?.succeeded()?;
     let used = |now: Usage, before| now.since(before);
     let mut sample = Sample::new(&outcome, used(side.usage()?, all), used(side.server_usage()?, server));
     if matches!(workload.load, Load::List(_)) {

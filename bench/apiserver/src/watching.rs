@@ -1,8 +1,7 @@
-//! Watch fan-out: one pod is changed, and the next change waits until every watcher has heard.
+//! Watch fan-out: one object is changed, and the next change waits until every watcher has heard.
 
-use crate::client::{Client, Request, Target};
+use crate::client::{Client, MERGE_PATCH, Request, Target};
 use crate::load::{Outcome, Work};
-use crate::objects::{self, WORK};
 use crate::work::Patches;
 use keelson_bench_load::h2::Event;
 use keelson_bench_load::process::own_cpu;
@@ -15,19 +14,18 @@ const CONNECTIONS: usize = 4;
 /// Longer than any round; both servers end a watch after half an hour at the earliest.
 const HEARS_MAX: Duration = Duration::from_secs(30);
 
-/// Watches the pods of the namespace `work` with so many watchers while the pod at `path` changes. An event at a watcher
-/// is a call.
-pub fn run(target: &Target, watchers: usize, path: String, time: Duration) -> io::Result<Outcome> {
+/// Watches a collection with so many watchers while its object `w000` changes. An event at a watcher is a call.
+pub fn run(target: &Target, watchers: usize, collection: &str, time: Duration) -> io::Result<Outcome> {
     let share = watchers / CONNECTIONS;
     let mut writer = Client::open(target)?;
     let list = writer.call(&Request {
-        path: format!("{}?limit=1", objects::pods(WORK)),
+        path: format!("{collection}?limit=1"),
         ..Request::default()
     })?;
     let list: serde_json::Value = serde_json::from_slice(&list)?;
     let version = list["metadata"]["resourceVersion"].as_str().unwrap_or_default();
     let watch = Request {
-        path: format!("{}?watch=1&resourceVersion={version}", objects::pods(WORK)),
+        path: format!("{collection}?watch=1&resourceVersion={version}"),
         ..Request::default()
     };
     let is_last = AtomicBool::new(false);
@@ -45,8 +43,8 @@ pub fn run(target: &Target, watchers: usize, path: String, time: Duration) -> io
         }
         drop(tell);
         let mut patches = Patches {
-            paths: vec![path],
-            turn: 0,
+            paths: vec![format!("{collection}/w000")],
+            content_type: MERGE_PATCH,
         };
         let (mut request, begin, cpu) = (Request::default(), Instant::now(), own_cpu());
         let mut ended = false;

@@ -5,14 +5,13 @@ use crate::load::Work;
 use crate::objects::{self, FILLED, WORK, advance};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Names that no other request of this run has had.
+/// Numbers that no other request of this run has had.
 static NAMES: AtomicU64 = AtomicU64::new(0);
 
-const STRATEGIC: &str = "application/strategic-merge-patch+json";
 /// Stands in the text of an object where its name goes.
 const NAME: &str = "NAME-OF-IT";
 
-/// Creates pods, each under a name of its own.
+/// Creates objects, each under a name of its own.
 pub struct Creates {
     path: String,
     /// The object before and after its name.
@@ -22,10 +21,16 @@ pub struct Creates {
 }
 
 impl Creates {
+    /// Pods in a namespace.
     pub fn new(namespace: &str, base: &'static str) -> Creates {
-        let text = objects::pod(namespace, NAME).to_string();
+        Creates::of(objects::pods(namespace), base, |name| objects::pod(namespace, name))
+    }
+
+    /// What `object` makes of a name, in the collection at `path`.
+    pub fn of(path: String, base: &'static str, object: impl Fn(&str) -> serde_json::Value) -> Creates {
+        let text = object(NAME).to_string();
         Creates {
-            path: objects::pods(namespace),
+            path,
             text: text.split(NAME).map(str::to_owned).collect(),
             base,
         }
@@ -89,21 +94,21 @@ impl Work for Updates {
     }
 }
 
-/// Changes an annotation by a strategic merge patch: a slot has a pod of its own.
+/// Changes an annotation by a patch: a slot has an object of its own.
 pub struct Patches {
     pub paths: Vec<String>,
-    pub turn: u64,
+    pub content_type: &'static str,
 }
 
 impl Work for Patches {
     fn next(&mut self, slot: usize, request: &mut Request) {
-        self.turn += 1;
+        let turn = NAMES.fetch_add(1, Ordering::Relaxed);
         request.method = Method::Patch;
-        request.content_type = STRATEGIC;
+        request.content_type = self.content_type;
         if let Some(path) = self.paths.get(slot) {
             request.path.clone_from(path);
         }
-        request.body = format!("{{\"metadata\":{{\"annotations\":{{\"turn\":\"{:08}\"}}}}}}", self.turn).into_bytes();
+        request.body = format!("{{\"metadata\":{{\"annotations\":{{\"turn\":\"{turn:08}\"}}}}}}").into_bytes();
     }
 }
 
