@@ -16,6 +16,7 @@ mod harness;
 mod kubectl;
 mod lifecycle;
 mod lists;
+mod metrics;
 mod nodes;
 mod owners;
 mod peer;

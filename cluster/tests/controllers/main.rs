@@ -10,6 +10,7 @@ mod cronjobs;
 mod daemonsets;
 mod flows;
 mod handover;
+mod garbage;
 mod jobs;
 mod mirrored;
 mod plain;

@@ -28,6 +28,7 @@ pub fn first() -> Vec<Flow> {
         flow("status tells every component", status),
         flow("keys are root's alone", modes),
         flow("anonymous sees health and version, nothing else", anonymous),
+        flow("each component has metrics of its own", metrics),
     ]
 }
 
@@ -193,6 +194,23 @@ fn anonymous(c: &Cluster) {
         "/api/v1/nodes",
     ] {
         assert_eq!(code(path), "403", "{path}");
+    }
+}
+
+fn metrics(c: &Cluster) {
+    let pages = [
+        ("/metrics", "apiserver_request_total{"),
+        (
+            "/metrics?component=kube-controller-manager",
+            "running_managed_controllers{",
+        ),
+        ("/metrics?component=kube-scheduler", "scheduler_pending_pods{"),
+    ];
+    for (path, own) in pages {
+        let text = c.kubectl(&["get", "--raw", path]);
+        for (_, series) in pages {
+            assert_eq!(text.contains(series), series == own, "{series} in {path}");
+        }
     }
 }
 

@@ -24,7 +24,7 @@ pub async fn run(ctx: Context) {
         services: services.store(),
         pods: pods.store(),
         endpoints: endpoints.store(),
-        queue: WorkQueue::new("endpoints"),
+        queue: WorkQueue::new("endpoint"),
         ctx: ctx.clone(),
     });
     let q = c.queue.clone();

@@ -36,7 +36,7 @@ pub async fn run(ctx: Context) {
         pods: pods.store(),
         nodes: nodes.store(),
         slices: Slices::new(&ctx, slices.store(), MANAGED_BY),
-        queue: WorkQueue::new("endpointslice"),
+        queue: WorkQueue::new("endpoint_slice"),
         ctx: ctx.clone(),
     });
     let q = c.queue.clone();

@@ -33,7 +33,7 @@ pub async fn run(ctx: Context) {
         services: services.store(),
         endpoints: endpoints.store(),
         slices: Slices::new(&ctx, slices.store(), MANAGED_BY),
-        queue: WorkQueue::new("endpointslicemirroring"),
+        queue: WorkQueue::new("endpoint_slice_mirroring"),
         ctx: ctx.clone(),
     });
     let q = c.queue.clone();

@@ -3,6 +3,7 @@
 //! Dependents are indexed by their owner's uid whether or not the owner is known, so an owner seen late (or
 //! never) needs no placeholder: whoever refers to an unknown owner is looked at until the owner is seen or
 //! the server says that it does not exist.
+use crate::common::discovery::Kind;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -12,24 +13,34 @@ pub const ORPHAN: &str = "orphan";
 
 pub type Uid = Arc<str>;
 
-/// Where an object is.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Identity {
-    pub api_version: Arc<str>,
-    pub kind: Arc<str>,
-    /// Empty for cluster-scoped kinds.
-    pub namespace: Arc<str>,
-    pub name: Arc<str>,
-}
-
-#[derive(Clone, Debug)]
+/// What is kept of an object.
+#[derive(Debug)]
 pub struct Node {
-    pub identity: Identity,
-    pub owners: Arc<[OwnerReference]>,
+    pub kind: Arc<Kind>,
+    /// Empty for cluster-scoped kinds.
+    pub namespace: String,
+    pub name: String,
+    pub resource_version: Option<String>,
+    pub owners: Box<[OwnerReference]>,
+    pub has_finalizers: bool,
     pub deleting: bool,
     /// Waits for its dependents to go first.
     pub foreground: bool,
     pub orphaning: bool,
+}
+
+impl Node {
+    /// Whether `r`, in an object of `namespace`, has the coordinates of this object.
+    fn is_named_by(&self, r: &OwnerReference, namespace: &str) -> bool {
+        self.name == r.name
+            && self.kind.kind == r.kind
+            && self.kind.gvr.group == group_of(r)
+            && (self.namespace.is_empty() || self.namespace == namespace)
+    }
+}
+
+pub fn group_of(r: &OwnerReference) -> &str {
+    r.api_version.split_once('/').map_or("", |(group, _)| group)
 }
 
 /// What to look at because of an event.
@@ -43,11 +54,13 @@ pub enum Work {
 
 #[derive(Default)]
 pub struct Graph {
-    nodes: HashMap<Uid, Node>,
+    nodes: HashMap<Uid, Arc<Node>>,
+    /// Deleted owners that still have dependents.
+    deleted: HashMap<Uid, Arc<Node>>,
     dependents: HashMap<Uid, HashSet<Uid>>,
 }
 
-fn has(meta: &ObjectMeta, finalizer: &str) -> bool {
+pub fn has(meta: &ObjectMeta, finalizer: &str) -> bool {
     meta.finalizers.iter().flatten().any(|f| f == finalizer)
 }
 
@@ -56,59 +69,66 @@ fn blocks(r: &OwnerReference) -> bool {
 }
 
 impl Graph {
-    pub fn get(&self, uid: &str) -> Option<&Node> {
+    pub fn get(&self, uid: &str) -> Option<&Arc<Node>> {
         self.nodes.get(uid)
-    }
-
-    pub fn len(&self) -> usize {
-        self.nodes.len()
     }
 
     pub fn dependents(&self, uid: &str) -> Vec<Uid> {
         self.dependents.get(uid).into_iter().flatten().cloned().collect()
     }
 
-    /// Dependents that hold back the foreground deletion of `uid`.
-    pub fn blocking(&self, uid: &str) -> Vec<(Uid, bool)> {
-        self.dependents
+    /// Whether a dependent holds back the foreground deletion of `uid`.
+    pub fn is_blocked(&self, uid: &str) -> bool {
+        let mut dependents = self
+            .dependents
             .get(uid)
             .into_iter()
             .flatten()
-            .filter_map(|d| {
-                let n = self.nodes.get(d)?;
-                let blocking = n.owners.iter().any(|r| r.uid == uid && blocks(r));
-                blocking.then(|| (d.clone(), n.foreground))
-            })
-            .collect()
+            .filter_map(|d| self.nodes.get(d));
+        dependents.any(|d| d.owners.iter().any(|r| r.uid == uid && blocks(r)))
     }
 
     /// Whether `r` refers from `namespace` to an owner that has been seen, with matching coordinates.
     pub fn knows_owner(&self, r: &OwnerReference, namespace: &str) -> bool {
-        self.nodes.get(r.uid.as_str()).is_some_and(|o| {
-            *o.identity.name == *r.name
-                && *o.identity.kind == *r.kind
-                && *o.identity.api_version == *r.api_version
-                && (o.identity.namespace.is_empty() || *o.identity.namespace == *namespace)
-        })
+        self.get(&r.uid).is_some_and(|o| o.is_named_by(r, namespace))
+    }
+
+    /// Whether that owner has been seen and does not wait for its dependents to go.
+    pub fn is_solid(&self, r: &OwnerReference, namespace: &str) -> bool {
+        self.get(&r.uid)
+            .is_some_and(|o| o.is_named_by(r, namespace) && !o.foreground)
+    }
+
+    /// Whether a watch has reported the deletion of that owner.
+    pub fn saw_deleted(&self, r: &OwnerReference, namespace: &str) -> bool {
+        self.deleted
+            .get(r.uid.as_str())
+            .is_some_and(|o| o.is_named_by(r, namespace))
     }
 
     /// Whether a reference crosses namespaces, which is never valid.
     pub fn crosses_namespaces(&self, r: &OwnerReference, namespace: &str) -> bool {
         self.nodes
             .get(r.uid.as_str())
-            .is_some_and(|o| !o.identity.namespace.is_empty() && *o.identity.namespace != *namespace)
+            .is_some_and(|o| !o.namespace.is_empty() && o.namespace != namespace)
     }
 
-    pub fn observe(&mut self, identity: Identity, meta: &ObjectMeta) -> Vec<Work> {
+    pub fn observe(&mut self, kind: &Arc<Kind>, meta: ObjectMeta) -> Vec<Work> {
         let uid: Uid = meta.uid.as_deref().unwrap_or_default().into();
+        // A restored backup brings uids back.
+        self.deleted.remove(&uid);
         let deleting = meta.deletion_timestamp.is_some();
-        let node = Node {
-            owners: meta.owner_references.clone().unwrap_or_default().into(),
+        let node = Arc::new(Node {
+            kind: kind.clone(),
             deleting,
-            foreground: deleting && has(meta, FOREGROUND),
-            orphaning: deleting && has(meta, ORPHAN),
-            identity,
-        };
+            foreground: deleting && has(&meta, FOREGROUND),
+            orphaning: deleting && has(&meta, ORPHAN),
+            has_finalizers: meta.finalizers.is_some_and(|f| !f.is_empty()),
+            namespace: meta.namespace.unwrap_or_default(),
+            name: meta.name.unwrap_or_default(),
+            resource_version: meta.resource_version,
+            owners: meta.owner_references.unwrap_or_default().into(),
+        });
         let mut work = Vec::new();
         let old = self.nodes.get(&uid).cloned();
         let old_owners: &[OwnerReference] = old.as_ref().map_or(&[], |o| &o.owners);
@@ -122,7 +142,6 @@ impl Graph {
                 work.push(Work::Examine(r.uid.as_str().into()));
             }
         }
-        let namespace = node.identity.namespace.clone();
         let mut doubtful = false;
         for r in node.owners.iter() {
             self.dependents
@@ -130,7 +149,7 @@ impl Graph {
                 .or_default()
                 .insert(uid.clone());
             if !old_owners.contains(r) {
-                doubtful |= !self.knows_owner(r, &namespace);
+                doubtful |= !self.is_solid(r, &node.namespace);
             }
         }
         if doubtful {
@@ -151,11 +170,32 @@ impl Graph {
             set.remove(dependent);
             if set.is_empty() {
                 self.dependents.remove(owner);
+                self.deleted.remove(owner);
             }
         }
     }
 
-    /// The object is gone: its dependents are looked at, and owners that waited for it.
+    /// A watch reports that the object was deleted.
+    pub fn delete(&mut self, uid: &str) -> Vec<Work> {
+        if let Some(node) = self.nodes.get(uid).filter(|_| self.dependents.contains_key(uid)) {
+            self.deleted.insert(uid.into(), node.clone());
+        }
+        self.remove(uid)
+    }
+
+    /// Removes the objects of `kind` that are not among `listed`.
+    pub fn sweep(&mut self, kind: &Arc<Kind>, listed: &[ObjectMeta]) -> Vec<Work> {
+        let listed: HashSet<&str> = listed.iter().filter_map(|m| m.uid.as_deref()).collect();
+        let of_kind = self
+            .nodes
+            .iter()
+            .filter(|(_, node)| node.kind == *kind)
+            .map(|(uid, _)| uid);
+        let missing: Vec<Uid> = of_kind.filter(|uid| !listed.contains(uid.as_ref())).cloned().collect();
+        missing.iter().flat_map(|uid| self.remove(uid)).collect()
+    }
+
+    /// Forgets the object: its dependents are looked at, and owners that waited for it.
     pub fn remove(&mut self, uid: &str) -> Vec<Work> {
         let mut work: Vec<Work> = self.dependents(uid).into_iter().map(Work::Examine).collect();
         if let Some(node) = self.nodes.remove(uid) {
@@ -167,90 +207,5 @@ impl Graph {
             }
         }
         work
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::*;
-    use expect_test::{Expect, expect};
-    use serde_json::{Value, json};
-
-    fn see(g: &mut Graph, uid: &str, owners: &[(&str, bool)], extra: Value) -> Vec<Work> {
-        let refs: Vec<Value> = owners
-            .iter()
-            .map(|(o, b)| json!({"apiVersion": "v1", "kind": "K", "name": o, "uid": o, "blockOwnerDeletion": b}))
-            .collect();
-        let mut meta = json!({"name": uid, "namespace": "d", "uid": uid, "ownerReferences": refs});
-        for (k, v) in extra.as_object().unwrap() {
-            meta[k] = v.clone();
-        }
-        let identity = Identity {
-            api_version: "v1".into(),
-            kind: "K".into(),
-            namespace: "d".into(),
-            name: uid.into(),
-        };
-        g.observe(identity, &serde_json::from_value(meta).unwrap())
-    }
-    fn check(mut work: Vec<Work>, want: Expect) {
-        work.sort();
-        let lines: Vec<String> = work.iter().map(|w| format!("{w:?}")).collect();
-        want.assert_eq(&lines.join("\n"));
-    }
-
-    #[test]
-    fn an_unknown_owner_is_doubtful_and_a_known_one_is_not() {
-        let mut g = Graph::default();
-        check(
-            see(&mut g, "pod", &[("rs", true)], json!({})),
-            expect![[r#"Examine("pod")"#]],
-        );
-        check(see(&mut g, "rs", &[], json!({})), expect![""]);
-        check(see(&mut g, "pod2", &[("rs", true)], json!({})), expect![""]);
-        check(
-            g.remove("rs"),
-            expect![[r#"
-                Examine("pod")
-                Examine("pod2")"#]],
-        );
-    }
-
-    #[test]
-    fn foreground_deletion_wakes_dependents_and_then_the_owner() {
-        let mut g = Graph::default();
-        see(&mut g, "rs", &[], json!({}));
-        see(&mut g, "pod", &[("rs", true)], json!({}));
-        let gone = json!({"deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": [FOREGROUND]});
-        check(
-            see(&mut g, "rs", &[], gone),
-            expect![[r#"
-                Examine("pod")
-                Examine("rs")"#]],
-        );
-        assert_eq!(g.blocking("rs").len(), 1);
-        check(g.remove("pod"), expect![[r#"Examine("rs")"#]]);
-        assert!(g.blocking("rs").is_empty());
-    }
-
-    #[test]
-    fn unblocking_a_reference_wakes_the_owner() {
-        let mut g = Graph::default();
-        see(&mut g, "rs", &[], json!({}));
-        see(&mut g, "pod", &[("rs", true)], json!({}));
-        let work = see(&mut g, "pod", &[("rs", false)], json!({}));
-        assert!(work.contains(&Work::Examine("rs".into())));
-        assert!(g.blocking("rs").is_empty());
-        check(see(&mut g, "pod", &[], json!({})), expect![""]);
-        assert!(g.dependents("rs").is_empty());
-    }
-
-    #[test]
-    fn orphaning_comes_before_deletion() {
-        let mut g = Graph::default();
-        see(&mut g, "rs", &[], json!({}));
-        let gone = json!({"deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": [ORPHAN]});
-        check(see(&mut g, "rs", &[], gone), expect![[r#"Orphan("rs")"#]]);
     }
 }

@@ -1,194 +1,131 @@
 //! Looks at one object with the server's own knowledge, and deletes, patches or leaves it.
-use super::graph::{FOREGROUND, Graph, Node, ORPHAN, Uid, Work};
-use crate::common::discovery::Kind;
+use super::graph::{FOREGROUND, Graph, Node, ORPHAN, Uid, Work, has};
+use super::monitors::{LISTING_PAUSE, Monitors};
+use super::owners::{Owner, Owners, api, latest};
 use crate::common::{Context, Error, Outcome};
+use futures::StreamExt;
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
-use keelson_client::{Client, DeleteParams, DynamicApi, EventRecorder, Patch, PatchParams, Propagation, WorkQueue};
-use parking_lot::{Mutex, RwLock};
+use keelson_client::{DeleteParams, DynamicApi, Patch, PatchParams, Propagation};
+use parking_lot::MutexGuard;
 use serde_json::{Value, json};
-use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
-
-/// Owners known to be absent (upstream: 500).
-const ABSENT_OWNERS_MAX: usize = 500;
-/// When to look again at an object whose owner exists but has not been seen by its watch.
-const UNSEEN_OWNER_PAUSE: Duration = Duration::from_secs(1);
-
-/// Kinds by group, version and kind: what references name.
-#[derive(Clone, Default)]
-pub struct Kinds(Arc<RwLock<HashMap<(String, String), Kind>>>);
-
-impl Kinds {
-    pub fn add(&self, k: Kind) {
-        self.0.write().insert((k.api_version(), k.kind.clone()), k);
-    }
-    pub fn remove(&self, k: &Kind) {
-        self.0.write().remove(&(k.api_version(), k.kind.clone()));
-    }
-    fn get(&self, api_version: &str, kind: &str) -> Option<Kind> {
-        let map = self.0.read();
-        if let Some(k) = map.get(&(api_version.to_owned(), kind.to_owned())) {
-            return Some(k.clone());
-        }
-        // Another version of the same group names the same objects.
-        let group = api_version.split_once('/').map_or("", |(g, _)| g);
-        map.values().find(|k| k.gvr.group == group && k.kind == kind).cloned()
-    }
-}
-
-/// Uids that the server said are gone, with the place they were looked for in; the oldest are forgotten.
-#[derive(Default)]
-struct Absent {
-    set: HashSet<(String, String)>,
-    order: VecDeque<(String, String)>,
-}
-
-impl Absent {
-    fn key(r: &OwnerReference, namespace: &str) -> (String, String) {
-        (
-            r.uid.clone(),
-            format!("{}/{}/{namespace}/{}", r.api_version, r.kind, r.name),
-        )
-    }
-    fn add(&mut self, key: (String, String)) {
-        if self.set.insert(key.clone()) {
-            self.order.push_back(key);
-        }
-        while self.order.len() > ABSENT_OWNERS_MAX {
-            if let Some(old) = self.order.pop_front() {
-                self.set.remove(&old);
-            }
-        }
-    }
-}
 
 pub struct Collector {
-    client: Client,
-    events: EventRecorder,
-    graph: Arc<Mutex<Graph>>,
-    kinds: Kinds,
-    queue: WorkQueue<Work>,
-    absent: Mutex<Absent>,
-}
-
-enum Owner {
-    Solid,
-    Dangling,
-    /// In foreground deletion: it waits for this dependent.
-    Waiting,
+    ctx: Context,
+    monitors: Arc<Monitors>,
+    owners: Owners,
 }
 
 impl Collector {
-    pub fn new(ctx: &Context, graph: Arc<Mutex<Graph>>, kinds: Kinds, queue: WorkQueue<Work>) -> Self {
+    pub fn new(ctx: &Context, monitors: Arc<Monitors>) -> Self {
         Collector {
-            client: ctx.client.clone(),
-            events: ctx.events.clone(),
-            graph,
-            kinds,
-            queue,
-            absent: Mutex::default(),
+            owners: Owners::new(ctx.client.clone(), monitors.clone()),
+            ctx: ctx.clone(),
+            monitors,
         }
     }
 
     pub async fn handle(&self, work: Work) -> Outcome {
-        match work {
-            Work::Examine(uid) => self.examine(&uid).await,
-            Work::Orphan(uid) => self.orphan(&uid).await,
+        let (Work::Examine(uid) | Work::Orphan(uid)) = &work;
+        let Some(node) = self.node(uid) else { return Ok(None) };
+        // An owner is released only when all its dependents are known.
+        if (node.foreground || node.orphaning) && !self.monitors.have_listed() {
+            return Ok(Some(LISTING_PAUSE));
         }
-    }
-
-    fn node(&self, uid: &str) -> Option<Node> {
-        self.graph.lock().get(uid).cloned()
-    }
-
-    fn api(&self, api_version: &str, kind: &str, namespace: &str) -> Result<(DynamicApi, Kind), Error> {
-        let kind = self
-            .kinds
-            .get(api_version, kind)
-            .ok_or_else(|| Error::Other(format!("no resource serves {api_version} {kind}")))?;
-        let ns = kind.namespaced.then(|| namespace.to_owned());
-        let api = DynamicApi::new(self.client.clone(), kind.gvr.clone(), ns).metadata_only();
-        Ok((api, kind))
-    }
-
-    fn api_of(&self, n: &Node) -> Result<DynamicApi, Error> {
-        let i = &n.identity;
-        self.api(&i.api_version, &i.kind, &i.namespace).map(|(a, _)| a)
-    }
-
-    /// The object's metadata now, if it is still the same object.
-    async fn latest(&self, api: &DynamicApi, uid: &str, name: &str) -> Result<Option<ObjectMeta>, Error> {
-        let found = api.get_opt(name).await?;
-        Ok(found.map(|o| o.metadata).filter(|m| m.uid.as_deref() == Some(uid)))
-    }
-
-    async fn examine(&self, uid: &Uid) -> Outcome {
-        let Some(node) = self.node(uid) else {
-            return Ok(None);
-        };
-        if node.deleting && !node.foreground {
-            return Ok(None);
-        }
-        let namespace = node.identity.namespace.clone();
-        if !node.foreground && self.is_settled(&node) {
-            return Ok(None);
-        }
-        let api = self.api_of(&node)?;
-        let Some(latest) = self.latest(&api, uid, &node.identity.name).await? else {
-            // Its end was missed, or will be told later; either way it is gone.
-            for w in self.graph.lock().remove(uid) {
-                self.queue.add(w);
+        match &work {
+            Work::Orphan(_) => self.orphan(uid, &node).await?,
+            Work::Examine(_) if node.foreground && !self.graph().is_blocked(uid) => {
+                self.remove_finalizer(uid, &node, FOREGROUND).await?
             }
-            return Ok(None);
-        };
-        if node.foreground {
-            return self.advance_foreground(&api, uid, &latest).await;
+            Work::Examine(_) if node.deleting => {}
+            Work::Examine(_) => self.examine(uid, &node).await?,
         }
-        let owners = latest.owner_references.clone().unwrap_or_default();
-        let (mut solid, mut remove, mut waiting) = (false, Vec::new(), false);
-        for r in &owners {
-            match self.classify(uid, r, &namespace).await? {
-                None => return Ok(None),
-                Some(Owner::Solid) => solid = true,
-                Some(Owner::Dangling) => remove.push(r.uid.clone()),
-                Some(Owner::Waiting) => {
+        Ok(None)
+    }
+
+    fn graph(&self) -> MutexGuard<'_, Graph> {
+        self.monitors.graph.lock()
+    }
+
+    fn node(&self, uid: &str) -> Option<Arc<Node>> {
+        self.graph().get(uid).cloned()
+    }
+
+    fn api_of(&self, node: &Node) -> DynamicApi {
+        api(&self.ctx.client, &node.kind, &node.namespace)
+    }
+
+    /// Decides by the graph where that is enough.
+    async fn examine(&self, uid: &Uid, node: &Node) -> Result<(), Error> {
+        if node.owners.iter().all(|r| self.graph().is_solid(r, &node.namespace)) {
+            return Ok(());
+        }
+        if !node.has_finalizers
+            && node.resource_version.is_some()
+            && node.owners.iter().all(|r| self.graph().saw_deleted(r, &node.namespace))
+        {
+            // The precondition proves that the graph's copy is current, which saves reading the object.
+            match self
+                .delete(uid, node, node.resource_version.clone(), Propagation::Background)
+                .await
+            {
+                Err(Error::Client(e)) if e.is_conflict() => {}
+                done => return done,
+            }
+        }
+        self.examine_live(uid, node).await
+    }
+
+    async fn examine_live(&self, uid: &Uid, node: &Node) -> Result<(), Error> {
+        let api = self.api_of(node);
+        // If it is gone, its watch will say so.
+        let Some(latest) = latest(&api, uid, &node.name).await? else {
+            return Ok(());
+        };
+        let owners = latest.owner_references.as_deref().unwrap_or_default();
+        let (mut solid, mut remove, mut waiting) = (Vec::new(), Vec::new(), false);
+        for r in owners {
+            if self.graph().crosses_namespaces(r, &node.namespace) {
+                self.report_crossing(uid, node, r);
+            }
+            match self.owners.classify(r, &node.namespace).await? {
+                Owner::Invalid => return Ok(()),
+                Owner::Solid => solid.push(r),
+                Owner::Dangling => remove.push(r.uid.clone()),
+                Owner::Waiting => {
                     waiting = true;
                     remove.push(r.uid.clone());
                 }
             }
         }
-        if owners.is_empty() {
-            return Ok(None);
+        if solid.is_empty() && !owners.is_empty() {
+            let propagation = self.propagation(&api, uid, &latest, waiting).await?;
+            return self.delete(uid, node, latest.resource_version, propagation).await;
         }
-        if solid {
-            if !remove.is_empty() {
-                self.drop_owners(&api, &latest, &remove).await?;
-            }
-            let unseen = owners.iter().any(|r| !self.graph.lock().knows_owner(r, &namespace));
-            return Ok((unseen && remove.is_empty()).then_some(UNSEEN_OWNER_PAUSE));
-        }
-        let propagation = self.propagation(&api, uid, &latest, waiting).await?;
-        let params = DeleteParams {
-            propagation: Some(propagation),
-            precondition_uid: Some(uid.to_string()),
-            precondition_resource_version: latest.resource_version.clone(),
-            ..DeleteParams::default()
-        };
-        tracing::debug!(kind = %node.identity.kind, %namespace, name = %node.identity.name, "collecting");
-        match api.delete(&node.identity.name, &params).await {
-            Err(e) if e.is_not_found() => Ok(None),
-            other => other.map(|()| None).map_err(Error::from),
-        }
+        self.drop_owners(&api, &latest, &remove).await?;
+        // No watch may ever report the end of an owner that none has seen, so it is looked up again.
+        let all_seen = solid.iter().all(|r| self.graph().knows_owner(r, &node.namespace));
+        if all_seen { Ok(()) } else { Err(Error::Behind) }
     }
 
-    /// Whether all owners have been seen and none goes: the graph alone says that nothing is to be done.
-    fn is_settled(&self, node: &Node) -> bool {
-        let g = self.graph.lock();
-        node.owners
-            .iter()
-            .all(|r| g.knows_owner(r, &node.identity.namespace) && g.get(&r.uid).is_some_and(|o| !o.foreground))
+    async fn delete(&self, uid: &str, node: &Node, version: Option<String>, how: Propagation) -> Result<(), Error> {
+        let params = DeleteParams {
+            propagation: Some(how),
+            precondition_uid: Some(uid.to_owned()),
+            precondition_resource_version: version,
+            ..DeleteParams::default()
+        };
+        tracing::debug!(
+            kind = node.kind.kind,
+            namespace = node.namespace,
+            name = node.name,
+            "collecting"
+        );
+        match self.api_of(node).delete(&node.name, &params).await {
+            Err(e) if !e.is_not_found() => Err(e.into()),
+            _ => Ok(()),
+        }
     }
 
     /// How to delete: in the foreground where an owner waits and there are dependents in turn; otherwise as
@@ -200,9 +137,8 @@ impl Collector {
         latest: &ObjectMeta,
         waiting: bool,
     ) -> Result<Propagation, Error> {
-        let has = |f: &str| latest.finalizers.iter().flatten().any(|x| x == f);
         let (dependents, circular) = {
-            let g = self.graph.lock();
+            let g = self.graph();
             let deps = g.dependents(uid);
             let circular = deps.iter().any(|d| g.get(d).is_some_and(|n| n.foreground));
             (!deps.is_empty(), circular)
@@ -214,47 +150,22 @@ impl Collector {
             }
             return Ok(Propagation::Foreground);
         }
-        Ok(if has(ORPHAN) {
+        Ok(if has(latest, ORPHAN) {
             Propagation::Orphan
-        } else if has(FOREGROUND) {
+        } else if has(latest, FOREGROUND) {
             Propagation::Foreground
         } else {
             Propagation::Background
         })
     }
 
-    /// `None` where the reference can never be valid and nothing is to be done about it.
-    async fn classify(&self, uid: &Uid, r: &OwnerReference, namespace: &str) -> Result<Option<Owner>, Error> {
-        if self.graph.lock().crosses_namespaces(r, namespace) {
-            self.report_crossing(uid, r, namespace);
-        }
-        let (api, kind) = self.api(&r.api_version, &r.kind, namespace)?;
-        if kind.namespaced && namespace.is_empty() {
-            return Ok(None);
-        }
-        let place = if kind.namespaced { namespace } else { "" };
-        let key = Absent::key(r, place);
-        if self.absent.lock().set.contains(&key) {
-            return Ok(Some(Owner::Dangling));
-        }
-        let Some(owner) = self.latest(&api, &r.uid, &r.name).await? else {
-            self.absent.lock().add(key);
-            return Ok(Some(Owner::Dangling));
-        };
-        let foreground =
-            owner.deletion_timestamp.is_some() && owner.finalizers.iter().flatten().any(|f| f == FOREGROUND);
-        Ok(Some(if foreground { Owner::Waiting } else { Owner::Solid }))
-    }
-
-    fn report_crossing(&self, uid: &Uid, r: &OwnerReference, namespace: &str) {
-        let Some(node) = self.node(uid) else {
-            return;
-        };
+    fn report_crossing(&self, uid: &Uid, node: &Node, r: &OwnerReference) {
+        let namespace = &node.namespace;
         let about = ObjectReference {
-            api_version: Some(node.identity.api_version.to_string()),
-            kind: Some(node.identity.kind.to_string()),
+            api_version: Some(node.kind.api_version()),
+            kind: Some(node.kind.kind.clone()),
             namespace: Some(namespace.to_owned()),
-            name: Some(node.identity.name.to_string()),
+            name: Some(node.name.clone()),
             uid: Some(uid.to_string()),
             ..ObjectReference::default()
         };
@@ -262,44 +173,34 @@ impl Collector {
             "ownerRef [{}/{}, namespace: {namespace}, name: {}, uid: {}] does not exist in namespace {namespace:?}",
             r.api_version, r.kind, r.name, r.uid
         );
-        self.events
+        self.ctx
+            .events
             .event(&about, "Warning", "OwnerRefInvalidNamespace", message);
     }
 
-    /// The owner goes when nothing blocks it any more.
-    async fn advance_foreground(&self, api: &DynamicApi, uid: &Uid, latest: &ObjectMeta) -> Outcome {
-        let blocking = self.graph.lock().blocking(uid);
-        if blocking.is_empty() {
-            self.remove_finalizer(api, latest, FOREGROUND).await?;
-            return Ok(None);
+    async fn orphan(&self, uid: &Uid, owner: &Node) -> Result<(), Error> {
+        let dependents = self.graph().dependents(uid);
+        let mut releases = futures::stream::iter(dependents)
+            .map(|d| self.release(d, uid))
+            .buffer_unordered(self.ctx.workers);
+        // One dependent that fails does not hold up the others.
+        let mut outcome = Ok(());
+        while let Some(released) = releases.next().await {
+            outcome = outcome.and(released);
         }
-        for (dependent, foreground) in blocking {
-            if !foreground {
-                self.queue.add(Work::Examine(dependent));
-            }
-        }
-        Ok(None)
+        outcome?;
+        self.remove_finalizer(uid, owner, ORPHAN).await
     }
 
-    async fn orphan(&self, uid: &Uid) -> Outcome {
-        let Some(owner) = self.node(uid) else {
-            return Ok(None);
+    async fn release(&self, dependent: Uid, owner: &str) -> Result<(), Error> {
+        let Some(node) = self.node(&dependent) else {
+            return Ok(());
         };
-        let dependents = self.graph.lock().dependents(uid);
-        for d in dependents {
-            let Some(node) = self.node(&d) else {
-                continue;
-            };
-            let api = self.api_of(&node)?;
-            if let Some(latest) = self.latest(&api, &d, &node.identity.name).await? {
-                self.drop_owners(&api, &latest, &[uid.to_string()]).await?;
-            }
+        let api = self.api_of(&node);
+        match latest(&api, &dependent, &node.name).await? {
+            Some(latest) => self.drop_owners(&api, &latest, &[owner.to_owned()]).await,
+            None => Ok(()),
         }
-        let api = self.api_of(&owner)?;
-        if let Some(latest) = self.latest(&api, uid, &owner.identity.name).await? {
-            self.remove_finalizer(&api, &latest, ORPHAN).await?;
-        }
-        Ok(None)
     }
 
     /// Merge patches with a resourceVersion work for every kind, custom ones too.
@@ -331,12 +232,16 @@ impl Collector {
         self.patch(api, latest, json!({"ownerReferences": owners})).await
     }
 
-    async fn remove_finalizer(&self, api: &DynamicApi, latest: &ObjectMeta, finalizer: &str) -> Result<(), Error> {
+    async fn remove_finalizer(&self, uid: &str, node: &Node, finalizer: &str) -> Result<(), Error> {
+        let api = self.api_of(node);
+        let Some(latest) = latest(&api, uid, &node.name).await? else {
+            return Ok(());
+        };
         let all = latest.finalizers.as_deref().unwrap_or_default();
         let kept: Vec<&String> = all.iter().filter(|f| *f != finalizer).collect();
         if kept.len() == all.len() {
             return Ok(());
         }
-        self.patch(api, latest, json!({"finalizers": kept})).await
+        self.patch(&api, &latest, json!({"finalizers": kept})).await
     }
 }

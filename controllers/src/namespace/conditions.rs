@@ -11,6 +11,8 @@ pub struct Findings {
     pub remaining: BTreeMap<String, usize>,
     pub finalizers: BTreeMap<String, usize>,
     pub errors: Vec<String>,
+    /// Why some kinds are unknown.
+    pub discovery: Option<String>,
 }
 
 impl Findings {
@@ -22,8 +24,24 @@ impl Findings {
             *self.finalizers.entry(f).or_default() += 1;
         }
     }
+    /// Notes the group versions whose server does not answer: they may hold objects.
+    pub fn add_stale(&mut self, stale: &[(String, String)]) {
+        let describe = |(g, v): &(String, String)| format!("{g}/{v}: stale GroupVersion discovery: {g}/{v}");
+        let mut each: Vec<String> = stale.iter().map(describe).collect();
+        each.sort();
+        if !each.is_empty() {
+            let cause = format!(
+                "unable to retrieve the complete list of server APIs: {}",
+                each.join(", ")
+            );
+            self.discovery = Some(format!(
+                "Discovery failed for some groups, {} failing: {cause}",
+                each.len()
+            ));
+        }
+    }
     pub fn is_clean(&self) -> bool {
-        self.remaining.is_empty() && self.errors.is_empty()
+        self.remaining.is_empty() && self.errors.is_empty() && self.discovery.is_none()
     }
 }
 
@@ -39,11 +57,19 @@ fn wanted(f: &Findings) -> Vec<(&'static str, bool, &'static str, String)> {
     errors.sort();
     let ok = |kind, reason, message: &str| (kind, false, reason, message.to_owned());
     vec![
-        ok(
-            "NamespaceDeletionDiscoveryFailure",
-            "ResourcesDiscovered",
-            "All resources successfully discovered",
-        ),
+        match &f.discovery {
+            None => ok(
+                "NamespaceDeletionDiscoveryFailure",
+                "ResourcesDiscovered",
+                "All resources successfully discovered",
+            ),
+            Some(why) => (
+                "NamespaceDeletionDiscoveryFailure",
+                true,
+                "DiscoveryFailed",
+                why.clone(),
+            ),
+        },
         ok(
             "NamespaceDeletionGroupVersionParsingFailure",
             "ParsedGroupVersions",

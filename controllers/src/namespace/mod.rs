@@ -1,14 +1,16 @@
 //! Namespaces that are being deleted: everything in them goes, pods first, then the namespace itself.
 mod conditions;
 
-use crate::common::definition::Definition;
-use crate::common::discovery::{Kind, built_in, custom};
+use crate::common::discovery::Kind;
+use crate::common::served::Served;
 use crate::common::status::write_status;
 use crate::common::{Context, Error, Outcome, key};
 use conditions::Findings;
 use k8s_openapi::api::core::v1::{Namespace, Pod};
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::{Api, Client, DeleteParams, DynamicApi, Event, ListParams, Propagation, Store, WorkQueue};
+use keelson_client::{
+    Api, Client, DeleteParams, DynamicApi, DynamicObject, Event, ListParams, Propagation, Store, WorkQueue,
+};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,18 +21,19 @@ const LIST_ITEMS_MAX: u32 = 500;
 /// When to look again for objects that others finalize (upstream: 15 s, here sooner at first by backoff).
 const REMAINING_PAUSE: Duration = Duration::from_secs(1);
 const REMAINING_PAUSE_MAX: Duration = Duration::from_secs(15);
+/// The deletions of pods within this time share one look at their namespace.
+const POD_BATCH: Duration = Duration::from_millis(200);
+/// Kinds of one namespace that are emptied at the same time.
+const KINDS_AT_ONCE: usize = 8;
 
 struct Controller {
     client: Client,
     namespaces: Store<Namespace>,
-    pods: Store<Pod>,
-    definitions: Store<Definition>,
 }
 
 pub async fn run(ctx: Context) {
     let namespaces = ctx.factory.informer::<Namespace>();
     let pods = ctx.factory.informer::<Pod>();
-    let definitions = crate::garbagecollector::definitions(&ctx);
     let queue = WorkQueue::<String>::new("namespace");
     let q = queue.clone();
     namespaces.on_event(move |e| {
@@ -46,17 +49,13 @@ pub async fn run(ctx: Context) {
             && let Some(ns) = &p.metadata.namespace
             && store.get(ns).is_some_and(|n| n.metadata.deletion_timestamp.is_some())
         {
-            q.add(ns.clone());
+            q.add_after(ns.clone(), POD_BATCH);
         }
     });
     namespaces.wait_synced().await;
-    pods.wait_synced().await;
-    definitions.wait_synced().await;
     let c = Arc::new(Controller {
         client: ctx.client.clone(),
         namespaces: namespaces.store(),
-        pods: pods.store(),
-        definitions: definitions.store(),
     });
     ctx.work(&queue, move |k| {
         let c = c.clone();
@@ -70,6 +69,24 @@ pub async fn run(ctx: Context) {
 struct Rest {
     count: usize,
     finalizers: Vec<String>,
+}
+
+impl Rest {
+    fn of(objects: Vec<DynamicObject>) -> Rest {
+        Rest {
+            count: objects.len(),
+            finalizers: objects
+                .into_iter()
+                .flat_map(|o| o.metadata.finalizers.unwrap_or_default())
+                .collect(),
+        }
+    }
+}
+
+fn is_waiting(object: &DynamicObject) -> bool {
+    let meta = &object.metadata;
+    meta.deletion_timestamp.is_some()
+        && (meta.deletion_grace_period_seconds > Some(0) || meta.finalizers.as_ref().is_some_and(|f| !f.is_empty()))
 }
 
 impl Controller {
@@ -98,6 +115,13 @@ impl Controller {
         if !findings.is_clean() {
             write_status(&api, &ns, |n| &mut n.status, status).await?;
         }
+        if findings.errors.is_empty()
+            && let Some(why) = &findings.discovery
+        {
+            // Not by the queue's backoff, which would leave the namespace for minutes after the API is back.
+            tracing::warn!(namespace = name, why, "the namespace stays until all APIs answer");
+            return Ok(Some(self.next_look(&ns)));
+        }
         if let Some(e) = findings.errors.into_iter().next() {
             return Err(Error::Other(format!("delete the content of namespace {name}: {e}")));
         }
@@ -119,47 +143,42 @@ impl Controller {
         (age / 10).clamp(REMAINING_PAUSE, REMAINING_PAUSE_MAX)
     }
 
-    fn kinds(&self) -> Vec<Kind> {
-        let mut kinds = built_in();
-        kinds.extend(self.definitions.list().iter().filter_map(|d| custom(d)));
-        kinds.retain(|k| k.namespaced);
-        kinds
-    }
-
     /// Pods go first (KEP-5080): what protects them, NetworkPolicies say, stays until they are gone.
     async fn delete_content(&self, name: &str) -> Findings {
         let mut findings = Findings::default();
-        let (pods, rest): (Vec<Kind>, Vec<Kind>) = self
-            .kinds()
-            .into_iter()
-            .partition(|k| k.gvr.group.is_empty() && k.gvr.resource == "pods");
-        for kind in pods {
-            self.delete_kind(&kind, name, &mut findings).await;
-        }
-        if !findings.remaining.is_empty() || !self.pods.list_namespace(name).is_empty() {
-            if findings.remaining.is_empty() && findings.errors.is_empty() {
-                findings
-                    .remaining
-                    .insert("pods.".into(), self.pods.list_namespace(name).len());
+        let served = match Served::discover(&self.client).await {
+            Ok(served) => served,
+            Err(e) => {
+                findings.discovery = Some(e.to_string());
+                return findings;
             }
-            return findings;
-        }
-        for kind in rest {
-            self.delete_kind(&kind, name, &mut findings).await;
+        };
+        findings.add_stale(&served.stale);
+        let namespaced = served.with_verbs(&["list", "delete"]).filter(|k| k.namespaced);
+        let (pods, rest): (Vec<&Kind>, Vec<&Kind>) =
+            namespaced.partition(|k| k.gvr.group.is_empty() && k.gvr.resource == "pods");
+        self.delete_kinds(&pods, name, &mut findings).await;
+        if findings.remaining.is_empty() && findings.errors.is_empty() {
+            for kinds in rest.chunks(KINDS_AT_ONCE) {
+                self.delete_kinds(kinds, name, &mut findings).await;
+            }
         }
         findings
     }
 
-    async fn delete_kind(&self, kind: &Kind, namespace: &str, findings: &mut Findings) {
-        match self.delete_all(kind, namespace).await {
-            Ok(rest) => findings.add(
-                &format!("{}.{}", kind.gvr.resource, kind.gvr.group),
-                rest.count,
-                rest.finalizers,
-            ),
-            // A kind that this server does not serve has nothing to delete.
-            Err(e) if e.code() == 404 || e.code() == 405 => {}
-            Err(e) => findings.errors.push(e.to_string()),
+    async fn delete_kinds(&self, kinds: &[&Kind], namespace: &str, findings: &mut Findings) {
+        let deletions = futures::future::join_all(kinds.iter().map(|kind| self.delete_all(kind, namespace)));
+        for (outcome, kind) in deletions.await.into_iter().zip(kinds) {
+            match outcome {
+                Ok(rest) => findings.add(
+                    &format!("{}.{}", kind.gvr.resource, kind.gvr.group),
+                    rest.count,
+                    rest.finalizers,
+                ),
+                // A kind that is not served any more has nothing to delete.
+                Err(e) if e.code() == 404 || e.code() == 405 => {}
+                Err(e) => findings.errors.push(e.to_string()),
+            }
         }
     }
 
@@ -170,8 +189,9 @@ impl Controller {
             ..ListParams::default()
         };
         let (items, _) = api.list(&page).await?;
-        if items.is_empty() {
-            return Ok(Rest::default());
+        // Deleting again what only waits for its grace period or a finalizer would change nothing.
+        if items.len() < LIST_ITEMS_MAX as usize && items.iter().all(is_waiting) {
+            return Ok(Rest::of(items));
         }
         let params = DeleteParams {
             propagation: Some(Propagation::Background),
@@ -191,13 +211,7 @@ impl Controller {
             }
         }
         let (left, _) = api.list(&page).await?;
-        Ok(Rest {
-            count: left.len(),
-            finalizers: left
-                .into_iter()
-                .flat_map(|i| i.metadata.finalizers.unwrap_or_default())
-                .collect(),
-        })
+        Ok(Rest::of(left))
     }
 
     async fn finalize(&self, ns: &Namespace) -> Result<(), Error> {

@@ -33,7 +33,7 @@ pub async fn run(ctx: Context) {
         Err(error) => return tracing::error!(error, "nodes get no pod network"),
     };
     let nodes = ctx.factory.informer::<Node>();
-    let queue = WorkQueue::<String>::new("nodeipam");
+    let queue = WorkQueue::<String>::new("cidrallocator_node");
     let c = Arc::new(Controller {
         nodes: nodes.store(),
         pools,

@@ -57,7 +57,7 @@ pub async fn run(ctx: Context) {
     let c = Arc::new(Controller {
         nodes: nodes.store(),
         pods: pods.store(),
-        queue: WorkQueue::new("nodelifecycle"),
+        queue: WorkQueue::new("node_lifecycle_controller"),
         heard: Mutex::default(),
         next_eviction: Mutex::default(),
         ctx: ctx.clone(),

@@ -41,7 +41,7 @@ pub async fn run(ctx: Context) {
     let c = Arc::new(Controller {
         nodes: nodes.store(),
         pods: pods.store(),
-        queue: WorkQueue::new("podgc"),
+        queue: WorkQueue::new("orphaned_pods_nodes"),
         ctx: ctx.clone(),
     });
     nodes.wait_synced().await;

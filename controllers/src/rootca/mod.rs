@@ -19,7 +19,7 @@ pub async fn run(ctx: Context) {
         Api::<ConfigMap>::all(ctx.factory.client.clone()),
         ListParams::fields(format!("metadata.name={CONFIG_MAP}")),
     );
-    let queue = WorkQueue::<String>::new("root-ca");
+    let queue = WorkQueue::<String>::new("root_ca_cert_publisher");
     let q = queue.clone();
     namespaces.on_event(move |e| {
         if !matches!(e, Event::Deleted(_)) {

@@ -28,7 +28,7 @@ pub async fn run(ctx: Context) {
     let c = Arc::new(Controller {
         nodes: nodes.store(),
         pods: pods.store(),
-        queue: WorkQueue::new("taint-eviction"),
+        queue: WorkQueue::new("noexec_taint_pod"),
         running: Mutex::default(),
         ctx: ctx.clone(),
     });

@@ -9,7 +9,7 @@ use keelson_client::{Api, Client, DeleteParams, Event, Propagation, Store, WorkQ
 
 pub async fn run(ctx: Context) {
     let jobs = ctx.factory.informer::<Job>();
-    let queue = WorkQueue::<String>::new("ttl-after-finished");
+    let queue = WorkQueue::<String>::new("ttl_jobs_to_delete");
     let q = queue.clone();
     jobs.on_event(move |e| {
         if !matches!(e, Event::Deleted(_)) && end(e.object()).is_some() {

@@ -17,12 +17,12 @@ use super::others::Others;
 use super::serving::{Pages, ServingArgs};
 use crate::fail::{Context, Failure, Result};
 use clap::Args;
-use keelson_apiserver::endpoints::component_registry;
+use keelson_apiserver::endpoints::{GIT_VERSION, component_registry};
 use keelson_controllers::{MANAGER, Options};
 use tokio_util::sync::CancellationToken;
 
 #[derive(Args)]
-#[command(args_override_self = true, allow_negative_numbers = true)]
+#[command(version = GIT_VERSION, args_override_self = true, allow_negative_numbers = true)]
 pub struct ControllerManagerArgs {
     /// Verbosity of the log: 4 is debug, 6 is trace
     #[arg(short, long = "v", default_value_t = 0)]

@@ -1,0 +1,58 @@
+//! `/metrics`.
+use super::harness::Cluster;
+use super::*;
+
+#[tokio::test]
+async fn requests_are_counted_under_upstreams_labels() {
+    let c = Cluster::start().await;
+    let admin = c.admin();
+    admin.post(CONFIG_MAPS, config_map("a", json!({}))).await.ok();
+    admin.get(CONFIG_MAPS).await.ok();
+    for missing in [
+        &format!("{CONFIG_MAPS}/b"),
+        &format!("{CONFIG_MAPS}/a/made-up"),
+        "/api/v1/made-up",
+        "/made-up",
+    ] {
+        assert_eq!(admin.get(missing).await.code, 404);
+    }
+    let answer = admin.get("/metrics").await;
+    assert_eq!(answer.headers["content-type"], keelson_metrics::CONTENT_TYPE);
+    let text = String::from_utf8(answer.body).unwrap();
+    let has = |series: &str| assert!(text.contains(series), "{series}: {text}");
+    for (code, scope, verb) in [
+        (201, "resource", "POST"),
+        (200, "namespace", "LIST"),
+        (404, "resource", "GET"),
+    ] {
+        let rest =
+            format!(r#"group="",resource="configmaps",scope="{scope}",subresource="",verb="{verb}",version="v1""#);
+        has(&format!(
+            r#"apiserver_request_total{{code="{code}",component="apiserver",dry_run="",{rest}}} 1"#
+        ));
+        has(&format!(
+            r#"apiserver_request_sli_duration_seconds_bucket{{component="apiserver",{rest},le="+Inf"}} 1"#
+        ));
+    }
+    has(r#"apiserver_current_inflight_requests{request_kind="readOnly"} 1"#);
+    has(r#"apiserver_resource_objects{group="",resource="configmaps"}"#);
+    assert!(!text.contains("made-up"), "{text}");
+}
+
+#[tokio::test]
+async fn other_components_of_the_process_have_pages_of_their_own() {
+    let c = Cluster::start().await;
+    let registry = keelson_metrics::Registry::default();
+    registry.counters("theirs_total", "Theirs.", &[]).with(&[]).inc();
+    c.server.serve_metrics_of("other", registry);
+    let monitor = c.user("prometheus", &["system:monitoring"]);
+    for (path, theirs) in [("/metrics", false), ("/metrics?component=other", true)] {
+        let text = String::from_utf8(monitor.get(path).await.body).unwrap();
+        assert_eq!(
+            (text.contains("theirs_total 1"), text.contains("apiserver_")),
+            (theirs, !theirs)
+        );
+        assert_eq!(c.user("jane", &[]).get(path).await.code, 403);
+    }
+    assert_eq!(monitor.get("/metrics?component=absent").await.code, 404);
+}

@@ -1,0 +1,59 @@
+//! Components as processes of their own: the API server on a datastore that is another process, the scheduler and
+//! the controller manager with a kubeconfig, and a real kubectl.
+#![allow(clippy::unwrap_used)]
+
+mod controller_manager;
+mod plane;
+
+use plane::{Plane, eventually, keelson, port};
+
+#[test]
+fn an_api_server_and_schedulers_run_on_a_store_of_their_own() {
+    let plane = Plane::start(keelson().arg("kube-apiserver"));
+    let ports = [port(), port()];
+    let schedulers = ports.map(|port| plane.component("kube-scheduler", port, "--leader-elect"));
+    let objects = serde_json::json!({"apiVersion": "v1", "kind": "List", "items": [
+        {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1"},
+            "status": {"allocatable": {"cpu": "2", "memory": "4Gi", "pods": "10"}}},
+        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": "default"}},
+        {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p", "namespace": "default"},
+            "spec": {
+                // A new Node is tainted until it is ready, and no kubelet makes this one so.
+                "tolerations": [{"operator": "Exists"}],
+                "containers": [{"name": "c", "image": "x", "resources": {"requests": {"cpu": "1"}}}]}},
+    ]});
+    plane.create(&objects);
+    plane.until("get pod p -o jsonpath={.spec.nodeName}", "n1");
+    let leader = ports[plane.leader("kube-scheduler", &schedulers)];
+    // The authority of this certificate comes from the API server.
+    let scheduled = r#"scheduler_schedule_attempts_total{profile="default-scheduler",result="scheduled"} 1"#;
+    let metrics = eventually(
+        "the binding is counted",
+        &mut plane.curl(leader, "/metrics", &["--cert", "monitor.pem"]),
+        |out| out.contains(scheduled),
+    );
+    for series in [
+        r#"scheduler_pending_pods{queue="active"} 0"#,
+        "scheduler_pod_scheduling_sli_duration_seconds_count{",
+        r#"leader_election_master_status{name="kube-scheduler"} 1"#,
+    ] {
+        assert!(metrics.contains(series), "{series}: {metrics}");
+    }
+}
+
+#[test]
+fn flags_that_are_not_honoured_are_errors() {
+    let said = |args: &[&str]| {
+        let out = keelson().args(args).output().unwrap();
+        assert!(!out.status.success());
+        String::from_utf8_lossy(&out.stderr).into_owned()
+    };
+    let unknown = said(&["kube-scheduler", "--kubeconfig=x", "--feature-gates=A=true"]);
+    assert!(unknown.contains("unexpected argument '--feature-gates'"), "{unknown}");
+    let timing = said(&["kube-scheduler", "--kubeconfig=x", "--leader-elect-lease-duration=5s"]);
+    assert!(
+        timing.contains("must be greater than --leader-elect-renew-deadline"),
+        "{timing}"
+    );
+    assert!(said(&["kube-apiserver"]).contains("--etcd-servers"));
+}
