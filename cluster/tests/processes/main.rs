@@ -42,6 +42,17 @@ fn an_api_server_and_schedulers_run_on_a_store_of_their_own() {
 }
 
 #[test]
+fn objects_are_stored_below_the_etcd_prefix() {
+    let plane = Plane::start(keelson().args(["kube-apiserver", "--etcd-prefix=/tenant"]));
+    plane.run("create configmap a");
+    plane.run("create configmap b");
+    plane.until("get configmaps --chunk-size=1 -o name", "configmap/a\nconfigmap/b");
+    let keys = plane.stored_keys();
+    assert!(keys.iter().any(|key| key == "/tenant/configmaps/default/a"), "{keys:?}");
+    assert!(keys.iter().all(|key| key.starts_with("/tenant/")), "{keys:?}");
+}
+
+#[test]
 fn flags_that_are_not_honoured_are_errors() {
     let said = |args: &[&str]| {
         let out = keelson().args(args).output().unwrap();

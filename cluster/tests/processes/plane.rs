@@ -108,6 +108,7 @@ pub fn eventually(what: &str, command: &mut Command, will_do: impl Fn(&str) -> b
 pub struct Plane {
     _server: Running,
     _store: Running,
+    store_url: String,
     dir: tempfile::TempDir,
 }
 
@@ -132,6 +133,7 @@ impl Plane {
         let plane = Plane {
             _store: start(dir.path(), "store", keelson().args(store.split_whitespace())),
             _server: start(dir.path(), "apiserver", apiserver.args(server.split_whitespace())),
+            store_url: client,
             dir,
         };
         plane.until("get --raw=/readyz", "ok");
@@ -162,6 +164,14 @@ impl Plane {
         command.arg("--kubeconfig=admin.conf").args(line.split_whitespace());
         command.current_dir(self.dir.path()).env("HOME", self.dir.path());
         command
+    }
+
+    /// Every key in the datastore, by etcdctl.
+    pub fn stored_keys(&self) -> Vec<String> {
+        let mut etcdctl = Command::new(std::env::var_os("ETCDCTL").unwrap_or_else(|| "etcdctl".into()));
+        etcdctl.args(["--endpoints", &self.store_url, "get", "/", "--prefix", "--keys-only"]);
+        let keys = eventually("the keys", &mut etcdctl, |out| !out.is_empty());
+        keys.split_whitespace().map(str::to_owned).collect()
     }
 
     /// Runs kubectl once.

@@ -7,46 +7,6 @@ use serde::{Deserialize, Serialize};
 #[serde(default, rename_all = "camelCase")]
 pub struct Definition {
     pub metadata: ObjectMeta,
-    pub spec: Spec,
-    pub status: Option<Status>,
-}
-
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Spec {
-    pub group: String,
-    pub scope: String,
-    pub names: Names,
-    pub versions: Vec<Version>,
-}
-
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Names {
-    pub plural: String,
-    pub kind: String,
-}
-
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Version {
-    pub name: String,
-    pub served: bool,
-    pub storage: bool,
-}
-
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Status {
-    pub conditions: Option<Vec<Condition>>,
-}
-
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Condition {
-    #[serde(rename = "type")]
-    pub kind: String,
-    pub status: String,
 }
 
 impl k8s_openapi::Resource for Definition {

@@ -15,7 +15,6 @@ pub mod private_key;
 pub mod ranking;
 pub mod scale;
 pub mod selector;
-pub mod served;
 pub mod service_pods;
 pub mod slices;
 pub mod status;

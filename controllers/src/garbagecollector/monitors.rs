@@ -1,7 +1,6 @@
 //! One watch for each kind that discovery lists, feeding the graph.
 use super::graph::{Graph, Work};
-use crate::common::discovery::Kind;
-use crate::common::served::Served;
+use crate::common::discovery::{Kind, Served};
 use keelson_client::informer::{Change, follow_metadata};
 use keelson_client::{Client, DynamicApi, GroupVersionResource, ListParams, WorkQueue};
 use parking_lot::{Mutex, RwLock};

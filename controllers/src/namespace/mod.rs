@@ -1,8 +1,7 @@
 //! Namespaces that are being deleted: everything in them goes, pods first, then the namespace itself.
 mod conditions;
 
-use crate::common::discovery::Kind;
-use crate::common::served::Served;
+use crate::common::discovery::{Kind, Served};
 use crate::common::status::write_status;
 use crate::common::{Context, Error, Outcome, key};
 use conditions::Findings;
