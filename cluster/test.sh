@@ -6,7 +6,7 @@ set -uo pipefail
 need_root
 node_packages
 build_packages
-packages curl strace e2fsprogs dpkg-dev
+packages curl openssl strace e2fsprogs dpkg-dev
 need_cargo
 command -v go >/dev/null || die "go is missing (1.26 or newer): the tests build the real etcd, etcdctl, kubectl and others from the pinned modules in bench/peers"
 say "building the real peers (once: ten minutes)"
