@@ -2,7 +2,7 @@
 //! (upstream: apiserver/pkg/authentication/request/union).
 use super::static_tokens::StaticTokens;
 use super::token_cache::{TokenCache, digest};
-use super::tokens::Tokens;
+use super::tokens::{Tokens, Verified};
 use super::{Authenticator, UserInfo, bootstrap_tokens};
 use crate::objects::Objects;
 use base64::Engine;
@@ -56,19 +56,6 @@ impl Authentication {
     #[must_use]
     pub fn with_static_tokens(self, users: StaticTokens) -> Self {
         Authentication { users, ..self }
-    }
-}
-
-impl Authentication {
-    /// Looks into a token that is not of the file.
-    async fn look_into(&self, token: &str) -> Result<Option<UserInfo>, ApiError> {
-        if let Some(v) = self.tokens.verify(token, &[]).await? {
-            return Ok(Some(v.user));
-        }
-        match &self.bootstrap {
-            Some(secrets) => bootstrap_tokens::user(secrets, token).await,
-            None => Ok(None),
-        }
     }
 }
 
@@ -146,11 +133,29 @@ impl Authenticator for Authentication {
                 if let Some(user) = self.users.user(&token).or_else(|| self.known.get(&token, now)) {
                     return Ok(authenticated(user));
                 }
-                let user = self.look_into(&t).await?.ok_or_else(ApiError::unauthorized)?;
+                let user = self
+                    .verify_token(&t, &[])
+                    .await?
+                    .ok_or_else(ApiError::unauthorized)?
+                    .user;
                 self.known.put(token, &user, now);
                 Ok(authenticated(user))
             }
         }
+    }
+
+    async fn verify_token(&self, token: &str, audiences: &[String]) -> Result<Option<Verified>, ApiError> {
+        if let Some(verified) = self.tokens.verify(token, audiences).await? {
+            return Ok(Some(verified));
+        }
+        let user = match (self.users.user(&digest(token)), &self.bootstrap) {
+            (None, Some(secrets)) => bootstrap_tokens::user(secrets, token).await?,
+            (user, _) => user,
+        };
+        let audiences = self.tokens.implicit_audiences(audiences);
+        Ok(user
+            .filter(|_| !audiences.is_empty())
+            .map(|user| Verified { user, audiences }))
     }
 }
 

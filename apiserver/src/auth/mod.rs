@@ -57,6 +57,8 @@ pub trait Authenticator: Send + Sync {
     /// `peer` is the subject of the verified client certificate, if any. No credentials at all is
     /// `system:anonymous` in `system:unauthenticated`; bad ones are 401.
     async fn authenticate(&self, peer: Option<&UserInfo>, headers: &http::HeaderMap) -> Result<UserInfo, ApiError>;
+    /// Whose a bearer token is, if it is valid for one of `audiences`; none means this server's.
+    async fn verify_token(&self, token: &str, audiences: &[String]) -> Result<Option<tokens::Verified>, ApiError>;
 }
 
 #[async_trait::async_trait]

@@ -1,6 +1,5 @@
 //! The virtual resources that answer questions about access and identity: nothing of them is stored.
-use super::tokens::Tokens;
-use super::{Attributes, Authorizer, Decision, UserInfo};
+use super::{Attributes, Authenticator, Authorizer, Decision, UserInfo};
 use keelson_machinery::labels::FieldSelector;
 use keelson_machinery::status::{ApiError, FieldError};
 use serde_json::{Map, Value, json};
@@ -17,7 +16,7 @@ fn strings(v: &Value) -> Vec<String> {
 /// What the reviews ask.
 pub struct Reviews<'a> {
     pub authorizer: &'a dyn Authorizer,
-    pub tokens: &'a Tokens,
+    pub authenticator: &'a dyn Authenticator,
 }
 
 impl Reviews<'_> {
@@ -147,15 +146,21 @@ impl Reviews<'_> {
                 "token is required for TokenReview in authentication",
             ));
         }
-        Ok(match self.tokens.verify(&token, &strings(&spec["audiences"])).await {
-            Ok(Some(v)) => json!({
-                "authenticated": true,
-                "user": user_json(&super::authenticate::authenticated(v.user)),
-                "audiences": v.audiences,
-            }),
-            Ok(None) => json!({"user": {}, "error": "invalid bearer token"}),
-            Err(e) => json!({"user": {}, "error": e.message}),
-        })
+        Ok(
+            match self
+                .authenticator
+                .verify_token(&token, &strings(&spec["audiences"]))
+                .await
+            {
+                Ok(Some(v)) => json!({
+                    "authenticated": true,
+                    "user": user_json(&super::authenticate::authenticated(v.user)),
+                    "audiences": v.audiences,
+                }),
+                Ok(None) => json!({"user": {}, "error": "invalid bearer token"}),
+                Err(e) => json!({"user": {}, "error": e.message}),
+            },
+        )
     }
 }
 
@@ -237,6 +242,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::auth::rbac::Rbac;
+    use crate::auth::{authenticate::Authentication, tokens::Tokens};
     use crate::objects::memory::Memory;
     use std::sync::Arc;
 
@@ -249,11 +255,11 @@ mod tests {
             json!({"metadata": {"name": "bot", "namespace": "a", "uid": "u"}}),
         );
         let pem = rcgen::KeyPair::generate().unwrap().serialize_pem();
-        let tokens = Tokens::new(pem.as_bytes(), "https://x", m).unwrap();
+        let tokens = Arc::new(Tokens::new(pem.as_bytes(), "https://x", m).unwrap());
         let rbac = Rbac::default();
         let r = Reviews {
             authorizer: &rbac,
-            tokens: &tokens,
+            authenticator: &Authentication::new(tokens.clone()),
         };
         let root = UserInfo {
             name: "root".into(),

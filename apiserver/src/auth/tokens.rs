@@ -138,6 +138,12 @@ impl Tokens {
         &self.audiences
     }
 
+    /// Which of `wanted` a token that names no audience is good for: this server's.
+    pub(super) fn implicit_audiences(&self, wanted: &[String]) -> Vec<String> {
+        let is_wanted = |a: &&String| wanted.is_empty() || wanted.contains(a);
+        self.audiences.iter().filter(is_wanted).cloned().collect()
+    }
+
     async fn get(&self, plural: &str, namespace: &str, name: &str) -> Result<Option<Value>, ApiError> {
         let r =
             kinds::find("", "v1", plural).ok_or_else(|| ApiError::internal(format!("no such resource: {plural}")))?;
@@ -323,7 +329,7 @@ impl Tokens {
         };
         let Some(claims) = claims.map(|d| d.claims) else {
             // A token from a Secret names no audience: it is for the API server.
-            let audiences: Vec<String> = self.audiences.iter().filter(|a| wanted.contains(a)).cloned().collect();
+            let audiences = self.implicit_audiences(wanted);
             let user = match candidates.find_map(|k| secret_tokens::decode(token, k)) {
                 Some(claims) if !audiences.is_empty() => secret_tokens::user(&*self.objects, token, claims).await?,
                 _ => None,

@@ -270,7 +270,7 @@ impl Call<'_> {
                 registry.admit_virtual(&ask, &mut object).await?;
                 let reviews = Reviews {
                     authorizer: &*self.api.access.authorizer,
-                    tokens: &self.api.access.tokens,
+                    authenticator: &*self.api.access.authenticator,
                 };
                 let answer = reviews.create(plural, &ask.namespace, &self.user, &object).await?;
                 respond::value(201, &answer, self.wanted.encoding)?

@@ -101,12 +101,17 @@ fn the_port_is_guarded(plane: &Plane, port: u16) {
     let (plain, prometheus) = (plane.bearer("plain"), plane.bearer("prometheus"));
     plane.run("create clusterrolebinding p --clusterrole=system:monitoring --serviceaccount=default:prometheus");
     let naming = |certificate| ["--cert", certificate, "-H", "X-Remote-User: jane"];
-    let cases: [(&str, &[&str], &str); 11] = [
+    let cases: [(&str, &[&str], &str); 12] = [
         ("/healthz", &[], "ok"),
         ("/metrics", &[], r#"system:anonymous\" cannot get"#),
         ("/metrics", &["-H", "Authorization: Bearer wrong"], "\"code\":401"),
         ("/metrics", &["-H", &plain], r#"plain\" cannot get"#),
         ("/metrics", &["-H", &prometheus], "kubernetes_build_info{"),
+        (
+            "/metrics",
+            &["-H", "Authorization: Bearer admin-token"],
+            "kubernetes_build_info{",
+        ),
         ("/metrics", MONITOR, "process_resident_memory_bytes"),
         ("/configz", MONITOR, r#"monitor\" cannot get"#),
         ("/configz", &["--cert", "admin.pem"], "\"ClusterCIDR\":\"10.244.0.0/16,"),
