@@ -60,3 +60,12 @@ pub async fn clean(registry: &Arc<Registry>, entry: &Entry) -> Result<Cleaned, A
         n => Cleaned::Left(n),
     })
 }
+
+/// Waits until the last deletions are queued for every watcher, since watches end with the definition. Without them the
+/// garbage collector would never delete what the objects owned.
+pub async fn flush_watches(registry: &Registry, entry: &Entry) -> Result<(), ApiError> {
+    for kind in &entry.kinds {
+        registry.cacher(kind)?.caught_up().await?;
+    }
+    Ok(())
+}

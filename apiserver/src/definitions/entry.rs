@@ -34,7 +34,7 @@ impl Entry {
         let (kinds, stored) = match same {
             Some(before) => (before.kinds.clone(), before.stored.clone()),
             None => (
-                kinds::custom::kinds(&definition, &object.value),
+                kinds::custom::kinds(&definition, &object.value, before.map_or(&[], |b| &b.kinds)),
                 kinds::custom::stored_kind(&definition, &object.value),
             ),
         };

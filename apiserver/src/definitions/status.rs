@@ -141,6 +141,7 @@ fn has_valid_ca(definition: &Value) -> bool {
 async fn finish(registry: &Arc<Registry>, entry: &Entry) -> Result<Option<Duration>, ApiError> {
     let stage = match cleanup::clean(registry, entry).await {
         Ok(Cleaned::All) => {
+            cleanup::flush_watches(registry, entry).await?;
             let mut object = current(registry, entry).await?;
             let finalizers = meta::finalizers(&object).into_iter();
             let finalizers: Vec<Value> = finalizers

@@ -77,8 +77,9 @@ pub fn read_definition(stored: &[u8]) -> Result<Value, String> {
 }
 
 /// The kinds of a definition, one a served version. `stored` is the definition in its stored form; `definition` needs no
-/// schemas.
-pub fn kinds(definition: &Value, stored: &Bytes) -> Vec<Arc<Kind>> {
+/// schemas. A kind whose objects read as they did `before` keeps its id, and with it its watches: they must see the
+/// deletions that follow when the definition begins to terminate.
+pub fn kinds(definition: &Value, stored: &Bytes, before: &[Arc<Kind>]) -> Vec<Arc<Kind>> {
     let versions = items(&definition["spec"]["versions"]);
     let storage = versions
         .iter()
@@ -98,7 +99,11 @@ pub fn kinds(definition: &Value, stored: &Bytes) -> Vec<Arc<Kind>> {
             .iter()
             .find(|v| v["name"] == *d.version)
             .unwrap_or(&Value::Null);
-        Arc::new(kind(d, Columns::new(version), storage, schemas.clone()))
+        let is_same = |k: &&Arc<Kind>| {
+            k.version == d.version && k.custom().is_some_and(|c| c.fingerprint() == schemas.fingerprint)
+        };
+        let id = before.iter().find(is_same).map_or_else(next_id, |k| k.id);
+        Arc::new(kind(id, d, Columns::new(version), storage, schemas.clone()))
     };
     CustomKind::served_by(definition).into_iter().map(one).collect()
 }
@@ -109,10 +114,10 @@ pub fn stored_kind(definition: &Value, stored: &Bytes) -> Option<Arc<Kind>> {
     for version in definition["spec"]["versions"].as_array_mut().into_iter().flatten() {
         version["served"] = version["storage"].clone();
     }
-    kinds(&definition, stored).pop()
+    kinds(&definition, stored, &[]).pop()
 }
 
-fn kind(d: CustomKind, columns: Columns, storage: &str, schemas: Arc<Schemas>) -> Kind {
+fn kind(id: u64, d: CustomKind, columns: Columns, storage: &str, schemas: Arc<Schemas>) -> Kind {
     let word = |text: &str| Name::Owned(text.to_owned());
     let words = |list: &[String]| list.iter().map(|text| word(text)).collect::<Vec<_>>();
     let mut subresources = Vec::new();
@@ -131,7 +136,7 @@ fn kind(d: CustomKind, columns: Columns, storage: &str, schemas: Arc<Schemas>) -
         });
     }
     Kind {
-        id: next_id(),
+        id,
         group: word(&d.group),
         version: word(&d.version),
         plural: word(&d.plural),

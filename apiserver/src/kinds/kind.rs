@@ -15,7 +15,7 @@ pub type Name = Cow<'static, str>;
 
 /// One kind in one version.
 pub struct Kind {
-    /// Never used twice in a process: what is kept for a kind is found by it.
+    /// What is kept for a kind is found by it. Only a successor with the same names and schema gets the same one.
     pub id: u64,
     /// Empty for the core group.
     pub group: Name,

@@ -72,6 +72,19 @@ async fn apply(user: &User, path: &str, manager: &str, force: bool, object: Valu
         .await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn watchers_see_the_objects_go_with_their_definition() {
+    let c = Cluster::start().await;
+    let admin = c.admin();
+    define(&admin, shirts()).await;
+    admin.post(SHIRTS, shirt("a", "red")).await.ok();
+    let mut watch = admin.watch(&format!("{SHIRTS}?watch=1")).await;
+    assert_eq!(watch.next().await["type"], "ADDED");
+    admin.delete(&format!("{DEFINITIONS}/shirts.example.com")).await.ok();
+    assert_eq!(watch.next().await["type"], "DELETED");
+    c.stop().await;
+}
+
 #[tokio::test]
 async fn a_definition_makes_a_kind() {
     let c = Cluster::start().await;
