@@ -20,6 +20,9 @@ const LIST_ITEMS_MAX: u32 = 500;
 /// When to look again for objects that others finalize (upstream: 15 s, here sooner at first by backoff).
 const REMAINING_PAUSE: Duration = Duration::from_secs(1);
 const REMAINING_PAUSE_MAX: Duration = Duration::from_secs(15);
+/// Time for creates that were admitted just before the deletion to reach the store; one that came after the last look
+/// would outlive its namespace. Upstream waits 5 s.
+const ADMITTED_WRITES: Duration = Duration::from_millis(500);
 /// The deletions of pods within this time share one look at their namespace.
 const POD_BATCH: Duration = Duration::from_millis(200);
 /// Kinds of one namespace that are emptied at the same time.
@@ -38,7 +41,7 @@ pub async fn run(ctx: Context) {
     namespaces.on_event(move |e| {
         let n = e.object();
         if !matches!(e, Event::Deleted(_)) && n.metadata.deletion_timestamp.is_some() {
-            q.add(key(&n.metadata));
+            q.add_after(key(&n.metadata), ADMITTED_WRITES);
         }
     });
     // The last pod to go opens the way for the rest.
