@@ -87,7 +87,10 @@ impl Strategy for Namespace {
 
     fn prepare_for_update(&self, c: &Context<'_>, object: &mut Value, old: &Value) {
         match c.subresource {
-            "status" => standard::keep_all_but_status(object, old),
+            "status" => {
+                standard::prepare_for_update(c, object, old);
+                label_with_name(object);
+            }
             // It brings its finalizers and nothing else.
             "finalize" => {
                 let finalizers = items(&object["spec"]["finalizers"]).to_vec();

@@ -73,7 +73,7 @@ pub fn reset_fields(c: &Context<'_>) -> Reset<'static> {
 
 pub fn prepare_for_update(c: &Context<'_>, object: &mut Value, old: &Value) {
     match c.subresource {
-        "status" => keep_all_but_status(object, old),
+        "status" => prepare_for_status_update(c, object, old),
         "" => {
             if has_status(c.resource) {
                 tree::keep(object, old, "status");
@@ -84,8 +84,24 @@ pub fn prepare_for_update(c: &Context<'_>, object: &mut Value, old: &Value) {
     }
 }
 
-/// A status update brings its status, and of metadata the managed fields and what the registry guards by.
-pub fn keep_all_but_status(object: &mut Value, old: &Value) {
+/// Most kinds take metadata with their status: kubelets and network plugins annotate nodes in this way.
+fn prepare_for_status_update(c: &Context<'_>, object: &mut Value, old: &Value) {
+    match reset_fields(c) {
+        Reset::Fields(paths) if paths.iter().all(|path| *path != ["metadata"]) => {
+            tree::keep(object, old, "spec");
+            tree::keep_in(object, old, "metadata", "generation");
+            for path in paths {
+                if let [part, key] = path {
+                    tree::keep_in(object, old, part, key);
+                }
+            }
+        }
+        _ => keep_all_but_status(object, old),
+    }
+}
+
+/// Takes the status, and of metadata the managed fields and what the registry guards by.
+fn keep_all_but_status(object: &mut Value, old: &Value) {
     let Some(new) = object.as_object_mut() else { return };
     let status = new.remove("status");
     let mut metadata = old.get("metadata").cloned().unwrap_or_default();

@@ -47,10 +47,14 @@ async fn told(user: &User, kind: &Kind) -> Vec<(&'static str, Value)> {
     all.push(("applied", owners(&apply(user, &one, "second", &kind.object).await)));
     let mut labelled = kind.object.clone();
     labelled["metadata"]["labels"] = json!({"owners": "test"});
-    all.push((
-        "applied to its status",
-        owners(&apply(user, &format!("{one}/status"), "third", &labelled).await),
-    ));
+    let answer = apply(user, &format!("{one}/status"), "third", &labelled).await;
+    all.push(("applied to its status", owners(&answer)));
+    if answer.code == 200 {
+        all.push((
+            "labelled through its status",
+            answer.json()["metadata"]["labels"].clone(),
+        ));
+    }
     let patch = json!({"metadata": {"labels": {"owners": "test"}, "annotations": {"a": "b"}}});
     let path = format!("{one}?fieldManager=fourth");
     all.push(("patched", owners(&user.patch(&path, "merge", patch).await)));
