@@ -1,7 +1,7 @@
 //! Creates and deletes pods for an owner, and says so in its events.
 use super::expectations::Expectations;
 use super::key;
-use futures::future::join_all;
+use crate::common::bounded::join_bounded;
 use k8s_openapi::api::core::v1::{ObjectReference, Pod, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::api::Object;
@@ -98,11 +98,11 @@ impl PodControl<'_> {
         Ok(())
     }
 
-    /// Deletes `pods` all at once. Returns those that are now gone or terminating, and a failure.
+    /// Deletes `pods`. Returns those that are now gone or terminating, and a failure.
     pub async fn delete(&self, pods: &[Arc<Pod>]) -> (Vec<Arc<Pod>>, Option<Error>) {
         self.expectations
             .expect_deletions(&self.owner_key, pods.iter().map(|p| key(&p.metadata)));
-        let results = join_all(pods.iter().map(|pod| delete_pod(&self.api, pod))).await;
+        let results = join_bounded(pods.iter().map(|pod| delete_pod(&self.api, pod))).await;
         let (mut gone, mut failure) = (Vec::new(), None);
         for (pod, result) in pods.iter().zip(results) {
             if matches!(result, Ok(true)) {
@@ -138,7 +138,7 @@ where
     let (mut done, mut batch) = (0, BATCH_INITIAL.min(count));
     let mut next = 0;
     while batch > 0 {
-        let results = join_all((next..next + batch).map(&f)).await;
+        let results = join_bounded((next..next + batch).map(&f)).await;
         next += batch;
         let mut failed = None;
         for r in results {

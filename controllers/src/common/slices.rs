@@ -1,7 +1,7 @@
 //! EndpointSlices as the controllers that make them see and write them.
 use super::expectations::Expectations;
 use super::{Context, key};
-use futures::future::join_all;
+use crate::common::bounded::join_bounded;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use keelson_client::informer::split_key;
 use keelson_client::{Api, Client, DeleteParams, Event, Result, Store};
@@ -96,8 +96,8 @@ impl Slices {
                 .await
                 .map(|_| ())
         });
-        let mut results = join_all(creations).await;
-        results.extend(join_all(updates).await);
+        let mut results = join_bounded(creations).await;
+        results.extend(join_bounded(updates).await);
         // Deletions come last, so that no address is missing in between.
         let deletions = plan.delete.iter().map(|s| async {
             let r = api
@@ -111,7 +111,7 @@ impl Slices {
                 other => other,
             }
         });
-        results.extend(join_all(deletions).await);
+        results.extend(join_bounded(deletions).await);
         results.into_iter().collect()
     }
 }

@@ -2,9 +2,9 @@
 use super::tally::{self, Tally, condition, is_indexed, is_suspended};
 use super::{Controller, PODS_PER_SYNC_MAX, has_finalizer, pods, track};
 use crate::common::Outcome;
+use crate::common::bounded::join_bounded;
 use crate::common::owned::Look;
 use crate::common::pods::is_ready;
-use futures::future::join_all;
 use k8s_openapi::api::batch::v1::{Job, JobStatus};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
@@ -152,7 +152,7 @@ impl Controller {
         victims: &[Arc<Pod>],
         uncounted: bool,
     ) -> (usize, usize, Option<keelson_client::Error>) {
-        let freed = join_all(victims.iter().map(|p| async move {
+        let freed = join_bounded(victims.iter().map(|p| async move {
             if uncounted && has_finalizer(p) {
                 self.remove_finalizer(p).await?;
             }

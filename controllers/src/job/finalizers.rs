@@ -1,9 +1,9 @@
 //! Takes the finalizers off pods: of those that ended once they are counted, of the others once no Job counts them.
 use super::tally::{self, Tally};
 use super::{Controller, has_finalizer, pods, track};
+use crate::common::bounded::join_bounded;
 use crate::common::owner::{controller_of, owner_key};
 use crate::common::{Error, Outcome};
-use futures::future::join_all;
 use k8s_openapi::api::batch::v1::{Job, JobCondition, JobStatus};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
@@ -80,7 +80,7 @@ impl Controller {
             .entry(k.to_owned())
             .or_default()
             .extend(pods.iter().filter_map(|p| p.metadata.uid.clone()));
-        let results = join_all(pods.iter().map(|p| self.remove_finalizer(p))).await;
+        let results = join_bounded(pods.iter().map(|p| self.remove_finalizer(p))).await;
         let (mut free, mut failure) = (Vec::new(), None);
         for (p, r) in pods.iter().zip(results) {
             match r {
