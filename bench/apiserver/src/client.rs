@@ -11,6 +11,8 @@ use std::time::Duration;
 
 /// How long an answer may take before the server counts as dead.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// The largest frame that every server accepts (RFC 9113, 4.2).
+const FRAME_BYTES: usize = 16 << 10;
 pub const JSON: &str = "application/json";
 pub const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
 pub const MERGE_PATCH: &str = "application/merge-patch+json";
@@ -101,8 +103,9 @@ impl Client {
             self.field(31, "content-type", request.content_type, true);
         }
         let stream = self.connection.headers(&self.block, request.body.is_empty());
-        if !request.body.is_empty() {
-            self.connection.data(stream, [&request.body, &[]], true);
+        let mut frames = request.body.chunks(FRAME_BYTES);
+        while let Some(frame) = frames.next() {
+            self.connection.data(stream, [frame, &[]], frames.len() == 0);
         }
         stream
     }

@@ -105,6 +105,8 @@ impl Side {
             Programs::Ours(_) => {
                 side.name = "ours";
                 side.args.insert(0, "kube-apiserver".into());
+                // A stock controller manager without a rate limit would be refused, and would wait.
+                side.args.push("--max-mutating-requests-inflight=0".into());
                 side.args.push(flag("data-dir", &dir.join("data")));
             }
             Programs::Stock { etcd, .. } => {
