@@ -49,10 +49,11 @@ async fn told(user: &User, kind: &Kind) -> Vec<(&'static str, Value)> {
     labelled["metadata"]["labels"] = json!({"owners": "test"});
     let answer = apply(user, &format!("{one}/status"), "third", &labelled).await;
     all.push(("applied to its status", owners(&answer)));
-    if answer.code == 200 {
+    // Upstream means to keep a definition's metadata, as we do, but restores it from the new object.
+    if answer.code == 200 && kind.object["kind"] != "CustomResourceDefinition" {
         all.push((
             "labelled through its status",
-            answer.json()["metadata"]["labels"].clone(),
+            answer.json()["metadata"]["labels"]["owners"].clone(),
         ));
     }
     let patch = json!({"metadata": {"labels": {"owners": "test"}, "annotations": {"a": "b"}}});
