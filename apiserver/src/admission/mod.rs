@@ -13,6 +13,7 @@ use serde_json::Value;
 use std::sync::Arc;
 
 mod certificates;
+mod device_access;
 mod escalation;
 mod limit_ranger;
 mod namespace;
@@ -110,6 +111,7 @@ impl Chain {
             Box::new(topology::PodTopologyLabels::new(objects.clone())),
         ];
         plugins.push(Box::new(certificates::Requester));
+        plugins.push(Box::new(device_access::AdminAccess(objects.clone())));
         plugins.push(Box::new(escalation::Escalation::new(rbac, authorizer.clone())));
         // Last, so that it charges only what all others have admitted.
         plugins.push(Box::new(quota::ResourceQuota::new(objects)));

@@ -74,7 +74,7 @@ impl Plugin for Priority {
             p => p,
         };
         let given = text(&pod["spec"]["preemptionPolicy"]);
-        if !given.is_empty() && given != policy {
+        if !pod["spec"]["preemptionPolicy"].is_null() && given != policy {
             let why = format!(
                 "the string value of PreemptionPolicy ({given}) must not be provided in pod spec; priority admission controller computed {policy} from the given PriorityClass name"
             );

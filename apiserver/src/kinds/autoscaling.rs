@@ -67,9 +67,6 @@ fn spec(object: &Value, check_group: bool) -> Errors {
     if check_group && !version.text().contains('/') {
         let shown = version.text().into();
         version.invalid_as(&shown, "apiVersion must specify API group", e);
-    } else if version.text().split('/').count() > 2 {
-        let why = format!("unexpected GroupVersion string: {}", version.text());
-        version.invalid(&why, e);
     }
     let metrics = spec.at("metrics");
     metrics.items().for_each(|m| metric(&m, e));
@@ -106,6 +103,10 @@ fn named(field: &Field, why: &str, errors: &mut Errors) {
 }
 
 fn reference(target: &Field, errors: &mut Errors) {
+    let version = target.at("apiVersion");
+    if version.text().split('/').count() > 2 {
+        version.invalid(&format!("unexpected GroupVersion string: {}", version.text()), errors);
+    }
     named(&target.at("kind"), "", errors);
     named(&target.at("name"), "", errors);
 }

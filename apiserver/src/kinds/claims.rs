@@ -48,13 +48,17 @@ pub fn class_name(name: &Field, errors: &mut Errors) {
 
 /// A template within a pod.
 pub fn template(template: &Field, errors: &mut Errors) {
-    let metadata = template.at("metadata");
+    template_metadata(&template.at("metadata"), errors);
+    spec(&template.at("spec"), errors);
+}
+
+/// A template for claims has labels and annotations only.
+pub fn template_metadata(metadata: &Field, errors: &mut Errors) {
     meta::annotations(&metadata.at("annotations"), errors);
     meta::labels(&metadata.at("labels"), errors);
     for (key, _) in metadata.entries().filter(|(key, _)| !OF_TEMPLATES.contains(key)) {
         metadata.at(key).forbidden("cannot be set", errors);
     }
-    spec(&template.at("spec"), errors);
 }
 
 pub fn spec(spec: &Field, errors: &mut Errors) {
@@ -84,6 +88,10 @@ pub fn spec(spec: &Field, errors: &mut Errors) {
 
 fn data_sources(spec: &Field, errors: &mut Errors) {
     let (local, any) = (spec.at("dataSource"), spec.at("dataSourceRef"));
+    let elsewhere = any.at("namespace");
+    if !elsewhere.text().is_empty() {
+        elsewhere.each(names::dns_label(elsewhere.text()), errors);
+    }
     for source in [&local, &any].into_iter().filter(|s| s.is_set()) {
         for key in ["name", "kind"] {
             if source.at(key).text().is_empty() {
@@ -229,7 +237,11 @@ fn changes(object: &Value, old: &Value, errors: &mut Errors) {
         }
         tree::keep(&mut compared, before, "volumeAttributesClassName");
     }
-    if !same(&compared, before) {
+    if !tree::same_typed(
+        internal::type_id("core.v1.PersistentVolumeClaimSpec"),
+        &compared,
+        before,
+    ) {
         let why =
             "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims";
         let shown = |spec: &Value| internal::lines("core.v1.PersistentVolumeClaimSpec", spec);
@@ -285,7 +297,7 @@ fn resource_key(key: &str, list: &Field, errors: &mut Errors) {
     for why in names::qualified_name(key) {
         list.invalid_as(&key.into(), &why, errors);
     }
-    if !key.contains('/') && key != "storage" {
+    if !key.contains('/') && key != "storage" && names::qualified_name(key).is_empty() {
         list.with(&key.into()).not_supported(&["storage"], errors);
     }
 }

@@ -152,20 +152,18 @@ impl Strategy for Namespace {
 pub struct Node;
 
 impl Strategy for Node {
+    fn disabled_fields(&self) -> &'static [&'static str] {
+        &["spec.configSource", "status.config", "status.declaredFeatures"]
+    }
     /// A kubelet registers with its status.
     fn prepare_for_create(&self, _c: &Context<'_>, object: &mut Value) {
         first_range(object);
         tree::remove(object, "metadata", "generation");
-        // Nodes are configured by files: this field has had no effect since 1.22.
-        tree::remove(object, "spec", "configSource");
     }
 
     fn prepare_for_update(&self, c: &Context<'_>, object: &mut Value, old: &Value) {
         standard::prepare_for_update(c, object, old);
         first_range(object);
-        if old["spec"]["configSource"].is_null() {
-            tree::remove(object, "spec", "configSource");
-        }
     }
 
     fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {

@@ -1,9 +1,9 @@
 //! Which strategy a kind has.
 use super::plain::{self, Plain};
 use super::{
-    Strategy, access, api_service, autoscaling, certificates, claims, cluster, config, definitions, event,
-    flow_control, jobs, names::Rule, network, persistent_volumes, pod, policies, quota, resource_claims, service,
-    standard, storage, webhooks, workloads,
+    Strategy, access, api_service, autoscaling, certificates, claims, cluster, config, definitions, devices, event,
+    flow_control, jobs, names::Rule, network, persistent_volumes, pod, policies, quota, service, standard, storage,
+    webhooks, workloads,
 };
 
 const CONDITIONAL: Plain = Plain {
@@ -103,8 +103,10 @@ fn other(group: &str, plural: &str) -> &'static dyn Strategy {
         ("apiregistration.k8s.io", "apiservices") => &api_service::ApiService,
         ("flowcontrol.apiserver.k8s.io", "flowschemas") => &flow_control::FlowSchema,
         ("flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations") => &flow_control::PriorityLevelConfiguration,
-        ("resource.k8s.io", "resourceclaims") => &resource_claims::ResourceClaim,
-        ("resource.k8s.io", "resourceclaimtemplates") => &resource_claims::ResourceClaimTemplate,
+        ("resource.k8s.io", "resourceclaims") => &devices::ResourceClaim,
+        ("resource.k8s.io", "resourceclaimtemplates") => &devices::ResourceClaimTemplate,
+        ("resource.k8s.io", "resourceslices") => &devices::ResourceSlice,
+        ("resource.k8s.io", "deviceclasses") => &devices::DeviceClass,
         _ => &standard::Default,
     }
 }

@@ -8,21 +8,17 @@ use std::borrow::Cow;
 
 const WORDS_LENGTH_MAX: usize = 128;
 const NOTE_LENGTH_MAX: usize = 1024;
-/// Fields of an Event that never change, by their names in the newer group.
-const IMMUTABLE: [&str; 13] = [
-    "regarding",
-    "reason",
-    "note",
-    "deprecatedSource",
-    "deprecatedFirstTimestamp",
-    "deprecatedLastTimestamp",
-    "deprecatedCount",
-    "type",
-    "eventTime",
-    "action",
-    "related",
-    "reportingController",
-    "reportingInstance",
+/// Texts of an Event that never change.
+const IMMUTABLE_TEXTS: [&str; 5] = ["reason", "type", "action", "reportingController", "reportingInstance"];
+/// The other fields that never change: the name in the newer group, and the name in errors.
+const IMMUTABLE: [(&str, &str); 7] = [
+    ("regarding", "involvedObject"),
+    ("note", "message"),
+    ("deprecatedSource", "source"),
+    ("deprecatedFirstTimestamp", "firstTimestamp"),
+    ("deprecatedLastTimestamp", "lastTimestamp"),
+    ("deprecatedCount", "count"),
+    ("eventTime", "eventTime"),
 ];
 
 pub struct Event {
@@ -155,12 +151,17 @@ impl Strategy for Event {
             return errors;
         }
         let (root, e) = (Field::root(object), &mut errors);
-        if !same(root.at("series").value, &old["series"]) {
+        if old["series"].is_null() || !same(root.at("series").value, &old["series"]) {
             series(&root, e);
         }
-        for key in IMMUTABLE {
-            root.at(key).immutable(&old[key], e);
+        for key in IMMUTABLE_TEXTS {
+            root.at(key).immutable_text(&old[key], e);
         }
+        for (key, shown) in IMMUTABLE {
+            root.at(shown).with(&object[key]).immutable(&old[key], e);
+        }
+        root.at("related")
+            .immutable_type("core.v1.ObjectReference", &old["related"], e);
         errors
     }
 

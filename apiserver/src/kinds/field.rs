@@ -157,7 +157,7 @@ impl<'p, 'v> Field<'p, 'v> {
     pub fn immutable_type(&self, kind: &str, old: &Value, errors: &mut Errors) {
         if !self.is_set() {
             self.immutable(old, errors);
-        } else if old.is_null() || !tree::same(self.value, old) {
+        } else if old.is_null() || !tree::same_typed(internal::type_id(kind), self.value, old) {
             self.invalid_type(kind, "field is immutable", errors);
         }
     }
@@ -224,6 +224,24 @@ impl<'p, 'v> Field<'p, 'v> {
         });
     }
 
+    /// A text that is required. Returns whether it is there.
+    pub fn not_empty(&self, errors: &mut Errors) -> bool {
+        if self.text().is_empty() {
+            self.required("", errors);
+        }
+        !self.text().is_empty()
+    }
+    pub fn at_most_bytes(&self, bytes_max: usize, errors: &mut Errors) {
+        if self.text().len() > bytes_max {
+            self.too_long(bytes_max, errors);
+        }
+    }
+    /// One of a few words; an absent text counts as the empty word.
+    pub fn supported(&self, supported: &[&str], errors: &mut Errors) {
+        if !supported.contains(&self.text()) {
+            self.not_supported(supported, errors);
+        }
+    }
     /// Required, and one of a few words.
     pub fn one_of(&self, supported: &[&str], errors: &mut Errors) {
         if self.text().is_empty() {

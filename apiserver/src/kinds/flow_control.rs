@@ -25,9 +25,27 @@ const SUBJECTS: [(&str, &str); 3] = [
     ("Group", "group"),
 ];
 
+fn status(object: &Value) -> Errors {
+    let (mut errors, mut seen) = (Errors::new(), std::collections::HashSet::new());
+    for condition in Field::root(object).at("status").at("conditions").items() {
+        let kind = condition.at("type");
+        kind.not_empty(&mut errors);
+        if !seen.insert(kind.text()) {
+            kind.with(&kind.text().into()).duplicate(&mut errors);
+        }
+    }
+    errors
+}
+
 pub struct FlowSchema;
 
 impl Strategy for FlowSchema {
+    fn validate_update(&self, c: &Context<'_>, object: &Value, _old: &Value) -> Errors {
+        match c.subresource {
+            "" => self.validate(c, object),
+            _ => status(object),
+        }
+    }
     fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
         let mut errors = Errors::new();
         let (root, e) = (Field::root(object), &mut errors);
@@ -166,6 +184,12 @@ fn subject(subject: &Field, errors: &mut Errors) {
 pub struct PriorityLevelConfiguration;
 
 impl Strategy for PriorityLevelConfiguration {
+    fn validate_update(&self, c: &Context<'_>, object: &Value, _old: &Value) -> Errors {
+        match c.subresource {
+            "" => self.validate(c, object),
+            _ => status(object),
+        }
+    }
     fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
         let mut errors = Errors::new();
         let (root, e) = (Field::root(object), &mut errors);

@@ -118,8 +118,13 @@ pub fn lines(kind: &str, value: &Value) -> String {
     out
 }
 
+/// The type of that name, as [`text`] takes it.
+pub fn type_id(kind: &str) -> Option<TypeId> {
+    schema::by_name(&format!("io.k8s.api.{kind}")).or_else(|| schema::by_name(kind))
+}
+
 fn part_of(kind: &str, value: &Value) -> Part {
-    match schema::by_name(&format!("io.k8s.api.{kind}")).or_else(|| schema::by_name(kind)) {
+    match type_id(kind) {
         Some(id) => Part::Fields(message(id, value)),
         None => plain(value),
     }

@@ -208,11 +208,12 @@ fn standard_finalizers(resource: &Kind, list: &Field, errors: &mut Errors) {
         &*resource.group,
         "coordination.k8s.io"
             | "node.k8s.io"
+            | "policy"
             | "apiextensions.k8s.io"
             | "apiregistration.k8s.io"
             | "admissionregistration.k8s.io"
     );
-    if !apart {
+    if !apart && !resource.is("", "events") {
         list.items().for_each(|f| finalizer_name(&f, errors));
     }
 }

@@ -17,10 +17,13 @@ mod catalogue;
 mod certificates;
 mod claims;
 mod cluster;
+mod conditions;
 mod config;
 pub mod custom;
 mod definitions;
+mod devices;
 mod diff;
+mod disabled;
 mod dispatch;
 mod event;
 mod field;
@@ -39,7 +42,6 @@ mod pod;
 mod policies;
 pub mod printers;
 mod quota;
-mod resource_claims;
 mod resource_names;
 mod service;
 mod sources;
@@ -69,6 +71,10 @@ pub struct Context<'a> {
 pub trait Strategy: Send + Sync {
     /// Fills in what no default of a field does, whoever writes; clients own it as they own defaults.
     fn complete(&self, _object: &mut Value) {}
+    /// Dotted paths of fields whose features are disabled. A write loses them, unless the object already has them.
+    fn disabled_fields(&self) -> &'static [&'static str] {
+        &[]
+    }
     /// Drops what a creator may not set (status) and sets what the server decides (`metadata.generation`).
     fn prepare_for_create(&self, c: &Context<'_>, object: &mut Value) {
         standard::prepare_for_create(c, object);
@@ -174,6 +180,20 @@ pub trait Strategy: Send + Sync {
     fn default_orphan(&self) -> bool {
         false
     }
+}
+
+/// Drops what a creator may not set, and sets what the server decides.
+pub fn prepare_for_create(c: &Context<'_>, object: &mut Value) {
+    let s = c.resource.strategy();
+    disabled::drop_fields(object, None, s.disabled_fields());
+    s.prepare_for_create(c, object);
+}
+
+/// Restores what an updater may not change.
+pub fn prepare_for_update(c: &Context<'_>, object: &mut Value, old: &Value) {
+    let s = c.resource.strategy();
+    disabled::drop_fields(object, Some(old), s.disabled_fields());
+    s.prepare_for_update(c, object, old);
 }
 
 /// Every rule for a new object: metadata, then the kind's own.

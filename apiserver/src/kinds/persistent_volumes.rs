@@ -100,6 +100,10 @@ impl Strategy for PersistentVolume {
         let root = Field::root(object);
         spec(&root.at("spec"), &mut errors);
         let metadata = root.at("metadata");
+        let spec = root.at("spec");
+        let iscsi = spec.at("iscsi");
+        let portal = iscsi.at("targetportal").with(&iscsi.value["targetPortal"]);
+        pod::sources::iscsi_interface(&iscsi, metadata.at("name").text(), &portal, &mut errors);
         let annotations = metadata.at("annotations");
         let has_options = annotations.key(MOUNT_OPTIONS).is_set();
         if has_options
@@ -225,9 +229,24 @@ fn source(spec: &Field, errors: &mut Errors) {
                     spec.at("nodeAffinity").required(why, errors);
                 }
             }
+            "gcePersistentDisk" => pod::volumes::persistent(kind, &spec.at("persistentDisk").with(s.value), errors),
             "iscsi" => {
-                pod::sources::initiator(&s.at("iqn"), "", errors);
+                pod::sources::iscsi_names(&s, "", errors);
+                pod::sources::named_secret(&s, errors);
                 pod::volumes::persistent(kind, &s, errors);
+            }
+            "cinder" | "storageos" if s.at("secretRef").is_set() => {
+                pod::volumes::persistent(kind, &s, errors);
+                s.at("secretRef").at("namespace").not_empty(errors);
+            }
+            "glusterfs" if s.at("endpointsNamespace").is_set() => {
+                pod::volumes::persistent(kind, &s, errors);
+                let namespace = s.at("endpointsNamespace");
+                let why = "if the endpointnamespace is set, it must be a valid namespace name";
+                match namespace.text() {
+                    "" => namespace.invalid(why, errors),
+                    name => namespace.each(names::dns_label(name), errors),
+                }
             }
             "azureFile" => {
                 pod::volumes::persistent(kind, &s, errors);

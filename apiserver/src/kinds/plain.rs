@@ -1,7 +1,7 @@
 //! Kinds whose strategy differs from the default only in a few switches and rules.
 use super::field::{Errors, Field};
 use super::workloads::{at_most_100_percent, count_or_percent};
-use super::{Context, Strategy, meta, names, pod, standard, tree, warnings, workloads};
+use super::{Context, Strategy, conditions, meta, names, pod, standard, tree, warnings, workloads};
 use serde_json::Value;
 use std::collections::HashSet;
 
@@ -22,24 +22,9 @@ impl Strategy for Plain {
 
 pub struct Lease;
 
-/// Fields of an election by the servers' versions, a feature that is disabled.
-const OF_COORDINATED_ELECTION: [&str; 2] = ["strategy", "preferredHolder"];
-
 impl Strategy for Lease {
-    fn prepare_for_create(&self, c: &Context<'_>, object: &mut Value) {
-        standard::prepare_for_create(c, object);
-        for key in OF_COORDINATED_ELECTION {
-            tree::remove(object, "spec", key);
-        }
-    }
-    fn prepare_for_update(&self, c: &Context<'_>, object: &mut Value, old: &Value) {
-        standard::prepare_for_update(c, object, old);
-        for key in OF_COORDINATED_ELECTION
-            .iter()
-            .filter(|key| old["spec"][**key].is_null())
-        {
-            tree::remove(object, "spec", key);
-        }
+    fn disabled_fields(&self) -> &'static [&'static str] {
+        &["spec.strategy", "spec.preferredHolder"]
     }
     fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
         let mut errors = Errors::new();
@@ -98,8 +83,7 @@ impl Strategy for PriorityClass {
             let why = format!("maximum allowed value of a user defined priority is {PRIORITY_MAX}");
             value.forbidden(&why, e);
         }
-        root.at("preemptionPolicy")
-            .one_of_if_set(&["PreemptLowerPriority", "Never"], e);
+        pod::spec::preemption_policy(&root.at("preemptionPolicy"), e);
         errors
     }
 
@@ -147,7 +131,10 @@ impl Strategy for PodDisruptionBudget {
             "status" => {
                 let mut errors = Errors::new();
                 let keys = ["disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods"];
-                Field::root(object).at("status").not_negative_fields(&keys, &mut errors);
+                let root = Field::root(object);
+                let status = root.at("status");
+                status.not_negative_fields(&keys, &mut errors);
+                conditions::validate(&status.at("conditions"), &mut errors);
                 errors
             }
             _ => Errors::new(),

@@ -81,7 +81,7 @@ fn scope_selector(spec: &Field, errors: &mut Errors) {
         let at = list.with(r.value);
         let (scope, operator, values) = (at.at("scopeName"), at.at("operator"), at.at("values"));
         if !SCOPES.contains(&scope.text()) {
-            scope.invalid("unsupported scope", errors);
+            scope.invalid_as(&scope.text().into(), "unsupported scope", errors);
         }
         for _ in 0..misapplied(scope.text(), &hard) {
             list.invalid_as(selector.value, "unsupported scope applied to resource", errors);
@@ -89,7 +89,7 @@ fn scope_selector(spec: &Field, errors: &mut Errors) {
         let has_values = matches!(scope.text(), "PriorityClass" | "VolumeAttributesClass");
         if SCOPES.contains(&scope.text()) && !has_values && operator.text() != "Exists" {
             let why = "must be 'Exists' when scope is any of ResourceQuotaScopeTerminating, ResourceQuotaScopeNotTerminating, ResourceQuotaScopeBestEffort, ResourceQuotaScopeNotBestEffort or ResourceQuotaScopeCrossNamespacePodAffinity";
-            operator.invalid(why, errors);
+            operator.invalid_as(&operator.text().into(), why, errors);
         }
         match (operator.text(), values.len()) {
             ("In" | "NotIn", 0) => {
@@ -101,7 +101,7 @@ fn scope_selector(spec: &Field, errors: &mut Errors) {
                 values.invalid(why, errors);
             }
             ("In" | "NotIn" | "Exists" | "DoesNotExist", _) => {}
-            _ => operator.invalid("not a valid selector operator", errors),
+            _ => operator.invalid_as(&operator.text().into(), "not a valid selector operator", errors),
         }
         named.insert(scope.text());
     }

@@ -4,7 +4,9 @@ pub mod custom;
 
 use super::{Context, Kind, Strategy, tree};
 use keelson_machinery::managed::Reset;
+use keelson_machinery::schema;
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// Metadata rules only.
 pub struct Default;
@@ -151,13 +153,25 @@ pub fn set_generation(kind: &Kind, object: &mut Value, old: &Value) {
         .chain(tree::entries(old))
         .map(|(k, _)| k.as_str())
         .filter(|k| !matches!(*k, "metadata" | "status" | "apiVersion" | "kind"))
-        .any(|k| !tree::same(&object[k], &old[k]));
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .any(|k| !same_field(kind, k, &object[k], &old[k]));
     tree::set(
         object,
         "metadata",
         "generation",
         (generation + i64::from(changed)).into(),
     );
+}
+
+fn same_field(kind: &Kind, name: &str, new: &Value, old: &Value) -> bool {
+    let id = kind.type_id().and_then(|id| schema::get(id).field(name)?.message());
+    match (new, old) {
+        (Value::Array(new), Value::Array(old)) => {
+            new.len() == old.len() && new.iter().zip(old).all(|(new, old)| tree::same_typed(id, new, old))
+        }
+        _ => tree::same_typed(id, new, old),
+    }
 }
 
 /// The time in whole seconds, as objects have it.

@@ -61,7 +61,7 @@ impl Strategy for StorageClass {
             policy.one_of_if_set(&["Delete", "Retain"], e);
         }
         root.at("volumeBindingMode")
-            .one_of(&["Immediate", "WaitForFirstConsumer"], e);
+            .supported(&["Immediate", "WaitForFirstConsumer"], e);
         topologies(&root.at("allowedTopologies"), e);
         errors
     }
@@ -300,9 +300,11 @@ impl Strategy for CsiStorageCapacity {
 
     fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
         let (mut errors, root) = (self.validate(c, object), Field::root(object));
-        for key in ["nodeTopology", "storageClassName"] {
-            root.at(key).immutable(&old[key], &mut errors);
-        }
+        let selector = "io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelector";
+        root.at("nodeTopology")
+            .immutable_type(selector, &old["nodeTopology"], &mut errors);
+        root.at("storageClassName")
+            .immutable_text(&old["storageClassName"], &mut errors);
         errors
     }
 

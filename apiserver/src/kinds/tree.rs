@@ -1,5 +1,6 @@
 //! Reading JSON trees without ceremony: absent and mistyped read as empty.
 use keelson_machinery::codec::is_original;
+use keelson_machinery::schema::{self, Shape, TypeId};
 use serde_json::{Map, Value};
 
 pub fn text(v: &Value) -> &str {
@@ -66,6 +67,28 @@ pub fn same(a: &Value, b: &Value) -> bool {
         (Value::Array(x), Value::Array(y)) => x.len() == y.len() && x.iter().zip(y).all(|(a, b)| same(a, b)),
         _ => a == b || (is_empty(a) && is_empty(b)),
     }
+}
+
+/// As [`same`], for values of a known type: an optional structure that is empty differs from one that is absent. An
+/// empty selector, for one, selects everything.
+pub fn same_typed(id: Option<TypeId>, a: &Value, b: &Value) -> bool {
+    same(a, b) && id.is_none_or(|id| keeps_structures(id, a, b) && keeps_structures(id, b, a))
+}
+
+/// Whether `b` has every optional structure that `a` has.
+fn keeps_structures(id: TypeId, a: &Value, b: &Value) -> bool {
+    let mut nested = entries(a).filter(|(_, a)| a.is_object() || a.is_array());
+    nested.all(|(key, a)| {
+        let Some((field, id)) = schema::get(id).field(key).and_then(|f| Some((f, f.message()?))) else {
+            return true;
+        };
+        let b = &b[key];
+        match field.shape {
+            Shape::Single => !(field.pointer && b.is_null()) && keeps_structures(id, a, b),
+            Shape::List => items(a).iter().zip(items(b)).all(|(a, b)| keeps_structures(id, a, b)),
+            Shape::Map => entries(a).all(|(key, a)| keeps_structures(id, a, &b[key])),
+        }
+    })
 }
 
 pub fn is_empty(v: &Value) -> bool {

@@ -84,7 +84,7 @@ impl Registry {
         let r = &*ask.resource;
         let context = ask.context();
         // Only now: a Job's selector is made of its uid and its name.
-        r.strategy().prepare_for_create(&context, &mut object);
+        kinds::prepare_for_create(&context, &mut object);
         let reservation = kinds::begin(&self.allocators, &context, &mut object, None)?;
         let errors = kinds::validate_create(&context, &object);
         if !errors.is_empty() {

@@ -90,7 +90,7 @@ impl Registry {
         self.mutate(ask, Operation::Update, &mut new, Some(old)).await?;
         owners::after_admission(ask, entries, &mut new);
         kinds::default(r, &mut new);
-        r.strategy().prepare_for_update(&ask.context(), &mut new, old);
+        kinds::prepare_for_update(&ask.context(), &mut new, old);
         let context = ask.context();
         let reservation = kinds::begin(&self.allocators, &context, &mut new, Some(old))?;
         let errors = kinds::validate_update(&context, &new, old);

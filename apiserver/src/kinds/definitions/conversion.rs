@@ -17,7 +17,10 @@ pub fn validate(conversion: &Field, asked: &Asked, errors: &mut Errors) {
         .with(&webhook["conversionReviewVersions"]);
     if strategy.text() != "Webhook" {
         let why = "should not be set when strategy is not set to Webhook";
-        for field in [&client, &versions].into_iter().filter(|f| !tree::is_empty(f.value)) {
+        for field in [&client, &versions]
+            .into_iter()
+            .filter(|f| f.value.is_object() || !tree::is_empty(f.value))
+        {
             field.forbidden(why, errors);
         }
         return;

@@ -126,9 +126,17 @@ fn immutable(spec: &Field, old: &Value, errors: &mut Errors) {
         }
         if let Some(pod) = compared.get_mut("spec") {
             tree::keep_in(pod, &before["template"]["spec"], "affinity", "nodeAffinity");
+            // Node affinity may be all that came or went.
+            if tree::is_empty(&pod["affinity"]) && tree::is_empty(&before["template"]["spec"]["affinity"]) {
+                tree::keep(pod, &before["template"]["spec"], "affinity");
+            }
         }
     }
-    if !tree::same(&compared, &before["template"]) {
+    if !tree::same_typed(
+        crate::kinds::internal::type_id("core.v1.PodTemplateSpec"),
+        &compared,
+        &before["template"],
+    ) {
         template.invalid_type("core.v1.PodTemplateSpec", "field is immutable", errors);
     }
     for key in ["completionMode", "backoffLimitPerIndex", "managedBy"] {

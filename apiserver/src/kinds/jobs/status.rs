@@ -173,7 +173,7 @@ fn counts(status: &Field, s: &Status, errors: &mut Errors) {
             pods.invalid("must be empty for finished job", errors);
         }
     }
-    if number("ready") > number("active") && s.changed(&[], &["ready", "active"]) {
+    if status.at("ready").is_set() && number("ready") > number("active") && s.changed(&[], &["ready", "active"]) {
         status
             .at("ready")
             .invalid("cannot set more ready pods than active", errors);
@@ -208,7 +208,9 @@ fn lists(status: &Field, s: &Status, errors: &mut Errors) {
     for (field, key) in [(&completed, "completedIndexes"), (&failed, "failedIndexes")] {
         match indexes::parse(text(field.value), completions) {
             Ok(list) => intervals.push(list),
-            Err(why) if s.changed(&[], &[key]) => {
+            Err(why)
+                if s.changed(&[], &[key]) && (key != "failedIndexes" || !spec["backoffLimitPerIndex"].is_null()) =>
+            {
                 field.invalid(&format!("error parsing {key}: {why}"), errors);
             }
             Err(_) => {}

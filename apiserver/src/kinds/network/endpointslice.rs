@@ -98,7 +98,7 @@ fn of_slice(object: &Value) -> Errors {
         if !seen.insert(name.text()) {
             name.with(&name.text().into()).duplicate(e);
         }
-        port.at("protocol").one_of(&["SCTP", "TCP", "UDP"], e);
+        port.at("protocol").supported(&["SCTP", "TCP", "UDP"], e);
         if app.is_set() {
             app.each(names::qualified_name(app.text()), e);
         }

@@ -111,7 +111,7 @@ fn path(p: &Field, errors: &mut Errors) {
     let text = path.text();
     let mut refuse = |why: &str| path.invalid_as(&text.into(), why, errors);
     match kind.text() {
-        "" => return kind.required("pathType must be specified", errors),
+        "" if !kind.is_set() => return kind.required("pathType must be specified", errors),
         "Exact" | "Prefix" => {
             if !text.starts_with('/') {
                 refuse("must be an absolute path");
@@ -201,7 +201,7 @@ impl Strategy for IngressClass {
             ("Namespace", true) => namespace.each(names::dns_label(namespace.text()), e),
             ("Cluster", true) => namespace.forbidden("`parameters.scope` is set to 'Cluster'", e),
             ("Cluster", false) => {}
-            _ => scope.one_of(&["Cluster", "Namespace"], e),
+            _ => scope.supported(&["Cluster", "Namespace"], e),
         }
         errors
     }

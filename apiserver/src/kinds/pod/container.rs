@@ -94,7 +94,7 @@ pub fn ephemeral(spec: &Field, pod: &Pod, errors: &mut Errors) {
             "startupProbe",
             "lifecycle",
         ] {
-            if !tree::is_empty(c.at(key).value) {
+            if !tree::is_empty(c.at(key).value) || (key == "lifecycle" && c.at(key).is_set()) {
                 c.at(key).forbidden(why, errors);
             }
         }
@@ -207,7 +207,7 @@ fn restart_rules(c: &Field, initial: bool, errors: &mut Errors) {
         policy.one_of_if_set(&RESTART_POLICIES, errors);
     } else if rules.len() > 0 {
         let why = "must specify restartPolicy when restart rules are used";
-        return policy.required(why, errors);
+        policy.required(why, errors);
     }
     if initial && policy.text() == "Always" && rules.len() > 0 {
         let why = "restartPolicyRules are not allowed for init containers with restart policy Always";

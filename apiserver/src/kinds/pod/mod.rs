@@ -4,7 +4,7 @@ use super::{Context, Strategy, ip, names, standard, tree};
 use serde_json::Value;
 use tree::{items, text};
 
-mod affinity;
+pub(super) mod affinity;
 mod annotations;
 mod container;
 mod env;
@@ -58,6 +58,17 @@ fn validate(object: &Value) -> Errors {
 }
 
 impl Strategy for Pod {
+    /// Those of the spec, which templates have too, are in [`prepare`].
+    fn disabled_fields(&self) -> &'static [&'static str] {
+        &[
+            "status.allocatedResources",
+            "status.extendedResourceClaimStatus",
+            "status.resources",
+            "status.containerStatuses.*.allocatedResourcesStatus",
+            "status.ephemeralContainerStatuses.*.allocatedResourcesStatus",
+            "status.initContainerStatuses.*.allocatedResourcesStatus",
+        ]
+    }
     fn returns_deleted(&self) -> bool {
         true
     }

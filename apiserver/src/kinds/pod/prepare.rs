@@ -1,18 +1,19 @@
 //! What the server itself writes into new pods (upstream: podStrategy.PrepareForCreate, DropDisabledPodFields).
+use super::super::disabled;
 use super::super::tree::{self, items, text};
 use super::annotations::APP_ARMOR;
 use super::names;
 use keelson_pods::Qos;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 /// Fields of pods' specs that belong to features which this version ships disabled; `*` is every item of a list.
-const DISABLED: [&[&str]; 6] = [
-    &["workloadRef"],
-    &["containers", "*", "lifecycle", "stopSignal"],
-    &["initContainers", "*", "lifecycle", "stopSignal"],
-    &["ephemeralContainers", "*", "lifecycle", "stopSignal"],
-    &["volumes", "*", "projected", "sources", "*", "clusterTrustBundle"],
-    &["volumes", "*", "projected", "sources", "*", "podCertificate"],
+const DISABLED: [&str; 6] = [
+    "workloadRef",
+    "containers.*.lifecycle.stopSignal",
+    "initContainers.*.lifecycle.stopSignal",
+    "ephemeralContainers.*.lifecycle.stopSignal",
+    "volumes.*.projected.sources.*.clusterTrustBundle",
+    "volumes.*.projected.sources.*.podCertificate",
 ];
 
 pub fn create(object: &mut Value) {
@@ -67,44 +68,7 @@ pub fn drop_disabled(object: &mut Value, old: Option<&Value>, at: &[&str]) {
     }
     let Some(spec) = spec else { return };
     one_account(spec, before);
-    for path in DISABLED {
-        if has(spec, path) && !before.is_some_and(|old| has(old, path)) {
-            remove(spec, path);
-        }
-    }
-}
-
-fn has(v: &Value, path: &[&str]) -> bool {
-    match path.split_first() {
-        None => !v.is_null(),
-        Some((&"*", rest)) => items(v).iter().any(|item| has(item, rest)),
-        Some((key, rest)) => has(&v[*key], rest),
-    }
-}
-
-fn remove(v: &mut Value, path: &[&str]) {
-    match path {
-        [] => {}
-        ["*", rest @ ..] => {
-            for item in v.as_array_mut().into_iter().flatten() {
-                remove(item, rest);
-            }
-        }
-        [key] => {
-            if let Some(o) = v.as_object_mut() {
-                o.remove(*key);
-            }
-        }
-        [key, rest @ ..] => {
-            if let Some(inner) = v.get_mut(*key) {
-                remove(inner, rest);
-                // A lifecycle that says nothing more is none.
-                if *key == "lifecycle" && inner.as_object().is_some_and(Map::is_empty) {
-                    remove(v, &[key]);
-                }
-            }
-        }
-    }
+    disabled::drop_fields(spec, before, &DISABLED);
 }
 
 /// Schedulers read only selectors: what `matchLabelKeys` and `mismatchLabelKeys` name is added to them.

@@ -4,13 +4,32 @@ use super::super::field::{Errors, Field};
 use super::super::names;
 use std::net::Ipv6Addr;
 
+const INTERFACE_LENGTH_MAX: usize = 64;
 const TENANT_LENGTH_MAX: usize = 64;
 const HOST_AND_PORT: &str = "must be a host:port pair or multiple pairs separated by commas";
 
-/// `forms` is what is said of a name in none of the forms.
-pub fn initiator(name: &Field, forms: &str, errors: &mut Errors) {
+/// The names of an iSCSI source. `forms` is what is said of a name in none of the forms.
+pub fn iscsi_names(s: &Field, forms: &str, errors: &mut Errors) {
+    let (target, own) = (s.at("iqn"), s.at("initiatorname").with(&s.value["initiatorName"]));
+    if !target.text().is_empty() {
+        initiator(&target, forms, errors);
+    }
+    if own.is_set() {
+        initiator(&own, forms, errors);
+    }
+}
+
+/// With an initiator's name, the volume's name and the portal together name an interface. `blamed` gets the error.
+pub fn iscsi_interface(s: &Field, volume: &str, blamed: &Field, errors: &mut Errors) {
+    if s.at("initiatorName").is_set() && volume.len() + 1 + s.at("targetPortal").text().len() > INTERFACE_LENGTH_MAX {
+        let why = "Total length of <volume name>:<iscsi.targetPortal> must be under 64 characters if iscsi.initiatorName is specified.";
+        blamed.invalid(why, errors);
+    }
+}
+
+fn initiator(name: &Field, forms: &str, errors: &mut Errors) {
     let has_form = ["iqn", "eui", "naa"].iter().any(|form| name.text().starts_with(form));
-    if !name.text().is_empty() && !is_initiator(name.text()) {
+    if !is_initiator(name.text()) {
         let forms = if has_form { "" } else { forms };
         name.invalid(&format!("must be valid format{forms}"), errors);
     }

@@ -75,8 +75,7 @@ pub fn validate(spec: &Field, owner: Owner, errors: &mut Errors) {
         let name = spec.at("runtimeClassName");
         name.each(names::dns_subdomain(name.text()), errors);
     }
-    spec.at("preemptionPolicy")
-        .one_of_if_set(&["PreemptLowerPriority", "Never"], errors);
+    preemption_policy(&spec.at("preemptionPolicy"), errors);
     overhead(&spec.at("overhead"), errors);
     security::of_system(spec, &all, errors);
     env::file_volumes(&all, &spec.at("volumes"), errors);
@@ -257,6 +256,12 @@ fn scheduling_gates(list: &Field, errors: &mut Errors) {
         if !seen.insert(name.text()) {
             errors.push(FieldError::duplicate(gate.to_string(), name.value));
         }
+    }
+}
+
+pub fn preemption_policy(policy: &Field, errors: &mut Errors) {
+    if policy.is_set() {
+        policy.one_of(&["PreemptLowerPriority", "Never"], errors);
     }
 }
 

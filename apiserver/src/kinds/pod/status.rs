@@ -3,7 +3,7 @@ use super::super::field::{Errors, Field};
 use super::super::tree::{self, items, text};
 use super::super::{ip, meta, names};
 use super::annotations;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::{HashMap, HashSet, VecDeque};
 
 /// Conditions that the system sets; others have qualified names.
@@ -18,6 +18,18 @@ pub fn prepare(object: &mut Value, old: &Value) {
         tree::keep_in(object, old, "status", "qosClass");
     }
     keep_observed_generations(object, old);
+    first_address(object);
+}
+
+/// `podIP` is the first of `podIPs`. Where they disagree it wins, as older writers know only that field.
+fn first_address(object: &mut Value) {
+    let status = &object["status"];
+    let (single, first) = (status["podIP"].clone(), status["podIPs"][0]["ip"].clone());
+    if text(&single).is_empty() && !first.is_null() {
+        tree::set(object, "status", "podIP", first);
+    } else if text(&single) != text(&first) {
+        tree::set(object, "status", "podIPs", json!([{"ip": single}]));
+    }
 }
 
 /// Writers that know no observed generations do not remove them.
@@ -56,6 +68,7 @@ pub fn validate(object: &Value, old: &Value) -> Errors {
         "ephemeralContainerStatuses",
     ] {
         transitions(&status.at(list), list, old, e);
+        status.at(list).items().for_each(|c| user(&c.at("user").at("linux"), e));
     }
     claims(&status.at("resourceClaimStatuses"), &old["spec"]["resourceClaims"], e);
     addresses(&status.at("podIPs"), e);
@@ -67,6 +80,13 @@ pub fn validate(object: &Value, old: &Value) -> Errors {
     }
     addresses(&hosts, e);
     errors
+}
+
+fn user(user: &Field, errors: &mut Errors) {
+    let groups = user.at("supplementalGroups");
+    for id in [user.at("uid"), user.at("gid")].into_iter().chain(groups.items()) {
+        id.within(0, i32::MAX.into(), errors);
+    }
 }
 
 fn observed_generation(of: &Field, errors: &mut Errors) {

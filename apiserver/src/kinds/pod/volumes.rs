@@ -2,7 +2,9 @@
 use super::super::field::{Errors, Field};
 use super::super::{claims, names};
 use super::projected;
-use super::sources::{azure_disk, fibre_channel, flex_options, flocker, initiator, named_secret, quobyte, storage_os};
+use super::sources::{
+    azure_disk, fibre_channel, flex_options, flocker, iscsi_interface, iscsi_names, named_secret, quobyte, storage_os,
+};
 use keelson_machinery::quantity::Quantity;
 use serde_json::Value;
 use std::collections::{HashMap, HashSet};
@@ -145,8 +147,11 @@ fn source(volume: &Field, owner: Owner, errors: &mut Errors) {
             "csi" => {
                 names::csi_driver(&s.at("driver"), errors);
                 let secret = s.at("nodePublishSecretRef");
-                if secret.is_set() && secret.at("name").text().is_empty() {
-                    secret.at("name").required("", errors);
+                let name = secret.at("name");
+                if secret.is_set() && name.not_empty(errors) {
+                    s.at("name")
+                        .with(name.value)
+                        .each(names::dns_subdomain(name.text()), errors);
                 }
             }
             "ephemeral" => ephemeral(&s, volume, owner, errors),
@@ -156,10 +161,11 @@ fn source(volume: &Field, owner: Owner, errors: &mut Errors) {
                 }
                 s.at("pullPolicy").one_of(&["Always", "IfNotPresent", "Never"], errors);
             }
-            // Upstream calls it so in pods, and by its name in volumes.
+            // Upstream's errors use this name.
             "gcePersistentDisk" => persistent(kind, &volume.at("persistentDisk").with(s.value), errors),
             "iscsi" => {
-                initiator(&s.at("iqn"), " starting with iqn, eui, or naa", errors);
+                iscsi_interface(&s, volume.at("name").text(), &volume.at("name"), errors);
+                iscsi_names(&s, " starting with iqn, eui, or naa", errors);
                 persistent(kind, &s, errors);
             }
             _ => persistent(kind, &s, errors),

@@ -251,7 +251,7 @@ fn overlaps(volume: &Field, found: &mut Vec<String>) {
     }
     let mut all = Vec::new();
     for source in volume.at("projected").at("sources").items() {
-        if super::tree::is_empty(source.value) {
+        if source.len() == 0 {
             found.push(format!("volume {name:?} (Projected) has no sources provided"));
         }
         for (kind, shown) in [("configMap", "ConfigMap"), ("secret", "Secret")] {

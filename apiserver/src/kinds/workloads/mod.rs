@@ -109,9 +109,10 @@ pub(super) fn at_most_100_percent(field: &Field, errors: &mut Errors) {
 fn parts_of(status: &Field, whole: &str, shown: &str, parts: &[&str], errors: &mut Errors) {
     let total = status.at(whole).int().unwrap_or(0);
     for part in parts {
-        if status.at(part).int().unwrap_or(0) > total {
+        let count = status.at(part).int().unwrap_or(0);
+        if count > total {
             let why = format!("cannot be greater than {shown}");
-            status.at(part).invalid(&why, errors);
+            status.at(part).invalid_as(&count.into(), &why, errors);
         }
     }
 }
@@ -119,7 +120,10 @@ fn parts_of(status: &Field, whole: &str, shown: &str, parts: &[&str], errors: &m
 fn collisions(status: &Field, old: &Value, errors: &mut Errors) {
     let count = status.at("collisionCount");
     let now = count.int().unwrap_or(0);
-    if now < old["status"]["collisionCount"].as_i64().unwrap_or(0) {
+    if old["status"]["collisionCount"]
+        .as_i64()
+        .is_some_and(|before| now < before)
+    {
         count.invalid_as(&now.into(), "cannot be decremented", errors);
     }
 }

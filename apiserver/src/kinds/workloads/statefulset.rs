@@ -91,7 +91,11 @@ impl Strategy for StatefulSet {
         for key in MUTABLE {
             tree::keep(&mut compared, &old["spec"], key);
         }
-        if !tree::same(&compared, &old["spec"]) {
+        if !tree::same_typed(
+            crate::kinds::internal::type_id("apps.v1.StatefulSetSpec"),
+            &compared,
+            &old["spec"],
+        ) {
             let why = "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden";
             spec.forbidden(why, e);
         }

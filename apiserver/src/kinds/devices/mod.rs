@@ -1,0 +1,116 @@
+//! The kinds of dynamic resource allocation, and the rules that they share (upstream: pkg/apis/resource/validation).
+mod allocation;
+mod claim;
+mod class;
+mod slice;
+
+pub use claim::{ResourceClaim, ResourceClaimTemplate};
+pub use class::DeviceClass;
+pub use slice::ResourceSlice;
+
+use super::field::{Errors, Field};
+use super::names;
+use serde_json::Value;
+use std::collections::HashSet;
+
+/// Of requests, selectors, constraints, configurations and allocated devices.
+const ITEMS_MAX: usize = 32;
+/// Of an expression, and of a driver's own JSON.
+const TEXT_BYTES_MAX: usize = 10 * 1024;
+const IDENTIFIER_BYTES_MAX: usize = 32;
+const BAD_IDENTIFIER: &str = "a valid C identifier must start with alphabetic character or '_', followed by a string \
+    of alphanumeric characters or '_' (e.g. 'my_name',  or 'MY_NAME',  or 'MyName', regex used for validation is \
+    '[A-Za-z_][A-Za-z0-9_]*')";
+
+type Check<'a> = &'a dyn Fn(&Field, &mut Errors);
+
+/// Checks every item. A list that is too long gets one error, and its items cost nothing.
+fn list(list: &Field, count_max: usize, errors: &mut Errors, check: Check) {
+    if list.len() > count_max {
+        return list.too_many(count_max, errors);
+    }
+    list.items().for_each(|item| check(&item, errors));
+}
+
+/// As [`list`], for items that are unique by their field `key`, or by themselves where `key` is empty.
+fn set(set: &Field, key: &str, count_max: usize, errors: &mut Errors, check: Check) {
+    list(set, count_max, errors, check);
+    let mut seen = HashSet::new();
+    for item in set.items().filter(|_| set.len() <= count_max) {
+        let id = if key.is_empty() {
+            item.text()
+        } else {
+            item.at(key).text()
+        };
+        if !seen.insert(id) {
+            item.with(&id.into()).duplicate(errors);
+        }
+    }
+}
+
+fn label(name: &Field, errors: &mut Errors) {
+    name.each(names::dns_label(name.text()), errors);
+}
+
+fn pool_name(name: &Field, errors: &mut Errors) {
+    if name.not_empty(errors) {
+        name.at_most_bytes(names::DNS_SUBDOMAIN_LENGTH_MAX, errors);
+        for part in name.text().split('/') {
+            name.with(&part.into()).each(names::dns_subdomain(part), errors);
+        }
+    }
+}
+
+fn selectors(selectors: &Field, errors: &mut Errors) {
+    list(selectors, ITEMS_MAX, errors, &|selector, errors| {
+        let cel = selector.at("cel");
+        let expression = cel.at("expression");
+        if !cel.is_set() {
+            cel.required("", errors);
+        } else if expression.text().len() > TEXT_BYTES_MAX {
+            expression.too_long(TEXT_BYTES_MAX, errors);
+        } // COMPILE
+    });
+}
+
+fn configuration(config: &Field, errors: &mut Errors) {
+    let opaque = config.at("opaque");
+    if !opaque.is_set() {
+        return opaque.required("", errors);
+    }
+    names::csi_driver(&opaque.at("driver"), errors);
+    json_object(&opaque.at("parameters"), errors);
+}
+
+fn json_object(field: &Field, errors: &mut Errors) {
+    match field.value {
+        Value::Null => field.required("", errors),
+        value if value.to_string().len() > TEXT_BYTES_MAX => field.too_long(TEXT_BYTES_MAX, errors),
+        Value::Object(_) => {}
+        _ => field.invalid_as(&"<value omitted>".into(), "must be a valid JSON object", errors),
+    }
+}
+
+/// The name of an attribute or a capacity: an identifier, with or without a domain.
+fn qualified_name(name: &str, field: &Field, errors: &mut Errors) {
+    let id = match name.split_once('/') {
+        None => name,
+        Some((_, rest)) if rest.contains('/') => return,
+        Some((domain, id)) => {
+            match domain {
+                "" => field.invalid_as(&"".into(), "the domain must not be empty", errors),
+                _ => names::csi_driver(&field.with(&domain.into()), errors),
+            }
+            if id.is_empty() {
+                return field.invalid_as(&"".into(), "the name must not be empty", errors);
+            }
+            id
+        }
+    };
+    if id.len() > IDENTIFIER_BYTES_MAX {
+        field.too_long(IDENTIFIER_BYTES_MAX, errors);
+    }
+    if !id.starts_with(|c: char| !c.is_ascii_digit()) || !id.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
+        field.invalid_as(&id.into(), BAD_IDENTIFIER, errors);
+    }
+}
