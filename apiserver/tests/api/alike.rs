@@ -1,5 +1,5 @@
 //! What is refused and what is warned of: the stock kube-apiserver is asked the same, and its words count.
-use super::harness::{Answer, Cluster, User, warnings};
+use super::harness::{Answer, Cluster, User, WAIT_MAX, warnings};
 use super::peer::Peer;
 use super::*;
 use futures::future::join_all;
@@ -8,6 +8,7 @@ use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::LazyLock;
+use std::time::{Duration, Instant};
 
 /// Requests under way at once.
 const AT_ONCE: usize = 16;
@@ -34,9 +35,9 @@ pub struct Kind {
 
 /// Values by JSON pointer; null removes, and one past the end of a list appends. Under `why` stands the reason where
 /// our answer is another one.
-type Change = BTreeMap<String, Value>;
+pub type Change = BTreeMap<String, Value>;
 
-fn set(object: &mut Value, pointer: &str, value: &Value) {
+pub fn set(object: &mut Value, pointer: &str, value: &Value) {
     let (parent, last) = pointer.rsplit_once('/').unwrap();
     let last = last.replace("~1", "/").replace("~0", "~");
     let mut at = object;
@@ -67,7 +68,7 @@ static RANDOM: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// Without what differs from run to run; `name` is the object's own, which the server may have made.
-fn steady(text: &str, name: &str) -> String {
+pub fn steady(text: &str, name: &str) -> String {
     let text = match name {
         "" => text.to_owned(),
         name => text.replace(name, "NAME"),
@@ -104,13 +105,26 @@ pub(super) fn told(answer: &Answer) -> Vec<String> {
     all
 }
 
-struct Pair {
+/// Our server and the stock one.
+pub struct Pair {
     ours: User,
-    peer: User,
+    pub peer: User,
 }
 
 impl Pair {
-    async fn post(&self, path: &str, object: &Value) -> [Answer; 2] {
+    pub async fn new(ours: &Cluster, peer: &Peer) -> Pair {
+        let account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}});
+        peer.admin
+            .post("/api/v1/namespaces/default/serviceaccounts", account)
+            .await
+            .ok();
+        Pair {
+            ours: ours.admin(),
+            peer: peer.admin.clone(),
+        }
+    }
+
+    pub async fn post(&self, path: &str, object: &Value) -> [Answer; 2] {
         let (ours, peer) = (
             self.ours.post(path, object.clone()),
             self.peer.post(path, object.clone()),
@@ -119,15 +133,35 @@ impl Pair {
     }
 
     /// Both must take it.
-    async fn make(&self, path: &str, object: &Value) {
+    pub async fn make(&self, path: &str, object: &Value) {
         for (who, answer) in ["ours", "kube-apiserver"].iter().zip(self.post(path, object).await) {
             let text = String::from_utf8_lossy(&answer.body);
             assert!(answer.code < 300, "{who} refuses what is to be valid: {object}\n{text}");
         }
     }
 
+    /// Some fields of a definition become immutable only when it is established.
+    pub async fn wait_until_established(&self, kind: &Kind) {
+        if kind.object["kind"] != "CustomResourceDefinition" {
+            return;
+        }
+        let path = format!("{}/{}", kind.path, kind.object["metadata"]["name"].as_str().unwrap());
+        let deadline = Instant::now() + WAIT_MAX;
+        for user in [&self.ours, &self.peer] {
+            loop {
+                let definition = user.get(&path).await.ok();
+                let mut conditions = definition["status"]["conditions"].as_array().into_iter().flatten();
+                if conditions.any(|c| c["type"] == "Established" && c["status"] == "True") {
+                    break;
+                }
+                assert!(Instant::now() < deadline, "{path} is not established");
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        }
+    }
+
     /// Each server's own object, changed alike: what it filled in must not count as a change.
-    async fn change(&self, path: &str, change: &Change) -> [Answer; 2] {
+    pub async fn change(&self, path: &str, change: &Change) -> [Answer; 2] {
         let put = async |user: &User| {
             for _ in 0..TRIES_MAX {
                 let mut object = user.get(path).await.ok();
@@ -174,19 +208,24 @@ impl Outcome {
             (true, true) => self
                 .wrong
                 .push(format!("{what} {change_text}\n  is no different any more")),
-            (false, false) => {
-                let only = |a: &[String], b: &[String]| {
-                    let lines = a.iter().filter(|line| !b.contains(line));
-                    lines.map(|line| format!("\n    {line}")).collect::<String>()
-                };
-                self.wrong.push(format!(
-                    "{what} {change_text}\n  only ours:{}\n  only kube-apiserver:{}",
-                    only(&ours, &peer),
-                    only(&peer, &ours)
-                ));
-            }
+            (false, false) => self
+                .wrong
+                .push(format!("{what} {change_text}\n{}", difference(&ours, &peer))),
         }
     }
+}
+
+/// The lines that only one of the servers answered.
+pub fn difference(ours: &[String], peer: &[String]) -> String {
+    let only = |a: &[String], b: &[String]| {
+        let lines = a.iter().filter(|line| !b.contains(line));
+        lines.map(|line| format!("\n    {line}")).collect::<String>()
+    };
+    format!(
+        "  only ours:{}\n  only kube-apiserver:{}",
+        only(ours, peer),
+        only(peer, ours)
+    )
 }
 
 pub fn kinds() -> Vec<Kind> {
@@ -204,15 +243,7 @@ pub fn kinds() -> Vec<Kind> {
 async fn objects_are_refused_and_warned_of_as_upstream_does() {
     let c = Cluster::start().await;
     let peer = Peer::start(&c).await;
-    let pair = Pair {
-        ours: c.admin(),
-        peer: peer.admin.clone(),
-    };
-    let account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}});
-    pair.peer
-        .post("/api/v1/namespaces/default/serviceaccounts", account)
-        .await
-        .ok();
+    let pair = Pair::new(&c, &peer).await;
     let mut outcome = Outcome::default();
     for kind in kinds() {
         let what = kind.object["kind"].as_str().unwrap();
@@ -240,6 +271,7 @@ async fn objects_are_refused_and_warned_of_as_upstream_does() {
             continue;
         }
         pair.make(&kind.path, &kind.object).await;
+        pair.wait_until_established(&kind).await;
         let path = format!("{}/{}", kind.path, kind.object["metadata"]["name"].as_str().unwrap());
         for changes in kind.update.chunks(AT_ONCE) {
             let answers = join_all(changes.iter().map(|change| pair.change(&path, change))).await;

@@ -12,6 +12,7 @@ mod definitions;
 mod evictions;
 mod extension;
 mod forms;
+mod generated;
 mod harness;
 mod kubectl;
 mod lifecycle;

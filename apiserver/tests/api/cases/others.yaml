@@ -116,6 +116,37 @@
   - {/spec/devices/requests/0/exactly/allocationMode: What}
   - {/spec/devices/requests/0/exactly/count: -1}
   - {/spec/devices/requests/1: {name: a, exactly: {deviceClassName: b}}}
+- path: /apis/resource.k8s.io/v1/namespaces/default/resourceclaimtemplates
+  object:
+    apiVersion: resource.k8s.io/v1
+    kind: ResourceClaimTemplate
+    metadata: {name: rct}
+    spec: {spec: {devices: {requests: [{name: a, firstAvailable: [{name: b, deviceClassName: c}]}]}}}
+  create:
+  - {/spec/spec/devices/constraints: [{requests: [a/b, a/c, a/b/c], matchAttribute: example.com/size}]}
+  - {/spec/spec/devices/requests/1: {name: b, exactly: {deviceClassName: c, adminAccess: true}}}
+- path: /apis/resource.k8s.io/v1/deviceclasses
+  object:
+    apiVersion: resource.k8s.io/v1
+    kind: DeviceClass
+    metadata: {name: dc}
+    spec: {selectors: [{cel: {expression: 'device.driver == "example.com"'}}]}
+  create:
+  - {/spec/selectors/0/cel/expression: device.driver}
+  - {/spec/selectors/0/cel/expression: device.colour == 1}
+- path: /apis/resource.k8s.io/v1/resourceslices
+  object:
+    apiVersion: resource.k8s.io/v1
+    kind: ResourceSlice
+    metadata: {name: rsl}
+    spec:
+      driver: example.com
+      nodeName: a
+      pool: {name: a/b, generation: 1, resourceSliceCount: 1}
+      devices: [{name: a, attributes: {release: {version: 1.2.3-rc.1+b}}, capacity: {memory: {value: 1Gi}}}]
+  create:
+  - {/spec/driver: Example.com}
+  - {/spec/devices/0/attributes/release/version: 1.02.3}
 - path: /api/v1/namespaces/default/events
   object:
     apiVersion: v1

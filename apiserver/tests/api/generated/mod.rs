@@ -1,0 +1,143 @@
+//! Generated objects of every kind go to the stock kube-apiserver and to ours: as creations, updates and updates of
+//! the status. Codes, causes and warnings must be equal, and so must the changed part of an accepted object.
+//!
+//! A fixed sample runs by default. `KEELSON_GENERATED=REGEX` runs every case whose title matches; `.` runs all.
+mod changes;
+
+use super::alike::{self, Kind, Pair};
+use super::harness::{Answer, Cluster, User};
+use super::peer::Peer;
+use changes::{Change, Generator};
+use futures::{StreamExt, stream};
+use regex::Regex;
+use serde_json::Value;
+use std::collections::HashSet;
+use std::sync::LazyLock;
+
+/// One case in so many runs by default. A prime, so that no value of a field is always left out.
+const SAMPLE: usize = 11;
+const SAMPLE_MIN: usize = 2000;
+const AT_ONCE: usize = 8;
+
+/// Allocated addresses, and the structures of Go that a message shows. Hand-written cases compare the common ones.
+static STRUCTURE: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"(?s)value: ([\[{].*[\]}]|null)(:| \()|10\.96\.\d+\.\d+|\n@@.*").unwrap());
+/// Parts of accepted objects that each server chooses for itself.
+static CHOSEN: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"/(managedFields|creationTimestamp|resourceVersion|clusterIPs?|nodePort|healthCheckNodePort|lastTransitionTime|lastUpdateTime)\b").unwrap()
+});
+
+fn leaves(pointer: &str, value: &Value, out: &mut Vec<String>) {
+    match value {
+        _ if CHOSEN.is_match(pointer) => {}
+        Value::Null => {}
+        Value::Array(items) => (0..)
+            .zip(items)
+            .for_each(|(i, v)| leaves(&format!("{pointer}/{i}"), v, out)),
+        Value::Object(map) => map.iter().for_each(|(k, v)| leaves(&format!("{pointer}/{k}"), v, out)),
+        _ => out.push(alike::steady(&format!("{pointer}={value}"), "")),
+    }
+}
+
+fn outcome(answer: &Answer, change: &Change) -> Vec<String> {
+    let told = alike::told(answer).into_iter();
+    let mut lines: Vec<String> = told
+        .map(|line| STRUCTURE.replace(&line, "…").replace("storageOS", "storageos"))
+        .collect();
+    if answer.code < 300 {
+        let object = answer.json();
+        leaves(
+            &change.pointer,
+            object.pointer(&change.pointer).unwrap_or(&Value::Null),
+            &mut lines,
+        );
+        leaves("generation", &object["metadata"]["generation"], &mut lines);
+    } else {
+        // Which warnings accompany a refusal depends on the order of upstream's code.
+        lines.retain(|line| !line.starts_with("Warning"));
+    }
+    lines.sort();
+    lines.dedup();
+    lines
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Verb {
+    Create,
+    Update,
+    Status,
+}
+
+async fn send(pair: &Pair, kind: &Kind, verb: Verb, change: &Change) -> [Answer; 2] {
+    let path = format!("{}/{}", kind.path, kind.object["metadata"]["name"].as_str().unwrap());
+    let edit = alike::Change::from([(change.pointer.clone(), change.value.clone())]);
+    match verb {
+        Verb::Create => {
+            let mut object = kind.object.clone();
+            alike::set(&mut object, &change.pointer, &change.value);
+            pair.post(&format!("{}?dryRun=All", kind.path), &object).await
+        }
+        Verb::Update => pair.change(&path, &edit).await,
+        Verb::Status => pair.change(&format!("{path}/status"), &edit).await,
+    }
+}
+
+async fn schemas(peer: &User, api_version: &str) -> Value {
+    let root = if api_version == "v1" { "api" } else { "apis" };
+    peer.get(&format!("/openapi/v3/{root}/{api_version}")).await.ok()["components"]["schemas"].take()
+}
+
+/// Cases in which our answer is known to differ.
+fn known_differences() -> Regex {
+    let lines = include_str!("differences.txt").lines();
+    let patterns: Vec<&str> = lines.filter(|l| !l.is_empty() && !l.starts_with('#')).collect();
+    Regex::new(&patterns.join("|")).unwrap()
+}
+
+#[tokio::test]
+async fn generated_objects_get_the_answers_of_upstream() {
+    let cluster = Cluster::start().await;
+    let peer = Peer::start(&cluster).await;
+    let pair = Pair::new(&cluster, &peer).await;
+    let chosen = std::env::var("KEELSON_GENERATED").ok().map(|r| Regex::new(&r).unwrap());
+    let known = known_differences();
+    let (mut seen, mut count, mut wrong) = (HashSet::new(), 0, Vec::new());
+    for kind in alike::kinds() {
+        let api_version = kind.object["apiVersion"].as_str().unwrap();
+        let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
+        let served = keelson_apiserver::kinds::find(group, version, kind.path.rsplit('/').next().unwrap()).unwrap();
+        if !seen.insert(served.id) {
+            continue;
+        }
+        let schemas = schemas(&pair.peer, api_version).await;
+        let changes = Generator { schemas: &schemas }.changes(served.type_id().unwrap(), &kind.object);
+        for verb in [Verb::Create, Verb::Update, Verb::Status] {
+            if verb == Verb::Update {
+                pair.make(&kind.path, &kind.object).await;
+                pair.wait_until_established(&kind).await;
+            }
+            let cases = changes
+                .iter()
+                .filter(|c| c.pointer.starts_with("/status") == (verb == Verb::Status));
+            let cases = cases.map(|c| (format!("{}.{version} {verb:?} {}", served.kind, c.title), c));
+            let cases = cases.enumerate().filter(|(i, (title, _))| {
+                !known.is_match(title) && chosen.as_ref().map_or(i % SAMPLE == 0, |r| r.is_match(title))
+            });
+            let differences = stream::iter(cases).map(async |(_, (title, change))| {
+                let [ours, peer] = send(&pair, &kind, verb, change).await.map(|a| outcome(&a, change));
+                (ours != peer).then(|| format!("{title}\n{}", alike::difference(&ours, &peer)))
+            });
+            let differences: Vec<_> = differences.buffered(AT_ONCE).collect().await;
+            count += differences.len();
+            wrong.extend(differences.into_iter().flatten());
+        }
+    }
+    assert!(wrong.is_empty(), "{} of {count}\n{}", wrong.len(), wrong.join("\n"));
+    let mut stored = keelson_apiserver::kinds::built_in()
+        .iter()
+        .filter(|k| k.is_stored() && k.version == "v1");
+    let missed = stored.find(|kind| !seen.contains(&kind.id));
+    assert_eq!(missed.map(|kind| &kind.kind), None, "a kind has no object in cases/");
+    assert!(count >= if chosen.is_some() { 1 } else { SAMPLE_MIN }, "{count} cases");
+    eprintln!("{count} cases");
+}
