@@ -24,6 +24,7 @@ mod cgroups;
 mod cri;
 mod env;
 mod error;
+mod eviction;
 #[cfg(test)]
 mod fixture;
 mod images;
@@ -38,6 +39,7 @@ mod probes;
 mod registry_auth;
 mod run;
 mod server;
+mod shutdown;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -45,7 +47,9 @@ mod userns;
 mod volumes;
 
 pub use error::{Error, Result};
-pub use options::{ImageGc, Options, Reserved, resolv_conf_for_pods};
+pub use eviction::settings::{Amount, Eviction, EvictionMaps, Signal, Threshold};
+pub use options::{ImageGc, Options, Reserved, SwapBehavior, resolv_conf_for_pods};
+pub use shutdown::settings::Shutdown;
 
 use futures::future::BoxFuture;
 use keelson_client::Client;

@@ -1,5 +1,6 @@
 //! How a node agent is started.
 use crate::pod::dns::Resolver;
+use crate::{Eviction, Shutdown};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -30,6 +31,29 @@ impl Default for ImageGc {
             high_percent: 85,
             low_percent: 80,
             age_min: Duration::from_secs(120),
+        }
+    }
+}
+
+/// Whether containers may use swap.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum SwapBehavior {
+    #[default]
+    NoSwap,
+    /// Burstable containers get swap in proportion to their memory request. It needs cgroup v2.
+    LimitedSwap,
+}
+
+impl std::str::FromStr for SwapBehavior {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "" | "NoSwap" => Ok(SwapBehavior::NoSwap),
+            "LimitedSwap" => Ok(SwapBehavior::LimitedSwap),
+            _ => Err(format!(
+                r#"memorySwap.swapBehavior {text:?} must be one of: "", "LimitedSwap" or "NoSwap""#
+            )),
         }
     }
 }
@@ -67,6 +91,21 @@ pub struct Options {
     pub pause_image: String,
     pub reserved: Reserved,
     pub image_gc: ImageGc,
+    pub eviction: Eviction,
+    pub shutdown: Shutdown,
+    /// A manifest of a static pod, or a folder of them. It need not exist yet.
+    pub static_pod_path: Option<PathBuf>,
+    /// How often the manifests are read without a notification of a change.
+    pub file_check_frequency: Duration,
+    pub swap_behavior: SwapBehavior,
+    /// Refuse to start on a machine that has swap. Unlike upstream's, the default is `false`.
+    pub fail_swap_on: bool,
+    /// With cgroup v2, let the OOM killer end single processes instead of whole containers.
+    pub single_process_oom_kill: bool,
+    /// Processes and threads of one pod.
+    pub pod_pids_max: Option<u64>,
+    /// The longest back-off of a crashing container.
+    pub restart_delay_max: Duration,
     pub pods_max: u32,
     pub container_log_bytes_max: u64,
     pub container_log_files_max: u32,
@@ -101,6 +140,15 @@ impl Options {
             pause_image: "registry.k8s.io/pause:3.10.1".to_owned(),
             reserved: Reserved::default(),
             image_gc: ImageGc::default(),
+            eviction: Eviction::default(),
+            shutdown: Shutdown::default(),
+            static_pod_path: None,
+            file_check_frequency: Duration::from_secs(20),
+            swap_behavior: SwapBehavior::default(),
+            fail_swap_on: false,
+            single_process_oom_kill: false,
+            pod_pids_max: None,
+            restart_delay_max: Duration::from_secs(300),
             pods_max: 110,
             container_log_bytes_max: 10 << 20,
             container_log_files_max: 5,

@@ -1,0 +1,2 @@
+//! Eviction of pods when the node runs out of a resource.
+pub mod settings;

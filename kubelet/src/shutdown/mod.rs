@@ -1,0 +1,2 @@
+//! Graceful node shutdown.
+pub mod settings;
