@@ -22,6 +22,7 @@ mod admission;
 mod agent;
 mod cgroups;
 mod cri;
+mod dbus;
 mod env;
 mod error;
 mod eviction;
