@@ -95,7 +95,13 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     (
         "keelson-kubelet",
-        &["keelson-machinery", "keelson-client", "keelson-pods", "keelson-proto"],
+        &[
+            "keelson-machinery",
+            "keelson-client",
+            "keelson-metrics",
+            "keelson-pods",
+            "keelson-proto",
+        ],
     ),
     ("keelson-proxy", &["keelson-machinery", "keelson-client"]),
     ("keelson-dns", &["keelson-machinery", "keelson-client"]),

@@ -3,19 +3,25 @@ use crate::admission::Admission;
 use crate::cgroups::Cgroups;
 use crate::cri::Cri;
 use crate::images::Images;
+use crate::metrics::Metrics;
 use crate::node::machine::Machine;
 use crate::objects::Objects;
 use crate::options::Options;
 use crate::pod::dns::Resolver;
 use crate::pod::fields::Facts;
+use crate::pod::memory::MemoryPolicy;
 use crate::pod::{PodExt, field_path};
+use crate::pods::Pods;
 use crate::probes::results::ProbeResults;
+use crate::stats::Stats;
 use crate::userns::UserNamespaces;
 use crate::volumes::token::Tokens;
 use k8s_openapi::api::core::v1::{ObjectReference, Pod, Service};
 use keelson_client::informer::InformerHandle;
 use keelson_client::{Client, EventRecorder};
 use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 pub struct Agent {
@@ -31,6 +37,12 @@ pub struct Agent {
     pub images: Images,
     pub user_namespaces: UserNamespaces,
     pub machine: Machine,
+    pub memory: MemoryPolicy,
+    pub metrics: Arc<Metrics>,
+    pub stats: Stats,
+    pub pods: Pods,
+    /// Has the Node's status written at once.
+    pub node_changed: Notify,
     pub probes: ProbeResults,
     /// Where the HTTPS server was bound.
     pub server_addr: SocketAddr,
@@ -72,7 +84,7 @@ impl Agent {
     /// For the downward API. `ips` are the sandbox's; pods on the host's network have the node's.
     pub fn facts(&self, pod: &Pod, ips: &[String]) -> Facts {
         let host_ip = self.options.node_ip.to_string();
-        let allocatable = self.machine.allocatable(&self.options.reserved);
+        let allocatable = self.machine.allocatable(&self.options);
         Facts {
             pod_ips: match pod.host_network() {
                 true => vec![host_ip.clone()],

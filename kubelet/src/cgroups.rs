@@ -1,6 +1,8 @@
 //! Pod cgroups, cgroupfs driver, v1 (each hierarchy) and v2 (upstream: pkg/kubelet/cm).
 //!
 //! Layout: `<cgroup_parent>/kubepods[/burstable|/besteffort]/pod<uid>`; the runtime makes the containers' below.
+pub mod usage;
+
 use crate::pod::PodExt;
 use crate::pod::resources::{self, PodLimits};
 use crate::{Error, Result};
@@ -55,14 +57,15 @@ impl Cgroups {
         Cgroups {
             hierarchies: vec![Hierarchy {
                 mount: dir.to_owned(),
-                controllers: ["cpu", "memory"].map(str::to_owned).into(),
+                controllers: ["blkio", "cpu", "cpuacct", "memory", "pids"].map(str::to_owned).into(),
                 v2: false,
             }],
             parent: String::new(),
         }
     }
 
-    fn unified(&self) -> bool {
+    /// Whether the machine has cgroup v2 alone.
+    pub fn unified(&self) -> bool {
         self.hierarchies.iter().all(|h| h.v2)
     }
 

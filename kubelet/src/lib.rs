@@ -1,7 +1,7 @@
 //! The node agent: makes the pods bound to one node run, over CRI, and tells the API how they are.
 //!
-//! What it is: node registration and Lease, a worker per pod, probes, volumes, images, logs, and the HTTPS server
-//! behind `kubectl logs|exec|attach|port-forward`.
+//! What it is: node registration and Lease, admission, a worker per pod, static pods, probes, volumes, images, logs,
+//! eviction, graceful shutdown, and the HTTPS server behind `kubectl logs|exec|attach|port-forward`.
 //!
 //! What it is not: it decides no placement, programs no Service, runs no CNI plugin (the runtime does), and reads
 //! nothing but through the API and CRI.
@@ -30,6 +30,7 @@ mod eviction;
 mod fixture;
 mod images;
 mod logs;
+mod metrics;
 mod node;
 mod objects;
 mod options;
@@ -41,6 +42,8 @@ mod registry_auth;
 mod run;
 mod server;
 mod shutdown;
+mod static_pods;
+mod stats;
 mod status;
 #[cfg(test)]
 mod tests;

@@ -1,8 +1,8 @@
 //! The pods bound to this node: a worker for each, and the end of those nobody knows.
 use crate::agent::Agent;
 use crate::cri::labels;
-use crate::pod::{PodExt, agreed};
-use crate::pod_worker::{self, WorkerHandle};
+use crate::pod::{PodExt, agreed, is_static};
+use crate::pod_worker::{self, Ending, WorkerHandle};
 use crate::volumes;
 use k8s_openapi::api::core::v1::Pod;
 use keelson_client::Event;
@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// Between looks for what no pod owns any more.
 pub const HOUSEKEEPING_EVERY: Duration = Duration::from_secs(300);
@@ -24,6 +25,7 @@ pub struct Pods {
     /// New pods of the first list: they may take what is left by those that run already. `None` after it.
     late: Arc<Mutex<Option<Late>>>,
     agent: Arc<OnceLock<Arc<Agent>>>,
+    static_changes: watch::Sender<()>,
 }
 
 impl Default for Pods {
@@ -32,6 +34,7 @@ impl Default for Pods {
             workers: Arc::default(),
             late: Arc::new(Mutex::new(Some(HashMap::new()))),
             agent: Arc::default(),
+            static_changes: watch::Sender::default(),
         }
     }
 }
@@ -101,30 +104,65 @@ impl Pods {
     pub fn listed(&self) {
         let mut late = self.late.lock();
         let mut pods: Vec<Arc<Pod>> = late.take().into_iter().flatten().map(|(_, p)| p).collect();
-        pods.sort_by_key(|p| p.metadata.creation_timestamp.clone());
+        pods.sort_by_key(|p| (p.metadata.creation_timestamp.clone(), p.full_name()));
         pods.iter().for_each(|p| self.spawn(p));
+    }
+
+    /// Ends a pod at once. The future resolves when the pod is cleaned up.
+    pub fn end(&self, uid: &str, ending: Ending) -> impl Future<Output = ()> + use<> {
+        let cleaned_up = self.workers.lock().get(uid).map(|worker| worker.end(ending));
+        async move {
+            if let Some(token) = cleaned_up {
+                token.cancelled().await;
+            }
+        }
+    }
+
+    /// Changes when a static pod gets or loses its worker.
+    pub fn static_changes(&self) -> watch::Receiver<()> {
+        self.static_changes.subscribe()
+    }
+
+    /// Starts a static pod that has no worker.
+    pub fn add_static(&self, pod: &Arc<Pod>) {
+        self.spawn(pod);
+        self.static_changes.send_replace(());
+    }
+
+    /// Ends a static pod and removes all of it.
+    pub fn remove_static(&self, pod: &Arc<Pod>) {
+        if let Some(worker) = self.workers.lock().get(pod.uid()) {
+            worker.deleted(pod.clone());
+        }
+    }
+
+    /// Tells a static pod where to write its status.
+    pub fn set_mirror(&self, uid: &str, mirror: Option<Arc<Pod>>) {
+        if let Some(worker) = self.workers.lock().get(uid) {
+            worker.set_mirror(mirror);
+        }
     }
 
     fn spawn(&self, pod: &Arc<Pod>) {
         let Some(agent) = self.agent.get() else { return };
-        let mut refusal = None;
-        if pod.over() {
-            // It holds nothing.
-        } else if was_here(pod) {
+        if was_here(pod) && !pod.over() {
             agent.admission.adopt(&agreed::applied(pod, &agreed::told(pod)));
-        } else if let Err(why) = agent.admission.admit(pod) {
-            agent.warning(pod, None, &why.reason, why.message.clone());
-            refusal = Some(why);
         }
+        // A static pod must not queue behind pods that wait for the API server.
+        let turn = (!was_here(pod) && !is_static(pod)).then(|| agent.admission.enqueue());
+        let static_changes = is_static(pod).then(|| self.static_changes.clone());
         let uid = pod.uid().to_owned();
         let (all, key, held) = (self.workers.clone(), uid.clone(), agent.clone());
         let on_end = move || {
-            all.lock().remove(&key);
             held.admission.release(&key);
+            all.lock().remove(&key);
+            if let Some(changes) = static_changes {
+                changes.send_replace(());
+            }
         };
         // Locked before the worker can end.
         let mut workers = self.workers.lock();
-        workers.insert(uid, WorkerHandle::spawn(agent.clone(), pod.clone(), refusal, on_end));
+        workers.insert(uid, WorkerHandle::spawn(agent.clone(), pod.clone(), turn, on_end));
     }
 
     /// Ends and removes what belongs to pods that have no worker. Call it only after the first list of pods.

@@ -5,20 +5,24 @@ use crate::cgroups::Cgroups;
 use crate::cri::{self, Cri};
 use crate::images::{self, Images};
 use crate::logs;
+use crate::metrics::Metrics;
 use crate::node::{self, machine::Machine};
 use crate::objects::Objects;
+use crate::pod::memory::MemoryPolicy;
 use crate::pods::{self, Pods};
 use crate::probes::results::ProbeResults;
 use crate::server;
+use crate::static_pods::{self, Mirrors};
+use crate::stats::Stats;
 use crate::userns::UserNamespaces;
 use crate::volumes::token::Tokens;
-use crate::{Error, Handle, Options, Result};
+use crate::{Error, Handle, Options, Result, eviction, shutdown};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use keelson_client::{Api, Client, EventRecorder, Informer, ListParams};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -49,9 +53,15 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
     let machine = Machine::detect(&options.root_dir);
     // All but what is reserved: the node is under pressure before the kernel has to kill.
     let memory_bytes = machine.memory_bytes - options.reserved.memory_bytes;
-    cgroups.ensure_node(machine.allocatable(&options.reserved).cpu_milli, memory_bytes)?;
+    cgroups.ensure_node(machine.allocatable(&options).cpu_milli, memory_bytes)?;
+    let metrics = Arc::new(Metrics::default());
     let agent = Arc::new(Agent {
-        cri: Cri::new(&options.cri_endpoint)?,
+        cri: Cri::new(&options.cri_endpoint, metrics.clone())?,
+        metrics,
+        memory: MemoryPolicy::new(&options, &machine, &cgroups)?,
+        stats: Stats::default(),
+        pods: pods.clone(),
+        node_changed: Notify::new(),
         recorder: EventRecorder::new(client.clone(), "kubelet", &options.node_name),
         objects: Objects::new(client.clone(), wake.clone(), stop.child_token()),
         services,
@@ -73,6 +83,8 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
     let tasks = TaskTracker::new();
     tasks.spawn(node::run(agent.clone(), ready));
     tasks.spawn(watch_pods(agent.clone(), pods.clone(), wake));
+    tasks.spawn(stop.clone().run_until_cancelled_owned(eviction::run(agent.clone())));
+    tasks.spawn(stop.clone().run_until_cancelled_owned(shutdown::run(agent.clone())));
     tasks.spawn(keep_logs(agent.clone(), pods.clone()));
     tasks.spawn(collect_images(agent.clone()));
     tasks.spawn(listener.run(agent, pods));
@@ -101,8 +113,14 @@ async fn watch_pods(agent: Arc<Agent>, pods: Pods, wake: cri::events::Wake) {
     };
     let informer = Informer::new(Api::<Pod>::all(agent.client.clone()), params)
         .with_transform(|p| p.metadata.managed_fields = None);
-    let listener = pods.clone();
-    informer.on_event(move |e| listener.on_event(e));
+    let mirrors = Arc::new(Mirrors::default());
+    let listeners = (mirrors.clone(), pods.clone());
+    informer.on_event(move |event| {
+        let (mirrors, pods) = &listeners;
+        if !mirrors.take(event) {
+            pods.on_event(event);
+        }
+    });
     let informer = informer.run(stop.child_token());
     let busy = {
         let pods = pods.clone();
@@ -114,8 +132,15 @@ async fn watch_pods(agent: Arc<Agent>, pods: Pods, wake: cri::events::Wake) {
         busy,
         relist_every: agent.options.sync_frequency,
     };
+    let manifests_read = CancellationToken::new();
+    // Nothing is an orphan before both sources of pods have been read.
+    let all_known = || futures::future::join(informer.wait_synced(), manifests_read.cancelled());
+    let mirroring = async {
+        all_known().await;
+        mirrors.run(&agent).await;
+    };
     let housekeeping = async {
-        informer.wait_synced().await;
+        all_known().await;
         pods.listed();
         loop {
             pods.housekeeping().await;
@@ -126,6 +151,8 @@ async fn watch_pods(agent: Arc<Agent>, pods: Pods, wake: cri::events::Wake) {
         () = stop.cancelled() => {}
         () = events.run(stop.clone()) => {}
         () = housekeeping => {}
+        () = static_pods::run(&agent, &manifests_read) => {}
+        () = mirroring => {}
     }
 }
 

@@ -1,22 +1,28 @@
 //! Whether a pod that was bound here may run here (upstream: pkg/kubelet/lifecycle, pkg/kubelet/allocation).
 //!
 //! The scheduler has looked already, but pods may be bound by hand, or by another scheduler. What admitted pods hold is
-//! kept here until their containers have ended.
+//! kept here until their containers have ended. After a restart it is rebuilt from the pods' statuses.
+mod checks;
+mod ledger;
+mod preemption;
 mod sysctls;
 
 pub use sysctls::with_dots;
 
 use crate::cgroups::Cgroups;
-use crate::node::machine::{Allocatable, Machine};
+use crate::eviction::Pressure;
+use crate::node::machine::Machine;
 use crate::options::Options;
 use crate::pod::PodExt;
-use crate::pod::resources::{is_critical, pod_amounts, pod_request};
-use k8s_openapi::api::core::v1::Pod;
+use crate::pod::resources::{self, is_critical};
+use k8s_openapi::api::core::v1::{Node, Pod};
 use keelson_pods::Qos;
-use keelson_pods::ports::{HostPort, host_ports};
+use ledger::{Amounts, Held, Ledger, Shortage};
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Why not: one word, and a sentence.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,52 +32,51 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    fn new(reason: impl Into<String>, message: impl Into<String>) -> Self {
+    pub fn new(reason: impl Into<String>, message: impl Into<String>) -> Self {
         Refusal {
             reason: reason.into(),
             message: message.into(),
         }
     }
-}
 
-/// What one pod asks for: name, amount.
-const RESOURCES: [&str; 5] = ["cpu", "memory", "ephemeral-storage", "hugepages-1Gi", "hugepages-2Mi"];
-type Requests = [i64; RESOURCES.len()];
-
-struct Held {
-    requests: Requests,
-    burstable: bool,
-    ports: Vec<HostPort>,
-}
-
-fn held(pod: &Pod) -> Held {
-    let a = pod_amounts(pod);
-    let other = |name: &str| pod_request(pod, name);
-    Held {
-        requests: [
-            a.cpu_request_milli,
-            a.memory_request,
-            other("ephemeral-storage"),
-            other("hugepages-1Gi"),
-            other("hugepages-2Mi"),
-        ],
-        burstable: Qos::of(pod) == Qos::Burstable,
-        ports: host_ports(pod),
+    fn predicate(name: &str, why: &str) -> Self {
+        Refusal::new(name, format!("Predicate {name} failed: {why}"))
     }
 }
 
-#[derive(Default)]
-struct Ledger {
-    /// By uid.
-    pods: BTreeMap<String, Held>,
-    /// Pods whose resize waits for room.
-    waiting: BTreeSet<String>,
+/// A place in the order of admission. Dropping it lets the next pod go on.
+pub struct Turn {
+    previous: Option<CancellationToken>,
+    _own: DropGuard,
 }
+
+impl Turn {
+    pub async fn wait(&self) {
+        if let Some(previous) = &self.previous {
+            previous.cancelled().await;
+        }
+    }
+}
+
+/// The pods that must end before an admitted one starts. Usually there are none.
+#[derive(Default)]
+pub struct Preemption {
+    /// Their uids.
+    pub victims: Vec<String>,
+    /// The first resource that is short.
+    pub resource: String,
+    /// The longest of their grace periods, and time to clean up.
+    pub wait_max: Duration,
+}
+
+const CLEANUP_SECONDS: u64 = 10;
 
 pub struct Admission {
     ledger: Mutex<Ledger>,
-    capacity: Requests,
-    pods_max: usize,
+    last_turn: Mutex<Option<CancellationToken>>,
+    pressures: Mutex<Vec<Pressure>>,
+    shutting_down: AtomicBool,
+    allocatable: Amounts,
     allowed_sysctls: Vec<String>,
     kernel: String,
     cgroups: Cgroups,
@@ -79,18 +84,24 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// `wake` is called with the uid of a pod whose resize may fit now.
+    /// `wake` is called with the uid of a pod whose resize fits now.
     pub fn new(options: &Options, machine: &Machine, cgroups: Cgroups, wake: Arc<dyn Fn(&str) + Send + Sync>) -> Self {
-        let Allocatable {
-            cpu_milli,
-            memory_bytes,
-            ephemeral_storage_bytes,
-        } = machine.allocatable(&options.reserved);
+        let free = machine.allocatable(options);
+        let allocatable = [
+            ("pods", i64::from(options.pods_max)),
+            ("cpu", free.cpu_milli),
+            ("memory", free.memory_bytes),
+            ("ephemeral-storage", free.ephemeral_storage_bytes),
+            // The node offers no huge pages.
+            ("hugepages-1Gi", 0),
+            ("hugepages-2Mi", 0),
+        ];
         Admission {
             ledger: Mutex::default(),
-            // The node offers no huge pages.
-            capacity: [cpu_milli, memory_bytes, ephemeral_storage_bytes, 0, 0],
-            pods_max: usize::try_from(options.pods_max).unwrap_or(usize::MAX),
+            last_turn: Mutex::default(),
+            pressures: Mutex::default(),
+            shutting_down: AtomicBool::new(false),
+            allocatable: allocatable.map(|(name, amount)| (name.to_owned(), amount)).into(),
             allowed_sysctls: options.allowed_unsafe_sysctls.clone(),
             kernel: machine.kernel_version.clone(),
             cgroups,
@@ -98,107 +109,171 @@ impl Admission {
         }
     }
 
-    /// Takes in a pod that runs here already, with the resources that were agreed then.
-    pub fn adopt(&self, pod: &Pod) {
+    /// The place behind all pods that have arrived so far.
+    pub fn enqueue(&self) -> Turn {
+        let own = CancellationToken::new();
+        Turn {
+            previous: self.last_turn.lock().replace(own.clone()),
+            _own: own.drop_guard(),
+        }
+    }
+
+    /// Whether the pod is admitted and has not ended.
+    pub fn holds(&self, uid: &str) -> bool {
+        self.ledger.lock().pods.contains_key(uid)
+    }
+
+    /// The admitted pods that have not ended, with the resources allocated to them.
+    pub fn active_pods(&self) -> Vec<Arc<Pod>> {
+        self.ledger.lock().pods.values().map(|held| held.pod.clone()).collect()
+    }
+
+    pub fn pressures(&self) -> Vec<Pressure> {
+        self.pressures.lock().clone()
+    }
+
+    /// Returns the previous ones.
+    pub fn set_pressures(&self, pressures: Vec<Pressure>) -> Vec<Pressure> {
+        std::mem::replace(&mut self.pressures.lock(), pressures)
+    }
+
+    pub fn is_shutting_down(&self) -> bool {
+        self.shutting_down.load(Ordering::SeqCst)
+    }
+
+    /// Returns whether that is a change.
+    pub fn set_shutting_down(&self, value: bool) -> bool {
+        self.shutting_down.swap(value, Ordering::SeqCst) != value
+    }
+
+    /// Records the resources of a pod that runs here already, and withdraws its deferred resize.
+    pub fn adopt(&self, pod: &Arc<Pod>) {
         let mut ledger = self.ledger.lock();
-        ledger.pods.insert(pod.uid().to_owned(), held(pod));
-        self.share_out(&ledger);
+        ledger.withdraw(pod.uid());
+        ledger.hold(Held::of(pod));
+        self.settle(ledger);
     }
 
     /// Takes in a new pod, or says why it may not run here.
-    pub fn admit(&self, pod: &Pod) -> Result<(), Refusal> {
-        if pod.spec().os.as_ref().is_some_and(|os| os.name != "linux") {
-            let message = "Failed to admit pod as the OS field doesn't match node OS";
-            return Err(Refusal::new("PodOSNotSupported", message));
+    pub fn admit(&self, pod: &Arc<Pod>, node: &Node) -> Result<Preemption, Refusal> {
+        if self.is_shutting_down() {
+            return Err(Refusal::new(
+                "NodeShutdown",
+                "Pod was rejected as the node is shutting down.",
+            ));
         }
+        checks::pressure(pod, &self.pressures())?;
         sysctls::check(pod, &self.allowed_sysctls, &self.kernel).map_err(|why| Refusal::new("SysctlForbidden", why))?;
+        checks::operating_system(pod)?;
+        checks::app_armor(pod, || {
+            std::fs::read("/sys/module/apparmor/parameters/enabled").is_ok_and(|text| text.starts_with(b"Y"))
+        })?;
+        let wants = Held::of(pod);
         let mut ledger = self.ledger.lock();
-        let wants = held(pod);
-        // The node's own services come first, whoever else is here.
-        if !is_critical(pod) {
-            self.fits(&ledger, pod.uid(), &wants.requests)?;
+        let shortages = ledger.shortages(&wants, &self.with_extended_resources(node));
+        if let Some(shortage) = shortages.first().filter(|_| !is_critical(pod)) {
+            return Err(shortage.refusal.clone());
         }
-        let others = ledger.pods.iter().filter(|(uid, _)| *uid != pod.uid());
-        let mut taken = others.flat_map(|(_, other)| &other.ports);
-        if taken.any(|port| wants.ports.iter().any(|wanted| wanted.conflicts_with(port))) {
-            let message = "Predicate NodePorts failed: node(s) didn't have free ports for the requested pod ports";
-            return Err(Refusal::new("NodePorts", message));
-        }
-        ledger.pods.insert(pod.uid().to_owned(), wants);
-        self.share_out(&ledger);
-        Ok(())
+        checks::placement(pod, node)?;
+        ledger.check_ports(&wants)?;
+        let preemption = preempt(&mut ledger, pod, &shortages)?;
+        ledger.hold(wants);
+        self.settle(ledger);
+        Ok(preemption)
     }
 
-    /// Takes in other resources of an admitted pod, or says why not: `Infeasible` for ever, `Deferred` until there is
-    /// room.
-    pub fn resize(&self, pod: &Pod) -> Result<(), Refusal> {
-        let wants = held(pod);
+    /// An extended resource that the Node does not list belongs to the cluster, and is not checked.
+    fn with_extended_resources(&self, node: &Node) -> Amounts {
+        let listed = node
+            .status
+            .iter()
+            .flat_map(|status| status.allocatable.iter().flatten());
+        let extended = listed
+            .filter(|(name, _)| name.contains('/'))
+            .map(|(name, amount)| (name.clone(), resources::parse(amount).value()));
+        self.allocatable.iter().cloned().chain(extended).collect()
+    }
+
+    /// Allocates the resources of `wanted` to a pod that has those of `current`, or says why not: `Infeasible` for
+    /// ever, `Deferred` until there is room.
+    pub fn resize(&self, current: &Arc<Pod>, wanted: &Arc<Pod>) -> Result<(), Refusal> {
+        let wants = Held::of(wanted);
+        let mut resizable = self
+            .allocatable
+            .iter()
+            .filter(|(name, _)| name == "cpu" || name == "memory");
+        if let Some((name, capacity)) = resizable.rfind(|(name, capacity)| wants.request(name) > *capacity) {
+            self.adopt(current);
+            let requested = wants.request(name);
+            let message =
+                format!("Node didn't have enough capacity: {name}, requested: {requested}, capacity: {capacity}");
+            return Err(Refusal::new("Infeasible", message));
+        }
         let mut ledger = self.ledger.lock();
-        ledger.waiting.remove(pod.uid());
-        for i in [1, 0] {
-            if wants.requests[i] > self.capacity[i] {
-                let message = format!(
-                    "Node didn't have enough capacity: {}, requested: {}, capacity: {}",
-                    RESOURCES[i], wants.requests[i], self.capacity[i]
-                );
-                return Err(Refusal::new("Infeasible", message));
-            }
+        let shortage = ledger.shortages(&wants, &self.allocatable).into_iter().next();
+        if shortage.is_some() {
+            // Room may have been granted for an earlier wish.
+            ledger.hold(Held::of(current));
+            ledger.defer(wants);
+        } else {
+            ledger.withdraw(wanted.uid());
+            ledger.hold(wants);
         }
-        if let Err(refusal) = self.fits(&ledger, pod.uid(), &wants.requests) {
-            ledger.waiting.insert(pod.uid().to_owned());
-            return Err(Refusal::new("Deferred", refusal.message));
-        }
-        ledger.pods.insert(pod.uid().to_owned(), wants);
-        self.share_out(&ledger);
-        self.tell_waiting(ledger);
-        Ok(())
+        self.settle(ledger);
+        shortage.map_or(Ok(()), |shortage| {
+            Err(Refusal::new("Deferred", shortage.refusal.message))
+        })
     }
 
     /// The pod's containers have ended.
     pub fn release(&self, uid: &str) {
         let mut ledger = self.ledger.lock();
-        ledger.waiting.remove(uid);
+        ledger.withdraw(uid);
         if ledger.pods.remove(uid).is_some() {
-            self.share_out(&ledger);
-            self.tell_waiting(ledger);
+            self.settle(ledger);
         }
     }
 
-    /// There may be room for others now.
-    fn tell_waiting(&self, ledger: MutexGuard<'_, Ledger>) {
-        let waiting = ledger.waiting.clone();
+    /// Follows each change: deferred resizes may fit, and the Burstable cgroup weighs as much as its pods request.
+    fn settle(&self, mut ledger: MutexGuard<'_, Ledger>) {
+        let granted = ledger.grant_deferred(&self.allocatable);
+        let burstable = ledger.pods.values().filter(|held| held.qos == Qos::Burstable);
+        self.cgroups
+            .weigh_burstable(burstable.map(|held| held.request("cpu")).fold(0, i64::saturating_add));
         drop(ledger);
-        for uid in waiting {
-            (self.wake)(&uid);
-        }
+        granted.iter().for_each(|uid| (self.wake)(uid));
     }
+}
 
-    fn fits(&self, ledger: &Ledger, uid: &str, wants: &Requests) -> Result<(), Refusal> {
-        let refuse = |name: &str, requested: i64, used: i64, capacity: i64| {
-            let message = format!(
-                "Node didn't have enough resource: {name}, requested: {requested}, used: {used}, capacity: {capacity}"
-            );
-            Err(Refusal::new(format!("OutOf{name}"), message))
-        };
-        let others = || ledger.pods.iter().filter(|(other, _)| *other != uid).map(|(_, h)| h);
-        let count = others().count();
-        if count >= self.pods_max {
-            let number = |n: usize| i64::try_from(n).unwrap_or(i64::MAX);
-            return refuse("pods", 1, number(count), number(self.pods_max));
-        }
-        for (i, name) in RESOURCES.iter().enumerate() {
-            let used = others().map(|h| h.requests[i]).fold(0, i64::saturating_add);
-            if wants[i] > 0 && wants[i] > self.capacity[i].saturating_sub(used) {
-                return refuse(name, wants[i], used, self.capacity[i]);
-            }
-        }
-        Ok(())
+fn preempt(ledger: &mut Ledger, pod: &Pod, shortages: &[Shortage]) -> Result<Preemption, Refusal> {
+    let Some(first) = shortages.first() else {
+        return Ok(Preemption::default());
+    };
+    let missing = shortages.iter().map(|s| (s.resource.clone(), s.missing)).collect();
+    let victims = preemption::victims(pod, ledger.pods.values(), &missing).map_err(|left| {
+        let left: Vec<_> = left
+            .iter()
+            .map(|(name, amount)| format!("(res: {name}, q: {amount}), "))
+            .collect();
+        let message = format!(
+            "Unexpected error while attempting to recover from admission failure: preemption: error finding a set of \
+             pods to preempt: no set of running pods found to reclaim resources: [{}]",
+            left.concat()
+        );
+        Refusal::new("UnexpectedAdmissionError", message)
+    })?;
+    let grace = victims
+        .iter()
+        .map(|held| held.pod.spec().termination_grace_period_seconds.unwrap_or(30))
+        .fold(0, i64::max);
+    let victims: Vec<String> = victims.iter().map(|held| held.pod.uid().to_owned()).collect();
+    for uid in &victims {
+        ledger.withdraw(uid);
+        ledger.pods.entry(uid.clone()).and_modify(Held::give_up_resources);
     }
-
-    /// Burstable pods share a cgroup, which weighs as much as all of them ask for.
-    fn share_out(&self, ledger: &Ledger) {
-        let burstable = ledger.pods.values().filter(|h| h.burstable);
-        let cpu_milli = burstable.map(|h| h.requests[0]).fold(0, i64::saturating_add);
-        self.cgroups.weigh_burstable(cpu_milli);
-    }
+    Ok(Preemption {
+        victims,
+        resource: first.resource.clone(),
+        wait_max: Duration::from_secs(grace.unsigned_abs() + CLEANUP_SECONDS),
+    })
 }

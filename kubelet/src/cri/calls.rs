@@ -1,6 +1,7 @@
 use super::labels;
 use super::view::{ContainerView, PodView, SandboxView};
 use super::{Abilities, RuntimeHealth};
+use crate::metrics::Metrics;
 use crate::{Error, Result};
 use hyper_util::rt::TokioIo;
 use keelson_proto::cri as pb;
@@ -8,6 +9,7 @@ use pb::image_service_client::ImageServiceClient;
 use pb::runtime_service_client::RuntimeServiceClient;
 use std::collections::HashMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint, Uri};
 
@@ -26,6 +28,7 @@ pub struct Cri {
     runtime: RuntimeServiceClient<Channel>,
     images: ImageServiceClient<Channel>,
     channel: Channel,
+    pub(super) metrics: Arc<Metrics>,
 }
 
 fn request<T>(message: T, timeout: Duration) -> tonic::Request<T> {
@@ -48,15 +51,18 @@ async fn bounded<T>(
 }
 
 macro_rules! call {
-    ($client:expr, $method:ident, $timeout:expr, $message:expr) => {{
-        let mut client = $client.clone();
-        bounded($timeout, client.$method(request($message, $timeout))).await
+    ($cri:ident.$client:ident, $method:ident, $timeout:expr, $message:expr) => {{
+        let (mut client, began) = ($cri.$client.clone(), std::time::Instant::now());
+        let answer = bounded($timeout, client.$method(request($message, $timeout))).await;
+        $cri.metrics
+            .runtime_call(stringify!($method), began.elapsed(), answer.is_err());
+        answer
     }};
 }
 
 impl Cri {
     /// `endpoint` is a path, with or without `unix://`.
-    pub fn new(endpoint: &str) -> Result<Self> {
+    pub fn new(endpoint: &str, metrics: Arc<Metrics>) -> Result<Self> {
         let path = PathBuf::from(endpoint.strip_prefix("unix://").unwrap_or(endpoint));
         if !path.is_absolute() {
             return Err(Error::Config(format!(
@@ -77,6 +83,7 @@ impl Cri {
                 .max_decoding_message_size(MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(MESSAGE_BYTES_MAX),
             channel,
+            metrics,
         })
     }
 

@@ -214,6 +214,8 @@ async fn settled(cri: &Cri, id: &str) -> Option<i32> {
 
 /// Compares all states with the last ones and wakes the pods that differ. Returns whether the runtime answered.
 async fn relist(cri: &Cri, known: &Known, wake: &Wake) -> bool {
+    let durations = cri.metrics.relist.with(&[]);
+    let _timer = durations.time();
     let lists = tokio::try_join!(cri.list_containers(None), cri.list_sandboxes(None));
     let (containers, sandboxes) = match lists {
         Ok(l) => l,

@@ -167,9 +167,11 @@ fn from_file(r: &FileKeySelector, ready: &Ready) -> Result<Option<String>, Strin
 
 /// `kubernetes` of the default namespace always; the pod's own namespace unless enableServiceLinks is off.
 async fn service_variables(agent: &Agent, pod: &Pod) -> Result<BTreeMap<String, String>, String> {
-    if tokio::time::timeout(SERVICES_SYNC_TIMEOUT, agent.services.wait_synced())
-        .await
-        .is_err()
+    // A static pod may be the API server itself.
+    if !crate::pod::is_static(pod)
+        && tokio::time::timeout(SERVICES_SYNC_TIMEOUT, agent.services.wait_synced())
+            .await
+            .is_err()
     {
         return Err("services have not yet been read at least once, cannot construct envvars".into());
     }

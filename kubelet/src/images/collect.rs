@@ -15,10 +15,10 @@ impl Images {
     /// of a registry, so nobody could pull them again.
     pub async fn collect(&self, agent: &Agent) -> crate::Result<()> {
         let gc = agent.options.image_gc;
-        let Some(mount) = image_mount(&agent.cri).await else {
+        let Some(mount) = agent.stats.image_mount(&agent.cri).await else {
             return Ok(());
         };
-        let Some(disk) = crate::node::machine::Disk::of(&mount) else {
+        let Some(disk) = crate::node::machine::Disk::of(mount) else {
             return Ok(());
         };
         let listed_at = SystemTime::now();
@@ -49,6 +49,23 @@ impl Images {
         Ok(())
     }
 
+    /// Removes every image that [`Images::collect`] may remove, however full the disk is.
+    pub async fn remove_unused(&self, agent: &Agent) -> crate::Result<()> {
+        let images = agent.cri.list_images().await?;
+        let used = in_use(&agent.cri).await?;
+        let candidates = self.unused(agent, images, &used);
+        if candidates.is_empty() {
+            return Ok(());
+        }
+        let mounted = mounted(&agent.cri).await?;
+        for image in candidates.iter().filter(|image| !mounted.contains(&image.id)) {
+            if let Err(e) = agent.cri.remove_image(&image.id).await {
+                tracing::warn!(image = image.id, error = %e, "remove image");
+            }
+        }
+        Ok(())
+    }
+
     fn unused(&self, agent: &Agent, images: Vec<pb::Image>, used: &HashSet<String>) -> Vec<pb::Image> {
         let pause = &agent.options.pause_image;
         let mut seen = self.first_seen.lock();
@@ -70,12 +87,6 @@ impl Images {
         out.sort_by_key(|(since, _)| *since);
         out.into_iter().map(|(_, i)| i).collect()
     }
-}
-
-async fn image_mount(cri: &Cri) -> Option<std::path::PathBuf> {
-    let fs = cri.image_fs().await.ok()?;
-    let id = fs.into_iter().next()?.fs_id?;
-    Some(id.mountpoint.into())
 }
 
 async fn in_use(cri: &Cri) -> crate::Result<HashSet<String>> {

@@ -3,7 +3,7 @@ mod line;
 pub mod read;
 pub mod rotate;
 mod tail;
-mod watch;
+pub mod watch;
 
 use crate::cri::ContainerView;
 use std::fs::File;

@@ -14,10 +14,21 @@ pub struct Watch {
 impl Watch {
     /// Fails where the machine has no more watches to give.
     pub fn new(path: &Path) -> std::io::Result<Self> {
-        let fd = inotify::init(inotify::CreateFlags::NONBLOCK | inotify::CreateFlags::CLOEXEC)?;
-        let dir = path.parent().unwrap_or(path);
+        let watch = Watch::empty()?;
         let wanted = inotify::WatchFlags::MODIFY | inotify::WatchFlags::CREATE | inotify::WatchFlags::MOVED_TO;
-        inotify::add_watch(&fd, dir, wanted)?;
+        watch.add(path.parent().unwrap_or(path), wanted)?;
+        Ok(watch)
+    }
+
+    /// Also reports these events of `dir`.
+    pub fn add(&self, dir: &Path, events: inotify::WatchFlags) -> std::io::Result<()> {
+        inotify::add_watch(self.fd.get_ref(), dir, events)?;
+        Ok(())
+    }
+
+    /// A watch without directories.
+    pub fn empty() -> std::io::Result<Self> {
+        let fd = inotify::init(inotify::CreateFlags::NONBLOCK | inotify::CreateFlags::CLOEXEC)?;
         // SAFETY: the descriptor is owned by the AsyncFd, always the same one, and closed only when that is dropped.
         let fd = unsafe { AsyncFd::register(fd)? };
         Ok(Watch { fd })

@@ -1,5 +1,5 @@
 //! What this machine is and has.
-use crate::options::Reserved;
+use crate::{Options, Signal};
 use std::fs;
 use std::path::Path;
 
@@ -46,6 +46,9 @@ pub struct Disk {
     /// What is used and what may be: without the blocks that the filesystem keeps back.
     pub usable: i64,
     pub free: i64,
+    /// Zero on a filesystem without a fixed number of them.
+    pub inodes: i64,
+    pub inodes_free: i64,
 }
 
 impl Disk {
@@ -57,6 +60,8 @@ impl Disk {
             total: bytes(s.f_blocks),
             usable: bytes(used.saturating_add(s.f_bavail)),
             free: bytes(s.f_bavail),
+            inodes: i64::try_from(s.f_files).unwrap_or(i64::MAX),
+            inodes_free: i64::try_from(s.f_ffree).unwrap_or(i64::MAX),
         })
     }
     /// As `df` prints it, rounded up.
@@ -100,13 +105,19 @@ impl Machine {
         }
     }
 
-    pub fn allocatable(&self, reserved: &Reserved) -> Allocatable {
-        // Upstream keeps a tenth of the disk for eviction's hard threshold, and 100 MiB of memory.
-        const EVICTION_MEMORY: i64 = 100 << 20;
+    /// The capacity less reservations and hard eviction thresholds.
+    pub fn allocatable(&self, options: &Options) -> Allocatable {
+        let reserved = &options.reserved;
+        let left = |capacity: i64, reserved: i64, signal| {
+            capacity
+                .saturating_sub(reserved)
+                .saturating_sub(options.eviction.margin(signal, capacity))
+                .max(0)
+        };
         Allocatable {
-            cpu_milli: (self.cpus * 1000 - reserved.cpu_milli).max(0),
-            memory_bytes: (self.memory_bytes - reserved.memory_bytes - EVICTION_MEMORY).max(0),
-            ephemeral_storage_bytes: (self.disk_bytes - self.disk_bytes / 10 - reserved.ephemeral_storage_bytes).max(0),
+            cpu_milli: (self.cpus * 1000).saturating_sub(reserved.cpu_milli).max(0),
+            memory_bytes: left(self.memory_bytes, reserved.memory_bytes, Signal::Memory),
+            ephemeral_storage_bytes: left(self.disk_bytes, reserved.ephemeral_storage_bytes, Signal::NodeFs),
         }
     }
 }

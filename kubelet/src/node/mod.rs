@@ -1,9 +1,8 @@
 //! This machine as a Node: registered, kept Ready, its Lease renewed (upstream: pkg/kubelet/kubelet_node_status.go).
 //!
-//! Idle cost: a CRI Status call and three small files every ten seconds; a write every five minutes.
+//! Idle cost: a CRI Status call every ten seconds; a write every five minutes.
 mod lease;
 pub mod machine;
-mod pressure;
 mod status;
 
 use crate::agent::Agent;
@@ -12,7 +11,6 @@ use crate::{Error, Result};
 use k8s_openapi::api::core::v1::{Node, NodeSpec, NodeStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::{Api, Patch, PatchParams};
-use pressure::Pressures;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -64,7 +62,6 @@ async fn keep(agent: Arc<Agent>, ready: watch::Sender<bool>) {
     let _end = AbortOnDrop(lease);
     agent.node_event("Normal", "Starting", "Starting kubelet.");
     let mut written: Option<(NodeStatus, Instant)> = None;
-    let mut pressures = Pressures::default();
     let pauses = Pauses::new();
     loop {
         let health = health(&agent).await;
@@ -74,7 +71,7 @@ async fn keep(agent: Arc<Agent>, ready: watch::Sender<bool>) {
             .and_then(|s| s.conditions.clone())
             .unwrap_or_default();
         let images = crate::images::collect::for_node_status(&agent.cri).await;
-        let now = status::compute(&agent, &version, &health, &mut pressures, &have, images);
+        let now = status::compute(&agent, &version, &health, &have, images);
         let due = match &written {
             None => true,
             Some((old, at)) => at.elapsed() >= REPORT_EVERY || status::differs(old, &now),
@@ -97,7 +94,10 @@ async fn keep(agent: Arc<Agent>, ready: watch::Sender<bool>) {
             }
         }
         let settled = health.ready() && written.is_some();
-        tokio::time::sleep(if settled { CHECK_EVERY } else { pauses.next() }).await;
+        tokio::select! {
+            () = tokio::time::sleep(if settled { CHECK_EVERY } else { pauses.next() }) => {}
+            () = agent.node_changed.notified() => {}
+        }
     }
 }
 
@@ -152,7 +152,7 @@ async fn register_until_done(agent: &Agent, version: &str) -> Node {
 }
 
 /// Labels that every node has, and the user's.
-fn labels(agent: &Agent) -> BTreeMap<String, String> {
+pub fn labels(agent: &Agent) -> BTreeMap<String, String> {
     let hostname = match agent.options.hostname.as_str() {
         "" => agent.options.node_name.clone(),
         name => name.to_owned(),
@@ -208,7 +208,6 @@ async fn register(agent: &Agent, version: &str) -> Result<Node> {
             agent,
             version,
             &RuntimeHealth::default(),
-            &mut Pressures::default(),
             &[],
             Vec::new(),
         )),

@@ -1,25 +1,18 @@
 //! The Node's status.
-use super::machine;
-use super::pressure::Pressures;
 use crate::agent::Agent;
 use crate::cri::RuntimeHealth;
+use crate::eviction::Pressure;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{
     ContainerImage, DaemonEndpoint, NodeAddress, NodeCondition, NodeDaemonEndpoints, NodeFeatures, NodeRuntimeHandler,
-    NodeRuntimeHandlerFeatures, NodeStatus, NodeSystemInfo,
+    NodeRuntimeHandlerFeatures, NodeStatus, NodeSwapStatus, NodeSystemInfo,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 /// The version whose API this agent speaks; clients compare it with the server's.
 pub const VERSION: &str = "v1.35.4";
-
-/// Free memory under which the node says MemoryPressure (upstream: evictionHard memory.available).
-const MEMORY_FREE_MIN: i64 = 100 << 20;
-/// Free share of the disk under which it says DiskPressure (upstream: nodefs.available).
-const DISK_FREE_PERCENT_MIN: i64 = 10;
 
 fn resources(cpu: String, memory: i64, storage: i64, pods: u32) -> BTreeMap<String, Quantity> {
     [
@@ -39,12 +32,11 @@ pub fn compute(
     agent: &Agent,
     runtime: &str,
     health: &RuntimeHealth,
-    pressures: &mut Pressures,
     have: &[NodeCondition],
     images: Vec<ContainerImage>,
 ) -> NodeStatus {
     let (machine, options) = (&agent.machine, &agent.options);
-    let free = machine.allocatable(&options.reserved);
+    let free = machine.allocatable(options);
     let cpu = if free.cpu_milli % 1000 == 0 {
         (free.cpu_milli / 1000).to_string()
     } else {
@@ -72,7 +64,7 @@ pub fn compute(
             free.ephemeral_storage_bytes,
             options.pods_max,
         )),
-        conditions: Some(conditions(agent, health, pressures, have)),
+        conditions: Some(conditions(agent, health, have)),
         addresses: Some(vec![
             address("InternalIP", options.node_ip.to_string()),
             address("Hostname", hostname),
@@ -90,7 +82,9 @@ pub fn compute(
             machine_id: machine.machine_id.clone(),
             operating_system: "linux".to_owned(),
             os_image: machine.os_image.clone(),
-            swap: None,
+            swap: (machine.swap_bytes > 0).then_some(NodeSwapStatus {
+                capacity: Some(machine.swap_bytes),
+            }),
             system_uuid: machine.system_uuid.clone(),
         }),
         images: (!images.is_empty()).then_some(images),
@@ -114,31 +108,23 @@ fn handlers(health: &RuntimeHealth) -> Option<Vec<NodeRuntimeHandler>> {
     (!health.handlers.is_empty()).then(|| each.collect())
 }
 
-fn conditions(
-    agent: &Agent,
-    health: &RuntimeHealth,
-    pressures: &mut Pressures,
-    have: &[NodeCondition],
-) -> Vec<NodeCondition> {
-    let memory = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let low_memory = machine::meminfo(&memory, "MemAvailable") < MEMORY_FREE_MIN;
-    let low_disk =
-        machine::Disk::of(&agent.options.root_dir).is_some_and(|d| d.used_percent() > 100 - DISK_FREE_PERCENT_MIN);
-    let now = Instant::now();
-    let low_memory = pressures.memory.now(low_memory, now);
-    let low_disk = pressures.disk.now(low_disk, now);
-    let pressure = |kind: &str, bad: bool, yes: (&str, &str), no: (&str, &str)| {
+fn conditions(agent: &Agent, health: &RuntimeHealth, have: &[NodeCondition]) -> Vec<NodeCondition> {
+    let pressures = agent.admission.pressures();
+    let pressure = |which: Pressure, yes: (&str, &str), no: (&str, &str)| {
+        let (kind, bad) = (which.condition(), pressures.contains(&which));
         let (reason, message) = if bad { yes } else { no };
         condition(have, kind, bad, reason, message)
     };
     let ready = match health.ready() {
+        _ if agent.admission.is_shutting_down() => {
+            condition(have, "Ready", false, "KubeletNotReady", "node is shutting down")
+        }
         true => condition(have, "Ready", true, "KubeletReady", "kubelet is posting ready status"),
         false => condition(have, "Ready", false, "KubeletNotReady", &health.message),
     };
     vec![
         pressure(
-            "MemoryPressure",
-            low_memory,
+            Pressure::Memory,
             (
                 "KubeletHasInsufficientMemory",
                 "kubelet has insufficient memory available",
@@ -146,14 +132,12 @@ fn conditions(
             ("KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
         ),
         pressure(
-            "DiskPressure",
-            low_disk,
+            Pressure::Disk,
             ("KubeletHasDiskPressure", "kubelet has disk pressure"),
             ("KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
         ),
         pressure(
-            "PIDPressure",
-            false,
+            Pressure::Pid,
             ("KubeletHasInsufficientPID", "kubelet has insufficient PID available"),
             ("KubeletHasSufficientPID", "kubelet has sufficient PID available"),
         ),

@@ -99,7 +99,14 @@ pub fn resource(pod: &Pod, own: &Container, selector: &ResourceFieldSelector, fa
         Some(("requests", name)) => (false, name),
         _ => return Err(format!("unsupported container resource : {}", selector.resource)),
     };
-    let said = list(limits).and_then(|l| l.get(name)).map_or(0, resources::nanos);
+    let of_pod = pod
+        .spec()
+        .resources
+        .as_ref()
+        .and_then(|r| r.limits.as_ref())
+        .filter(|_| limits);
+    let stated = list(limits).into_iter().chain(of_pod).filter_map(|l| l.get(name));
+    let said = stated.map(resources::nanos).find(|nanos| *nanos != 0).unwrap_or(0);
     let nanos = match (said, limits, name) {
         (0, true, "cpu") => i128::from(facts.cpu_milli) * 1_000_000,
         (0, true, "memory") => i128::from(facts.memory_bytes) * 1_000_000_000,

@@ -4,6 +4,7 @@ pub mod dns;
 pub mod expand;
 pub mod fields;
 pub mod hosts;
+pub mod memory;
 pub mod resources;
 pub mod security;
 pub mod services;
@@ -100,6 +101,36 @@ pub fn container_policy(pod: &Pod, c: &Container, init: bool) -> RestartPolicy {
         (true, RestartPolicy::Always) => RestartPolicy::OnFailure,
         (_, p) => p,
     }
+}
+
+/// Whether a container that ended with `exit_code` is started again: by a matching rule, or else by its policy.
+pub fn restarts_after(pod: &Pod, c: &Container, init: bool, exit_code: i32) -> bool {
+    let rules = c
+        .restart_policy_rules
+        .iter()
+        .flatten()
+        .filter(|rule| rule.action == "Restart");
+    let matched = rules.filter_map(|rule| rule.exit_codes.as_ref()).any(|codes| {
+        let listed = codes.values.iter().flatten().any(|code| *code == exit_code);
+        listed == (codes.operator == "In")
+    });
+    matched || container_policy(pod, c, init).restarts(exit_code)
+}
+
+/// Names the source of a static pod.
+pub const CONFIG_SOURCE: &str = "kubernetes.io/config.source";
+/// Holds the uid of a static pod.
+pub const CONFIG_HASH: &str = "kubernetes.io/config.hash";
+/// Marks a mirror pod, and holds the uid of its static pod.
+pub const CONFIG_MIRROR: &str = "kubernetes.io/config.mirror";
+
+pub fn annotation<'a>(pod: &'a Pod, key: &str) -> Option<&'a str> {
+    pod.metadata.annotations.as_ref()?.get(key).map(String::as_str)
+}
+
+/// Whether the pod comes from a file. Any user can write the annotation, but a pod of the API has a resource version.
+pub fn is_static(pod: &Pod) -> bool {
+    pod.metadata.resource_version.is_none() && annotation(pod, CONFIG_SOURCE) == Some("file")
 }
 
 /// Changes when the running container no longer is what the specification says (upstream: name and image).

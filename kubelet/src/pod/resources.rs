@@ -62,9 +62,9 @@ pub fn cpu_quota(milli: i64) -> i64 {
     (milli.saturating_mul(CPU_PERIOD_US) / 1000).max(CPU_QUOTA_MIN_US)
 }
 
-/// Of the two system classes of priority.
+/// A static pod, or one of the two system classes of priority.
 pub fn is_critical(pod: &Pod) -> bool {
-    pod.spec().priority.is_some_and(|p| p >= 2_000_000_000)
+    super::is_static(pod) || pod.spec().priority.is_some_and(|p| p >= 2_000_000_000)
 }
 
 /// The node cannot do without it: the other critical pods serve the cluster, and may die here.
@@ -86,6 +86,7 @@ pub fn oom_score_adj(pod: &Pod, c: &Container, memory_capacity: i64) -> i64 {
             let least = pod.spec().containers.iter().map(of).min().unwrap_or(0);
             // A sidecar dies no sooner than the containers that it serves.
             let request = if is_sidecar(c) { own.max(least) } else { own };
+            let request = request.saturating_add(unclaimed_memory_share(pod));
             let share = i128::from(request).saturating_mul(1000) / i128::from(memory_capacity.max(1));
             let score = 1000 - i64::try_from(share).unwrap_or(1000);
             // Always killed after Guaranteed ones (3) and before BestEffort ones (999).
@@ -94,13 +95,63 @@ pub fn oom_score_adj(pod: &Pod, c: &Container, memory_capacity: i64) -> i64 {
     }
 }
 
+/// Each container's share of the pod-level memory request that no container claims.
+fn unclaimed_memory_share(pod: &Pod) -> i64 {
+    let containers = pod.spec().containers.iter().chain(pod.init_containers());
+    let count = i64::try_from(containers.count()).unwrap_or(i64::MAX).max(1);
+    let lasting = pod
+        .spec()
+        .containers
+        .iter()
+        .chain(pod.init_containers().iter().filter(|c| is_sidecar(c)));
+    let requests = lasting.map(|c| Amounts::of(c.resources.as_ref()).memory_request);
+    requests
+        .fold(
+            Amounts::of(pod.spec().resources.as_ref()).memory_request,
+            i64::saturating_sub,
+        )
+        .max(0)
+        / count
+}
+
+/// The overhead of the pod's RuntimeClass, and what its containers need without it. A runtime sizes its VM by them.
+pub fn sandbox_resources(pod: &Pod) -> (pb::LinuxContainerResources, pb::LinuxContainerResources) {
+    let overhead = |name: &str| {
+        pod.spec()
+            .overhead
+            .as_ref()
+            .and_then(|o| o.get(name))
+            .map(parse)
+            .unwrap_or_default()
+    };
+    let (cpu, memory) = (overhead("cpu").milli_value(), overhead("memory").value());
+    let resources = |request_milli: i64, quota: i64, memory: i64| pb::LinuxContainerResources {
+        cpu_period: CPU_PERIOD_US,
+        cpu_quota: quota.max(0),
+        cpu_shares: cpu_shares(request_milli),
+        memory_limit_in_bytes: memory.max(0),
+        ..Default::default()
+    };
+    let (all, limits) = (pod_amounts(pod), pod_limits(pod));
+    let quota = cpu_quota(all.cpu_limit_milli.saturating_sub(cpu)).min(limits.cpu_quota_us);
+    let own = resources(
+        all.cpu_request_milli.saturating_sub(cpu),
+        quota,
+        limits.memory_bytes.saturating_sub(memory),
+    );
+    (resources(cpu, cpu_quota(cpu), memory), own)
+}
+
 pub fn container_resources(pod: &Pod, c: &Container, memory_capacity: i64) -> pb::LinuxContainerResources {
     let a = Amounts::of(c.resources.as_ref());
+    // Programs size themselves by their own cgroup, so it shows the pod-level limit if it has none.
+    let of_pod = Amounts::of(pod.spec().resources.as_ref());
+    let or_else = |own: i64, inherited: i64| if own > 0 { own } else { inherited };
     pb::LinuxContainerResources {
         cpu_period: CPU_PERIOD_US,
-        cpu_quota: cpu_quota(a.cpu_limit_milli),
+        cpu_quota: cpu_quota(or_else(a.cpu_limit_milli, of_pod.cpu_limit_milli)),
         cpu_shares: cpu_shares(a.cpu_request_milli),
-        memory_limit_in_bytes: a.memory_limit,
+        memory_limit_in_bytes: or_else(a.memory_limit, of_pod.memory_limit),
         oom_score_adj: oom_score_adj(pod, c, memory_capacity),
         ..Default::default()
     }
@@ -198,7 +249,7 @@ pub fn pod_amounts(pod: &Pod) -> Amounts {
     }
 }
 
-/// What the pod asks for of a resource beside CPU and memory, in whole units.
+/// What the pod asks for of a resource other than CPU, in whole units.
 pub fn pod_request(pod: &Pod, name: &str) -> i64 {
     amount(&keelson_pods::requests(pod, Options::default()), name).value()
 }

@@ -42,11 +42,15 @@ impl Worker {
         }
         self.remove_unstarted(&c.name).await;
         let facts = agent.facts(pod, &sandbox.ips);
+        let target = match self.debug_target(pod, c) {
+            Ok(target) => target,
+            Err(why) => return self.failed_config(pod, c, why),
+        };
         let making = Making {
             agent: &agent,
             pod,
             container: c,
-            target: self.debug_target(pod, c),
+            target,
             image: &image,
             attempt: self.next_attempt(c, start.section),
             ready,
@@ -66,6 +70,7 @@ impl Worker {
                 return self.failed_start(c, "CreateContainerError", e.to_string(), RUNTIME_RETRY);
             }
         };
+        agent.metrics.started_containers.with(&[start.section.label()]).inc();
         self.resizing.created(&id, resources);
         agent.normal(pod, Some(&c.name), "Created", "Container created");
         if let Err(e) = agent.cri.start_container(&id).await {
@@ -95,17 +100,21 @@ impl Worker {
     }
 
     /// The id of the container that an ephemeral one names as its target.
-    fn debug_target(&self, pod: &Pod, c: &Container) -> Option<String> {
-        let all = pod.spec().ephemeral_containers.iter().flatten();
-        let name = all
-            .into_iter()
-            .find(|e| e.name == c.name)?
-            .target_container_name
-            .as_deref()?;
-        self.last_view
-            .latest(name)
-            .filter(|v| v.running())
-            .map(|v| v.id.clone())
+    fn debug_target(&self, pod: &Pod, c: &Container) -> Result<Option<String>, String> {
+        let debugger = pod
+            .spec()
+            .ephemeral_containers
+            .iter()
+            .flatten()
+            .find(|e| e.name == c.name);
+        let target = debugger
+            .and_then(|e| e.target_container_name.as_deref())
+            .filter(|name| !name.is_empty());
+        let Some(name) = target else { return Ok(None) };
+        let running = self.last_view.latest(name).filter(|v| v.running());
+        running
+            .map(|v| Some(v.id.clone()))
+            .ok_or_else(|| format!("unable to find target container {name}"))
     }
 
     async fn post_start(&self, pod: &Pod, c: &Container, id: &str, ips: &[String]) -> Result<(), String> {

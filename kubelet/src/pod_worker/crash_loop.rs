@@ -5,7 +5,6 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 const FIRST: Duration = Duration::from_secs(10);
-const MAX: Duration = Duration::from_secs(300);
 /// A container that ran this long starts its loop anew.
 const FORGET_AFTER: Duration = Duration::from_secs(600);
 
@@ -33,17 +32,26 @@ struct Entry {
 }
 
 /// The loops of one pod's containers, by name.
-#[derive(Default)]
-pub struct CrashLoops(HashMap<String, Entry>);
+pub struct CrashLoops {
+    entries: HashMap<String, Entry>,
+    delay_max: Duration,
+}
 
 fn between(from: i64, to: i64) -> Duration {
     Duration::from_nanos(u64::try_from(to.saturating_sub(from)).unwrap_or(0))
 }
 
 impl CrashLoops {
+    pub fn up_to(delay_max: Duration) -> Self {
+        CrashLoops {
+            entries: HashMap::new(),
+            delay_max,
+        }
+    }
+
     /// The loop that the run which ended at `ended_at` belongs to.
     fn current(&self, c: &Container, ended_at: i64) -> Option<&Entry> {
-        let entry = self.0.get(&c.name)?;
+        let entry = self.entries.get(&c.name)?;
         let ran = between(entry.started_at, ended_at);
         (entry.subject == Subject::of(c) && ran <= FORGET_AFTER).then_some(entry)
     }
@@ -57,13 +65,16 @@ impl CrashLoops {
 
     /// Counts a start that follows the run which ended at `ended_at`.
     pub fn count(&mut self, c: &Container, ended_at: i64, now: i64) {
-        let delay = self.current(c, ended_at).map_or(FIRST, |e| (e.delay * 2).min(MAX));
+        let delay = self
+            .current(c, ended_at)
+            .map_or(FIRST, |e| e.delay.saturating_mul(2))
+            .min(self.delay_max);
         let entry = Entry {
             subject: Subject::of(c),
             delay,
             started_at: now,
         };
-        self.0.insert(c.name.clone(), entry);
+        self.entries.insert(c.name.clone(), entry);
     }
 }
 
@@ -88,7 +99,7 @@ mod tests {
 
     #[test]
     fn doubles_up_to_five_minutes() {
-        let (mut loops, c) = (CrashLoops::default(), container("a"));
+        let (mut loops, c) = (CrashLoops::up_to(Duration::from_secs(300)), container("a"));
         let mut now = 1000 * SECOND;
         let mut seen = Vec::new();
         for _ in 0..7 {
@@ -106,7 +117,7 @@ mod tests {
 
     #[test]
     fn a_long_run_ends_the_loop_and_a_long_wait_does_not() {
-        let (mut loops, c) = (CrashLoops::default(), container("a"));
+        let (mut loops, c) = (CrashLoops::up_to(Duration::from_secs(300)), container("a"));
         let mut now = 1000 * SECOND;
         for _ in 0..10 {
             loops.count(&c, now, now);
@@ -126,7 +137,7 @@ mod tests {
 
     #[test]
     fn a_repaired_container_does_not_wait() {
-        let (mut loops, broken) = (CrashLoops::default(), container("broken"));
+        let (mut loops, broken) = (CrashLoops::up_to(Duration::from_secs(300)), container("broken"));
         loops.count(&broken, 0, 0);
         assert_eq!(waits(&loops, &broken, SECOND), 10);
         assert_eq!(waits(&loops, &container("good"), SECOND), 0);

@@ -52,6 +52,7 @@ impl Making<'_> {
             namespaces.pid = pb::NamespaceMode::Target as i32;
             namespaces.target_id = id;
         }
+        let limits = resources::container_resources(pod, c, agent.machine.memory_bytes);
         Ok(pb::ContainerConfig {
             metadata: Some(pb::ContainerMetadata {
                 name: c.name.clone(),
@@ -75,7 +76,7 @@ impl Making<'_> {
             stdin_once: c.stdin_once == Some(true),
             tty: c.tty == Some(true),
             linux: Some(pb::LinuxContainerConfig {
-                resources: Some(resources::container_resources(pod, c, agent.machine.memory_bytes)),
+                resources: Some(agent.memory.apply(pod, c, limits)),
                 security_context: Some(context),
             }),
             ..Default::default()

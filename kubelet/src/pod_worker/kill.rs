@@ -15,57 +15,51 @@ const GRACE_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 impl Worker {
     /// Runs preStop within `grace` seconds, then stops with what is left of it.
     pub(super) async fn kill_one(&self, pod: &Pod, name: &str, id: &str, message: &str, grace: i64) {
-        self.kill_in_turn(pod, name, id, message, grace, &[]).await;
-    }
-
-    /// As [`Worker::kill_one`]; the stop signal waits for `turn` as long as there is grace. Returns whether the container
-    /// has ended.
-    async fn kill_in_turn(
-        &self,
-        pod: &Pod,
-        name: &str,
-        id: &str,
-        message: &str,
-        grace: i64,
-        turn: &[CancellationToken],
-    ) -> bool {
         self.agent.normal(pod, Some(name), "Killing", message);
-        let all = pod.spec().containers.iter().chain(pod.init_containers());
-        let found = all.into_iter().find(|c| c.name == name);
-        let ip = self
-            .last_view
-            .sandboxes
-            .first()
-            .and_then(|s| s.ips.first())
-            .cloned()
-            .unwrap_or_default();
-        kill(&self.agent, pod, found, id, &ip, grace, turn).await
+        let ip = pod_ip(&self.agent, &self.last_view);
+        kill(&self.agent, pod, declared(pod, name), id, &ip, grace, &[]).await;
     }
+}
 
-    /// Ends every container within `grace` seconds; the pod's own without it. All preStop hooks start at once; the stop
-    /// signal of a sidecar waits for the main containers and for the sidecars after it (KEP-753).
-    pub(super) async fn kill_view(&self, pod: &Pod, view: &PodView, grace: Option<i64>) {
-        let grace = grace.unwrap_or_else(|| pod.spec().termination_grace_period_seconds.unwrap_or(30));
-        let kills = order(pod, view).into_iter().map(|e| async move {
-            let (name, id) = (&e.container.name, &e.container.id);
-            let message = format!("Stopping container {name}");
-            if self.kill_in_turn(pod, name, id, &message, grace, &e.after).await {
-                e.ended.cancel();
-            }
-        });
-        futures::future::join_all(kills).await;
+/// Ends every container within `grace` seconds. All preStop hooks start at once; the stop signal of a sidecar waits for
+/// the main containers and for the sidecars after it (KEP-753).
+pub async fn kill_view(agent: &Agent, pod: &Pod, view: &PodView, grace: i64) {
+    let ip = &pod_ip(agent, view);
+    let kills = order(pod, view).into_iter().map(|e| async move {
+        let (name, id) = (&e.container.name, &e.container.id);
+        agent.normal(pod, Some(name), "Killing", format!("Stopping container {name}"));
+        if kill(agent, pod, declared(pod, name), id, ip, grace, &e.after).await {
+            e.ended.cancel();
+        }
+    });
+    futures::future::join_all(kills).await;
+}
+
+fn declared<'a>(pod: &'a Pod, name: &str) -> Option<&'a Container> {
+    pod.spec()
+        .containers
+        .iter()
+        .chain(pod.init_containers())
+        .find(|c| c.name == name)
+}
+
+/// Where HTTP hooks go by default.
+fn pod_ip(agent: &Agent, view: &PodView) -> String {
+    match view.sandboxes.first() {
+        Some(sandbox) if sandbox.host_network => agent.options.node_ip.to_string(),
+        sandbox => sandbox.and_then(|s| s.ips.first()).cloned().unwrap_or_default(),
     }
 }
 
 /// One container that is to end.
-struct Ending<'a> {
+struct Stop<'a> {
     container: &'a ContainerView,
     ended: CancellationToken,
     /// The ends of others that come first.
     after: Vec<CancellationToken>,
 }
 
-fn order<'a>(pod: &Pod, view: &'a PodView) -> Vec<Ending<'a>> {
+fn order<'a>(pod: &Pod, view: &'a PodView) -> Vec<Stop<'a>> {
     let sidecars: Vec<&Container> = pod.init_containers().iter().filter(|c| is_sidecar(c)).collect();
     // Higher ones end first; what has no rank neither waits nor is waited for.
     let rank = |name: &str| {
@@ -80,7 +74,7 @@ fn order<'a>(pod: &Pod, view: &'a PodView) -> Vec<Ending<'a>> {
     let all: Vec<_> = alive.map(|c| (c, rank(&c.name), CancellationToken::new())).collect();
     let ending = |(container, own, ended): &(&'a ContainerView, Option<usize>, CancellationToken)| {
         let first = all.iter().filter(|(_, other, _)| own.is_some() && other > own);
-        Ending {
+        Stop {
             container,
             ended: ended.clone(),
             after: first.map(|(_, _, ended)| ended.clone()).collect(),
@@ -135,6 +129,8 @@ async fn stop(agent: &Agent, id: &str, grace: Duration) -> bool {
         Err(e) if e.is_cri_not_found() => true,
         Err(e) => {
             tracing::warn!(container = id, error = %e, "stop container");
+            // The caller tries again at once.
+            tokio::time::sleep(super::RETRY).await;
             false
         }
     }
@@ -149,12 +145,7 @@ pub async fn kill_orphan(agent: &Agent, uid: &str) -> crate::Result<()> {
         .containers
         .iter()
         .filter(|c| c.running() || c.state == RunState::Unknown);
-    let ip = view
-        .sandboxes
-        .first()
-        .and_then(|s| s.ips.first())
-        .cloned()
-        .unwrap_or_default();
+    let ip = pod_ip(agent, &view);
     let kills = running.map(|c| {
         let (pod, ip) = (&pod, &ip);
         async move {

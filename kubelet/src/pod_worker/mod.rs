@@ -5,10 +5,13 @@
 //! word of the API, the runtime, a probe, an object it refers to, or the clock.
 //!
 //! Cancellation: a worker dropped at any point leaves the runtime's state as it is; the next one adopts it.
+mod admit;
 mod adopt;
 mod container;
 mod crash_loop;
 mod create;
+mod ending;
+mod handle;
 mod hooks;
 mod image_volumes;
 mod kill;
@@ -20,13 +23,14 @@ mod sandbox;
 mod sync;
 mod terminate;
 
-use crate::admission::Refusal;
+use crate::admission::Turn;
 use crate::agent::Agent;
 use crate::cri::PodView;
-use crate::pod::PodExt;
+use crate::pod::{PodExt, is_static};
 use crate::probes::ProbeSet;
 use crate::status::{self, Context, Messages, Resize, StatusWriter};
 use crash_loop::{CrashLoops, Subject};
+use handle::{Desired, Progress};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, PodStatus};
 use resize::Resizing;
@@ -35,105 +39,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
 
+pub use ending::{Cause, Ending};
+pub use handle::WorkerHandle;
 pub use kill::kill_orphan;
 pub use sandbox::log_dir;
-
-/// What the API says of the pod.
-#[derive(Clone, Debug)]
-pub struct Desired {
-    pub pod: Arc<Pod>,
-    /// The API object is gone.
-    pub deleted: bool,
-    /// Grows when more than the status changed.
-    pub revision: u64,
-}
-
-impl Desired {
-    pub fn must_stop(&self) -> bool {
-        self.deleted || self.pod.terminating()
-    }
-}
-
-/// The API's side of a worker; cheap to clone.
-#[derive(Clone)]
-pub struct WorkerHandle {
-    desired: watch::Sender<Desired>,
-    wake: Arc<Notify>,
-}
-
-impl WorkerHandle {
-    /// `refusal` says why the pod may not run here.
-    pub fn spawn(
-        agent: Arc<Agent>,
-        pod: Arc<Pod>,
-        refusal: Option<Refusal>,
-        on_end: impl FnOnce() + Send + 'static,
-    ) -> Self {
-        let (desired, receiver) = watch::channel(Desired {
-            pod,
-            deleted: false,
-            revision: 1,
-        });
-        let wake = Arc::new(Notify::new());
-        let handle = WorkerHandle {
-            desired,
-            wake: wake.clone(),
-        };
-        let stop = agent.stop.clone();
-        tokio::spawn(async move {
-            loop {
-                let worker = Worker::new(agent.clone(), receiver.clone(), wake.clone(), refusal.as_ref());
-                let mut task = tokio::spawn(worker.run());
-                let ended = tokio::select! {
-                    r = &mut task => r,
-                    () = stop.cancelled() => {
-                        task.abort();
-                        return;
-                    }
-                };
-                match ended {
-                    Ok(()) => return on_end(),
-                    // A defect of ours: the pod is adopted anew, as after a restart of the agent.
-                    Err(e) => tracing::error!(error = %e, "a pod's worker has failed: it is started again"),
-                }
-                tokio::time::sleep(RETRY).await;
-            }
-        });
-        handle
-    }
-    pub fn update(&self, pod: Arc<Pod>) {
-        self.desired.send_modify(|d| {
-            if !only_status_changed(&d.pod, &pod) {
-                d.revision += 1;
-            }
-            d.pod = pod;
-        });
-    }
-    pub fn deleted(&self, pod: Arc<Pod>) {
-        self.desired.send_modify(|d| {
-            d.revision += 1;
-            d.deleted = true;
-            // The last state tells the grace period.
-            d.pod = pod;
-        });
-    }
-    pub fn wake(&self) {
-        self.wake.notify_one();
-    }
-    pub fn pod(&self) -> Arc<Pod> {
-        self.desired.borrow().pod.clone()
-    }
-}
-
-fn only_status_changed(old: &Pod, new: &Pod) -> bool {
-    let quiet = |p: &Pod| {
-        let mut m = p.metadata.clone();
-        m.resource_version = None;
-        m.managed_fields = None;
-        m
-    };
-    old.spec == new.spec && quiet(old) == quiet(new)
-}
 
 /// When to look again without being told.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -155,6 +64,10 @@ struct Worker {
     agent: Arc<Agent>,
     desired: watch::Receiver<Desired>,
     wake: Arc<Notify>,
+    progress: Arc<Progress>,
+    turn: Option<Turn>,
+    /// When a new pod arrived, until it runs.
+    arrived: Option<Instant>,
     writer: StatusWriter,
     probes: ProbeSet,
     context: Context,
@@ -180,24 +93,31 @@ struct Worker {
 
 /// A runtime or API that fails is asked again after this.
 const RETRY: Duration = Duration::from_secs(1);
+/// The termination messages of all containers together.
+const POD_MESSAGE_BYTES_MAX: usize = 12 << 10;
 
 impl Worker {
-    fn new(agent: Arc<Agent>, desired: watch::Receiver<Desired>, wake: Arc<Notify>, refusal: Option<&Refusal>) -> Self {
+    fn new(agent: Arc<Agent>, handle: &WorkerHandle, turn: Option<Turn>) -> Self {
+        let desired = handle.desired.subscribe();
         let pod = desired.borrow().pod.clone();
         let writer = StatusWriter::new(agent.clone(), &pod);
         let last_status = pod.status.clone().unwrap_or_default();
         let known = last_status.start_time.as_ref().map(|t| t.0);
         // A pod that was refused has never started.
-        let started_at = known.or_else(|| (refusal.is_none() && !pod.over()).then(Timestamp::now));
+        let started_at = known.or_else(|| (!pod.over()).then(Timestamp::now));
         Worker {
+            crash_loops: CrashLoops::up_to(agent.options.restart_delay_max),
             agent,
             desired,
-            wake,
+            wake: handle.wake.clone(),
+            progress: handle.progress.clone(),
+            arrived: turn.as_ref().map(|_| Instant::now()),
+            turn,
             writer,
             probes: ProbeSet::default(),
             context: Context {
                 started_at,
-                failure: refusal.map(refuse::as_failure),
+                failure: ending::resumed(&pod),
                 ..Default::default()
             },
             messages: Messages::new(),
@@ -205,7 +125,6 @@ impl Worker {
             last_view: PodView::default(),
             last_revision: 0,
             last_until: None,
-            crash_loops: CrashLoops::default(),
             holds: HashMap::new(),
             to_restart: HashSet::new(),
             resizing: Resizing::default(),
@@ -222,7 +141,7 @@ impl Worker {
         let mut woken = true;
         loop {
             let desired = self.desired.borrow_and_update().clone();
-            let only_status = !woken && desired.revision == self.last_revision;
+            let only_status = !woken && self.adopted && desired.revision == self.last_revision;
             self.last_revision = desired.revision;
             let next = if only_status {
                 // A condition of someone else's may be a readiness gate.
@@ -246,6 +165,7 @@ impl Worker {
         self.agent.objects.set(&uid, &std::collections::BTreeSet::new());
         self.agent.tokens.forget(&uid);
         self.agent.probes.forget_counts(&uid);
+        self.agent.stats.forget(&uid);
         tracing::debug!(uid, "the pod is gone");
     }
 
@@ -273,15 +193,26 @@ impl Worker {
     async fn step(&mut self, desired: &Desired) -> Next {
         let pod = &desired.pod;
         self.check_deadline(pod);
-        if desired.must_stop() || self.context.failure.is_some() || pod.over() {
+        if let Some(ending) = &desired.ending {
+            self.accept_ending(pod, ending);
+        }
+        if desired.must_stop() || self.has_outcome(pod) {
+            self.turn = None;
             return self.terminate(desired).await;
         }
+        if self.turn.is_some() || !self.agent.admission.holds(pod.uid()) {
+            self.admit(pod).await;
+            return Next::Again;
+        }
+        let operation = if self.arrived.is_some() { "create" } else { "sync" };
+        let durations = self.agent.metrics.pod_worker.with(&[operation]);
+        let _timer = durations.time();
         self.sync(pod).await
     }
 
     /// activeDeadlineSeconds ends the pod, however well it does.
     fn check_deadline(&mut self, pod: &Pod) {
-        if self.context.failure.is_none() && self.deadline(pod).is_some_and(|d| d <= Timestamp::now()) {
+        if !self.has_outcome(pod) && self.deadline(pod).is_some_and(|d| d <= Timestamp::now()) {
             let message = "Pod was active on the node longer than the specified deadline";
             self.agent.normal(pod, None, "DeadlineExceeded", message);
             self.context.failure = Some(("DeadlineExceeded".to_owned(), message.to_owned()));
@@ -298,21 +229,43 @@ impl Worker {
 
     /// Computes the status and has it written.
     fn report(&mut self, pod: &Pod, view: &PodView) {
-        self.read_messages(view);
+        self.read_messages(pod, view);
         self.context.resize = Resize {
             pending: self.resizing.pending.clone(),
             in_progress: self.resizing.in_progress.clone(),
         };
+        let mirror = self.desired.borrow().mirror.clone();
+        if let Some(since) = mirror.as_ref().and_then(|m| m.status.as_ref()?.start_time.clone()) {
+            // The static pod may be older than this kubelet.
+            self.last_status.start_time = Some(since);
+        }
         let status = status::compute(&self.agent, pod, view, &self.context, &self.messages, &self.last_status);
-        self.writer.set(pod, &status);
+        if is_static(pod) {
+            *self.progress.status.lock() = Some(Box::new(status.clone()));
+            if let Some(mirror) = &mirror {
+                self.writer.set(mirror, &status);
+            }
+        } else {
+            self.writer.set(pod, &status);
+        }
+        if let Some(arrived) = self.arrived.take_if(|_| status.phase.as_deref() == Some("Running")) {
+            self.agent
+                .metrics
+                .pod_start
+                .with(&[])
+                .observe_seconds(arrived.elapsed());
+        }
         self.last_status = status;
         self.last_view = view.clone();
     }
 
-    fn read_messages(&mut self, view: &PodView) {
+    fn read_messages(&mut self, pod: &Pod, view: &PodView) {
+        let share = POD_MESSAGE_BYTES_MAX / (pod.spec().containers.len() + pod.init_containers().len()).max(1);
         for c in view.containers.iter().filter(|c| c.exited()) {
             if !self.messages.contains_key(&c.id) {
-                self.messages.insert(c.id.clone(), crate::logs::termination_message(c));
+                let mut message = crate::logs::termination_message(c);
+                message.truncate(message.floor_char_boundary(share));
+                self.messages.insert(c.id.clone(), message);
             }
         }
         self.messages

@@ -1,7 +1,7 @@
 //! What a pod needs next, from what the runtime has: a pure function (upstream: computePodActions and
 //! computeInitContainerActions in pkg/kubelet/kuberuntime).
 use crate::cri::{ContainerView, PodView, RunState};
-use crate::pod::{PodExt, container_hash, container_policy, ephemeral_as_container, is_sidecar};
+use crate::pod::{PodExt, container_hash, ephemeral_as_container, is_sidecar, restarts_after};
 use crate::probes::results::Health;
 use k8s_openapi::api::core::v1::{Container, Pod};
 
@@ -11,6 +11,17 @@ pub enum Section {
     Init,
     Main,
     Ephemeral,
+}
+
+impl Section {
+    /// The value of `container_type` in metrics.
+    pub fn label(self) -> &'static str {
+        match self {
+            Section::Init => "init_container",
+            Section::Main => "container",
+            Section::Ephemeral => "ephemeral_container",
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -116,7 +127,7 @@ impl Planner<'_> {
         let init = self.pod.init_containers().iter().filter(|c| !is_sidecar(c));
         let init_failed = init
             .filter_map(|c| Some((c, self.view.latest(&c.name)?)))
-            .any(|(c, v)| v.exited() && v.exit_code != 0 && !container_policy(self.pod, c, true).restarts(v.exit_code));
+            .any(|(c, v)| v.exited() && v.exit_code != 0 && !restarts_after(self.pod, c, true, v.exit_code));
         let main = &self.pod.spec().containers;
         let all_ended = main.iter().all(|c| {
             self.view
@@ -128,7 +139,7 @@ impl Planner<'_> {
 
     /// Whether a main container that has ended is started again.
     fn restarts(&self, c: &Container, v: &ContainerView) -> bool {
-        self.known.to_restart(&v.id) || container_policy(self.pod, c, false).restarts(v.exit_code)
+        self.known.to_restart(&v.id) || restarts_after(self.pod, c, false, v.exit_code)
     }
 
     fn kill_all(&self, reason: KillReason, which: impl Fn(&ContainerView) -> bool) -> Vec<Kill> {
@@ -159,7 +170,7 @@ impl Planner<'_> {
             match found {
                 Some(v) if v.exited() && v.exit_code == 0 => {}
                 Some(v) if v.exited() => {
-                    if !container_policy(self.pod, c, true).restarts(v.exit_code) {
+                    if !restarts_after(self.pod, c, true, v.exit_code) {
                         return Init::Failed;
                     }
                     plan.starts.push(start(Section::Init, c, Some(v)));
@@ -245,7 +256,17 @@ impl Planner<'_> {
     /// Debuggers start once and are never restarted.
     fn ephemeral(&self, plan: &mut Plan) {
         for e in self.pod.spec().ephemeral_containers.iter().flatten() {
-            if self.view.latest(&e.name).is_none() {
+            // The runtime may have lost a container that the status still knows.
+            let mut statuses = self
+                .pod
+                .status
+                .iter()
+                .flat_map(|s| s.ephemeral_container_statuses.iter().flatten());
+            let has_run = match self.view.latest(&e.name) {
+                Some(v) => v.state != RunState::Created,
+                None => statuses.any(|s| s.name == e.name && s.container_id.is_some()),
+            };
+            if !has_run {
                 plan.starts
                     .push(start(Section::Ephemeral, &ephemeral_as_container(e), None));
             }

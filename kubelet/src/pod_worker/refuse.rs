@@ -5,7 +5,7 @@ use crate::pod::PodExt;
 use k8s_openapi::api::core::v1::Pod;
 
 /// Reason and message of the pod's status.
-pub fn as_failure(refusal: &Refusal) -> (String, String) {
+fn as_failure(refusal: &Refusal) -> (String, String) {
     let message = format!("Pod was rejected: {}", refusal.message);
     (refusal.reason.clone(), message)
 }
@@ -14,6 +14,7 @@ impl Worker {
     /// Ends the pod before it has begun.
     pub(super) fn refuse(&mut self, pod: &Pod, refusal: Refusal) {
         self.agent.warning(pod, None, &refusal.reason, refusal.message.clone());
+        self.agent.metrics.rejections.with(&[&refusal.reason]).inc();
         self.context.failure = Some(as_failure(&refusal));
         self.context.started_at = None;
     }

@@ -9,6 +9,7 @@ use crate::pod::agreed::{self, Resources};
 use crate::pod::{PodExt, is_sidecar, resources};
 use k8s_openapi::api::core::v1::{Container, Pod};
 use keelson_proto::cri as pb;
+use serde_json::json;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -78,6 +79,26 @@ fn resizable<'a>(pod: &'a Pod, view: &'a PodView) -> impl Iterator<Item = (&'a C
     all.filter_map(|c| Some((c, view.latest(&c.name).filter(|v| v.running())?)))
 }
 
+/// The message of an event about a resize.
+fn describe(stage: &str, pod: &Pod, error: &str) -> String {
+    let mut summary = json!({"generation": pod.metadata.generation.unwrap_or(0)});
+    for (key, list) in [
+        ("containers", pod.spec().containers.as_slice()),
+        ("initContainers", pod.init_containers()),
+    ] {
+        if !list.is_empty() {
+            summary[key] = list
+                .iter()
+                .map(|c| json!({"name": c.name, "resources": c.resources}))
+                .collect();
+        }
+    }
+    if !error.is_empty() {
+        summary["error"] = error.into();
+    }
+    format!("Pod resize {stage}: {summary}")
+}
+
 impl Worker {
     /// The pod with the resources that the node has agreed to so far.
     pub(super) fn as_agreed(&self, pod: &Arc<Pod>) -> Arc<Pod> {
@@ -97,10 +118,22 @@ impl Worker {
         };
         let changed: Vec<String> = wanted.keys().filter(|n| other(n)).cloned().collect();
         if changed.is_empty() {
-            self.resizing.pending = None;
+            if self.resizing.pending.take().is_some() {
+                self.agent.admission.adopt(pod);
+            }
             return pod.clone();
         }
-        match self.agent.admission.resize(pod) {
+        let current = agreed::applied(pod, agreed);
+        let decision = if self.agent.memory.resizes_swap(&current, pod) {
+            self.agent.admission.adopt(&current);
+            Err(Refusal::new(
+                "Infeasible",
+                "In-place resize of containers with swap is not supported.",
+            ))
+        } else {
+            self.agent.admission.resize(&current, pod)
+        };
+        match decision {
             Ok(()) => {
                 let containers = pod.spec().containers.iter().chain(pod.init_containers());
                 let restarts = containers.filter(|c| {
@@ -110,17 +143,18 @@ impl Worker {
                 self.resizing.restart.extend(restarts.map(|c| c.name.clone()));
                 *agreed = wanted;
                 self.resizing.pending = None;
-                self.agent.normal(pod, None, "ResizeStarted", "Pod resize started");
+                self.agent
+                    .normal(pod, None, "ResizeStarted", describe("started", pod, ""));
                 pod.clone()
             }
             Err(refusal) => {
                 if self.resizing.pending.as_ref() != Some(&refusal) {
-                    let message = format!("Pod resize {}: {}", refusal.reason, refusal.message);
+                    let message = describe(&refusal.reason, pod, &refusal.message);
                     self.agent
                         .warning(pod, None, &format!("Resize{}", refusal.reason), message);
                 }
                 self.resizing.pending = Some(refusal);
-                agreed::applied(pod, agreed)
+                current
             }
         }
     }
@@ -154,7 +188,8 @@ impl Worker {
             if self.resizing.in_progress.take().is_some() {
                 self.resizing.retry_at = None;
                 self.agent.cgroups.resize_pod(pod, false);
-                self.agent.normal(pod, None, "ResizeCompleted", "Pod resize completed");
+                self.agent
+                    .normal(pod, None, "ResizeCompleted", describe("completed", pod, ""));
                 return true;
             }
             return false;
@@ -165,6 +200,7 @@ impl Worker {
         self.agent.cgroups.resize_pod(pod, true);
         let mut failure = String::new();
         for (c, v, wanted) in changes {
+            let wanted = self.agent.memory.apply(pod, c, wanted);
             match self.update(c, v, &wanted).await {
                 Ok(()) => {
                     self.resizing.told.insert(v.id.clone(), wanted);
@@ -175,7 +211,7 @@ impl Worker {
         self.resizing.retry_at = (!failure.is_empty()).then(|| Instant::now() + RETRY);
         if !failure.is_empty() && self.resizing.in_progress.as_ref() != Some(&failure) {
             self.agent
-                .warning(pod, None, "ResizeError", format!("Pod resize error: {failure}"));
+                .warning(pod, None, "ResizeError", describe("error", pod, &failure));
         }
         self.resizing.in_progress = Some(failure);
         true

@@ -40,7 +40,7 @@ pub fn config(agent: &Agent, pod: &Pod, attempt: u32) -> Result<pb::PodSandboxCo
     let grace = pod.spec().termination_grace_period_seconds.unwrap_or(30);
     annotations.insert(labels::POD_GRACE_PERIOD.to_owned(), grace.to_string());
     let sysctls = pod.spec().security_context.as_ref().and_then(|s| s.sysctls.as_ref());
-    let all = resources::pod_limits(pod);
+    let (overhead, own) = resources::sandbox_resources(pod);
     Ok(pb::PodSandboxConfig {
         metadata: Some(pb::PodSandboxMetadata {
             name: pod.name().to_owned(),
@@ -67,14 +67,8 @@ pub fn config(agent: &Agent, pod: &Pod, attempt: u32) -> Result<pb::PodSandboxCo
                 .flatten()
                 .map(|s| (admission::with_dots(&s.name), s.value.clone()))
                 .collect(),
-            overhead: None,
-            resources: Some(pb::LinuxContainerResources {
-                cpu_period: all.cpu_period_us,
-                cpu_quota: all.cpu_quota_us,
-                cpu_shares: all.cpu_shares,
-                memory_limit_in_bytes: all.memory_bytes,
-                ..Default::default()
-            }),
+            overhead: Some(overhead),
+            resources: Some(own),
         }),
     })
 }
@@ -137,6 +131,7 @@ impl Worker {
         let handler = self.runtime_handler(pod).await.map_err(failed)?;
         self.own_users(pod, &handler).await.map_err(failed)?;
         let config = config(&self.agent, pod, attempt).map_err(failed)?;
+        self.agent.metrics.started_pods.with(&[]).inc();
         let id = self.agent.cri.run_sandbox(config, &handler).await;
         let id = id.map_err(|e| failed(e.to_string()))?;
         tracing::debug!(pod = pod.full_name(), sandbox = id, "sandbox runs");
@@ -165,7 +160,20 @@ impl Worker {
 
     fn prepare(&mut self, pod: &Pod) -> crate::Result<()> {
         if !self.cgroup_ready {
+            let started = std::time::Instant::now();
             self.agent.cgroups.ensure_pod(pod)?;
+            if let Some(limit) = self.agent.options.pod_pids_max {
+                self.agent
+                    .cgroups
+                    .of_pod(pod)
+                    .limit_pids(limit)
+                    .map_err(crate::Error::io("limit the pod's processes"))?;
+            }
+            self.agent
+                .metrics
+                .cgroups
+                .with(&["create"])
+                .observe_seconds(started.elapsed());
             self.cgroup_ready = true;
         }
         let options = &self.agent.options;

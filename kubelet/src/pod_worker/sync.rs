@@ -4,7 +4,7 @@ use super::plan::{Kill, KillReason, Knowledge, Plan, Start};
 use super::{Hold, Next, RETRY, Worker, earlier, instant_of, plan};
 use crate::cri::{ContainerView, PodView};
 use crate::images::now_nanos;
-use crate::pod::{PodExt, RestartPolicy};
+use crate::pod::{PodExt, RestartPolicy, container_policy};
 use crate::probes::results::Health;
 use crate::status::Waiting;
 use crate::volumes;
@@ -203,7 +203,10 @@ impl Worker {
         for k in &plan.kills {
             let restart = match k.reason {
                 KillReason::Changed => true,
-                KillReason::Liveness | KillReason::Startup => pod.restart_policy() != RestartPolicy::Never,
+                KillReason::Liveness | KillReason::Startup => {
+                    let mut all = pod.spec().containers.iter().chain(pod.init_containers());
+                    all.any(|c| c.name == k.name && container_policy(pod, c, false) != RestartPolicy::Never)
+                }
                 KillReason::SandboxGone | KillReason::PodDone | KillReason::Unknown => false,
             };
             if restart {
@@ -240,7 +243,8 @@ impl Worker {
     async fn finish(&mut self, pod: &Arc<Pod>, view: PodView, plan: &Plan) -> Next {
         if !plan.kills.is_empty() {
             // Sidecars, last to first.
-            self.kill_view(pod, &view, None).await;
+            let grace = self.desired.borrow().grace_seconds();
+            self.kill_and_report(pod, &view, grace).await;
             return Next::Again;
         }
         self.end(pod, &view);

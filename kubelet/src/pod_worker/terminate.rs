@@ -1,17 +1,18 @@
 //! Ends a pod: containers, sandbox, final status, volumes, and last its API object.
-use super::{Desired, Next, RETRY, Worker};
+use super::{Desired, Next, RETRY, Worker, ending, kill};
 use crate::agent::Agent;
 use crate::cri::PodView;
-use crate::pod::PodExt;
+use crate::pod::{PodExt, is_static};
 use crate::volumes;
 use k8s_openapi::api::core::v1::Pod;
 use keelson_client::{Api, DeleteParams};
+use std::sync::Arc;
 use std::time::Instant;
 
 impl Worker {
     /// For pods that are deleted, failed for a reason of their own, or were over before this agent started.
     pub(super) async fn terminate(&mut self, desired: &Desired) -> Next {
-        let pod = &desired.pod;
+        let pod = &self.as_agreed(&desired.pod);
         let view = match self.agent.cri.pod_view(pod.uid()).await {
             Ok(v) => v,
             Err(e) => {
@@ -19,11 +20,14 @@ impl Worker {
                 return Next::Wait(Some(Instant::now() + RETRY));
             }
         };
+        if !std::mem::replace(&mut self.adopted, true) {
+            self.adopt(pod, &view);
+        }
         self.sync_probes(pod, &view, true);
         self.last_view = view.clone();
         if view.any_running() {
             self.report(pod, &view);
-            self.kill_with_changing_grace(&view).await;
+            self.kill_and_report(pod, &view, desired.grace_seconds()).await;
             return Next::Again;
         }
         self.end(pod, &view);
@@ -39,21 +43,40 @@ impl Worker {
         self.report(pod, view);
     }
 
-    /// A second, shorter deletion (`--grace-period=0 --force`) cuts the first one short.
-    async fn kill_with_changing_grace(&self, view: &PodView) {
-        loop {
-            let desired = self.desired.borrow().clone();
-            let grace = grace(&desired.pod);
-            let mut changes = self.desired.clone();
-            let shorter = async {
-                if changes.wait_for(|d| self::grace(&d.pod) < grace).await.is_err() {
-                    std::future::pending::<()>().await;
+    /// Keeps the status current while the containers end. Returns early when the grace period was shortened.
+    pub(super) async fn kill_and_report(&mut self, pod: &Arc<Pod>, view: &PodView, grace: i64) {
+        let (agent, wake, mut changes) = (self.agent.clone(), self.wake.clone(), self.desired.clone());
+        let report = async {
+            loop {
+                wake.notified().await;
+                match agent.cri.pod_view(pod.uid()).await {
+                    // The final status follows at once.
+                    Ok(now) if !now.any_running() => {}
+                    Ok(now) => {
+                        self.sync_probes(pod, &now, true);
+                        self.report(pod, &now);
+                    }
+                    Err(e) => tracing::warn!(pod = pod.full_name(), error = %e, "ask the runtime about the pod"),
                 }
-            };
-            tokio::select! {
-                () = self.kill_view(&desired.pod, view, Some(grace)) => return,
-                () = shorter => {}
             }
+        };
+        tokio::select! {
+            () = kill::kill_view(&agent, pod, view, grace) => {}
+            _ = changes.wait_for(|d| d.grace_seconds() < grace) => {}
+            () = report => {}
+        }
+    }
+
+    /// Waits until the API has the status. Evictions, shutdowns and static pods must go on without an API server.
+    async fn flush_status(&self, desired: &Desired) {
+        if desired.ending.is_none() && !is_static(&desired.pod) {
+            return self.writer.flush().await;
+        }
+        if tokio::time::timeout(RETRY, self.writer.flush()).await.is_err() {
+            tracing::info!(
+                pod = desired.pod.full_name(),
+                "cleaning up before the final status is written"
+            );
         }
     }
 
@@ -67,7 +90,7 @@ impl Worker {
                     return Next::Wait(Some(Instant::now() + RETRY));
                 }
             }
-            self.writer.flush().await;
+            self.flush_status(desired).await;
             let (root, uid) = (self.agent.options.root_dir.clone(), pod.uid().to_owned());
             let torn = tokio::task::spawn_blocking(move || volumes::teardown(&root, &uid)).await;
             if let Ok(Err(e)) = torn {
@@ -79,17 +102,30 @@ impl Worker {
             self.torn_down = true;
         }
         let now = self.desired.borrow().clone();
-        if !now.must_stop() {
+        // The writable layers and logs of an evicted pod may be what fills the disk.
+        let evicted = self.last_status.reason.as_deref() == Some(ending::EVICTED);
+        if evicted && !self.remove_remains(pod, &view).await {
+            return Next::Wait(Some(Instant::now() + RETRY));
+        }
+        self.progress.cleaned_up.cancel();
+        if !now.must_be_removed() {
             // Succeeded or failed: containers and logs stay until someone deletes the pod.
             return Next::Wait(None);
         }
-        self.writer.flush().await;
-        if !now.deleted && !self.delete_object(pod).await {
-            return Next::Wait(Some(Instant::now() + RETRY));
+        if !now.deleted {
+            self.writer.flush().await;
         }
-        if let Err(e) = remove(&self.agent, &view).await {
+        if (now.deleted || self.delete_object(pod).await) && self.remove_remains(pod, &view).await {
+            return Next::Done;
+        }
+        Next::Wait(Some(Instant::now() + RETRY))
+    }
+
+    /// Removes containers, sandboxes and logs. Returns whether that succeeded.
+    async fn remove_remains(&self, pod: &Pod, view: &PodView) -> bool {
+        if let Err(e) = remove(&self.agent, view).await {
             tracing::warn!(pod = pod.full_name(), error = %e, "remove the pod's containers");
-            return Next::Wait(Some(Instant::now() + RETRY));
+            return false;
         }
         let dir = super::log_dir(&self.agent.options.pod_logs_dir, pod.namespace(), pod.name(), pod.uid());
         if let Err(e) = std::fs::remove_dir_all(&dir)
@@ -100,7 +136,7 @@ impl Worker {
         for c in &view.containers {
             self.agent.probes.forget(&c.id);
         }
-        Next::Done
+        true
     }
 
     /// The last word on a pod: only now may another of its name exist.
@@ -120,13 +156,6 @@ impl Worker {
             }
         }
     }
-}
-
-/// Seconds that the containers get, at least one. A pod removed without a word is ended as if it had been deleted
-/// properly.
-fn grace(pod: &Pod) -> i64 {
-    let own = pod.spec().termination_grace_period_seconds.unwrap_or(30);
-    pod.metadata.deletion_grace_period_seconds.unwrap_or(own).max(1)
 }
 
 /// Removes containers and sandboxes that have ended.

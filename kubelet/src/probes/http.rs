@@ -53,8 +53,12 @@ impl HttpTarget {
 
 pub async fn probe(target: &HttpTarget, timeout: Duration) -> Outcome {
     match tokio::time::timeout(timeout, get(target)).await {
-        Ok(Ok(code)) if (200..400).contains(&code) => Outcome::Success,
-        Ok(Ok(code)) => Outcome::Failure(format!("HTTP probe failed with statuscode: {code}")),
+        Ok(Ok((200..300, _))) => Outcome::Success,
+        Ok(Ok((300..400, body))) => Outcome::Warning(format!(
+            "Probe terminated redirects, Response body: {}",
+            super::clipped(&body)
+        )),
+        Ok(Ok((code, _))) => Outcome::Failure(format!("HTTP probe failed with statuscode: {code}")),
         Ok(Err(why)) => Outcome::Failure(format!("Get {:?}: {why}", target.url())),
         Err(_) => Outcome::Failure(format!(
             "Get {:?}: context deadline exceeded (Client.Timeout exceeded while awaiting headers)",
@@ -63,18 +67,18 @@ pub async fn probe(target: &HttpTarget, timeout: Duration) -> Outcome {
     }
 }
 
-/// The status. Redirects are followed on the same host only; one elsewhere is the answer.
-pub async fn get(target: &HttpTarget) -> Result<u16, Failure> {
+/// The status and the body. Redirects are followed on the same host only; one elsewhere is the answer.
+pub async fn get(target: &HttpTarget) -> Result<(u16, Bytes), Failure> {
     let mut at = target.clone();
     for _ in 0..REDIRECTS_MAX {
-        let (code, location) = once(&at).await?;
+        let (code, location, body) = once(&at).await?;
         let next = match location {
             Some(l) if matches!(code, 301 | 302 | 303 | 307 | 308) => follow(&at, &l)?,
             _ => None,
         };
         match next {
             Some(next) => at = next,
-            None => return Ok(code),
+            None => return Ok((code, body)),
         }
     }
     Err(Failure::Other(format!("stopped after {REDIRECTS_MAX} redirects")))
@@ -107,7 +111,7 @@ fn follow(at: &HttpTarget, location: &str) -> Result<Option<HttpTarget>, Failure
     Ok(Some(next))
 }
 
-async fn once(t: &HttpTarget) -> Result<(u16, Option<String>), Failure> {
+async fn once(t: &HttpTarget) -> Result<(u16, Option<String>, Bytes), Failure> {
     let tcp = TcpStream::connect((t.host.as_str(), t.port))
         .await
         .map_err(|e| Failure::Other(format!("dial tcp {}: {e}", t.authority())))?;
@@ -128,7 +132,7 @@ fn of_handshake(e: std::io::Error) -> Failure {
     }
 }
 
-async fn exchange<S>(t: &HttpTarget, stream: S) -> Result<(u16, Option<String>), Failure>
+async fn exchange<S>(t: &HttpTarget, stream: S) -> Result<(u16, Option<String>, Bytes), Failure>
 where
     S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static,
 {
@@ -164,9 +168,9 @@ where
         .get("location")
         .and_then(|l| l.to_str().ok())
         .map(str::to_owned);
-    // Nobody needs it, but a server that cannot finish a short answer complains in its log.
-    let _ = Limited::new(answer.into_body(), OUTPUT_BYTES_MAX).collect().await;
-    Ok((code, location))
+    // A body that is too long or cut off does not fail the probe.
+    let body = Limited::new(answer.into_body(), OUTPUT_BYTES_MAX).collect().await;
+    Ok((code, location, body.map(|body| body.to_bytes()).unwrap_or_default()))
 }
 
 struct AbortOnDrop<T>(tokio::task::JoinHandle<T>);
@@ -245,7 +249,7 @@ mod tests {
             "HTTP/1.1 304 x\r\nlocation: /login\r\n\r\n",
         ] {
             let (t, lines) = server(vec![last]).await;
-            assert_eq!(probe(&t, BOUND).await, Outcome::Success, "{last}");
+            assert!(matches!(probe(&t, BOUND).await, Outcome::Warning(_)), "{last}");
             assert_eq!(lines.await.unwrap().len(), 1);
         }
         let (t, _) = server(vec![

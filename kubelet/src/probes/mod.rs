@@ -29,6 +29,8 @@ pub(crate) const OUTPUT_BYTES_MAX: usize = 10 << 10;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     Success,
+    /// A success that the user should hear of.
+    Warning(String),
     Failure(String),
     /// The probe itself could not run: nothing was learnt of the container.
     Error(String),
@@ -148,14 +150,15 @@ async fn watch(target: Target, kind: Kind, probe: Probe, started_at: i64) {
     let (mut good, mut bad) = (0u32, 0u32);
     loop {
         tick.tick().await;
+        let began = std::time::Instant::now();
         let outcome = attempt(&target, &probe, timeout).await;
+        results.count(&target.pod, &target.container.name, kind, &outcome, began.elapsed());
         tell(&target, kind, &outcome);
         let ok = match outcome {
-            Outcome::Success => true,
+            Outcome::Success | Outcome::Warning(_) => true,
             Outcome::Failure(_) => false,
             Outcome::Error(_) => continue,
         };
-        results.count(&target.pod, &target.container.name, kind, ok);
         if ok {
             (good, bad) = (good.saturating_add(1), 0);
         } else {
@@ -187,6 +190,10 @@ fn tell(target: &Target, kind: Kind, outcome: &Outcome) {
     let kind = kind.as_str();
     match outcome {
         Outcome::Success => {}
+        Outcome::Warning(what) => {
+            let message = format!("{kind} probe warning: {what}");
+            target.agent.warning(&target.pod, name, "ProbeWarning", message);
+        }
         Outcome::Failure(why) => {
             let message = format!("{kind} probe failed: {why}");
             target.agent.warning(&target.pod, name, "Unhealthy", message);

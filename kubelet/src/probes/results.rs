@@ -1,9 +1,12 @@
 //! What probes found, by container id; and how often, for the metrics.
+use super::Outcome;
 use crate::pod::PodExt;
 use k8s_openapi::api::core::v1::{Container, Pod, Probe};
+use keelson_metrics::Histogram;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -46,7 +49,7 @@ pub struct Series {
     pub pod_uid: String,
     pub container: String,
     pub kind: Kind,
-    pub ok: bool,
+    pub result: &'static str,
 }
 
 #[derive(Clone)]
@@ -54,7 +57,7 @@ pub struct ProbeResults {
     /// Called with a pod's uid when something of it changed.
     pub wake: Arc<dyn Fn(&str) + Send + Sync>,
     known: Arc<Mutex<HashMap<String, watch::Sender<Health>>>>,
-    counts: Arc<Mutex<BTreeMap<Series, u64>>>,
+    counts: Arc<Mutex<BTreeMap<Series, Arc<Histogram>>>>,
 }
 
 impl ProbeResults {
@@ -113,19 +116,28 @@ impl ProbeResults {
         self.known.lock().remove(container_id);
     }
 
-    /// Counts a probe that said something of its container.
-    pub fn count(&self, pod: &Pod, container: &str, kind: Kind, ok: bool) {
+    /// Counts and times a probe.
+    pub fn count(&self, pod: &Pod, container: &str, kind: Kind, outcome: &Outcome, took: Duration) {
         let series = Series {
             namespace: pod.namespace().to_owned(),
             pod: pod.name().to_owned(),
             pod_uid: pod.uid().to_owned(),
             container: container.to_owned(),
             kind,
-            ok,
+            result: match outcome {
+                Outcome::Success | Outcome::Warning(_) => "successful",
+                Outcome::Failure(_) => "failed",
+                Outcome::Error(_) => "unknown",
+            },
         };
-        *self.counts.lock().entry(series).or_default() += 1;
+        let new = || Arc::new(Histogram::new(crate::metrics::SHORT_SECONDS.to_vec()));
+        self.counts
+            .lock()
+            .entry(series)
+            .or_insert_with(new)
+            .observe_seconds(took);
     }
-    pub fn counts(&self) -> BTreeMap<Series, u64> {
+    pub fn counts(&self) -> BTreeMap<Series, Arc<Histogram>> {
         self.counts.lock().clone()
     }
     /// The pod is gone, and its series with it.

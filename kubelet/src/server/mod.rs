@@ -14,6 +14,7 @@ mod routes;
 mod spdy;
 mod stats;
 mod streams;
+mod summary;
 mod target;
 mod tls;
 
@@ -23,7 +24,6 @@ use crate::{Error, Options, Result};
 use auth::{Auth, User};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use jiff::Timestamp;
 use keelson_client::transport::BoxError;
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -60,7 +60,6 @@ pub struct State {
     pub agent: Arc<Agent>,
     pub pods: Pods,
     pub auth: Auth,
-    pub started_at: Timestamp,
     /// Upgraded streams.
     pub sessions: Arc<Semaphore>,
     pub tasks: TaskTracker,
@@ -89,7 +88,6 @@ impl Listener {
         let stop = agent.stop.clone();
         let state = Arc::new(State {
             auth: Auth::new(agent.client.clone(), &agent.options.node_name),
-            started_at: Timestamp::now(),
             sessions: Arc::new(Semaphore::new(SESSIONS_MAX)),
             tasks: TaskTracker::new(),
             agent,

@@ -3,7 +3,7 @@ use super::answer::{self, Refusal};
 use super::auth::{self, User};
 use super::query::{Query, segments};
 use super::streams::{self, Verb};
-use super::{State, container_logs, metrics, stats, target};
+use super::{State, container_logs, metrics, stats, summary, target};
 use crate::pod::PodExt;
 use http::{Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
@@ -47,7 +47,9 @@ async fn dispatch(state: &Arc<State>, request: Request<Incoming>) -> Result<Resp
         (&Method::GET, ["metrics", "resource"]) => Ok(metrics::resource(state).await),
         (&Method::GET, ["metrics", "probes"]) => Ok(metrics::probes(state)),
         (&Method::GET, ["metrics", "cadvisor"]) => Ok(metrics::cadvisor(state).await?),
-        (&Method::GET, ["stats"] | ["stats", "summary"]) => answer::json(&stats::summary(state).await?),
+        (&Method::GET, ["stats"] | ["stats", "summary"]) => {
+            answer::json(&summary::summary(&state.agent, query.flag(&["only_cpu_and_memory"])).await?)
+        }
         (&Method::GET, ["containerLogs", namespace, pod, container]) => {
             container_logs::serve(state, namespace, pod, container, &query).await
         }

@@ -17,6 +17,8 @@ pub const OURS: &[&str] = &[
 ];
 /// Those of ours that are there only while they are true.
 pub const PASSING: &[&str] = &[PENDING, IN_PROGRESS];
+/// The reason of a DisruptionTarget that we wrote.
+pub const BY_KUBELET: &str = "TerminationByKubelet";
 const PENDING: &str = "PodResizePending";
 const IN_PROGRESS: &str = "PodResizeInProgress";
 
@@ -58,9 +60,10 @@ pub fn all(
     phase: &str,
     last: &PodStatus,
 ) -> Vec<PodCondition> {
-    let sandbox = view
-        .ready_sandbox()
-        .is_some_and(|s| pod.host_network() || !s.ips.is_empty());
+    let sandbox = !matches!(phase, "Succeeded" | "Failed")
+        && view
+            .ready_sandbox()
+            .is_some_and(|s| pod.host_network() || !s.ips.is_empty());
     let containers = containers_ready(pod, init, main, phase);
     let ready = ready(pod, &containers);
     let verdicts = [
@@ -77,6 +80,19 @@ pub fn all(
         .into_iter()
         .map(|(kind, v)| condition(pod, kind, v, last))
         .collect()
+}
+
+/// The scheduler, the eviction API and controllers write this condition too, so it is not among [`OURS`].
+pub fn disruption(pod: &Pod, message: &str, last: &PodStatus) -> PodCondition {
+    condition(
+        pod,
+        "DisruptionTarget",
+        Verdict {
+            message: message.to_owned(),
+            ..yes(BY_KUBELET)
+        },
+        last,
+    )
 }
 
 pub fn of_resize(pod: &Pod, resize: &Resize, last: &PodStatus) -> Vec<PodCondition> {

@@ -191,9 +191,6 @@ impl Source<'_> {
             true => succeeded,
             false => started && (c.readiness_probe.is_none() || health.ready == Some(true)),
         };
-        if regular_init {
-            status.started = Some(false);
-        }
     }
 
     /// A container counts as started once its postStart hook has ended.
@@ -213,14 +210,14 @@ fn waiting(reason: &str, message: &str) -> ContainerState {
     }
 }
 
-fn ended(t: ContainerStateTerminated) -> ContainerState {
+pub fn ended(t: ContainerStateTerminated) -> ContainerState {
     ContainerState {
         terminated: Some(t),
         ..Default::default()
     }
 }
 
-fn lost(message: &str) -> ContainerStateTerminated {
+pub fn lost(message: &str) -> ContainerStateTerminated {
     ContainerStateTerminated {
         exit_code: EXIT_CODE_UNKNOWN,
         reason: Some("ContainerStatusUnknown".to_owned()),

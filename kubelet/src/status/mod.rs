@@ -2,6 +2,7 @@
 mod conditions;
 mod containers;
 mod phase;
+mod terminal;
 mod writer;
 
 pub use containers::{Messages, Waiting};
@@ -24,6 +25,8 @@ pub struct Context {
     pub waiting: HashMap<String, Waiting>,
     /// The pod ended for a reason of its own: phase Failed with it.
     pub failure: Option<(String, String)>,
+    /// The message of the condition DisruptionTarget, if the node ends the pod.
+    pub disruption: Option<String>,
     /// Nothing of this pod will be started again.
     pub terminal: bool,
     pub started_at: Option<Timestamp>,
@@ -72,25 +75,32 @@ pub fn compute(
         }
         all
     };
-    let main = make(&spec.containers, last.container_statuses.as_ref(), false);
-    let init = make(pod.init_containers(), last.init_container_statuses.as_ref(), true);
+    let mut main = make(&spec.containers, last.container_statuses.as_ref(), false);
+    let mut init = make(pod.init_containers(), last.init_container_statuses.as_ref(), true);
     let ephemeral: Vec<_> = spec
         .ephemeral_containers
         .iter()
         .flatten()
         .map(crate::pod::ephemeral_as_container)
         .collect();
-    let ephemeral = make(&ephemeral, last.ephemeral_container_statuses.as_ref(), false);
+    let mut ephemeral = make(&ephemeral, last.ephemeral_container_statuses.as_ref(), false);
+    for debugger in &mut ephemeral {
+        (debugger.ready, debugger.started) = (false, None);
+    }
+    if context.terminal {
+        terminal::close(&mut init, &mut main);
+    }
 
     let was = last.phase.as_deref().unwrap_or_default();
     let computed = phase::compute(pod, &init, &main, context.terminal);
     let phase = match (&context.failure, was, computed) {
         // A phase that ended stays what it was.
         (_, "Succeeded" | "Failed", _) => was,
-        (Some(_), _, _) => "Failed",
-        // All have ended, but some were ended to be started again.
-        (None, _, "Succeeded" | "Failed") if !context.terminal => "Running",
-        (None, _, computed) => computed,
+        (None, _, "Succeeded") if context.terminal => "Succeeded",
+        _ if context.terminal => "Failed",
+        // A terminal phase frees the pod's resources, so it waits until nothing runs or will be restarted.
+        (_, _, "Succeeded" | "Failed") => "Running",
+        (_, _, computed) => computed,
     };
     // A pod that was over before it had containers says nothing of them.
     let never_began =
@@ -106,6 +116,12 @@ pub fn compute(
     if !context.terminal {
         conditions.extend(conditions::of_resize(pod, &context.resize, last));
     }
+    conditions.extend(
+        context
+            .disruption
+            .as_deref()
+            .map(|message| conditions::disruption(pod, message, last)),
+    );
     PodStatus {
         phase: Some(phase.to_owned()),
         conditions: Some(conditions),

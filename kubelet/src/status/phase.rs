@@ -1,5 +1,5 @@
 //! Pending, Running, Succeeded or Failed (upstream: getPhase in pkg/kubelet/kubelet_pods.go).
-use crate::pod::{container_policy, is_sidecar};
+use crate::pod::{is_sidecar, restarts_after};
 use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod};
 
 enum State {
@@ -40,7 +40,7 @@ pub fn compute(pod: &Pod, init: &[ContainerStatus], main: &[ContainerStatus], te
         match (is_sidecar(c), state(init, &c.name)) {
             (false, State::Ended(0)) => {}
             (false, State::Ended(code)) => {
-                if !container_policy(pod, c, true).restarts(code) {
+                if !restarts_after(pod, c, true, code) {
                     failed += 1;
                 }
             }
@@ -67,7 +67,7 @@ pub fn compute(pod: &Pod, init: &[ContainerStatus], main: &[ContainerStatus], te
             State::Running { .. } => running += 1,
             State::Ended(code) => {
                 stopped += 1;
-                stopped_for_good += u32::from(!container_policy(pod, c, false).restarts(code));
+                stopped_for_good += u32::from(!restarts_after(pod, c, false, code));
                 succeeded += u32::from(code == 0);
             }
             State::Waiting => waiting += 1,

@@ -128,9 +128,11 @@ fn patch_of(pod: &Pod, status: &PodStatus) -> Option<Value> {
         c.last_probe_time = None;
     }
     if let Some(conditions) = &mut status.conditions {
-        conditions.retain(|c| conditions::OURS.contains(&c.type_.as_str()));
+        conditions.retain(|c| {
+            conditions::OURS.contains(&c.type_.as_str()) || c.reason.as_deref() == Some(conditions::BY_KUBELET)
+        });
         let place = |kind: &str| conditions::OURS.iter().position(|o| *o == kind);
-        conditions.sort_by_key(|c| place(&c.type_));
+        conditions.sort_by_key(|c| place(&c.type_).unwrap_or(usize::MAX));
     }
     patch(pod, &status)
 }

@@ -1,12 +1,29 @@
 //! Flows through the whole agent: an API server on one side, a container runtime on the other.
 #![allow(clippy::unwrap_used)]
+mod admission;
 mod endings;
+mod eviction;
 mod images;
 mod isolation;
+mod lifecycle;
 mod resources;
 mod restarts;
+mod shutdown;
+mod static_pods;
 
+use crate::fixture::{Node, path};
 use serde_json::Value;
+
+const NODE: &str = "/api/v1/nodes/n1";
+
+/// Waits until the pod is in that phase, and returns it.
+async fn in_phase(node: &Node, name: &str, phase: &str) -> Value {
+    node.api
+        .until(&path(name), |pod| {
+            (pod["status"]["phase"] == phase).then(|| pod.clone())
+        })
+        .await
+}
 
 /// The status of the container `c`, once `state` holds one.
 fn container<'a>(pod: &'a Value, name: &str) -> &'a Value {

@@ -1,0 +1,133 @@
+//! Eviction under pressure and for storage limits.
+use super::{NODE, condition, in_phase, when};
+use crate::fixture::Node;
+use crate::{Amount, Signal, Threshold};
+use serde_json::json;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+fn hard(signal: Signal, units: i64) -> Vec<Threshold> {
+    vec![Threshold {
+        signal,
+        amount: Amount::Units(units),
+        grace: Duration::ZERO,
+        minimum_reclaim: Amount::Units(0),
+    }]
+}
+
+async fn start(thresholds: Vec<Threshold>) -> Node {
+    Node::start_with(|options, _| {
+        options.eviction.thresholds = thresholds;
+        options.eviction.interval = Duration::from_millis(50);
+        options.image_gc.age_min = Duration::ZERO;
+    })
+    .await
+}
+
+/// Returns the file that holds the usage.
+fn use_memory(node: &Node, group: &str, bytes: &str) -> PathBuf {
+    for (file, text) in [
+        ("cpuacct.usage", "1"),
+        ("memory.stat", ""),
+        ("memory.limit_in_bytes", "1000"),
+    ] {
+        std::fs::write(node.cgroup_file(group, file), text).unwrap();
+    }
+    let usage = node.cgroup_file(group, "memory.usage_in_bytes");
+    std::fs::write(&usage, bytes).unwrap();
+    usage
+}
+
+#[tokio::test]
+async fn memory_pressure_costs_the_largest_pod() {
+    let node = start(hard(Signal::Memory, 100)).await;
+    for (name, priority, bytes) in [("a", 0, "50"), ("b", 0, "300"), ("critical", 2_000_000_000, "600")] {
+        let hook = json!({"preStop": {"exec": {"command": ["x"]}}});
+        node.run(
+            name,
+            json!({"priority": priority, "containers": [{"name": name, "image": "app:1", "lifecycle": hook}]}),
+        );
+        in_phase(&node, name, "Running").await;
+        use_memory(&node, &format!("kubepods/besteffort/poduid-{name}"), bytes);
+    }
+    let total = use_memory(&node, "kubepods", "950");
+    node.runtime.shared.state.lock().exec = Arc::new(move |_, _| Ok(std::fs::write(&total, "650").map(|()| 0)?));
+
+    let evicted = in_phase(&node, "b", "Failed").await;
+    let message = "The node was low on resource: memory. Threshold quantity: 100, available: 50. \
+        Container b was using 1Mi, request is 0, has larger consumption of memory. ";
+    assert_eq!(evicted["status"]["message"], message);
+    assert_eq!(condition(&evicted, "DisruptionTarget")["message"], message);
+    node.api
+        .until(NODE, |n| when(condition(n, "MemoryPressure")["status"] == "True"))
+        .await;
+    node.runtime
+        .until("it is removed", |s| when(s.containers.len() == 2))
+        .await;
+
+    node.run("late", json!({}));
+    let refused = in_phase(&node, "late", "Failed").await;
+    assert_eq!(
+        refused["status"]["message"],
+        "Pod was rejected: The node had condition: [MemoryPressure]. "
+    );
+    let metrics = node.ask("/metrics").await;
+    assert!(
+        metrics.contains("kubelet_evictions{eviction_signal=\"allocatableMemory.available\"} 1\n"),
+        "{metrics}"
+    );
+}
+
+#[tokio::test]
+async fn images_go_before_pods_and_critical_pods_stay() {
+    for (signal, expected) in [(Signal::NodeFs, &["old", "a"][..]), (Signal::Pids, &["a"])] {
+        let mut node = start(Vec::new()).await;
+        node.runtime.shared.state.lock().unused_images = vec!["old".into()];
+        for (name, priority) in [("a", 0), ("critical", 2_000_000_000)] {
+            node.run(
+                name,
+                json!({"priority": priority, "containers": [{"name": name, "image": "app:1"}]}),
+            );
+            in_phase(&node, name, "Running").await;
+        }
+        node.options.eviction.thresholds = hard(signal, i64::MAX);
+        node.restart().await;
+        assert_eq!(in_phase(&node, "a", "Failed").await["status"]["reason"], "Evicted");
+        node.runtime
+            .until("it is removed", |s| when(s.containers.len() == 1))
+            .await;
+        let state = node.runtime.shared.state.lock();
+        let calls = state
+            .calls
+            .iter()
+            .filter(|c| matches!(c.method, "RemoveImage" | "StopContainer"));
+        assert_eq!(calls.map(|c| &c.about).collect::<Vec<_>>(), expected);
+    }
+}
+
+#[tokio::test]
+async fn an_empty_dir_keeps_to_its_size_limit() {
+    let node = start(Vec::new()).await;
+    node.run(
+        "p",
+        json!({"volumes": [{"name": "v", "emptyDir": {"sizeLimit": "64Ki"}}],
+        "containers": [{"name": "c", "image": "app:1", "volumeMounts": [{"name": "v", "mountPath": "/v"}]}]}),
+    );
+    in_phase(&node, "p", "Running").await;
+    let file = node
+        .options
+        .root_dir
+        .join("pods/uid-p/volumes/kubernetes.io~empty-dir/v/data");
+    std::fs::write(&file, vec![1; 128 << 10]).unwrap();
+    let pod = in_phase(&node, "p", "Failed").await;
+    assert_eq!(
+        pod["status"]["message"],
+        "Usage of EmptyDir volume \"v\" exceeds the limit \"64Ki\". "
+    );
+    assert!(condition(&pod, "DisruptionTarget").is_null());
+    node.runtime
+        .until("it is removed", |s| when(s.containers.is_empty()))
+        .await;
+    assert!(!file.exists());
+}

@@ -1,0 +1,95 @@
+//! Restart rules, final statuses, debuggers, and what the runtime is told of pod-level resources.
+use super::{condition, container, in_phase, when};
+use crate::fixture::{Node, path};
+use serde_json::json;
+use std::sync::Arc;
+
+#[tokio::test]
+async fn a_rule_restarts_a_container_for_its_exit_codes_only() {
+    let node = Node::start().await;
+    let rules = json!([{"action": "Restart", "exitCodes": {"operator": "In", "values": [42]}}]);
+    node.run(
+        "p",
+        json!({"containers": [{"name": "c", "image": "app:1", "restartPolicy": "Never", "restartPolicyRules": rules}]}),
+    );
+    node.runtime
+        .until("events are followed", |s| when(s.count("Subscribe", "") > 0))
+        .await;
+    for code in [42, 1] {
+        node.runtime.running("c").await;
+        node.runtime.exit("c", code);
+    }
+    let pod = in_phase(&node, "p", "Failed").await;
+    assert_eq!(container(&pod, "c")["restartCount"], 1);
+    assert_eq!(condition(&pod, "PodReadyToStartContainers")["status"], "False");
+}
+
+#[tokio::test]
+async fn a_pod_that_ends_early_closes_the_containers_that_were_due() {
+    let node = Node::start().await;
+    node.run("p", json!({"initContainers": [{"name": "i", "image": "missing:1"}]}));
+    in_phase(&node, "p", "Pending").await;
+    node.api
+        .change(&path("p"), json!({"spec": {"activeDeadlineSeconds": 1}}));
+    let pod = in_phase(&node, "p", "Failed").await;
+    assert_eq!(
+        pod["status"]["initContainerStatuses"][0]["state"]["terminated"]["reason"],
+        "ContainerStatusUnknown"
+    );
+    assert!(container(&pod, "c")["state"]["waiting"].is_object());
+}
+
+#[tokio::test]
+async fn readiness_is_reported_while_a_pod_terminates() {
+    let node = Node::start().await;
+    let probe = json!({"exec": {"command": ["x"]}, "periodSeconds": 1, "timeoutSeconds": 20, "failureThreshold": 1});
+    node.run(
+        "p",
+        json!({"containers": [{"name": "stubborn", "image": "app:1", "readinessProbe": probe}]}),
+    );
+    node.api
+        .until(&path("p"), |p| when(condition(p, "Ready")["status"] == "True"))
+        .await;
+    node.api.delete(&path("p"), 300);
+    node.runtime
+        .until("it is signalled", |s| when(s.count("StopContainer", "stubborn") == 1))
+        .await;
+    node.runtime.shared.state.lock().exec = Arc::new(|_, _| Ok(1));
+    node.api
+        .until(&path("p"), |p| when(condition(p, "Ready")["status"] == "False"))
+        .await;
+}
+
+#[tokio::test]
+async fn overhead_pod_limits_and_a_debugger_reach_the_runtime() {
+    let node = Node::start_with(|options, _| options.pod_pids_max = Some(64)).await;
+    node.run(
+        "p",
+        json!({"overhead": {"memory": "100"}, "resources": {"limits": {"memory": "900"}}}),
+    );
+    let target = node.runtime.running("c").await;
+    let debugger = json!({"name": "debug", "image": "app:1", "targetContainerName": "c"});
+    node.api
+        .change(&path("p"), json!({"spec": {"ephemeralContainers": [debugger]}}));
+    node.runtime.running("debug").await;
+
+    let state = node.runtime.shared.state.lock();
+    let sandbox = state.sandboxes.values().next().unwrap().config.linux.clone().unwrap();
+    let linux = |name| state.running(name).unwrap().config.linux.clone().unwrap();
+    let limits = [sandbox.overhead, sandbox.resources, linux("c").resources].map(|r| r.unwrap().memory_limit_in_bytes);
+    assert_eq!(limits, [100, 900, 900]);
+    assert_eq!(
+        linux("debug")
+            .security_context
+            .unwrap()
+            .namespace_options
+            .unwrap()
+            .target_id,
+        target
+    );
+    let pids = node
+        .dir
+        .path()
+        .join(format!("cgroup{}/pids.max", sandbox.cgroup_parent));
+    assert_eq!(std::fs::read_to_string(pids).unwrap(), "64");
+}
