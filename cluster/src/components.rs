@@ -344,6 +344,8 @@ fn node(
     options.tls_cert = pair.cert;
     options.tls_key = pair.key;
     options.client_ca = keys.ca();
+    options.eviction = keelson_kubelet::Eviction::for_shared_machine();
+    options.static_pod_path = Some(layout.manifests());
     options.pause_image = containerd::PAUSE_IMAGE.into();
     options.resolv_conf = keelson_kubelet::resolv_conf_for_pods();
     let (post, posted) = watch::channel(false);

@@ -72,6 +72,10 @@ impl Layout {
     pub fn pod_logs(&self) -> PathBuf {
         self.data.join("pod-logs")
     }
+    /// Manifests of static pods.
+    pub fn manifests(&self) -> PathBuf {
+        self.data.join("manifests")
+    }
     pub fn log_file(&self) -> PathBuf {
         self.data.join("log/keelson.log")
     }
@@ -146,6 +150,7 @@ impl Layout {
             self.data.join("log"),
             self.kubelet(),
             self.pod_logs(),
+            self.manifests(),
             self.cni_conf(),
             self.cni_state(),
         ];

@@ -13,6 +13,7 @@ mod harness;
 mod installers;
 mod kubectl;
 mod lifecycle;
+mod node;
 mod store;
 mod workloads;
 
@@ -26,6 +27,7 @@ fn flows() -> Vec<Flow> {
     all.extend(credentials::flows());
     all.extend(clientgo::flows());
     all.extend(autoscaling::flows());
+    all.extend(node::flows());
     all.extend(installers::flows());
     all.extend(workloads::flows());
     all.extend(controllers::flows());
