@@ -1,7 +1,6 @@
 //! kube-scheduler's metrics.
-use crate::queue::{Queue, QueuedPod};
-use keelson_metrics::{Counter, Exponential, Family, Histogram, Registry};
-use parking_lot::Mutex;
+use crate::queue::Attempt;
+use keelson_metrics::{Counter, Exponential, Family, Gauge, Histogram, Registry};
 use std::sync::Arc;
 
 /// Pods that took this many attempts or more share a series.
@@ -13,78 +12,88 @@ pub struct Metrics {
     pod_seconds: Arc<Family<Histogram>>,
     pod_attempts: Arc<Histogram>,
     pub algorithm_seconds: Arc<Histogram>,
+    pub preemption_attempts: Arc<Counter>,
+    pub preemption_victims: Arc<Histogram>,
+    pub cached_nodes: Arc<Gauge>,
+    pub cached_pods: Arc<Gauge>,
 }
 
 impl Metrics {
-    pub fn new(registry: &Registry, queue: &Arc<Mutex<Queue>>) -> Self {
-        let pending = registry.computed("scheduler_pending_pods", "Pods that wait for a node.", &["queue"]);
-        for (part, (name, _)) in { queue.lock().pending() }.into_iter().enumerate() {
-            let queue = Arc::downgrade(queue);
-            pending
-                .with(&[name])
-                .set(move || queue.upgrade().map_or(0.0, |q| q.lock().pending()[part].1 as f64));
-        }
-        let doubling = |first, count| {
-            Exponential {
-                first,
-                factor: 2.0,
-                count,
-            }
-            .bounds()
+    pub fn new(registry: &Registry) -> Self {
+        let doubling = |name, help, labels, first, count| {
+            registry.histograms(
+                name,
+                help,
+                labels,
+                &Exponential {
+                    first,
+                    factor: 2.0,
+                    count,
+                }
+                .bounds(),
+            )
         };
-        let pod_attempts = registry.histograms(
-            "scheduler_pod_scheduling_attempts",
-            "Attempts that a scheduled pod took.",
-            &[],
-            &doubling(1.0, 5),
-        );
-        let algorithm = registry.histograms(
-            "scheduler_scheduling_algorithm_duration_seconds",
-            "Time to choose a node.",
-            &[],
-            &doubling(0.001, 15),
-        );
+        let single = |name, help, first, count| doubling(name, help, &[], first, count).with(&[]);
+        let cached = registry.gauges("scheduler_cache_size", "Objects in the cache.", &["type"]);
+        let preemptions = registry.counters("scheduler_preemption_attempts_total", "Searches for victims.", &[]);
         Metrics {
             attempts: registry.counters(
                 "scheduler_schedule_attempts_total",
                 "Attempts to schedule a pod.",
                 &["result", "profile"],
             ),
-            attempt_seconds: registry.histograms(
+            attempt_seconds: doubling(
                 "scheduler_scheduling_attempt_duration_seconds",
                 "Time of one attempt, with its binding.",
                 &["result", "profile"],
-                &doubling(0.001, 15),
+                0.001,
+                15,
             ),
-            pod_seconds: registry.histograms(
+            pod_seconds: doubling(
                 "scheduler_pod_scheduling_sli_duration_seconds",
                 "Time from a pod's first attempt to its binding.",
                 &["attempts"],
-                &doubling(0.01, 20),
+                0.01,
+                20,
             ),
-            pod_attempts: pod_attempts.with(&[]),
-            algorithm_seconds: algorithm.with(&[]),
+            pod_attempts: single(
+                "scheduler_pod_scheduling_attempts",
+                "Attempts that a scheduled pod took.",
+                1.0,
+                5,
+            ),
+            algorithm_seconds: single(
+                "scheduler_scheduling_algorithm_duration_seconds",
+                "Time to choose a node.",
+                0.001,
+                15,
+            ),
+            preemption_attempts: preemptions.with(&[]),
+            preemption_victims: single("scheduler_preemption_victims", "Victims of one preemption.", 1.0, 7),
+            cached_nodes: cached.with(&["nodes"]),
+            cached_pods: cached.with(&["pods"]),
         }
     }
 
     /// An attempt has ended; `result` is `scheduled`, `unschedulable` or `error`.
-    pub fn attempted(&self, pod: &QueuedPod, profile: &str, result: &str) {
-        self.attempts.with(&[result, profile]).inc();
+    pub fn attempted(&self, attempt: &Attempt, result: &str) {
+        let labels = [result, &attempt.pod.class.scheduler_name];
+        self.attempts.with(&labels).inc();
         self.attempt_seconds
-            .with(&[result, profile])
-            .observe_seconds(pod.popped.elapsed());
+            .with(&labels)
+            .observe_seconds(attempt.began.elapsed());
     }
 
     /// A pod was bound.
-    pub fn scheduled(&self, pod: &QueuedPod, profile: &str) {
-        self.attempted(pod, profile, "scheduled");
-        self.pod_attempts.observe(pod.attempts.into());
-        let attempts = match pod.attempts {
+    pub fn scheduled(&self, attempt: &Attempt) {
+        self.attempted(attempt, "scheduled");
+        self.pod_attempts.observe(attempt.number.into());
+        let attempts = match attempt.number {
             ATTEMPTS_MAX.. => format!("{ATTEMPTS_MAX}+"),
             few => few.to_string(),
         };
         self.pod_seconds
             .with(&[&attempts])
-            .observe_seconds(pod.first_popped.elapsed());
+            .observe_seconds(attempt.first_began.elapsed());
     }
 }

@@ -18,6 +18,7 @@ mod quotas;
 mod replication;
 mod resource_claims;
 mod rest;
+mod scheduling;
 mod statefulsets;
 mod tokens;
 mod volumes;

@@ -1,312 +1,229 @@
-//! A profile: the plugins in the order in which they run, and one decision made with them.
-use super::*;
-use rand::Rng;
+//! A profile: the plugins of one scheduler name, and the order in which they are called.
+use super::{
+    Candidates, Cluster, Code, CycleState, Extender, FailedAttempt, Feasible, NodeInfo, Nomination, Plugin, PodInfo,
+    Point, PostFiltered, Rejection, Verdict,
+};
+use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// From this many nodes on, a decision stops looking once it has found enough that fit.
-const FEASIBLE_NODES_MIN: usize = 100;
-/// Least share of nodes to find, in percent.
-const FEASIBLE_PERCENT_MIN: usize = 5;
-
-/// Why a decision ended without a node.
-#[derive(Debug)]
-pub enum Failure {
-    NoNodes,
-    NoFit(Box<Diagnosis>),
-    Error(Rejection),
-}
-
-impl Failure {
-    pub fn message(&self) -> String {
-        match self {
-            Failure::NoNodes => "no nodes available to schedule pods".to_owned(),
-            Failure::NoFit(d) => d.message(),
-            Failure::Error(r) => format!("running plugin {:?}: {}", r.plugin, r.reasons.join(", ")),
-        }
-    }
-    /// `reason` of the PodScheduled condition.
-    pub fn reason(&self) -> &'static str {
-        match self {
-            Failure::Error(_) => "SchedulerError",
-            _ => "Unschedulable",
-        }
-    }
-}
-
-/// Collects plugins for a [`Profile`].
-#[derive(Default)]
-pub struct ProfileBuilder {
-    profile: Profile,
-}
-
-impl ProfileBuilder {
-    pub fn percentage_of_nodes(&mut self, percentage: usize) -> &mut Self {
-        self.profile.percentage_of_nodes = percentage;
-        self
-    }
-    fn known(&mut self, p: Arc<dyn Plugin>) {
-        if !self.profile.plugins.iter().any(|q| q.name() == p.name()) {
-            self.profile.plugins.push(p);
-        }
-    }
-    pub fn pre_enqueue<P: PreEnqueue>(&mut self, p: &Arc<P>) -> &mut Self {
-        self.known(p.clone());
-        self.profile.pre_enqueue.push(p.clone());
-        self
-    }
-    pub fn pre_filter<P: PreFilter>(&mut self, p: &Arc<P>) -> &mut Self {
-        self.known(p.clone());
-        self.profile.pre_filter.push(p.clone());
-        self
-    }
-    pub fn filter<P: Filter>(&mut self, p: &Arc<P>) -> &mut Self {
-        self.known(p.clone());
-        self.profile.filter.push(p.clone());
-        self
-    }
-    pub fn post_filter<P: PostFilter>(&mut self, p: &Arc<P>) -> &mut Self {
-        self.known(p.clone());
-        self.profile.post_filter.push(p.clone());
-        self
-    }
-    pub fn score<P: Score>(&mut self, p: &Arc<P>, weight: i64) -> &mut Self {
-        self.known(p.clone());
-        if weight > 0 {
-            self.profile.score.push((p.clone(), weight));
-        }
-        self
-    }
-    pub fn reserve<P: Reserve>(&mut self, p: &Arc<P>) -> &mut Self {
-        self.known(p.clone());
-        self.profile.reserve.push(p.clone());
-        self
-    }
-    pub fn pre_bind<P: PreBind>(&mut self, p: &Arc<P>) -> &mut Self {
-        self.known(p.clone());
-        self.profile.pre_bind.push(p.clone());
-        self
-    }
-    pub fn bind<P: Bind>(&mut self, p: &Arc<P>) -> &mut Self {
-        self.known(p.clone());
-        self.profile.bind.push(p.clone());
-        self
-    }
-    pub fn build(self) -> Profile {
-        self.profile
-    }
-}
 
 /// The plugins of one scheduler name.
 #[derive(Default)]
 pub struct Profile {
-    /// Share of the nodes that are looked for before a decision; 0 adapts to their number.
-    percentage_of_nodes: usize,
-    plugins: Vec<Arc<dyn Plugin>>,
-    pre_enqueue: Vec<Arc<dyn PreEnqueue>>,
-    pre_filter: Vec<Arc<dyn PreFilter>>,
-    filter: Vec<Arc<dyn Filter>>,
-    post_filter: Vec<Arc<dyn PostFilter>>,
-    score: Vec<(Arc<dyn Score>, i64)>,
-    reserve: Vec<Arc<dyn Reserve>>,
-    pre_bind: Vec<Arc<dyn PreBind>>,
-    bind: Vec<Arc<dyn Bind>>,
+    pub(crate) name: String,
+    /// Share of the nodes that a search without the index looks for; 0 adapts to their number.
+    pub(crate) percentage_of_nodes: usize,
+    pub(crate) extenders: Vec<Arc<dyn Extender>>,
+    /// By point, with weights.
+    points: [Vec<(Arc<dyn Plugin>, i64)>; Point::PostBind as usize + 1],
 }
 
-/// How many fitting nodes are enough (upstream `numFeasibleNodesToFind`); a `percentage` of 0 adapts to the total.
-fn nodes_enough(total: usize, percentage: usize) -> usize {
-    if total < FEASIBLE_NODES_MIN {
-        return total;
+/// The outcome of PreFilter: the filters that concern one pod.
+#[derive(Default)]
+pub struct Filters<'a> {
+    pub(crate) plugins: Vec<&'a dyn Plugin>,
+    /// Applies to all nodes.
+    pub(crate) rejection: Option<Rejection>,
+    pub(crate) only: Option<BTreeSet<String>>,
+    /// The plugins that gave `only`.
+    pub(crate) narrowed_by: BTreeSet<&'static str>,
+}
+
+impl Rejection {
+    /// Names the plugin and the extension point in the message of an error.
+    pub(crate) fn at(self, point: Point) -> Self {
+        let (plugin, message) = (self.plugin, || self.message());
+        let text = match (self.code, point) {
+            (Code::Error, Point::Filter) => format!("running {plugin:?} filter plugin: {}", message()),
+            (Code::Error, _) => format!("running {point:?} plugin {plugin:?}: {}", message()),
+            _ => return self,
+        };
+        Rejection::new(Code::Error, plugin, text)
     }
-    let percent = match percentage {
-        0 => 50usize.saturating_sub(total / 125).max(FEASIBLE_PERCENT_MIN),
-        given => given,
-    };
-    (total * percent / 100).max(FEASIBLE_NODES_MIN)
 }
 
 impl Profile {
-    pub fn pre_enqueue(&self, pod: &PodInfo) -> Verdict {
-        self.pre_enqueue.iter().try_for_each(|p| p.pre_enqueue(pod))
+    pub(crate) fn add(&mut self, point: Point, plugin: Arc<dyn Plugin>, weight: i64) {
+        self.points[point as usize].push((plugin, weight));
     }
 
-    /// Whether `event` may make `pod` fit, given the plugins that refused it.
-    pub fn may_help(&self, refused_by: &BTreeSet<&'static str>, pod: &PodInfo, event: &ClusterEvent) -> bool {
-        matches!(event, ClusterEvent::Unknown)
-            || refused_by.is_empty()
-            || self
-                .plugins
-                .iter()
-                .any(|p| refused_by.contains(p.name()) && p.may_help(pod, event))
+    pub(crate) fn at(&self, point: Point) -> &[(Arc<dyn Plugin>, i64)] {
+        &self.points[point as usize]
     }
 
-    /// Picks a node. `start` is where to begin among the nodes; it moves on so that all get their turn.
-    pub fn decide(
+    pub(crate) fn plugin(&self, name: &str) -> Option<Arc<dyn Plugin>> {
+        self.points
+            .iter()
+            .flatten()
+            .find(|(p, _)| p.name() == name)
+            .map(|(p, _)| p.clone())
+    }
+
+    pub(crate) fn extenders_for(&self, pod: &PodInfo) -> Vec<&dyn Extender> {
+        self.extenders
+            .iter()
+            .filter(|e| e.is_interested(pod))
+            .map(|e| &**e)
+            .collect()
+    }
+
+    pub(crate) fn pre_enqueue(&self, pod: &PodInfo) -> Verdict {
+        self.at(Point::PreEnqueue)
+            .iter()
+            .try_for_each(|(p, _)| p.pre_enqueue(pod))
+    }
+
+    /// Fails only with [`Code::Error`].
+    pub(crate) fn pre_filter(
         &self,
         state: &mut CycleState,
         pod: &PodInfo,
-        nodes: &Snapshot,
-        start: &mut usize,
-    ) -> Result<Arc<NodeInfo>, Failure> {
-        if nodes.nodes.is_empty() {
-            return Err(Failure::NoNodes);
-        }
-        let mut diagnosis = Diagnosis {
-            nodes_total: nodes.nodes.len(),
-            ..Diagnosis::default()
+        cluster: &Cluster,
+    ) -> Result<Filters<'_>, Rejection> {
+        let mut filters = Filters {
+            plugins: self.at(Point::Filter).iter().map(|(p, _)| &**p).collect(),
+            ..Filters::default()
         };
-        let fitting = match self.find_fitting(state, pod, nodes, start, &mut diagnosis) {
-            Ok(f) => f,
-            Err(r) => return Err(Failure::Error(r)),
-        };
-        if fitting.is_empty() {
-            let said: Vec<String> = self
-                .post_filter
-                .iter()
-                .map(|p| p.post_filter(state, pod, nodes, &diagnosis))
-                .filter(|m| !m.is_empty())
-                .collect();
-            diagnosis.post_filter = said.join(", ");
-            return Err(Failure::NoFit(Box::new(diagnosis)));
-        }
-        Ok(self.best(state, pod, fitting))
-    }
-
-    fn find_fitting(
-        &self,
-        state: &mut CycleState,
-        pod: &PodInfo,
-        nodes: &Snapshot,
-        start: &mut usize,
-        diagnosis: &mut Diagnosis,
-    ) -> Result<Vec<Arc<NodeInfo>>, Rejection> {
-        let mut candidates = Candidates::All;
-        for p in &self.pre_filter {
-            match p.pre_filter(state, pod, nodes) {
+        for (plugin, _) in self.at(Point::PreFilter) {
+            match plugin.pre_filter(state, pod, cluster) {
                 Ok(Candidates::All) => {}
-                Ok(Candidates::Only(names)) => {
-                    diagnosis.plugins.insert(p.name());
-                    candidates = match candidates {
-                        Candidates::All => Candidates::Only(names),
-                        Candidates::Only(old) => Candidates::Only(old.intersection(&names).cloned().collect()),
-                    };
-                }
-                Err(r) if r.code == Code::Error => return Err(r),
-                Err(r) => {
-                    diagnosis.plugins.insert(r.plugin);
-                    diagnosis.pre_filter = Some(r);
-                    return Ok(Vec::new());
-                }
+                Ok(Candidates::Skip) => filters.plugins.retain(|p| !std::ptr::addr_eq(*p, Arc::as_ptr(plugin))),
+                Ok(Candidates::Only(names)) => filters.narrow(plugin.name(), names),
+                Err(r) if r.code == Code::Error => return Err(r.at(Point::PreFilter)),
+                Err(r) => filters.rejection = Some(r),
             }
-        }
-        match candidates {
-            Candidates::Only(names) => {
-                diagnosis.absent_reason = Some("node(s) didn't satisfy plugin(s) [NodeAffinity]".to_owned());
-                let listed = names.iter().filter_map(|n| nodes.get(n));
-                self.filter_nodes(state, pod, listed, usize::MAX, diagnosis)
-                    .map(|(f, _)| f)
-            }
-            Candidates::All => {
-                let n = nodes.nodes.len();
-                let order = (0..n).filter_map(|i| nodes.nodes.get((*start + i) % n));
-                let (found, seen) =
-                    self.filter_nodes(state, pod, order, nodes_enough(n, self.percentage_of_nodes), diagnosis)?;
-                *start = (*start + seen) % n;
-                Ok(found)
-            }
-        }
-    }
-
-    fn filter_nodes<'a>(
-        &self,
-        state: &CycleState,
-        pod: &PodInfo,
-        nodes: impl Iterator<Item = &'a Arc<NodeInfo>>,
-        enough: usize,
-        diagnosis: &mut Diagnosis,
-    ) -> Result<(Vec<Arc<NodeInfo>>, usize), Rejection> {
-        let mut found = Vec::new();
-        let mut seen = 0;
-        for node in nodes {
-            if found.len() >= enough {
+            // After a resolvable rejection the other plugins go on, because preemption needs their state.
+            if filters
+                .rejection
+                .as_ref()
+                .is_some_and(|r| r.code != Code::Unschedulable)
+            {
                 break;
             }
-            seen += 1;
-            match self.filter.iter().try_for_each(|p| p.filter(state, pod, node)) {
-                Ok(()) => found.push(node.clone()),
-                Err(r) if r.code == Code::Error => return Err(r),
-                Err(r) => {
-                    diagnosis.plugins.insert(r.plugin);
-                    diagnosis.by_node.insert(node.name.to_string(), r);
-                }
-            }
         }
-        Ok((found, seen))
+        Ok(filters)
     }
 
-    /// The node of the highest weighted score; a tie is broken at random, so that equal nodes share the load.
-    fn best(&self, state: &mut CycleState, pod: &PodInfo, mut fitting: Vec<Arc<NodeInfo>>) -> Arc<NodeInfo> {
-        if fitting.len() == 1 {
-            return fitting.swap_remove(0);
+    pub(crate) async fn post_filter(&self, attempt: &FailedAttempt<'_>) -> PostFiltered {
+        let (mut messages, mut nomination) = (Vec::new(), Nomination::Keep);
+        for (plugin, _) in self.at(Point::PostFilter) {
+            let result = match plugin.post_filter(attempt).await {
+                Ok(result) => result,
+                Err(r) => {
+                    return PostFiltered {
+                        message: r.message(),
+                        nomination: Nomination::Keep,
+                    };
+                }
+            };
+            match result.nomination {
+                Nomination::Preempt(_) => return result,
+                Nomination::Clear => nomination = Nomination::Clear,
+                Nomination::Keep => {}
+            }
+            messages.extend(Some(result.message).filter(|m| !m.is_empty()));
         }
-        let mut totals = vec![0i64; fitting.len()];
-        for (plugin, weight) in &self.score {
-            if !plugin.pre_score(state, pod) {
+        PostFiltered {
+            message: messages.join(", "),
+            nomination,
+        }
+    }
+
+    /// The total score of each node. `observe` gets each plugin's weighted scores.
+    pub(crate) fn score(
+        &self,
+        state: &mut CycleState,
+        pod: &PodInfo,
+        cluster: &Cluster,
+        nodes: &[Feasible],
+        observe: &mut dyn FnMut(&'static str, &[i64]),
+    ) -> Vec<i64> {
+        let (mut totals, mut scores) = (vec![0; nodes.len()], Vec::with_capacity(nodes.len()));
+        for (plugin, weight) in self.at(Point::Score) {
+            if !plugin.pre_score(state, pod, cluster, nodes) {
                 continue;
             }
-            let mut scores: Vec<i64> = fitting.iter().map(|n| plugin.score(state, pod, n)).collect();
-            plugin.normalize(&mut scores);
-            for (t, s) in totals.iter_mut().zip(scores) {
-                *t += s * weight;
+            scores.clear();
+            scores.extend(nodes.iter().map(|n| plugin.score(state, pod, n.node)));
+            plugin.normalize(state, &mut scores);
+            for (total, score) in totals.iter_mut().zip(&mut scores) {
+                *score *= weight;
+                *total += *score;
             }
+            observe(plugin.name(), &scores);
         }
-        let top = totals.iter().copied().max().unwrap_or(0);
-        let mut best: Vec<usize> = (0..totals.len()).filter(|i| totals.get(*i) == Some(&top)).collect();
-        let pick = if best.len() > 1 {
-            rand::rng().random_range(0..best.len())
-        } else {
-            0
-        };
-        fitting.swap_remove(best.swap_remove(pick))
+        totals
     }
 
-    pub fn reserve(&self, state: &mut CycleState, pod: &PodInfo, node: &str) -> Verdict {
-        for p in &self.reserve {
-            if let Err(r) = p.reserve(state, pod, node) {
-                self.unreserve(state, pod, node);
-                return Err(r);
-            }
-        }
-        Ok(())
+    pub(crate) fn reserve(&self, state: &mut CycleState, pod: &PodInfo, node: &NodeInfo) -> Verdict {
+        let mut plugins = self.at(Point::Reserve).iter();
+        plugins.try_for_each(|(p, _)| p.reserve(state, pod, node).map_err(|r| r.at(Point::Reserve)))
     }
 
-    pub fn unreserve(&self, state: &mut CycleState, pod: &PodInfo, node: &str) {
-        for p in self.reserve.iter().rev() {
-            p.unreserve(state, pod, node);
+    pub(crate) async fn unreserve(&self, state: &mut CycleState, pod: &PodInfo, node: &str) {
+        for (plugin, _) in self.at(Point::Reserve).iter().rev() {
+            plugin.unreserve(state, pod, node).await;
         }
-    }
-
-    /// PreBind and Bind; what it says on failure goes to the log and the pod's event.
-    pub async fn bind(&self, client: &Client, pod: &PodInfo, node: &str) -> Result<(), String> {
-        for p in &self.pre_bind {
-            p.pre_bind(client, pod, node).await.map_err(|r| r.reasons.join(", "))?;
-        }
-        for p in &self.bind {
-            p.bind(client, pod, node).await.map_err(|e| e.to_string())?;
-        }
-        Ok(())
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+impl Filters<'_> {
+    fn narrow(&mut self, plugin: &'static str, mut names: BTreeSet<String>) {
+        self.narrowed_by.insert(plugin);
+        names.retain(|name| self.only.as_ref().is_none_or(|only| only.contains(name)));
+        if names.is_empty() {
+            let why = match self.narrowed_by.len() {
+                1 => format!("node(s) didn't satisfy plugin {plugin}"),
+                _ => format!("{} simultaneously", self.left_out().message()),
+            };
+            self.rejection = Some(Rejection::unresolvable(plugin, why));
+        }
+        self.only = Some(names);
+    }
 
-    #[test]
-    fn enough_nodes_follow_upstreams_adaptive_share() {
-        assert_eq!(nodes_enough(10, 0), 10);
-        assert_eq!(nodes_enough(100, 0), 100);
-        assert_eq!(nodes_enough(1000, 0), 420);
-        assert_eq!(nodes_enough(6000, 0), 300);
-        assert_eq!(nodes_enough(6000, 70), 4200);
+    /// The rejection of the nodes that PreFilter did not name.
+    pub(crate) fn left_out(&self) -> Rejection {
+        let plugins: Vec<&str> = self.narrowed_by.iter().copied().collect();
+        let why = format!("node(s) didn't satisfy plugin(s) [{}]", plugins.join(" "));
+        Rejection::unresolvable(plugins.first().copied().unwrap_or_default(), why)
+    }
+
+    /// The verdict of PreFilter and Filter on any node.
+    pub fn verdict(&self, state: &CycleState, pod: &PodInfo, node: &NodeInfo) -> Verdict {
+        match (&self.rejection, &self.only) {
+            (Some(rejection), _) => Err(rejection.clone()),
+            (_, Some(only)) if !only.contains(node.name()) => Err(self.left_out()),
+            _ => self.run(state, pod, node),
+        }
+    }
+
+    /// Runs Filter. The pod must fit both with and without the node's nominees of equal or higher priority.
+    pub fn run(&self, state: &CycleState, pod: &PodInfo, node: &NodeInfo) -> Verdict {
+        let mut nominees = node
+            .nominated
+            .iter()
+            .filter(|n| n.priority() >= pod.priority())
+            .peekable();
+        if nominees.peek().is_some() {
+            let (mut state, mut node) = (state.clone(), node.clone());
+            nominees.for_each(|nominee| self.add_pod(&mut state, pod, nominee, &mut node));
+            self.run_once(&state, pod, &node)?;
+        }
+        self.run_once(state, pod, node)
+    }
+
+    fn run_once(&self, state: &CycleState, pod: &PodInfo, node: &NodeInfo) -> Verdict {
+        self.plugins.iter().try_for_each(|p| p.filter(state, pod, node))
+    }
+
+    /// Adds `other` to copies of a node and of the state.
+    pub fn add_pod(&self, state: &mut CycleState, pod: &PodInfo, other: &Arc<PodInfo>, node: &mut NodeInfo) {
+        node.add_pod(other.clone());
+        self.plugins.iter().for_each(|p| p.add_pod(state, pod, other, node));
+    }
+
+    /// Removes `other` from copies of a node and of the state.
+    pub fn remove_pod(&self, state: &mut CycleState, pod: &PodInfo, other: &Arc<PodInfo>, node: &mut NodeInfo) {
+        node.remove_pod(other);
+        self.plugins.iter().for_each(|p| p.remove_pod(state, pod, other, node));
     }
 }

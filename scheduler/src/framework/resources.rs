@@ -28,7 +28,7 @@ fn parse(q: &ApiQuantity) -> Quantity {
 }
 
 impl Resources {
-    pub fn from_list(list: &List) -> Self {
+    pub(crate) fn from_list(list: &List) -> Self {
         Self::from_quantities(list.iter().map(|(name, q)| (name.as_str(), parse(q))))
     }
 
@@ -59,7 +59,7 @@ impl Resources {
         }
     }
 
-    pub fn add(&mut self, other: &Resources) {
+    pub(crate) fn add(&mut self, other: &Resources) {
         self.milli_cpu = self.milli_cpu.saturating_add(other.milli_cpu);
         self.memory_bytes = self.memory_bytes.saturating_add(other.memory_bytes);
         self.ephemeral_storage_bytes = self
@@ -71,7 +71,7 @@ impl Resources {
         }
     }
 
-    pub fn sub(&mut self, other: &Resources) {
+    pub(crate) fn sub(&mut self, other: &Resources) {
         self.milli_cpu -= other.milli_cpu;
         self.memory_bytes -= other.memory_bytes;
         self.ephemeral_storage_bytes -= other.ephemeral_storage_bytes;
@@ -82,6 +82,13 @@ impl Resources {
         }
     }
 
+    /// Whether an addition has overflowed.
+    pub(crate) fn is_saturated(&self) -> bool {
+        let fixed = [self.milli_cpu, self.memory_bytes, self.ephemeral_storage_bytes];
+        fixed.iter().chain(self.scalars.values()).any(|v| *v == i64::MAX)
+    }
+
+    /// Whether nothing is asked for.
     pub fn is_zero(&self) -> bool {
         self.milli_cpu == 0
             && self.memory_bytes == 0

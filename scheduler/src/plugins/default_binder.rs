@@ -1,39 +1,40 @@
 //! Binds by POST to `pods/binding`.
-use crate::framework::{Bind, Plugin, PodInfo};
+use crate::config::args::Args;
+use crate::framework::{Code, CycleState, Handle, Plugin, PodInfo, Rejection};
+use crate::request;
 use async_trait::async_trait;
-use k8s_openapi::api::core::v1::{Binding, ObjectReference, Pod};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Status};
-use keelson_client::{Api, Client, Error};
+use keelson_client::Client;
+use serde_json::json;
+use std::sync::Arc;
 
 pub const NAME: &str = "DefaultBinder";
-pub struct DefaultBinder;
 
+struct DefaultBinder(Option<Client>);
+
+pub fn build(_: &Args, handle: &Handle) -> Arc<dyn Plugin> {
+    Arc::new(DefaultBinder(handle.client()))
+}
+
+#[async_trait]
 impl Plugin for DefaultBinder {
     fn name(&self) -> &'static str {
         NAME
     }
-}
 
-#[async_trait]
-impl Bind for DefaultBinder {
-    async fn bind(&self, client: &Client, pod: &PodInfo, node: &str) -> Result<(), Error> {
-        let binding = Binding {
-            metadata: ObjectMeta {
-                namespace: Some(pod.namespace().to_owned()),
-                name: Some(pod.name().to_owned()),
-                // With the uid, a pod deleted and created again in between is not bound by mistake.
-                uid: pod.pod.metadata.uid.clone(),
-                ..ObjectMeta::default()
-            },
-            target: ObjectReference {
-                kind: Some("Node".into()),
-                name: Some(node.to_owned()),
-                ..ObjectReference::default()
-            },
+    async fn bind(&self, _: &CycleState, pod: &PodInfo, node: &str) -> Result<bool, Rejection> {
+        let Some(client) = &self.0 else {
+            return Ok(false);
         };
-        Api::<Pod>::namespaced(client.clone(), pod.namespace())
-            .create_subresource::<_, Status>(pod.name(), "binding", &binding)
-            .await
-            .map(|_| ())
+        // With the uid, a pod that was deleted and created again is not bound by mistake.
+        let binding = json!({
+            "apiVersion": "v1",
+            "kind": "Binding",
+            "metadata": {"namespace": pod.namespace(), "name": pod.name(), "uid": pod.uid()},
+            "target": {"kind": "Node", "name": node},
+        });
+        match request::send(client, http::Method::POST, &(pod.path() + "/binding"), &binding).await {
+            Ok(()) => Ok(true),
+            Err(error) => Err(Rejection::new(Code::Error, NAME, error.to_string())),
+        }
     }
 }

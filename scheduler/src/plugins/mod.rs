@@ -1,97 +1,113 @@
-//! The plugins, under upstream's names, and the default profile made of them.
+//! The plugins, under upstream's names, and the profiles made of them.
 mod balanced_allocation;
 mod default_binder;
-mod default_preemption;
+mod image_locality;
+mod memo;
 mod node_affinity;
-mod node_name;
 mod node_ports;
 mod node_resources_fit;
 mod node_unschedulable;
+mod pod_affinity;
+mod preemption;
 mod scheduling_gates;
+mod spread;
 mod taint_toleration;
 #[cfg(test)]
 mod tests;
 
-use crate::config::PluginChoice;
-use crate::framework::{Profile, ProfileBuilder};
-use keelson_pods::affinity;
+use crate::config::{Config, args::Args};
+use crate::framework::Point::{self, *};
+use crate::framework::{Handle, Plugin, Profile};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Every plugin there is.
-pub const NAMES: &[&str] = &[
-    scheduling_gates::NAME,
-    node_unschedulable::NAME,
-    node_name::NAME,
-    taint_toleration::NAME,
-    node_affinity::NAME,
-    node_ports::NAME,
-    node_resources_fit::NAME,
-    default_preemption::NAME,
-    balanced_allocation::NAME,
-    default_binder::NAME,
+type Build = fn(&Args, &Handle) -> Arc<dyn Plugin>;
+
+/// A plugin as the configuration knows it.
+pub struct Row {
+    pub name: &'static str,
+    /// The default weight of its score.
+    pub weight: i64,
+    pub points: &'static [Point],
+    /// `None` for a plugin whose rule holds without a call.
+    build: Option<Build>,
+}
+
+const fn row(name: &'static str, weight: i64, points: &'static [Point], build: Build) -> Row {
+    Row {
+        name,
+        weight,
+        points,
+        build: Some(build),
+    }
+}
+
+const fn implied(name: &'static str, points: &'static [Point]) -> Row {
+    Row {
+        name,
+        weight: 0,
+        points,
+        build: None,
+    }
+}
+
+const FILTER_AND_SCORE: &[Point] = &[PreFilter, Filter, PreScore, Score];
+
+/// Every plugin, in upstream's default order.
+pub const REGISTRY: &[Row] = &[
+    row(scheduling_gates::NAME, 0, &[PreEnqueue], |_, _| {
+        Arc::new(scheduling_gates::SchedulingGates)
+    }),
+    // This is the order of the queue.
+    implied("PrioritySort", &[QueueSort]),
+    row(node_unschedulable::NAME, 0, &[Filter], |_, _| {
+        Arc::new(node_unschedulable::NodeUnschedulable)
+    }),
+    // A pod with `spec.nodeName` is never queued.
+    implied("NodeName", &[Filter]),
+    row(taint_toleration::NAME, 3, &[Filter, PreScore, Score], |_, _| {
+        Arc::new(taint_toleration::TaintToleration)
+    }),
+    row(node_affinity::NAME, 2, FILTER_AND_SCORE, node_affinity::build),
+    row(node_ports::NAME, 0, &[PreFilter, Filter], |_, _| {
+        Arc::new(node_ports::NodePorts)
+    }),
+    row(node_resources_fit::NAME, 1, FILTER_AND_SCORE, node_resources_fit::build),
+    row(spread::NAME, 2, FILTER_AND_SCORE, spread::build),
+    row(pod_affinity::NAME, 2, FILTER_AND_SCORE, pod_affinity::build),
+    row(preemption::NAME, 0, &[PreEnqueue, PostFilter], preemption::build),
+    row(
+        balanced_allocation::NAME,
+        1,
+        &[PreScore, Score],
+        balanced_allocation::build,
+    ),
+    row(image_locality::NAME, 1, &[Score], |_, _| {
+        Arc::new(image_locality::ImageLocality)
+    }),
+    row(default_binder::NAME, 0, &[Bind], default_binder::build),
 ];
 
 /// Whether a resource is one that few pods ask for: those that do not are not scored by it.
 fn is_scalar(name: &str) -> bool {
-    !matches!(name, "cpu" | "memory" | "ephemeral-storage" | "pods")
+    !matches!(name, "cpu" | "memory" | "ephemeral-storage")
 }
 
-/// Builds a profile from the defaults as `choice` changes them. The order and the weights are upstream's
-/// (`pkg/scheduler/apis/config/v1/default_plugins.go`).
-pub fn profile(choice: &PluginChoice) -> Profile {
-    let mut b = ProfileBuilder::default();
-    b.percentage_of_nodes(choice.percentage_of_nodes);
-    let args = &choice.args;
-    let on = |point, name| choice.runs(point, name);
-    // A weight of zero leaves a score plugin out.
-    let weight = |name, default| match on("score", name) {
-        true => choice.weight(name).unwrap_or(default),
-        false => 0,
-    };
-    if on("preEnqueue", scheduling_gates::NAME) {
-        b.pre_enqueue(&Arc::new(scheduling_gates::SchedulingGates));
+/// Builds the profiles, by scheduler name. A plugin that is disabled is not built, and watches nothing.
+pub fn profiles(config: &Config, handle: &Handle) -> BTreeMap<String, Arc<Profile>> {
+    let mut profiles = BTreeMap::new();
+    for (name, choice) in &config.profiles {
+        let mut profile = Profile::default();
+        profile.name.clone_from(name);
+        profile.percentage_of_nodes = choice.percentage_of_nodes;
+        profile.extenders.clone_from(&config.extenders);
+        for (point, row, weight) in &choice.plugins {
+            if let Some(build) = row.build {
+                let plugin = profile.plugin(row.name).unwrap_or_else(|| build(&choice.args, handle));
+                profile.add(*point, plugin, *weight);
+            }
+        }
+        profiles.insert(name.clone(), Arc::new(profile));
     }
-    if on("filter", node_unschedulable::NAME) {
-        b.filter(&Arc::new(node_unschedulable::NodeUnschedulable));
-    }
-    if on("filter", node_name::NAME) {
-        b.filter(&Arc::new(node_name::NodeName));
-    }
-    let taints = Arc::new(taint_toleration::TaintToleration);
-    if on("filter", taint_toleration::NAME) {
-        b.filter(&taints);
-    }
-    b.score(&taints, weight(taint_toleration::NAME, 3));
-    let added = args.added_affinity.as_ref().map(affinity::NodeAffinity::compile);
-    let affinity = Arc::new(node_affinity::NodeAffinity {
-        added: added.unwrap_or_default(),
-    });
-    if on("preFilter", node_affinity::NAME) {
-        b.pre_filter(&affinity);
-    }
-    if on("filter", node_affinity::NAME) {
-        b.filter(&affinity);
-    }
-    b.score(&affinity, weight(node_affinity::NAME, 2));
-    if on("filter", node_ports::NAME) {
-        b.filter(&Arc::new(node_ports::NodePorts));
-    }
-    let fit = Arc::new(node_resources_fit::NodeResourcesFit { args: args.fit.clone() });
-    if on("filter", node_resources_fit::NAME) {
-        b.filter(&fit);
-    }
-    b.score(&fit, weight(node_resources_fit::NAME, 1));
-    if on("postFilter", default_preemption::NAME) {
-        b.post_filter(&Arc::new(default_preemption::DefaultPreemption));
-    }
-    b.score(
-        &Arc::new(balanced_allocation::BalancedAllocation {
-            resources: args.balanced.clone(),
-        }),
-        weight(balanced_allocation::NAME, 1),
-    );
-    if on("bind", default_binder::NAME) {
-        b.bind(&Arc::new(default_binder::DefaultBinder));
-    }
-    b.build()
+    profiles
 }

@@ -1,75 +1,66 @@
 //! `spec.nodeSelector` and `spec.affinity.nodeAffinity`.
+use crate::config::args::Args;
 use crate::framework::{
-    Candidates, ClusterEvent, Code, CycleState, Filter, NodeInfo, Plugin, PodInfo, PreFilter, Rejection, Score,
-    Snapshot, Verdict, default_normalize,
+    self, Candidates, Cluster, ClusterEvent, CycleState, Feasible, Handle, Labels, Locality, NodeInfo, Plugin, PodInfo,
+    Rejection, Verdict, default_normalize,
 };
-use k8s_openapi::api::core::v1::Node;
-use keelson_pods::affinity::NodeAffinity as Affinity;
+use std::sync::Arc;
 
 pub const NAME: &str = "NodeAffinity";
 
-#[derive(Default)]
-pub struct NodeAffinity {
-    /// What the scheduler's configuration demands of and prefers in every node, beside what the pod does.
-    pub added: Affinity,
+struct NodeAffinity {
+    /// What the configuration demands of and prefers in every node, in addition to the pod.
+    added: framework::NodeAffinity,
 }
 
-impl NodeAffinity {
-    fn allows(&self, pod: &PodInfo, node: &Node) -> bool {
-        self.added.allows(node) && pod.node_affinity.allows(node)
-    }
+pub fn build(args: &Args, _: &Handle) -> Arc<dyn Plugin> {
+    let added = framework::NodeAffinity::new(Labels::default(), args.added_affinity.as_ref());
+    Arc::new(NodeAffinity { added })
 }
 
 impl Plugin for NodeAffinity {
     fn name(&self) -> &'static str {
         NAME
     }
+
     fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
-        match event {
-            ClusterEvent::NodeAdded(n) => self.allows(pod, n),
-            ClusterEvent::NodeUpdated { old, new } => !self.allows(pod, old) && self.allows(pod, new),
-            _ => false,
+        event.opens_node(|node| self.added.allows(node) && pod.class.node_affinity.allows(node))
+    }
+
+    /// A pod that names its nodes, as a DaemonSet's pods do, is tried on those only.
+    fn pre_filter(&self, _: &mut CycleState, pod: &PodInfo, _: &Cluster) -> Result<Candidates, Rejection> {
+        match pod.class.node_affinity.node_names() {
+            Some(names) if names.is_empty() => Err(Rejection::unresolvable(NAME, "pod affinity terms conflict")),
+            Some(names) => Ok(Candidates::Only(names)),
+            None if self.added.is_unrestricted() && pod.class.node_affinity.is_unrestricted() => Ok(Candidates::Skip),
+            None => Ok(Candidates::All),
         }
     }
-}
 
-impl PreFilter for NodeAffinity {
-    /// A pod that names its nodes (as DaemonSets' do) costs a look at those, not at all.
-    fn pre_filter(&self, _: &mut CycleState, pod: &PodInfo, _: &Snapshot) -> Result<Candidates, Rejection> {
-        Ok(match pod.node_affinity.node_names() {
-            Some(names) if !names.is_empty() => Candidates::Only(names.into_iter().collect()),
-            _ => Candidates::All,
-        })
-    }
-}
-
-impl Filter for NodeAffinity {
     fn filter(&self, _: &CycleState, pod: &PodInfo, node: &NodeInfo) -> Verdict {
-        match &node.node {
-            Some(n) if !self.added.allows(n) => Err(Rejection::new(
-                Code::UnschedulableAndUnresolvable,
-                NAME,
-                "node(s) didn't match scheduler-enforced node affinity",
-            )),
-            Some(n) if !pod.node_affinity.allows(n) => Err(Rejection::new(
-                Code::UnschedulableAndUnresolvable,
-                NAME,
-                "node(s) didn't match Pod's node affinity/selector",
-            )),
-            _ => Ok(()),
-        }
+        let reason = if !self.added.allows(&node.node) {
+            "node(s) didn't match scheduler-enforced node affinity"
+        } else if !pod.class.node_affinity.allows(&node.node) {
+            "node(s) didn't match Pod's node affinity/selector"
+        } else {
+            return Ok(());
+        };
+        Err(Rejection::unresolvable(NAME, reason))
     }
-}
 
-impl Score for NodeAffinity {
-    fn pre_score(&self, _: &mut CycleState, pod: &PodInfo) -> bool {
-        pod.node_affinity.has_preferences() || self.added.has_preferences()
+    fn pre_score(&self, _: &mut CycleState, pod: &PodInfo, _: &Cluster, _: &[Feasible]) -> bool {
+        pod.class.node_affinity.has_preferences() || self.added.has_preferences()
     }
+
     fn score(&self, _: &CycleState, pod: &PodInfo, node: &NodeInfo) -> i64 {
-        let node = node.node.as_ref();
-        node.map_or(0, |n| pod.node_affinity.preference(n) + self.added.preference(n))
+        pod.class.node_affinity.preference(&node.node) + self.added.preference(&node.node)
     }
-    fn normalize(&self, scores: &mut [i64]) {
+
+    fn normalize(&self, _: &CycleState, scores: &mut [i64]) {
         default_normalize(false, scores);
+    }
+
+    fn locality(&self) -> Locality {
+        Locality::NodeNormalized
     }
 }

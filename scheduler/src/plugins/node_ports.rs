@@ -1,38 +1,52 @@
 //! Host ports: one pod per address, protocol and port of a node.
-use crate::framework::{ClusterEvent, Code, CycleState, Filter, NodeInfo, Plugin, PodInfo, Rejection, Verdict};
+use crate::framework::{
+    Candidates, Cluster, ClusterEvent, CycleState, Locality, NodeInfo, Plugin, PodInfo, Rejection, Verdict,
+};
 
 pub const NAME: &str = "NodePorts";
 pub struct NodePorts;
 
-fn clash(
-    pod: &PodInfo,
-    mut used: impl Iterator<Item = impl std::borrow::Borrow<keelson_pods::ports::HostPort>>,
-) -> bool {
-    used.any(|u| pod.host_ports.iter().any(|p| p.conflicts_with(u.borrow())))
+fn clash(pod: &PodInfo, other: &PodInfo) -> bool {
+    let wanted = &pod.class.host_ports;
+    other
+        .class
+        .host_ports
+        .iter()
+        .any(|used| wanted.iter().any(|port| port.conflicts_with(used)))
 }
 
 impl Plugin for NodePorts {
     fn name(&self) -> &'static str {
         NAME
     }
+
     fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
         match event {
             ClusterEvent::NodeAdded(_) => true,
-            ClusterEvent::AssignedPodRemoved(p) => clash(pod, p.host_ports.iter()),
+            ClusterEvent::AssignedPodRemoved(other) => clash(pod, other),
             _ => false,
         }
     }
-}
 
-impl Filter for NodePorts {
+    fn pre_filter(&self, _: &mut CycleState, pod: &PodInfo, _: &Cluster) -> Result<Candidates, Rejection> {
+        Ok(if pod.class.host_ports.is_empty() {
+            Candidates::Skip
+        } else {
+            Candidates::All
+        })
+    }
+
     fn filter(&self, _: &CycleState, pod: &PodInfo, node: &NodeInfo) -> Verdict {
-        if !pod.host_ports.is_empty() && clash(pod, node.used_ports()) {
-            return Err(Rejection::new(
-                Code::Unschedulable,
+        match node.pods.iter().any(|other| clash(pod, other)) {
+            true => Err(Rejection::unschedulable(
                 NAME,
                 "node(s) didn't have free ports for the requested pod ports",
-            ));
+            )),
+            false => Ok(()),
         }
-        Ok(())
+    }
+
+    fn locality(&self) -> Locality {
+        Locality::Node
     }
 }

@@ -1,113 +1,78 @@
 //! Requests must fit into what is allocatable. By default the emptier node scores higher.
-use crate::config::args::{Fit, Point, Strategy};
-use crate::framework::resources::Resources;
+use crate::config::args::{Args, Fit, Point, Strategy};
 use crate::framework::{
-    ClusterEvent, Code, CycleState, Filter, NODE_SCORE_MAX, NodeInfo, Plugin, PodInfo, Rejection, Score, Verdict,
+    ClusterEvent, Code, CycleState, Handle, Locality, NODE_SCORE_MAX, Node, NodeInfo, Plugin, PodInfo, Rejection,
+    Resources, Verdict,
 };
-use k8s_openapi::api::core::v1::Node;
+use smallvec::SmallVec;
+use std::sync::Arc;
 
 pub const NAME: &str = "NodeResourcesFit";
 
-#[derive(Default)]
-pub struct NodeResourcesFit {
-    pub args: Fit,
+struct NodeResourcesFit {
+    args: Fit,
 }
 
-struct Shortage {
-    reason: String,
-    /// Not even the empty node has as much.
-    unresolvable: bool,
+pub fn build(args: &Args, _: &Handle) -> Arc<dyn Plugin> {
+    Arc::new(NodeResourcesFit { args: args.fit.clone() })
 }
 
-fn shortages(args: &Fit, pod: &PodInfo, pods: usize, allocatable: &Resources, requested: &Resources) -> Vec<Shortage> {
-    let mut out = Vec::new();
-    if pods as i64 + 1 > allocatable.pods {
-        out.push(Shortage {
-            reason: "Too many pods".into(),
-            unresolvable: false,
-        });
-    }
-    let want = &pod.requests;
-    let mut check = |name: &str, want: i64, have: i64, used: i64| {
-        if want > 0 && want > have - used {
-            out.push(Shortage {
-                reason: format!("Insufficient {name}"),
-                unresolvable: want > have,
-            });
-        }
-    };
-    check("cpu", want.milli_cpu, allocatable.milli_cpu, requested.milli_cpu);
-    check(
-        "memory",
-        want.memory_bytes,
-        allocatable.memory_bytes,
-        requested.memory_bytes,
-    );
-    check(
-        "ephemeral-storage",
-        want.ephemeral_storage_bytes,
-        allocatable.ephemeral_storage_bytes,
-        requested.ephemeral_storage_bytes,
-    );
-    let ignored = |name: &String| {
-        let group = name.split_once('/').map_or("", |(group, _)| group);
-        args.ignored.contains(name) || args.ignored_groups.iter().any(|g| g == group)
-    };
-    for (name, want) in want.scalars.iter().filter(|(name, _)| !ignored(name)) {
-        let of = |r: &Resources| r.scalars.get(name).copied().unwrap_or(0);
-        check(name, *want, of(allocatable), of(requested));
-    }
-    out
-}
-
-/// Whether the pod would fit into the node were it empty.
-fn fits_empty(args: &Fit, pod: &PodInfo, node: &Node) -> bool {
-    let mut n = NodeInfo::new("");
-    n.set_node(std::sync::Arc::new(node.clone()));
-    shortages(args, pod, 0, &n.allocatable, &Resources::default()).is_empty()
-}
-
-impl Plugin for NodeResourcesFit {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
-        match event {
-            ClusterEvent::NodeAdded(n) => fits_empty(&self.args, pod, n),
-            ClusterEvent::NodeUpdated { old, new } => {
-                let of = |n: &Node| n.status.as_ref().and_then(|s| s.allocatable.clone());
-                of(old) != of(new) && fits_empty(&self.args, pod, new)
-            }
-            // A pod that left freed at least its place among the node's pods.
-            ClusterEvent::AssignedPodRemoved(_) => true,
-            ClusterEvent::AssignedPodUpdated { old, new } => old.requests != new.requests,
-            ClusterEvent::Unknown => true,
-        }
-    }
-}
-
-impl Filter for NodeResourcesFit {
-    fn filter(&self, _: &CycleState, pod: &PodInfo, node: &NodeInfo) -> Verdict {
-        let short = shortages(&self.args, pod, node.pods.len(), &node.allocatable, &node.requested);
-        if short.is_empty() {
-            return Ok(());
-        }
-        let code = if short.iter().any(|s| s.unresolvable) {
-            Code::UnschedulableAndUnresolvable
-        } else {
-            Code::Unschedulable
-        };
-        Err(Rejection {
-            code,
-            plugin: NAME,
-            reasons: short.into_iter().map(|s| s.reason).collect(),
+impl NodeResourcesFit {
+    /// Only extended resources can be ignored.
+    fn ignores(&self, name: &String) -> bool {
+        name.split_once('/').is_some_and(|(group, _)| {
+            !group.ends_with("kubernetes.io")
+                && (self.args.ignored.contains(name) || self.args.ignored_groups.iter().any(|g| g == group))
         })
+    }
+
+    fn fits(&self, pod: &PodInfo, node: &Node, pods: usize, used: &Resources) -> Verdict {
+        let (want, have) = (&pod.class.requests, &node.allocatable);
+        let (mut code, mut reasons) = (Code::Unschedulable, SmallVec::new());
+        let mut lacks = |want: i64, have: i64, used: i64| {
+            if want > have.max(0) {
+                code = Code::UnschedulableAndUnresolvable;
+            }
+            want > 0 && want > have.saturating_sub(used)
+        };
+        if pods as i64 >= have.pods {
+            reasons.push("Too many pods".into());
+        }
+        if lacks(want.milli_cpu, have.milli_cpu, used.milli_cpu) {
+            reasons.push("Insufficient cpu".into());
+        }
+        if lacks(want.memory_bytes, have.memory_bytes, used.memory_bytes) {
+            reasons.push("Insufficient memory".into());
+        }
+        if lacks(
+            want.ephemeral_storage_bytes,
+            have.ephemeral_storage_bytes,
+            used.ephemeral_storage_bytes,
+        ) {
+            reasons.push("Insufficient ephemeral-storage".into());
+        }
+        for (name, want) in &want.scalars {
+            if !self.ignores(name) && lacks(*want, have.get(name), used.get(name)) {
+                reasons.push(format!("Insufficient {name}").into());
+            }
+        }
+        match reasons.is_empty() {
+            true => Ok(()),
+            false => Err(Rejection {
+                code,
+                plugin: NAME,
+                reasons,
+            }),
+        }
     }
 }
 
 /// `part` of `whole` in percent, rounded down.
 fn percent(part: i64, whole: i64) -> i64 {
-    ((i128::from(part) * i128::from(NODE_SCORE_MAX)) / i128::from(whole)) as i64
+    match part.checked_mul(NODE_SCORE_MAX) {
+        Some(scaled) => scaled / whole,
+        None => (i128::from(part) * i128::from(NODE_SCORE_MAX) / i128::from(whole)) as i64,
+    }
 }
 
 /// The score of a resource by how full it is, on the broken line through `shape`.
@@ -124,20 +89,44 @@ fn on_line(shape: &[Point], utilization: i64) -> i64 {
     }
 }
 
-impl Score for NodeResourcesFit {
+impl Plugin for NodeResourcesFit {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
+        let fits_empty = |node| self.fits(pod, node, 0, &Resources::default()).is_ok();
+        match event {
+            ClusterEvent::NodeAdded(node) => fits_empty(node),
+            ClusterEvent::NodeUpdated { old, new } => old.allocatable != new.allocatable && fits_empty(new),
+            // A pod that left freed at least its place among the node's pods.
+            ClusterEvent::AssignedPodRemoved(_) => true,
+            ClusterEvent::AssignedPodUpdated { old, new } => old.class.requests != new.class.requests,
+            _ => false,
+        }
+    }
+
+    fn filter(&self, _: &CycleState, pod: &PodInfo, node: &NodeInfo) -> Verdict {
+        self.fits(pod, &node.node, node.pods.len(), &node.requested)
+    }
+
+    fn locality(&self) -> Locality {
+        Locality::Node
+    }
+
     fn score(&self, _: &CycleState, pod: &PodInfo, node: &NodeInfo) -> i64 {
         let (mut sum, mut weights) = (0, 0);
         for r in &self.args.resources {
             // Containers that request no CPU or memory are taken to use some all the same.
             let (used, want) = match r.name.as_str() {
-                "cpu" | "memory" => (&node.scored_requested, &pod.scored_requests),
-                _ => (&node.requested, &pod.requests),
+                "cpu" | "memory" => (&node.scored_requested, &pod.class.scored_requests),
+                _ => (&node.requested, &pod.class.requests),
             };
-            let (capacity, want) = (node.allocatable.get(&r.name), want.get(&r.name));
+            let (capacity, want) = (node.node.allocatable.get(&r.name), want.get(&r.name));
             if capacity == 0 || (want == 0 && super::is_scalar(&r.name)) {
                 continue;
             }
-            let used = used.get(&r.name) + want;
+            let used = used.get(&r.name).saturating_add(want);
             let score = match &self.args.strategy {
                 Strategy::LeastAllocated => percent((capacity - used).max(0), capacity),
                 Strategy::MostAllocated => percent(used.min(capacity), capacity),

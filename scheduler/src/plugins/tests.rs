@@ -1,264 +1,281 @@
-#![allow(clippy::unwrap_used)]
-use crate::config::PluginChoice;
-use crate::framework::profile::Failure;
-use crate::framework::{ClusterEvent, CycleState, NodeInfo, PodInfo, Profile, Snapshot};
-use expect_test::{Expect, expect};
+use crate::framework::HOSTNAME;
+use crate::testing::*;
 use serde_json::{Value, json};
-use std::sync::Arc;
 
-fn pod(name: &str, spec: Value) -> Arc<PodInfo> {
-    let p = serde_json::from_value(json!({"metadata": {"namespace": "d", "name": name}, "spec": spec})).unwrap();
-    Arc::new(PodInfo::new(Arc::new(p)))
-}
-
-fn asks(name: &str, cpu: &str, memory: &str) -> Arc<PodInfo> {
-    pod(
-        name,
-        json!({"containers": [{"name": "c", "resources": {"requests": {"cpu": cpu, "memory": memory}}}]}),
-    )
-}
-
-fn node(name: &str, spec: Value, labels: Value) -> k8s_openapi::api::core::v1::Node {
-    serde_json::from_value(json!({"metadata": {"name": name, "labels": labels}, "spec": spec,
-        "status": {"allocatable": {"cpu": "4", "memory": "8Gi", "pods": "110"}}}))
-    .unwrap()
-}
-
-fn info(n: k8s_openapi::api::core::v1::Node, pods: &[&Arc<PodInfo>]) -> NodeInfo {
-    let mut i = NodeInfo::new(n.metadata.name.as_deref().unwrap());
-    i.set_node(Arc::new(n));
-    for p in pods {
-        i.add_pod((*p).clone());
+/// `wanted` is the best nodes, or `NODE without VICTIMS`, or a part of the message.
+#[track_caller]
+fn check_with(plugin_config: &str, objects: &[Value], pod: &Value, wanted: &str) {
+    let answer = simulator(plugin_config, objects).explain(&pod.to_string()).unwrap();
+    match (answer.preemption, answer.gated.or(answer.message)) {
+        (Some(p), _) => assert_eq!(format!("{} without {}", p.node, p.victims.join(" ")), wanted),
+        (_, Some(message)) => assert!(message.contains(wanted), "{message}"),
+        _ => assert_eq!(answer.best.join(" "), wanted),
     }
-    i
 }
 
-fn snapshot(nodes: Vec<NodeInfo>) -> Snapshot {
-    let mut s = Snapshot::default();
-    for n in nodes {
-        s.put(Arc::new(n));
-    }
-    s
+#[track_caller]
+fn check(objects: &[Value], pod: &Value, wanted: &str) {
+    check_with("", objects, pod, wanted);
 }
 
-fn default_profile() -> Profile {
-    super::profile(&PluginChoice::default())
+/// n1 and n2 are in zone a, and n3 is in zone b.
+fn zones(more: &[Value]) -> Vec<Value> {
+    [&[node("n1", "a"), node("n2", "a"), node("n3", "b")], more].concat()
 }
 
-fn decide(pod: &PodInfo, s: &Snapshot) -> Result<String, Failure> {
-    default_profile()
-        .decide(&mut CycleState::default(), pod, s, &mut 0)
-        .map(|n| n.name.to_string())
-}
-
-fn check(pod: &PodInfo, s: &Snapshot, want: Expect) {
-    let got = match decide(pod, s) {
-        Ok(n) => n,
-        Err(f) => format!("{}: {}", f.reason(), f.message()),
-    };
-    want.assert_eq(&got);
+fn requiring(pod: Value, kind: &str, term: Value) -> Value {
+    pod.with("spec.affinity", json!({kind: {REQUIRED: [term]}}))
 }
 
 #[test]
-fn refusals_read_as_upstreams_do() {
-    check(
-        &asks("p", "1", "1Gi"),
-        &snapshot(vec![]),
-        expect!["Unschedulable: no nodes available to schedule pods"],
-    );
-    let full = asks("full", "3500m", "1Gi");
-    let one = snapshot(vec![info(node("n1", json!({}), json!({})), &[&full])]);
-    check(
-        &asks("p", "1", "1Gi"),
-        &one,
-        expect![
-            "Unschedulable: 0/1 nodes are available: 1 Insufficient cpu. preemption: 0/1 nodes are available: 1 No preemption victims found for incoming pod."
-        ],
-    );
-    check(
-        &asks("p", "10", "100Gi"),
-        &one,
-        expect![
-            "Unschedulable: 0/1 nodes are available: 1 Insufficient cpu, 1 Insufficient memory. preemption: 0/1 nodes are available: 1 Preemption is not helpful for scheduling."
-        ],
-    );
-    let mixed = snapshot(vec![
-        info(node("n1", json!({}), json!({})), &[&full]),
-        info(
-            node(
-                "n2",
-                json!({"taints": [{"key": "k", "effect": "NoSchedule"}]}),
-                json!({}),
-            ),
-            &[],
-        ),
-        info(node("n3", json!({"unschedulable": true}), json!({})), &[]),
-    ]);
-    check(
-        &asks("p", "1", "1Gi"),
-        &mixed,
-        expect![
-            "Unschedulable: 0/3 nodes are available: 1 Insufficient cpu, 1 node(s) had untolerated taint(s), 1 node(s) were unschedulable. preemption: 0/3 nodes are available: 1 No preemption victims found for incoming pod, 2 Preemption is not helpful for scheduling."
-        ],
-    );
-    let elsewhere = pod("p", json!({"containers": [], "nodeSelector": {"disk": "ssd"}}));
-    check(
-        &elsewhere,
-        &one,
-        expect![
-            "Unschedulable: 0/1 nodes are available: 1 node(s) didn't match Pod's node affinity/selector. preemption: 0/1 nodes are available: 1 Preemption is not helpful for scheduling."
-        ],
-    );
-    let web = |n| {
-        pod(
-            n,
-            json!({"containers": [{"name": "c", "ports": [{"containerPort": 80, "hostPort": 80}]}]}),
+fn rejections_read_as_upstreams_do() {
+    let p = || pod("p", "1");
+    check(&[], &p(), "no nodes available to schedule pods");
+    let web = json!([{"ports": [{"hostPort": 80}]}]);
+    let cluster = [
+        node("n1", "a"),
+        node("n2", "a").with("spec.taints", json!([{"key": "k", "effect": "NoSchedule"}])),
+        node("n3", "a").with("spec.unschedulable", true),
+        on("n1", "full", "3500m"),
+        on("n1", "web", "0").with("spec.containers", web.clone()),
+    ];
+    let named = |names: &[&str]| {
+        let fields: Value = names
+            .iter()
+            .map(|n| json!({"key": "metadata.name", "operator": "In", "values": [n]}))
+            .collect();
+        p().with(
+            "spec.affinity.nodeAffinity",
+            json!({REQUIRED: {"nodeSelectorTerms": [{"matchFields": fields}]}}),
         )
     };
-    let busy = snapshot(vec![info(node("n1", json!({}), json!({})), &[&web("a")])]);
-    check(
-        &web("b"),
-        &busy,
-        expect![
-            "Unschedulable: 0/1 nodes are available: 1 node(s) didn't have free ports for the requested pod ports. preemption: 0/1 nodes are available: 1 No preemption victims found for incoming pod."
-        ],
-    );
-}
-
-#[test]
-fn tolerations_and_affinity_open_nodes() {
-    let tainted = node(
-        "n1",
-        json!({"taints": [{"key": "k", "value": "v", "effect": "NoSchedule"}]}),
-        json!({"disk": "ssd"}),
-    );
-    let s = snapshot(vec![info(tainted, &[])]);
-    for t in [
-        json!({"key": "k", "value": "v"}),
-        json!({"operator": "Exists"}),
-        json!({"key": "k", "operator": "Exists", "effect": "NoSchedule"}),
+    for (pod, wanted) in [
+        (
+            p(),
+            "0/3 nodes are available: 1 Insufficient cpu, 1 node(s) had untolerated taint(s), 1 node(s) were",
+        ),
+        (
+            p(),
+            "preemption: 0/3 nodes are available: 1 No preemption victims found for incoming pod, 2 Preemption",
+        ),
+        (pod("p", "10"), "3 Preemption is not helpful for scheduling."),
+        (
+            p().with("spec.nodeSelector.disk", "ssd"),
+            "1 node(s) didn't match Pod's node affinity/selector",
+        ),
+        (
+            p().with("spec.containers", web),
+            "1 node(s) didn't have free ports for the requested pod ports",
+        ),
+        (p().with("spec.tolerations", json!([{"key": "k"}])), "n2"),
+        (p().with("spec.tolerations", json!([{"operator": "Exists"}])), "n2 n3"),
+        (
+            p().with("spec.schedulingGates", json!([{"name": "a"}, {"name": "b"}])),
+            "scheduling gates: [a b]",
+        ),
+        (
+            named(&["n1"]),
+            "1 Insufficient cpu, 2 node(s) didn't satisfy plugin(s) [NodeAffinity].",
+        ),
+        (
+            named(&["n1", "n2"]),
+            "0/3 nodes are available: pod affinity terms conflict.",
+        ),
     ] {
-        check(
-            &pod(
-                "p",
-                json!({"containers": [], "tolerations": [t], "nodeSelector": {"disk": "ssd"}}),
-            ),
-            &s,
-            expect!["n1"],
-        );
+        check(&cluster, &pod, wanted);
     }
 }
 
 #[test]
-fn the_emptier_node_wins() {
-    let s = snapshot(vec![
-        info(node("n1", json!({}), json!({})), &[&asks("x", "2", "4Gi")]),
-        info(node("n2", json!({}), json!({})), &[]),
-    ]);
-    check(&asks("p", "500m", "1Gi"), &s, expect!["n2"]);
-}
-
-#[test]
-fn a_preference_and_a_soft_taint_weigh_in() {
-    let soft = json!({"taints": [{"key": "k", "effect": "PreferNoSchedule"}]});
-    let s = snapshot(vec![
-        info(node("n1", soft, json!({"zone": "a"})), &[]),
-        info(node("n2", json!({}), json!({"zone": "b"})), &[]),
-    ]);
-    check(&pod("p", json!({"containers": []})), &s, expect!["n2"]);
-    let prefers = pod(
-        "p",
-        json!({"containers": [], "tolerations": [{"operator": "Exists"}],
-        "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [
-            {"weight": 10, "preference": {"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}}]}}}),
+fn load_taints_images_and_preferences_rank_nodes() {
+    let p = pod("p", "1");
+    check(&zones(&[on("n1", "x", "2")]), &p, "n2 n3");
+    let soft = json!([{"key": "k", "effect": "PreferNoSchedule"}]);
+    check(&zones(&[node("n2", "a").with("spec.taints", soft)]), &p, "n1 n3");
+    let images = json!([{"names": ["big:latest"], "sizeBytes": 900 << 20}]);
+    check(&zones(&[node("n2", "a").with("status.images", images)]), &p, "n2");
+    let in_b = json!({"matchExpressions": [{"key": ZONE, "operator": "In", "values": ["b"]}]});
+    check(
+        &zones(&[]),
+        &p.with(
+            "spec.affinity.nodeAffinity",
+            json!({PREFERRED: [{"weight": 1, "preference": in_b}]}),
+        ),
+        "n3",
     );
-    check(&prefers, &s, expect!["n1"]);
 }
 
 #[test]
-fn only_events_that_can_help_wake_a_pod() {
-    let p = default_profile();
-    let refused = |n: &'static str| std::collections::BTreeSet::from([n]);
-    let big = asks("p", "3", "1Gi");
-    let added = ClusterEvent::NodeAdded(Arc::new(node("n", json!({}), json!({}))));
-    assert!(p.may_help(&refused("NodeResourcesFit"), &big, &added));
-    assert!(!p.may_help(&refused("NodeResourcesFit"), &asks("q", "30", "1Gi"), &added));
-    let relabel = ClusterEvent::NodeUpdated {
-        old: Arc::new(node("n", json!({}), json!({}))),
-        new: Arc::new(node("n", json!({}), json!({"disk": "ssd"}))),
-    };
-    assert!(!p.may_help(&refused("NodeResourcesFit"), &big, &relabel));
-    let picky = pod("p", json!({"containers": [], "nodeSelector": {"disk": "ssd"}}));
-    assert!(p.may_help(&refused("NodeAffinity"), &picky, &relabel));
-    assert!(!p.may_help(&refused("TaintToleration"), &picky, &relabel));
-    let gone = ClusterEvent::AssignedPodRemoved(asks("x", "1", "1Gi"));
-    assert!(p.may_help(&refused("NodeResourcesFit"), &big, &gone));
-    assert!(!p.may_help(&refused("NodeAffinity"), &picky, &gone));
+fn a_resized_pod_holds_what_it_still_uses() {
+    let statuses = json!([{"name": "c", "resources": {"requests": {"cpu": "4"}}}]);
+    let shrinking = on("n1", "x", "1").with("status.containerStatuses", statuses);
+    check(&[node("n1", ""), shrinking], &pod("p", "1"), "1 Insufficient cpu");
 }
 
 #[test]
-fn gates_keep_a_pod_out_of_the_queue() {
-    let p = pod(
-        "p",
-        json!({"containers": [], "schedulingGates": [{"name": "foo"}, {"name": "bar"}]}),
-    );
-    let r = default_profile().pre_enqueue(&p).unwrap_err();
-    expect!["waiting for scheduling gates: [foo bar]"].assert_eq(&r.reasons.join(", "));
-}
-
-/// The goal is a decision in under 5 ms; this is a debug build and a thousand nodes.
-#[test]
-fn a_thousand_nodes_decide_in_bounded_work() {
-    let s = snapshot(
-        (0..1000)
-            .map(|i| info(node(&format!("n{i}"), json!({}), json!({})), &[]))
-            .collect(),
-    );
-    let p = asks("p", "1", "1Gi");
-    let profile = default_profile();
-    let mut start = 0;
-    profile.decide(&mut CycleState::default(), &p, &s, &mut start).unwrap();
-    // 42% of a thousand nodes are enough, and the next decision begins where this one ended.
-    assert_eq!(start, 420);
+fn requests_that_overflow_leave_no_trace() {
+    let [a, b] = ["a", "b"].map(|name| on("n1", name, "9000000000000000"));
+    let mut cluster = vec![node("n1", ""), on("n1", "x", "3"), a.clone(), b.clone()];
+    check(&cluster, &pod("p", "0"), "n1");
+    cluster.extend([a, b].map(|pod| pod.with("status.phase", "Failed")));
+    check(&cluster, &pod("p", "1"), "n1");
+    check(&cluster, &pod("p", "2"), "1 Insufficient cpu");
 }
 
 #[test]
 fn arguments_change_what_fits_and_what_is_best() {
-    use crate::config::Config;
-    let parse = |args: &str| {
-        let text = format!(
-            "apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\nprofiles: [{{pluginConfig: [{args}]}}]"
+    let cluster = zones(&[on("n1", "p-1", "2"), service("p")]);
+    let small = pod("q", "0");
+    let gpu = pod("q", "0").with("spec.overhead", json!({"x.com/gpu": "1"}));
+    let ratio = json!({"type": "RequestedToCapacityRatio",
+        "requestedToCapacityRatio": {"shape": [{"utilization": 0}, {"utilization": 100, "score": 10}]}});
+    let ssd = json!({REQUIRED: {"nodeSelectorTerms": [{"matchExpressions": [{"key": "ssd", "operator": "Exists"}]}]}});
+    let racks = json!([spread("", "rack").with("labelSelector", ())]);
+    for (plugin, args, pod, wanted) in [
+        (
+            "NodeResourcesFit",
+            json!({"scoringStrategy": {"type": "MostAllocated"}}),
+            &small,
+            "n1",
+        ),
+        ("NodeResourcesFit", json!({"scoringStrategy": ratio}), &small, "n1"),
+        ("NodeResourcesFit", json!({}), &gpu, "3 Insufficient x.com/gpu"),
+        (
+            "NodeResourcesFit",
+            json!({"ignoredResourceGroups": ["x.com"]}),
+            &gpu,
+            "n2 n3",
+        ),
+        (
+            "NodeAffinity",
+            json!({"addedAffinity": ssd}),
+            &small,
+            "scheduler-enforced node affinity",
+        ),
+        (
+            "PodTopologySpread",
+            json!({"defaultingType": "List", "defaultConstraints": racks}),
+            &pod("p", "0"),
+            "(missing required label)",
+        ),
+    ] {
+        check_with(
+            &json!({"name": plugin, "args": args}).to_string(),
+            &cluster,
+            pod,
+            wanted,
         );
-        super::profile(&Config::parse(&text, "x").unwrap().profiles[0].1)
-    };
-    let used = asks("used", "2", "4Gi");
-    let s = snapshot(vec![
-        info(node("full", json!({}), json!({"disk": "ssd"})), &[&used]),
-        info(node("empty", json!({}), json!({})), &[]),
+    }
+}
+
+#[test]
+fn pods_spread_by_default_and_by_constraint() {
+    let (p, first) = (|| pod("web-2", "1"), || on("n1", "web-1", "1"));
+    check(&zones(&[first()]), &p(), "n2 n3");
+    check(&zones(&[first(), service("web")]), &p(), "n3");
+    let set = service("web")
+        .with("kind", "ReplicaSet")
+        .with("spec.selector", json!({"matchLabels": {"app": "web"}}));
+    let owner = json!([{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "controller": true}]);
+    check(
+        &zones(&[first(), set]),
+        &p().with("metadata.ownerReferences", owner),
+        "n3",
+    );
+
+    let by = |constraint: Value| p().with("spec.topologySpreadConstraints", json!([constraint]));
+    let (zone, skewed) = (
+        || spread("web", ZONE),
+        "2 node(s) didn't match pod topology spread constraints",
+    );
+    check(&zones(&[first()]), &by(zone()), "n3");
+    check(
+        &zones(&[first().with("metadata.deletionTimestamp", "x")]),
+        &by(zone()),
+        "n2 n3",
+    );
+    check(
+        &zones(&[first().with("metadata.namespace", "other")]),
+        &by(zone()),
+        "n2 n3",
+    );
+    for (constraint, wanted) in [
+        (zone(), "n2"),
+        (zone().with("nodeAffinityPolicy", "Ignore"), skewed),
+        (zone().with("minDomains", 2), skewed),
+    ] {
+        check(
+            &zones(&[first()]),
+            &by(constraint).with("spec.nodeSelector", json!({ZONE: "a"})),
+            wanted,
+        );
+    }
+}
+
+#[test]
+fn affinity_holds_in_both_directions() {
+    let (p, db) = (|| pod("web", "1"), || on("n1", "db", "1"));
+    let any_namespace = term("db", ZONE).with("namespaceSelector", json!({}));
+    let foreign = || db().with("metadata.namespace", "other");
+    let fond = json!({PREFERRED: [{"weight": 5, "podAffinityTerm": term("web", HOSTNAME)}]});
+    for (other, pod, wanted) in [
+        (db(), requiring(p(), "podAffinity", term("db", HOSTNAME)), "n1"),
+        (db(), requiring(p(), "podAffinity", term("web", ZONE)), "n2 n3"),
+        (
+            foreign(),
+            requiring(p(), "podAffinity", term("db", ZONE)),
+            "3 node(s) didn't match pod affinity rules",
+        ),
+        (foreign(), requiring(p(), "podAffinity", any_namespace), "n2"),
+        (db(), requiring(p(), "podAntiAffinity", term("db", ZONE)), "n3"),
+        (requiring(db(), "podAntiAffinity", term("web", ZONE)), p(), "n3"),
+        (db().with("spec.affinity.podAffinity", fond), p(), "n1"),
+    ] {
+        check(&zones(&[other]), &pod, wanted);
+    }
+}
+
+#[test]
+fn preemption_takes_the_cheapest_victims() {
+    let ranked = |node, name, cpu, priority: i32| on(node, name, cpu).with("spec.priority", priority);
+    let full = zones(&[
+        ranked("n1", "a", "2", 1),
+        ranked("n1", "b", "2", 2),
+        ranked("n2", "c", "4", 3),
+        ranked("n3", "d", "4", 9),
     ]);
-    let pick = |p: &Profile, pod: &PodInfo| match p.decide(&mut CycleState::default(), pod, &s, &mut 0) {
-        Ok(n) => n.name.to_string(),
-        Err(f) => f.message(),
+    let and = |more: Value| [full.clone(), vec![more]].concat();
+    let urgent = |cpu| pod("p", cpu).with("spec.priority", 5);
+    let budget = json!({"kind": "PodDisruptionBudget", "metadata": {"namespace": "d", "name": "a"},
+        "spec": {"selector": {"matchLabels": {"app": "a"}}}, "status": {"disruptionsAllowed": 0}});
+    check(&full, &urgent("2"), "n1 without d/a");
+    check(&full, &urgent("3"), "n1 without d/b d/a");
+    check(&and(budget.clone()), &urgent("2"), "n1 without d/b");
+    check(&and(budget), &urgent("3"), "n2 without d/c");
+    check(
+        &full,
+        &urgent("2").with("spec.preemptionPolicy", "Never"),
+        "not eligible due to preemptionPolicy=Never.",
+    );
+    check(
+        &full,
+        &requiring(urgent("1"), "podAntiAffinity", term("b", ZONE)),
+        "n1 without d/b",
+    );
+    let nominee = |priority: i32| {
+        pod("q", "4")
+            .with("spec.priority", priority)
+            .with("status.nominatedNodeName", "n1")
     };
-    let small = asks("p", "1", "2Gi");
-    assert_eq!(pick(&default_profile(), &small), "empty");
-    let packing = parse("{name: NodeResourcesFit, args: {scoringStrategy: {type: MostAllocated}}}");
-    assert_eq!(pick(&packing, &small), "full");
-    let ratio = parse(
-        "{name: NodeResourcesFit, args: {scoringStrategy: {type: RequestedToCapacityRatio, requestedToCapacityRatio: {shape: [{utilization: 0, score: 0}, {utilization: 100, score: 10}]}}}}",
+    check(&and(nominee(5)), &urgent("2"), "n2 without d/c");
+    check(&and(nominee(4)), &urgent("2"), "n1 without d/a");
+    let marked = json!([{"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}]);
+    let leaving = ranked("n1", "a", "2", 1)
+        .with("status.conditions", marked)
+        .with("metadata.deletionTimestamp", "x");
+    check(
+        &and(leaving),
+        &nominee(5),
+        "not eligible due to a terminating pod on the nominated node.",
     );
-    assert_eq!(pick(&ratio, &small), "full");
-    let ssd = parse(
-        "{name: NodeAffinity, args: {addedAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: disk, operator: Exists}]}]}}}}",
-    );
-    assert_eq!(pick(&ssd, &small), "full");
-    expect!["0/2 nodes are available: 1 Insufficient cpu, 1 node(s) didn't match scheduler-enforced node affinity. preemption: 0/2 nodes are available: 1 No preemption victims found for incoming pod, 1 Preemption is not helpful for scheduling."]
-        .assert_eq(&pick(&ssd, &asks("big", "3", "1Gi")));
-    let gpu = pod(
-        "gpu",
-        json!({"containers": [{"name": "c", "resources": {"requests": {"x.com/gpu": "1"}}}]}),
-    );
-    assert!(pick(&default_profile(), &gpu).contains("2 Insufficient x.com/gpu"));
-    let elsewhere = parse("{name: NodeResourcesFit, args: {ignoredResourceGroups: [x.com]}}");
-    assert_eq!(pick(&elsewhere, &gpu), "empty");
 }

@@ -1,8 +1,13 @@
 //! The arguments of plugins (`pluginConfig[].args`), with upstream's defaults and checks.
+mod pods;
+mod timeouts;
+
 use k8s_openapi::api::core::v1;
 use keelson_machinery::status::FieldError;
+pub use pods::{PodAffinity, Preemption, Spread};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::time::Duration;
 
 /// Largest score of a point of a shape.
 const SHAPE_SCORE_MAX: i64 = 10;
@@ -82,6 +87,13 @@ pub struct Args {
     pub balanced: Vec<String>,
     /// Demanded of every node beside what a pod demands.
     pub added_affinity: Option<v1::NodeAffinity>,
+    pub spread: Spread,
+    pub pod_affinity: PodAffinity,
+    pub preemption: Preemption,
+    /// How long VolumeBinding waits for volumes.
+    pub bind_timeout: Duration,
+    /// How long DynamicResources may search on one node; zero is no limit.
+    pub filter_timeout: Duration,
 }
 
 impl Default for Args {
@@ -90,6 +102,11 @@ impl Default for Args {
             fit: Fit::default(),
             balanced: cpu_and_memory().into_iter().map(|r| r.name).collect(),
             added_affinity: None,
+            spread: Spread::default(),
+            pod_affinity: PodAffinity::default(),
+            preemption: Preemption::default(),
+            bind_timeout: timeouts::BIND,
+            filter_timeout: timeouts::FILTER,
         }
     }
 }
@@ -168,6 +185,11 @@ impl Args {
                 }
                 self.added_affinity = file.added_affinity;
             }
+            "PodTopologySpread" => self.spread = read::<pods::FileSpread>(plugin, args)?.checked(path, errors),
+            "InterPodAffinity" => self.pod_affinity = read::<PodAffinity>(plugin, args)?.checked(path, errors),
+            "DefaultPreemption" => self.preemption = read::<Preemption>(plugin, args)?.checked(path, errors),
+            "VolumeBinding" => self.bind_timeout = timeouts::bind(args, path, errors),
+            "DynamicResources" => self.filter_timeout = timeouts::filter(args, path, errors),
             _ => return Ok(false),
         }
         Ok(true)

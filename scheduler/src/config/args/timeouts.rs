@@ -1,0 +1,48 @@
+//! The arguments of VolumeBinding and DynamicResources.
+use super::Errors;
+use jiff::SignedDuration;
+use keelson_machinery::status::FieldError;
+use serde_json::Value;
+use std::time::Duration;
+
+pub const BIND: Duration = Duration::from_secs(600);
+pub const FILTER: Duration = Duration::from_secs(10);
+/// Longer timeouts are cut to this, so that a deadline cannot overflow.
+const LONGEST: Duration = Duration::from_secs(u32::MAX as u64);
+
+pub fn bind(args: &Value, path: &str, errors: &mut Errors) -> Duration {
+    if let Some(shape) = args.get("shape") {
+        let why = "unexpected field `shape`, remove it or turn on the feature gate StorageCapacityScoring";
+        errors.push(FieldError::invalid(format!("{path}.shape"), shape, why));
+    }
+    let Some(given) = args.get("bindTimeoutSeconds") else {
+        return BIND;
+    };
+    if !given.is_u64() {
+        let why = "invalid BindTimeoutSeconds, should not be a negative value";
+        errors.push(FieldError::invalid(format!("{path}.bindTimeoutSeconds"), given, why));
+    }
+    given.as_u64().map_or(BIND, Duration::from_secs).min(LONGEST)
+}
+
+pub fn filter(args: &Value, path: &str, errors: &mut Errors) -> Duration {
+    if args.get("bindingTimeout").is_some() {
+        let why = "DRADeviceBindingConditions or DRAResourceClaimDeviceStatus feature gate is disabled";
+        errors.push(FieldError::forbidden(format!("{path}.bindingTimeout"), why));
+    }
+    let Some(given) = args.get("filterTimeout") else {
+        return FILTER;
+    };
+    let timeout = match given.as_str() {
+        Some("0") => Some(Duration::ZERO),
+        text => text.and_then(|text| text.parse::<SignedDuration>().ok()?.try_into().ok()),
+    };
+    if timeout.is_none() {
+        errors.push(FieldError::invalid(
+            format!("{path}.filterTimeout"),
+            given,
+            "must be zero or positive",
+        ));
+    }
+    timeout.unwrap_or(FILTER).min(LONGEST)
+}

@@ -1,0 +1,186 @@
+//! The fields of a pod that scheduling reads, borrowed from its JSON.
+//!
+//! Serializing a [`Pod`] writes only what belongs to its class, so the output both identifies the class and defines it.
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use std::borrow::Cow;
+
+pub type Raw<'a> = Option<&'a RawValue>;
+
+/// Any object.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct Header<'a> {
+    #[serde(borrow)]
+    pub kind: Cow<'a, str>,
+    pub metadata: Metadata<'a>,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Metadata<'a> {
+    #[serde(borrow)]
+    pub namespace: Cow<'a, str>,
+    pub owner_references: Option<Vec<Owner<'a>>>,
+    #[serde(borrow, skip_serializing)]
+    pub name: Cow<'a, str>,
+    #[serde(borrow, skip_serializing)]
+    pub uid: Cow<'a, str>,
+    #[serde(skip_serializing)]
+    pub resource_version: String,
+    #[serde(skip_serializing)]
+    pub generation: i64,
+    #[serde(skip_serializing)]
+    pub labels: Raw<'a>,
+    #[serde(skip_serializing)]
+    pub deletion_timestamp: Raw<'a>,
+}
+
+impl Metadata<'_> {
+    /// `namespace/name`, or `name` without a namespace.
+    pub fn key(&self) -> String {
+        match &*self.namespace {
+            "" => self.name.to_string(),
+            namespace => format!("{namespace}/{}", self.name),
+        }
+    }
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Owner<'a> {
+    #[serde(borrow)]
+    api_version: Raw<'a>,
+    pub kind: Raw<'a>,
+    name: Raw<'a>,
+    pub controller: Option<bool>,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct Pod<'a> {
+    #[serde(borrow)]
+    pub metadata: Metadata<'a>,
+    pub spec: Spec<'a>,
+    pub status: Status<'a>,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Spec<'a> {
+    #[serde(borrow)]
+    pub containers: Option<Vec<Container<'a>>>,
+    pub init_containers: Option<Vec<Container<'a>>>,
+    resources: Raw<'a>,
+    overhead: Raw<'a>,
+    priority: Raw<'a>,
+    preemption_policy: Raw<'a>,
+    scheduler_name: Raw<'a>,
+    scheduling_gates: Raw<'a>,
+    pub affinity: Option<Affinity<'a>>,
+    pub node_selector: Raw<'a>,
+    pub tolerations: Raw<'a>,
+    pub topology_spread_constraints: Raw<'a>,
+    #[serde(skip_serializing)]
+    pub node_name: Option<String>,
+    #[serde(skip_serializing)]
+    pub volumes: Option<Vec<&'a RawValue>>,
+    #[serde(skip_serializing)]
+    pub resource_claims: Option<Vec<Claim>>,
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Affinity<'a> {
+    #[serde(borrow)]
+    pub node_affinity: Raw<'a>,
+    pod_affinity: Raw<'a>,
+    pod_anti_affinity: Raw<'a>,
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Container<'a> {
+    #[serde(borrow)]
+    pub name: Raw<'a>,
+    pub image: Raw<'a>,
+    resources: Raw<'a>,
+    ports: Raw<'a>,
+    restart_policy: Raw<'a>,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Status<'a> {
+    #[serde(borrow)]
+    pub conditions: Option<Vec<Condition<'a>>>,
+    container_statuses: Option<Vec<ContainerStatus<'a>>>,
+    init_container_statuses: Option<Vec<ContainerStatus<'a>>>,
+    #[serde(borrow, skip_serializing)]
+    pub phase: Cow<'a, str>,
+    #[serde(skip_serializing)]
+    pub start_time: Option<jiff::Timestamp>,
+    #[serde(skip_serializing)]
+    pub nominated_node_name: Option<String>,
+    #[serde(skip_serializing)]
+    pub resource_claim_statuses: Option<Vec<Claim>>,
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ContainerStatus<'a> {
+    #[serde(borrow)]
+    name: Raw<'a>,
+    resources: Raw<'a>,
+    allocated_resources: Raw<'a>,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Condition<'a> {
+    #[serde(borrow, rename = "type")]
+    pub kind: Cow<'a, str>,
+    #[serde(borrow)]
+    pub status: Cow<'a, str>,
+    #[serde(borrow)]
+    pub reason: Cow<'a, str>,
+    #[serde(borrow, skip_serializing)]
+    pub message: Cow<'a, str>,
+    #[serde(skip_serializing)]
+    pub observed_generation: i64,
+}
+
+/// An entry of `spec.resourceClaims` or of `status.resourceClaimStatuses`.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Claim {
+    pub name: String,
+    pub resource_claim_name: Option<String>,
+    pub resource_claim_template_name: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Volume<'a> {
+    #[serde(borrow)]
+    pub name: Cow<'a, str>,
+    pub persistent_volume_claim: Option<ClaimSource>,
+    pub ephemeral: Raw<'a>,
+    /// A volume has one source, so at most one of these names occurs.
+    #[serde(
+        rename = "iscsi",
+        alias = "rbd",
+        alias = "cinder",
+        alias = "azureDisk",
+        alias = "azureFile"
+    )]
+    #[serde(alias = "gcePersistentDisk", alias = "awsElasticBlockStore")]
+    #[serde(alias = "vsphereVolume", alias = "portworxVolume")]
+    pub disk: Raw<'a>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClaimSource {
+    pub claim_name: String,
+}

@@ -1,0 +1,59 @@
+//! Prefers nodes that already have the pod's images.
+use crate::framework::{Cluster, CycleState, Digest, Feasible, Locality, NODE_SCORE_MAX, NodeInfo, Plugin, PodInfo};
+use std::hash::Hash;
+
+pub const NAME: &str = "ImageLocality";
+/// Less than this is pulled so fast that it does not count.
+const BYTES_MIN: i64 = 23 << 20;
+const CONTAINER_BYTES_MAX: i64 = 1000 << 20;
+
+pub struct ImageLocality;
+
+/// The size of each of the pod's images, scaled by the share of nodes that have it. Without the scaling, all replicas
+/// would follow the first to its node.
+struct Sizes(Vec<i64>);
+
+fn has(node: &NodeInfo, image: &str) -> bool {
+    node.node
+        .images
+        .binary_search_by(|(name, _)| (**name).cmp(image))
+        .is_ok()
+}
+
+impl Plugin for ImageLocality {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn pre_score(&self, state: &mut CycleState, pod: &PodInfo, cluster: &Cluster, _: &[Feasible]) -> bool {
+        let scaled = |(bytes, nodes): (i64, i32)| (bytes as f64 * (f64::from(nodes) / cluster.len() as f64)) as i64;
+        let sizes = pod
+            .class
+            .images
+            .iter()
+            .map(|image| cluster.summary.image(image).map_or(0, scaled));
+        state.write_transient(Sizes(sizes.collect()));
+        true
+    }
+
+    fn score(&self, state: &CycleState, pod: &PodInfo, node: &NodeInfo) -> i64 {
+        let sizes = pod
+            .class
+            .images
+            .iter()
+            .zip(state.read::<Sizes>().into_iter().flat_map(|s| &s.0));
+        let bytes = sizes
+            .filter(|(image, _)| has(node, image))
+            .fold(0, |sum, (_, size)| size.saturating_add(sum));
+        let max = CONTAINER_BYTES_MAX * pod.class.images.len().max(1) as i64;
+        NODE_SCORE_MAX * (bytes.clamp(BYTES_MIN, max) - BYTES_MIN) / (max - BYTES_MIN)
+    }
+
+    fn locality(&self) -> Locality {
+        Locality::Signature
+    }
+
+    fn signature(&self, _: &CycleState, pod: &PodInfo, node: &NodeInfo, digest: &mut Digest) {
+        pod.class.images.iter().for_each(|image| has(node, image).hash(digest));
+    }
+}
