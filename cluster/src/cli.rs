@@ -28,6 +28,9 @@ enum Command {
     Down(DownArgs),
     /// Tell the cluster's health, component by component
     Status(StatusArgs),
+    /// Show why the scheduler puts a pod where it does, or nowhere
+    #[command(subcommand)]
+    Explain(crate::explain::Subject),
     /// Images of the cluster's own containerd
     Images(ImagesArgs),
     /// Print a systemd unit that runs the cluster as a service
@@ -162,6 +165,7 @@ pub fn run() -> Result<()> {
         }
         Command::Down(args) => crate::down::run(&Layout::new(&args.name.name)?, args.purge),
         Command::Status(args) => crate::status::run(&Layout::new(&args.name.name)?, args.output),
+        Command::Explain(subject) => crate::explain::run(subject),
         Command::Images(args) => images(&Layout::new(&args.name.name)?, args.command),
         Command::KubeApiserver(args) => component::run(Component::Apiserver(args)),
         Command::KubeControllerManager(args) => component::run(Component::ControllerManager(args)),

@@ -15,6 +15,7 @@ mod components;
 mod containerd;
 mod control;
 mod down;
+mod explain;
 mod fail;
 mod images;
 mod kubeconfig;

@@ -4,12 +4,14 @@
 //! Where there is nothing for it to act on, it is taken with a warning.
 
 mod apiserver;
+mod common_flags;
 mod controller_manager;
 mod election;
 mod flags;
 mod others;
 mod scheduler;
 mod serving;
+mod throttle;
 
 pub use apiserver::ApiserverArgs;
 pub use controller_manager::ControllerManagerArgs;
@@ -51,6 +53,19 @@ fn normalize(arg: &mut OsString) {
     }
 }
 
+/// The API server that `--kubeconfig` and `--master` name, or else the one of the pod.
+fn client_config(kubeconfig: &Option<String>, master: &Option<String>) -> Result<keelson_client::Config> {
+    use keelson_client::Config;
+    let master = master.clone().filter(|url| !url.is_empty());
+    let mut config = match (flags::file(kubeconfig), &master) {
+        (Some(path), _) => Config::from_kubeconfig_file(&path).context(|| "use --kubeconfig")?,
+        (None, Some(url)) => Config::new(url),
+        (None, None) => Config::in_cluster().context(|| "give --kubeconfig, or run in a pod")?,
+    };
+    config.server = master.unwrap_or(config.server);
+    Ok(config)
+}
+
 /// The label `host` of a client's metrics.
 fn host_label(config: &keelson_client::Config) -> String {
     config.server.split('/').nth(2).unwrap_or_default().to_owned()
@@ -87,7 +102,7 @@ pub fn run(component: Component) -> Result<()> {
     let verbosity = match &component {
         Component::Apiserver(args) => args.verbosity(),
         Component::ControllerManager(args) => args.verbosity,
-        Component::Scheduler(_) => 0,
+        Component::Scheduler(args) => args.verbosity,
     };
     crate::logs::init_verbose(verbosity);
     runtime()?.block_on(async {

@@ -11,7 +11,13 @@ use plane::{Plane, eventually, keelson, port};
 fn an_api_server_and_schedulers_run_on_a_store_of_their_own() {
     let plane = Plane::start(keelson().arg("kube-apiserver"));
     let ports = [port(), port()];
-    let schedulers = ports.map(|port| plane.component("kube-scheduler", port, "--leader-elect"));
+    let schedulers = ports.map(|port| {
+        plane.component(
+            "kube-scheduler",
+            port,
+            "--leader-elect --profiling=false --kube-api-qps=100 -v=2",
+        )
+    });
     let objects = serde_json::json!({"apiVersion": "v1", "kind": "List", "items": [
         {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1"},
             "status": {"allocatable": {"cpu": "2", "memory": "4Gi", "pods": "10"}}},
@@ -39,6 +45,21 @@ fn an_api_server_and_schedulers_run_on_a_store_of_their_own() {
     ] {
         assert!(metrics.contains(series), "{series}: {metrics}");
     }
+    plane.run("create clusterrole configz --verb=get --non-resource-url=/configz");
+    plane.run("create clusterrolebinding configz --clusterrole=configz --group=system:monitoring");
+    eventually(
+        "the settings",
+        &mut plane.curl(leader, "/configz", &["--cert", "monitor.pem"]),
+        |out| out.contains(r#""leaseDuration":"600s""#) && out.contains("PodTopologySpread"),
+    );
+
+    plane.run("run intolerant --image=x");
+    plane.explains(
+        "pod intolerant",
+        "n1    TaintToleration: node(s) had untolerated taint(s)",
+    );
+    plane.explains("pod p", "Pod default/p is bound to n1");
+    plane.explains("pod p -n default -o json", r#""TaintToleration": 300"#);
 }
 
 #[test]
@@ -60,7 +81,7 @@ fn flags_that_are_not_honoured_are_errors() {
         String::from_utf8_lossy(&out.stderr).into_owned()
     };
     let unknown = said(&["kube-scheduler", "--kubeconfig=x", "--feature-gates=A=true"]);
-    assert!(unknown.contains("unexpected argument '--feature-gates'"), "{unknown}");
+    assert!(unknown.contains("unrecognized feature gate: A"), "{unknown}");
     let timing = said(&["kube-scheduler", "--kubeconfig=x", "--leader-elect-lease-duration=5s"]);
     assert!(
         timing.contains("must be greater than --leader-elect-renew-deadline"),

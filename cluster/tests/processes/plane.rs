@@ -201,6 +201,16 @@ impl Plane {
         eventually(line, &mut self.kubectl(line), |out| out.trim() == wanted);
     }
 
+    /// Runs `keelson explain` until its output contains `wanted`.
+    pub fn explains(&self, line: &str, wanted: &str) {
+        let mut command = keelson();
+        command
+            .arg("explain")
+            .args(line.split_whitespace())
+            .env("KUBECONFIG", self.dir.path().join("admin.conf"));
+        eventually(line, &mut command, |out| out.contains(wanted));
+    }
+
     /// Waits until one of `candidates` holds the Lease, and returns its index.
     pub fn leader(&self, lease: &str, candidates: &[Running]) -> usize {
         let find = |holder: &str| {

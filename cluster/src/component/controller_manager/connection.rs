@@ -1,8 +1,8 @@
 //! How the controllers reach the API server, and as whom.
 
 use super::accounts::Account;
-use super::throttle::Throttled;
-use crate::component::{flags, host_label};
+use crate::component::throttle::Throttled;
+use crate::component::{client_config, host_label};
 use crate::fail::{Context, Result};
 use clap::{ArgAction, Args};
 use keelson_client::config::Auth;
@@ -33,14 +33,7 @@ pub struct ConnectionArgs {
 
 impl ConnectionArgs {
     pub fn config(&self) -> Result<Config> {
-        let master = self.master.clone().filter(|url| !url.is_empty());
-        let mut config = match (flags::file(&self.kubeconfig), &master) {
-            (Some(path), _) => Config::from_kubeconfig_file(&path).context(|| "use --kubeconfig")?,
-            (None, Some(url)) => Config::new(url),
-            (None, None) => Config::in_cluster().context(|| "give --kubeconfig, or run in a pod")?,
-        };
-        config.server = master.unwrap_or(config.server);
-        Ok(config)
+        client_config(&self.kubeconfig, &self.master)
     }
 
     /// The function that gives the client of each account.

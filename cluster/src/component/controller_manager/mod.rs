@@ -10,7 +10,6 @@ mod selection;
 mod settings;
 #[cfg(test)]
 mod tests;
-mod throttle;
 
 use super::election::ElectionArgs;
 use super::others::Others;
@@ -44,6 +43,8 @@ pub struct ControllerManagerArgs {
     autoscaler: autoscaler::AutoscalerArgs,
     #[command(flatten)]
     others: Others<others::Table>,
+    #[command(flatten)]
+    common: Others<super::common_flags::Table>,
 }
 
 impl ControllerManagerArgs {
@@ -63,7 +64,7 @@ impl ControllerManagerArgs {
 }
 
 pub async fn run(args: ControllerManagerArgs) -> Result<()> {
-    for warning in &args.others.warnings {
+    for warning in args.others.warnings.iter().chain(&args.common.warnings) {
         tracing::warn!("{warning}");
     }
     let mut options = args.options()?;

@@ -1,5 +1,6 @@
 //! Flags of kube-controller-manager that Keelson does not act on, each with the reason.
 
+use crate::component::common_flags::GATES;
 use crate::component::others::Verdict::{Idle, Missing, Only};
 use crate::component::others::{Flags, Row};
 
@@ -7,13 +8,6 @@ const CLOUD: &str = "a cloud-controller-manager does what depends on a cloud";
 const EVENTS: &str = "the controllers act on events and deadlines, not on a period";
 const BATCH: &str = "changes of endpoints are not held back";
 const PLUGINS: &str = "there are no in-tree volume plugins";
-const GATES: &str = "features are as Kubernetes 1.35 has them by default";
-const LOGS: &str = "the log is unbuffered text on standard error; KEELSON_LOG sets the levels of its parts";
-const METRICS: &str = "the set of metrics is fixed";
-const PROFILES: &str = "there are no Go profiles";
-const TLS: &str = "the port serves TLS 1.2 and 1.3, with ECDHE and AEAD ciphers only";
-const HTTP2: &str = "the port serves HTTP/1.1, and HTTP/2 with 16 streams";
-const SOCKET: &str = "the port always has SO_REUSEADDR and never SO_REUSEPORT";
 const AT_ONCE: &str = "the controllers start and stop at once";
 const MIGRATION: &str = "no controller moves to another manager's Lease";
 
@@ -47,37 +41,9 @@ impl Flags for Table {
         ("pv-recycler-pod-template-filepath-nfs", false, Idle(PLUGINS)),
         ("pv-recycler-timeout-increment-hostpath", false, Idle(PLUGINS)),
         ("concurrent-device-taint-eviction-syncs", false, Idle(GATES)),
-        ("emulated-version", false, Idle(GATES)),
         ("feature-gates", false, Idle(GATES)),
-        ("min-compatibility-version", false, Idle(GATES)),
-        ("log-flush-frequency", false, Idle(LOGS)),
-        ("log-json-info-buffer-size", false, Idle(LOGS)),
-        ("log-json-split-stream", true, Idle(LOGS)),
-        ("log-text-info-buffer-size", false, Idle(LOGS)),
-        ("log-text-split-stream", true, Idle(LOGS)),
-        ("logging-format", false, Idle(LOGS)),
-        ("vmodule", false, Idle(LOGS)),
-        ("allow-metric-labels", false, Idle(METRICS)),
-        ("allow-metric-labels-manifest", false, Idle(METRICS)),
-        ("disabled-metrics", false, Idle(METRICS)),
-        ("show-hidden-metrics-for-version", false, Idle(METRICS)),
-        ("contention-profiling", true, Idle(PROFILES)),
-        ("profiling", true, Idle(PROFILES)),
-        ("tls-cipher-suites", false, Idle(TLS)),
-        ("tls-min-version", false, Idle(TLS)),
-        ("disable-http2-serving", true, Idle(HTTP2)),
-        ("http2-max-streams-per-connection", false, Idle(HTTP2)),
-        ("permit-address-sharing", true, Idle(SOCKET)),
-        ("permit-port-sharing", true, Idle(SOCKET)),
         ("controller-shutdown-timeout", false, Idle(AT_ONCE)),
         ("controller-start-interval", false, Idle(AT_ONCE)),
-        (
-            "authentication-tolerate-lookup-failure",
-            true,
-            Idle("the lookup is retried in the background"),
-        ),
-        ("cert-dir", false, Idle("a self-signed certificate stays in memory")),
-        ("kube-api-content-type", false, Idle("the client speaks JSON")),
         ("max-endpoints-per-slice", false, Idle("a slice holds 100")),
         ("mirroring-max-endpoints-per-subset", false, Idle("1000 are mirrored")),
         ("cidr-allocator-type", false, Only(&["RangeAllocator"], CLOUD)),
@@ -88,16 +54,6 @@ impl Flags for Table {
             Only(&["true"], "claims are always offered to their provisioner"),
         ),
         ("enable-leader-migration", true, Only(&["false"], MIGRATION)),
-        (
-            "leader-elect-resource-lock",
-            false,
-            Only(&["leases"], "there is no other"),
-        ),
         ("leader-migration-config", false, Missing(MIGRATION)),
-        (
-            "tls-sni-cert-key",
-            false,
-            Missing("there is one certificate, for all names"),
-        ),
     ];
 }

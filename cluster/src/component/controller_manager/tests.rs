@@ -77,7 +77,7 @@ fn signers_have_a_common_authority_or_their_own() {
 
 #[test]
 fn a_flag_without_effect_says_why() {
-    let warnings = parse("--profiling --cloud-provider=external").unwrap().others.warnings;
+    let warnings = parse("--profiling --cloud-provider=external").unwrap().common.warnings;
     assert_eq!(warnings, ["--profiling has no effect: there are no Go profiles"]);
 }
 
