@@ -16,6 +16,7 @@ pub mod admission;
 pub mod aggregation;
 pub mod auth;
 pub mod bootstrap;
+pub mod config_file;
 mod definitions;
 pub mod endpoints;
 pub mod files;
@@ -24,6 +25,7 @@ pub mod objects;
 pub mod registry;
 pub mod storage;
 pub mod streaming;
+pub mod webhook_client;
 
 mod connection;
 mod options;

@@ -3,7 +3,7 @@
 use super::{Operation, Plugin, Request};
 use crate::auth::rbac::{MASTERS, Rbac};
 use crate::auth::rule::Rule;
-use crate::auth::{Attributes, Authorizer, Decision};
+use crate::auth::{Attributes, Authorizer};
 use crate::kinds::tree::{items, same, text};
 use keelson_machinery::status::ApiError;
 use serde_json::Value;
@@ -21,7 +21,7 @@ impl Escalation {
         Escalation { rbac, authorizer }
     }
 
-    fn may(&self, r: &Request<'_>, verb: &str, resource: &str, name: &str) -> bool {
+    async fn may(&self, r: &Request<'_>, verb: &str, resource: &str, name: &str) -> bool {
         let asked = Attributes {
             user: r.user.clone(),
             verb: verb.into(),
@@ -33,7 +33,7 @@ impl Escalation {
             is_resource: true,
             ..Attributes::default()
         };
-        self.authorizer.authorize(&asked) == Decision::Allow
+        self.authorizer.authorize(&asked).await.is_allowed()
     }
 
     /// The rules among `wanted` that the user does not hold.
@@ -91,7 +91,7 @@ impl Plugin for Escalation {
             let unchanged = |o: &Value| {
                 same(&o["rules"], &object["rules"]) && same(&o["aggregationRule"], &object["aggregationRule"])
             };
-            if r.old.is_some_and(unchanged) || self.may(r, "escalate", plural, r.name) {
+            if r.old.is_some_and(unchanged) || self.may(r, "escalate", plural, r.name).await {
                 return Ok(());
             }
             let wanted: Vec<Rule> = items(&object["rules"]).iter().map(Rule::from_json).collect();
@@ -111,7 +111,7 @@ impl Plugin for Escalation {
             "Role" => ("roles", r.namespace),
             _ => ("clusterroles", ""),
         };
-        if r.old.is_some_and(unchanged) || self.may(r, "bind", referred, name) {
+        if r.old.is_some_and(unchanged) || self.may(r, "bind", referred, name).await {
             return Ok(());
         }
         match self.rbac.role(namespace, name) {

@@ -3,7 +3,7 @@
 //! Every write of a client runs both phases, deletions and the actions on subresources too: a rule may stand in
 //! either. The server's own writes run none.
 use crate::auth::rbac::Rbac;
-use crate::auth::{Attributes, Authorizer, Decision, UserInfo, forbidden};
+use crate::auth::{Attributes, Authorizer, UserInfo};
 use crate::kinds::tree::text;
 use crate::kinds::{self, Kind};
 use crate::objects::Objects;
@@ -132,7 +132,7 @@ impl Chain {
     }
     /// Whether who may update may also create: a PUT of an object that is not there does
     /// (upstream: handlers/update.go, withAuthorization).
-    pub fn authorize_create(&self, request: &Request<'_>) -> Result<(), ApiError> {
+    pub async fn authorize_create(&self, request: &Request<'_>) -> Result<(), ApiError> {
         let asked = Attributes {
             user: request.user.clone(),
             verb: "create".into(),
@@ -144,10 +144,7 @@ impl Chain {
             is_resource: true,
             ..Attributes::default()
         };
-        match self.authorizer.authorize(&asked) {
-            Decision::Allow => Ok(()),
-            Decision::Deny(reason) => Err(forbidden(&asked, &reason)),
-        }
+        self.authorizer.authorize(&asked).await.require(&asked)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Who may approve and sign for a signer, and what nobody may ask it for (upstream: plugin/pkg/admission/certificates).
 use super::{Operation, Plugin, Request};
-use crate::auth::{Attributes, Authorizer, Decision};
+use crate::auth::{Attributes, Authorizer};
 use crate::kinds::tree::{same, text};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -14,10 +14,10 @@ const REQUESTS: &str = "certificatesigningrequests";
 const CLIENT_SIGNER: &str = "kubernetes.io/kube-apiserver-client";
 
 /// Requires `verb` on the signer of `csr`, or on all signers of its domain.
-fn require(authorizer: &dyn Authorizer, r: &Request<'_>, csr: &Value, verb: &str) -> Result<(), ApiError> {
+async fn require(authorizer: &dyn Authorizer, r: &Request<'_>, csr: &Value, verb: &str) -> Result<(), ApiError> {
     let signer = text(&csr["spec"]["signerName"]);
     let domain = signer.split('/').next().unwrap_or_default();
-    let allowed = [signer.to_owned(), format!("{domain}/*")].into_iter().any(|name| {
+    for name in [signer.to_owned(), format!("{domain}/*")] {
         let asked = Attributes {
             user: r.user.clone(),
             verb: verb.into(),
@@ -28,10 +28,9 @@ fn require(authorizer: &dyn Authorizer, r: &Request<'_>, csr: &Value, verb: &str
             is_resource: true,
             ..Attributes::default()
         };
-        matches!(authorizer.authorize(&asked), Decision::Allow)
-    });
-    if allowed {
-        return Ok(());
+        if authorizer.authorize(&asked).await.is_allowed() {
+            return Ok(());
+        }
     }
     let why = format!("user not permitted to {verb} requests with signerName {signer:?}");
     Err(r.forbidden(csr, &why))
@@ -48,7 +47,7 @@ impl Plugin for Approval {
 
     async fn validate(&self, r: &Request<'_>, _csr: &Value) -> Result<(), ApiError> {
         match r.old {
-            Some(old) if r.is(GROUP, REQUESTS, "approval") => require(&*self.0, r, old, "approve"),
+            Some(old) if r.is(GROUP, REQUESTS, "approval") => require(&*self.0, r, old, "approve").await,
             _ => Ok(()),
         }
     }
@@ -66,7 +65,7 @@ impl Plugin for Signing {
     async fn validate(&self, r: &Request<'_>, csr: &Value) -> Result<(), ApiError> {
         match r.old {
             Some(old) if r.is(GROUP, REQUESTS, "status") && !same(&old["status"], &csr["status"]) => {
-                require(&*self.0, r, old, "sign")
+                require(&*self.0, r, old, "sign").await
             }
             _ => Ok(()),
         }

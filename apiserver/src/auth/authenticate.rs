@@ -120,7 +120,12 @@ pub fn without_token_protocol(value: &str) -> String {
 
 #[async_trait::async_trait]
 impl Authenticator for Authentication {
-    async fn authenticate(&self, peer: Option<&UserInfo>, headers: &HeaderMap) -> Result<UserInfo, ApiError> {
+    async fn authenticate(
+        &self,
+        peer: Option<&UserInfo>,
+        headers: &HeaderMap,
+        _path: &str,
+    ) -> Result<UserInfo, ApiError> {
         if let Some(user) = peer {
             return Ok(authenticated(user.clone()));
         }
@@ -183,30 +188,36 @@ mod tests {
         let users = StaticTokens::parse("secret,joe,7,dev").unwrap();
         let a = Authentication::new(tokens).with_static_tokens(users);
         let mut h = HeaderMap::new();
-        assert_eq!(a.authenticate(None, &h).await.unwrap(), anonymous());
+        assert_eq!(a.authenticate(None, &h, "/").await.unwrap(), anonymous());
         let a = a.with_anonymous(false);
-        assert_eq!(a.authenticate(None, &h).await.unwrap_err().code, 401);
+        assert_eq!(a.authenticate(None, &h, "/").await.unwrap_err().code, 401);
         let jane = UserInfo {
             name: "jane".into(),
             ..UserInfo::default()
         };
-        assert_eq!(a.authenticate(Some(&jane), &h).await.unwrap().groups, [AUTHENTICATED]);
+        assert_eq!(
+            a.authenticate(Some(&jane), &h, "/").await.unwrap().groups,
+            [AUTHENTICATED]
+        );
 
         h.insert(AUTHORIZATION, format!("Bearer {token}").parse().unwrap());
-        let user = a.authenticate(None, &h).await.unwrap();
+        let user = a.authenticate(None, &h, "/").await.unwrap();
         assert_eq!(user.name, "system:serviceaccount:a:bot");
         assert!(user.groups.iter().any(|g| g == AUTHENTICATED));
         h.insert(AUTHORIZATION, "Bearer secret".parse().unwrap());
-        assert_eq!(a.authenticate(None, &h).await.unwrap().groups, ["dev", AUTHENTICATED]);
+        assert_eq!(
+            a.authenticate(None, &h, "/").await.unwrap().groups,
+            ["dev", AUTHENTICATED]
+        );
         h.insert(AUTHORIZATION, "Bearer nonsense".parse().unwrap());
-        assert_eq!(a.authenticate(None, &h).await.unwrap_err().code, 401);
+        assert_eq!(a.authenticate(None, &h, "/").await.unwrap_err().code, 401);
 
         h.remove(AUTHORIZATION);
         let protocol = format!("v5.channel.k8s.io, {PROTOCOL_PREFIX}{}", URL_SAFE_NO_PAD.encode(&token));
         assert_eq!(without_token_protocol(&protocol), "v5.channel.k8s.io");
         h.insert(SEC_WEBSOCKET_PROTOCOL, protocol.parse().unwrap());
         assert_eq!(
-            a.authenticate(None, &h).await.unwrap().name,
+            a.authenticate(None, &h, "/").await.unwrap().name,
             "system:serviceaccount:a:bot"
         );
     }

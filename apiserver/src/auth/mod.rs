@@ -1,5 +1,5 @@
 //! Who asks, and whether they may.
-use keelson_machinery::labels::FieldSelector;
+use keelson_machinery::labels::{FieldSelector, Selector};
 use keelson_machinery::status::ApiError;
 
 pub mod authenticate;
@@ -42,13 +42,52 @@ pub struct Attributes {
     pub path: String,
     /// What a list, watch or deletecollection is limited to.
     pub fields: FieldSelector,
+    pub labels: Selector,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// What an authorizer decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
     Allow,
-    /// With upstream's reason text.
-    Deny(String),
+    /// Forbidden, whatever later authorizers would say.
+    Deny,
+    /// The next authorizer decides. After the last one the request is forbidden.
+    NoOpinion,
+}
+
+/// A decision with its explanation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Answer {
+    pub decision: Decision,
+    /// For the user and the audit log; may be empty.
+    pub reason: String,
+    /// Set if an authorizer failed.
+    pub error: Option<String>,
+}
+
+impl Answer {
+    /// An answer without an error.
+    pub fn new(decision: Decision, reason: impl Into<String>) -> Self {
+        Answer {
+            decision,
+            reason: reason.into(),
+            error: None,
+        }
+    }
+
+    /// Whether the request may go on.
+    pub fn is_allowed(&self) -> bool {
+        self.decision == Decision::Allow
+    }
+
+    /// The error for a request that is not allowed: 403, or 500 if an authorizer failed.
+    pub fn require(&self, attributes: &Attributes) -> Result<(), ApiError> {
+        match &self.error {
+            _ if self.is_allowed() => Ok(()),
+            Some(error) => Err(ApiError::internal(error)),
+            None => Err(forbidden(attributes, &self.reason)),
+        }
+    }
 }
 
 /// Turns a request's credentials into a user.
@@ -56,19 +95,20 @@ pub enum Decision {
 pub trait Authenticator: Send + Sync {
     /// `peer` is the subject of the verified client certificate, if any. No credentials at all is
     /// `system:anonymous` in `system:unauthenticated`; bad ones are 401.
-    async fn authenticate(&self, peer: Option<&UserInfo>, headers: &http::HeaderMap) -> Result<UserInfo, ApiError>;
+    async fn authenticate(
+        &self,
+        peer: Option<&UserInfo>,
+        headers: &http::HeaderMap,
+        path: &str,
+    ) -> Result<UserInfo, ApiError>;
     /// Whose a bearer token is, if it is valid for one of `audiences`; none means this server's.
     async fn verify_token(&self, token: &str, audiences: &[String]) -> Result<Option<tokens::Verified>, ApiError>;
 }
 
 #[async_trait::async_trait]
 pub trait Authorizer: Send + Sync {
-    fn authorize(&self, attributes: &Attributes) -> Decision;
-    /// As [`Authorizer::authorize`], knowing everything that was written before the call: asked when the quick answer
-    /// was no.
-    async fn authorize_anew(&self, attributes: &Attributes) -> Decision {
-        self.authorize(attributes)
-    }
+    /// Decides about one request. It may wait for a webhook.
+    async fn authorize(&self, attributes: &Attributes) -> Answer;
     /// Rules that apply to a user in a namespace, for SelfSubjectRulesReview (JSON of its status).
     fn rules_for(&self, user: &UserInfo, namespace: &str) -> serde_json::Value;
 }

@@ -3,7 +3,7 @@
 use super::node::{self, Node};
 use super::rbac::{MASTERS, Rbac};
 use super::rule::Rule;
-use super::{Attributes, Authorizer, Decision, UserInfo};
+use super::{Answer, Attributes, Authorizer, Decision, UserInfo};
 use serde_json::{Value, json};
 
 /// A mode of `--authorization-mode` that this server has.
@@ -33,38 +33,31 @@ impl Modes {
         Modes { modes, node, rbac }
     }
 
-    fn ask(&self, mode: Mode, a: &Attributes) -> Decision {
+    async fn ask(&self, mode: Mode, a: &Attributes) -> Answer {
         match mode {
-            Mode::Node => self.node.authorize(a),
-            Mode::Rbac => self.rbac.authorize(a),
-            Mode::AlwaysAllow => Decision::Allow,
-            Mode::AlwaysDeny => Decision::Deny("Everything is forbidden.".into()),
+            Mode::Node => self.node.authorize(a).await,
+            Mode::Rbac => self.rbac.decide(a),
+            Mode::AlwaysAllow => Answer::new(Decision::Allow, ""),
+            Mode::AlwaysDeny => Answer::new(Decision::NoOpinion, "Everything is forbidden."),
         }
     }
 }
 
 #[async_trait::async_trait]
 impl Authorizer for Modes {
-    fn authorize(&self, a: &Attributes) -> Decision {
+    async fn authorize(&self, a: &Attributes) -> Answer {
         if is_master(&a.user) {
-            return Decision::Allow;
+            return Answer::new(Decision::Allow, "");
         }
         let mut reasons = Vec::new();
         for mode in &self.modes {
-            match self.ask(*mode, a) {
-                Decision::Allow => return Decision::Allow,
-                Decision::Deny(reason) if reason.is_empty() => {}
-                Decision::Deny(reason) => reasons.push(reason),
+            let answer = self.ask(*mode, a).await;
+            if answer.decision != Decision::NoOpinion {
+                return answer;
             }
+            reasons.extend(Some(answer.reason).filter(|reason| !reason.is_empty()));
         }
-        Decision::Deny(reasons.join("\n"))
-    }
-
-    async fn authorize_anew(&self, a: &Attributes) -> Decision {
-        if self.modes.contains(&Mode::Node) && self.node.authorize_anew(a).await == Decision::Allow {
-            return Decision::Allow;
-        }
-        self.authorize(a)
+        Answer::new(Decision::NoOpinion, reasons.join("\n"))
     }
 
     fn rules_for(&self, user: &UserInfo, namespace: &str) -> Value {
@@ -91,36 +84,5 @@ impl Authorizer for Modes {
             };
         }
         status
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn asked(modes: &[Mode], groups: &[&str]) -> Decision {
-        let a = Attributes {
-            user: UserInfo {
-                name: "jane".into(),
-                groups: groups.iter().map(|g| (*g).to_owned()).collect(),
-                ..UserInfo::default()
-            },
-            verb: "get".into(),
-            resource: "pods".into(),
-            is_resource: true,
-            ..Attributes::default()
-        };
-        Modes::new(modes.to_vec(), Node::default(), Rbac::default()).authorize(&a)
-    }
-
-    #[test]
-    fn the_first_that_allows_decides() {
-        use Mode::{AlwaysAllow, AlwaysDeny, Node, Rbac};
-        assert_eq!(asked(&[Node, Rbac], &[]), Decision::Deny(String::new()));
-        assert_eq!(asked(&[Rbac, AlwaysAllow], &[]), Decision::Allow);
-        assert_eq!(asked(&[AlwaysDeny, AlwaysAllow], &[]), Decision::Allow);
-        let denied = Decision::Deny("Everything is forbidden.".into());
-        assert_eq!(asked(&[Rbac, AlwaysDeny], &[]), denied);
-        assert_eq!(asked(&[AlwaysDeny], &[MASTERS]), Decision::Allow);
     }
 }

@@ -1,6 +1,6 @@
 //! The RBAC authorizer: an index in memory over the four kinds, fed by their watches
 //! (upstream: plugin/pkg/auth/authorizer/rbac).
-use super::{Attributes, Authorizer, Decision, UserInfo, rule::Rule};
+use super::{Answer, Attributes, Authorizer, Decision, UserInfo, rule::Rule};
 use crate::kinds;
 use crate::objects::{Change, Objects};
 use keelson_machinery::status::ApiError;
@@ -106,7 +106,12 @@ impl Rbac {
 
     /// Calls `visit` with each rule that applies to the user in the namespace, until it returns false. Answers
     /// with the roles that bindings name but that do not exist.
-    fn visit(&self, user: &UserInfo, namespace: &str, mut visit: impl FnMut(&Rule) -> bool) -> Vec<String> {
+    fn visit(
+        &self,
+        user: &UserInfo,
+        namespace: &str,
+        mut visit: impl FnMut(&Rule, &Binding, &Subject) -> bool,
+    ) -> Vec<String> {
         let index = self.index.read();
         let mut missing = Vec::new();
         let mut subjects = Vec::with_capacity(user.groups.len() + 1);
@@ -123,7 +128,7 @@ impl Rbac {
                         continue;
                     };
                     for r in rules.iter() {
-                        if !visit(r) {
+                        if !visit(r, b, s) {
                             return missing;
                         }
                     }
@@ -136,7 +141,7 @@ impl Rbac {
     /// Every rule that the user holds in the namespace, for escalation checks.
     pub fn rules(&self, user: &UserInfo, namespace: &str) -> Vec<Rule> {
         let mut rules = Vec::new();
-        self.visit(user, namespace, |r| {
+        self.visit(user, namespace, |r, _, _| {
             rules.push(r.clone());
             true
         });
@@ -247,24 +252,65 @@ fn binding(o: &Value) -> Binding {
     }
 }
 
-impl Authorizer for Rbac {
-    fn authorize(&self, a: &Attributes) -> Decision {
+impl Binding {
+    /// The reason of a request that this binding allows.
+    fn reason(&self, subject: &Subject) -> String {
+        let (scope, slash) = if self.namespace.is_empty() {
+            ("Cluster", "")
+        } else {
+            ("", "/")
+        };
+        let role = if self.role.0.is_empty() { "ClusterRole" } else { "Role" };
+        let to = match subject {
+            Subject::Group(name) => ["Group \"", name.as_str(), "", ""],
+            Subject::User(name) => match name
+                .strip_prefix("system:serviceaccount:")
+                .and_then(|s| s.split_once(':'))
+            {
+                Some((namespace, account)) => ["ServiceAccount \"", account, "/", namespace],
+                None => ["User \"", name.as_str(), "", ""],
+            },
+        };
+        // Most requests pass here, so the text is put together in one allocation.
+        let mut reason = String::with_capacity(192);
+        reason.extend([
+            "RBAC: allowed by ",
+            scope,
+            "RoleBinding \"",
+            &self.name,
+            slash,
+            &self.namespace,
+        ]);
+        reason.extend(["\" of ", role, " \"", &self.role.1, "\" to "]);
+        reason.extend(to);
+        reason + "\""
+    }
+}
+
+impl Rbac {
+    /// Allows a request or has no opinion.
+    pub fn decide(&self, a: &Attributes) -> Answer {
         if a.user.groups.iter().any(|g| g == MASTERS) {
-            return Decision::Allow;
+            return Answer::new(Decision::Allow, "");
         }
-        let mut allowed = false;
-        let missing = self.visit(&a.user, &a.namespace, |r| {
-            allowed = r.allows(a);
-            !allowed
+        let mut allowed = None;
+        let missing = self.visit(&a.user, &a.namespace, |rule, binding, subject| {
+            allowed = rule.allows(a).then(|| binding.reason(subject));
+            allowed.is_none()
         });
-        if allowed {
-            return Decision::Allow;
+        match (allowed, missing.as_slice()) {
+            (Some(reason), _) => Answer::new(Decision::Allow, reason),
+            (None, []) => Answer::new(Decision::NoOpinion, ""),
+            (None, [one]) => Answer::new(Decision::NoOpinion, format!("RBAC: {one}")),
+            (None, many) => Answer::new(Decision::NoOpinion, format!("RBAC: [{}]", many.join(", "))),
         }
-        match missing.as_slice() {
-            [] => Decision::Deny(String::new()),
-            [one] => Decision::Deny(format!("RBAC: {one}")),
-            many => Decision::Deny(format!("RBAC: [{}]", many.join(", "))),
-        }
+    }
+}
+
+#[async_trait::async_trait]
+impl Authorizer for Rbac {
+    async fn authorize(&self, a: &Attributes) -> Answer {
+        self.decide(a)
     }
 
     fn rules_for(&self, user: &UserInfo, namespace: &str) -> Value {
@@ -278,7 +324,7 @@ impl Authorizer for Rbac {
             add(&Rule::everything());
             add(&Rule::every_path());
         }
-        let missing = self.visit(user, namespace, add);
+        let missing = self.visit(user, namespace, |r, _, _| add(r));
         let mut status =
             json!({"resourceRules": resource, "nonResourceRules": other, "incomplete": !missing.is_empty()});
         if !missing.is_empty() {
@@ -352,7 +398,7 @@ mod tests {
     #[test]
     fn bindings_grant_within_their_namespace() {
         let r = fixture();
-        let ok = |a: Attributes| r.authorize(&a) == Decision::Allow;
+        let ok = |a: Attributes| r.decide(&a).decision == Decision::Allow;
         assert!(ok(ask("jane", "list", "a", "", "pods", "")));
         assert!(ok(ask("jane", "get", "a", "", "pods/log", "x")));
         assert!(!ok(ask("jane", "get", "a", "", "pods/exec", "x")));
@@ -374,19 +420,22 @@ mod tests {
             let mut a = ask("jane", "get", "", "", "", "");
             a.is_resource = false;
             a.path = p.into();
-            r.authorize(&a)
+            r.decide(&a).decision
         };
         assert_eq!(path("/healthz"), Decision::Allow);
         assert_eq!(path("/api/v1"), Decision::Allow);
-        assert_eq!(path("/metrics"), Decision::Deny(String::new()));
+        assert_eq!(path("/metrics"), Decision::NoOpinion);
     }
 
     #[test]
     fn a_missing_role_is_told() {
         let r = fixture();
         assert_eq!(
-            r.authorize(&ask("jane", "list", "c", "", "pods", "")),
-            Decision::Deny("RBAC: role.rbac.authorization.k8s.io \"none\" not found".into())
+            r.decide(&ask("jane", "list", "c", "", "pods", "")),
+            Answer::new(
+                Decision::NoOpinion,
+                "RBAC: role.rbac.authorization.k8s.io \"none\" not found"
+            )
         );
     }
 
@@ -397,7 +446,10 @@ mod tests {
             Kind::RoleBinding,
             Change::Deleted(json!({"metadata": {"name": "v", "namespace": "a"}})),
         );
-        assert_ne!(r.authorize(&ask("jane", "list", "a", "", "pods", "")), Decision::Allow);
+        assert_ne!(
+            r.decide(&ask("jane", "list", "a", "", "pods", "")).decision,
+            Decision::Allow
+        );
         r.apply(
             Kind::ClusterRole,
             Change::Deleted(json!({"metadata": {"name": "info"}})),

@@ -117,8 +117,8 @@ impl Reviews<'_> {
                 subresource: text(&resource["subresource"]),
                 name: text(&resource["name"]),
                 is_resource: true,
-                path: String::new(),
                 fields: fields(&resource["fieldSelector"]),
+                ..Attributes::default()
             }
         } else {
             Attributes {
@@ -128,15 +128,18 @@ impl Reviews<'_> {
                 ..Attributes::default()
             }
         };
-        let mut decision = self.authorizer.authorize(&attributes);
-        if decision != Decision::Allow {
-            decision = self.authorizer.authorize_anew(&attributes).await;
+        let answer = self.authorizer.authorize(&attributes).await;
+        let mut status = json!({"allowed": answer.is_allowed()});
+        if answer.decision == Decision::Deny {
+            status["denied"] = true.into();
         }
-        Ok(match decision {
-            Decision::Allow => json!({"allowed": true}),
-            Decision::Deny(reason) if reason.is_empty() => json!({"allowed": false}),
-            Decision::Deny(reason) => json!({"allowed": false, "reason": reason}),
-        })
+        if !answer.reason.is_empty() {
+            status["reason"] = answer.reason.into();
+        }
+        if let Some(error) = answer.error {
+            status["evaluationError"] = error.into();
+        }
+        Ok(status)
     }
 
     async fn token_review(&self, spec: &Value) -> Result<Value, ApiError> {

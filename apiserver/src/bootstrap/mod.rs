@@ -244,7 +244,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::auth::rbac::Rbac;
-    use crate::auth::{Attributes, Authorizer, Decision, UserInfo};
+    use crate::auth::{Attributes, UserInfo};
     use crate::objects::Change;
     use crate::objects::memory::Memory;
     use tokio_util::sync::CancellationToken;
@@ -343,7 +343,7 @@ mod tests {
                 path: path.into(),
                 ..Attributes::default()
             };
-            rbac.authorize(&a) == Decision::Allow
+            rbac.decide(&a).is_allowed()
         };
         let nobody = "system:unauthenticated";
         for path in ["/healthz", "/livez", "/readyz", "/version"] {

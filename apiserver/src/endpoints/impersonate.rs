@@ -1,7 +1,7 @@
 //! Acting as somebody else (`kubectl --as`): asked of the authorizer piece by piece
 //! (upstream: apiserver/pkg/endpoints/filters/impersonation).
 
-use crate::auth::{Attributes, Authorizer, Decision, UserInfo, forbidden};
+use crate::auth::{Attributes, Authorizer, UserInfo, forbidden};
 use http::HeaderMap;
 use keelson_machinery::status::ApiError;
 
@@ -12,7 +12,7 @@ const EXTRA: &str = "impersonate-extra-";
 const SERVICE_ACCOUNT: &str = "system:serviceaccount:";
 
 /// The user to act as: the one that was authenticated unless headers ask for another.
-pub fn apply(authorizer: &dyn Authorizer, user: UserInfo, headers: &HeaderMap) -> Result<UserInfo, ApiError> {
+pub async fn apply(authorizer: &dyn Authorizer, user: UserInfo, headers: &HeaderMap) -> Result<UserInfo, ApiError> {
     let text = |v: &http::HeaderValue| v.to_str().unwrap_or("").to_owned();
     let name = headers.get(USER).map(text).unwrap_or_default();
     let mut groups: Vec<String> = headers.get_all(GROUP).iter().map(text).collect();
@@ -47,14 +47,18 @@ pub fn apply(authorizer: &dyn Authorizer, user: UserInfo, headers: &HeaderMap) -
             is_resource: true,
             ..Attributes::default()
         };
-        match authorizer.authorize(&a) {
-            Decision::Allow => Ok(()),
-            Decision::Deny(reason) => Err(forbidden(&a, &reason)),
+        async move {
+            let answer = authorizer.authorize(&a).await;
+            if answer.is_allowed() {
+                Ok(())
+            } else {
+                Err(forbidden(&a, &answer.reason))
+            }
         }
     };
     match name.strip_prefix(SERVICE_ACCOUNT).and_then(|s| s.split_once(':')) {
         Some((namespace, account)) => {
-            may("", "serviceaccounts", "", namespace, account)?;
+            may("", "serviceaccounts", "", namespace, account).await?;
             if groups.is_empty() {
                 groups = vec![
                     "system:serviceaccounts".into(),
@@ -62,17 +66,17 @@ pub fn apply(authorizer: &dyn Authorizer, user: UserInfo, headers: &HeaderMap) -
                 ];
             }
         }
-        None => may("", "users", "", "", &name)?,
+        None => may("", "users", "", "", &name).await?,
     }
     for g in groups.iter().filter(|_| headers.contains_key(GROUP)) {
-        may("", "groups", "", "", g)?;
+        may("", "groups", "", "", g).await?;
     }
     if !uid.is_empty() {
-        may("authentication.k8s.io", "uids", "", "", &uid)?;
+        may("authentication.k8s.io", "uids", "", "", &uid).await?;
     }
     for (key, values) in &extra {
         for v in values {
-            may("authentication.k8s.io", "userextras", key, "", v)?;
+            may("authentication.k8s.io", "userextras", key, "", v).await?;
         }
     }
     let known = ["system:authenticated", "system:unauthenticated"];

@@ -20,7 +20,7 @@ mod resources;
 mod respond;
 mod watch;
 mod websocket;
-mod yaml;
+pub(crate) mod yaml;
 
 pub use health::GIT_VERSION;
 pub use metrics::component_registry;
@@ -28,7 +28,7 @@ pub use request::{Info, Query, unescape};
 
 use crate::aggregation::Aggregation;
 use crate::auth::tokens::Tokens;
-use crate::auth::{Attributes, Authenticator, Authorizer, Decision, UserInfo, forbidden};
+use crate::auth::{Attributes, Authenticator, Authorizer, UserInfo};
 use crate::definitions::Definitions;
 use crate::options::Limits;
 use crate::registry::Registry;
@@ -135,7 +135,7 @@ impl Api {
         let user = self
             .access
             .authenticator
-            .authenticate(peer.0.as_ref(), request.headers())
+            .authenticate(peer.0.as_ref(), request.headers(), &info.path)
             .await?;
         let streams = info.verb == "watch" || self.streaming.handles(info);
         let _permit = if streams {
@@ -143,7 +143,7 @@ impl Api {
         } else {
             Some(self.admit_in_flight(info)?)
         };
-        let user = impersonate::apply(&*self.access.authorizer, user, request.headers())?;
+        let user = impersonate::apply(&*self.access.authorizer, user, request.headers()).await?;
         self.authorize(info.attributes(user.clone())).await?;
         // A WebSocket opens with GET: whoever may only read pods must not get a shell by it
         // (upstream: AuthorizePodWebsocketUpgradeCreatePermission).
@@ -169,14 +169,7 @@ impl Api {
     }
 
     async fn authorize(&self, attributes: Attributes) -> Result<(), ApiError> {
-        let mut decision = self.access.authorizer.authorize(&attributes);
-        if decision != Decision::Allow {
-            decision = self.access.authorizer.authorize_anew(&attributes).await;
-        }
-        match decision {
-            Decision::Allow => Ok(()),
-            Decision::Deny(reason) => Err(forbidden(&attributes, &reason)),
-        }
+        self.access.authorizer.authorize(&attributes).await.require(&attributes)
     }
 
     fn admit_in_flight(&self, info: &Info) -> Result<(tokio::sync::SemaphorePermit<'_>, InFlight<'_>), ApiError> {

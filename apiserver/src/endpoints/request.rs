@@ -2,7 +2,7 @@
 
 use crate::auth::{Attributes, UserInfo};
 use http::Method;
-use keelson_machinery::labels::FieldSelector;
+use keelson_machinery::labels::{FieldSelector, Selector};
 use std::borrow::Cow;
 
 /// Query parameters, decoded; the first value of a name counts, but for those that repeat.
@@ -176,15 +176,21 @@ impl Info {
             name: self.name.clone(),
             is_resource: self.is_resource,
             path: self.path.clone(),
-            fields: self.fields(),
+            fields: self
+                .selector("fieldSelector")
+                .and_then(|s| FieldSelector::parse(s).ok())
+                .unwrap_or_default(),
+            labels: self
+                .selector("labelSelector")
+                .and_then(|s| Selector::parse(s).ok())
+                .unwrap_or_default(),
         }
     }
 
-    /// What a collection is limited to; nothing where the selector is not one, which is refused later.
-    fn fields(&self) -> FieldSelector {
+    /// What a collection is limited to. A selector that does not parse limits nothing, and is refused later.
+    fn selector(&self, parameter: &str) -> Option<&str> {
         let collection = matches!(self.verb.as_str(), "list" | "watch" | "deletecollection");
-        let selector = self.query.get("fieldSelector").filter(|_| collection);
-        selector.and_then(|s| FieldSelector::parse(s).ok()).unwrap_or_default()
+        self.query.get(parameter).filter(|_| collection)
     }
 }
 

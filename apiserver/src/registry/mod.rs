@@ -251,9 +251,13 @@ impl Registry {
     }
 
     /// Whether who updates what is not there may create it.
-    fn authorize_create(&self, ask: &Ask) -> Result<(), ApiError> {
+    async fn authorize_create(&self, ask: &Ask) -> Result<(), ApiError> {
         match self.admission.get().filter(|_| !ask.internal) {
-            Some(chain) => chain.authorize_create(&admission_request(ask, admission::Operation::Create, None)),
+            Some(chain) => {
+                chain
+                    .authorize_create(&admission_request(ask, admission::Operation::Create, None))
+                    .await
+            }
             None => Ok(()),
         }
     }

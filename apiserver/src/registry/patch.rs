@@ -156,7 +156,7 @@ impl Registry {
                 meta::uid(&patch.tree)
             )));
         }
-        self.authorize_create(ask)?;
+        self.authorize_create(ask).await?;
         let force = matches!(patch.kind, PatchType::Apply { force: true });
         let mut object = owners::apply(ask, None, &patch.tree, force)?;
         check(&mut object).map_err(ApiError::bad_request)?;

@@ -33,7 +33,7 @@ impl Registry {
         for _ in 0..RACE_RETRIES_MAX {
             let Some(current) = self.current(ask).await? else {
                 if strategy.allow_create_on_update() && ask.subresource.is_empty() && wanted.is_empty() {
-                    self.authorize_create(ask)?;
+                    self.authorize_create(ask).await?;
                     let object = self.create(ask, object).await?;
                     return Ok(Updated { object, created: true });
                 }

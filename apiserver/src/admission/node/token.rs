@@ -1,7 +1,7 @@
 //! Tokens that a kubelet asks for: of the accounts of its own pods, for the audiences that those pods name.
 use super::{Restriction, Write, core_object};
 use crate::admission::stored_object;
-use crate::auth::{Attributes, Decision};
+use crate::auth::Attributes;
 use crate::kinds::tree::{items, text};
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
@@ -74,7 +74,7 @@ impl Restriction {
             is_resource: true,
             ..Attributes::default()
         };
-        self.authorizer.authorize(&asked) == Decision::Allow
+        self.authorizer.authorize(&asked).await.is_allowed()
     }
 
     /// Whether a projected token of the pod, or a CSI driver that its volumes use, wants that audience.

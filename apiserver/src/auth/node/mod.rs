@@ -3,12 +3,12 @@
 //! Most of it is the role `system:node`. Objects that hold secrets are given only to nodes that need them: a graph
 //! leads from an object over pods and volumes to nodes. The server's own watch caches fill the graph before they tell
 //! any watcher, so that a kubelet that learned of its pod here finds what the pod names. What it learned elsewhere is
-//! waited for: [`Node::authorize_anew`].
+//! waited for: [`Node::authorize`].
 mod feed;
 mod graph;
 pub mod references;
 
-use super::{Attributes, Decision, UserInfo, rule::Rule};
+use super::{Answer, Attributes, Decision, UserInfo, rule::Rule};
 use crate::registry::Registry;
 use crate::storage::cacher::Cacher;
 use feed::{Feed, Part};
@@ -59,30 +59,33 @@ impl Node {
         Ok(Node { graph, caches })
     }
 
-    pub fn authorize(&self, a: &Attributes) -> Decision {
-        match name_of(&a.user) {
-            None => Decision::Deny(String::new()),
-            Some("") => Decision::Deny(format!("unknown node for user {:?}", a.user.name)),
-            Some(node) => match self.opinion(a, node) {
-                Ok(()) => Decision::Allow,
-                Err(reason) => Decision::Deny(reason),
-            },
+    fn decide(&self, a: &Attributes) -> Answer {
+        let opinion = match name_of(&a.user) {
+            None => Err(String::new()),
+            Some("") => Err(format!("unknown node for user {:?}", a.user.name)),
+            Some(node) => self.opinion(a, node),
+        };
+        match opinion {
+            Ok(()) => Answer::new(Decision::Allow, ""),
+            Err(reason) => Answer::new(Decision::NoOpinion, reason),
         }
     }
 
-    /// As [`Node::authorize`], when everything that was written before the call is known: a pod may have been bound by
+    /// Before it refuses a node, it waits for everything that was written before the call: a pod may have been bound by
     /// another server, or a moment ago.
-    pub async fn authorize_anew(&self, a: &Attributes) -> Decision {
-        if name_of(&a.user).is_some() && a.is_resource && !a.name.is_empty() {
-            let needed = sources(&a.resource);
-            let caches = self.caches.iter().filter(|(plural, _)| needed.contains(plural));
-            for done in futures::future::join_all(caches.map(|(_, cache)| cache.caught_up())).await {
-                if let Err(error) = done {
-                    tracing::warn!(%error, "the Node authorizer may be behind");
-                }
+    pub async fn authorize(&self, a: &Attributes) -> Answer {
+        let answer = self.decide(a);
+        if answer.is_allowed() || name_of(&a.user).is_none() || a.name.is_empty() {
+            return answer;
+        }
+        let needed = sources(&a.resource);
+        let caches = self.caches.iter().filter(|(plural, _)| needed.contains(plural));
+        for done in futures::future::join_all(caches.map(|(_, cache)| cache.caught_up())).await {
+            if let Err(error) = done {
+                tracing::warn!(%error, "the Node authorizer may be behind");
             }
         }
-        self.authorize(a)
+        self.decide(a)
     }
 
     fn opinion(&self, a: &Attributes, node: &str) -> Opinion {
@@ -244,10 +247,10 @@ mod tests {
     use keelson_machinery::labels::FieldSelector;
     use serde_json::json;
 
-    fn ask(n: &Node, verb: &str, resource: &str, namespace: &str, name: &str, node: &str) -> Decision {
+    fn ask(n: &Node, verb: &str, resource: &str, namespace: &str, name: &str, node: &str) -> Answer {
         let (group, resource) = resource.rsplit_once('|').unwrap_or(("", resource));
         let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
-        n.authorize(&Attributes {
+        n.decide(&Attributes {
             user: UserInfo {
                 name: "system:node:a".into(),
                 groups: vec![GROUP.into()],
@@ -304,11 +307,14 @@ mod tests {
         ] {
             let decision = ask(&n, verb, resource, namespace, name, node);
             let asked = format!("{verb} {resource} {namespace}/{name} of {node:?}: {decision:?}");
-            assert_eq!(decision == Decision::Allow, allowed, "{asked}");
+            assert_eq!(decision.is_allowed(), allowed, "{asked}");
         }
         assert_eq!(
             ask(&n, "get", "configmaps", "x", "c", ""),
-            Decision::Deny("no relationship found between node 'a' and this object".into())
+            Answer::new(
+                Decision::NoOpinion,
+                "no relationship found between node 'a' and this object"
+            )
         );
     }
 }

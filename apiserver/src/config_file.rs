@@ -1,0 +1,74 @@
+//! Reads the versioned configuration files that flags name. A misspelled or repeated field is an error, because a rule
+//! that is silently dropped may be the one that keeps somebody out.
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::io::Read;
+use std::path::Path;
+
+const FILE_BYTES_MAX: u64 = 16 << 20;
+
+/// Reads a YAML or JSON file of one `kind`. `T` should deny unknown fields; it sees neither `kind` nor `apiVersion`,
+/// nor fields that are null. An error names the file.
+pub fn read<T: DeserializeOwned>(path: &Path, kind: &str, api_versions: &[&str]) -> Result<T, String> {
+    parse(&contents(path)?, kind, api_versions).map_err(|e| format!("{}: {e}", path.display()))
+}
+
+/// As [`read`], for the contents of a file.
+pub fn parse<T: DeserializeOwned>(bytes: &[u8], kind: &str, api_versions: &[&str]) -> Result<T, String> {
+    from_value(tree(bytes)?, kind, api_versions)
+}
+
+/// As [`read`], for a document that is embedded in another.
+pub fn from_value<T: DeserializeOwned>(mut document: Value, kind: &str, api_versions: &[&str]) -> Result<T, String> {
+    take_type(&mut document, kind, api_versions)?;
+    drop_nulls(&mut document);
+    serde_json::from_value(document).map_err(|e| format!("strict decoding error: {e}"))
+}
+
+/// Reads a file of bounded size.
+pub fn contents(path: &Path) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)
+        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
+        .map_err(|e| format!("read {}: {e}", path.display()))?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(format!("{} is larger than {FILE_BYTES_MAX} bytes", path.display()));
+    }
+    Ok(bytes)
+}
+
+/// Parses YAML or JSON.
+pub fn tree(bytes: &[u8]) -> Result<Value, String> {
+    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+    // The parser's further lines quote the file, which may hold keys.
+    let (document, mut repeated) =
+        crate::endpoints::yaml::parse(bytes).map_err(|e| e.message.lines().next().unwrap_or_default().to_owned())?;
+    repeated.pop().map_or(Ok(document), Err)
+}
+
+fn take_type(document: &mut Value, kind: &str, api_versions: &[&str]) -> Result<(), String> {
+    let mut take = |field: &str| match document.as_object_mut().and_then(|fields| fields.remove(field)) {
+        Some(Value::String(text)) => Ok(text),
+        _ => Err(format!("Object '{field}' is missing")),
+    };
+    let (found, version) = (take("kind")?, take("apiVersion")?);
+    if found == kind && api_versions.contains(&version.as_str()) {
+        return Ok(());
+    }
+    let known = api_versions.join(" or ");
+    Err(format!(
+        "no kind {found:?} is registered for version {version:?}: expected {kind} of {known}"
+    ))
+}
+
+/// Go reads a null field as an absent one.
+fn drop_nulls(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|_, field| !field.is_null());
+            fields.values_mut().for_each(drop_nulls);
+        }
+        Value::Array(items) => items.iter_mut().for_each(drop_nulls),
+        _ => {}
+    }
+}

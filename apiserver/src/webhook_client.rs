@@ -1,0 +1,123 @@
+//! Calls a URL that the operator configured: the webhooks of authentication, authorization and audit, which a kubeconfig
+//! names, and the documents of OpenID providers.
+use crate::config_file;
+use bytes::Bytes;
+use http::header::{ACCEPT, CONTENT_TYPE};
+use http::{Method, Request, Response, Uri};
+use http_body_util::{BodyExt, Limited};
+use keelson_client::net::NetTransport;
+use keelson_client::transport::{BoxError, full};
+use keelson_client::{Config, Transport};
+use serde_json::json;
+use std::path::Path;
+use std::time::Duration;
+
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
+const ATTEMPTS_MAX: u32 = 5;
+const RESPONSE_BYTES_MAX: usize = 3 << 20;
+/// How much of a failed response is quoted in the error.
+const QUOTED_CHARS_MAX: usize = 200;
+
+/// Why a call failed.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct Error {
+    message: String,
+    is_transient: bool,
+}
+
+/// A client for one URL. It connects at the first call.
+pub struct WebhookClient {
+    transport: NetTransport,
+    path: String,
+}
+
+impl WebhookClient {
+    /// Takes URL, CA and credentials from a kubeconfig file.
+    pub fn from_kubeconfig(path: &Path) -> Result<Self, String> {
+        let failed = |e: String| format!("{}: {e}", path.display());
+        let mut file = config_file::tree(&config_file::contents(path)?).map_err(failed)?;
+        // client-go accepts a file without a context, whose cluster and user have no name.
+        if file.is_object() && file["contexts"][0].is_null() {
+            for list in ["clusters", "users"] {
+                let entries = file[list].as_array_mut().into_iter().flatten();
+                for entry in entries.filter(|e| e.is_object() && e["name"].as_str().is_none_or(str::is_empty)) {
+                    entry["name"] = "unnamed".into();
+                }
+            }
+            let user = (file["users"][0]["name"] == "unnamed").then_some("unnamed");
+            file["contexts"] = json!([{"name": "", "context": {"cluster": "unnamed", "user": user}}]);
+        }
+        let config = Config::from_kubeconfig_at(&file.to_string(), path.parent().unwrap_or(path), None);
+        config.map_err(|e| e.to_string()).and_then(Self::new).map_err(failed)
+    }
+
+    /// `config.server` is the whole URL.
+    pub fn new(config: Config) -> Result<Self, String> {
+        let url: Uri = config
+            .server
+            .parse()
+            .map_err(|e| format!("URL {:?}: {e}", config.server))?;
+        let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
+        Ok(WebhookClient {
+            path: format!("/{}{query}", url.path().strip_prefix('/').unwrap_or_default()),
+            transport: NetTransport::new(config).map_err(|e| e.to_string())?,
+        })
+    }
+
+    /// Posts JSON and returns the body of a successful response. After a transient failure it waits for `backoff`, half
+    /// as long again each time, and makes five attempts at most. Drop the future to give up earlier.
+    pub async fn post(&self, body: Bytes, mut backoff: Duration) -> Result<Bytes, Error> {
+        for _ in 1..ATTEMPTS_MAX {
+            match self.send(Method::POST, body.clone()).await.and_then(successful) {
+                Err(error) if error.is_transient => tracing::debug!(%error, "call a webhook again"),
+                outcome => return outcome,
+            }
+            let jitter = (backoff / 5).mul_f64(rand::random());
+            tokio::time::sleep(backoff.saturating_add(jitter)).await;
+            backoff = backoff.saturating_add(backoff / 2);
+        }
+        self.send(Method::POST, body).await.and_then(successful)
+    }
+
+    /// Makes one attempt and returns the response, whatever its status is.
+    pub async fn send(&self, method: Method, body: Bytes) -> Result<Response<Bytes>, Error> {
+        let outcome = tokio::time::timeout(ATTEMPT_TIMEOUT, self.exchange(method, body)).await;
+        outcome
+            .unwrap_or_else(|elapsed| Err(elapsed.into()))
+            .map_err(|e| Error {
+                message: e.to_string(),
+                // As upstream: a connection that broke is tried again, one that was refused is not.
+                is_transient: e.is::<hyper::Error>(),
+            })
+    }
+
+    async fn exchange(&self, method: Method, body: Bytes) -> Result<Response<Bytes>, BoxError> {
+        let request = Request::builder()
+            .method(method)
+            .uri(&self.path)
+            .header(CONTENT_TYPE, "application/json")
+            .header(ACCEPT, "application/json, */*")
+            .header(http::header::USER_AGENT, "kube-apiserver")
+            .body(full(body))?;
+        let (head, body) = self.transport.send(request).await?.into_parts();
+        let limited: keelson_client::Body = Limited::new(body, RESPONSE_BYTES_MAX).boxed();
+        Ok(Response::from_parts(head, limited.collect().await?.to_bytes()))
+    }
+}
+
+/// The body of a response with a status of 2xx.
+pub fn successful(response: Response<Bytes>) -> Result<Bytes, Error> {
+    let status = response.status();
+    if status.is_success() {
+        return Ok(response.into_body());
+    }
+    let quoted: String = String::from_utf8_lossy(response.body())
+        .chars()
+        .take(QUOTED_CHARS_MAX)
+        .collect();
+    Err(Error {
+        message: format!("the server responded with {status}: {:?}", quoted.trim()),
+        is_transient: status.is_server_error() || status == 429,
+    })
+}
