@@ -14,6 +14,7 @@ mod seeded;
 
 pub mod admission;
 pub mod aggregation;
+pub mod audit;
 pub mod auth;
 pub mod bootstrap;
 pub mod config_file;
