@@ -72,3 +72,36 @@ fn drop_nulls(value: &mut Value) {
         _ => {}
     }
 }
+
+/// The versions of the files for authentication and authorization, which all have the same fields.
+pub(crate) const API_VERSIONS: [&str; 3] = [
+    "apiserver.config.k8s.io/v1",
+    "apiserver.config.k8s.io/v1beta1",
+    "apiserver.config.k8s.io/v1alpha1",
+];
+
+/// Fails with `field: problem` unless a rule holds.
+pub(crate) fn ensure(holds: bool, field: &str, problem: &str) -> Result<(), String> {
+    if holds {
+        Ok(())
+    } else {
+        Err(format!("{field}: {problem}"))
+    }
+}
+
+/// Fails if a value occurs twice. Empty values stand for absent ones.
+pub(crate) fn ensure_unique<'a>(field: &str, values: impl IntoIterator<Item = &'a String>) -> Result<(), String> {
+    let mut seen = std::collections::HashSet::new();
+    let repeated = values
+        .into_iter()
+        .find(|value| !value.is_empty() && !seen.insert(*value));
+    repeated.map_or(Ok(()), |value| Err(format!("{field}: Duplicate value: {value:?}")))
+}
+
+/// Parses a duration in Go's notation that is not negative.
+pub(crate) fn duration(field: &str, text: &str) -> Result<std::time::Duration, String> {
+    let nanos = keelson_machinery::codec::parse_duration(text).and_then(|nanos| u64::try_from(nanos).ok());
+    nanos
+        .map(std::time::Duration::from_nanos)
+        .ok_or_else(|| format!("{field}: Invalid value: {text:?}: must be a duration such as 30s"))
+}

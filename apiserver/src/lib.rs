@@ -29,7 +29,9 @@ pub mod streaming;
 pub mod webhook_client;
 
 mod connection;
+mod expiring;
 mod options;
+mod reload;
 mod resource_metrics;
 mod server;
 pub mod tls;

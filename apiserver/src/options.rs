@@ -30,6 +30,7 @@ pub struct Options {
     pub aggregation: aggregation::Options,
     /// Tokens of users, each with a name and groups, in upstream's form of `--token-auth-file`.
     pub token_file: Option<PathBuf>,
+    pub encryption: storage::encryption::Options,
     pub access: Access,
     pub limits: Limits,
 }
@@ -37,8 +38,9 @@ pub struct Options {
 /// Who is let in, and what is looked at before a write.
 #[derive(Clone, Debug)]
 pub struct Access {
-    /// Asked in this order; the first that allows decides.
+    /// Asked in this order; the first that allows or denies decides.
     pub authorization: Vec<Mode>,
+    pub identity: crate::auth::Options,
     /// Whether requests without credentials are those of `system:anonymous`; else they get 401.
     pub anonymous: bool,
     /// Whether Secrets of the type `bootstrap.kubernetes.io/token` are credentials.
@@ -47,7 +49,7 @@ pub struct Access {
     pub front_proxy: Option<FrontProxy>,
     /// Issuers whose ServiceAccount tokens are good beside the one that signs: those of before a change.
     pub former_issuers: Vec<String>,
-    /// What tokens are for when they do not say; empty: the issuer.
+    /// What tokens are for when they do not say; empty: the issuers.
     pub audiences: Vec<String>,
     /// Whether the token that pods have by default lives for a year, with a warning after the hour.
     pub extends_tokens: bool,
@@ -62,6 +64,7 @@ impl Default for Access {
     fn default() -> Self {
         Access {
             authorization: vec![Mode::Node, Mode::Rbac],
+            identity: Default::default(),
             anonymous: true,
             bootstrap_tokens: false,
             front_proxy: None,

@@ -5,7 +5,6 @@ use crate::aggregation::Aggregation;
 use crate::auth::UserInfo;
 use crate::auth::authenticate::Authentication;
 use crate::auth::modes::{Mode, Modes};
-use crate::auth::node::Node;
 use crate::auth::rbac::Rbac;
 use crate::auth::static_tokens::StaticTokens;
 use crate::auth::tokens::Tokens;
@@ -17,7 +16,8 @@ use crate::kinds::allocator::Allocators;
 use crate::objects::Objects;
 use crate::options::Options;
 use crate::registry::Registry;
-use crate::storage::{Storage, compactor};
+use crate::reload::Reloader;
+use crate::storage::{Storage, compactor, encryption};
 use crate::streaming::Streaming;
 use crate::tls::Tls;
 use async_trait::async_trait;
@@ -151,6 +151,12 @@ impl Drop for Server {
 }
 
 async fn compose(options: &Options, storage: Arc<dyn Storage>, stop: &CancellationToken) -> start::Result<Api> {
+    let reloader = Reloader {
+        metrics: Default::default(),
+        stop: stop.clone(),
+    };
+    let storage = encryption::wrap(storage, &options.encryption, &reloader)
+        .map_err(|e| failed("set up encryption at rest")(&e))?;
     let allocators = Allocators::new(options.service_cidr, options.node_port_range);
     let registry = Registry::new(storage, allocators, options.limits.event_ttl, stop.clone());
     let objects: Arc<dyn Objects> = Arc::new(registry.clone());
@@ -169,11 +175,8 @@ async fn compose(options: &Options, storage: Arc<dyn Storage>, stop: &Cancellati
         None => StaticTokens::default(),
     };
     let access = &options.access;
-    let node = match access.authorization.contains(&Mode::Node) {
-        true => Node::start(&registry).map_err(|e| failed("set up the Node authorizer")(&e))?,
-        false => Node::default(),
-    };
-    let authorizer = Arc::new(Modes::new(access.authorization.clone(), node, rbac.clone()));
+    let authorizer =
+        Modes::start(access, &registry, rbac.clone(), &reloader).map_err(|e| failed("set up authorization")(&e))?;
     let chain = Chain::standard(objects.clone(), rbac, authorizer.clone(), access);
     registry.set_admission(chain);
     let streaming = Streaming::new(&options.kubelet, objects.clone(), stop.clone())
@@ -181,7 +184,9 @@ async fn compose(options: &Options, storage: Arc<dyn Storage>, stop: &Cancellati
     registry.serve(|sources| sources.has_resource_metrics = options.kubelet.serves_resource_metrics);
     let mut authentication = Authentication::new(tokens.clone())
         .with_static_tokens(users)
-        .with_anonymous(access.anonymous);
+        .with_anonymous(access.anonymous && !authorizer.has(Mode::AlwaysAllow))
+        .with_external(&access.identity, &reloader)
+        .map_err(|e| failed("set up authentication")(&e))?;
     if access.bootstrap_tokens {
         authentication = authentication.with_bootstrap_tokens(objects);
     }
@@ -197,6 +202,7 @@ async fn compose(options: &Options, storage: Arc<dyn Storage>, stop: &Cancellati
             authenticator: Arc::new(authentication),
             authorizer,
             tokens,
+            reloads: reloader.metrics,
         },
         Arc::new(streaming),
         options.advertise.to_string(),

@@ -53,6 +53,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "keelson-raft",
         ],
     ),
+    ("keelson-proto-kms", &[]),
     ("keelson-print", &[]),
     ("keelson-crate-source", &[]),
     ("keelson-machinery", &["keelson-crate-source"]),
@@ -75,6 +76,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "keelson-net",
             "keelson-kvstore",
             "keelson-proto",
+            "keelson-proto-kms",
         ],
     ),
     (

@@ -1,10 +1,13 @@
 //! From a request's credentials to a user: client certificate, then bearer token, then anonymous
 //! (upstream: apiserver/pkg/authentication/request/union).
+use super::oidc::{Anonymous, Issuers};
 use super::static_tokens::StaticTokens;
 use super::token_cache::{TokenCache, digest};
+use super::token_webhook::TokenWebhook;
 use super::tokens::{Tokens, Verified};
-use super::{Authenticator, UserInfo, bootstrap_tokens};
+use super::{Authenticator, Options, UserInfo, aggregate, bootstrap_tokens};
 use crate::objects::Objects;
+use crate::reload::Reloader;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::HeaderMap;
@@ -22,7 +25,9 @@ const PROTOCOL_PREFIX: &str = "base64url.bearer.authorization.k8s.io.";
 pub struct Authentication {
     tokens: Arc<Tokens>,
     users: StaticTokens,
-    anonymous: bool,
+    anonymous: Anonymous,
+    issuers: Option<Arc<Issuers>>,
+    webhook: Option<TokenWebhook>,
     /// Where bootstrap tokens are, when they are credentials.
     bootstrap: Option<Arc<dyn Objects>>,
     known: TokenCache,
@@ -33,7 +38,9 @@ impl Authentication {
         Authentication {
             tokens,
             users: StaticTokens::default(),
-            anonymous: true,
+            anonymous: Anonymous::everywhere(true),
+            issuers: None,
+            webhook: None,
             bootstrap: None,
             known: TokenCache::default(),
         }
@@ -49,13 +56,57 @@ impl Authentication {
     /// Whether who brings no credentials is `system:anonymous`, or nobody: 401.
     #[must_use]
     pub fn with_anonymous(self, anonymous: bool) -> Self {
-        Authentication { anonymous, ..self }
+        Authentication {
+            anonymous: Anonymous::everywhere(anonymous),
+            ..self
+        }
     }
 
     /// Knows the users of a token file too; they are looked at first, as upstream does.
     #[must_use]
     pub fn with_static_tokens(self, users: StaticTokens) -> Self {
         Authentication { users, ..self }
+    }
+
+    /// Adds OpenID providers and the webhook. What a configuration file says about anonymous requests takes precedence.
+    pub(crate) fn with_external(mut self, options: &Options, reloader: &Reloader) -> Result<Self, String> {
+        self.webhook = options.token_webhook.clone().map(TokenWebhook::new).transpose()?;
+        self.issuers = Issuers::start(options, &self.tokens.issuers, reloader)?;
+        if let Some(anonymous) = self.issuers.as_ref().and_then(|issuers| issuers.anonymous.clone()) {
+            self.anonymous = anonymous;
+        }
+        Ok(self)
+    }
+
+    /// For tokens that name no audience of Kubernetes: they are for this server.
+    fn for_this_server(&self, user: UserInfo, wanted: &[String]) -> Option<Verified> {
+        let audiences = self.tokens.implicit_audiences(wanted);
+        (!audiences.is_empty()).then_some(Verified { user, audiences })
+    }
+
+    async fn verify_external(&self, token: &str, audiences: &[String]) -> Result<Option<Verified>, ApiError> {
+        let mut errors = vec!["invalid bearer token".to_owned()];
+        if let Some(issuers) = &self.issuers {
+            match issuers
+                .user(token)
+                .await
+                .map(|user| self.for_this_server(user?, audiences))
+            {
+                Ok(None) => {}
+                Ok(verified) => return Ok(verified),
+                Err(error) => errors.push(format!("oidc: {error}")),
+            }
+        }
+        if let Some(webhook) = &self.webhook {
+            match webhook.verify(token, audiences, self.tokens.audiences()).await {
+                Ok(None) => {}
+                Ok(verified) => return Ok(verified),
+                Err(error) => errors.push(error),
+            }
+        }
+        aggregate(&errors)
+            .filter(|_| errors.len() > 1)
+            .map_or(Ok(None), |why| Err(ApiError::new(401, "Unauthorized", why)))
     }
 }
 
@@ -124,13 +175,13 @@ impl Authenticator for Authentication {
         &self,
         peer: Option<&UserInfo>,
         headers: &HeaderMap,
-        _path: &str,
+        path: &str,
     ) -> Result<UserInfo, ApiError> {
         if let Some(user) = peer {
             return Ok(authenticated(user.clone()));
         }
         match bearer(headers) {
-            Credential::None if self.anonymous => Ok(anonymous()),
+            Credential::None if self.anonymous.allows(path) => Ok(anonymous()),
             Credential::None => Err(ApiError::unauthorized()),
             Credential::Broken => Err(ApiError::unauthorized()),
             Credential::Token(t) => {
@@ -138,11 +189,17 @@ impl Authenticator for Authentication {
                 if let Some(user) = self.users.user(&token).or_else(|| self.known.get(&token, now)) {
                     return Ok(authenticated(user));
                 }
-                let user = self
-                    .verify_token(&t, &[])
-                    .await?
-                    .ok_or_else(ApiError::unauthorized)?
-                    .user;
+                let user = match self.verify_token(&t, &[]).await {
+                    // The reason is for the operator, not for a stranger.
+                    Err(error) if error.code == 401 => {
+                        tracing::info!(
+                            error = format!("{:.500}", error.message),
+                            "unable to authenticate the request"
+                        );
+                        return Err(ApiError::unauthorized());
+                    }
+                    verified => verified?.ok_or_else(ApiError::unauthorized)?.user,
+                };
                 self.known.put(token, &user, now);
                 Ok(authenticated(user))
             }
@@ -157,10 +214,10 @@ impl Authenticator for Authentication {
             (None, Some(secrets)) => bootstrap_tokens::user(secrets, token).await?,
             (user, _) => user,
         };
-        let audiences = self.tokens.implicit_audiences(audiences);
-        Ok(user
-            .filter(|_| !audiences.is_empty())
-            .map(|user| Verified { user, audiences }))
+        match user {
+            Some(user) => Ok(self.for_this_server(user, audiences)),
+            None => Box::pin(self.verify_external(token, audiences)).await,
+        }
     }
 }
 

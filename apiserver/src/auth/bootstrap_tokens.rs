@@ -68,6 +68,8 @@ fn of_secret(stored: &Value, id: &str, secret: &str) -> Option<UserInfo> {
         }
         groups.push(group.to_owned());
     }
+    groups.sort();
+    groups.dedup();
     Some(UserInfo {
         name: format!("system:bootstrap:{id}"),
         groups,

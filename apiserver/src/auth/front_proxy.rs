@@ -33,19 +33,19 @@ impl FrontProxy {
     pub fn take_user(&self, headers: &mut HeaderMap) -> Option<UserInfo> {
         let all = |headers: &HeaderMap, names: &[String]| -> Vec<String> {
             let values = names.iter().flat_map(|n| headers.get_all(n.as_str()));
-            values.filter_map(|v| v.to_str().ok().map(str::to_owned)).collect()
+            values
+                .filter(|v| !v.is_empty())
+                .map(|v| String::from_utf8_lossy(v.as_bytes()).into_owned())
+                .collect()
         };
-        let first = |headers: &HeaderMap, names: &[String]| {
-            let mut values = all(headers, names).into_iter();
-            values.find(|v| !v.is_empty()).unwrap_or_default()
-        };
+        let first = |headers: &HeaderMap, names: &[String]| all(headers, names).into_iter().next().unwrap_or_default();
         let mut extra: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for (name, value) in headers.iter() {
             let prefixes = self.extra_prefixes.iter();
             let key = prefixes
                 .filter_map(|p| name.as_str().strip_prefix(&p.to_ascii_lowercase()))
                 .next();
-            if let (Some(key), Ok(value)) = (key, value.to_str()) {
+            if let (Some(key), Ok(value)) = (key, std::str::from_utf8(value.as_bytes())) {
                 let key = crate::endpoints::unescape(key, false);
                 extra.entry(key).or_default().push(value.to_owned());
             }

@@ -1,126 +1,143 @@
 //! The keys behind ServiceAccount tokens: one signs, all verify, and the world may read their public halves.
+use super::jwt::PublicKey;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey};
+use jsonwebtoken::{Algorithm, EncodingKey};
+use p521::ecdsa::signature::Signer as _;
+use rsa::pkcs1::{DecodeRsaPrivateKey, EncodeRsaPrivateKey};
+use rsa::pkcs8::{DecodePrivateKey, Document, EncodePrivateKey, EncodePublicKey};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use x509_parser::prelude::{FromDer, Pem, SubjectPublicKeyInfo};
-use x509_parser::public_key::PublicKey;
 
-/// What is wrong with a key file.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    #[error("read service account key: {0}")]
-    Pem(String),
-    #[error("service account key: {0}")]
-    Key(String),
-    #[error("service account key file has no private key")]
-    NoPrivateKey,
+/// What is wrong with a key file, or with signing.
+pub type Error = Box<dyn std::error::Error + Send + Sync>;
+
+const UNSUPPORTED: &str = "a service account key must be RSA, or ECDSA on P-256, P-384 or P-521";
+
+enum Signer {
+    Common(EncodingKey, Algorithm),
+    P521(Box<p521::ecdsa::SigningKey>),
 }
 
-pub(super) struct VerifyKey {
-    pub id: String,
-    pub algorithm: Algorithm,
-    pub key: DecodingKey,
-    jwk: Value,
-}
-
+/// A signing key, and the public keys whose tokens are accepted.
 pub struct Keys {
-    pub(super) signer: EncodingKey,
-    pub(super) algorithm: Algorithm,
-    pub(super) id: String,
-    pub(super) verifiers: Vec<VerifyKey>,
+    signer: Signer,
+    /// The first part of every token.
+    header: String,
+    pub(super) verifiers: Vec<PublicKey>,
+    jwks: Vec<Value>,
 }
 
 impl Keys {
-    /// From PEM: private keys (EC P-256 or RSA) and public keys. The first private key signs.
+    /// Reads private keys, public keys and certificates. The first private key signs.
     pub fn from_pem(pem: &[u8]) -> Result<Self, Error> {
-        let mut signer: Option<(EncodingKey, Algorithm, String)> = None;
-        let mut verifiers: Vec<VerifyKey> = Vec::new();
+        let (mut first, mut jwks) = (None, Vec::new());
         for block in Pem::iter_from_buffer(pem) {
-            let block = block.map_err(|e| Error::Pem(e.to_string()))?;
-            let spki = match block.label.as_str() {
-                "PUBLIC KEY" => block.contents,
+            let block = block?;
+            let public = match block.label.as_str() {
+                "EC PARAMETERS" => continue,
+                "PUBLIC KEY" => jwk(&block.contents)?,
+                "CERTIFICATE" => jwk(block.parse_x509()?.public_key().raw)?,
                 "PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY" => {
-                    let der = pkcs8(block).map_err(|e| Error::Key(e.to_string()))?;
-                    let pair = rcgen::KeyPair::try_from(der.as_slice()).map_err(|e| Error::Key(e.to_string()))?;
-                    let spki = rcgen::PublicKeyData::subject_public_key_info(&pair);
-                    if signer.is_none() {
-                        let v = verifier(&spki)?;
-                        let text = pair.serialize_pem();
-                        let key = match v.algorithm {
-                            Algorithm::RS256 => EncodingKey::from_rsa_pem(text.as_bytes()),
-                            _ => EncodingKey::from_ec_pem(text.as_bytes()),
-                        };
-                        let key = key.map_err(|e| Error::Key(e.to_string()))?;
-                        signer = Some((key, v.algorithm, v.id));
-                    }
-                    spki
+                    let (signer, spki) = private_key(&block.contents)?;
+                    let public = jwk(spki.as_bytes())?;
+                    first.get_or_insert((signer, json!({"alg": public["alg"], "kid": public["kid"]})));
+                    public
                 }
-                other => return Err(Error::Key(format!("unsupported PEM block {other:?}"))),
+                other => return Err(format!("unsupported PEM block {other:?}").into()),
             };
-            let v = verifier(&spki)?;
-            if verifiers.iter().all(|x| x.id != v.id) {
-                verifiers.push(v);
+            if !jwks.contains(&public) {
+                jwks.push(public);
             }
         }
-        let (signer, algorithm, id) = signer.ok_or(Error::NoPrivateKey)?;
+        let (signer, header) = first.ok_or("service account key file has no private key")?;
         Ok(Keys {
             signer,
-            algorithm,
-            id,
-            verifiers,
+            header: URL_SAFE_NO_PAD.encode(header.to_string()),
+            verifiers: jwks
+                .iter()
+                .map(PublicKey::from_jwk)
+                .collect::<Option<_>>()
+                .ok_or(UNSUPPORTED)?,
+            jwks,
         })
+    }
+
+    /// Makes a token of `claims`.
+    pub fn sign(&self, claims: &Value) -> Result<String, Error> {
+        let signed = format!("{}.{}", self.header, URL_SAFE_NO_PAD.encode(claims.to_string()));
+        let signature = match &self.signer {
+            Signer::Common(key, algorithm) => jsonwebtoken::crypto::sign(signed.as_bytes(), key, *algorithm)?,
+            Signer::P521(key) => URL_SAFE_NO_PAD.encode(key.try_sign(signed.as_bytes())?.to_bytes()),
+        };
+        Ok(format!("{signed}.{signature}"))
     }
 
     /// The document at `/openid/v1/jwks` (RFC 7517).
     pub fn jwks(&self) -> Value {
-        json!({"keys": self.verifiers.iter().map(|v| v.jwk.clone()).collect::<Vec<_>>()})
+        json!({"keys": self.jwks})
+    }
+
+    pub(super) fn algorithms(&self) -> std::collections::BTreeSet<&str> {
+        self.jwks.iter().filter_map(|jwk| jwk["alg"].as_str()).collect()
     }
 }
 
-/// Converts the older formats, which kubeadm writes.
-fn pkcs8(block: Pem) -> Result<Vec<u8>, Box<dyn std::error::Error>> {
-    use rsa::{pkcs1::DecodeRsaPrivateKey, pkcs8::EncodePrivateKey};
-    let converted = match block.label.as_str() {
-        "RSA PRIVATE KEY" => rsa::RsaPrivateKey::from_pkcs1_der(&block.contents)?.to_pkcs8_der()?,
-        "EC PRIVATE KEY" => p256::SecretKey::from_sec1_der(&block.contents)?.to_pkcs8_der()?,
-        _ => return Ok(block.contents),
-    };
-    Ok(converted.as_bytes().to_vec())
+/// Reads PKCS #8, SEC 1 or PKCS #1, and returns the public key too.
+fn private_key(der: &[u8]) -> Result<(Signer, Document), Error> {
+    if let Ok(key) = p256::SecretKey::from_pkcs8_der(der).or_else(|_| p256::SecretKey::from_sec1_der(der)) {
+        let signing = EncodingKey::from_ec_der(key.to_pkcs8_der()?.as_bytes());
+        return Ok((
+            Signer::Common(signing, Algorithm::ES256),
+            key.public_key().to_public_key_der()?,
+        ));
+    }
+    if let Ok(key) = p384::SecretKey::from_pkcs8_der(der).or_else(|_| p384::SecretKey::from_sec1_der(der)) {
+        let signing = EncodingKey::from_ec_der(key.to_pkcs8_der()?.as_bytes());
+        return Ok((
+            Signer::Common(signing, Algorithm::ES384),
+            key.public_key().to_public_key_der()?,
+        ));
+    }
+    if let Ok(key) = p521::SecretKey::from_pkcs8_der(der).or_else(|_| p521::SecretKey::from_sec1_der(der)) {
+        let signing = p521::ecdsa::SigningKey::from_bytes(&key.to_bytes())?;
+        return Ok((Signer::P521(Box::new(signing)), key.public_key().to_public_key_der()?));
+    }
+    let key = rsa::RsaPrivateKey::from_pkcs8_der(der)
+        .or_else(|_| rsa::RsaPrivateKey::from_pkcs1_der(der))
+        .map_err(|_| UNSUPPORTED)?;
+    let signing = EncodingKey::from_rsa_der(key.to_pkcs1_der()?.as_bytes());
+    Ok((
+        Signer::Common(signing, Algorithm::RS256),
+        key.to_public_key().to_public_key_der()?,
+    ))
 }
 
-/// The key id is upstream's: the SHA-256 of the public key's DER.
-fn verifier(spki: &[u8]) -> Result<VerifyKey, Error> {
-    let bad = |e: &dyn std::fmt::Display| Error::Key(e.to_string());
-    let (_, info) = SubjectPublicKeyInfo::from_der(spki).map_err(|e| bad(&e))?;
+/// The key ID is upstream's: the SHA-256 of the public key's DER.
+fn jwk(spki: &[u8]) -> Result<Value, Error> {
+    use x509_parser::public_key::PublicKey::{EC, RSA};
+    let (_, info) = SubjectPublicKeyInfo::from_der(spki)?;
     let id = URL_SAFE_NO_PAD.encode(Sha256::digest(spki));
-    match info.parsed().map_err(|e| bad(&e))? {
-        PublicKey::RSA(rsa) => {
-            let strip =
-                |b: &[u8]| URL_SAFE_NO_PAD.encode(b.iter().copied().skip_while(|x| *x == 0).collect::<Vec<u8>>());
-            let (n, e) = (strip(rsa.modulus), strip(rsa.exponent));
-            Ok(VerifyKey {
-                key: DecodingKey::from_rsa_components(&n, &e).map_err(|e| bad(&e))?,
-                algorithm: Algorithm::RS256,
-                jwk: json!({"use": "sig", "kty": "RSA", "kid": id, "alg": "RS256", "n": n, "e": e}),
-                id,
-            })
+    match info.parsed()? {
+        RSA(rsa) => {
+            let [n, e] = [rsa.modulus, rsa.exponent]
+                .map(|signed| URL_SAFE_NO_PAD.encode(signed.strip_prefix(&[0]).unwrap_or(signed)));
+            Ok(json!({"use": "sig", "kty": "RSA", "kid": id, "alg": "RS256", "n": n, "e": e}))
         }
-        PublicKey::EC(point) => {
-            // Uncompressed P-256: 4, x, y.
-            let (x, y) = match point.data().split_first() {
-                Some((4, xy)) if xy.len() == 64 => xy.split_at(32),
-                _ => return Err(Error::Key("only the P-256 curve is supported".into())),
+        EC(point) => {
+            // An uncompressed point is 4, x, y.
+            let xy = point.data().strip_prefix(&[4]).ok_or(UNSUPPORTED)?;
+            let (curve, algorithm) = match xy.len() {
+                64 => ("P-256", "ES256"),
+                96 => ("P-384", "ES384"),
+                132 => ("P-521", "ES512"),
+                _ => return Err(UNSUPPORTED.into()),
             };
+            let (x, y) = xy.split_at(xy.len() / 2);
             let (x, y) = (URL_SAFE_NO_PAD.encode(x), URL_SAFE_NO_PAD.encode(y));
-            Ok(VerifyKey {
-                key: DecodingKey::from_ec_components(&x, &y).map_err(|e| bad(&e))?,
-                algorithm: Algorithm::ES256,
-                jwk: json!({"use": "sig", "kty": "EC", "kid": id, "alg": "ES256", "crv": "P-256", "x": x, "y": y}),
-                id,
-            })
+            Ok(json!({"use": "sig", "kty": "EC", "kid": id, "alg": algorithm, "crv": curve, "x": x, "y": y}))
         }
-        _ => Err(Error::Key("only RSA and EC keys are supported".into())),
+        _ => Err(UNSUPPORTED.into()),
     }
 }

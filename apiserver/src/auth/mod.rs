@@ -1,21 +1,54 @@
 //! Who asks, and whether they may.
 use keelson_machinery::labels::{FieldSelector, Selector};
 use keelson_machinery::status::ApiError;
+use std::path::PathBuf;
 
 pub mod authenticate;
 pub mod bootstrap_tokens;
+mod expression;
 pub mod front_proxy;
+pub mod jwt;
 pub mod keys;
 pub mod modes;
 pub mod node;
+pub mod oidc;
 pub mod rbac;
+mod review_client;
 pub mod reviews;
 pub mod rule;
 pub(crate) mod secret_tokens;
+mod selectors;
 pub mod static_tokens;
 mod token_cache;
+mod token_webhook;
 pub mod tokens;
 pub mod x509;
+
+pub use review_client::WebhookOptions;
+
+/// Sources of identities and decisions outside the cluster. By default there are none.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// An AuthenticationConfiguration. It takes the place of `oidc`.
+    pub authentication_config: Option<PathBuf>,
+    /// Whether `--anonymous-auth` was given, which that file must not contradict.
+    pub has_anonymous_flag: bool,
+    pub oidc: Option<oidc::Flags>,
+    pub token_webhook: Option<WebhookOptions>,
+    /// An AuthorizationConfiguration. It takes the place of the modes and of `authorization_webhook`.
+    pub authorization_config: Option<PathBuf>,
+    pub authorization_webhook: Option<WebhookOptions>,
+    /// Where others find the keys of ServiceAccount tokens, if not below the issuer's URL.
+    pub jwks_uri: Option<String>,
+}
+
+/// Several errors in one text, as Go joins them.
+fn aggregate(errors: &[String]) -> Option<String> {
+    match errors {
+        [] | [_] => errors.first().cloned(),
+        many => Some(format!("[{}]", many.join(", "))),
+    }
+}
 
 /// An authenticated user (upstream: authentication/user.Info).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -80,6 +113,18 @@ impl Answer {
         self.decision == Decision::Allow
     }
 
+    /// Adds the answer to the audit event of the request.
+    pub(crate) fn audit(&self) {
+        if self.error.is_some() && !self.is_allowed() {
+            return crate::audit::annotate("authorization.k8s.io/reason", "internal error");
+        }
+        crate::audit::annotate(
+            "authorization.k8s.io/decision",
+            if self.is_allowed() { "allow" } else { "forbid" },
+        );
+        crate::audit::annotate("authorization.k8s.io/reason", &self.reason);
+    }
+
     /// The error for a request that is not allowed: 403, or 500 if an authorizer failed.
     pub fn require(&self, attributes: &Attributes) -> Result<(), ApiError> {
         match &self.error {
@@ -102,6 +147,7 @@ pub trait Authenticator: Send + Sync {
         path: &str,
     ) -> Result<UserInfo, ApiError>;
     /// Whose a bearer token is, if it is valid for one of `audiences`; none means this server's.
+    /// An error with code 401 says why a provider or a webhook refused it.
     async fn verify_token(&self, token: &str, audiences: &[String]) -> Result<Option<tokens::Verified>, ApiError>;
 }
 

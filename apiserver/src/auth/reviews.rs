@@ -1,6 +1,5 @@
 //! The virtual resources that answer questions about access and identity: nothing of them is stored.
-use super::{Attributes, Authenticator, Authorizer, Decision, UserInfo};
-use keelson_machinery::labels::FieldSelector;
+use super::{Attributes, Authenticator, Authorizer, Decision, UserInfo, selectors};
 use keelson_machinery::status::{ApiError, FieldError};
 use serde_json::{Map, Value, json};
 
@@ -8,7 +7,7 @@ fn text(v: &Value) -> String {
     v.as_str().unwrap_or_default().to_owned()
 }
 
-fn strings(v: &Value) -> Vec<String> {
+pub(super) fn strings(v: &Value) -> Vec<String> {
     let items = v.as_array().into_iter().flatten();
     items.filter_map(|s| s.as_str().map(str::to_owned)).collect()
 }
@@ -55,7 +54,7 @@ impl Reviews<'_> {
             }
             "tokenreviews" => self.token_review(spec).await?,
             "selfsubjectaccessreviews" => self.access("SelfSubjectAccessReview", spec, user.clone()).await?,
-            "subjectaccessreviews" => self.access("SubjectAccessReview", spec, subject(spec)).await?,
+            "subjectaccessreviews" => self.access("SubjectAccessReview", spec, user_of(spec, "user")).await?,
             "localsubjectaccessreviews" => {
                 let asked = &spec["resourceAttributes"]["namespace"];
                 if text(asked) != namespace {
@@ -63,7 +62,8 @@ impl Reviews<'_> {
                         "spec.resourceAttributes.namespace must match namespace: {namespace}"
                     )));
                 }
-                self.access("LocalSubjectAccessReview", spec, subject(spec)).await?
+                self.access("LocalSubjectAccessReview", spec, user_of(spec, "user"))
+                    .await?
             }
             _ => return Err(ApiError::not_found("", plural, "")),
         };
@@ -102,22 +102,25 @@ impl Reviews<'_> {
                 "at least one of user or group must be specified",
             ));
         }
-        errors.extend(selector_error(&resource["fieldSelector"]));
+        selectors::validate(resource, &mut errors);
         if !errors.is_empty() {
             return Err(ApiError::invalid("authorization.k8s.io", kind, "", &errors));
         }
-        let attributes = if resource.is_object() {
+        let mut attributes = if resource.is_object() {
             Attributes {
                 user,
                 verb: text(&resource["verb"]),
                 namespace: text(&resource["namespace"]),
                 group: text(&resource["group"]),
-                version: text(&resource["version"]),
+                version: resource["version"]
+                    .as_str()
+                    .filter(|v| !v.is_empty())
+                    .unwrap_or("*")
+                    .into(),
                 resource: text(&resource["resource"]),
                 subresource: text(&resource["subresource"]),
                 name: text(&resource["name"]),
                 is_resource: true,
-                fields: fields(&resource["fieldSelector"]),
                 ..Attributes::default()
             }
         } else {
@@ -128,6 +131,7 @@ impl Reviews<'_> {
                 ..Attributes::default()
             }
         };
+        let problems = selectors::read(resource, &mut attributes);
         let answer = self.authorizer.authorize(&attributes).await;
         let mut status = json!({"allowed": answer.is_allowed()});
         if answer.decision == Decision::Deny {
@@ -136,8 +140,9 @@ impl Reviews<'_> {
         if !answer.reason.is_empty() {
             status["reason"] = answer.reason.into();
         }
-        if let Some(error) = answer.error {
-            status["evaluationError"] = error.into();
+        let errors: Vec<String> = answer.error.into_iter().chain(problems).collect();
+        if !errors.is_empty() {
+            status["evaluationError"] = errors.join("; ").into();
         }
         Ok(status)
     }
@@ -167,48 +172,6 @@ impl Reviews<'_> {
     }
 }
 
-/// Text or requirements, one of them (upstream: validateFieldSelectorAttributes).
-fn selector_error(selector: &Value) -> Option<FieldError> {
-    let path = "spec.resourceAttributes.fieldSelector";
-    let has_requirements = selector["requirements"].as_array().is_some_and(|r| !r.is_empty());
-    match (text(&selector["rawSelector"]).is_empty(), has_requirements) {
-        _ if !selector.is_object() => None,
-        (false, true) => Some(FieldError::invalid(
-            format!("{path}.rawSelector"),
-            &selector["rawSelector"],
-            "may not specified at the same time as requirements",
-        )),
-        (true, false) => Some(FieldError::required(
-            format!("{path}.requirements"),
-            &format!("when {path} is specified, requirements or rawSelector is required"),
-        )),
-        _ => None,
-    }
-}
-
-/// `spec.resourceAttributes.fieldSelector`: text, or requirements of which those with one value can be compared.
-/// A selector that cannot be read limits nothing (upstream: FieldSelectorAttributes).
-fn fields(selector: &Value) -> FieldSelector {
-    if let Some(raw) = selector["rawSelector"].as_str().filter(|raw| !raw.is_empty()) {
-        return FieldSelector::parse(raw).unwrap_or_default();
-    }
-    let requirements = selector["requirements"].as_array().into_iter().flatten();
-    let term = |r: &Value| {
-        let equal = match r["operator"].as_str()? {
-            "In" => true,
-            "NotIn" => false,
-            _ => return None,
-        };
-        match strings(&r["values"]).as_slice() {
-            [one] => Some((text(&r["key"]), equal, one.clone())),
-            _ => None,
-        }
-    };
-    FieldSelector {
-        terms: requirements.filter_map(term).collect(),
-    }
-}
-
 fn now() -> String {
     let now = jiff::Timestamp::now().as_second();
     jiff::Timestamp::from_second(now)
@@ -216,13 +179,14 @@ fn now() -> String {
         .unwrap_or_default()
 }
 
-fn subject(spec: &Value) -> UserInfo {
+/// Reads a user whose name stands in the field `name`.
+pub(super) fn user_of(spec: &Value, name: &str) -> UserInfo {
     let extra = spec["extra"].as_object().into_iter().flatten();
     UserInfo {
-        name: text(&spec["user"]),
+        name: text(&spec[name]),
         uid: text(&spec["uid"]),
         groups: strings(&spec["groups"]),
-        extra: extra.map(|(k, v)| (k.to_lowercase(), strings(v))).collect(),
+        extra: extra.map(|(k, v)| (k.clone(), strings(v))).collect(),
     }
 }
 

@@ -1,13 +1,11 @@
 //! ServiceAccount tokens that are stored in Secrets. They never expire, and are valid while the Secret holds them
 //! (upstream: pkg/serviceaccount/legacy.go).
 use super::UserInfo;
-use super::keys::VerifyKey;
 use super::token_cache::digest;
 use crate::kinds::{self, Kind, tree::text};
 use crate::objects::Objects;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use jsonwebtoken::Validation;
 use keelson_machinery::{meta, status::ApiError};
 use serde::Deserialize;
 use serde_json::Value;
@@ -30,13 +28,9 @@ pub(super) struct Claims {
     uid: String,
 }
 
-/// The claims of `token`, if it is of this kind and `key` signed it.
-pub(super) fn decode(token: &str, key: &VerifyKey) -> Option<Claims> {
-    let mut validation = Validation::new(key.algorithm);
-    validation.set_issuer(&[ISSUER]);
-    validation.set_required_spec_claims(&["iss"]);
-    let decoded = jsonwebtoken::decode(token, &key.key, &validation).ok()?;
-    Some(decoded.claims)
+/// The claims of a verified token, if it is of this kind.
+pub(super) fn decode(claims: &Value) -> Option<Claims> {
+    Claims::deserialize(claims).ok().filter(|_| claims["iss"] == ISSUER)
 }
 
 /// The date in UTC, as the labels and the tracking ConfigMap spell it.

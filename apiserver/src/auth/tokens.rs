@@ -1,17 +1,17 @@
 //! ServiceAccount tokens: made for TokenRequests, bound to objects, and checked against those objects as
 //! they are now (upstream: pkg/serviceaccount, KEP-1205).
+use super::jwt::Jwt;
 use super::keys::{self, Keys};
 use super::{UserInfo, secret_tokens};
 use crate::kinds;
 use crate::objects::Objects;
 use crate::options::Access;
-use jsonwebtoken::{Header, Validation};
 use keelson_machinery::status::{ApiError, FieldError};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// A deleted object keeps its tokens alive for this long, as upstream's leeway.
+/// Tokens outlive their expiry and a deleted object for this long, as upstream's leeway.
 const LEEWAY_SECONDS: i64 = 60;
 const LIFETIME_SECONDS_MIN: i64 = 600;
 const LIFETIME_SECONDS_MAX: i64 = 1 << 32;
@@ -19,7 +19,6 @@ const LIFETIME_SECONDS_DEFAULT: i64 = 3600;
 /// Upstream's admission asks for 3607 seconds; such a token works for a year, and warns after the hour.
 pub const WARN_ONLY_LIFETIME_SECONDS: i64 = 3607;
 const EXTENDED_LIFETIME_SECONDS: i64 = 365 * 24 * 3600;
-pub const TOKEN_BYTES_MAX: usize = 16 * 1024;
 
 #[derive(Serialize, Deserialize, Clone, Debug)]
 struct Ref {
@@ -68,7 +67,8 @@ pub struct Tokens {
     keys: Keys,
     issuer: String,
     /// Whose tokens are good: the issuer's, and those of before it changed.
-    issuers: Vec<String>,
+    pub(super) issuers: Vec<String>,
+    jwks_uri: String,
     /// Whether the token that pods have by default lives for a year.
     extends: bool,
     /// Audiences of the API server itself.
@@ -93,6 +93,7 @@ impl Tokens {
             keys: Keys::from_pem(key_pem)?,
             issuer: issuer.to_owned(),
             issuers: vec![issuer.to_owned()],
+            jwks_uri: format!("{}/openid/v1/jwks", issuer.trim_end_matches('/')),
             extends: true,
             audiences: vec![issuer.to_owned()],
             objects,
@@ -104,6 +105,10 @@ impl Tokens {
     pub fn with_access(mut self, access: &Access) -> Self {
         self.issuers.extend(access.former_issuers.iter().cloned());
         self.extends = access.extends_tokens;
+        if let Some(uri) = &access.identity.jwks_uri {
+            self.jwks_uri.clone_from(uri);
+        }
+        self.audiences.clone_from(&self.issuers);
         if !access.audiences.is_empty() {
             self.audiences.clone_from(&access.audiences);
         }
@@ -112,20 +117,12 @@ impl Tokens {
 
     /// `/.well-known/openid-configuration` (OpenID Connect Discovery 1.0).
     pub fn openid_configuration(&self) -> Value {
-        let mut algorithms: Vec<String> = self
-            .keys
-            .verifiers
-            .iter()
-            .map(|v| format!("{:?}", v.algorithm))
-            .collect();
-        algorithms.sort();
-        algorithms.dedup();
         json!({
             "issuer": self.issuer,
-            "jwks_uri": format!("{}/openid/v1/jwks", self.issuer.trim_end_matches('/')),
+            "jwks_uri": self.jwks_uri,
             "response_types_supported": ["id_token"],
             "subject_types_supported": ["public"],
-            "id_token_signing_alg_values_supported": algorithms,
+            "id_token_signing_alg_values_supported": self.keys.algorithms(),
         })
     }
 
@@ -222,10 +219,9 @@ impl Tokens {
             aud: audiences.clone(),
             kubernetes: claims,
         };
-        let mut header = Header::new(self.keys.algorithm);
-        header.typ = None;
-        header.kid = Some(self.keys.id.clone());
-        let token = jsonwebtoken::encode(&header, &claims, &self.keys.signer)
+        let token = self
+            .keys
+            .sign(&json!(claims))
             .map_err(|e| ApiError::internal(format!("failed to generate token: {e}")))?;
         let time = |s: i64| {
             jiff::Timestamp::from_second(s)
@@ -299,38 +295,22 @@ impl Tokens {
     /// Checks a token: signature, issuer, times, and that all it is bound to is still there. `audiences` are
     /// those of the asker; empty: the API server's. `None`: not a token of ours.
     pub async fn verify(&self, token: &str, audiences: &[String]) -> Result<Option<Verified>, ApiError> {
-        if token.len() > TOKEN_BYTES_MAX {
-            return Err(ApiError::unauthorized());
-        }
-        let Ok(header) = jsonwebtoken::decode_header(token) else {
+        let Some(jwt) = Jwt::parse(token).filter(|jwt| jwt.is_signed_by(&self.keys.verifiers)) else {
             return Ok(None);
         };
-        let mut candidates = self
-            .keys
-            .verifiers
-            .iter()
-            .filter(|k| k.algorithm == header.alg && header.kid.as_ref().is_none_or(|kid| *kid == k.id));
-        let claims = candidates
-            .clone()
-            .filter_map(|k| {
-                let mut v = Validation::new(k.algorithm);
-                v.set_issuer(&self.issuers);
-                v.set_required_spec_claims(&["exp", "iss"]);
-                v.validate_nbf = true;
-                v.validate_aud = false;
-                v.leeway = 60;
-                jsonwebtoken::decode::<Claims>(token, &k.key, &v).ok()
-            })
-            .next();
+        let now = jiff::Timestamp::now().as_second();
+        let is_valid = |c: &Claims| {
+            self.issuers.contains(&c.iss) && c.nbf <= now + LEEWAY_SECONDS && c.exp >= now - LEEWAY_SECONDS
+        };
         let wanted = if audiences.is_empty() {
             &self.audiences
         } else {
             audiences
         };
-        let Some(claims) = claims.map(|d| d.claims) else {
+        let Some(claims) = Claims::deserialize(&jwt.claims).ok().filter(is_valid) else {
             // A token from a Secret names no audience: it is for the API server.
             let audiences = self.implicit_audiences(wanted);
-            let user = match candidates.find_map(|k| secret_tokens::decode(token, k)) {
+            let user = match secret_tokens::decode(&jwt.claims) {
                 Some(claims) if !audiences.is_empty() => secret_tokens::user(&*self.objects, token, claims).await?,
                 _ => None,
             };

@@ -4,6 +4,9 @@ use super::UserInfo;
 use sha2::{Digest, Sha256};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
+/// The attribute of a subject that Kubernetes has registered for the UID.
+const UID_OID: &str = "1.3.6.1.4.1.57683.2";
+
 /// The subject of a certificate that the TLS layer has verified; `None` when it names nobody.
 pub fn user_of(der: &[u8]) -> Option<UserInfo> {
     let (_, certificate) = X509Certificate::from_der(der).ok()?;
@@ -20,6 +23,15 @@ pub fn user_of(der: &[u8]) -> Option<UserInfo> {
             .collect(),
         ..UserInfo::default()
     };
+    let uids: Vec<_> = subject
+        .iter_attributes()
+        .filter(|a| a.attr_type().to_id_string() == UID_OID)
+        .collect();
+    match uids.as_slice() {
+        [] => {}
+        [uid] => user.uid = uid.as_str().ok().filter(|uid| !uid.is_empty())?.to_owned(),
+        _ => return None,
+    }
     let id = format!("X509SHA256={}", hex::encode(Sha256::digest(der)));
     user.extra
         .insert("authentication.kubernetes.io/credential-id".into(), vec![id]);

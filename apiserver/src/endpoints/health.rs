@@ -43,6 +43,14 @@ pub async fn respond(api: &Api, info: &Info) -> Option<Response<Body>> {
             .map_err(|e| e.to_string());
         checks.push(("etcd", reachable));
     }
+    // A restart does not mend a KMS plugin, so liveness leaves it out.
+    if let Some((name, check)) = api.registry.storage.health_check()
+        && kind != "livez"
+        && only.is_none_or(|o| o == name)
+        && !excluded.contains(&name)
+    {
+        checks.push((name, check.await));
+    }
     if kind == "readyz" && !api.ready.load(Ordering::Relaxed) {
         checks.push(("poststarthook/bootstrap", Err("not finished".to_owned())));
     }

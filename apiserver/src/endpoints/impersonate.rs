@@ -2,6 +2,7 @@
 //! (upstream: apiserver/pkg/endpoints/filters/impersonation).
 
 use crate::auth::{Attributes, Authorizer, UserInfo, forbidden};
+use crate::kinds::names::{dns_label, dns_subdomain};
 use http::HeaderMap;
 use keelson_machinery::status::ApiError;
 
@@ -13,7 +14,7 @@ const SERVICE_ACCOUNT: &str = "system:serviceaccount:";
 
 /// The user to act as: the one that was authenticated unless headers ask for another.
 pub async fn apply(authorizer: &dyn Authorizer, user: UserInfo, headers: &HeaderMap) -> Result<UserInfo, ApiError> {
-    let text = |v: &http::HeaderValue| v.to_str().unwrap_or("").to_owned();
+    let text = |v: &http::HeaderValue| String::from_utf8_lossy(v.as_bytes()).into_owned();
     let name = headers.get(USER).map(text).unwrap_or_default();
     let mut groups: Vec<String> = headers.get_all(GROUP).iter().map(text).collect();
     let uid = headers.get(UID).map(text).unwrap_or_default();
@@ -56,7 +57,13 @@ pub async fn apply(authorizer: &dyn Authorizer, user: UserInfo, headers: &Header
             }
         }
     };
-    match name.strip_prefix(SERVICE_ACCOUNT).and_then(|s| s.split_once(':')) {
+    let is_account =
+        |(namespace, account): &(&str, &str)| dns_label(namespace).is_empty() && dns_subdomain(account).is_empty();
+    match name
+        .strip_prefix(SERVICE_ACCOUNT)
+        .and_then(|s| s.split_once(':'))
+        .filter(is_account)
+    {
         Some((namespace, account)) => {
             may("", "serviceaccounts", "", namespace, account).await?;
             if groups.is_empty() {

@@ -52,6 +52,8 @@ pub struct Access {
     pub authenticator: Arc<dyn Authenticator>,
     pub authorizer: Arc<dyn Authorizer>,
     pub tokens: Arc<Tokens>,
+    /// Counts the reloads of configuration files.
+    pub reloads: keelson_metrics::Registry,
 }
 
 /// Everything that a request may need.
@@ -169,7 +171,9 @@ impl Api {
     }
 
     async fn authorize(&self, attributes: Attributes) -> Result<(), ApiError> {
-        self.access.authorizer.authorize(&attributes).await.require(&attributes)
+        let answer = self.access.authorizer.authorize(&attributes).await;
+        answer.audit();
+        answer.require(&attributes)
     }
 
     fn admit_in_flight(&self, info: &Info) -> Result<(tokio::sync::SemaphorePermit<'_>, InFlight<'_>), ApiError> {
@@ -247,7 +251,13 @@ impl Api {
             "/.well-known/openid-configuration" => {
                 return Ok(respond::json_value(200, &self.access.tokens.openid_configuration()));
             }
-            "/openid/v1/jwks" => return Ok(respond::json_value(200, &self.access.tokens.jwks())),
+            "/openid/v1/jwks" => {
+                return Ok(respond::bytes(
+                    200,
+                    "application/jwk-set+json",
+                    self.access.tokens.jwks().to_string(),
+                ));
+            }
             _ => {}
         }
         if let Some(r) = discovery::respond(

@@ -157,6 +157,7 @@ mod tests {
             key: "a".into(),
             value: value.into(),
             mod_revision: revision,
+            is_stale: false,
         };
         Arc::new(Object::load(kind, &kv).unwrap())
     }

@@ -178,6 +178,7 @@ impl Call<'_> {
             .await
             .map_err(storage_error)?;
         let found = found.ok_or_else(|| ApiError::not_found(&r.group, &r.plural, &ask.name))?;
+        crate::storage::encryption::require_plain(&found)?;
         respond::stored_object(200, r, &found.value, found.mod_revision, self.wanted)
     }
 

@@ -106,6 +106,8 @@ pub struct Current {
     pub revision: Revision,
     /// As stored.
     pub bytes: bytes::Bytes,
+    /// Whether an update has to write even the same bytes, to encrypt them with the current key.
+    pub is_stale: bool,
 }
 
 pub struct Registry {
@@ -290,10 +292,12 @@ fn admission_request<'a>(
 }
 
 fn decode(kind: &Kind, kv: &KeyValue) -> Result<Current, ApiError> {
+    storage::encryption::require_plain(kv)?;
     Ok(Current {
         value: stored::decode(kind, &kv.value, kv.mod_revision)?,
         revision: kv.mod_revision,
         bytes: kv.value.clone(),
+        is_stale: kv.is_stale,
     })
 }
 

@@ -107,7 +107,7 @@ impl Registry {
             let gone = self.remove_finished(ask, current, last).await?;
             return Ok(gone.map(Written::Tree));
         }
-        if ask.dry_run || bytes == current.bytes {
+        if ask.dry_run || (bytes == current.bytes && !current.is_stale) {
             return Ok(Some(Written::Stored {
                 bytes: bytes.into(),
                 revision: current.revision,

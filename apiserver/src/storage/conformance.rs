@@ -70,7 +70,8 @@ async fn guards(s: &dyn Storage) {
         KeyValue {
             key: Bytes::from_static(key),
             value: value("2"),
-            mod_revision: r2
+            mod_revision: r2,
+            is_stale: false
         }
     );
     assert_eq!(at, r2);
@@ -123,6 +124,7 @@ async fn watches(s: &dyn Storage) {
         key: Bytes::from_static(key),
         value: value(text),
         mod_revision,
+        is_stale: false,
     };
     assert_eq!(
         next(&mut w, &mut queue).await,

@@ -54,6 +54,7 @@ impl State {
             key: key.clone(),
             value,
             mod_revision: self.revision + 1,
+            is_stale: false,
         };
         let (prev, version) = map.get(&key).map_or((None, 0), |(kv, v)| (Some(kv.clone()), *v));
         map.insert(key, (kv.clone(), version + 1));

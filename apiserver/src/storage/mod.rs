@@ -10,6 +10,7 @@ pub mod compactor;
 pub(crate) mod conformance;
 mod dial;
 pub mod embedded;
+pub mod encryption;
 pub mod etcd;
 mod etcd3;
 pub mod keys;
@@ -25,6 +26,8 @@ pub struct KeyValue {
     pub key: Bytes,
     pub value: Bytes,
     pub mod_revision: Revision,
+    /// Whether a write would now encrypt the value with another key.
+    pub is_stale: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -69,6 +72,9 @@ pub enum Error {
     /// The store did not say whether it did what was asked.
     #[error("storage did not answer: {0}")]
     Interrupted(String),
+    /// No configured key decrypts a stored value.
+    #[error("{0}")]
+    Undecryptable(String),
     #[error("storage: {0}")]
     Other(String),
 }
@@ -103,7 +109,18 @@ pub trait Storage: Send + Sync + 'static {
     /// Writes `value` if the key was written exactly `version` times since it was created (0: absent), else
     /// reads it: the compactor's election (upstream: etcd3/compact.go).
     async fn put_version(&self, key: &[u8], version: u64, value: Bytes) -> Result<VersionTxn, Error>;
+    /// The key as the datastore sees it, which encryption authenticates.
+    fn stored_key(&self, key: &[u8]) -> Vec<u8> {
+        key.to_vec()
+    }
+    /// Checks what this storage needs beside the datastore.
+    fn health_check(&self) -> Option<HealthCheck> {
+        None
+    }
 }
+
+/// The name of a check in `/readyz`, and the check.
+pub type HealthCheck = (&'static str, futures::future::BoxFuture<'static, Result<(), String>>);
 
 /// Outcome of [`Storage::put_version`].
 #[derive(Clone, Debug, PartialEq, Eq)]

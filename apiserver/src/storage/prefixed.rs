@@ -125,6 +125,10 @@ impl Storage for Prefixed {
         self.inner.request_progress(&self.root.stored(prefix)).await
     }
 
+    fn stored_key(&self, key: &[u8]) -> Vec<u8> {
+        self.root.stored(key)
+    }
+
     async fn compact(&self, revision: Revision) -> Result<(), Error> {
         self.inner.compact(revision).await
     }

@@ -248,6 +248,7 @@ impl Cluster {
                 ..Default::default()
             },
             aggregation: Default::default(),
+            encryption: Default::default(),
             token_file: None,
             access: Access::default(),
             limits: Limits::default(),
@@ -285,6 +286,27 @@ impl Cluster {
     pub async fn second_server(&self) -> Server {
         let storage = Arc::new(Embedded::new(self.store.kv()));
         Server::start(self.options.clone(), storage).await.unwrap()
+    }
+
+    /// The store, past the API server.
+    pub fn storage(&self) -> Arc<dyn Storage> {
+        Arc::new(Embedded::new(self.store.kv()))
+    }
+
+    /// The URL of a [`Store::Remote`].
+    pub fn store_url(&self) -> String {
+        format!("http://{}", self.store.client_addr().unwrap())
+    }
+
+    /// Another server with other options, or why it does not start.
+    pub async fn server_with(
+        &self,
+        storage: Arc<dyn Storage>,
+        change: impl FnOnce(&mut Options),
+    ) -> Result<Server, String> {
+        let mut options = self.options.clone();
+        change(&mut options);
+        Server::start(options, storage).await.map_err(|e| e.to_string())
     }
 
     /// The lease of a key of the store, which ends it; 0: it has none.

@@ -14,7 +14,7 @@ const START_MAX: Duration = Duration::from_secs(60);
 
 pub struct Peer {
     child: Child,
-    _store: keelson_kvstore::Server,
+    store: Option<keelson_kvstore::Server>,
     dir: tempfile::TempDir,
     pub admin: User,
 }
@@ -62,14 +62,21 @@ fn flags(certificates: &Path, own: &Path, store: &str, port: u16) -> Vec<String>
 impl Peer {
     /// Starts it with the certificates of `ours`, and as our server is started.
     pub async fn start(ours: &Cluster) -> Peer {
-        let binary = std::env::var_os("KUBE_APISERVER")
-            .expect("set KUBE_APISERVER to what `bench/peers/build kube-apiserver` prints");
         let dir = tempfile::tempdir().unwrap();
         let mut options = keelson_kvstore::Options::new("peer", dir.path().join("store"));
         options.cache_bytes = 1 << 20;
         let options = options.serve_at((Ipv4Addr::LOCALHOST, 0).into(), None);
         let store = keelson_kvstore::Server::start(options).await.unwrap();
         let endpoint = format!("http://{}", store.client_addr().unwrap());
+        let mut peer = Self::start_on(ours, dir, &endpoint, &[]).await;
+        peer.store = Some(store);
+        peer
+    }
+
+    /// Starts it on the store at `endpoint`, with further flags.
+    pub async fn start_on(ours: &Cluster, dir: tempfile::TempDir, endpoint: &str, more: &[String]) -> Peer {
+        let binary = std::env::var_os("KUBE_APISERVER")
+            .expect("set KUBE_APISERVER to what `bench/peers/build kube-apiserver` prints");
         let certificates = ours.dir.path();
         // Upstream takes no private key of this form for a public one.
         let key = std::fs::read_to_string(certificates.join("sa.key")).unwrap();
@@ -77,7 +84,8 @@ impl Peer {
         let port = free_port();
         let log = std::fs::File::create(dir.path().join("log")).unwrap();
         let child = Command::new(binary)
-            .args(flags(certificates, dir.path(), &endpoint, port))
+            .args(flags(certificates, dir.path(), endpoint, port))
+            .args(more)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)
@@ -92,7 +100,7 @@ impl Peer {
         let transport = Arc::new(NetTransport::new(config).unwrap());
         let mut peer = Peer {
             child,
-            _store: store,
+            store: None,
             dir,
             admin: User(transport),
         };

@@ -84,6 +84,7 @@ impl World {
             node_port_range: (30000, 32767),
             kubelet: Default::default(),
             aggregation: Default::default(),
+            encryption: Default::default(),
             token_file: None,
             access: Default::default(),
             limits: Default::default(),

@@ -3,6 +3,7 @@ use super::Cacher;
 use super::object::Object;
 use super::state::Objects;
 use crate::kinds::Kind;
+use crate::storage::encryption::require_plain;
 use crate::storage::{Error, KeyValue, Revision, WatchItem, WatchReceiver, keys};
 use imbl::OrdMap;
 use std::sync::Arc;
@@ -32,6 +33,9 @@ pub(super) async fn run(cacher: Arc<Cacher>) {
             End::Relist => load(&cacher).await,
             End::Resume => Ok(()),
         };
+        cacher
+            .unreadable
+            .send_replace(turn.clone().err().filter(|e| matches!(e, Error::Undecryptable(_))));
         end = match turn {
             Ok(()) => follow(&cacher, &mut backoff).await,
             Err(e) => {
@@ -83,6 +87,7 @@ async fn load(cacher: &Cacher) -> Result<(), Error> {
         }
         let more = page.count > page.items.len() as u64;
         for kv in &page.items {
+            require_plain(kv)?;
             insert(&cacher.kind, &mut objects, kv);
         }
         match page.items.last() {
@@ -142,11 +147,17 @@ async fn follow(cacher: &Cacher, backoff: &mut Duration) -> End {
 
 async fn next(events: &mut WatchReceiver) -> Result<Vec<WatchItem>, Error> {
     let ended = || Err(Error::Unavailable("watch ended".into()));
-    events.recv().await.unwrap_or_else(ended)
+    let items = events.recv().await.unwrap_or_else(ended)?;
+    for item in &items {
+        if let WatchItem::Put { kv, .. } = item {
+            require_plain(kv)?;
+        }
+    }
+    Ok(items)
 }
 
 fn ended(cacher: &Cacher, e: &Error) -> End {
-    if matches!(e, Error::Compacted) {
+    if matches!(e, Error::Compacted | Error::Undecryptable(_)) {
         return End::Relist;
     }
     tracing::debug!(prefix = cacher.prefix, error = %e, "the watch of the store was cut");

@@ -157,6 +157,7 @@ impl Cacher {
             }
             let mut left = page.count;
             for kv in &page.items {
+                crate::storage::encryption::require_plain(kv)?;
                 let object = match Object::load(&self.kind, kv) {
                     Ok(o) => Some(o).filter(|o| ask.selection.matches(o)),
                     Err(e) => {

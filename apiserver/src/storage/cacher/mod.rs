@@ -128,6 +128,8 @@ pub struct Cacher {
     snapshots: Mutex<snapshots::Snapshots>,
     /// The cache's revision for those who wait for one; 0 while it is not loaded.
     reached: tokio::sync::watch::Sender<Revision>,
+    /// Why the last load failed, if waiting is unlikely to help.
+    unreadable: tokio::sync::watch::Sender<Option<Error>>,
     used: Mutex<Instant>,
     next_id: AtomicU64,
     follower: OnceLock<Arc<dyn Follower>>,
@@ -149,6 +151,7 @@ impl Cacher {
             timing,
             snapshots: Mutex::default(),
             reached: tokio::sync::watch::Sender::new(0),
+            unreadable: tokio::sync::watch::Sender::new(None),
             used: Mutex::new(Instant::now()),
             next_id: AtomicU64::new(1),
             follower: OnceLock::new(),
@@ -195,11 +198,17 @@ impl Cacher {
                 tokio::spawn(feed::run(self.clone()));
             }
         }
-        let ready = tokio::time::timeout(LOAD_WAIT_MAX, reached.wait_for(|r| *r > 0)).await;
-        match ready {
-            Ok(Ok(_)) => Ok(()),
-            _ => Err(ApiError::too_many_requests("storage is (re)initializing", 1)),
-        }
+        let mut unreadable = self.unreadable.subscribe();
+        let failure = tokio::select! {
+            biased;
+            Ok(_) = reached.wait_for(|r| *r > 0) => return Ok(()),
+            Ok(error) = unreadable.wait_for(Option::is_some) => error.clone(),
+            () = tokio::time::sleep(LOAD_WAIT_MAX) => None,
+        };
+        Err(failure.map_or_else(
+            || ApiError::too_many_requests("storage is (re)initializing", 1),
+            Into::into,
+        ))
     }
 
     /// Waits until the cache has seen `target`.
@@ -247,7 +256,7 @@ impl From<Error> for ApiError {
                 e
             }
             // Without a word about trying again: clients would take their own write for another's.
-            Error::Interrupted(_) | Error::Other(_) => ApiError::internal(e),
+            Error::Interrupted(_) | Error::Undecryptable(_) | Error::Other(_) => ApiError::internal(e),
         }
     }
 }
