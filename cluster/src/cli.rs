@@ -90,6 +90,9 @@ pub struct UpArgs {
     /// Kubeconfig to merge the context into (default: $KUBECONFIG, else ~/.kube/config)
     #[arg(long)]
     pub kubeconfig: Option<PathBuf>,
+    /// A flag of `keelson kube-apiserver`; may be repeated. Later starts remember it, until NAME- removes it
+    #[arg(long, value_name = "NAME=VALUE", allow_hyphen_values = true, value_parser = component::embedded_apiserver::parse_arg)]
+    pub kube_apiserver_arg: Vec<String>,
     /// Report progress on standard output, a line each (used by `up` on the process it leaves behind)
     #[arg(long, hide = true)]
     pub report: bool,
@@ -158,7 +161,7 @@ pub fn run() -> Result<()> {
             };
             let kubeconfig = args.kubeconfig.clone().unwrap_or_else(crate::kubeconfig::default_path);
             if args.foreground {
-                crate::up::foreground(&layout, wanted, &kubeconfig, args.report)
+                crate::up::foreground(&layout, wanted, &kubeconfig, &args)
             } else {
                 crate::up::background(&layout, &args, &kubeconfig)
             }

@@ -3,14 +3,13 @@
 use crate::control::{self, ComponentReport, Report};
 use crate::fail::{Context, Failure, Result};
 use crate::layout::Layout;
-use crate::pki::{FRONT_PROXY_CLIENT, Pair, Pki};
+use crate::pki::{Pair, Pki};
 use crate::state::State;
 use crate::supervisor::Supervisor;
 use crate::switch::{Current, Switch};
 use crate::{addons, containerd, network, status};
 use k8s_openapi::api::core::v1::Node;
 use keelson_apiserver as apiserver;
-use keelson_apiserver::auth::front_proxy::FrontProxy;
 use keelson_apiserver::endpoints::component_registry;
 use keelson_client::{Api, Client, Transport};
 use keelson_kvstore as kvstore;
@@ -30,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 /// RocksDB's block cache, bytes: small, since the API server's watch caches sit above it.
 const STORE_CACHE_BYTES: usize = 8 << 20;
-const CLUSTER_DOMAIN: &str = "cluster.local";
+pub const CLUSTER_DOMAIN: &str = "cluster.local";
 /// The label `host` of requests that reach the API server by a function call.
 const IN_PROCESS: &str = "in-process";
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -55,6 +54,8 @@ pub struct Cluster {
     node_name: String,
     /// Whether the node agent of this start has written its Node as Ready.
     posted: watch::Receiver<bool>,
+    /// Why the API server cannot start, if another attempt would not help.
+    misconfigured: watch::Receiver<Option<String>>,
     ready: Arc<AtomicBool>,
 }
 
@@ -104,7 +105,7 @@ fn client(transport: Arc<dyn Transport>, name: &str) -> Client {
 }
 
 /// Starts everything; returns at once.
-pub async fn start(layout: &Layout, state: &State, keys: &Pki) -> Cluster {
+pub async fn start(layout: &Layout, state: &State, keys: &Pki, api: apiserver::Options) -> Cluster {
     let stop = CancellationToken::new();
     let supervisor = Supervisor::new(stop.clone());
     let current: Arc<Current> = Arc::new(watch::channel(None).0);
@@ -118,7 +119,7 @@ pub async fn start(layout: &Layout, state: &State, keys: &Pki) -> Cluster {
         ("kube-controller-manager", of_controllers.clone()),
         ("kube-scheduler", of_scheduler.clone()),
     ];
-    storage_and_api(&supervisor, &current, layout, state, keys, metrics);
+    let misconfigured = storage_and_api(&supervisor, &current, layout, state, keys, api, metrics);
     controllers(&supervisor, &current, keys, of_controllers);
     let scheduler = client(
         Switch::transport(&current, "system:kube-scheduler", &[]),
@@ -164,20 +165,22 @@ pub async fn start(layout: &Layout, state: &State, keys: &Pki) -> Cluster {
         admin,
         node_name: state.node_name.clone(),
         posted,
+        misconfigured,
         ready,
     }
 }
 
 /// The datastore and, on it, the API server: a store that fails takes the server with it, a server that fails
-/// leaves the store.
+/// leaves the store. Returns what the server finds wrong with its configuration.
 fn storage_and_api(
     supervisor: &Supervisor,
     current: &Arc<Current>,
     layout: &Layout,
     state: &State,
     keys: &Pki,
+    options: apiserver::Options,
     metrics: [(&'static str, Registry); 2],
-) {
+) -> watch::Receiver<Option<String>> {
     let (kv, kv_seen) = watch::channel::<Option<kvstore::Kv>>(None);
     let kv = Arc::new(kv);
     let (pair, ca) = (keys.pair("etcd-server"), keys.etcd_ca());
@@ -202,46 +205,11 @@ fn storage_and_api(
         }
     });
 
-    let (apiserver_pair, kubelet_client) = (keys.pair("apiserver"), keys.pair("apiserver-kubelet-client"));
-    let front_proxy = keys.pair(FRONT_PROXY_CLIENT);
-    let options = apiserver::Options {
-        listen: SocketAddr::from((Ipv4Addr::UNSPECIFIED, state.api_port)),
-        advertise: SocketAddr::new(state.node_ip, state.api_port),
-        tls_cert: apiserver_pair.cert,
-        tls_key: apiserver_pair.key,
-        client_ca: keys.ca(),
-        service_account_keys: vec![keys.service_account_key()],
-        service_account_issuer: format!("https://kubernetes.default.svc.{CLUSTER_DOMAIN}"),
-        service_cidr: state.service_cidr.into(),
-        node_port_range: (30000, 32767),
-        kubelet: apiserver::streaming::Options {
-            identity: Some((kubelet_client.cert, kubelet_client.key)),
-            ca: Some(keys.ca()),
-            serves_resource_metrics: true,
-            ..Default::default()
-        },
-        aggregation: apiserver::aggregation::Options {
-            identity: Some((front_proxy.cert, front_proxy.key)),
-            ..Default::default()
-        },
-        token_file: None,
-        access: apiserver::Access {
-            front_proxy: Some(FrontProxy {
-                ca: keys.front_proxy_ca(),
-                allowed_names: vec![FRONT_PROXY_CLIENT.into()],
-                username_headers: vec!["X-Remote-User".into()],
-                uid_headers: vec!["X-Remote-Uid".into()],
-                group_headers: vec!["X-Remote-Group".into()],
-                extra_prefixes: vec!["X-Remote-Extra-".into()],
-            }),
-            ..Default::default()
-        },
-        limits: Default::default(),
-    };
+    let (refusal, misconfigured) = watch::channel(None);
     let current = current.clone();
     supervisor.keep("apiserver", move |stop| {
         let (options, current, mut kv) = (options.clone(), current.clone(), kv_seen.clone());
-        let metrics = metrics.clone();
+        let (metrics, refusal) = (metrics.clone(), refusal.clone());
         async move {
             let store = tokio::select! {
                 store = kv.wait_for(Option::is_some) => store.context(|| "wait for the datastore")?.clone(),
@@ -253,6 +221,7 @@ fn storage_and_api(
             let storage = Arc::new(apiserver::storage::embedded::embedded(store));
             let server = apiserver::Server::start(options, storage)
                 .await
+                .inspect_err(|e| drop(refusal.send_replace((!e.of_store).then(|| e.to_string()))))
                 .context(|| "start the API server")?;
             for (name, registry) in metrics {
                 server.serve_metrics_of(name, registry);
@@ -272,6 +241,7 @@ fn storage_and_api(
             }
         }
     });
+    misconfigured
 }
 
 fn controllers(supervisor: &Supervisor, current: &Arc<Current>, keys: &Pki, metrics: Registry) {
@@ -486,7 +456,14 @@ impl Cluster {
         let nodes: Api<Node> = Api::all(self.admin.clone());
         let mut last = Failure::new("nothing answered");
         while tokio::time::Instant::now() < deadline {
-            match nodes.get_opt(&self.node_name).await {
+            let mut misconfigured = self.misconfigured.clone();
+            let node = tokio::select! {
+                node = nodes.get_opt(&self.node_name) => node,
+                Ok(why) = misconfigured.wait_for(Option::is_some) => {
+                    return Err(Failure::new(why.clone().unwrap_or_default()));
+                }
+            };
+            match node {
                 Ok(Some(n)) if *self.posted.borrow() && is_ready(&n) && self.components_started() => {
                     self.ready.store(true, Ordering::Relaxed);
                     return Ok(());

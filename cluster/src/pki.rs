@@ -34,6 +34,10 @@ pub struct Pair {
 }
 
 impl Pki {
+    /// Names the files of a cluster, which [`prepare`] writes.
+    pub fn of(layout: &Layout) -> Pki {
+        Pki { dir: layout.pki() }
+    }
     pub fn ca(&self) -> PathBuf {
         self.dir.join("ca.crt")
     }
@@ -140,7 +144,7 @@ pub struct Names<'a> {
 
 /// Makes what is missing and renews the leaves.
 pub fn prepare(layout: &Layout, names: &Names<'_>) -> Result<Pki> {
-    let pki = Pki { dir: layout.pki() };
+    let pki = Pki::of(layout);
     let ca = authority(&pki, "ca", "kubernetes-ca")?;
     let etcd = authority(&pki, "etcd-ca", "etcd-ca")?;
     let loopback: [IpAddr; 2] = [[127, 0, 0, 1].into(), std::net::Ipv6Addr::LOCALHOST.into()];

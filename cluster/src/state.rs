@@ -1,4 +1,4 @@
-//! What a cluster remembers between starts: its ports and address ranges.
+//! What a cluster remembers between starts: its ports, its address ranges, and flags of the API server.
 
 use crate::fail::{Context, Failure, Result};
 use crate::layout::{Layout, write_private};
@@ -25,6 +25,9 @@ pub struct State {
     /// The kubeconfig that this cluster's context was merged into.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubeconfig: Option<std::path::PathBuf>,
+    /// Flags of the API server, as `NAME=VALUE`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub apiserver_args: Vec<String>,
 }
 
 /// Ports that the user named; 0 leaves the choice to us.
@@ -147,6 +150,7 @@ impl State {
             node_name: hostname()?,
             node_ip: node_ip().unwrap_or(nth(&pair.0, 2).into()),
             kubeconfig: None,
+            apiserver_args: Vec::new(),
         })
     }
 
@@ -244,6 +248,7 @@ impl State {
             node_name: "n".into(),
             node_ip: Ipv4Addr::LOCALHOST.into(),
             kubeconfig: None,
+            apiserver_args: Vec::new(),
         }
     }
 }

@@ -4,6 +4,7 @@
 //! line each: `step TEXT`, then `ready` or `failed TEXT`.
 
 use crate::cli::UpArgs;
+use crate::component::embedded_apiserver;
 use crate::fail::{Context, Failure, Result};
 use crate::layout::Layout;
 use crate::state::{State, Wanted};
@@ -71,9 +72,18 @@ fn hold(layout: &Layout) -> Result<File> {
     Ok(file)
 }
 
-fn already_up(layout: &Layout) -> Result<bool> {
+fn already_up(layout: &Layout, args: &UpArgs) -> Result<bool> {
     if holder(layout)?.is_none() {
         return Ok(false);
+    }
+    let in_force = State::load(layout)?
+        .map(|state| state.apiserver_args)
+        .unwrap_or_default();
+    if embedded_apiserver::merge(&in_force, &args.kube_apiserver_arg) != in_force {
+        return Err(Failure::new(format!(
+            "cluster {0:?} is up with other flags of the API server: run `keelson down --name {0}` first",
+            layout.name
+        )));
     }
     match control::ask(layout)? {
         Some(r) if r.ready => println!("cluster {:?} is up already: {} (node Ready)", layout.name, r.server),
@@ -89,7 +99,7 @@ fn already_up(layout: &Layout) -> Result<bool> {
 /// Starts the cluster in a process of its own and follows its progress.
 pub fn background(layout: &Layout, args: &UpArgs, kubeconfig: &Path) -> Result<()> {
     preflight::root()?;
-    if already_up(layout)? {
+    if already_up(layout, args)? {
         return Ok(());
     }
     let began = Instant::now();
@@ -100,6 +110,11 @@ pub fn background(layout: &Layout, args: &UpArgs, kubeconfig: &Path) -> Result<(
         .args(["--api-port", &args.api_port.to_string()])
         .args(["--etcd-port", &args.etcd_port.to_string()])
         .args(["--kubelet-port", &args.kubelet_port.to_string()])
+        .args(
+            args.kube_apiserver_arg
+                .iter()
+                .flat_map(|arg| ["--kube-apiserver-arg", arg]),
+        )
         .arg("--kubeconfig")
         .arg(kubeconfig)
         .current_dir("/")
@@ -203,13 +218,13 @@ impl Reporter {
 }
 
 /// Runs the cluster in this process until it is told to stop.
-pub fn foreground(layout: &Layout, wanted: Wanted, kubeconfig: &Path, report: bool) -> Result<()> {
+pub fn foreground(layout: &Layout, wanted: Wanted, kubeconfig: &Path, args: &UpArgs) -> Result<()> {
     preflight::root()?;
-    if !report && already_up(layout)? {
+    if !args.report && already_up(layout, args)? {
         return Ok(());
     }
-    let mut reporter = Reporter { to_parent: report };
-    let outcome = start_and_run(layout, wanted, kubeconfig, &mut reporter);
+    let mut reporter = Reporter { to_parent: args.report };
+    let outcome = start_and_run(layout, wanted, kubeconfig, args, &mut reporter);
     if let Err(e) = &outcome {
         tracing::error!(error = %e, "the cluster ends");
         reporter.finish("failed", &e.to_string());
@@ -217,7 +232,13 @@ pub fn foreground(layout: &Layout, wanted: Wanted, kubeconfig: &Path, report: bo
     outcome
 }
 
-fn start_and_run(layout: &Layout, wanted: Wanted, kubeconfig: &Path, reporter: &mut Reporter) -> Result<()> {
+fn start_and_run(
+    layout: &Layout,
+    wanted: Wanted,
+    kubeconfig: &Path,
+    args: &UpArgs,
+    reporter: &mut Reporter,
+) -> Result<()> {
     // What can be told without leaving a trace is told first.
     preflight::programs()?;
     preflight::kernel()?;
@@ -230,12 +251,19 @@ fn start_and_run(layout: &Layout, wanted: Wanted, kubeconfig: &Path, reporter: &
     };
     state.check_ports()?;
     state.node_ip = state.new_address().unwrap_or(state.node_ip);
+    state.apiserver_args = embedded_apiserver::merge(&state.apiserver_args, &args.kube_apiserver_arg);
+    let (api, warnings) =
+        embedded_apiserver::options(layout, &state).map_err(|e| embedded_apiserver::explain(e, &state))?;
     layout.create()?;
     let lock = hold(layout)?;
     crate::logs::init(reporter.to_parent.then(|| layout.log_file()).as_deref())?;
     state.kubeconfig = Some(kubeconfig.to_owned());
     state.save(layout)?;
-    let outcome = bring_up(layout, &state, kubeconfig, reporter);
+    if !state.apiserver_args.is_empty() {
+        reporter.step(&format!("flags of the API server: {}", state.apiserver_args.join(" ")));
+    }
+    warnings.iter().for_each(|warning| reporter.step(warning));
+    let outcome = bring_up(layout, &state, api, kubeconfig, reporter);
     if let Err(components::Ended::BeforeReady(e)) = outcome {
         // Nothing half-started stays: a first start is forgotten whole, a later one keeps its data.
         let undone = if fresh {
@@ -247,7 +275,7 @@ fn start_and_run(layout: &Layout, wanted: Wanted, kubeconfig: &Path, reporter: &
             tracing::error!(error = %again, "undo the start");
         }
         drop(lock);
-        return Err(e);
+        return Err(embedded_apiserver::explain(e, &state));
     }
     drop(lock);
     match outcome {
@@ -259,6 +287,7 @@ fn start_and_run(layout: &Layout, wanted: Wanted, kubeconfig: &Path, reporter: &
 fn bring_up(
     layout: &Layout,
     state: &State,
+    api: keelson_apiserver::Options,
     kubeconfig: &Path,
     reporter: &mut Reporter,
 ) -> Result<(), components::Ended> {
@@ -281,7 +310,7 @@ fn bring_up(
         .map_err(before)?;
     let access = status::etcd_access(layout, state);
     runtime.block_on(async {
-        let cluster = components::start(layout, state, &keys).await;
+        let cluster = components::start(layout, state, &keys, api).await;
         let node = async {
             reporter.step("starting the datastore, the API server, controllers, scheduler and node agent");
             let l = layout.clone();

@@ -13,7 +13,7 @@ mod scheduler;
 mod serving;
 mod throttle;
 
-pub use apiserver::ApiserverArgs;
+pub use apiserver::{ApiserverArgs, embedded as embedded_apiserver};
 pub use controller_manager::ControllerManagerArgs;
 pub use scheduler::SchedulerArgs;
 

@@ -39,6 +39,10 @@ pub fn last() -> Vec<Flow> {
         flow("a second cluster runs beside the first", second),
         flow("kill -9 loses nothing and containers go on", crash),
         flow("down leaves nothing and up brings the cluster back", down_and_up),
+        flow(
+            "flags of the API server are checked and remembered",
+            crate::apiserver_args::remembered,
+        ),
         flow("purge forgets the cluster", purge),
     ]
 }

@@ -4,6 +4,7 @@
 //! `cargo test -p keelson --test e2e [FILTER]` runs the flows whose names contain FILTER (and `up` and `down`).
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
+mod apiserver_args;
 mod apply;
 mod autoscaling;
 mod clientgo;

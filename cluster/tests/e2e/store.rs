@@ -32,7 +32,7 @@ fn etcdctl(c: &Cluster, args: &[&str]) -> Printed {
     run_tool(&tool("ETCDCTL", "etcdctl"), &all)
 }
 
-fn ok(c: &Cluster, args: &[&str]) -> String {
+pub fn ok(c: &Cluster, args: &[&str]) -> String {
     let p = etcdctl(c, args);
     assert!(p.ok, "etcdctl {}: {}{}", args.join(" "), p.out, p.err);
     p.out

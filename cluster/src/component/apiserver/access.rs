@@ -40,13 +40,15 @@ pub struct AccessArgs {
     /// File with a line `token,user,uid,"group1,group2"` for each token
     #[arg(long)]
     pub token_auth_file: Option<PathBuf>,
-    /// Whether requests without credentials are those of system:anonymous
-    #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
-    anonymous_auth: bool,
+    /// Whether requests without credentials are those of system:anonymous (default: true)
+    #[arg(long, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+    anonymous_auth: Option<bool>,
+    #[command(flatten)]
+    identity: super::identity::IdentityArgs,
     /// Take Secrets of the type bootstrap.kubernetes.io/token in kube-system as credentials
     #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     enable_bootstrap_token_auth: bool,
-    /// Modes of authorization, asked in this order until one allows: Node, RBAC, AlwaysAllow, AlwaysDeny
+    /// Modes of authorization, asked in this order until one decides: Node, RBAC, Webhook, AlwaysAllow, AlwaysDeny
     #[arg(long, value_delimiter = ',', default_value = "Node,RBAC")]
     authorization_mode: Vec<String>,
     /// CA of the certificates of proxies that name users in headers
@@ -70,7 +72,7 @@ pub struct AccessArgs {
     /// Issuer of ServiceAccount tokens; may be repeated: the first signs, the tokens of all are good
     #[arg(long, required = true)]
     pub service_account_issuer: Vec<String>,
-    /// What tokens are for that do not say (default: the issuer)
+    /// What tokens are for that do not say (default: the issuers)
     #[arg(long, value_delimiter = ',')]
     api_audiences: Vec<String>,
     /// Whether the token that pods have by default lives for a year, with a warning after the hour
@@ -98,7 +100,8 @@ fn modes(names: &[String]) -> Result<Vec<Mode>> {
             "RBAC" => Mode::Rbac,
             "AlwaysAllow" => Mode::AlwaysAllow,
             "AlwaysDeny" => Mode::AlwaysDeny,
-            "ABAC" | "Webhook" => {
+            "Webhook" => Mode::Webhook,
+            "ABAC" => {
                 return Err(Failure::new(format!(
                     "--authorization-mode {name}: this mode is not built"
                 )));
@@ -122,7 +125,7 @@ fn modes(names: &[String]) -> Result<Vec<Mode>> {
 impl AccessArgs {
     pub fn access(&self) -> Result<Access> {
         let authorization = modes(&self.authorization_mode)?;
-        let mut anonymous = self.anonymous_auth;
+        let mut anonymous = self.anonymous_auth.unwrap_or(true);
         if anonymous && authorization.contains(&Mode::AlwaysAllow) {
             tracing::warn!("--anonymous-auth is not allowed with the mode AlwaysAllow, and is off");
             anonymous = false;
@@ -130,6 +133,7 @@ impl AccessArgs {
         Ok(Access {
             authorization,
             anonymous,
+            identity: self.identity.options(self.anonymous_auth.is_some()),
             bootstrap_tokens: self.enable_bootstrap_token_auth,
             front_proxy: self.front_proxy(),
             former_issuers: self.service_account_issuer.iter().skip(1).cloned().collect(),

@@ -2,6 +2,8 @@
 
 mod access;
 mod certificate;
+pub mod embedded;
+mod identity;
 mod others;
 mod store;
 
@@ -9,7 +11,7 @@ use super::flags;
 use crate::fail::{Context, Failure, Result};
 use clap::{ArgAction, Args};
 use ipnet::IpNet;
-use keelson_apiserver::storage::{Storage, etcd};
+use keelson_apiserver::storage::{Storage, encryption, etcd};
 use keelson_apiserver::{Limits, Options, Server, aggregation, streaming};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -43,6 +45,12 @@ pub struct ApiserverArgs {
     /// Time between two compactions of the etcd; 0 leaves them to others
     #[arg(long, default_value = "5m", value_parser = flags::duration)]
     etcd_compaction_interval: Duration,
+    /// EncryptionConfiguration: which resources are encrypted in the etcd, and with which keys
+    #[arg(long)]
+    encryption_provider_config: Option<PathBuf>,
+    /// Whether changes of that file apply without a restart
+    #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set, requires_if("true", "encryption_provider_config"))]
+    encryption_provider_config_automatic_reload: bool,
     /// Address to listen on
     #[arg(long, default_value = "0.0.0.0")]
     bind_address: IpAddr,
@@ -183,6 +191,10 @@ impl ApiserverArgs {
                 identity: self.proxy_client_cert_file.zip(self.proxy_client_key_file),
                 to_endpoints: self.enable_aggregator_routing,
                 rejects_redirects: self.aggregator_reject_forwarding_redirect,
+            },
+            encryption: encryption::Options {
+                config: self.encryption_provider_config,
+                reloads: self.encryption_provider_config_automatic_reload,
             },
             token_file: self.access.token_auth_file,
             access,

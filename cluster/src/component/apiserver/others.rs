@@ -4,9 +4,8 @@ use crate::component::others::Verdict::{Idle, Missing, Only};
 use crate::component::others::{Flags, Row};
 
 const AUDIT: &str = "there is no audit log";
-const WEBHOOKS: &str = "authentication and authorization by webhooks are not built";
 
-const FLAGS: [Row; 54] = [
+const FLAGS: &[Row] = &[
     (
         "admission-control",
         false,
@@ -30,19 +29,11 @@ const FLAGS: [Row; 54] = [
     ("audit-log-path", false, Missing(AUDIT)),
     ("audit-policy-file", false, Missing(AUDIT)),
     ("audit-webhook-config-file", false, Missing(AUDIT)),
-    ("authentication-config", false, Missing("JWT issuers are not built")),
-    ("authentication-token-webhook-config-file", false, Missing(WEBHOOKS)),
-    (
-        "authorization-config",
-        false,
-        Missing("use --authorization-mode; webhooks are not built"),
-    ),
     (
         "authorization-policy-file",
         false,
         Missing("the mode ABAC is not built"),
     ),
-    ("authorization-webhook-config-file", false, Missing(WEBHOOKS)),
     (
         "contention-profiling",
         true,
@@ -77,16 +68,6 @@ const FLAGS: [Row; 54] = [
             &["false"],
             "it is not built: requests are limited by --max-requests-inflight and --max-mutating-requests-inflight",
         ),
-    ),
-    (
-        "encryption-provider-config",
-        false,
-        Missing("encryption at rest is not built"),
-    ),
-    (
-        "encryption-provider-config-automatic-reload",
-        true,
-        Idle("there is no encryption at rest"),
     ),
     (
         "endpoint-reconciler-type",
@@ -124,11 +105,6 @@ const FLAGS: [Row; 54] = [
         false,
         Only(&["1800"], "watches without a timeout last 1800 seconds to twice that"),
     ),
-    ("oidc-ca-file", false, Missing("OpenID Connect is not built")),
-    ("oidc-client-id", false, Missing("OpenID Connect is not built")),
-    ("oidc-groups-claim", false, Missing("OpenID Connect is not built")),
-    ("oidc-issuer-url", false, Missing("OpenID Connect is not built")),
-    ("oidc-username-claim", false, Missing("OpenID Connect is not built")),
     (
         "peer-ca-file",
         false,
@@ -182,5 +158,5 @@ const FLAGS: [Row; 54] = [
 pub struct Table;
 
 impl Flags for Table {
-    const ROWS: &[Row] = &FLAGS;
+    const ROWS: &[Row] = FLAGS;
 }

@@ -75,7 +75,7 @@ fn modes_and_plugins() {
     let a = access("--disable-admission-plugins=ServiceAccount,ResourceQuota").unwrap();
     assert!(a.disabled_plugins.contains(&"ServiceAccount".to_owned()));
     for (flag, why) in [
-        ("--authorization-mode=RBAC,Webhook", "this mode is not built"),
+        ("--authorization-mode=RBAC,ABAC", "this mode is not built"),
         ("--authorization-mode=rbac", "\"rbac\" is not a valid mode"),
         ("--authorization-mode=RBAC,RBAC", "has mode specified more than once"),
         ("--enable-admission-plugins=EventRateLimit", "this plugin is not built"),
