@@ -1,6 +1,6 @@
 use super::accounts::Account;
-use super::throttle::Throttled;
 use super::*;
+use crate::component::throttle::Throttled;
 use clap::Parser;
 use http::{Request, Response};
 use keelson_client::transport::{BoxError, full};
