@@ -34,6 +34,7 @@ mod metrics;
 mod node;
 mod objects;
 mod options;
+mod plugins;
 mod pod;
 mod pod_worker;
 mod pods;

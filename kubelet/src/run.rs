@@ -9,6 +9,7 @@ use crate::metrics::Metrics;
 use crate::node::{self, machine::Machine};
 use crate::objects::Objects;
 use crate::pod::memory::MemoryPolicy;
+use crate::plugins;
 use crate::pods::{self, Pods};
 use crate::probes::results::ProbeResults;
 use crate::server;
@@ -87,6 +88,8 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
     tasks.spawn(stop.clone().run_until_cancelled_owned(shutdown::run(agent.clone())));
     tasks.spawn(keep_logs(agent.clone(), pods.clone()));
     tasks.spawn(collect_images(agent.clone()));
+    let handlers: Vec<Arc<dyn plugins::Handler>> = vec![];
+    tasks.spawn(plugins::run(agent.options.root_dir.clone(), handlers, stop));
     tasks.spawn(listener.run(agent, pods));
     tasks.close();
     Ok(Handle {

@@ -1,0 +1,18 @@
+//! The gRPC protocols between the kubelet and its plugins, generated from the `.proto` files of this crate.
+//!
+//! The crate has no logic. The files declare only the calls and fields that the kubelet uses, and maps are `BTreeMap`s.
+//!
+//! Invariants: names and field numbers are upstream's; changing one breaks foreign plugins.
+//! Entry points: one module per protobuf package.
+
+/// The node service of the Container Storage Interface, `csi.v1`.
+#[allow(clippy::all, missing_docs)]
+pub mod csi {
+    tonic::include_proto!("csi.v1");
+}
+
+/// The service that a plugin offers on its socket in `plugins_registry`.
+#[allow(clippy::all, missing_docs)]
+pub mod registration {
+    tonic::include_proto!("pluginregistration");
+}
