@@ -15,6 +15,7 @@ use crate::pods::Pods;
 use crate::probes::results::ProbeResults;
 use crate::stats::Stats;
 use crate::userns::UserNamespaces;
+use crate::volumes::Volumes;
 use crate::volumes::token::Tokens;
 use k8s_openapi::api::core::v1::{ObjectReference, Pod, Service};
 use keelson_client::informer::InformerHandle;
@@ -34,6 +35,7 @@ pub struct Agent {
     pub admission: Admission,
     pub cgroups: Cgroups,
     pub tokens: Tokens,
+    pub volumes: Volumes,
     pub images: Images,
     pub user_namespaces: UserNamespaces,
     pub machine: Machine,

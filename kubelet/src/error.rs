@@ -8,7 +8,7 @@ pub enum Error {
     Config(String),
     #[error("{what}: {source}")]
     Io { what: String, source: std::io::Error },
-    /// The container runtime's answer.
+    /// The gRPC status from the container runtime or a plugin.
     #[error("rpc error: code = {:?} desc = {}", .0.code(), .0.message())]
     Cri(Box<tonic::Status>),
     #[error(transparent)]

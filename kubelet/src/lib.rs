@@ -11,6 +11,7 @@
 //!   new agent needs. On disk are the volumes, the ids of user namespaces beside them, and who may use which image.
 //! - A pod's API object is deleted only after its containers are gone and its final status was written, and only
 //!   with its uid as precondition.
+//! - No data is removed through a mount or a link. A volume is recorded on disk before anything may mount it.
 //! - One worker task owns one pod uid: no two act on the same pod.
 //!
 //! Entry points: [`Options`], [`Kubelet::start`], [`Handle`].
@@ -55,6 +56,8 @@ pub use error::{Error, Result};
 pub use eviction::settings::{Amount, Eviction, EvictionMaps, Signal, Threshold};
 pub use options::{ImageGc, Options, Reserved, SwapBehavior, resolv_conf_for_pods};
 pub use shutdown::settings::Shutdown;
+pub use volumes::mounts::{below as mounts_below, share_mount, unmount_below};
+pub use volumes::tree::remove_tree;
 
 use futures::future::BoxFuture;
 use keelson_client::Client;

@@ -189,7 +189,7 @@ impl Pods {
             }
         }
         for uid in on_disk.iter().filter(|u| !known.contains(*u)) {
-            if let Err(e) = volumes::teardown(&agent.options.root_dir, uid) {
+            if let Err(e) = volumes::teardown(agent, uid).await {
                 tracing::warn!(uid, error = %e, "remove an orphaned pod's volumes");
             }
         }

@@ -18,6 +18,7 @@ use crate::stats::Stats;
 use crate::userns::UserNamespaces;
 use crate::volumes::token::Tokens;
 use crate::{Error, Handle, Options, Result, eviction, shutdown};
+use crate::volumes::{CsiRegistration, Volumes};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use keelson_client::{Api, Client, EventRecorder, Informer, ListParams};
 use std::os::unix::fs::PermissionsExt;
@@ -69,6 +70,7 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
         admission: Admission::new(&options, &machine, cgroups.clone(), wake.clone()),
         cgroups,
         tokens: Tokens::new(client.clone()),
+        volumes: Volumes::load(&options.root_dir, wake.clone()),
         images: Images::new(&options.root_dir),
         user_namespaces: UserNamespaces::default(),
         machine,
@@ -88,7 +90,7 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
     tasks.spawn(stop.clone().run_until_cancelled_owned(shutdown::run(agent.clone())));
     tasks.spawn(keep_logs(agent.clone(), pods.clone()));
     tasks.spawn(collect_images(agent.clone()));
-    let handlers: Vec<Arc<dyn plugins::Handler>> = vec![];
+    let handlers: Vec<Arc<dyn plugins::Handler>> = vec![Arc::new(CsiRegistration(agent.clone()))];
     tasks.spawn(plugins::run(agent.options.root_dir.clone(), handlers, stop));
     tasks.spawn(listener.run(agent, pods));
     tasks.close();
@@ -103,6 +105,10 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
 fn private_dir(dir: &Path) -> Result<()> {
     let what = || format!("make {}", dir.display());
     let pods = dir.join("pods");
+    // The manifests of drivers expect these to exist.
+    for name in ["plugins", "plugins_registry"] {
+        std::fs::create_dir_all(dir.join(name)).map_err(Error::io(what()))?;
+    }
     std::fs::create_dir_all(&pods).map_err(Error::io(what()))?;
     std::fs::set_permissions(&pods, std::fs::Permissions::from_mode(0o750)).map_err(Error::io(what()))
 }

@@ -4,7 +4,7 @@ mod file;
 use crate::agent::Agent;
 use crate::pod::fields::{self, Facts};
 use crate::pod::{PodExt, expand, services};
-use crate::volumes::{Ready, mounts};
+use crate::volumes::{Ready, inside};
 use k8s_openapi::api::core::v1::{Container, EnvVarSource, FileKeySelector, Pod, Service};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -147,7 +147,7 @@ fn from_file(r: &FileKeySelector, ready: &Ready) -> Result<Option<String>, Strin
             r.volume_name
         ));
     };
-    let found = match mounts::read_inside(volume, &r.path) {
+    let found = match inside::read_inside(volume, &r.path) {
         // What the file says may be secret: neither it nor its faults are told in an event.
         Ok(Some(text)) => file::value(&text, &r.key).map_err(|why| {
             tracing::info!(volume = r.volume_name, file = r.path, why, "read variables from a file");

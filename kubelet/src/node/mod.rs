@@ -134,7 +134,11 @@ async fn register_until_done(agent: &Agent, version: &str) -> Node {
     let pauses = Pauses::new();
     let mut told = None;
     loop {
-        match register(agent, version).await {
+        let registered = async {
+            let node = register(agent, version).await?;
+            crate::volumes::node_registered(agent, &node).await.map(|()| node)
+        };
+        match registered.await {
             Ok(node) => {
                 tracing::info!(node = agent.options.node_name, "registered the node");
                 return node;

@@ -48,6 +48,8 @@ impl Making<'_> {
         let logs = log_dir.join(&c.name);
         std::fs::create_dir_all(&logs).map_err(|e| format!("make {}: {e}", logs.display()))?;
         let mut context = security::container(pod, c, image.uid, &image.user, root, users);
+        context.supplemental_groups.extend(&self.ready.groups);
+        let devices = self.block_devices()?;
         if let (Some(id), Some(namespaces)) = (self.target, &mut context.namespace_options) {
             namespaces.pid = pb::NamespaceMode::Target as i32;
             namespaces.target_id = id;
@@ -68,7 +70,7 @@ impl Making<'_> {
             working_dir: c.working_dir.clone().unwrap_or_default(),
             envs: pairs(&env),
             mounts,
-            devices: Vec::new(),
+            devices,
             labels: container_labels(pod, c),
             annotations: annotations(pod, c, self.attempt),
             log_path: format!("{}/{}.log", c.name, self.attempt),

@@ -43,6 +43,31 @@ impl Making<'_> {
         }
         Ok(out)
     }
+
+    /// The container's `volumeDevices`.
+    pub(super) fn block_devices(&self) -> Result<Vec<pb::Device>, String> {
+        let c = self.container;
+        let each = c.volume_devices.iter().flatten().map(|d| {
+            let missing = || format!("cannot find volume {:?} to pass into container {:?}", d.name, c.name);
+            Ok(pb::Device {
+                container_path: d.device_path.clone(),
+                host_path: self
+                    .ready
+                    .devices
+                    .get(&d.name)
+                    .ok_or_else(missing)?
+                    .display()
+                    .to_string(),
+                permissions: if self.ready.read_only.contains(&d.name) {
+                    "r"
+                } else {
+                    "mrw"
+                }
+                .to_owned(),
+            })
+        });
+        each.collect()
+    }
 }
 
 pub fn termination_path(c: &Container) -> String {
@@ -73,7 +98,7 @@ fn volume(
     Ok(pb::Mount {
         container_path: container_path(m),
         host_path: host_path.to_string_lossy().into_owned(),
-        readonly: m.read_only == Some(true) || read_only_kind(pod, &m.name),
+        readonly: m.read_only == Some(true) || ready.read_only.contains(&m.name),
         propagation: match m.mount_propagation.as_deref() {
             Some("HostToContainer") => pb::MountPropagation::PropagationHostToContainer as i32,
             Some("Bidirectional") => pb::MountPropagation::PropagationBidirectional as i32,
@@ -135,14 +160,6 @@ fn recursive(m: &VolumeMount, possible: bool) -> Result<bool> {
         "Enabled" => refuse("not supported by the runtime"),
         _ => Err(Error::Config(format!("unknown recursive read-only mode {mode:?}"))),
     }
-}
-
-/// Volumes whose content is the API's are never written by containers.
-fn read_only_kind(pod: &Pod, volume: &str) -> bool {
-    let found = pod.spec().volumes.iter().flatten().find(|v| v.name == volume);
-    found.is_some_and(|v| {
-        v.config_map.is_some() || v.secret.is_some() || v.downward_api.is_some() || v.projected.is_some()
-    })
 }
 
 fn mount(container_path: &str, host_path: &std::path::Path) -> pb::Mount {

@@ -82,7 +82,7 @@ impl Worker {
             Err(retry) => return Next::Wait(earlier(Some(retry), deadline)),
         };
         let renew = ready.renew_at.map(instant_of);
-        if nothing_to_start {
+        if nothing_to_start || ready.pending {
             self.collect_dead(&view).await;
             return Next::Wait(earlier(held, earlier(deadline, renew)));
         }

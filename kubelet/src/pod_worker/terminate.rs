@@ -91,9 +91,7 @@ impl Worker {
                 }
             }
             self.flush_status(desired).await;
-            let (root, uid) = (self.agent.options.root_dir.clone(), pod.uid().to_owned());
-            let torn = tokio::task::spawn_blocking(move || volumes::teardown(&root, &uid)).await;
-            if let Ok(Err(e)) = torn {
+            if let Err(e) = volumes::teardown(&self.agent, pod.uid()).await {
                 tracing::warn!(pod = pod.full_name(), error = %e, "remove the pod's volumes");
                 return Next::Wait(Some(Instant::now() + RETRY));
             }

@@ -1,6 +1,8 @@
 //! Flows through the whole agent: an API server on one side, a container runtime on the other.
 #![allow(clippy::unwrap_used)]
 mod admission;
+mod claims;
+mod csi;
 mod endings;
 mod eviction;
 mod images;

@@ -2,11 +2,18 @@
 //!
 //! Layout (upstream's): `<root>/pods/<uid>/volumes/kubernetes.io~<kind>/<name>`, subPaths under
 //! `<root>/pods/<uid>/volume-subpaths`. Everything here may be called again at any time: what stands is kept.
+//! Volumes whose files the kubelet writes itself are set up here, and all others in [`external`].
 pub mod atomic;
+mod external;
 mod host_path;
+pub mod inside;
 pub mod mounts;
 pub mod payload;
 pub mod token;
+pub mod tree;
+
+pub use external::csi::Registration as CsiRegistration;
+pub use external::{Volumes, figures, node_registered};
 
 use crate::agent::Agent;
 use crate::pod::PodExt;
@@ -15,15 +22,24 @@ use crate::pod::resources;
 use crate::{Error, Result};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, EmptyDirVolumeSource, Pod, Volume};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// Where each volume is, and when to come again.
 #[derive(Clone, Debug, Default)]
 pub struct Ready {
     pub paths: BTreeMap<String, PathBuf>,
+    /// Block volumes.
+    pub devices: BTreeMap<String, PathBuf>,
+    /// Volumes that no container may write to.
+    pub read_only: BTreeSet<String>,
+    /// Supplemental groups that PersistentVolumes ask for.
+    pub groups: BTreeSet<i64>,
+    /// Some volume is still being mounted. The pod is woken when it is.
+    pub pending: bool,
     pub renew_at: Option<Timestamp>,
 }
 
@@ -42,24 +58,23 @@ fn volume_dir(root: &Path, uid: &str, kind: &str, name: &str) -> PathBuf {
 }
 
 /// Makes or refreshes all volumes of the pod but those of images, which the runtime mounts itself.
-pub async fn setup(agent: &Agent, pod: &Pod, facts: &Facts) -> Result<Ready, Failed> {
-    let mut ready = Ready::default();
+/// One volume that fails does not hold up the others.
+pub async fn setup(agent: &Arc<Agent>, pod: &Arc<Pod>, facts: &Facts) -> Result<Ready, Failed> {
+    let (mut ready, mut failed) = (Ready::default(), None);
     for volume in pod.spec().volumes.iter().flatten().filter(|v| v.image.is_none()) {
-        let path = one(agent, pod, volume, facts, &mut ready.renew_at)
-            .await
-            .map_err(|e| (volume.name.clone(), e))?;
-        ready.paths.insert(volume.name.clone(), path);
+        if external::handles(volume) {
+            external::request(agent, pod, volume, &mut ready);
+            continue;
+        }
+        match one(agent, pod, volume, facts, &mut ready).await {
+            Ok(path) => ready.paths.extend([(volume.name.clone(), path)]),
+            Err(e) => failed = failed.or(Some((volume.name.clone(), e))),
+        }
     }
-    Ok(ready)
+    failed.map_or(Ok(ready), Err)
 }
 
-async fn one(
-    agent: &Agent,
-    pod: &Pod,
-    volume: &Volume,
-    facts: &Facts,
-    renew_at: &mut Option<Timestamp>,
-) -> Result<PathBuf> {
+async fn one(agent: &Agent, pod: &Pod, volume: &Volume, facts: &Facts, ready: &mut Ready) -> Result<PathBuf> {
     let root = &agent.options.root_dir;
     let group = fs_group(pod);
     if let Some(source) = &volume.host_path {
@@ -72,6 +87,7 @@ async fn one(
         return Ok(dir);
     }
     if let Some(got) = payload::gather(agent, pod, volume, facts).await? {
+        ready.read_only.insert(volume.name.clone());
         let (kind, in_memory) = if volume.config_map.is_some() {
             ("configmap", false)
         } else if volume.secret.is_some() {
@@ -87,7 +103,7 @@ async fn one(
             mounts::tmpfs(&dir, None, 0o1777)?;
         }
         if let Some(at) = got.renew_at {
-            *renew_at = Some(renew_at.map_or(at, |t| t.min(at)));
+            ready.renew_at = Some(ready.renew_at.map_or(at, |t| t.min(at)));
         }
         // Ends on another thread: a tmpfs is fast, a configMap's disk may not be.
         let target = dir.clone();
@@ -99,6 +115,19 @@ async fn one(
         "volume {:?} is of a type that this node does not support",
         volume.name
     )))
+}
+
+/// Runs `work` on `path` on a thread that may block. `verb` begins the error message.
+async fn blocking<T: Send + 'static>(
+    verb: &'static str,
+    path: PathBuf,
+    work: impl FnOnce(&Path) -> std::io::Result<T> + Send + 'static,
+) -> Result<T> {
+    let what = format!("{verb} {}", path.display());
+    // Boxed, so that the runtime's task code is compiled once per result type.
+    let work: Box<dyn FnOnce() -> std::io::Result<T> + Send> = Box::new(move || work(&path));
+    let done = tokio::task::spawn_blocking(work).await;
+    done.unwrap_or_else(|e| Err(e.into())).map_err(Error::io(what))
 }
 
 fn fs_group(pod: &Pod) -> Option<u32> {
@@ -154,7 +183,7 @@ pub fn subpath(
         .join(volume)
         .join(&c.name)
         .join(index.to_string());
-    mounts::bind_subpath(base, sub, &target)?;
+    inside::bind_subpath(base, sub, &target)?;
     Ok(target)
 }
 
@@ -167,24 +196,20 @@ pub fn forget_subpaths(root: &Path, uid: &str, container: &str) {
     }
 }
 
-/// Unmounts and removes everything of the pod. A hostPath is never below the pod's directory; still, what stays
-/// mounted is not entered.
-pub fn teardown(root: &Path, uid: &str) -> Result<()> {
+/// Unmounts the pod's volumes and removes its directory. It never removes data through a mount.
+pub async fn teardown(agent: &Arc<Agent>, uid: &str) -> Result<()> {
     if uid.is_empty() || uid.contains('/') || uid.starts_with('.') {
         return Err(Error::Config(format!("{uid:?} is no pod uid")));
     }
-    let dir = pod_dir(root, uid);
-    if !dir.exists() {
-        return Ok(());
-    }
-    mounts::unmount_below(&dir);
-    if let Some(still) = mounts::below(&dir).first() {
-        return Err(Error::Config(format!("{} is still mounted", still.display())));
-    }
-    match fs::remove_dir_all(&dir) {
-        Err(e) if e.kind() != std::io::ErrorKind::NotFound => Err(Error::io(format!("remove {}", dir.display()))(e)),
-        _ => Ok(()),
-    }
+    let dir = pod_dir(&agent.options.root_dir, uid);
+    let clear = |dir: &Path| {
+        mounts::unmount_below(dir);
+        tree::remove_tree(dir)
+    };
+    // A subPath would keep a volume's filesystem in use after its driver has unstaged it.
+    blocking("remove", dir.join("volume-subpaths"), clear).await?;
+    external::release(agent, uid).await?;
+    blocking("remove", dir, clear).await
 }
 
 /// Uids of pods that have a directory here.

@@ -1,24 +1,53 @@
-//! Mounts below a pod's directory: tmpfs volumes and subPath binds.
+//! Mounts below the kubelet's root: the mount table, propagation, tmpfs and unmounting.
 use crate::{Error, Result};
-use rustix::fs::{Mode, OFlags, ResolveFlags};
-use rustix::mount::{MountFlags, UnmountFlags};
+use rustix::fs::{AtFlags, StatxAttributes, StatxFlags};
+use rustix::mount::{MountFlags, MountPropagationFlags, UnmountFlags};
 use std::fs;
-use std::io::Read;
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
-/// Of a file that is read whole.
-const TEXT_BYTES_MAX: u64 = 1 << 20;
-
-fn io(what: String) -> impl FnOnce(rustix::io::Errno) -> Error {
+/// Adds what was being done to the error of a system call.
+pub(super) fn io(what: String) -> impl FnOnce(rustix::io::Errno) -> Error {
     move |e| Error::Io { what, source: e.into() }
+}
+
+fn table() -> String {
+    String::from_utf8_lossy(&fs::read("/proc/self/mountinfo").unwrap_or_default()).into_owned()
+}
+
+/// Puts `dir` on a shared mount unless it is on one, so that the mounts of CSI drivers reach the node and its pods.
+pub fn share_mount(dir: &Path) -> Result<()> {
+    let what = || format!("make {} a shared mount", dir.display());
+    let dir = fs::create_dir_all(dir)
+        .and_then(|()| dir.canonicalize())
+        .map_err(Error::io(what()))?;
+    let table = table();
+    let mounts = table
+        .lines()
+        .filter_map(|line| Some((unescape(line.split(' ').nth(4)?), line)));
+    let holder = mounts
+        .filter(|(point, _)| dir.starts_with(point))
+        .max_by_key(|(point, _)| point.len());
+    if holder.is_some_and(|(_, line)| line.contains(" shared:")) {
+        return Ok(());
+    }
+    if !is_mounted(&dir) {
+        // A new mount would hide those of running pods, which could then never be removed.
+        if !below(&dir).is_empty() {
+            tracing::warn!(dir = %dir.display(), "not a shared mount: CSI drivers work after a restart without pods");
+            return Ok(());
+        }
+        rustix::mount::mount_bind(&dir, &dir).map_err(io(what()))?;
+    }
+    rustix::mount::mount_change(&dir, MountPropagationFlags::SHARED).map_err(io(what()))
 }
 
 /// Mount points at or below `dir`, deepest first.
 pub fn below(dir: &Path) -> Vec<PathBuf> {
-    let text = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    let mut found: Vec<PathBuf> = text
+    // The table has no symbolic links in its paths.
+    let Ok(dir) = &dir.canonicalize() else {
+        return Vec::new();
+    };
+    let mut found: Vec<PathBuf> = table()
         .lines()
         .filter_map(|l| l.split(' ').nth(4))
         .map(|m| PathBuf::from(unescape(m)))
@@ -51,8 +80,34 @@ fn unescape(text: &str) -> String {
     out
 }
 
-pub fn is_mounted(dir: &Path) -> bool {
-    below(dir).iter().any(|m| m == dir)
+/// Whether `path` is a mount point.
+pub fn is_mounted(path: &Path) -> bool {
+    let root = StatxAttributes::MOUNT_ROOT;
+    match rustix::fs::statx(rustix::fs::CWD, path, AtFlags::STATX_DONT_SYNC, StatxFlags::empty()) {
+        Ok(stat) if stat.stx_attributes_mask.contains(root) => stat.stx_attributes.contains(root),
+        // Linux before 5.8.
+        _ => path.canonicalize().is_ok_and(|path| below(&path).contains(&path)),
+    }
+}
+
+/// Unmounts `path` and removes the mount point. Fails while the mount is busy.
+pub fn unmount_and_remove(path: &Path) -> std::io::Result<()> {
+    loop {
+        match rustix::mount::unmount(path, UnmountFlags::NOFOLLOW) {
+            Ok(()) => {}
+            Err(rustix::io::Errno::INVAL | rustix::io::Errno::NOENT) => return remove_mount_point(path),
+            Err(e) => return Err(e.into()),
+        }
+    }
+}
+
+/// Removes an empty directory, or the file on which a device was mounted. Fails if it is still a mount point.
+pub fn remove_mount_point(path: &Path) -> std::io::Result<()> {
+    match fs::remove_dir(path) {
+        Err(e) if e.kind() == std::io::ErrorKind::NotADirectory => fs::remove_file(path),
+        Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(()),
+        other => other,
+    }
 }
 
 /// `size` in bytes; `None` is the kernel's own bound, half of memory.
@@ -77,158 +132,23 @@ pub fn tmpfs(dir: &Path, size: Option<i64>, mode: u32) -> Result<()> {
 
 /// Unmounts everything at or below `dir`. What is busy goes when its last user does.
 pub fn unmount_below(dir: &Path) {
-    for mount in below(dir) {
+    let mounts = below(dir);
+    // Without this, an unmount inside a bound directory of the host would propagate to the original.
+    for mount in &mounts {
+        if let Err(e) = rustix::mount::mount_change(mount, MountPropagationFlags::PRIVATE) {
+            tracing::warn!(mount = %mount.display(), error = %e, "make a mount private");
+        }
+    }
+    for mount in mounts {
         if let Err(e) = rustix::mount::unmount(&mount, UnmountFlags::DETACH | UnmountFlags::NOFOLLOW) {
             tracing::warn!(mount = %mount.display(), error = %e, "unmount");
         }
     }
 }
 
-/// Opens `sub` inside `volume`, making missing directories, and never leaving the volume by a symbolic link.
-fn open_inside(volume: &Path, sub: &str) -> Result<OwnedFd> {
-    let what = || format!("subPath {sub:?} of {}", volume.display());
-    let root = rustix::fs::open(
-        volume,
-        OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC,
-        Mode::empty(),
-    )
-    .map_err(io(what()))?;
-    let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_MAGICLINKS;
-    let flags = OFlags::PATH | OFlags::CLOEXEC;
-    match rustix::fs::openat2(&root, sub, flags, Mode::empty(), resolve) {
-        Ok(fd) => return Ok(fd),
-        Err(rustix::io::Errno::NOENT) => {}
-        Err(e) => return Err(io(what())(e)),
-    }
-    let mode = fs::metadata(volume).map_or(0o755, |m| m.permissions().mode() & 0o7777);
-    let mut at = root;
-    for part in Path::new(sub).components() {
-        let Component::Normal(name) = part else {
-            if matches!(part, Component::CurDir) {
-                continue;
-            }
-            return Err(Error::Config(format!(
-                "{}: must be relative and may not contain \"..\"",
-                what()
-            )));
-        };
-        at = match rustix::fs::openat2(&at, name, flags, Mode::empty(), resolve) {
-            Ok(fd) => fd,
-            Err(rustix::io::Errno::NOENT) => {
-                match rustix::fs::mkdirat(&at, name, Mode::from_raw_mode(0o750)) {
-                    Ok(()) | Err(rustix::io::Errno::EXIST) => {}
-                    Err(e) => return Err(io(what())(e)),
-                }
-                let fd = rustix::fs::openat2(&at, name, flags, Mode::empty(), resolve).map_err(io(what()))?;
-                // The umask does not apply: the directory is the volume's.
-                fs::set_permissions(proc_path(&fd), fs::Permissions::from_mode(mode)).map_err(Error::io(what()))?;
-                fd
-            }
-            Err(e) => return Err(io(what())(e)),
-        };
-    }
-    Ok(at)
-}
-
-/// The text of a file in a volume that containers write to: never outside it, never something that has no end. `None`
-/// when there is no such file.
-pub fn read_inside(volume: &Path, sub: &str) -> Result<Option<String>> {
-    let what = || format!("read {sub:?} of {}", volume.display());
-    let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_MAGICLINKS;
-    let root = rustix::fs::open(
-        volume,
-        OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC,
-        Mode::empty(),
-    );
-    let root = root.map_err(io(what()))?;
-    let file = match rustix::fs::openat2(&root, sub, flags, Mode::empty(), resolve) {
-        Ok(fd) => fs::File::from(fd),
-        Err(rustix::io::Errno::NOENT) => return Ok(None),
-        Err(e) => return Err(io(what())(e)),
-    };
-    if !file.metadata().map_err(Error::io(what()))?.is_file() {
-        return Err(Error::Config(format!("{}: it is no regular file", what())));
-    }
-    let mut text = String::new();
-    let read = file.take(TEXT_BYTES_MAX + 1).read_to_string(&mut text);
-    if read.map_err(Error::io(what()))? as u64 > TEXT_BYTES_MAX {
-        return Err(Error::Config(format!(
-            "{}: it is larger than {TEXT_BYTES_MAX} bytes",
-            what()
-        )));
-    }
-    Ok(Some(text))
-}
-
-fn proc_path(fd: &OwnedFd) -> PathBuf {
-    PathBuf::from(format!("/proc/self/fd/{}", fd.as_fd().as_raw_fd()))
-}
-
-/// Binds `sub` of `volume` at `target`, so that the runtime mounts a path that a container cannot swap.
-pub fn bind_subpath(volume: &Path, sub: &str, target: &Path) -> Result<()> {
-    if is_mounted(target) {
-        return Ok(());
-    }
-    let fd = open_inside(volume, sub)?;
-    let source = proc_path(&fd);
-    let is_dir = fs::metadata(&source)
-        .map_err(Error::io(format!("subPath {sub:?}")))?
-        .is_dir();
-    let make = || -> std::io::Result<()> {
-        if is_dir {
-            return fs::create_dir_all(target);
-        }
-        if let Some(above) = target.parent() {
-            fs::create_dir_all(above)?;
-        }
-        fs::OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(target)
-            .map(|_| ())
-    };
-    make().map_err(Error::io(format!("make {}", target.display())))?;
-    rustix::mount::mount_bind_recursive(&source, target).map_err(io(format!("bind {}", target.display())))
-}
-
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
-
-    #[test]
-    fn a_subpath_stays_inside() {
-        let dir = tempfile::tempdir().unwrap();
-        let (volume, outside) = (dir.path().join("v"), dir.path().join("o"));
-        fs::create_dir_all(&volume).unwrap();
-        fs::create_dir_all(&outside).unwrap();
-        std::os::unix::fs::symlink(&outside, volume.join("way-out")).unwrap();
-        assert!(open_inside(&volume, "a/b").is_ok());
-        assert!(volume.join("a/b").is_dir());
-        assert!(open_inside(&volume, "way-out").is_err());
-        assert!(open_inside(&volume, "../o").is_err());
-        assert!(open_inside(&volume, "new/../../o").is_err());
-    }
-
-    #[test]
-    fn a_container_cannot_lead_the_agent_astray() {
-        let dir = tempfile::tempdir().unwrap();
-        let volume = dir.path().join("v");
-        fs::create_dir_all(&volume).unwrap();
-        fs::write(dir.path().join("secret"), "A='1'").unwrap();
-        fs::write(volume.join("ok"), "A='2'").unwrap();
-        std::os::unix::fs::symlink("../secret", volume.join("out")).unwrap();
-        std::os::unix::fs::symlink("ok", volume.join("link")).unwrap();
-        let pipe = rustix::fs::CWD;
-        rustix::fs::mknodat(pipe, volume.join("pipe"), rustix::fs::FileType::Fifo, Mode::RWXU, 0).unwrap();
-        assert_eq!(read_inside(&volume, "ok").unwrap().as_deref(), Some("A='2'"));
-        assert_eq!(read_inside(&volume, "link").unwrap().as_deref(), Some("A='2'"));
-        assert_eq!(read_inside(&volume, "none").unwrap(), None);
-        for bad in ["out", "../secret", "pipe", "."] {
-            assert!(read_inside(&volume, bad).is_err(), "{bad}");
-        }
-    }
 
     #[test]
     fn octal() {

@@ -26,7 +26,7 @@ struct Key {
 #[derive(Clone, Debug)]
 pub struct Token {
     pub text: String,
-    expires: Timestamp,
+    pub expires: Timestamp,
     pub renew_at: Timestamp,
 }
 

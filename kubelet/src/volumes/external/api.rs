@@ -1,0 +1,64 @@
+//! Reads and patches storage objects as JSON. The kubelet needs few of their fields, and may not watch them.
+use crate::agent::Agent;
+use http::Method;
+use keelson_client::Result;
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+pub const STORAGE: &str = "/apis/storage.k8s.io/v1";
+
+pub fn node_path(agent: &Agent) -> String {
+    format!("/api/v1/nodes/{}", agent.options.node_name)
+}
+
+pub fn claim_path(namespace: &str, name: &str) -> String {
+    // The API does not validate the name by which a pod refers to a claim.
+    let name: String = url::form_urlencoded::byte_serialize(name.as_bytes()).collect();
+    format!("/api/v1/namespaces/{namespace}/persistentvolumeclaims/{name}")
+}
+
+pub async fn get(agent: &Agent, path: &str) -> Result<Value> {
+    agent.client.json(Method::GET, path, None).await
+}
+
+/// Null if the object does not exist.
+pub async fn get_or_null(agent: &Agent, path: &str) -> Result<Value> {
+    match get(agent, path).await {
+        Err(e) if e.is_not_found() => Ok(Value::Null),
+        other => other,
+    }
+}
+
+/// Sends a merge patch and returns the new object.
+pub async fn patch(agent: &Agent, path: &str, patch: Value) -> Result<Value> {
+    let body = Some(patch.to_string().into_bytes());
+    let answer = agent.client.exchange(
+        Method::PATCH,
+        path,
+        "application/merge-patch+json",
+        "application/json",
+        body,
+    );
+    keelson_client::json::decode(path, &answer.await?)
+}
+
+/// A string, or the empty one.
+pub fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// The items of a list, or none.
+pub fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// A map of strings, or the empty one.
+pub fn strings(value: &Value) -> BTreeMap<String, String> {
+    let pairs = value.as_object().into_iter().flatten();
+    pairs.map(|(k, v)| (k.clone(), text(v).to_owned())).collect()
+}
+
+/// The bytes of `storage` in a list of resources, or zero.
+pub fn storage_bytes(resources: &Value) -> i64 {
+    keelson_machinery::quantity::Quantity::parse(text(&resources["storage"])).map_or(0, |q| q.value())
+}

@@ -1,0 +1,174 @@
+//! Grows a volume on the node after its resizer has grown the storage, and reports that in the claim's status.
+use super::{TIMEOUT, is_final, requests};
+use crate::plugins::within;
+use crate::pod::PodExt;
+use crate::volumes::external::api::{self, items, storage_bytes, text};
+use crate::volumes::external::plugin::Job;
+use crate::{Error, Result};
+use k8s_openapi::api::core::v1::ObjectReference;
+use keelson_proto_node::csi::Feature;
+use serde_json::{Value, json};
+use tonic::Code;
+
+const NOT_REQUIRED: &str = "volume.kubernetes.io/node-expansion-not-required";
+const IN_PROGRESS: &str = "NodeResizeInProgress";
+const PENDING: &str = "FileSystemResizePending";
+const FAILED: &str = "NodeResizeError";
+
+#[derive(Debug, PartialEq, Eq)]
+enum Due {
+    Nothing,
+    /// The claim waits for a node.
+    ExpandAndReport,
+    /// Another node has reported a shared volume, but each node has to expand it.
+    Expand,
+}
+
+fn due(claim: &Value, volume_bytes: i64, node_bytes: i64) -> Due {
+    let status = &claim["status"];
+    let reported = storage_bytes(&status["capacity"]) >= volume_bytes;
+    let shared = items(&claim["spec"]["accessModes"])
+        .iter()
+        .any(|m| m == "ReadWriteMany");
+    let required = claim["metadata"]["annotations"][NOT_REQUIRED].is_null();
+    match text(&status["allocatedResourceStatuses"]["storage"]) {
+        "NodeResizePending" | IN_PROGRESS => Due::ExpandAndReport,
+        // Older resizers only set the condition.
+        "" if !reported && items(&status["conditions"]).iter().any(|c| c["type"] == PENDING) => Due::ExpandAndReport,
+        "" if reported && shared && required && node_bytes < volume_bytes => Due::Expand,
+        _ => Due::Nothing,
+    }
+}
+
+fn conditions_without(claim: &Value, types: &[&str]) -> Vec<Value> {
+    let all = items(&claim["status"]["conditions"]).iter();
+    all.filter(|c| !types.contains(&text(&c["type"]))).cloned().collect()
+}
+
+/// The change of the claim's status after a final error.
+fn failed(claim: &Value, error: &Error) -> Value {
+    let infeasible =
+        matches!(error, Error::Cri(s) if [Code::InvalidArgument, Code::OutOfRange, Code::NotFound].contains(&s.code()));
+    let mut conditions = conditions_without(claim, &[FAILED]);
+    conditions.push(json!({
+        "type": FAILED,
+        "status": "True",
+        "lastTransitionTime": format!("{:.0}", jiff::Timestamp::now()),
+        "message": format!("failed to expand pvc with {error}"),
+    }));
+    let state = if infeasible {
+        "NodeResizeInfeasible"
+    } else {
+        IN_PROGRESS
+    };
+    json!({"conditions": conditions, "allocatedResourceStatuses": {"storage": state}})
+}
+
+/// Expands the volume if that is due.
+pub async fn run(job: &mut Job<'_>) -> Result<()> {
+    let capacity = job.source.volume["spec"]["capacity"].clone();
+    let bytes = storage_bytes(&capacity);
+    let report = match due(&job.source.claim, bytes, job.record.size_bytes) {
+        Due::Nothing => return Ok(()),
+        due => due == Due::ExpandAndReport,
+    };
+    if job.record.read_only {
+        announce(
+            job,
+            "Warning",
+            "FileSystemResizeFailed",
+            "failed",
+            "requested read-only file system",
+        );
+        return Ok(());
+    }
+    let (mut client, features) = job.agent.volumes.drivers.get(&job.record)?.connect().await?;
+    if !features.contains(&Feature::ExpandVolume) {
+        job.record.size_bytes = bytes;
+        let why = format!("NodeExpand is not supported by the CSI driver {}", job.record.driver);
+        return if report { Err(Error::Config(why)) } else { Ok(()) };
+    }
+    let request = requests::expand(job, &features, bytes).await?;
+    if report {
+        match write(job, json!({"allocatedResourceStatuses": {"storage": IN_PROGRESS}})).await {
+            // Another pod of the claim was faster. The next refresh reads the claim again.
+            Err(Error::Api(e)) if e.is_conflict() => return Ok(()),
+            other => other?,
+        }
+    }
+    if let Err(error) = within(TIMEOUT, client.node_expand_volume(request)).await {
+        if report && is_final(&error) {
+            write(job, failed(&job.source.claim, &error)).await?;
+        }
+        return Err(error);
+    }
+    job.record.size_bytes = bytes;
+    announce(
+        job,
+        "Normal",
+        "FileSystemResizeSuccessful",
+        "succeeded",
+        &job.agent.options.node_name,
+    );
+    if report {
+        let conditions = conditions_without(
+            &job.source.claim,
+            &["Resizing", "ControllerResizeError", PENDING, FAILED],
+        );
+        let status =
+            json!({"capacity": capacity, "conditions": conditions, "allocatedResourceStatuses": {"storage": null}});
+        write(job, status).await?;
+    }
+    Ok(())
+}
+
+/// Patches the claim's status, unless the claim has changed since it was read.
+async fn write(job: &mut Job<'_>, status: Value) -> Result<()> {
+    let meta = &job.source.claim["metadata"];
+    let path = format!("{}/status", api::claim_path(job.pod.namespace(), text(&meta["name"])));
+    let patch = json!({"metadata": {"resourceVersion": meta["resourceVersion"]}, "status": status});
+    job.source.claim = api::patch(job.agent, &path, patch).await?;
+    Ok(())
+}
+
+/// Records an event for both the pod and the claim.
+fn announce(job: &Job<'_>, kind: &str, reason: &str, outcome: &str, detail: &str) {
+    let message = format!(
+        "MountVolume.NodeExpandVolume {outcome} for volume {:?} {detail}",
+        job.record.name
+    );
+    let claim = ObjectReference {
+        api_version: Some("v1".into()),
+        kind: Some("PersistentVolumeClaim".into()),
+        namespace: Some(job.pod.namespace().to_owned()),
+        name: job.record.claim.clone(),
+        uid: Some(text(&job.source.claim["metadata"]["uid"]).to_owned()),
+        ..Default::default()
+    };
+    job.agent.event(job.pod, None, kind, reason, &message);
+    job.agent.recorder.event(&claim, kind, reason, message);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_node_expands_only_in_its_turn() {
+        for (state, condition, reported, mode, on_node, expected) in [
+            ("NodeResizePending", "", "1", "", 1, Due::ExpandAndReport),
+            (IN_PROGRESS, "", "1", "", 1, Due::ExpandAndReport),
+            ("ControllerResizeInProgress", PENDING, "1", "", 1, Due::Nothing),
+            ("NodeResizeInfeasible", PENDING, "1", "", 1, Due::Nothing),
+            ("", PENDING, "1", "", 1, Due::ExpandAndReport),
+            ("", "Resizing", "1", "", 1, Due::Nothing),
+            ("", "", "2", "ReadWriteOnce", 1, Due::Nothing),
+            ("", "", "2", "ReadWriteMany", 1, Due::Expand),
+            ("", "", "2", "ReadWriteMany", 2, Due::Nothing),
+        ] {
+            let claim = json!({"spec": {"accessModes": [mode]}, "status": {"capacity": {"storage": reported},
+                "conditions": [{"type": condition}], "allocatedResourceStatuses": {"storage": state}}});
+            assert_eq!(due(&claim, 2, on_node), expected, "{claim}");
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! Follows a pod's volume through its claim to the storage behind it.
+use super::api::{self, items, text};
+use super::csi;
+use super::plugin::{Job, Kind};
+use super::record::{Phase, Record};
+use crate::agent::Agent;
+use crate::pod::PodExt;
+use k8s_openapi::api::core::v1::{Node, NodeSelector, Pod, Volume};
+use keelson_client::{Api, json};
+use keelson_pods::affinity::Term;
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+const GROUP_ANNOTATION: &str = "pv.beta.kubernetes.io/gid";
+/// The older way to give mount options. It wins over `mountOptions`.
+const OPTIONS_ANNOTATION: &str = "volume.beta.kubernetes.io/mount-options";
+
+/// What the API says about a volume. Objects that do not apply are null.
+#[derive(Default)]
+pub struct Source {
+    /// The field of the volume's kind, such as `csi`, from the PersistentVolume or from the pod.
+    pub fields: Value,
+    pub claim: Value,
+    pub volume: Value,
+    /// The spec of the CSIDriver.
+    pub driver: Value,
+    /// What the driver returned when it attached the volume.
+    pub publish_context: BTreeMap<String, String>,
+}
+
+impl Source {
+    pub fn has_mode(&self, mode: &str) -> bool {
+        items(&self.volume["spec"]["accessModes"]).iter().any(|m| m == mode)
+    }
+
+    pub fn mount_options(&self) -> Vec<String> {
+        match self.volume["metadata"]["annotations"][OPTIONS_ANNOTATION].as_str() {
+            Some(list) => list.split(',').filter(|o| !o.is_empty()).map(str::to_owned).collect(),
+            None => items(&self.volume["spec"]["mountOptions"])
+                .iter()
+                .map(|o| text(o).to_owned())
+                .collect(),
+        }
+    }
+
+    /// Fails if the volume is not accessible from this node. A pod may have been bound without the scheduler.
+    pub async fn check_affinity(&self, agent: &Agent) -> Result<(), String> {
+        let Some(required) = self.volume.pointer("/spec/nodeAffinity/required") else {
+            return Ok(());
+        };
+        let selector: NodeSelector = json::from_value(required.clone()).map_err(|e| e.to_string())?;
+        let node = Api::<Node>::all(agent.client.clone())
+            .get(&agent.options.node_name)
+            .await;
+        let node = node.map_err(|e| e.to_string())?;
+        match selector.node_selector_terms.iter().any(|t| Term::new(t).matches(&node)) {
+            true => Ok(()),
+            false => Err("no matching NodeSelectorTerms".into()),
+        }
+    }
+}
+
+/// How the containers of a pod use a volume.
+#[derive(Default, PartialEq, Eq)]
+pub struct Usage {
+    mount: bool,
+    device: bool,
+}
+
+impl Usage {
+    pub fn of(pod: &Pod, volume: &str) -> Self {
+        let regular = pod.spec().containers.iter().chain(pod.init_containers());
+        let ephemeral = pod.spec().ephemeral_containers.iter().flatten();
+        let all = regular.map(|c| (&c.volume_mounts, &c.volume_devices));
+        let mut usage = Usage::default();
+        for (mounts, devices) in all.chain(ephemeral.map(|c| (&c.volume_mounts, &c.volume_devices))) {
+            usage.mount |= mounts.iter().flatten().any(|m| m.name == volume);
+            usage.device |= devices.iter().flatten().any(|d| d.name == volume);
+        }
+        usage
+    }
+}
+
+pub fn claimed_read_only(volume: &Volume) -> bool {
+    volume
+        .persistent_volume_claim
+        .as_ref()
+        .is_some_and(|c| c.read_only == Some(true))
+}
+
+fn claim_name(pod: &Pod, volume: &Volume) -> Option<String> {
+    match &volume.persistent_volume_claim {
+        Some(source) => Some(source.claim_name.clone()),
+        None => volume
+            .ephemeral
+            .as_ref()
+            .map(|_| format!("{}-{}", pod.name(), volume.name)),
+    }
+}
+
+/// Reads the objects behind `volume`. A pod that `holds` the volume already keeps it while its claim is being deleted.
+pub async fn resolve<'a>(agent: &'a Agent, pod: &'a Pod, volume: &Volume, holds: bool) -> Result<Job<'a>, String> {
+    let mut source = Source::default();
+    let spec = match claim_name(pod, volume) {
+        Some(name) => {
+            let found = bound_pair(agent, pod, volume, &name, holds).await;
+            (source.claim, source.volume) =
+                found.map_err(|e| format!("error processing PVC {}/{name}: {e}", pod.namespace()))?;
+            source.volume["spec"].clone()
+        }
+        None => json::to_value(volume).map_err(|e| e.to_string())?,
+    };
+    let Some((kind, field)) = Kind::FIELDS.into_iter().find(|(_, field)| spec[*field].is_object()) else {
+        return Err("no volume plugin matched: this node supports csi, hostPath, local and nfs volumes".into());
+    };
+    source.fields = spec[field].clone();
+    if kind == Kind::Csi {
+        source.driver = csi::driver_spec(agent, text(&source.fields["driver"]))
+            .await
+            .map_err(|e| e.to_string())?;
+    }
+    let record = describe(pod, volume, kind, &source);
+    let (usage, name) = (Usage::of(pod, &volume.name), &volume.name);
+    match (record.block, kind) {
+        (true, _) if usage.mount => Err(format!(
+            "volume {name} has volumeMode Block, but is specified in volumeMounts"
+        )),
+        (false, _) if usage.device => Err(format!(
+            "volume {name} has volumeMode Filesystem, but is specified in volumeDevices"
+        )),
+        (true, Kind::HostPath | Kind::Nfs) => Err(format!("{field} volumes do not support volumeMode Block")),
+        _ => Ok(Job {
+            agent,
+            pod,
+            source,
+            record,
+        }),
+    }
+}
+
+/// The claim and its PersistentVolume.
+async fn bound_pair(
+    agent: &Agent,
+    pod: &Pod,
+    volume: &Volume,
+    name: &str,
+    holds: bool,
+) -> Result<(Value, Value), String> {
+    let namespace = pod.namespace();
+    let claim = api::get(agent, &api::claim_path(namespace, name)).await;
+    let claim = claim.map_err(|e| format!("failed to fetch PVC from API server: {e}"))?;
+    let meta = &claim["metadata"];
+    let owned = items(&meta["ownerReferences"])
+        .iter()
+        .any(|o| o["controller"] == true && o["uid"] == pod.uid());
+    if volume.ephemeral.is_some() && !owned {
+        let pod = pod.name();
+        return Err(format!(
+            "PVC {namespace}/{name} was not created for pod {namespace}/{pod} (pod is not owner)"
+        ));
+    }
+    if !holds && !meta["deletionTimestamp"].is_null() {
+        return Err("PVC is being deleted".into());
+    }
+    let name = text(&claim["spec"]["volumeName"]);
+    if claim["status"]["phase"] != "Bound" || name.is_empty() {
+        return Err("PVC is not bound".into());
+    }
+    let bound = api::get(agent, &format!("/api/v1/persistentvolumes/{name}")).await;
+    let bound = bound.map_err(|e| format!("failed to fetch PV {name} from API server: {e}"))?;
+    let (actual, expected) = (text(&bound["spec"]["claimRef"]["uid"]), text(&meta["uid"]));
+    if actual != expected {
+        return Err(format!(
+            "found PV object {name} but its pv.Spec.ClaimRef.UID {actual} does not point to claim.UID {expected}"
+        ));
+    }
+    Ok((claim, bound))
+}
+
+fn describe(pod: &Pod, volume: &Volume, kind: Kind, source: &Source) -> Record {
+    let (claim, meta) = (claim_name(pod, volume), &source.volume["metadata"]);
+    let name = meta["name"].as_str().unwrap_or(&volume.name);
+    let driver = text(&source.fields["driver"]);
+    let handle = match (kind, &claim) {
+        (Kind::Csi, Some(_)) => text(&source.fields["volumeHandle"]).to_owned(),
+        (Kind::Csi, None) => format!("csi-{}", csi::digest(&[pod.uid(), name])),
+        _ => text(&source.fields["path"]).to_owned(),
+    };
+    // The volumes of a pod that name one claim share a mount, which is writable if any of them is.
+    let mut sharing = pod
+        .spec()
+        .volumes
+        .iter()
+        .flatten()
+        .filter(|v| claim_name(pod, v) == claim);
+    Record {
+        pod_uid: pod.uid().to_owned(),
+        volume: volume.name.clone(),
+        name: name.to_owned(),
+        id: match (kind, &claim) {
+            (Kind::Csi, _) => format!("kubernetes.io/csi/{driver}^{handle}"),
+            (_, Some(_)) => name.to_owned(),
+            (_, None) => format!("{}/{name}", pod.uid()),
+        },
+        kind,
+        driver: driver.to_owned(),
+        handle,
+        block: source.volume["spec"]["volumeMode"] == "Block",
+        read_only: source.fields["readOnly"] == true || sharing.all(claimed_read_only),
+        attachable: kind == Kind::Csi && claim.is_some() && source.driver["attachRequired"] != false,
+        group: text(&meta["annotations"][GROUP_ANNOTATION]).parse().ok(),
+        size_bytes: api::storage_bytes(&source.claim["status"]["capacity"]),
+        claim,
+        phase: Phase::Reserved,
+    }
+}
