@@ -9,7 +9,8 @@ use keelson_client::api::Object;
 use keelson_client::{Api, Client};
 use serde_json::{Value, json};
 
-async fn create<K: Object>(api: Api<K>, object: Value) -> Result<()> {
+/// Creates `object` unless one of its name exists.
+pub async fn create<K: Object>(api: Api<K>, object: Value) -> Result<()> {
     let typed: K = keelson_client::json::from_value(object).context(|| "build an object of the cluster's own")?;
     let name = typed.metadata().name.clone().unwrap_or_default();
     // Asked first: creating the Service again would fail on its address, which it holds itself.
@@ -26,7 +27,8 @@ async fn create<K: Object>(api: Api<K>, object: Value) -> Result<()> {
     }
 }
 
-fn binding(name: &str, role: &str, subject: Value) -> Value {
+/// A ClusterRoleBinding with one subject.
+pub fn binding(name: &str, role: &str, subject: Value) -> Value {
     json!({
         "metadata": {"name": name},
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role},

@@ -102,7 +102,7 @@ pub struct UpArgs {
 struct DownArgs {
     #[command(flatten)]
     name: NameArgs,
-    /// Forget the cluster too: its data, images, keys and kubeconfig context
+    /// Forget the cluster too: its data, volumes, images, keys and kubeconfig context
     #[arg(long)]
     purge: bool,
 }

@@ -7,7 +7,7 @@ use crate::pki::{Pair, Pki};
 use crate::state::State;
 use crate::supervisor::Supervisor;
 use crate::switch::{Current, Switch};
-use crate::{addons, containerd, network, status};
+use crate::{addons, containerd, local_volumes, network, standard_paths, status};
 use k8s_openapi::api::core::v1::Node;
 use keelson_apiserver as apiserver;
 use keelson_apiserver::endpoints::component_registry;
@@ -157,6 +157,15 @@ pub async fn start(layout: &Layout, state: &State, keys: &Pki, api: apiserver::O
             Ok(())
         }
     });
+    let own = client(
+        Switch::service_account(&current, local_volumes::ACCOUNT),
+        local_volumes::ACCOUNT,
+    );
+    let (l, node, c) = (layout.clone(), state.node_name.clone(), admin.clone());
+    supervisor.keep("storage", move |stop| {
+        let run = local_volumes::run(l.clone(), node.clone(), c.clone(), own.clone());
+        async move { stop.run_until_cancelled(run).await.unwrap_or(Ok(())) }
+    });
     let l = layout.clone();
     supervisor.keep("containerd", move |stop| watch_containerd(l.clone(), stop));
     Cluster {
@@ -304,7 +313,7 @@ fn node(
         state.node_ip,
         layout.containerd_socket().display().to_string(),
     );
-    options.root_dir = layout.kubelet();
+    options.root_dir = standard_paths::kubelet_root(layout);
     options.pod_logs_dir = layout.pod_logs();
     options.pod_cidr = state.pod_cidr.to_string();
     options.cluster_dns = Some(state.dns_service_ip().into());

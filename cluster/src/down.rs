@@ -3,7 +3,7 @@
 use crate::fail::{Context, Failure, Result};
 use crate::layout::Layout;
 use crate::state::State;
-use crate::{cgroups, containerd, kubeconfig, network, sandboxes};
+use crate::{cgroups, containerd, kubeconfig, local_volumes, network, sandboxes, standard_paths};
 use keelson_print::println;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -33,6 +33,10 @@ pub fn run(layout: &Layout, purge: bool) -> Result<()> {
         );
         return Ok(());
     }
+    unmount_below(&[&layout.data], None)?;
+    for path in local_volumes::paths(layout)? {
+        println!("deleting volume {}", path.display());
+    }
     forget(layout, state.as_ref())?;
     println!("cluster {:?} is gone", layout.name);
     Ok(())
@@ -54,7 +58,9 @@ pub fn teardown(layout: &Layout) -> Result<()> {
     for pid in cgroups::processes(&layout.cgroup_parent()) {
         containerd::end(pid, Duration::ZERO)?;
     }
-    unmount_below(&[&layout.data, &layout.run])?;
+    standard_paths::unmount(layout)?;
+    // A disk that the user has mounted for the volumes must still be there at the next start.
+    unmount_below(&[&layout.data, &layout.run], Some(&layout.volumes()))?;
     cgroups::remove(&layout.cgroup_parent())?;
     network::remove(layout)?;
     remove_tree(&layout.run)
@@ -74,29 +80,25 @@ pub fn forget(layout: &Layout, state: Option<&State>) -> Result<()> {
 }
 
 fn remove_tree(path: &Path) -> Result<()> {
-    match fs::remove_dir_all(path) {
-        Ok(()) => Ok(()),
-        Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        Err(e) => Err(Failure::new(format!("remove {}: {e}", path.display()))),
-    }
+    keelson_kubelet::remove_tree(path).context(|| format!("remove {}", path.display()))
 }
 
 /// Mount points below any of `roots`, deepest first. Spaces in paths are escaped in mountinfo as `\040`.
-fn mounts_below(roots: &[&PathBuf]) -> Result<Vec<PathBuf>> {
+fn mounts_below(roots: &[&PathBuf], except: Option<&Path>) -> Result<Vec<PathBuf>> {
     let text = fs::read_to_string("/proc/self/mountinfo").context(|| "read the mount table")?;
     let mut found: Vec<PathBuf> = text
         .lines()
         .filter_map(|l| l.split(' ').nth(4))
         .map(|p| PathBuf::from(p.replace("\\040", " ")))
-        .filter(|p| roots.iter().any(|r| p.starts_with(r)))
+        .filter(|p| roots.iter().any(|r| p.starts_with(r)) && except.is_none_or(|e| !p.starts_with(e)))
         .collect();
     found.sort_by_key(|p| std::cmp::Reverse(p.components().count()));
     Ok(found)
 }
 
-fn unmount_below(roots: &[&PathBuf]) -> Result<()> {
+fn unmount_below(roots: &[&PathBuf], except: Option<&Path>) -> Result<()> {
     for _ in 0..UNMOUNT_ROUNDS_MAX {
-        let mounts = mounts_below(roots)?;
+        let mounts = mounts_below(roots, except)?;
         if mounts.is_empty() {
             return Ok(());
         }
@@ -107,7 +109,7 @@ fn unmount_below(roots: &[&PathBuf]) -> Result<()> {
             }
         }
     }
-    let left = mounts_below(roots)?;
+    let left = mounts_below(roots, except)?;
     let names: Vec<String> = left.iter().map(|p| p.display().to_string()).collect();
     Err(Failure::new(format!("still mounted: {}", names.join(", "))))
 }

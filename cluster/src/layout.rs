@@ -76,6 +76,10 @@ impl Layout {
     pub fn manifests(&self) -> PathBuf {
         self.data.join("manifests")
     }
+    /// The volumes of the default StorageClass.
+    pub fn volumes(&self) -> PathBuf {
+        self.data.join("volumes")
+    }
     pub fn log_file(&self) -> PathBuf {
         self.data.join("log/keelson.log")
     }
@@ -151,6 +155,7 @@ impl Layout {
             self.kubelet(),
             self.pod_logs(),
             self.manifests(),
+            self.volumes(),
             self.cni_conf(),
             self.cni_state(),
         ];

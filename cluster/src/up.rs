@@ -295,6 +295,7 @@ fn bring_up(
     reporter.step("preparing the node: keys, cgroup, network, containerd");
     let keys = prepare_keys(layout, state).map_err(before)?;
     cgroups::create(&layout.cgroup_parent()).map_err(before)?;
+    crate::standard_paths::mount(layout).map_err(before)?;
     network::create(layout, state).map_err(before)?;
     network::write_cni(layout, state).map_err(before)?;
     let had_containerd = containerd::running(layout).is_some();

@@ -327,6 +327,18 @@ fn container_pids(c: &Cluster) -> BTreeSet<String> {
         .collect()
 }
 
+/// Ends the cluster's process with `kill -9`.
+pub fn kill(c: &Cluster) {
+    let pid = c.status()["pids"]["apiserver"].as_i64().unwrap().to_string();
+    assert!(Command::new("kill").args(["-9", &pid]).status().unwrap().success());
+    eventually("the process is gone", WAIT, || {
+        match Path::new("/proc").join(&pid).join("exe").exists() {
+            false => Ok(()),
+            true => Err(pid.clone()),
+        }
+    });
+}
+
 fn crash(c: &Cluster) {
     c.kubectl(&[
         "create",
@@ -346,14 +358,7 @@ fn crash(c: &Cluster) {
         let version: u64 = made["metadata"]["resourceVersion"].as_str().unwrap().parse().unwrap();
         assert!(version > last, "{version} after {last}");
         last = version;
-        let pid = c.status()["pids"]["apiserver"].as_i64().unwrap().to_string();
-        assert!(Command::new("kill").args(["-9", &pid]).status().unwrap().success());
-        eventually("the process is gone", WAIT, || {
-            match Path::new("/proc").join(&pid).join("exe").exists() {
-                false => Ok(()),
-                true => Err(pid.clone()),
-            }
-        });
+        kill(c);
         assert_eq!(container_pids(c), containers, "containers go on");
         if round == 1 {
             have_another_address(c);
@@ -413,7 +418,10 @@ fn down_and_up(c: &Cluster) {
 }
 
 fn purge(c: &Cluster) {
+    let volume = format!("/var/lib/keelson/{}/volumes/pvc-retained", c.name);
+    fs::create_dir_all(format!("{volume}/data")).unwrap();
     let p = c.keelson(&["down", "--purge"]);
+    assert!(p.out.contains(&format!("deleting volume {volume}")), "{p:?}");
     assert!(p.ok, "{}{}", p.out, p.err);
     assert_eq!(Some(&traces()), BEFORE.get());
     for dir in ["/var/lib/keelson", "/run/keelson"] {

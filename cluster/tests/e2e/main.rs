@@ -16,12 +16,15 @@ mod kubectl;
 mod lifecycle;
 mod node;
 mod store;
+mod volumes;
 mod workloads;
 
 use harness::{Cluster, Flow};
 
 fn flows() -> Vec<Flow> {
     let mut all = lifecycle::first();
+    // Early, while a restart of the cluster has few pods to bring back.
+    all.extend(volumes::flows());
     all.extend(store::flows());
     all.extend(kubectl::flows());
     all.extend(apply::flows());

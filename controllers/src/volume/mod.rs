@@ -1,9 +1,10 @@
 //! The controllers of persistent volumes. They write API objects only: external provisioners and CSI drivers do the
-//! work on the storage itself.
+//! work on the storage itself. [`local`] is such a provisioner.
 pub mod attach;
 pub mod binder;
 pub mod ephemeral;
 pub mod expander;
+pub mod local;
 mod objects;
 pub mod protection;
 

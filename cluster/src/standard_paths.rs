@@ -1,0 +1,109 @@
+//! Shows a cluster's directories at `/var/lib/kubelet` and `/var/log/pods`, which the manifests of CSI drivers, device
+//! plugins and log collectors name literally. A path that another cluster or kubelet uses is left alone.
+
+use crate::fail::{Context, Result};
+use crate::layout::Layout;
+use keelson_kubelet::{mounts_below, share_mount, unmount_below};
+use rustix::mount::MountPropagationFlags;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+const KUBELET: &str = "/var/lib/kubelet";
+const POD_LOGS: &str = "/var/log/pods";
+
+fn pairs(layout: &Layout) -> [(PathBuf, &'static Path); 2] {
+    [
+        (layout.kubelet(), Path::new(KUBELET)),
+        (layout.pod_logs(), Path::new(POD_LOGS)),
+    ]
+}
+
+/// Whether `own` is mounted at `standard`.
+fn shows(own: &Path, standard: &Path) -> bool {
+    let identity = |path: &Path| fs::symlink_metadata(path).ok().map(|m| (m.dev(), m.ino()));
+    identity(own).is_some_and(|own| Some(own) == identity(standard))
+}
+
+/// The kubelet's root. Drivers get paths below it, so it is the standard one whenever the cluster has that.
+pub fn kubelet_root(layout: &Layout) -> PathBuf {
+    match shows(&layout.kubelet(), Path::new(KUBELET)) {
+        true => KUBELET.into(),
+        false => layout.kubelet(),
+    }
+}
+
+/// Takes the standard paths if they are free, and makes the kubelet's root a shared mount.
+pub fn mount(layout: &Layout) -> Result<()> {
+    // Two clusters that start at once must not both find the paths free.
+    let lock = fs::File::open(layout.run.join("..")).and_then(|dir| dir.lock().map(|()| dir));
+    let _lock = lock.context(|| "lock the folder of all clusters")?;
+    for (own, standard) in pairs(layout) {
+        if let Err(why) = take(&own, standard) {
+            tracing::warn!(
+                "{} is not available ({why}): this cluster uses {}",
+                standard.display(),
+                own.display()
+            );
+            // Whoever has the kubelet's root also writes the logs.
+            break;
+        }
+    }
+    share_mount(&kubelet_root(layout)).context(|| "prepare the kubelet's root")
+}
+
+fn take(own: &Path, standard: &Path) -> io::Result<()> {
+    if shows(own, standard) {
+        return Ok(());
+    }
+    if !mounts_below(own).is_empty() {
+        return Err(io::Error::other("the path can change only after `keelson down`"));
+    }
+    fs::create_dir_all(standard)?;
+    if standard.is_symlink() || fs::read_dir(standard)?.next().is_some() || !mounts_below(standard).is_empty() {
+        return Err(io::Error::other("another cluster or kubelet uses it"));
+    }
+    rustix::mount::mount_bind(own, standard)?;
+    // In the peer group of its source, each mount of a pod would also appear below `own`.
+    rustix::mount::mount_change(standard, MountPropagationFlags::PRIVATE)?;
+    Ok(rustix::mount::mount_change(standard, MountPropagationFlags::SHARED)?)
+}
+
+/// Gives back the paths that this cluster has, and unmounts the volumes of its pods.
+pub fn unmount(layout: &Layout) -> Result<()> {
+    pairs(layout)
+        .iter()
+        .try_for_each(|(own, standard)| give_back(own, standard))
+}
+
+fn give_back(own: &Path, standard: &Path) -> Result<()> {
+    if shows(own, standard) {
+        unmount_below(standard);
+        fs::remove_dir(standard).context(|| format!("remove {}", standard.display()))?;
+    }
+    unmount_below(own);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_in_use_is_left_alone() {
+        let dir = tempfile::tempdir().unwrap();
+        let [first, second, standard] = ["first", "second", "standard"].map(|name| dir.path().join(name));
+        for made in [&first, &second, &standard.join("pods")] {
+            fs::create_dir_all(made).unwrap();
+        }
+        assert!(take(&first, &standard).is_err(), "it has another kubelet's files");
+        fs::remove_dir(standard.join("pods")).unwrap();
+        take(&first, &standard).unwrap();
+        take(&first, &standard).unwrap();
+        assert!(take(&second, &standard).is_err());
+        give_back(&second, &standard).unwrap();
+        assert!(shows(&first, &standard));
+        give_back(&first, &standard).unwrap();
+        assert!(!standard.exists());
+    }
+}
