@@ -313,8 +313,7 @@ fn node(
         state.node_ip,
         layout.containerd_socket().display().to_string(),
     );
-    options.root_dir = standard_paths::kubelet_root(layout);
-    options.pod_logs_dir = layout.pod_logs();
+    standard_paths::configure(layout, &mut options);
     options.pod_cidr = state.pod_cidr.to_string();
     options.cluster_dns = Some(state.dns_service_ip().into());
     options.cluster_domain = CLUSTER_DOMAIN.into();

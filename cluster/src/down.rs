@@ -61,6 +61,7 @@ pub fn teardown(layout: &Layout) -> Result<()> {
     standard_paths::unmount(layout)?;
     // A disk that the user has mounted for the volumes must still be there at the next start.
     unmount_below(&[&layout.data, &layout.run], Some(&layout.volumes()))?;
+    remove_tree(&layout.container_logs())?;
     cgroups::remove(&layout.cgroup_parent())?;
     network::remove(layout)?;
     remove_tree(&layout.run)

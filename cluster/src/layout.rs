@@ -76,6 +76,10 @@ impl Layout {
     pub fn manifests(&self) -> PathBuf {
         self.data.join("manifests")
     }
+    /// Links to the logs of the containers that exist.
+    pub fn container_logs(&self) -> PathBuf {
+        self.data.join("container-logs")
+    }
     /// The volumes of the default StorageClass.
     pub fn volumes(&self) -> PathBuf {
         self.data.join("volumes")
@@ -155,6 +159,7 @@ impl Layout {
             self.kubelet(),
             self.pod_logs(),
             self.manifests(),
+            self.container_logs(),
             self.volumes(),
             self.cni_conf(),
             self.cni_state(),

@@ -10,11 +10,14 @@ use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fs, io};
 
 /// The provisioner's ServiceAccount in `kube-system`. A node's own identity may not write PersistentVolumes.
 pub const ACCOUNT: &str = "local-volume-provisioner";
 const ROLE: &str = "keelson:local-volume-provisioner";
+const GRANT_CHECK: Duration = Duration::from_millis(20);
+const GRANT_CHECKS_MAX: u32 = 100;
 const CLASS: &str = "standard";
 const CLASSES: &str = "/apis/storage.k8s.io/v1/storageclasses";
 const IS_DEFAULT: &str = "storageclass.kubernetes.io/is-default-class";
@@ -23,6 +26,16 @@ const IS_DEFAULT_BETA: &str = "storageclass.beta.kubernetes.io/is-default-class"
 /// Installs the class as `admin`, and then provisions as `own` until the future is dropped.
 pub async fn run(layout: Layout, node: String, admin: Client, own: Client) -> Result<()> {
     install(&admin).await?;
+    // The authorizer learns of a new binding a moment later, and a refused informer would pause for a second.
+    for _ in 0..GRANT_CHECKS_MAX {
+        match own
+            .json::<Value>(http::Method::GET, &format!("{CLASSES}/{CLASS}"), None)
+            .await
+        {
+            Err(e) if e.is_forbidden() => tokio::time::sleep(GRANT_CHECK).await,
+            _ => break,
+        }
+    }
     let directories = Arc::new(Directories(layout.volumes()));
     provision_local_volumes(node, directories, own)
         .await

@@ -1,5 +1,5 @@
-//! Shows a cluster's directories at `/var/lib/kubelet` and `/var/log/pods`, which the manifests of CSI drivers, device
-//! plugins and log collectors name literally. A path that another cluster or kubelet uses is left alone.
+//! Shows a cluster's directories at `/var/lib/kubelet` and in `/var/log`, where the manifests of CSI drivers, device
+//! plugins and log collectors expect them. A path that another cluster or kubelet uses is left alone.
 
 use crate::fail::{Context, Result};
 use crate::layout::Layout;
@@ -11,11 +11,13 @@ use std::{fs, io};
 
 const KUBELET: &str = "/var/lib/kubelet";
 const POD_LOGS: &str = "/var/log/pods";
+const CONTAINER_LOGS: &str = "/var/log/containers";
 
-fn pairs(layout: &Layout) -> [(PathBuf, &'static Path); 2] {
+fn pairs(layout: &Layout) -> [(PathBuf, &'static Path); 3] {
     [
         (layout.kubelet(), Path::new(KUBELET)),
         (layout.pod_logs(), Path::new(POD_LOGS)),
+        (layout.container_logs(), Path::new(CONTAINER_LOGS)),
     ]
 }
 
@@ -25,12 +27,20 @@ fn shows(own: &Path, standard: &Path) -> bool {
     identity(own).is_some_and(|own| Some(own) == identity(standard))
 }
 
-/// The kubelet's root. Drivers get paths below it, so it is the standard one whenever the cluster has that.
-pub fn kubelet_root(layout: &Layout) -> PathBuf {
-    match shows(&layout.kubelet(), Path::new(KUBELET)) {
-        true => KUBELET.into(),
-        false => layout.kubelet(),
+fn effective((own, standard): (PathBuf, &Path)) -> PathBuf {
+    if shows(&own, standard) {
+        standard.to_owned()
+    } else {
+        own
     }
+}
+
+/// Gives the kubelet the standard paths that the cluster has, because it passes them on to drivers and in links.
+pub fn configure(layout: &Layout, options: &mut keelson_kubelet::Options) {
+    let [root, pod_logs, container_logs] = pairs(layout).map(effective);
+    options.root_dir = root;
+    options.pod_logs_dir = pod_logs;
+    options.container_logs_dir = Some(container_logs);
 }
 
 /// Takes the standard paths if they are free, and makes the kubelet's root a shared mount.
@@ -49,7 +59,7 @@ pub fn mount(layout: &Layout) -> Result<()> {
             break;
         }
     }
-    share_mount(&kubelet_root(layout)).context(|| "prepare the kubelet's root")
+    share_mount(&effective((layout.kubelet(), Path::new(KUBELET)))).context(|| "prepare the kubelet's root")
 }
 
 fn take(own: &Path, standard: &Path) -> io::Result<()> {

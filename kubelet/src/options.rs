@@ -70,6 +70,8 @@ pub struct Options {
     /// Pod directories live under `<root_dir>/pods`.
     pub root_dir: PathBuf,
     pub pod_logs_dir: PathBuf,
+    /// Gets a link to the log of each container, for log collectors.
+    pub container_logs_dir: Option<PathBuf>,
     /// Put on the Node when it has none; empty leaves it to others.
     pub pod_cidr: String,
     /// Address of cluster DNS; `None` gives every pod the node's resolver.
@@ -127,6 +129,7 @@ impl Options {
             cri_endpoint: cri_endpoint.into(),
             root_dir: PathBuf::from("/var/lib/kubelet"),
             pod_logs_dir: PathBuf::from("/var/log/pods"),
+            container_logs_dir: None,
             pod_cidr: String::new(),
             cluster_dns: None,
             cluster_domain: "cluster.local".to_owned(),

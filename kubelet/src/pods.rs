@@ -215,9 +215,11 @@ fn remove_logs(agent: &Agent, known: &BTreeSet<String>) {
         let name = e.file_name();
         let parts: Vec<&str> = name.to_str().unwrap_or_default().split('_').collect();
         let [_, _, uid] = parts.as_slice() else { continue };
-        if !known.contains(*uid)
-            && let Err(error) = std::fs::remove_dir_all(e.path())
-        {
+        if known.contains(*uid) {
+            continue;
+        }
+        crate::logs::links::remove(&agent.options, &e.path());
+        if let Err(error) = std::fs::remove_dir_all(e.path()) {
             tracing::warn!(dir = %e.path().display(), %error, "remove an orphaned pod's logs");
         }
     }

@@ -331,10 +331,11 @@ fn container_pids(c: &Cluster) -> BTreeSet<String> {
 pub fn kill(c: &Cluster) {
     let pid = c.status()["pids"]["apiserver"].as_i64().unwrap().to_string();
     assert!(Command::new("kill").args(["-9", &pid]).status().unwrap().success());
+    // The lock and the ports are free only when the last thread has ended.
     eventually("the process is gone", WAIT, || {
-        match Path::new("/proc").join(&pid).join("exe").exists() {
-            false => Ok(()),
-            true => Err(pid.clone()),
+        match fs::read_to_string(format!("/proc/{pid}/status")) {
+            Ok(status) if !(status.contains("(zombie)") && status.contains("Threads:\t1\n")) => Err(status),
+            _ => Ok(()),
         }
     });
 }

@@ -3,6 +3,7 @@
 use crate::harness::{Cluster, Flow, WAIT, eventually, flow};
 use crate::lifecycle;
 use serde_json::json;
+use std::fs;
 use std::path::PathBuf;
 
 const BLOG: &str = include_str!("blog.yaml");
@@ -70,6 +71,16 @@ fn blog(c: &Cluster) {
     // This would fail if the start had brought the deleted class back.
     c.kubectl_with(&["create", "-f", "-"], &class);
 
+    let logs = || -> Vec<String> {
+        let links = fs::read_dir(format!("/var/lib/keelson/{}/container-logs", c.name))
+            .unwrap()
+            .flatten();
+        let ours = links.filter(|link| link.file_name().to_string_lossy().contains("_blog_app-"));
+        ours.map(|link| fs::read_to_string(link.path()).unwrap_or_default())
+            .collect()
+    };
+    assert!(logs().concat().contains("demo 2.0 listens"), "{:?}", logs());
+
     let volumes = || {
         kubectl(
             c,
@@ -86,6 +97,9 @@ fn blog(c: &Cluster) {
     kubectl(c, "delete namespace blog --wait=false");
     eventually("the volumes are gone", WAIT, || {
         Some(volumes()).filter(|left| !left.is_empty()).map_or(Ok(()), Err)
+    });
+    eventually("the links to the logs are gone", WAIT, || {
+        logs().pop().map_or(Ok(()), Err)
     });
     assert!(directories.len() >= 3, "{directories:?}");
     for directory in directories {

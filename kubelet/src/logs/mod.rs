@@ -1,5 +1,6 @@
 //! Container logs in the format that CRI fixes: written by the runtime, read and rotated here.
 mod line;
+pub mod links;
 pub mod read;
 pub mod rotate;
 mod tail;

@@ -63,6 +63,7 @@ impl Worker {
             Err(why) => return self.failed_config(pod, c, why),
         };
         let resources = config.linux.as_ref().and_then(|l| l.resources.clone());
+        let log_path = config.log_path.clone();
         let id = match agent.cri.create_container(&sandbox.id, config, sandbox_config).await {
             Ok(id) => id,
             Err(e) => {
@@ -77,6 +78,7 @@ impl Worker {
             agent.warning(pod, Some(&c.name), "Failed", format!("Error: {e}"));
             return self.failed_start(c, "RunContainerError", e.to_string(), Duration::ZERO);
         }
+        crate::logs::links::add(&agent.options, pod, &c.name, &id, &log_path);
         agent.normal(pod, Some(&c.name), "Started", "Container started");
         self.context.waiting.remove(&c.name);
         self.holds.remove(&c.name);

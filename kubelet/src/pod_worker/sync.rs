@@ -263,6 +263,7 @@ impl Worker {
                 if let Err(e) = self.agent.cri.remove_container(&c.id).await {
                     tracing::debug!(container = c.id, error = %e, "remove a dead container");
                 }
+                crate::logs::links::remove(&self.agent.options, c.log_path.as_ref());
                 crate::logs::remove(&c.log_path);
                 self.agent.probes.forget(&c.id);
             }

@@ -126,6 +126,7 @@ impl Worker {
             return false;
         }
         let dir = super::log_dir(&self.agent.options.pod_logs_dir, pod.namespace(), pod.name(), pod.uid());
+        crate::logs::links::remove(&self.agent.options, &dir);
         if let Err(e) = std::fs::remove_dir_all(&dir)
             && e.kind() != std::io::ErrorKind::NotFound
         {
