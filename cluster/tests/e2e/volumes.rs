@@ -53,6 +53,14 @@ fn blog(c: &Cluster) {
     prints(c, "site", "echo photo > /uploads/a; touch /cache/page", "");
     let read = "echo $DEMO_VERSION $(timeout 3 wget -qO- database:8080/row) $(cat /uploads/a) $(ls /cache)";
     prints(c, "site", read, "1.0 post photo page\n");
+    let node = kubectl(c, "get nodes -o jsonpath={.items[0].metadata.name}");
+    eventually("the summary has the claim", WAIT, || {
+        let summary = kubectl(c, &format!("get --raw /api/v1/nodes/{node}/proxy/stats/summary"));
+        summary
+            .contains(r#""pvcRef":{"name":"uploads""#)
+            .then_some(())
+            .ok_or(summary)
+    });
 
     lifecycle::kill(c);
     keelson(c, "up");

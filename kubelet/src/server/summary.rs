@@ -6,6 +6,7 @@ use crate::pod::PodExt;
 use crate::stats::disk::Used;
 use crate::stats::host::{self, Interface};
 use crate::stats::{self, ContainerStats, Detail, PodStats, Usage};
+use crate::volumes::{self, Figures};
 use jiff::Timestamp;
 use keelson_machinery::time;
 use serde_json::{Value, json};
@@ -20,6 +21,10 @@ pub async fn summary(agent: &Arc<Agent>, only_cpu_and_memory: bool) -> crate::Re
     let pods = stats::pods(agent, agent.admission.active_pods(), detail).await?;
     let images = agent.cri.image_fs().await?.first().map(Used::from).unwrap_or_default();
     let image_fs = agent.stats.image_mount(&agent.cri).await.and_then(Disk::of);
+    let external = match only_cpu_and_memory {
+        true => vec![Vec::new(); pods.len()],
+        false => futures::future::join_all(pods.iter().map(|p| volumes::figures(agent, &p.pod))).await,
+    };
     let render = move |agent: &Agent| {
         let summary = Summary {
             agent,
@@ -27,7 +32,11 @@ pub async fn summary(agent: &Arc<Agent>, only_cpu_and_memory: bool) -> crate::Re
             node_fs: Disk::of(&agent.options.root_dir),
             image_fs,
         };
-        let pods: Vec<Value> = pods.iter().filter_map(|pod| summary.pod(pod)).collect();
+        let pods: Vec<Value> = pods
+            .iter()
+            .zip(&external)
+            .filter_map(|(pod, external)| summary.pod(pod, external))
+            .collect();
         json!({"node": summary.node(images), "pods": pods})
     };
     stats::blocking(agent, render).await
@@ -81,7 +90,7 @@ impl Summary<'_> {
         node
     }
 
-    fn pod(&self, stats: &PodStats) -> Option<Value> {
+    fn pod(&self, stats: &PodStats, external: &[Figures]) -> Option<Value> {
         let (pod, (_, started_at)) = (&stats.pod, stats.sandbox.as_ref()?);
         let mut out = self.usage(pod.uid(), *started_at, &stats.usage?);
         out["podRef"] = json!({"name": pod.name(), "namespace": pod.namespace(), "uid": pod.uid()});
@@ -92,7 +101,8 @@ impl Summary<'_> {
                 figures["name"] = volume.name.as_str().into();
                 figures
             });
-            out["volume"] = volumes.collect();
+            let external = external.iter().map(|f| external_volume(f, pod.namespace()));
+            out["volume"] = volumes.chain(external).collect();
             out["ephemeral-storage"] = filesystem(self.node_fs, stats.ephemeral_storage());
             out["network"] = network(&stats.interfaces(&self.agent.cgroups.of_pod(pod)));
             out["process_stats"] = json!({"process_count": stats.pids});
@@ -145,6 +155,18 @@ fn filesystem(disk: Option<Disk>, used: Used) -> Value {
         out["availableBytes"] = disk.free.into();
         out["inodes"] = disk.inodes.into();
         out["inodesFree"] = disk.inodes_free.into();
+    }
+    out
+}
+
+fn external_volume(f: &Figures, namespace: &str) -> Value {
+    let mut out = json!({
+        "name": f.name, "time": now(),
+        "capacityBytes": f.capacity_bytes, "availableBytes": f.available_bytes, "usedBytes": f.used_bytes,
+        "inodes": f.inodes, "inodesFree": f.inodes_free, "inodesUsed": f.inodes_used,
+    });
+    if let Some(claim) = &f.claim {
+        out["pvcRef"] = json!({"name": claim, "namespace": namespace});
     }
     out
 }

@@ -95,6 +95,10 @@ async fn a_volume_is_staged_once_and_in_use_until_it_is_unstaged() {
         driver.state.borrow().published.staging_target_path,
         staged.staging_target_path
     );
+    let used = r#"kubelet_volume_stats_used_bytes{namespace="x",persistentvolumeclaim="p-v"} 300"#;
+    // A measurement that takes long is missing from the first answer.
+    let measured = async { while node.ask("/metrics").await.matches(used).count() != 1 {} };
+    tokio::time::timeout(Duration::from_secs(20), measured).await.unwrap();
 
     node.restart().await;
     delete(&node, "a").await;

@@ -13,7 +13,7 @@ pub mod token;
 pub mod tree;
 
 pub use external::csi::Registration as CsiRegistration;
-pub use external::{Volumes, figures, node_registered};
+pub use external::{Figures, Volumes, figures, node_registered};
 
 use crate::agent::Agent;
 use crate::pod::PodExt;

@@ -54,7 +54,35 @@ pub async fn own(state: &State) -> Response<Body> {
         &[],
         super::SESSIONS_MAX.saturating_sub(state.sessions.available_permits()),
     );
+    add_claims(&mut page, state).await;
     answer::typed(CONTENT_TYPE, page.into_text() + &agent.metrics.registry.render())
+}
+
+/// A claim that several pods use is reported once.
+async fn add_claims(page: &mut Samples, state: &State) {
+    let pods = state.agent.admission.active_pods();
+    let measured = futures::future::join_all(pods.iter().map(|pod| crate::volumes::figures(&state.agent, pod))).await;
+    let mut claims = std::collections::BTreeMap::new();
+    for (pod, volumes) in pods.iter().zip(&measured) {
+        claims.extend(
+            volumes
+                .iter()
+                .filter_map(|f| Some(((pod.namespace(), f.claim.as_deref()?), f))),
+        );
+    }
+    for ((namespace, claim), f) in claims {
+        let labels = [("namespace", namespace), ("persistentvolumeclaim", claim)];
+        for (name, value) in [
+            ("capacity_bytes", f.capacity_bytes),
+            ("available_bytes", f.available_bytes),
+            ("used_bytes", f.used_bytes),
+            ("inodes", f.inodes),
+            ("inodes_free", f.inodes_free),
+            ("inodes_used", f.inodes_used),
+        ] {
+            page.add(&format!("kubelet_volume_stats_{name}"), &labels, float(value), None);
+        }
+    }
 }
 
 /// `/metrics/resource`

@@ -18,7 +18,7 @@ mod record;
 mod source;
 mod task;
 
-pub use figures::figures;
+pub use figures::{Figures, figures};
 
 use super::Ready;
 use crate::agent::Agent;
