@@ -6,6 +6,8 @@ use std::sync::Arc;
 /// The variables of an expression. A program takes their values in this order.
 #[derive(Clone, Debug, Default)]
 pub struct Env {
+    /// Whether the macro `cel.bind` exists.
+    pub(crate) has_bind: bool,
     pub(crate) variables: Vec<(&'static str, Type)>,
 }
 

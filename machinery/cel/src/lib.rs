@@ -10,6 +10,7 @@
 //!
 //! Invariants: every walk over a tree is as deep as the expression at most, which the parser limits; no input panics.
 pub mod decl;
+pub mod devices;
 pub mod rules;
 
 mod check;

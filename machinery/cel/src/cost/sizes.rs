@@ -48,6 +48,8 @@ pub fn declared(root: Option<&Decl>, path: &[Arc<str>]) -> Option<Range> {
             // Any text may be a key.
             ("@keys", Declared::Map(_)) => return Some(Range::ZERO),
             (field, Declared::Object { .. }) => at.field(field)?,
+            // An attribute of a device.
+            (_, Declared::Map(of)) if of.kind == Declared::Any && of.elements_max > 0 => of,
             _ => return None,
         };
     }

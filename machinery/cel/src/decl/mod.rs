@@ -34,6 +34,8 @@ pub enum Kind {
     Date,
     DateTime,
     IntOrString,
+    /// Only of computed values: no schema has it.
+    Quantity,
     List {
         of: Arc<Decl>,
         order: Order,
@@ -90,6 +92,7 @@ impl Decl {
         match &self.kind {
             Kind::Any | Kind::IntOrString => Type::Dyn,
             Kind::Bool => Type::Bool,
+            Kind::Quantity => Type::Native(crate::Native::Quantity),
             Kind::Int => Type::Int,
             Kind::Double => Type::Double,
             Kind::String => Type::String,

@@ -180,7 +180,7 @@ fn at_least<'a>(args: &mut [Value<'a>]) -> Evaluated<'a> {
 fn within<'a>(args: &mut [Value<'a>]) -> Evaluated<'a> {
     match args {
         [value, Value::List(list)] => list.contains(value).map(Value::Bool),
-        [key, Value::Map(map)] => map.get(key).map(|found| Value::Bool(found.is_some())),
+        [key, Value::Map(map)] => map.contains(key).map(Value::Bool),
         _ => Err(Error::NO_OVERLOAD),
     }
 }

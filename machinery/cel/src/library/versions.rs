@@ -48,6 +48,10 @@ enum Part {
 }
 
 impl Version {
+    pub(crate) fn parse(text: &str) -> Result<Version, Error> {
+        read(text)
+    }
+
     /// Which comes first; what is behind a plus does not count.
     pub fn precedence(&self, other: &Version) -> Ordering {
         // A version with something behind a dash comes before the one without.

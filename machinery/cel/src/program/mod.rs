@@ -27,7 +27,7 @@ pub struct Expression {
 impl Expression {
     /// Reads and checks a text.
     pub fn compile(env: &Env, text: &str) -> Result<Expression, Issues> {
-        let (expr, nodes) = parse(text)?;
+        let (expr, nodes) = parse(text, env.has_bind)?;
         let checked = check(env, text, expr, nodes)?;
         let variables = env.variables.iter().map(|(name, _)| *name).collect();
         Ok(Expression { checked, variables })

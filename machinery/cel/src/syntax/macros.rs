@@ -28,6 +28,21 @@ pub fn find(name: &str, is_member: bool, args: usize) -> Option<Expand> {
     })
 }
 
+/// `cel.bind(name, value, output)`, which only some environments have.
+pub fn find_bind(name: &str, target: &Expr, args: usize) -> Option<Expand> {
+    ((name_of(target), name, args) == (Some("cel"), "bind", 3)).then_some(bind)
+}
+
+fn bind(m: &mut Maker, _: Option<Expr>, args: Vec<Expr>) -> Expr {
+    let Ok([variable, value, output]) = <[Expr; 3]>::try_from(args) else {
+        return m.literal(Literal::Null);
+    };
+    match name_of(&variable) {
+        Some(name) => m.bind(name, value, output),
+        None => m.refuse(variable.at, "cel.bind() variable names must be simple identifiers"),
+    }
+}
+
 /// Variables of a loop: one, or index and value.
 type Variables = (String, Option<String>);
 

@@ -49,7 +49,7 @@ type Read = Result<(Expr, usize), Stop>;
 pub struct Stop;
 
 /// Reads an expression. The second value is larger than every id in it.
-pub fn parse(text: &str) -> Result<(Expr, usize), Issues> {
+pub fn parse(text: &str, has_bind: bool) -> Result<(Expr, usize), Issues> {
     let size = text.chars().count();
     if size > TEXT_CHARS_MAX {
         let message = format!("expression code point size exceeds limit: size: {size}, limit {TEXT_CHARS_MAX}");
@@ -61,6 +61,7 @@ pub fn parse(text: &str) -> Result<(Expr, usize), Issues> {
         next: 0,
         nodes: 0,
         nested: 0,
+        has_bind,
         issues,
     };
     let read = parser.whole();
@@ -77,6 +78,7 @@ pub struct Parser<'a> {
     nodes: usize,
     /// Brackets and the like that are open.
     nested: usize,
+    has_bind: bool,
     issues: Vec<Issue>,
 }
 
@@ -274,7 +276,8 @@ impl<'a> Parser<'a> {
     }
 
     fn call_or_macro(&mut self, at: usize, name: &str, target: Option<Expr>, args: Vec<Expr>, depth: usize) -> Read {
-        let known = macros::find(name, target.is_some(), args.len());
+        let known = macros::find(name, target.is_some(), args.len())
+            .or_else(|| macros::find_bind(name, target.as_ref()?, args.len()).filter(|_| self.has_bind));
         let Some(expand) = known else {
             let kind = Kind::Call {
                 function: name.to_owned(),

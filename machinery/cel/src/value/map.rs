@@ -12,6 +12,8 @@ type Members = serde_json::Map<String, Json>;
 pub enum Map<'a> {
     Json(&'a Members, Option<&'a Decl>),
     Values(Arc<BTreeMap<Key<'a>, Value<'a>>>),
+    /// The attributes or capacities of a device: an unknown domain reads as an empty map.
+    Domains(Arc<BTreeMap<Key<'a>, Value<'a>>>),
 }
 
 /// A key of a computed map. Numbers are the same key whatever their type.
@@ -90,7 +92,7 @@ impl<'a> Map<'a> {
     pub(crate) fn len(&self) -> usize {
         match self {
             Map::Json(members, _) => members.len(),
-            Map::Values(entries) => entries.len(),
+            Map::Values(entries) | Map::Domains(entries) => entries.len(),
         }
     }
 
@@ -109,6 +111,10 @@ impl<'a> Map<'a> {
                     _ => Some(from_json(value, None)),
                 }
             }
+            Map::Domains(entries) => {
+                let known = entries.get(&Key::String(Text::Shared(name.into()))).cloned();
+                Some(Ok(known.unwrap_or_else(|| Value::Map(Map::Values(Arc::default())))))
+            }
             Map::Values(entries) => entries.get(&Key::String(Text::Shared(name.into()))).cloned().map(Ok),
         }
     }
@@ -121,12 +127,20 @@ impl<'a> Map<'a> {
     pub fn get(&self, key: &Value<'a>) -> Result<Option<Value<'a>>, Error> {
         let found = match (self, key) {
             (_, Value::String(name)) if self.is_object() => unescape(name).and_then(|name| self.get_str(&name)),
-            (Map::Json(..), Value::String(name)) => self.get_str(name),
+            (Map::Json(..) | Map::Domains(_), Value::String(name)) => self.get_str(name),
             (Map::Json(_, Some(_)), _) => return Err(Error::NO_OVERLOAD),
-            (Map::Json(..), _) => None,
+            (Map::Json(..) | Map::Domains(_), _) => None,
             (Map::Values(entries), key) => Key::new(key).and_then(|k| entries.get(&k)).cloned().map(Ok),
         };
         found.transpose()
+    }
+
+    /// The operator `in`.
+    pub(crate) fn contains(&self, key: &Value<'a>) -> Result<bool, Error> {
+        match self {
+            Map::Domains(entries) => Ok(Key::new(key).is_some_and(|key| entries.contains_key(&key))),
+            _ => Ok(self.get(key)?.is_some()),
+        }
     }
 
     pub fn keys(&self) -> Vec<Value<'a>> {
@@ -139,7 +153,7 @@ impl<'a> Map<'a> {
                 };
                 members.keys().map(|k| Value::String(name(k))).collect()
             }
-            Map::Values(entries) => entries.keys().map(Key::value).collect(),
+            Map::Values(entries) | Map::Domains(entries) => entries.keys().map(Key::value).collect(),
         }
     }
 
