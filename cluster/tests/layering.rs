@@ -93,7 +93,13 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     (
         "keelson-scheduler",
-        &["keelson-metrics", "keelson-pods", "keelson-machinery", "keelson-client"],
+        &[
+            "keelson-cel",
+            "keelson-metrics",
+            "keelson-pods",
+            "keelson-machinery",
+            "keelson-client",
+        ],
     ),
     (
         "keelson-kubelet",
@@ -117,6 +123,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("keelson-bench-apiserver", &["keelson-bench-load", "keelson-print"]),
     (
         "keelson-bench-controllers",
+        &["keelson-bench-apiserver", "keelson-bench-load", "keelson-print"],
+    ),
+    (
+        "keelson-bench-scheduler",
         &["keelson-bench-apiserver", "keelson-bench-load", "keelson-print"],
     ),
     ("keelson-bugs", &[]),

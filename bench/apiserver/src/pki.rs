@@ -1,7 +1,9 @@
 //! The keys that both sides are started with.
 
+use crate::client::Target;
 use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 use rustls::{ClientConfig, RootCertStore};
+use serde_json::json;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
@@ -62,5 +64,18 @@ impl Keys {
 
     pub fn file(&self, name: &str) -> PathBuf {
         self.dir.join(name)
+    }
+
+    /// A kubeconfig for a server that has these keys.
+    pub fn kubeconfig(&self, server: &Target) -> String {
+        let cluster =
+            json!({"server": format!("https://{}", server.address), "certificate-authority": self.file("ca.crt")});
+        let content = json!({
+            "apiVersion": "v1", "kind": "Config", "current-context": "bench",
+            "clusters": [{"name": "bench", "cluster": cluster}],
+            "users": [{"name": "bench", "user": {"token": server.token}}],
+            "contexts": [{"name": "bench", "context": {"cluster": "bench", "user": "bench"}}],
+        });
+        content.to_string()
     }
 }

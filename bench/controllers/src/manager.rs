@@ -3,7 +3,6 @@
 use keelson_bench_apiserver::client::Target;
 use keelson_bench_apiserver::pki::Keys;
 use keelson_bench_load::process::{self, Usage};
-use serde_json::json;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -40,15 +39,7 @@ pub struct Manager {
 impl Manager {
     pub fn start(command: &mut Command, server: &Target, keys: &Keys, dir: &Path) -> io::Result<Manager> {
         let kubeconfig = dir.join("kubeconfig");
-        let cluster =
-            json!({"server": format!("https://{}", server.address), "certificate-authority": keys.file("ca.crt")});
-        let content = json!({
-            "apiVersion": "v1", "kind": "Config", "current-context": "bench",
-            "clusters": [{"name": "bench", "cluster": cluster}],
-            "users": [{"name": "bench", "user": {"token": server.token}}],
-            "contexts": [{"name": "bench", "context": {"cluster": "bench", "user": "bench"}}],
-        });
-        std::fs::write(&kubeconfig, content.to_string())?;
+        std::fs::write(&kubeconfig, keys.kubeconfig(server))?;
         command.arg("--kubeconfig").arg(kubeconfig).args(FLAGS);
         let log = File::create(dir.join("manager.log"))?;
         let child = command
