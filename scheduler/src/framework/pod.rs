@@ -149,6 +149,8 @@ pub struct PodClass {
     pub requests: Resources,
     /// Requests with the defaults that scoring assumes.
     pub scored_requests: Resources,
+    /// The same without the pod-level requests, if there are any. Upstream's NodeResourcesFit scores a new pod by these.
+    pub scored_containers: Option<Box<Resources>>,
     pub host_ports: Vec<HostPort>,
     pub terms: Vec<Arc<AffinityTerm>>,
     pub scheduler_name: String,
@@ -163,8 +165,10 @@ pub struct PodClass {
 }
 
 impl PodClass {
-    pub(crate) fn new(id: u64, pod: Pod) -> Self {
+    pub(crate) fn new(id: u64, mut pod: Pod) -> Self {
         let (requests, scored_requests) = (pod_requests(&pod, false), pod_requests(&pod, true));
+        let pod_level = pod.spec.as_mut().and_then(|spec| spec.resources.take());
+        let scored_containers = pod_level.map(|_| Box::new(pod_requests(&pod, true)));
         let host_ports = host_ports(&pod);
         let spec = pod.spec.unwrap_or_default();
         let affinity = spec.affinity.unwrap_or_default();
@@ -184,6 +188,7 @@ impl PodClass {
             priority: spec.priority.unwrap_or(0),
             requests,
             scored_requests,
+            scored_containers,
             host_ports,
             terms: AffinityTerm::all(&affinity, &pod.metadata.namespace.unwrap_or_default()),
             scheduler_name: scheduler_name.unwrap_or_else(|| crate::DEFAULT_SCHEDULER.into()),

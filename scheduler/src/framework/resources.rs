@@ -100,10 +100,19 @@ impl Resources {
 /// What a pod asks of a node, or still holds there during a resize. `with_defaults` fills in absent requests as
 /// scoring wants them.
 pub fn pod_requests(pod: &Pod, with_defaults: bool) -> Resources {
-    let defaults = [
+    let mut defaults = vec![
         ("cpu", Quantity::from_milli(DEFAULT_MILLI_CPU)),
         ("memory", Quantity::from_units(DEFAULT_MEMORY_BYTES)),
     ];
+    // A pod with pod-level requests gets a default only for a resource that it names nowhere.
+    let pod_level = pod
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.resources.as_ref()?.requests.as_ref());
+    if pod_level.is_some_and(|requests| !requests.is_empty()) {
+        let named = keelson_pods::requests(pod, keelson_pods::Options::default());
+        defaults.retain(|(name, _)| !named.contains_key(name));
+    }
     let options = keelson_pods::Options {
         use_status: true,
         exclude_overhead: false,

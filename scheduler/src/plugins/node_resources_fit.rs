@@ -119,7 +119,13 @@ impl Plugin for NodeResourcesFit {
         for r in &self.args.resources {
             // Containers that request no CPU or memory are taken to use some all the same.
             let (used, want) = match r.name.as_str() {
-                "cpu" | "memory" => (&node.scored_requested, &pod.class.scored_requests),
+                "cpu" | "memory" => (
+                    &node.scored_requested,
+                    pod.class
+                        .scored_containers
+                        .as_deref()
+                        .unwrap_or(&pod.class.scored_requests),
+                ),
                 _ => (&node.requested, &pod.class.requests),
             };
             let (capacity, want) = (node.node.allocatable.get(&r.name), want.get(&r.name));
