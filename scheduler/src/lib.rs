@@ -15,10 +15,13 @@ mod cache;
 mod config;
 mod decide;
 mod decode;
+mod extender;
 pub mod framework;
 mod metrics;
 pub mod offline;
 mod options;
+#[cfg(test)]
+mod oracle;
 mod plugins;
 mod queue;
 mod report;

@@ -328,7 +328,7 @@ async fn pods_wait_for_a_node_that_fits_and_say_so() {
     pods.create(&second).await.unwrap();
     assert_eq!(
         message("second").await,
-        "0/1 nodes are available: 1 Insufficient cpu. preemption: 0/1 nodes are available: 1 No preemption victims found for incoming pod."
+        "0/1 nodes are available: 1 Insufficient cpu. no new claims to deallocate, preemption: 0/1 nodes are available: 1 No preemption victims found for incoming pod."
     );
     let events = w.api::<Event>("default");
     until("events of both kinds", || async {

@@ -8,8 +8,8 @@ mod strict;
 #[cfg(test)]
 mod tests;
 
-use crate::Error;
 use crate::framework::Extender;
+use crate::{Error, extender};
 pub use choice::PluginChoice;
 use choice::PluginSet;
 use election::Election;
@@ -44,7 +44,7 @@ struct File {
     leader_election: Election,
     client_connection: ClientConnection,
     parallelism: Option<i64>,
-    extenders: Vec<Value>,
+    extenders: Vec<extender::Settings>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -185,10 +185,11 @@ impl Config {
         }
         let file: File = serde_json::from_value(value.clone()).map_err(|e| Error::Config(e.to_string()))?;
         let mut errors = Vec::new();
-        if !file.extenders.is_empty() {
-            let why = "extenders are not called by this scheduler";
-            errors.push(FieldError::forbidden("extenders", why));
-        }
+        let managed = file.extenders.iter().flat_map(|e| &e.managed_resources);
+        let ignored: Vec<_> = managed
+            .filter(|r| r.ignored_by_scheduler)
+            .map(|r| r.name.clone())
+            .collect();
         if let Some(n) = file.parallelism.filter(|n| *n <= 0) {
             let why = "should be an integer value greater than zero";
             errors.push(FieldError::invalid("parallelism", &json!(n), why));
@@ -198,6 +199,7 @@ impl Config {
         let mut config = Config {
             election: file.leader_election,
             connection: file.client_connection,
+            extenders: extender::build(file.extenders, &mut errors),
             ..Config::default()
         };
         for (i, p) in file.profiles.into_iter().enumerate() {
@@ -212,6 +214,7 @@ impl Config {
             }
             let own = p.percentage_of_nodes_to_score;
             let mut choice = profile(&path, p, &mut errors, &mut idle)?;
+            choice.args.fit.ignored.extend_from_slice(&ignored);
             choice.percentage_of_nodes = own.map_or(of_all, |n| percentage(n, &path, &mut errors));
             if let Some(shown) = value["profiles"][i].as_object_mut() {
                 shown.extend([

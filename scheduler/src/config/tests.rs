@@ -47,9 +47,9 @@ fn what_is_wrong_is_said() {
         expect![[r#"configuration: plugin "Nope" does not exist"#]],
     );
     refused(
-        "extenders: [{urlPrefix: 'http://127.0.0.1:1'}]\nparallelism: 0",
+        "extenders: [{urlPrefix: 'http://127.0.0.1:1', prioritizeVerb: p}]\nparallelism: 0",
         expect![
-            "configuration: [extenders: Forbidden: extenders are not called by this scheduler, parallelism: Invalid value: 0: should be an integer value greater than zero]"
+            "configuration: [parallelism: Invalid value: 0: should be an integer value greater than zero, extenders[0].weight: Invalid value: 0: must have a positive weight applied to it]"
         ],
     );
     refused(

@@ -1,6 +1,7 @@
 //! The plugins, under upstream's names, and the profiles made of them.
 mod balanced_allocation;
 mod default_binder;
+mod devices;
 mod image_locality;
 mod memo;
 mod node_affinity;
@@ -11,15 +12,18 @@ mod pod_affinity;
 mod preemption;
 mod scheduling_gates;
 mod spread;
+mod stored;
 mod taint_toleration;
 #[cfg(test)]
 mod tests;
+mod volumes;
 
 use crate::config::{Config, args::Args};
 use crate::framework::Point::{self, *};
 use crate::framework::{Handle, Plugin, Profile};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use volumes::{binding, limits, restrictions, zone};
 
 type Build = fn(&Args, &Handle) -> Arc<dyn Plugin>;
 
@@ -73,8 +77,29 @@ pub const REGISTRY: &[Row] = &[
         Arc::new(node_ports::NodePorts)
     }),
     row(node_resources_fit::NAME, 1, FILTER_AND_SCORE, node_resources_fit::build),
+    row(restrictions::NAME, 0, &[PreFilter, Filter], |_, handle| {
+        Arc::new(restrictions::VolumeRestrictions::new(handle))
+    }),
+    row(limits::NAME, 0, &[PreFilter, Filter], |_, handle| {
+        Arc::new(limits::NodeVolumeLimits::new(handle))
+    }),
+    row(
+        binding::NAME,
+        0,
+        &[PreFilter, Filter, PreScore, Score, Reserve, PreBind],
+        |args, handle| Arc::new(binding::VolumeBinding::new(args.bind_timeout, handle)),
+    ),
+    row(zone::NAME, 0, &[PreFilter, Filter], |_, handle| {
+        Arc::new(zone::VolumeZone::new(handle))
+    }),
     row(spread::NAME, 2, FILTER_AND_SCORE, spread::build),
     row(pod_affinity::NAME, 2, FILTER_AND_SCORE, pod_affinity::build),
+    row(
+        devices::NAME,
+        2,
+        &[PreEnqueue, PreFilter, Filter, PostFilter, Score, Reserve, PreBind],
+        |args, handle| Arc::new(devices::DynamicResources::new(args.filter_timeout, handle)),
+    ),
     row(preemption::NAME, 0, &[PreEnqueue, PostFilter], preemption::build),
     row(
         balanced_allocation::NAME,

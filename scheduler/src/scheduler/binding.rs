@@ -20,7 +20,7 @@ pub struct Binding {
     pub status: Option<Arc<StatusWriter>>,
     /// A place among the bindings on the wire. A binding that waits, for volumes say, takes one only afterwards.
     pub permit: Option<OwnedSemaphorePermit>,
-    /// Set for a binding that waits, and cancelled when its pod is gone.
+    /// Set for a binding that waits, and cancelled when its pod or node is gone.
     pub gone: Option<CancellationToken>,
 }
 
@@ -54,7 +54,7 @@ impl Binding {
             Box::pin(self.announce()).await;
             gone.run_until_cancelled(self.prepare())
                 .await
-                .ok_or_else(|| error("the pod no longer waits"))??;
+                .ok_or_else(|| error("the pod or its node does not exist any more"))??;
             self.permit = self.shared.bindings.clone().acquire_owned().await.ok();
         } else {
             self.prepare().await?;

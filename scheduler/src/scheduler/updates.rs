@@ -64,6 +64,10 @@ impl Scheduler {
         for nominee in self.cluster.node(name).iter().flat_map(|node| &node.nominated) {
             self.queue.wake(nominee.id, "NodeDelete", Instant::now());
         }
+        // A binding that waits for its volumes is cancelled, and its pod gets another node.
+        for pod in self.cluster.node(name).iter().flat_map(|node| &node.pods) {
+            self.delayed.remove(&pod.id);
+        }
         if let Some(node) = self.cluster.remove_node(name) {
             self.tell(ClusterEvent::NodeRemoved(node));
         }

@@ -1,0 +1,132 @@
+//! Compares decisions with kube-scheduler's on generated clusters: the reasons and scores of each node, the victims of
+//! preemption, and the message of a pod that fits nowhere.
+//!
+//! `answers.txt` holds a checksum of upstream's answer for each seed. `scheduler/compare` asks upstream's code itself.
+mod claims;
+mod clusters;
+mod dice;
+
+use crate::framework::Code;
+use crate::offline::Simulator;
+use serde_json::Value;
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Command, Stdio};
+
+const STORED_CASES: usize = 2_000;
+const DIFFERENCES_SHOWN_MAX: usize = 10;
+const KINDS: &str = "Namespace Node Pod Service ReplicaSet PodDisruptionBudget PersistentVolume PersistentVolumeClaim \
+    StorageClass CSINode CSIDriver CSIStorageCapacity VolumeAttachment DeviceClass ResourceSlice ResourceClaim";
+
+/// Our answer, in the words of bench/peers/kubernetes/scheduler-oracle.
+fn facts(mut case: Value) -> Vec<String> {
+    let mut simulator = Simulator::new(Some(&case["config"].to_string())).unwrap();
+    let plural = |kind: &str| {
+        (kind.to_lowercase() + "s")
+            .replace("sss", "sses")
+            .replace("tys", "ties")
+    };
+    for (kind, list) in KINDS
+        .split(' ')
+        .map(|kind| (kind, plural(kind)))
+        .chain([("Pod", "nominated".into())])
+    {
+        for object in case[list].as_array_mut().into_iter().flatten() {
+            object["kind"] = kind.into();
+            simulator.add(&object.to_string()).unwrap();
+        }
+    }
+    let explanation = simulator.explain(&case["pod"].to_string()).unwrap();
+    let mut facts = Vec::new();
+    for node in explanation.nodes {
+        if let Some(mut rejection) = node.rejection {
+            if rejection.code == Code::Error {
+                return vec!["error".into()];
+            }
+            rejection.reasons.sort();
+            facts.push(format!(
+                "{} {:?}: {}",
+                node.name,
+                rejection.code,
+                rejection.reasons.join(", ")
+            ));
+        }
+        let scores = node.scores.iter().filter(|(_, score)| **score != 0);
+        facts.extend(scores.map(|(plugin, score)| format!("{} {plugin}={score}", node.name)));
+    }
+    let victims = explanation.preemption.map(|preemption| {
+        let mut names: Vec<_> = preemption
+            .victims
+            .iter()
+            .filter_map(|key| key.rsplit('/').next())
+            .collect();
+        names.sort_unstable();
+        format!("victims on {}: {}", preemption.node, names.join(" "))
+    });
+    facts.extend(victims.or(explanation.message));
+    facts.sort();
+    facts
+}
+
+fn checksum(facts: &[String]) -> String {
+    format!("{:08x}", crc32fast::hash(facts.join("\n").as_bytes()))
+}
+
+#[test]
+fn decisions_equal_the_stored_answers_of_kube_scheduler() {
+    let stored: Vec<_> = include_str!("answers.txt").split_whitespace().collect();
+    assert_eq!(stored.len(), STORED_CASES);
+    let differs = |seed: &usize| checksum(&facts(clusters::generate(*seed as u64))) != stored[*seed];
+    let check = |first| (first..STORED_CASES).step_by(2).filter(differs).collect::<Vec<_>>();
+    let seeds = std::thread::scope(|scope| {
+        let odd = scope.spawn(|| check(1));
+        [check(0), odd.join().unwrap()].concat()
+    });
+    assert!(
+        seeds.is_empty(),
+        "`scheduler/compare 1 SEED` shows the difference for each of {seeds:?}"
+    );
+}
+
+#[test]
+#[ignore = "needs a Go build: scheduler/compare runs it"]
+fn decisions_equal_those_of_kube_scheduler() {
+    let setting = |name| std::env::var(name).expect(name);
+    let [first, count] = ["ORACLE_FIRST", "ORACLE_CASES"].map(|name| setting(name).parse::<u64>().unwrap());
+    let mut oracle = Command::new(setting("ORACLE"))
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut answers = BufReader::new(oracle.stdout.take().unwrap()).lines();
+    let (mut checksums, mut differences) = (Vec::new(), Vec::new());
+    for seed in first..first + count {
+        let case = clusters::generate(seed);
+        let line = format!("{case}\n");
+        oracle.stdin.as_ref().unwrap().write_all(line.as_bytes()).unwrap();
+        let ours = facts(case);
+        let theirs: Vec<String> = serde_json::from_str(&answers.next().unwrap().unwrap()).unwrap();
+        checksums.push(checksum(&theirs));
+        if ours != theirs {
+            let only =
+                |a: &[String], b: &[String]| a.iter().filter(|fact| !b.contains(fact)).cloned().collect::<Vec<_>>();
+            let (ours, theirs) = (only(&ours, &theirs), only(&theirs, &ours));
+            let case = if count == 1 { &line } else { "" };
+            differences.push(format!(
+                "{case}seed {seed}\n  ours:     {ours:?}\n  upstream: {theirs:?}\n"
+            ));
+        }
+    }
+    assert!(oracle.wait().unwrap().success());
+    if first == 0
+        && let Some(stored) = checksums.get(..STORED_CASES)
+    {
+        let lines: String = stored.chunks(10).map(|line| line.join(" ") + "\n").collect();
+        std::fs::write(concat!(env!("CARGO_MANIFEST_DIR"), "/src/oracle/answers.txt"), lines).unwrap();
+    }
+    let shown = differences[..differences.len().min(DIFFERENCES_SHOWN_MAX)].concat();
+    assert!(
+        differences.is_empty(),
+        "{} of {count} cases differ:\n{shown}",
+        differences.len()
+    );
+}

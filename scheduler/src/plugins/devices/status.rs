@@ -1,0 +1,134 @@
+//! Writes the status of ResourceClaims.
+use super::allocator::Solution;
+use super::inventory::Device;
+use super::kinds::ResourceClaim;
+use super::requests::Wish;
+use crate::framework::PodInfo;
+use crate::plugins::stored::Writer;
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+const FINALIZER: &str = "resource.kubernetes.io/delete-protection";
+
+/// The claim's part of a solution, as `status.allocation`.
+pub fn allocation(claim: &Arc<ResourceClaim>, solution: &Solution) -> Value {
+    let own = || solution.iter().filter(|(wish, _)| wish.is_of(claim));
+    let results = own().map(|(wish, device)| {
+        let slice = &device.slice.spec;
+        json!({"request": wish.name, "driver": slice.driver, "pool": slice.pool.name, "device": device.json()["name"],
+            "adminAccess": wish.admin_access.then_some(true)})
+    });
+    let (mut wishes, devices): (Vec<_>, Vec<_>) = own().map(|(wish, device)| (&**wish, device)).unzip();
+    wishes.dedup_by(|a, b| a.name == b.name);
+    json!({"devices": {"results": results.collect::<Value>(), "config": configuration(claim, &wishes)},
+        "nodeSelector": node_term(&devices).map(|term| json!({"nodeSelectorTerms": [term]}))})
+}
+
+/// The configuration of each class that is used, then that of the claim.
+fn configuration(claim: &ResourceClaim, wishes: &[&Wish]) -> Vec<Value> {
+    let mut all = Vec::new();
+    for wish in wishes {
+        let users = wishes.iter().filter(|other| Arc::ptr_eq(&other.class, &wish.class));
+        let requests: Vec<_> = users.map(|other| &other.name).collect();
+        if requests.first() == Some(&&wish.name) {
+            let entries = wish.class.spec.config.iter();
+            all.extend(entries.map(|c| json!({"source": "FromClass", "requests": requests, "opaque": c.opaque})));
+        }
+    }
+    for c in &claim.spec.devices.config {
+        if c.requests.is_empty() || wishes.iter().any(|wish| wish.is_among(&c.requests)) {
+            all.push(json!({"source": "FromClaim", "requests": c.requests, "opaque": c.opaque}));
+        }
+    }
+    all
+}
+
+/// Selects the nodes that reach all of the devices; `None` means every node.
+fn node_term(devices: &[&Device]) -> Option<Value> {
+    let (mut fields, mut labels) = (Vec::new(), Vec::new());
+    for slice in devices.iter().map(|device| &device.slice.spec) {
+        if !slice.node_name.is_empty() {
+            let name = json!({"key": "metadata.name", "operator": "In", "values": [slice.node_name]});
+            return Some(json!({"matchFields": [name]}));
+        }
+        // The API allows one term per slice.
+        for term in slice
+            .node_selector
+            .iter()
+            .flat_map(|selector| &selector.node_selector_terms)
+        {
+            for (all, more) in [
+                (&mut fields, &term.match_fields),
+                (&mut labels, &term.match_expressions),
+            ] {
+                let new: Vec<_> = more
+                    .iter()
+                    .flatten()
+                    .filter(|requirement| !all.contains(requirement))
+                    .collect();
+                all.extend(new);
+            }
+        }
+    }
+    (fields.len() + labels.len() > 0).then(|| json!({"matchFields": fields, "matchExpressions": labels}))
+}
+
+/// Reserves the claim for the pod, and writes its new allocation if it has one.
+pub async fn reserve(
+    writer: &Writer,
+    seen: &Arc<ResourceClaim>,
+    allocation: Option<&Value>,
+    pod: &PodInfo,
+) -> Result<Arc<ResourceClaim>, String> {
+    let check = |claim: &ResourceClaim| {
+        let what = match &claim.status.allocation {
+            _ if claim.metadata.deletion_timestamp.is_some() => "deleted",
+            current if *current == seen.status.allocation => return Ok(()),
+            Some(_) => "allocated elsewhere",
+            None => "deallocated",
+        };
+        Err(format!("claim {} got {what} in the meantime", claim.metadata.key()))
+    };
+    let protect = |claim: &ResourceClaim| {
+        check(claim)?;
+        let is_needed = allocation.is_some() && !claim.metadata.finalizers.iter().any(|name| name == FINALIZER);
+        Ok(is_needed.then(|| json!({"metadata": {"finalizers": [FINALIZER]}})))
+    };
+    let reserve = |claim: &ResourceClaim| {
+        check(claim)?;
+        let mut status = json!({"reservedFor": [{"resource": "pods", "name": pod.name(), "uid": pod.uid()}]});
+        if let Some(allocation) = allocation {
+            status["allocation"] = allocation.clone();
+        }
+        Ok(Some(json!({"status": status})))
+    };
+    let protected = writer.update(seen.clone(), "", &protect).await?;
+    writer.update(protected, "/status", &reserve).await
+}
+
+/// Removes the pod's reservation.
+pub async fn unreserve(writer: &Writer, claim: Arc<ResourceClaim>, pod: &PodInfo) -> Result<(), String> {
+    let patch = json!({"status": {"reservedFor": [{"$patch": "delete", "uid": pod.uid()}]}});
+    let change = |claim: &ResourceClaim| Ok(claim.is_reserved_for(pod.uid()).then(|| patch.clone()));
+    writer.update(claim, "/status", &change).await.map(drop)
+}
+
+/// Whether no other pod uses the claim.
+pub fn is_idle(claim: &ResourceClaim, pod: &PodInfo) -> bool {
+    claim
+        .status
+        .reserved_for
+        .iter()
+        .all(|consumer| consumer.uid == pod.uid())
+}
+
+/// Removes the allocation of an idle claim.
+pub async fn deallocate(writer: &Writer, claim: Arc<ResourceClaim>, pod: &PodInfo) -> Result<(), String> {
+    let change = |claim: &ResourceClaim| match is_idle(claim, pod) {
+        true => Ok(Some(
+            json!({"status": {"reservedFor": null, "allocation": null, "devices": null}}),
+        )),
+        false => Err(format!("claim {} got reserved in the meantime", claim.metadata.key())),
+    };
+    writer.update(claim, "/status", &change).await.map(drop)
+}

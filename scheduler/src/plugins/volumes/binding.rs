@@ -1,0 +1,160 @@
+//! VolumeBinding: keeps a pod near its volumes, and binds the claims that wait for their first consumer.
+use super::binder::{Binder, Reservation};
+use super::kinds::{CSIDriver, CSIStorageCapacity, PersistentVolume, PersistentVolumeClaim, StorageClass};
+use super::matching::{Choices, Demands};
+use super::{changes_own_claim, claims_of, frees_volumes};
+use crate::framework::{
+    Candidates, Cluster, ClusterEvent, Code, CycleState, Feasible, Handle, NodeInfo, Plugin, PodInfo, Rejection,
+    Verdict,
+};
+use crate::plugins::stored::{changes_topology, written};
+use async_trait::async_trait;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub const NAME: &str = "VolumeBinding";
+
+pub struct VolumeBinding {
+    binder: Arc<Binder>,
+    timeout: Duration,
+}
+
+impl VolumeBinding {
+    pub fn new(timeout: Duration, handle: &Handle) -> Self {
+        VolumeBinding {
+            binder: handle.shared(|| Binder::new(handle)),
+            timeout,
+        }
+    }
+
+    fn usable_claim(&self, pod: &PodInfo, name: &str, ephemeral: bool) -> Result<Arc<PersistentVolumeClaim>, String> {
+        let claim = self
+            .binder
+            .storage
+            .claim(pod, name)
+            .map_err(|not_found| match ephemeral {
+                true => format!("waiting for ephemeral volume controller to create the persistentvolumeclaim {name:?}"),
+                false => not_found,
+            })?;
+        if claim.status.phase == "Lost" {
+            let volume = &claim.spec.volume_name;
+            return Err(format!(
+                "persistentvolumeclaim {name:?} bound to non-existent persistentvolume {volume:?}"
+            ));
+        }
+        if claim.metadata.deletion_timestamp.is_some() {
+            return Err(format!("persistentvolumeclaim {name:?} is being deleted"));
+        }
+        if ephemeral {
+            claim.metadata.check_owner("PVC", pod)?;
+        }
+        Ok(claim)
+    }
+
+    fn demands(&self, pod: &PodInfo) -> Result<Demands, String> {
+        let claims = claims_of(pod).map(|(name, ephemeral)| self.usable_claim(pod, name, ephemeral));
+        let (storage, mut demands) = (&self.binder.storage, Demands::default());
+        for claim in claims.collect::<Result<Vec<_>, _>>()? {
+            if claim.is_bound() {
+                demands.bound.push(storage.volumes.get(&claim.spec.volume_name));
+            } else if demands
+                .waiting
+                .iter()
+                .all(|known| known.claim.metadata.name != claim.metadata.name)
+            {
+                let class = storage
+                    .classes
+                    .get(claim.class())
+                    .filter(|class| class.waits_for_consumer() && claim.spec.volume_name.is_empty())
+                    .ok_or("pod has unbound immediate PersistentVolumeClaims")?;
+                demands.waiting.push(self.binder.offers(claim, class));
+            }
+        }
+        demands
+            .waiting
+            .sort_by_key(|w| w.selected_node.is_none().then(|| w.claim.size()));
+        Ok(demands)
+    }
+}
+
+fn choices<'a>(demands: &'a Demands, node: &NodeInfo) -> Result<Choices<'a>, Rejection> {
+    demands.on(&node.node).map_err(|reasons| Rejection {
+        code: Code::UnschedulableAndUnresolvable,
+        plugin: NAME,
+        reasons: reasons.into_iter().flatten().map(Into::into).collect(),
+    })
+}
+
+#[async_trait]
+impl Plugin for VolumeBinding {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
+        if let Some((old, new)) = event.object::<PersistentVolume>() {
+            return old.into_iter().chain(new).any(|volume| match &volume.spec.claim_ref {
+                Some(to) => to.namespace == pod.namespace() && claims_of(pod).any(|(name, _)| name == to.name),
+                None => true,
+            });
+        }
+        changes_own_claim(pod, event)
+            || changes_topology(event)
+            || frees_volumes(event)
+            || written::<StorageClass>(event).is_some()
+            || written::<CSIStorageCapacity>(event).is_some()
+            || event.object::<CSIDriver>().is_some()
+    }
+
+    fn pre_filter(&self, state: &mut CycleState, pod: &PodInfo, _: &Cluster) -> Result<Candidates, Rejection> {
+        if claims_of(pod).next().is_none() {
+            return Ok(Candidates::Skip);
+        }
+        state.write(self.demands(pod).map_err(|why| Rejection::unresolvable(NAME, why))?);
+        Ok(Candidates::All)
+    }
+
+    fn filter(&self, state: &CycleState, _: &PodInfo, node: &NodeInfo) -> Verdict {
+        choices(state.require(NAME)?, node).map(drop)
+    }
+
+    /// Scoring by capacity is off in Kubernetes 1.35.
+    fn pre_score(&self, _: &mut CycleState, _: &PodInfo, _: &Cluster, _: &[Feasible]) -> bool {
+        false
+    }
+
+    fn reserve(&self, state: &mut CycleState, _: &PodInfo, node: &NodeInfo) -> Verdict {
+        let Some(demands) = state.read::<Demands>().filter(|demands| !demands.waiting.is_empty()) else {
+            return Ok(());
+        };
+        let chosen = demands.waiting.iter().zip(choices(demands, node)?);
+        let reservations: Vec<_> = chosen
+            .map(|(claim, volume)| self.binder.assume(claim, volume, &node.node))
+            .collect();
+        state.write(reservations);
+        // The lists of candidates may be long, and the binding may take minutes.
+        state.write(Demands::default());
+        Ok(())
+    }
+
+    async fn unreserve(&self, state: &mut CycleState, _: &PodInfo, _: &str) {
+        state.write(Vec::<Reservation>::new());
+    }
+
+    fn delays_binding(&self, state: &CycleState, _: &PodInfo) -> bool {
+        state.read::<Vec<Reservation>>().is_some()
+    }
+
+    async fn pre_bind(&self, state: &mut CycleState, _: &PodInfo, _: &str) -> Verdict {
+        let Some(reservations) = state.read::<Vec<Reservation>>() else {
+            return Ok(());
+        };
+        let all = futures::future::try_join_all(reservations.iter().map(|one| self.binder.bind(one)));
+        let why = match tokio::time::timeout(self.timeout, all).await {
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(why)) => why,
+            Err(_) => "context deadline exceeded".into(),
+        };
+        Err(Rejection::new(Code::Error, NAME, format!("binding volumes: {why}")))
+    }
+}

@@ -1,0 +1,125 @@
+//! NodeVolumeLimits: a CSI driver attaches only so many volumes to a node.
+use super::kinds::{CSINode, PersistentVolumeClaim, VolumeAttachment};
+use super::{Storage, changes_own_claim, claims_of, frees_volumes};
+use crate::framework::{
+    Candidates, Cluster, ClusterEvent, CycleState, Handle, NodeInfo, Plugin, PodInfo, Rejection, Store, Verdict,
+};
+use crate::plugins::stored::Index;
+use std::collections::HashSet;
+use std::sync::Arc;
+
+pub const NAME: &str = "NodeVolumeLimits";
+
+pub struct NodeVolumeLimits {
+    storage: Storage,
+    nodes: Store<CSINode>,
+    /// By node.
+    attachments: Arc<Index<VolumeAttachment>>,
+}
+
+#[derive(PartialEq, Eq, Hash)]
+struct Disk {
+    driver: String,
+    id: DiskId,
+}
+
+#[derive(PartialEq, Eq, Hash)]
+enum DiskId {
+    Handle(String),
+    /// The key of a claim that has no volume yet.
+    Claim(String),
+}
+
+impl NodeVolumeLimits {
+    pub fn new(handle: &Handle) -> Self {
+        let by_node = || Index::new(&handle.store(), |a: &VolumeAttachment| a.spec.node_name.clone());
+        NodeVolumeLimits {
+            storage: Storage::new(handle),
+            nodes: handle.store(),
+            attachments: handle.shared(by_node),
+        }
+    }
+
+    fn claimed(&self, claim: &PersistentVolumeClaim) -> Option<Disk> {
+        let Some(volume) = self.storage.volumes.get(&claim.spec.volume_name) else {
+            let driver = self.storage.classes.get(claim.class())?.provisioner.clone();
+            return Some(Disk {
+                driver,
+                id: DiskId::Claim(claim.metadata.key()),
+            });
+        };
+        let csi = volume.spec.csi.as_ref()?;
+        Some(Disk {
+            driver: csi.driver.clone(),
+            id: DiskId::Handle(csi.volume_handle.clone()),
+        })
+    }
+
+    fn attached(&self, attachment: &VolumeAttachment) -> Option<Disk> {
+        let volume = self
+            .storage
+            .volumes
+            .get(&attachment.spec.source.persistent_volume_name)?;
+        Some(Disk {
+            driver: attachment.spec.attacher.clone(),
+            id: DiskId::Handle(volume.spec.csi.as_ref()?.volume_handle.clone()),
+        })
+    }
+
+    fn disks(&self, pod: &PodInfo) -> impl Iterator<Item = Disk> {
+        claims_of(pod).filter_map(|(name, _)| self.claimed(&*self.storage.claim(pod, name).ok()?))
+    }
+}
+
+impl Plugin for NodeVolumeLimits {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
+        changes_own_claim(pod, event)
+            || frees_volumes(event)
+            || event.object::<CSINode>().is_some()
+            || matches!(event.object::<VolumeAttachment>(), Some((_, None)))
+            || matches!(event, ClusterEvent::NodeAdded(_))
+    }
+
+    fn pre_filter(&self, state: &mut CycleState, pod: &PodInfo, _: &Cluster) -> Result<Candidates, Rejection> {
+        let wanted: HashSet<_> = self.disks(pod).collect();
+        if wanted.is_empty() {
+            return Ok(Candidates::Skip);
+        }
+        state.write_transient(wanted);
+        Ok(Candidates::All)
+    }
+
+    fn filter(&self, state: &CycleState, _: &PodInfo, node: &NodeInfo) -> Verdict {
+        let Some(drivers) = self
+            .nodes
+            .get(node.name())
+            .filter(|node| node.limits().next().is_some())
+        else {
+            return Ok(());
+        };
+        let mut present: HashSet<_> = node.pods.iter().flat_map(|other| self.disks(other)).collect();
+        let new: Vec<_> = state
+            .require::<HashSet<Disk>>(NAME)?
+            .iter()
+            .filter(|disk| !present.contains(disk))
+            .collect();
+        // A volume whose pod is gone takes a place until it is detached.
+        present.extend(
+            self.attachments
+                .get(node.name())
+                .iter()
+                .filter_map(|a| self.attached(a)),
+        );
+        for (driver, limit) in drivers.limits() {
+            let added = new.iter().filter(|disk| disk.driver == driver).count();
+            if added > 0 && added + present.iter().filter(|disk| disk.driver == driver).count() > limit {
+                return Err(Rejection::unschedulable(NAME, "node(s) exceed max volume count"));
+            }
+        }
+        Ok(())
+    }
+}
