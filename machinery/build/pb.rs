@@ -2,10 +2,16 @@
 use std::path::Path;
 use syn::{Attribute, Expr, Fields, GenericArgument, Item, ItemStruct, Lit, Meta, PathArguments, Type};
 
-/// The modules that make up the table: the GA groups, and what they refer to.
+/// Of this module, Kubernetes serves only MutatingAdmissionPolicy and its binding.
+const BETA_ADMISSION: &str = "api/admissionregistration/v1beta1";
+/// What those two kinds refer to.
+const BETA_ADMISSION_PARTS: &str = "ApplyConfiguration JsonPatch MatchCondition MatchResources Mutation NamedRuleWithOperations ParamKind ParamRef Variable";
+
+/// The modules that make up the table: the served groups, and what they refer to.
 const MODULES: &[&str] = &[
     "api/admission/v1",
     "api/admissionregistration/v1",
+    BETA_ADMISSION,
     "api/apidiscovery/v2",
     "api/apps/v1",
     "api/authentication/v1",
@@ -76,12 +82,20 @@ pub fn read(src: &Path) -> Result<Vec<Message>, String> {
         let text = std::fs::read_to_string(&path).map_err(|e| format!("read {}: {e}", path.display()))?;
         let file = syn::parse_file(&text).map_err(|e| format!("parse {}: {e}", path.display()))?;
         for item in &file.items {
-            if let Item::Struct(item) = item {
+            if let Item::Struct(item) = item
+                && is_served(module, &item.ident.to_string())
+            {
                 messages.push(message(module, item).map_err(|e| format!("{module} {}: {e}", item.ident))?);
             }
         }
     }
     Ok(messages)
+}
+
+fn is_served(module: &str, name: &str) -> bool {
+    module != BETA_ADMISSION
+        || name.starts_with("MutatingAdmissionPolicy")
+        || BETA_ADMISSION_PARTS.split(' ').any(|part| part == name)
 }
 
 fn message(module: &'static str, item: &ItemStruct) -> Result<Message, String> {

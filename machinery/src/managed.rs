@@ -40,6 +40,13 @@ pub use apply::apply;
 pub use times::keep_times;
 pub use update::{check, update};
 
+/// Merges `body` over `live` as server-side apply does, but records no owner and removes no field.
+pub fn merge_unowned(node: Node, live: &Value, body: &Value) -> Result<Value, String> {
+    validate(node, body, Duplicates::Refused)
+        .map_err(|e| format!("failed to convert patch object to typed object: {e}"))?;
+    merge::merge(node, live, body, &mut false).map_err(|e| format!("failed to merge patch: {e}"))
+}
+
 /// A write, as far as ownership depends on it.
 #[derive(Clone, Copy)]
 pub struct Write<'a> {

@@ -176,6 +176,7 @@ fn in_group_version(group: &str, version: &str) -> impl Iterator<Item = &'static
     let wanted = (group.to_owned(), version.to_owned());
     resources::all()
         .iter()
+        .chain(resources::optional())
         .filter(move |r| r.group == wanted.0 && r.version == wanted.1)
 }
 

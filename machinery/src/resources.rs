@@ -66,7 +66,7 @@ struct Index {
 }
 
 static INDEX: LazyLock<Index> = LazyLock::new(|| {
-    let rows = rows::build();
+    let rows = rows::build(rows::ROWS);
     let by_resource = rows
         .iter()
         .enumerate()
@@ -81,6 +81,11 @@ static INDEX: LazyLock<Index> = LazyLock::new(|| {
 
 pub fn all() -> &'static [Resource] {
     &INDEX.rows
+}
+/// Beta resources, which a server offers only on request. They are not part of [`all`].
+pub fn optional() -> &'static [Resource] {
+    static OPTIONAL: LazyLock<Vec<Resource>> = LazyLock::new(|| rows::build(rows::OPTIONAL));
+    &OPTIONAL
 }
 pub fn by_resource(group: &str, version: &str, plural: &str) -> Option<&'static Resource> {
     INDEX

@@ -24,8 +24,11 @@ pub(super) fn of(name: &str) -> Option<Defaulter> {
             absent(o, "reinvocationPolicy", "Never");
         },
         "api.admissionregistration.v1.Rule" => |o| absent(o, "scope", "*"),
-        "api.admissionregistration.v1.ValidatingAdmissionPolicySpec" => |o| absent(o, "failurePolicy", "Fail"),
-        "api.admissionregistration.v1.MatchResources" => match_resources,
+        "api.admissionregistration.v1.ValidatingAdmissionPolicySpec"
+        | "api.admissionregistration.v1beta1.MutatingAdmissionPolicySpec" => |o| absent(o, "failurePolicy", "Fail"),
+        "api.admissionregistration.v1.MatchResources" | "api.admissionregistration.v1beta1.MatchResources" => {
+            match_resources
+        }
         "api.admissionregistration.v1.ServiceReference"
         | "apiextensions-apiserver.pkg.apis.apiextensions.v1.ServiceReference"
         | "kube-aggregator.pkg.apis.apiregistration.v1.ServiceReference" => |o| absent(o, "port", 443),

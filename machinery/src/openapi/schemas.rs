@@ -78,7 +78,7 @@ static KINDS: LazyLock<HashMap<TypeId, Vec<Value>>> = LazyLock::new(|| {
             }
         }
     };
-    for r in resources::all() {
+    for r in resources::all().iter().chain(resources::optional()) {
         add(r.group, r.version, r.kind);
         add(r.group, r.version, r.list_kind);
         for s in r.subresources {

@@ -346,8 +346,27 @@ pub(super) const ROWS: &[Row] = &[
 ];
 
 /// Rows whose kind is not in the field table are left out; a test holds that there are none.
-pub(super) fn build() -> Vec<Resource> {
-    ROWS.iter()
+pub(super) const OPTIONAL: &[Row] = &[
+    row(
+        ADMISSION,
+        "v1beta1",
+        "mutatingadmissionpolicies",
+        "MutatingAdmissionPolicy",
+    )
+    .cluster()
+    .in_categories(API_EXTENSIONS),
+    row(
+        ADMISSION,
+        "v1beta1",
+        "mutatingadmissionpolicybindings",
+        "MutatingAdmissionPolicyBinding",
+    )
+    .cluster()
+    .in_categories(API_EXTENSIONS),
+];
+
+pub(super) fn build(rows: &[Row]) -> Vec<Resource> {
+    rows.iter()
         .filter_map(|r| {
             let type_id = type_of_row(r.group, r.version, r.kind)?;
             Some(Resource {
