@@ -9,6 +9,10 @@ pub struct Env {
     /// Whether the macro `cel.bind` exists.
     pub(crate) has_bind: bool,
     pub(crate) variables: Vec<(&'static str, Type)>,
+    /// The fields of `variables`, which the host computes on first use.
+    pub(crate) lazy: Option<Arc<[Arc<str>]>>,
+    /// Whether `Object{…}` and `JSONPatch{…}` exist.
+    pub(crate) has_patch_types: bool,
 }
 
 impl Env {

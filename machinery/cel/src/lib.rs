@@ -9,6 +9,7 @@
 //! ends at its limit. Prices, estimates and messages are upstream's, since stored definitions depend on them.
 //!
 //! Invariants: every walk over a tree is as deep as the expression at most, which the parser limits; no input panics.
+pub mod admission;
 pub mod decl;
 pub mod devices;
 pub mod rules;

@@ -38,6 +38,11 @@ pub enum Native {
     Format,
     Ip,
     Cidr,
+    Authorizer,
+    PathCheck,
+    GroupCheck,
+    ResourceCheck,
+    Decision,
 }
 
 /// An object with declared fields. Two are the same type if their names are.
@@ -56,6 +61,11 @@ impl Native {
             Native::Format => "kubernetes.NamedFormat",
             Native::Ip => "net.IP",
             Native::Cidr => "net.CIDR",
+            Native::Authorizer => "kubernetes.authorization.Authorizer",
+            Native::PathCheck => "kubernetes.authorization.PathCheck",
+            Native::GroupCheck => "kubernetes.authorization.GroupCheck",
+            Native::ResourceCheck => "kubernetes.authorization.ResourceCheck",
+            Native::Decision => "kubernetes.authorization.Decision",
         }
     }
     /// Messages tell objects without fields from opaque values.

@@ -1,11 +1,13 @@
 //! Finds the type of every part of an expression, and which functions it calls (upstream: cel-go, checker).
 mod calls;
 mod literals;
+mod objects;
 mod unify;
 
 use crate::env::Env;
 use crate::issue::{Issue, Issues};
 use crate::library::Overload;
+use crate::library::authorizer::REQUEST_RESOURCE;
 use crate::stack::level;
 use crate::syntax::ast::{Expr, Fold, Kind, Literal};
 use crate::types::{Native, Type};
@@ -136,12 +138,7 @@ impl Checker<'_> {
             Kind::Call { .. } => self.call(e),
             Kind::List(_) => self.list(e),
             Kind::Map(_) => self.map(e),
-            Kind::Object { name, fields } => {
-                // There are no types yet that expressions may make objects of.
-                let name = name.clone();
-                fields.iter_mut().for_each(|f| self.check(&mut f.value));
-                self.undeclared(e.at, &name);
-            }
+            Kind::Object { .. } => self.object(e),
             Kind::Fold(_) => self.fold(e),
         }
     }
@@ -181,6 +178,8 @@ impl Checker<'_> {
         let (target, is_optional) = operand.unwrap_optional();
         let found = match target {
             Type::Map(of) => of.1.clone(),
+            Type::Object(object) if object.decl.kind == crate::decl::Kind::Any => Type::Dyn,
+            Type::Native(Native::Authorizer) if field == REQUEST_RESOURCE => Type::Native(Native::ResourceCheck),
             Type::Object(object) => match object.decl.field(field) {
                 Some(decl) => decl.type_of(&format!("{}.{field}", object.name)),
                 None => {

@@ -122,9 +122,14 @@ pub fn call_cost(function: &str, id: &str, args: &[Value]) -> Option<u64> {
         ("list_sets_contains_list" | "list_sets_intersects_list", _) => 1 + of(0).saturating_mul(of(1)),
         ("list_sets_equivalent_list", _) => 1 + of(0).saturating_mul(of(1)).saturating_mul(2),
         (_, "isSorted" | "sum" | "max" | "min" | "indexOf" | "lastIndexOf") => args.first().map_or(0, traversal),
-        (_, "url" | "lowerAscii" | "upperAscii" | "substring" | "trim") => text(of(0)),
+        (_, "url" | "lowerAscii" | "upperAscii" | "substring" | "trim" | "jsonpatch.escapeKey") => text(of(0)),
         (_, "replace" | "split" | "ip.isCanonical") => scaled(of(0), 2.0 * TEXT),
         (_, "find" | "findAll") => regex(of(0), of(1)),
+        // An expression can afford two access checks.
+        (_, "check") => 350_000,
+        (_, "fieldSelector" | "labelSelector") => {
+            NEW_LIST + text(of(1)) + of(1).div_ceil(2) * (NEW_LIST + super::NEW_OBJECT)
+        }
         ("cidr_ip", _) => 1,
         (_, "cidr" | "isIP" | "isCIDR" | "ip" | "quantity" | "isQuantity" | "semver" | "isSemver") => text(of(0)),
         (_, "containsIP" | "containsCIDR") => {

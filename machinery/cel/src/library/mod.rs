@@ -3,8 +3,10 @@
 //! Their names and signatures are part of the API: definitions that use them are stored.
 mod addresses;
 mod arithmetic;
+pub mod authorizer;
 mod conversions;
 mod formats;
+mod json_patch;
 mod lists;
 mod netip;
 mod operators;
@@ -54,7 +56,7 @@ pub struct Function {
 }
 
 static FUNCTIONS: LazyLock<HashMap<&'static str, Function>> = LazyLock::new(|| {
-    let tables: [&[Row]; 13] = [
+    let tables: [&[Row]; 15] = [
         operators::ROWS,
         arithmetic::ROWS,
         conversions::ROWS,
@@ -68,6 +70,8 @@ static FUNCTIONS: LazyLock<HashMap<&'static str, Function>> = LazyLock::new(|| {
         formats::ROWS,
         versions::ROWS,
         lists::TYPED,
+        authorizer::ROWS,
+        json_patch::ROWS,
     ];
     let mut all: HashMap<&'static str, Function> = HashMap::new();
     for (name, id, signature, call) in tables.into_iter().flatten() {

@@ -77,6 +77,11 @@ fn read(text: &str, names: &mut Vec<char>) -> Type {
         "Quantity" => Type::Native(Native::Quantity),
         "Semver" => Type::Native(Native::Semver),
         "Format" => Type::Native(Native::Format),
+        "Authorizer" => Type::Native(Native::Authorizer),
+        "PathCheck" => Type::Native(Native::PathCheck),
+        "GroupCheck" => Type::Native(Native::GroupCheck),
+        "ResourceCheck" => Type::Native(Native::ResourceCheck),
+        "Decision" => Type::Native(Native::Decision),
         "IP" => Type::Native(Native::Ip),
         "CIDR" => Type::Native(Native::Cidr),
         _ => match text

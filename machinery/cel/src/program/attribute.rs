@@ -2,6 +2,8 @@
 use super::Node;
 use super::eval::Machine;
 use crate::cost::ACCESS;
+use crate::library::authorizer::REQUEST_RESOURCE;
+use crate::types::Native;
 use crate::value::{Error, Evaluated, Text, Value, show};
 use std::sync::Arc;
 
@@ -67,6 +69,9 @@ fn get<'a>(value: &Value<'a>, key: &Value<'a>) -> Result<Option<Value<'a>>, Erro
                 .and_then(|i| list.get(i))
                 .transpose()
         }
+        Value::Check(Native::Authorizer, request) if key.as_str() == Ok(REQUEST_RESOURCE) => {
+            Ok(Some(Value::Check(Native::ResourceCheck, request.clone())))
+        }
         _ => Ok(None),
     }
 }
@@ -78,7 +83,7 @@ fn missing(value: &Value, key: &Value) -> Error {
     }
 }
 
-impl<'a> Machine<'a> {
+impl<'a> Machine<'a, '_> {
     /// The value of an attribute. The variable itself is paid for by the caller, where upstream does.
     pub fn resolve(&mut self, attribute: &'a Attribute) -> Evaluated<'a> {
         let value = match &attribute.base {

@@ -1,9 +1,9 @@
 //! Runs a program, and counts what it costs (upstream: cel-go, interpreter/interpretable.go).
-use super::{Call, Loop, Node, Program};
+use super::{Call, Host, Loop, Node, Program};
 use crate::cost::{ACCESS, NEW_LIST, NEW_MAP, call_cost, result_cost};
 use crate::library::{all_found, found};
 use crate::stack::level;
-use crate::types::Type;
+use crate::types::{Native, Type};
 use crate::value::{Error, Evaluated, Key, Map, Value, show};
 use crate::work;
 
@@ -17,7 +17,8 @@ pub struct Outcome<'a> {
 }
 
 /// The state of one run.
-pub(super) struct Machine<'a> {
+pub(super) struct Machine<'a, 'h> {
+    host: Option<&'h dyn Host<'a>>,
     variables: &'a [Value<'a>],
     locals: Vec<Local<'a>>,
     cost: u64,
@@ -32,8 +33,14 @@ enum Local<'a> {
     Set(Evaluated<'a>),
 }
 
-pub(super) fn run<'a>(program: &'a Program, variables: &'a [Value<'a>], cost_max: u64) -> Outcome<'a> {
+pub(super) fn run<'a>(
+    program: &'a Program,
+    variables: &'a [Value<'a>],
+    cost_max: u64,
+    host: Option<&dyn Host<'a>>,
+) -> Outcome<'a> {
     let mut machine = Machine {
+        host,
         variables,
         locals: Vec::new(),
         cost: 0,
@@ -50,7 +57,7 @@ pub(super) fn run<'a>(program: &'a Program, variables: &'a [Value<'a>], cost_max
     }
 }
 
-impl<'a> Machine<'a> {
+impl<'a> Machine<'a, '_> {
     pub fn charge(&mut self, cost: u64) -> Result<(), Error> {
         self.cost = self.cost.saturating_add(cost);
         if self.cost > self.cost_max {
@@ -134,6 +141,10 @@ impl<'a> Machine<'a> {
             Node::List(items) => self.list(items),
             Node::Map(entries) => self.map(entries),
             Node::Loop(inner) => self.fold(inner),
+            Node::Lazy(index) => {
+                self.charge(ACCESS)?;
+                self.host.ok_or(Error::NO_OVERLOAD)?.variable(*index)
+            }
             Node::Taken(place) => {
                 let value = self.take(*place);
                 self.charge(ACCESS)?;
@@ -200,6 +211,13 @@ impl<'a> Machine<'a> {
         };
         if work::is_used_up() {
             return Err(Error::Limit);
+        }
+        if let Ok(Value::Check(Native::Decision, check)) = &result {
+            return self
+                .host
+                .ok_or(Error::NO_OVERLOAD)?
+                .authorize(check)
+                .map(Value::Decision);
         }
         if known.is_none() {
             self.charge(result_cost(call.function, result.as_ref()))?;

@@ -10,18 +10,21 @@ use crate::cost;
 use crate::decl::Decl;
 use crate::env::Env;
 use crate::issue::Issues;
+use crate::library::authorizer::{Check, Decision};
 use crate::syntax::ast::Kind;
 use crate::syntax::parse;
 use crate::types::Type;
-use crate::value::{Error, Value};
+use crate::value::{Error, Evaluated, Value};
 use attribute::Attribute;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// An expression without issues, of which all types are known.
 #[derive(Debug)]
 pub struct Expression {
     checked: Checked,
     variables: Vec<&'static str>,
+    lazy: Option<Arc<[Arc<str>]>>,
 }
 
 impl Expression {
@@ -30,7 +33,11 @@ impl Expression {
         let (expr, nodes) = parse(text, env.has_bind)?;
         let checked = check(env, text, expr, nodes)?;
         let variables = env.variables.iter().map(|(name, _)| *name).collect();
-        Ok(Expression { checked, variables })
+        Ok(Expression {
+            checked,
+            variables,
+            lazy: env.lazy.clone(),
+        })
     }
 
     /// The type of the result.
@@ -54,7 +61,7 @@ impl Expression {
 
     /// Fails where a constant part of it does.
     pub fn program(&self) -> Result<Program, Error> {
-        plan::plan(&self.checked, &self.variables)
+        plan::plan(&self.checked, &self.variables, self.lazy.as_deref())
     }
 }
 
@@ -69,8 +76,19 @@ pub struct Program {
 impl Program {
     /// Runs with values for the variables of the environment, in its order. It ends when it cost more than `cost_max`.
     pub fn run<'a>(&'a self, variables: &'a [Value<'a>], cost_max: u64) -> Outcome<'a> {
-        eval::run(self, variables, cost_max)
+        eval::run(self, variables, cost_max, None)
     }
+
+    pub(crate) fn run_in<'a>(&'a self, host: &dyn Host<'a>, variables: &'a [Value<'a>], cost_max: u64) -> Outcome<'a> {
+        eval::run(self, variables, cost_max, Some(host))
+    }
+}
+
+/// Supplies what a run cannot compute by itself.
+pub(crate) trait Host<'a> {
+    /// The value of a field of `variables`, by its position.
+    fn variable(&self, index: usize) -> Evaluated<'a>;
+    fn authorize(&self, check: &Arc<Check>) -> Result<Arc<Decision>, Error>;
 }
 
 /// A step of the plan. What each one costs follows cel-go's own plan, which counts some parts not at all.
@@ -95,6 +113,8 @@ enum Node {
     Loop(Box<Loop>),
     /// What a loop collected so far, taken out of it: it grows without a copy.
     Taken(usize),
+    /// A field of `variables`.
+    Lazy(usize),
 }
 
 #[derive(Debug)]

@@ -10,10 +10,11 @@ use keelson_machinery::regexp;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-pub(super) fn plan(checked: &Checked, variables: &[&'static str]) -> Result<Program, Error> {
+pub(super) fn plan(checked: &Checked, variables: &[&'static str], lazy: Option<&[Arc<str>]>) -> Result<Program, Error> {
     let mut planner = Planner {
         checked,
         variables,
+        lazy,
         scope: Vec::new(),
         locals: 0,
     };
@@ -27,6 +28,7 @@ pub(super) fn plan(checked: &Checked, variables: &[&'static str]) -> Result<Prog
 struct Planner<'a> {
     checked: &'a Checked,
     variables: &'a [&'static str],
+    lazy: Option<&'a [Arc<str>]>,
     /// Variables of the loops around, each at its place.
     scope: Vec<&'a str>,
     locals: usize,
@@ -58,6 +60,13 @@ impl<'a> Planner<'a> {
             Kind::Literal(literal) => Node::Constant(constant(literal)),
             Kind::Ident(name) => self.ident(name)?,
             Kind::Select { operand, field, test } => {
+                if let Some(index) = self.lazy_field(operand, field).filter(|_| !test) {
+                    let base = Base::Computed(Box::new(Node::Lazy(index)));
+                    return Ok(Node::Attribute(Attribute {
+                        base,
+                        steps: Vec::new(),
+                    }));
+                }
                 let mut attribute = self.attribute(operand)?;
                 let key = Key::Constant(Value::text(field.as_str()));
                 attribute.push(Arc::new(Step { key, optional: false }));
@@ -91,12 +100,39 @@ impl<'a> Planner<'a> {
                 }
                 Node::Map(entries)
             }
-            Kind::Object { name, .. } => return Err(Error::new(format!("unknown type: {name}"))),
+            Kind::Object { fields, .. } => {
+                let mut entries = Vec::with_capacity(fields.len());
+                for field in fields {
+                    let name = crate::decl::unescape(&field.name).unwrap_or(field.name.as_str().into());
+                    entries.push((
+                        Node::Constant(Value::text(&*name)),
+                        self.node(&field.value)?,
+                        field.optional,
+                    ));
+                }
+                Node::Map(entries)
+            }
             Kind::Fold(fold) => self.fold(fold)?,
         })
     }
 
+    /// The fields of `variables`, if `name` means that variable here.
+    fn lazy(&self, name: &str) -> Option<&'a [Arc<str>]> {
+        self.lazy.filter(|_| name == "variables" && !self.scope.contains(&name))
+    }
+
+    fn lazy_field(&self, operand: &Expr, field: &str) -> Option<usize> {
+        let Kind::Ident(name) = &operand.kind else { return None };
+        self.lazy(name)?.iter().rposition(|name| **name == *field)
+    }
+
     fn ident(&mut self, name: &str) -> Result<Node, Error> {
+        if let Some(fields) = self.lazy(name) {
+            // Used as a whole, `variables` computes all of its fields.
+            let entry =
+                |(i, field): (usize, &Arc<str>)| (Node::Constant(Value::text(field.clone())), Node::Lazy(i), false);
+            return Ok(Node::Map(fields.iter().enumerate().map(entry).collect()));
+        }
         let base = if let Some(place) = self.scope.iter().rposition(|n| *n == name) {
             Base::Local(place)
         } else if let Some(index) = self.variables.iter().position(|v| *v == name) {

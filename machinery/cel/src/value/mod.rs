@@ -17,6 +17,7 @@ pub use show::show;
 pub use text::Text;
 pub use time::{Time, duration_text};
 
+use crate::library::authorizer::{Check, Decision};
 use crate::library::{Format, Url, Version};
 use crate::types::Native;
 use keelson_machinery::quantity::Quantity;
@@ -50,6 +51,9 @@ pub enum Value<'a> {
     Url(Arc<Url>),
     Semver(Arc<Version>),
     Format(&'static Format),
+    /// An access check under construction, and the type that it has so far.
+    Check(Native, Arc<Check>),
+    Decision(Arc<Decision>),
 }
 
 /// Why an expression has no value.
@@ -164,6 +168,8 @@ impl<'a> Value<'a> {
             Value::Url(_) => Native::Url.name(),
             Value::Semver(_) => Native::Semver.name(),
             Value::Format(_) => Native::Format.name(),
+            Value::Check(stage, _) => stage.name(),
+            Value::Decision(_) => Native::Decision.name(),
         }
     }
 

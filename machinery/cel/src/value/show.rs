@@ -40,6 +40,7 @@ fn at(value: &Value, depth: usize) -> String {
         Value::Url(url) => url.to_string(),
         Value::Semver(version) => version.to_string(),
         Value::Format(format) => format.name.into(),
+        Value::Check(..) | Value::Decision(_) => value.type_name().into(),
     }
 }
 
