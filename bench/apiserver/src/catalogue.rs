@@ -6,6 +6,8 @@ use crate::report::Goal::{self, AtMost, Cpu, Rate};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Load {
     Create,
+    /// As `Create`, with 100 validating policies that match.
+    CreateUnderPolicies,
     Get(&'static str),
     Update,
     /// As `Update`, of pods whose fields nobody owns.
@@ -60,6 +62,13 @@ pub const ALL: &[Workload] = &[
     of("get-json-x32", Load::Get(JSON), 32, false, &[]),
     of("create-pod", Load::Create, 1, true, &[Rate(6.0), Cpu(8.3)]),
     of("create-pod-x32", Load::Create, 32, false, &[]),
+    of(
+        "create-pod-policies",
+        Load::CreateUnderPolicies,
+        1,
+        false,
+        &[AtMost("added by 100 policies", 100.0)],
+    ),
     of("update-pod", Load::Update, 1, true, &[Rate(6.0), Cpu(8.3)]),
     of("update-pod-x32", Load::Update, 32, false, &[]),
     of("update-unowned-pod", Load::UpdateUnowned, 1, true, &[]),

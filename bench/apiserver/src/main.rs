@@ -5,6 +5,7 @@
 mod catalogue;
 mod custom;
 mod measure;
+mod policies;
 mod report;
 mod watching;
 

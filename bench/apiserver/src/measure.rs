@@ -7,7 +7,7 @@ use crate::objects::{self, FILLED, RENEWAL, TURN, WORK};
 use crate::report::{Figure, Sample};
 use crate::servers::Side;
 use crate::work::{Creates, Gets, Lists, Patches, Updates};
-use crate::{custom, watching};
+use crate::{custom, policies, watching};
 use keelson_bench_load::process::Usage;
 use serde_json::{Value, json};
 use std::io;
@@ -96,7 +96,7 @@ fn drive(target: &Target, workload: &Workload, time: Duration) -> io::Result<Out
         all.clone().map(each).collect()
     };
     match workload.load {
-        Load::Create => run(target, plan, |_| Creates::new(WORK, "new")),
+        Load::Create | Load::CreateUnderPolicies => run(target, plan, |_| Creates::new(WORK, "new")),
         Load::Get(accept) => run(target, plan, |turn| Gets {
             names: (0..OBJECTS).map(|n| format!("w{n:03}")).collect(),
             accept,
@@ -148,10 +148,28 @@ fn write_back(target: &Target, plan: Plan, work: Vec<Updates>) -> io::Result<Out
 /// Warms the server up, then measures.
 pub fn on(side: &mut Side, workload: &Workload, time: Duration) -> io::Result<Sample> {
     match workload.load {
-        Load::Cache => return cache(side),
-        Load::Definitions => return custom::cost_of_definitions(side),
-        _ => {}
+        Load::Cache => cache(side),
+        Load::Definitions => custom::cost_of_definitions(side),
+        Load::CreateUnderPolicies => under_policies(side, workload, time),
+        _ => timed(side, workload, time),
     }
+}
+
+/// Measures without policies, then with them, and reports the difference in the server's processor time.
+fn under_policies(side: &mut Side, workload: &Workload, time: Duration) -> io::Result<Sample> {
+    let without = timed(side, workload, time)?;
+    let with = policies::install(&side.target).and_then(|()| timed(side, workload, time));
+    policies::remove(&side.target)?;
+    let mut with = with?;
+    with.figures.push(Figure {
+        name: "added by 100 policies",
+        unit: "µs",
+        value: with.server_cpu_us - without.server_cpu_us,
+    });
+    Ok(with)
+}
+
+fn timed(side: &mut Side, workload: &Workload, time: Duration) -> io::Result<Sample> {
     drive(&side.target, workload, time / 4)?.succeeded()?;
     side.forget_peak()?;
     let (all, server) = (side.usage()?, side.server_usage()?);
