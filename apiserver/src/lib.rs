@@ -9,6 +9,9 @@
 //! negotiation, discovery, OpenAPI), `streaming/` (logs, exec, attach, port-forward, proxy), `resource_metrics/` (usage of
 //! nodes and pods). `objects` is how the server's own parts read and write stored objects.
 
+// Proving that compiled CEL inside a persistent map is `Send` takes more steps than the default allows.
+#![recursion_limit = "256"]
+
 #[macro_use]
 mod seeded;
 
@@ -18,6 +21,7 @@ pub mod audit;
 pub mod auth;
 pub mod bootstrap;
 pub mod config_file;
+mod conversion;
 mod definitions;
 pub mod endpoints;
 pub mod files;
@@ -35,5 +39,6 @@ mod reload;
 mod resource_metrics;
 mod server;
 pub mod tls;
+mod webhooks;
 pub use options::{Access, Limits, Options};
 pub use server::Server;

@@ -55,6 +55,8 @@ pub struct Access {
     pub extends_tokens: bool,
     /// Names of admission plugins that do not run, of [`PLUGINS`](crate::admission::PLUGINS).
     pub disabled_plugins: Vec<String>,
+    /// Optional admission plugins, and the configuration of plugins.
+    pub admission: crate::admission::Settings,
     /// How long pods stay on a node that is not ready, and on one that is not reachable, unless they say otherwise.
     pub toleration_seconds: [i64; 2],
 }
@@ -72,6 +74,7 @@ impl Default for Access {
             audiences: Vec::new(),
             extends_tokens: true,
             disabled_plugins: Vec::new(),
+            admission: Default::default(),
             toleration_seconds: [300, 300],
         }
     }

@@ -178,7 +178,9 @@ async fn compose(options: &Options, storage: Arc<dyn Storage>, stop: &Cancellati
     let authorizer =
         Modes::start(access, &registry, rbac.clone(), &reloader).map_err(|e| failed("set up authorization")(&e))?;
     let chain = Chain::standard(objects.clone(), rbac, authorizer.clone(), access);
-    registry.set_admission(chain);
+    let dialer = crate::webhooks::Dialer::new(&registry, options.aggregation.to_endpoints);
+    let chain = chain.with_dynamic(&registry, &dialer, access).await;
+    registry.set_admission(chain.map_err(|e| store_failed("load admission webhooks and policies")(&e))?);
     let streaming = Streaming::new(&options.kubelet, objects.clone(), stop.clone())
         .map_err(|e| failed("set up the way to kubelets")(&e))?;
     registry.serve(|sources| sources.has_resource_metrics = options.kubelet.serves_resource_metrics);
@@ -190,7 +192,7 @@ async fn compose(options: &Options, storage: Arc<dyn Storage>, stop: &Cancellati
     if access.bootstrap_tokens {
         authentication = authentication.with_bootstrap_tokens(objects);
     }
-    let definitions = Definitions::start(&registry, stop.clone()).await;
+    let definitions = Definitions::start(&registry, dialer, stop.clone()).await;
     let definitions = definitions.map_err(|e| store_failed("load the definitions of custom resources")(&e))?;
     let aggregation = Aggregation::start(&registry, &options.aggregation, stop.clone()).await;
     let aggregation = aggregation.map_err(|e| store_failed("load the APIServices")(&e))?;

@@ -87,6 +87,23 @@ impl Plugin for Priority {
         set(pod, "spec", "preemptionPolicy", policy.into());
         Ok(())
     }
+
+    async fn validate(&self, r: &Request<'_>, class: &Value) -> Result<(), ApiError> {
+        if !r.is("scheduling.k8s.io", "priorityclasses", "") || class["globalDefault"] != true {
+            return Ok(());
+        }
+        let Some(default) = self.class("").await? else {
+            return Ok(());
+        };
+        let name = text(&default["metadata"]["name"]);
+        if r.operation == Operation::Update && name == r.name {
+            return Ok(());
+        }
+        Err(r.forbidden(
+            class,
+            &format!("PriorityClass {name} is already marked as default. Only one default can exist"),
+        ))
+    }
 }
 
 /// Pods stay some minutes on a node that fails, unless they say otherwise.

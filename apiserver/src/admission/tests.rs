@@ -1,12 +1,16 @@
 #![allow(clippy::unwrap_used)]
 use super::*;
+use crate::auth::rbac::Rbac;
 use crate::objects::memory::Memory;
+use crate::options::Access;
 use serde_json::json;
 
 struct Fixture {
     objects: Arc<Memory>,
     chain: Chain,
     user: UserInfo,
+    options: Options,
+    warnings: Warnings,
 }
 
 fn fixture(user: &str, groups: &[&str]) -> Fixture {
@@ -30,6 +34,8 @@ fn fixture(user: &str, groups: &[&str]) -> Fixture {
     Fixture {
         chain: Chain::standard(objects.clone(), rbac.clone(), Arc::new(rbac), &Access::default()),
         objects,
+        options: Options::default(),
+        warnings: Warnings::default(),
         user: UserInfo {
             name: user.into(),
             groups: groups.iter().map(|g| (*g).to_owned()).collect(),
@@ -48,6 +54,8 @@ impl Fixture {
             name,
             user: &self.user,
             dry_run: false,
+            options: &self.options,
+            warnings: &self.warnings,
             old: None,
         }
     }

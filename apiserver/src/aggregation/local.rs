@@ -65,7 +65,11 @@ fn wanted(registry: &Registry) -> BTreeMap<String, Value> {
     for (group, version) in registry.custom_versions() {
         add(&group, &version, CUSTOM_PRIORITY, ALWAYS);
     }
-    for kind in kinds::built_in() {
+    let catalogue = registry.catalogue();
+    let optional = kinds::optional()
+        .iter()
+        .filter(|k| catalogue.find(&k.group, &k.version, &k.plural).is_some());
+    for kind in kinds::built_in().iter().chain(optional) {
         // APIServices themselves have none: without them there would be no way back.
         let priority = kinds::built_in_priority(&kind.group, &kind.version);
         if let Some(priority) = priority.filter(|_| kind.group != "apiregistration.k8s.io") {

@@ -4,7 +4,7 @@ use super::documents::Documents;
 use super::service::{Place, Reference};
 use crate::kinds::Priority;
 use crate::kinds::tree::text;
-use crate::streaming::tls::{self, Identity};
+use crate::streaming::tls::{self, Identity, SYSTEM_ROOTS};
 use arc_swap::ArcSwap;
 use base64::Engine;
 use keelson_machinery::definitions::is_true;
@@ -14,9 +14,6 @@ use serde_json::Value;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-
-/// Where Debian keeps the system's authorities: they sign where an APIService names none.
-const SYSTEM_ROOTS: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 /// What an APIService says does not change in it; what the server is like at the moment does.
 pub struct Remote {

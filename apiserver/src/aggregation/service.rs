@@ -17,7 +17,7 @@ pub struct Reference {
 pub type Place = (String, u16);
 
 impl Reference {
-    pub(super) fn read(service: &Value) -> Self {
+    pub(crate) fn read(service: &Value) -> Self {
         let port = service["port"].as_u64().and_then(|p| u16::try_from(p).ok());
         Reference {
             namespace: text(&service["namespace"]).to_owned(),
@@ -27,7 +27,7 @@ impl Reference {
     }
 
     /// What the server's certificate has to be for.
-    pub(super) fn host(&self) -> String {
+    pub(crate) fn host(&self) -> String {
         format!("{}.{}.svc", self.name, self.namespace)
     }
 
@@ -37,7 +37,7 @@ impl Reference {
     }
 
     /// Every place where the Service can be called: its cluster IP, or its ready endpoints.
-    pub(super) fn places(
+    pub(crate) fn places(
         &self,
         service: Option<&Value>,
         slices: &[Value],

@@ -4,6 +4,7 @@ use crate::kinds::tree::text;
 use crate::kinds::{self, Kind};
 use crate::registry::stored;
 use crate::storage::cacher::Object;
+use crate::webhooks::Dialer;
 use keelson_machinery::definitions::is_true;
 use serde_json::Value;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ pub struct Entry {
 impl Entry {
     /// `before` is the last state of the same definition, whose kinds stay what they are when nothing about them changed:
     /// watches of them go on. `None` when the stored object is damaged.
-    pub fn read(object: &Object, before: Option<&Arc<Entry>>) -> Option<Entry> {
+    pub fn read(object: &Object, before: Option<&Arc<Entry>>, dialer: &Dialer) -> Option<Entry> {
         let kind = super::kind().ok()?;
         let mut definition = stored::decode(kind, &object.value, object.revision)
             .inspect_err(|error| tracing::error!(name = object.meta.name, %error, "read a definition"))
@@ -34,8 +35,8 @@ impl Entry {
         let (kinds, stored) = match same {
             Some(before) => (before.kinds.clone(), before.stored.clone()),
             None => (
-                kinds::custom::kinds(&definition, &object.value, before.map_or(&[], |b| &b.kinds)),
-                kinds::custom::stored_kind(&definition, &object.value),
+                kinds::custom::kinds(&definition, &object.value, before.map_or(&[], |b| &b.kinds), dialer),
+                kinds::custom::stored_kind(&definition, &object.value, dialer),
             ),
         };
         Some(Entry {

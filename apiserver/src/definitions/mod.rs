@@ -13,6 +13,7 @@ mod status;
 use crate::kinds::{self, Kind};
 use crate::registry::Registry;
 use crate::storage::cacher::{Cacher, Follower, Object};
+use crate::webhooks::Dialer;
 use entry::Entry;
 use keelson_machinery::status::ApiError;
 use parking_lot::Mutex;
@@ -30,6 +31,7 @@ fn kind() -> Result<&'static Arc<Kind>, ApiError> {
 pub struct Definitions {
     registry: Weak<Registry>,
     cache: Arc<Cacher>,
+    dialer: Dialer,
     entries: Mutex<BTreeMap<String, Arc<Entry>>>,
     /// Tells the task that something changed.
     changed: Notify,
@@ -37,11 +39,16 @@ pub struct Definitions {
 
 impl Definitions {
     /// Begins to follow, and returns when every definition that was stored before is served.
-    pub async fn start(registry: &Arc<Registry>, stop: CancellationToken) -> Result<Arc<Self>, ApiError> {
+    pub async fn start(
+        registry: &Arc<Registry>,
+        dialer: Dialer,
+        stop: CancellationToken,
+    ) -> Result<Arc<Self>, ApiError> {
         let cache = registry.cacher(kind()?)?;
         let this = Arc::new(Definitions {
             registry: Arc::downgrade(registry),
             cache: cache.clone(),
+            dialer,
             entries: Mutex::default(),
             changed: Notify::new(),
         });
@@ -78,7 +85,7 @@ impl Follower for Feed {
         let before = std::mem::take(&mut *entries);
         for object in objects {
             let name = object.meta.name.clone();
-            if let Some(entry) = Entry::read(object, before.get(&name)) {
+            if let Some(entry) = Entry::read(object, before.get(&name), &self.0.dialer) {
                 entries.insert(name, Arc::new(entry));
             }
         }
@@ -88,7 +95,7 @@ impl Follower for Feed {
     fn put(&self, object: &Object) {
         let mut entries = self.0.entries.lock();
         let name = object.meta.name.clone();
-        let Some(entry) = Entry::read(object, entries.get(&name)) else {
+        let Some(entry) = Entry::read(object, entries.get(&name), &self.0.dialer) else {
             return;
         };
         entries.insert(name, Arc::new(entry));

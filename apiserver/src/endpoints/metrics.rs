@@ -64,8 +64,7 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    pub fn new() -> Self {
-        let registry = component_registry();
+    pub fn new(registry: Registry) -> Self {
         let help = "Time until the answer began, without watches and streams.";
         let seconds = registry.histograms(
             "apiserver_request_duration_seconds",

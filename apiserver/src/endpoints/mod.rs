@@ -3,7 +3,8 @@
 //! Order (upstream: DefaultBuildHandlerChain): panic guard, authentication, limit on requests in flight,
 //! impersonation, authorization, deadline, dispatch.
 
-mod body;
+pub(crate) mod body;
+mod connect;
 mod discovery;
 mod health;
 mod impersonate;
@@ -91,6 +92,7 @@ impl Api {
     ) -> Self {
         let places = |limit: usize| Semaphore::new(if limit == 0 { Semaphore::MAX_PERMITS } else { limit });
         Api {
+            metrics: metrics::Metrics::new(registry.metrics.clone()),
             resource_metrics: ResourceMetrics::new(registry.clone(), streaming.clone()),
             registry,
             definitions,
@@ -99,7 +101,6 @@ impl Api {
             streaming,
             advertise,
             ready: AtomicBool::new(false),
-            metrics: metrics::Metrics::new(),
             documents: openapi::Documents::default(),
             reads: places(limits.reads_in_flight),
             writes: places(limits.writes_in_flight),
@@ -196,7 +197,7 @@ impl Api {
             return self.other(info, &request).await;
         }
         if self.streaming.handles(info) {
-            return self.streaming.serve(info, request).await;
+            return connect::serve(self, info, user, request).await;
         }
         let (mut head, body) = request.into_parts();
         if info.group == crate::resource_metrics::GROUP

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 /// Query parameters, decoded; the first value of a name counts, but for those that repeat.
 #[derive(Clone, Debug, Default)]
-pub struct Query(Vec<(String, String)>);
+pub struct Query(pub(super) Vec<(String, String)>);
 
 impl Query {
     pub fn parse(text: &str) -> Self {

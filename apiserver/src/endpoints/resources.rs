@@ -5,11 +5,12 @@ use super::negotiate::{self, Encoding, Form, Wanted};
 use super::request::Info;
 use super::respond;
 use super::{Api, list, watch, yaml};
+use crate::admission;
 use crate::auth::UserInfo;
 use crate::auth::reviews::Reviews;
 use crate::kinds::{self, Kind, Subresource};
 use crate::registry::delete::{DeleteOptions, Deleted};
-use crate::registry::{Ask, Patch, PatchType, Updated, Warnings, storage_error};
+use crate::registry::{Ask, Patch, PatchType, Updated, Warnings, Written, storage_error};
 use crate::storage::keys;
 use bytes::Bytes;
 use http::{HeaderMap, Response};
@@ -63,6 +64,12 @@ impl Call<'_> {
             internal: false,
             manager: self.manager(),
             warnings: self.warnings.clone(),
+            options: admission::Options {
+                field_manager: self.info.query.text("fieldManager").to_owned(),
+                field_validation: self.info.query.text("fieldValidation").to_owned(),
+                of_collection: self.info.verb == "deletecollection",
+                delete: None,
+            },
         }
     }
 
@@ -107,6 +114,12 @@ impl Call<'_> {
         self.warnings
             .add(self.resource.deprecation.as_ref().map(ToString::to_string));
         let answer = self.answer(body).await;
+        if answer.is_ok()
+            && self.resource.group == admission::GROUP
+            && !matches!(&*self.info.verb, "get" | "list" | "watch")
+        {
+            admission::await_in_force(&self.api.registry, &self.resource).await;
+        }
         let mut response = answer.unwrap_or_else(|e| respond::error(&e, self.wanted.encoding));
         respond::warn(&mut response, &self.warnings.take());
         response
@@ -179,7 +192,12 @@ impl Call<'_> {
             .map_err(storage_error)?;
         let found = found.ok_or_else(|| ApiError::not_found(&r.group, &r.plural, &ask.name))?;
         crate::storage::encryption::require_plain(&found)?;
-        respond::stored_object(200, r, &found.value, found.mod_revision, self.wanted)
+        respond::written(
+            200,
+            r,
+            &Written::read(r, found.value, found.mod_revision).await?,
+            self.wanted,
+        )
     }
 
     /// Reading `status` reads the whole object; only `scale` is a kind of its own.
@@ -277,6 +295,8 @@ impl Call<'_> {
                 respond::value(201, &answer, self.wanted.encoding)?
             }
             None if self.resource.is("", "bindings") => {
+                // Admitted under both names, so that this older path cannot evade a rule about `pods/binding`.
+                registry.admit_virtual(&ask, &mut object).await?;
                 let pods = kinds::find("", "v1", "pods").ok_or_else(no_route)?.clone();
                 let name = keelson_machinery::meta::name(&object).to_owned();
                 registry
@@ -389,7 +409,7 @@ impl Call<'_> {
         self.updated(sub, done)
     }
 
-    fn delete_options(&self, body: &[u8]) -> Result<(DeleteOptions, bool), ApiError> {
+    fn delete_options(&self, body: &[u8]) -> Result<(DeleteOptions, Ask), ApiError> {
         let tree = body::decode_options(body, self.headers)?;
         let mut o = DeleteOptions::parse(&tree)?;
         let q = &self.info.query;
@@ -406,12 +426,14 @@ impl Call<'_> {
             o.orphan_dependents = Some(q.flag("orphanDependents"));
         }
         o.validate()?;
-        Ok((o, dry_run(self.info, Some(&tree))?))
+        let mut ask = self.ask(dry_run(self.info, Some(&tree))?);
+        ask.options.delete = Some(Box::new(o.clone()));
+        Ok((o, ask))
     }
 
     async fn delete(&self, body: &[u8]) -> Result<Response<Body>, ApiError> {
-        let (options, dry) = self.delete_options(body)?;
-        match self.api.registry.delete(&self.ask(dry), &options).await? {
+        let (options, ask) = self.delete_options(body)?;
+        match self.api.registry.delete(&ask, &options).await? {
             Deleted::Marked(v) => {
                 // Upstream says "accepted" only to those who asked for dependents to go in the old way.
                 let code = if options.orphan_dependents == Some(false) {
@@ -438,13 +460,9 @@ impl Call<'_> {
     }
 
     async fn delete_collection(&self, body: &[u8]) -> Result<Response<Body>, ApiError> {
-        let (options, dry) = self.delete_options(body)?;
+        let (options, ask) = self.delete_options(body)?;
         let chosen = list::options(&self.resource, self.info)?;
-        let gone = self
-            .api
-            .registry
-            .delete_collection(&self.ask(dry), &options, chosen)
-            .await?;
+        let gone = self.api.registry.delete_collection(&ask, &options, chosen).await?;
         let mut list =
             json!({"kind": self.resource.list_kind, "apiVersion": self.resource.api_version(), "metadata": {}});
         list["items"] = Value::Array(gone);

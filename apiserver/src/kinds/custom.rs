@@ -4,6 +4,8 @@ use super::kind::{Form, Kind, Name, Subresource, next_id};
 use super::standard::custom as rules;
 use super::tree::{items, text};
 use super::{Context, Strategy};
+use crate::conversion::Converter;
+use crate::webhooks::Dialer;
 use bytes::Bytes;
 use keelson_cel::rules::Validator;
 use keelson_machinery::codec;
@@ -32,8 +34,7 @@ struct Schemas {
     definition: Bytes,
     /// Of which object in which state: it changes when a schema or a name does.
     fingerprint: String,
-    /// By a webhook, which is not built yet.
-    converts: bool,
+    converter: Option<Box<Converter>>,
     read: OnceLock<Result<Vec<Version>, String>>,
 }
 
@@ -79,7 +80,7 @@ pub fn read_definition(stored: &[u8]) -> Result<Value, String> {
 /// The kinds of a definition, one a served version. `stored` is the definition in its stored form; `definition` needs no
 /// schemas. A kind whose objects read as they did `before` keeps its id, and with it its watches: they must see the
 /// deletions that follow when the definition begins to terminate.
-pub fn kinds(definition: &Value, stored: &Bytes, before: &[Arc<Kind>]) -> Vec<Arc<Kind>> {
+pub(crate) fn kinds(definition: &Value, stored: &Bytes, before: &[Arc<Kind>], dialer: &Dialer) -> Vec<Arc<Kind>> {
     let versions = items(&definition["spec"]["versions"]);
     let storage = versions
         .iter()
@@ -91,7 +92,7 @@ pub fn kinds(definition: &Value, stored: &Bytes, before: &[Arc<Kind>]) -> Vec<Ar
             let (metadata, names) = (&definition["metadata"], &definition["status"]["acceptedNames"]);
             format!("{} {} {names}", metadata["uid"], metadata["generation"])
         },
-        converts: definition["spec"]["conversion"]["strategy"] == "Webhook",
+        converter: Converter::new(&definition["spec"]["conversion"], dialer).map(Box::new),
         read: OnceLock::new(),
     });
     let one = |d: CustomKind| {
@@ -109,12 +110,12 @@ pub fn kinds(definition: &Value, stored: &Bytes, before: &[Arc<Kind>]) -> Vec<Ar
 }
 
 /// The kind in the version that objects are stored in, whether that is served or not.
-pub fn stored_kind(definition: &Value, stored: &Bytes) -> Option<Arc<Kind>> {
+pub(crate) fn stored_kind(definition: &Value, stored: &Bytes, dialer: &Dialer) -> Option<Arc<Kind>> {
     let mut definition = definition.clone();
     for version in definition["spec"]["versions"].as_array_mut().into_iter().flatten() {
         version["served"] = version["storage"].clone();
     }
-    kinds(&definition, stored, &[]).pop()
+    kinds(&definition, stored, &[], dialer).pop()
 }
 
 fn kind(id: u64, d: CustomKind, columns: Columns, storage: &str, schemas: Arc<Schemas>) -> Kind {
@@ -180,6 +181,11 @@ impl Custom {
         })
     }
 
+    /// The webhook that converts between the versions, if there is one.
+    pub(crate) fn converter(&self) -> Option<&Converter> {
+        self.schemas.converter.as_deref()
+    }
+
     /// The schema of this version.
     pub fn schema(&self) -> Result<&Schema, ApiError> {
         self.schema_of(&self.definition.version)
@@ -217,7 +223,7 @@ impl Custom {
     }
 
     /// Prunes an object and fills it in by the schema of a version.
-    fn read_as(&self, version: &str, object: &mut Value) -> Result<(), String> {
+    pub fn read_as(&self, version: &str, object: &mut Value) -> Result<(), String> {
         let schema = self.schema_of(version).map_err(|e| e.message)?;
         structural::read_stored(schema, object)?;
         structural::apply_defaults(schema, object);
@@ -231,11 +237,8 @@ impl Custom {
             .as_str()
             .and_then(|v| v.split_once('/'))
             .map_or("", |(_, v)| v);
-        if self.schemas.converts && stored != d.version {
-            return Err(format!(
-                "conversion webhook for {}/{stored}, Kind={} failed: conversion by webhooks is not served yet",
-                d.group, d.kind
-            ));
+        if self.converter().is_some() && stored != d.version {
+            return Err(format!("{}/{stored}, Kind={} cannot be converted", d.group, d.kind));
         }
         self.read_as(&d.version, object)
     }

@@ -94,9 +94,11 @@ fn other(group: &str, plural: &str) -> &'static dyn Strategy {
         ("admissionregistration.k8s.io", "mutatingwebhookconfigurations" | "validatingwebhookconfigurations") => {
             &webhooks::WebhookConfiguration
         }
-        ("admissionregistration.k8s.io", "validatingadmissionpolicies") => &policies::ValidatingAdmissionPolicy,
-        ("admissionregistration.k8s.io", "validatingadmissionpolicybindings") => {
-            &policies::ValidatingAdmissionPolicyBinding
+        ("admissionregistration.k8s.io", "validatingadmissionpolicies" | "mutatingadmissionpolicies") => {
+            &policies::Policy
+        }
+        ("admissionregistration.k8s.io", "validatingadmissionpolicybindings" | "mutatingadmissionpolicybindings") => {
+            &policies::Binding
         }
         ("admissionregistration.k8s.io", _) => &CONDITIONAL,
         ("apiextensions.k8s.io", "customresourcedefinitions") => &definitions::CustomResourceDefinition,

@@ -194,6 +194,17 @@ pub fn built_in() -> &'static [Arc<Kind>] {
     &BUILT_IN.kinds
 }
 
+/// The beta kinds, which are served only on request: MutatingAdmissionPolicy and its binding.
+pub fn optional() -> &'static [Arc<Kind>] {
+    static OPTIONAL: LazyLock<Vec<Arc<Kind>>> = LazyLock::new(|| {
+        resources::optional()
+            .iter()
+            .map(|r| Arc::new(Kind::built_in(r)))
+            .collect()
+    });
+    &OPTIONAL
+}
+
 /// A built-in kind by its name, which is known to exist wherever the server itself asks.
 pub fn find(group: &str, version: &str, plural: &str) -> Option<&'static Arc<Kind>> {
     BUILT_IN

@@ -100,6 +100,14 @@ pub fn label_key(key: &Field, errors: &mut Errors) {
     key.each(names::qualified_name(key.text()), errors);
 }
 
+/// Validates only the labels and annotations of an object.
+pub fn labels_and_annotations(object: &Value) -> Errors {
+    let (root, mut errors) = (Field::root(object), Errors::new());
+    labels(&root.at("metadata").at("labels"), &mut errors);
+    annotations(&root.at("metadata").at("annotations"), &mut errors);
+    errors
+}
+
 pub fn labels(map: &Field, errors: &mut Errors) {
     for (key, value) in map.entries() {
         for why in names::qualified_name(key) {

@@ -40,6 +40,7 @@ mod persistent_volumes;
 mod plain;
 mod pod;
 mod policies;
+mod policy_expressions;
 pub mod printers;
 mod quota;
 mod resource_names;
@@ -54,7 +55,7 @@ mod workloads;
 
 pub(crate) use api_service::local_condition;
 pub use catalogue::{Catalogue, Group, Version};
-pub use kind::{Form, Kind, Name, Subresource, built_in, find};
+pub use kind::{Form, Kind, Name, Subresource, built_in, find, optional};
 pub use sources::{CUSTOM_PRIORITY, Priority, Sources, built_in_priority};
 
 /// Context of a write.

@@ -1,17 +1,18 @@
-//! ValidatingAdmissionPolicies and their bindings (upstream: pkg/apis/admissionregistration/validation). Expressions
-//! are not compiled: nothing here acts by them.
+//! Validating and mutating admission policies and their bindings (upstream: pkg/apis/admissionregistration/validation).
 use super::field::{Errors, Field};
-use super::{Context, Strategy, meta, names, webhooks};
+use super::{Context, Strategy, meta, names, policy_expressions, webhooks};
+use keelson_cel::admission::Compiler;
 use serde_json::Value;
 use std::collections::HashSet;
 
-const ANNOTATIONS_MAX: usize = 20;
-const REASONS: [&str; 3] = ["Forbidden", "Invalid", "RequestEntityTooLarge"];
+fn is_mutating(c: &Context<'_>) -> bool {
+    c.resource.plural.starts_with("mutating")
+}
 
-pub struct ValidatingAdmissionPolicy;
+pub struct Policy;
 
-impl Strategy for ValidatingAdmissionPolicy {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
+impl Strategy for Policy {
+    fn validate(&self, c: &Context<'_>, object: &Value) -> Errors {
         let mut errors = Errors::new();
         let (root, e) = (Field::root(object), &mut errors);
         let spec = root.at("spec");
@@ -26,20 +27,16 @@ impl Strategy for ValidatingAdmissionPolicy {
         } else {
             constraints.required("", e);
         }
-        webhooks::conditions(&spec.at("matchConditions"), e);
-        for variable in spec.at("variables").items() {
-            for key in ["name", "expression"] {
-                specified(&variable.at(key), e);
-            }
+        let mut compiler = Compiler::new(spec.at("paramKind").is_set());
+        webhooks::conditions(&spec.at("matchConditions"), &compiler, e);
+        policy_expressions::variables(&spec.at("variables"), &mut compiler, e);
+        if is_mutating(c) {
+            no_deletions(&constraints, e);
+            policy_expressions::mutations(&spec.at("mutations"), &compiler, e);
+            spec.at("reinvocationPolicy").one_of(&["IfNeeded", "Never"], e);
+        } else {
+            policy_expressions::validations(&spec, root.at("metadata").at("name").text(), &compiler, e);
         }
-        let (validations, annotations) = (spec.at("validations"), spec.at("auditAnnotations"));
-        if validations.len() == 0 && annotations.len() == 0 {
-            let why = "validations or auditAnnotations must contain at least one item";
-            validations.required(why, e);
-            annotations.required(why, e);
-        }
-        validations.items().for_each(|v| validation(&v, e));
-        audit(&annotations, root.at("metadata").at("name").text(), e);
         errors
     }
     fn allow_unconditional_update(&self) -> bool {
@@ -47,11 +44,16 @@ impl Strategy for ValidatingAdmissionPolicy {
     }
 }
 
-fn specified(field: &Field, errors: &mut Errors) {
-    if field.text().trim().is_empty() {
-        let name = field.to_string();
-        let name = name.rsplit('.').next().unwrap_or_default();
-        field.required(&format!("{name} is not specified"), errors);
+/// A deletion has no object to mutate.
+fn no_deletions(resources: &Field, errors: &mut Errors) {
+    let rules = resources.at("resourceRules");
+    for rule in rules.items() {
+        for operation in rule.at("operations").items().filter(|o| o.text() == "DELETE") {
+            rules
+                .at("operations")
+                .with(&operation.text().into())
+                .not_supported(&["*", "CONNECT", "CREATE", "UPDATE"], errors);
+        }
     }
 }
 
@@ -106,43 +108,10 @@ fn matched(resources: &Field, errors: &mut Errors) {
     }
 }
 
-fn validation(v: &Field, errors: &mut Errors) {
-    specified(&v.at("expression"), errors);
-    for key in ["messageExpression", "message"] {
-        let field = v.at(key);
-        if !field.text().is_empty() && field.text().trim().is_empty() {
-            field.invalid("must be non-empty if specified", errors);
-        }
-    }
-    if v.at("message").text().trim().contains(['\n', '\r']) {
-        v.at("message").invalid("must not contain line breaks", errors);
-    }
-    v.at("reason").one_of_if_set(&REASONS, errors);
-}
+pub struct Binding;
 
-fn audit(annotations: &Field, policy: &str, errors: &mut Errors) {
-    if annotations.len() > ANNOTATIONS_MAX {
-        let why = format!("must not have more than {ANNOTATIONS_MAX} auditAnnotations");
-        annotations.invalid(&why, errors);
-    }
-    let mut seen = HashSet::new();
-    for annotation in annotations.items() {
-        let (key, value) = (annotation.at("key"), annotation.at("valueExpression"));
-        let whole = format!("{policy}/{}", key.text());
-        for why in names::qualified_name(&whole) {
-            key.invalid_as(&whole.as_str().into(), &why, errors);
-        }
-        specified(&value, errors);
-        if !seen.insert(key.text()) {
-            key.duplicate(errors);
-        }
-    }
-}
-
-pub struct ValidatingAdmissionPolicyBinding;
-
-impl Strategy for ValidatingAdmissionPolicyBinding {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
+impl Strategy for Binding {
+    fn validate(&self, c: &Context<'_>, object: &Value) -> Errors {
         let mut errors = Errors::new();
         let (root, e) = (Field::root(object), &mut errors);
         let spec = root.at("spec");
@@ -158,7 +127,10 @@ impl Strategy for ValidatingAdmissionPolicyBinding {
         if spec.at("matchResources").is_set() {
             matched(&spec.at("matchResources"), e);
         }
-        actions(&spec.at("validationActions"), e);
+        match is_mutating(c) {
+            true => no_deletions(&spec.at("matchResources"), e),
+            false => actions(&spec.at("validationActions"), e),
+        }
         errors
     }
     fn allow_unconditional_update(&self) -> bool {

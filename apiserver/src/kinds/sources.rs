@@ -23,7 +23,7 @@ pub const CUSTOM_PRIORITY: Priority = Priority {
 };
 
 /// Upstream: cmd/kube-apiserver/app/aggregator.go and pkg/controlplane/apiserver/aggregator.go.
-const BUILT_IN: [(&str, &str, i64, i64); 22] = [
+const BUILT_IN: [(&str, &str, i64, i64); 23] = [
     // Before all others: an APIService may not have this priority.
     ("apiregistration.k8s.io", "v1", 20_001, 0),
     ("", "v1", 18_000, 1),
@@ -40,6 +40,7 @@ const BUILT_IN: [(&str, &str, i64, i64); 22] = [
     ("rbac.authorization.k8s.io", "v1", 17_000, 15),
     ("storage.k8s.io", "v1", 16_800, 15),
     ("admissionregistration.k8s.io", "v1", 16_700, 15),
+    ("admissionregistration.k8s.io", "v1beta1", 16_700, 12),
     ("apiextensions.k8s.io", "v1", 16_700, 15),
     ("scheduling.k8s.io", "v1", 16_600, 15),
     ("coordination.k8s.io", "v1", 16_500, 15),
@@ -60,6 +61,8 @@ pub fn built_in_priority(group: &str, version: &str) -> Option<Priority> {
 
 #[derive(Default)]
 pub struct Sources {
+    /// The beta kinds that are switched on.
+    pub optional: &'static [Arc<Kind>],
     /// Of definitions.
     pub custom: Vec<Arc<Kind>>,
     /// Of APIServices with a Service.
@@ -77,14 +80,14 @@ impl Sources {
             let ranked = versions.map(|v| (built_in_priority(&group.name, &v.name).unwrap_or(CUSTOM_PRIORITY), v));
             groups.insert(group.name.clone(), ranked.collect());
         }
-        for kind in &self.custom {
+        for kind in self.optional.iter().chain(&self.custom) {
             let versions = groups.entry(kind.group.clone()).or_default();
             match versions.iter_mut().find(|(_, v)| v.name == kind.version) {
                 // A definition cannot replace what is built in.
                 Some((_, v)) if v.kinds.iter().any(|k| k.plural == kind.plural) => {}
                 Some((_, v)) => v.kinds.push(kind.clone()),
                 None => versions.push((
-                    CUSTOM_PRIORITY,
+                    built_in_priority(&kind.group, &kind.version).unwrap_or(CUSTOM_PRIORITY),
                     Version {
                         name: kind.version.clone(),
                         kinds: vec![kind.clone()],

@@ -1,7 +1,9 @@
 //! Webhook configurations, and how other objects say where a webhook is
 //! (upstream: pkg/apis/admissionregistration/validation, apiserver/pkg/util/webhook).
 use super::field::{Errors, Field};
+use super::policy_expressions::compile;
 use super::{Context, Strategy, meta, names};
+use keelson_cel::admission::{Compiler, Purpose};
 use serde_json::Value;
 use std::collections::HashSet;
 
@@ -76,7 +78,7 @@ fn webhook(hook: &Field, errors: &mut Errors) {
     meta::label_selector(&hook.at("namespaceSelector"), errors);
     meta::label_selector(&hook.at("objectSelector"), errors);
     client(&hook.at("clientConfig"), errors);
-    conditions(&hook.at("matchConditions"), errors);
+    conditions(&hook.at("matchConditions"), &Compiler::new(false), errors);
 }
 
 /// A domain of three labels or more.
@@ -167,7 +169,7 @@ fn resources(list: &Field, errors: &mut Errors) {
 }
 
 /// Expressions are not compiled: no webhook is called that they could keep from being called.
-pub fn conditions(list: &Field, errors: &mut Errors) {
+pub fn conditions(list: &Field, compiler: &Compiler, errors: &mut Errors) {
     if list.len() > CONDITIONS_MAX {
         list.too_many(CONDITIONS_MAX, errors);
     }
@@ -177,6 +179,7 @@ pub fn conditions(list: &Field, errors: &mut Errors) {
         if expression.text().trim().is_empty() {
             expression.required("", errors);
         }
+        compile(&expression, compiler, Purpose::MatchCondition, errors);
         if name.text().is_empty() {
             name.required("", errors);
             continue;

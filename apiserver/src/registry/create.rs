@@ -50,12 +50,15 @@ impl Registry {
         ask.name = meta::name(&object).to_owned();
         kinds::default(&ask.resource, &mut object);
         if !applied {
-            owners::record(&ask, None, &mut object)?;
+            owners::record(&ask, None, &mut object).await?;
         }
         let entries = object["metadata"].get("managedFields").cloned();
         // Before there is a name or a uid, as upstream: a refusal then has the same words each time, and events of it
         // are counted as one.
-        self.mutate(&ask, Operation::Create, &mut object, None).await?;
+        if self.mutate(&ask, Operation::Create, &mut object, None).await? {
+            check_metadata(&ask, &mut object)?;
+            ask.name = meta::name(&object).to_owned();
+        }
         owners::after_admission(&ask, entries, &mut object);
         // Admission may add what has defaults of its own (volumes, tolerations).
         kinds::default(&ask.resource, &mut object);
@@ -93,12 +96,12 @@ impl Registry {
         ask.warnings.add(r.strategy().warnings(&context, &object, None));
         self.admit(ask, Operation::Create, &object, None).await?;
         stored::set_gvk(r, &mut object);
-        let bytes = stored::encode(r, object)?;
+        let bytes = stored::encode(r, object).await?;
         if ask.dry_run {
             let (taken, _) = self.storage.get(&ask.key()).await.map_err(super::storage_error)?;
             return match taken {
                 Some(_) => Err(ApiError::already_exists(&r.group, &r.plural, &ask.name)),
-                None => stored::decode(r, &bytes, 0).map(|mut o| {
+                None => Written::read(r, bytes.into(), 0).await?.into_tree(r).map(|mut o| {
                     meta::unset(&mut o, "resourceVersion");
                     Written::Tree(o)
                 }),

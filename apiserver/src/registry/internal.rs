@@ -38,6 +38,7 @@ impl Registry {
             internal: true,
             manager: super::SERVER.to_owned(),
             warnings: Default::default(),
+            options: Default::default(),
         }
     }
 
@@ -49,7 +50,7 @@ impl Registry {
         self.list_trees(resource, o).await
     }
 
-    async fn list_trees(&self, resource: &Arc<Kind>, o: ListOptions) -> Result<Vec<Value>, ApiError> {
+    pub(crate) async fn list_trees(&self, resource: &Arc<Kind>, o: ListOptions) -> Result<Vec<Value>, ApiError> {
         let page = self.cacher(resource)?.list(&o).await?;
         page.items.iter().map(|i| i.tree(resource)).collect()
     }

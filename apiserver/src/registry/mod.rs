@@ -3,6 +3,7 @@
 //! Invariants: a write is one guarded transaction on one key; what was read, admitted and validated is what is
 //! written, or the write is tried again from a new read; an object that is stored was valid in its kind.
 
+mod admit;
 mod caches;
 mod create;
 pub mod delete;
@@ -25,7 +26,7 @@ use crate::admission;
 use crate::auth::UserInfo;
 use crate::kinds::{self, Catalogue, Kind, Name, Sources, allocator::Allocators};
 use crate::storage::cacher::Cacher;
-use crate::storage::{self, Guarded, KeyValue, Revision, Storage, keys};
+use crate::storage::{self, Guarded, Revision, Storage, keys};
 use arc_swap::ArcSwap;
 use keelson_machinery::status::ApiError;
 use parking_lot::Mutex;
@@ -55,6 +56,8 @@ pub struct Ask {
     pub manager: String,
     /// What the client is warned of, whatever becomes of the write.
     pub warnings: Warnings,
+    /// What only webhooks and policies are told.
+    pub options: admission::Options,
 }
 
 /// Warnings for a client, from wherever something notices them; each text once.
@@ -120,6 +123,8 @@ pub struct Registry {
     cachers: HashMap<Name, Arc<Cacher>>,
     custom: CustomCaches,
     pub allocators: Allocators,
+    /// The server's metrics.
+    pub(crate) metrics: keelson_metrics::Registry,
     admission: OnceLock<admission::Chain>,
     event_ttl: Duration,
     stop: CancellationToken,
@@ -135,6 +140,7 @@ impl Registry {
         let mut cachers = HashMap::new();
         for kind in kinds::built_in()
             .iter()
+            .chain(kinds::optional())
             .filter(|k| k.is_stored() && k.is_stored_version())
         {
             cachers.insert(
@@ -150,6 +156,7 @@ impl Registry {
             cachers,
             custom: CustomCaches::default(),
             allocators,
+            metrics: crate::endpoints::component_registry(),
             admission: OnceLock::new(),
             event_ttl,
             stop,
@@ -198,7 +205,15 @@ impl Registry {
     /// The object as it is stored now; a linearizable read.
     pub(crate) async fn current(&self, ask: &Ask) -> Result<Option<Current>, ApiError> {
         let (kv, _) = self.storage.get(&ask.key()).await.map_err(storage_error)?;
-        kv.map(|kv| decode(&ask.resource, &kv)).transpose()
+        let Some(kv) = kv else { return Ok(None) };
+        storage::encryption::require_plain(&kv)?;
+        let served = Written::read(&ask.resource, kv.value.clone(), kv.mod_revision).await?;
+        Ok(Some(Current {
+            value: served.into_tree(&ask.resource)?,
+            revision: kv.mod_revision,
+            bytes: kv.value,
+            is_stale: kv.is_stale,
+        }))
     }
 
     /// GET of one object.
@@ -209,61 +224,6 @@ impl Registry {
         self.current(ask).await?.map(|c| c.value).ok_or_else(|| ask.not_found())
     }
 
-    async fn mutate(
-        &self,
-        ask: &Ask,
-        operation: admission::Operation,
-        object: &mut Value,
-        old: Option<&Value>,
-    ) -> Result<(), ApiError> {
-        match self.admission.get().filter(|_| !ask.internal) {
-            Some(chain) => chain.mutate(&admission_request(ask, operation, old), object).await,
-            None => Ok(()),
-        }
-    }
-
-    async fn admit(
-        &self,
-        ask: &Ask,
-        operation: admission::Operation,
-        object: &Value,
-        old: Option<&Value>,
-    ) -> Result<(), ApiError> {
-        match self.admission.get().filter(|_| !ask.internal) {
-            Some(chain) => chain.validate(&admission_request(ask, operation, old), object).await,
-            None => Ok(()),
-        }
-    }
-
-    /// Both phases at once, for what is not stored as it is sent: a deletion (`Null`), or the body of an action.
-    async fn admit_whole(
-        &self,
-        ask: &Ask,
-        operation: admission::Operation,
-        object: &mut Value,
-        old: Option<&Value>,
-    ) -> Result<(), ApiError> {
-        self.mutate(ask, operation, object, old).await?;
-        self.admit(ask, operation, object, old).await
-    }
-
-    /// Admission of a created object that the registry does not store: a review, or a request for a token.
-    pub async fn admit_virtual(&self, ask: &Ask, object: &mut Value) -> Result<(), ApiError> {
-        self.admit_whole(ask, admission::Operation::Create, object, None).await
-    }
-
-    /// Whether who updates what is not there may create it.
-    async fn authorize_create(&self, ask: &Ask) -> Result<(), ApiError> {
-        match self.admission.get().filter(|_| !ask.internal) {
-            Some(chain) => {
-                chain
-                    .authorize_create(&admission_request(ask, admission::Operation::Create, None))
-                    .await
-            }
-            None => Ok(()),
-        }
-    }
-
     /// Seconds after which the store forgets an object of this kind; 0: never.
     fn ttl_seconds(&self, kind: &Kind) -> u64 {
         if kind.strategy().expires() {
@@ -272,33 +232,6 @@ impl Registry {
             0
         }
     }
-}
-
-fn admission_request<'a>(
-    ask: &'a Ask,
-    operation: admission::Operation,
-    old: Option<&'a Value>,
-) -> admission::Request<'a> {
-    admission::Request {
-        operation,
-        resource: &ask.resource,
-        subresource: &ask.subresource,
-        namespace: &ask.namespace,
-        name: &ask.name,
-        user: &ask.user,
-        dry_run: ask.dry_run,
-        old,
-    }
-}
-
-fn decode(kind: &Kind, kv: &KeyValue) -> Result<Current, ApiError> {
-    storage::encryption::require_plain(kv)?;
-    Ok(Current {
-        value: stored::decode(kind, &kv.value, kv.mod_revision)?,
-        revision: kv.mod_revision,
-        bytes: kv.value.clone(),
-        is_stale: kv.is_stale,
-    })
 }
 
 /// What a failed store is to who reads or writes one object.
@@ -320,14 +253,14 @@ async fn put_bytes(
     let ttl = registry.ttl_seconds(&ask.resource);
     let written = registry.storage.put(&ask.key(), bytes.clone(), expected, ttl).await;
     match written.map_err(storage_error)? {
-        Guarded::Done(revision) => Ok(Some(Written::Stored { bytes, revision })),
+        Guarded::Done(revision) => Written::read(&ask.resource, bytes, revision).await.map(Some),
         Guarded::Conflict { .. } => Ok(None),
     }
 }
 
 /// Writes a tree under the guard, and gives it as readers get it: see [`put_bytes`].
 async fn put(registry: &Registry, ask: &Ask, value: &Value, expected: Revision) -> Result<Option<Value>, ApiError> {
-    let bytes = stored::encode(&ask.resource, value.clone())?;
+    let bytes = stored::encode(&ask.resource, value.clone()).await?;
     let written = put_bytes(registry, ask, bytes, expected).await?;
     written.map(|w| w.into_tree(&ask.resource)).transpose()
 }

@@ -1,13 +1,15 @@
 //! Who owns which field (`metadata.managedFields`), as far as a write of the registry is concerned.
 
 use super::Ask;
-use crate::kinds::{Form, Kind};
+use crate::conversion;
+use crate::kinds::{Form, Kind, tree};
 use keelson_machinery::managed::{self, Reset, Versions, Write};
 use keelson_machinery::node::Node;
 use keelson_machinery::resources;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::{convert, meta};
 use serde_json::Value;
+use std::sync::OnceLock;
 
 /// The manager of the server's own writes.
 pub const SERVER: &str = "kube-apiserver";
@@ -21,7 +23,52 @@ fn node(kind: &Kind) -> Result<Node<'_>, ApiError> {
 }
 
 /// The other versions of a kind.
-struct Others<'a>(&'a Kind);
+///
+/// Field management cannot wait for a conversion webhook. It fails at the first conversion that is missing, and runs again
+/// once that has been fetched.
+struct Others<'a> {
+    kind: &'a Kind,
+    fetched: Vec<(Conversion, Value)>,
+    missing: OnceLock<Conversion>,
+}
+
+/// An object and the version that is wanted of it.
+type Conversion = (Value, String);
+
+/// Calls of a conversion webhook for the fields of one write.
+const CONVERSIONS_MAX: usize = 64;
+
+impl<'a> Others<'a> {
+    fn new(kind: &'a Kind) -> Self {
+        Others {
+            kind,
+            fetched: Vec::new(),
+            missing: OnceLock::new(),
+        }
+    }
+
+    fn by_webhook(&self, wanted: Conversion) -> Result<Value, String> {
+        if let Some((_, converted)) = self.fetched.iter().find(|(known, _)| *known == wanted) {
+            return Ok(converted.clone());
+        }
+        self.missing.get_or_init(|| wanted);
+        Err("not converted yet".into())
+    }
+
+    /// Fetches the conversion that the last run lacked. Returns whether there was one.
+    async fn fetch_missing(&mut self) -> Result<bool, ApiError> {
+        let Some((wanted, custom)) = self.missing.take().zip(self.kind.custom()) else {
+            return Ok(false);
+        };
+        if self.fetched.len() >= CONVERSIONS_MAX {
+            return Err(ApiError::internal("managed fields need too many conversions"));
+        }
+        let mut converted = wanted.0.clone();
+        conversion::to_version(custom, &mut converted, &wanted.1).await?;
+        self.fetched.push((wanted, converted));
+        Ok(true)
+    }
+}
 
 fn split(api_version: &str) -> (&str, &str) {
     api_version.split_once('/').unwrap_or(("", api_version))
@@ -30,11 +77,11 @@ fn split(api_version: &str) -> (&str, &str) {
 impl Versions for Others<'_> {
     fn node(&self, api_version: &str) -> Option<Node<'_>> {
         let (group, version) = split(api_version);
-        match &self.0.form {
+        match &self.kind.form {
             Form::Table { .. } => {
-                resources::by_resource(group, version, &self.0.plural).map(|r| Node::of_type(r.type_id))
+                resources::by_resource(group, version, &self.kind.plural).map(|r| Node::of_type(r.type_id))
             }
-            Form::Custom(custom) if self.0.group == group => custom.schema_of(version).ok().map(Node::of_resource),
+            Form::Custom(custom) if self.kind.group == group => custom.schema_of(version).ok().map(Node::of_resource),
             Form::Custom(_) => None,
         }
     }
@@ -42,10 +89,18 @@ impl Versions for Others<'_> {
     fn convert(&self, object: &Value, api_version: &str) -> Result<Value, String> {
         let mut object = object.clone();
         let to = split(api_version);
-        match &self.0.form {
+        match &self.kind.form {
             Form::Table { .. } => {
                 let from = object["apiVersion"].as_str().unwrap_or_default().to_owned();
-                convert::convert(&self.0.kind, split(&from), to, &mut object);
+                convert::convert(&self.kind.kind, split(&from), to, &mut object);
+            }
+            // The empty object that stands before a create has nothing to convert.
+            Form::Custom(custom)
+                if custom.converter().is_some()
+                    && object["metadata"].is_object()
+                    && object["apiVersion"] != api_version =>
+            {
+                return self.by_webhook((object, to.1.to_owned()));
             }
             Form::Custom(custom) => custom.convert(&mut object, api_version, to.1)?,
         }
@@ -77,9 +132,9 @@ pub(super) fn keep_scale(kind: &Kind, scale: &Value, object: &mut Value) {
 }
 
 /// Calls `f` with what ownership needs to know of the write.
-fn with_write<T>(ask: &Ask, f: impl FnOnce(&Write) -> T) -> Result<T, ApiError> {
+fn with_write<T>(ask: &Ask, others: &Others, f: impl FnOnce(&Write) -> T) -> Result<T, ApiError> {
     let kind = &*ask.resource;
-    let (api_version, others) = (kind.api_version(), Others(kind));
+    let api_version = kind.api_version();
     let time = keelson_machinery::time::format(jiff::Timestamp::now());
     let (subresource, manager, time) = (&*ask.subresource, &*ask.manager, &*time);
     let write = match subresource {
@@ -97,7 +152,7 @@ fn with_write<T>(ask: &Ask, f: impl FnOnce(&Write) -> T) -> Result<T, ApiError> 
             node: node(kind)?,
             api_version: &api_version,
             kind: &kind.kind,
-            versions: &others,
+            versions: others,
             subresource,
             manager,
             time,
@@ -108,13 +163,36 @@ fn with_write<T>(ask: &Ask, f: impl FnOnce(&Write) -> T) -> Result<T, ApiError> 
 }
 
 /// After a create, an update or a patch.
-pub(super) fn record(ask: &Ask, live: Option<&Value>, new: &mut Value) -> Result<(), ApiError> {
-    with_write(ask, |write| managed::update(write, live, new))
+pub(super) async fn record(ask: &Ask, live: Option<&Value>, new: &mut Value) -> Result<(), ApiError> {
+    let mut others = Others::new(&ask.resource);
+    let sent = conversion::by_webhook(&ask.resource)
+        .map(|_| new.clone())
+        .unwrap_or_default();
+    loop {
+        with_write(ask, &others, |write| managed::update(write, live, new))?;
+        match others.fetch_missing().await {
+            Ok(false) => return Ok(()),
+            Ok(true) => new.clone_from(&sent),
+            Err(error) => {
+                // A write in the storage version must succeed without the webhook, for example to remove a finalizer.
+                ask.warnings
+                    .add([format!("managedFields were not updated: {}", error.message)]);
+                tree::keep_in(new, live.unwrap_or(&Value::Null), "metadata", "managedFields");
+                return Ok(());
+            }
+        }
+    }
 }
 
 /// The live object with the body of an apply patch merged over it.
-pub(super) fn apply(ask: &Ask, live: Option<&Value>, body: &Value, force: bool) -> Result<Value, ApiError> {
-    with_write(ask, |write| managed::apply(write, live, body, force))?
+pub(super) async fn apply(ask: &Ask, live: Option<&Value>, body: &Value, force: bool) -> Result<Value, ApiError> {
+    let mut others = Others::new(&ask.resource);
+    loop {
+        let applied = with_write(ask, &others, |write| managed::apply(write, live, body, force))?;
+        if !others.fetch_missing().await? {
+            return applied;
+        }
+    }
 }
 
 /// What admission made of the entries counts only if it can be read.

@@ -39,7 +39,7 @@ impl Patch {
     }
 
     /// The object as the patch makes it; with who owns its fields if it was applied.
-    fn on(&self, ask: &Ask, before: &Value) -> Result<Value, ApiError> {
+    async fn on(&self, ask: &Ask, before: &Value) -> Result<Value, ApiError> {
         let mut after = match self.kind {
             PatchType::Apply { .. } => Value::Null,
             _ => before.clone(),
@@ -57,18 +57,18 @@ impl Patch {
                 })?;
                 strategic::apply(id, &mut after, &self.tree).map_err(refused)?;
             }
-            PatchType::Apply { force } => after = owners::apply(ask, Some(before), &self.tree, force)?,
+            PatchType::Apply { force } => after = owners::apply(ask, Some(before), &self.tree, force).await?,
         }
         Ok(after)
     }
 
     /// The error for a patch whose outcome does not fit the kind. As upstream's, it shows that outcome, but of a strategic
     /// patch the patch itself.
-    fn unfit_outcome(&self, ask: &Ask, before: &Value, why: &str) -> ApiError {
+    async fn unfit_outcome(&self, ask: &Ask, before: &Value, why: &str) -> ApiError {
         let shown = match self.kind {
             PatchType::Apply { .. } => return ApiError::bad_request(why),
             PatchType::Strategic => go_text::plain(&self.tree),
-            PatchType::Json | PatchType::Merge => match self.on(ask, before) {
+            PatchType::Json | PatchType::Merge => match self.on(ask, before).await {
                 Ok(after) => {
                     let mut text = Vec::new();
                     codec::custom_to_json(&after, &mut text);
@@ -105,9 +105,9 @@ impl Registry {
             let scale = is_scale.then(|| super::scale::scale_to_change(&ask.resource, &current.value));
             let scale = scale.transpose()?;
             let before = scale.as_ref().unwrap_or(&current.value);
-            let mut after = patch.on(ask, before)?;
+            let mut after = patch.on(ask, before).await?;
             if let Err(why) = check(&mut after) {
-                return Err(patch.unfit_outcome(ask, before, &why));
+                return Err(patch.unfit_outcome(ask, before, &why).await);
             }
             let (had, has) = (meta::resource_version(before), meta::resource_version(&after));
             let guarded = !has.is_empty() && has != had;
@@ -158,7 +158,7 @@ impl Registry {
         }
         self.authorize_create(ask).await?;
         let force = matches!(patch.kind, PatchType::Apply { force: true });
-        let mut object = owners::apply(ask, None, &patch.tree, force)?;
+        let mut object = owners::apply(ask, None, &patch.tree, force).await?;
         check(&mut object).map_err(ApiError::bad_request)?;
         if meta::name(&object).is_empty() {
             meta::set(&mut object, "name", ask.name.as_str());

@@ -101,7 +101,7 @@ impl Registry {
             let current = self.current(&main).await?.ok_or_else(|| ask.not_found())?;
             let (mut scale, old) = (scale.clone(), scale_to_change(&ask.resource, &current.value)?);
             if !owned {
-                owners::record(ask, Some(&old), &mut scale)?;
+                owners::record(ask, Some(&old), &mut scale).await?;
             }
             self.admit_whole(ask, Operation::Update, &mut scale, Some(&old)).await?;
             let replicas = scale["spec"]["replicas"].as_i64().unwrap_or(0);

@@ -1,5 +1,6 @@
 //! Between stored bytes and trees: envelope, version, resourceVersion.
 
+use crate::conversion;
 use crate::kinds::{Form, Kind};
 use crate::storage::Revision;
 use bytes::Bytes;
@@ -50,6 +51,12 @@ pub enum Written {
 }
 
 impl Written {
+    /// Stored bytes, converted to the version of `kind` if that needs a webhook.
+    pub async fn read(kind: &Kind, mut bytes: Bytes, revision: Revision) -> Result<Self, ApiError> {
+        conversion::to_served(kind, &mut [&mut bytes]).await?;
+        Ok(Written::Stored { bytes, revision })
+    }
+
     pub fn into_tree(self, kind: &Kind) -> Result<Value, ApiError> {
         match self {
             Written::Stored { bytes, revision } => decode(kind, &bytes, revision),
@@ -59,7 +66,8 @@ impl Written {
 }
 
 /// Bytes to store: upstream's envelope in the storage version, without resourceVersion.
-pub fn encode(kind: &Kind, mut value: Value) -> Result<Vec<u8>, ApiError> {
+pub async fn encode(kind: &Kind, mut value: Value) -> Result<Vec<u8>, ApiError> {
+    conversion::to_stored(kind, &mut value).await?;
     let (group, version) = (&*kind.storage_version.0, &*kind.storage_version.1);
     if let Some(m) = keelson_machinery::meta::metadata_mut(&mut value) {
         m.remove("resourceVersion");

@@ -83,11 +83,14 @@ impl Registry {
         keep_system_fields(ask, &mut new, old)?;
         kinds::default(r, &mut new);
         if !owned {
-            owners::record(ask, Some(old), &mut new)?;
+            owners::record(ask, Some(old), &mut new).await?;
         }
         let entries = new["metadata"].get("managedFields").cloned();
         // Admission first: what it adds must not escape the strategy (upstream: rest.DefaultUpdatedObjectInfo).
-        self.mutate(ask, Operation::Update, &mut new, Some(old)).await?;
+        if self.mutate(ask, Operation::Update, &mut new, Some(old)).await? {
+            check_namespace(ask, &mut new)?;
+            keep_system_fields(ask, &mut new, old)?;
+        }
         owners::after_admission(ask, entries, &mut new);
         kinds::default(r, &mut new);
         kinds::prepare_for_update(&ask.context(), &mut new, old);
@@ -102,16 +105,13 @@ impl Registry {
         stored::set_gvk(r, &mut new);
         owners::settle(r, old, &mut new)?;
         let last = is_finished(r, &new, old).then(|| new.clone());
-        let bytes = stored::encode(r, new)?;
+        let bytes = stored::encode(r, new).await?;
         if let Some(last) = last.filter(|_| !ask.dry_run) {
             let gone = self.remove_finished(ask, current, last).await?;
             return Ok(gone.map(Written::Tree));
         }
         if ask.dry_run || (bytes == current.bytes && !current.is_stale) {
-            return Ok(Some(Written::Stored {
-                bytes: bytes.into(),
-                revision: current.revision,
-            }));
+            return Written::read(r, bytes.into(), current.revision).await.map(Some);
         }
         let written = put_bytes(self, ask, bytes, current.revision).await?;
         if written.is_some() {

@@ -120,7 +120,8 @@ impl Route {
         }
     }
 
-    async fn connect(&self) -> Result<http1::SendRequest<Body>, Error> {
+    /// Opens a connection, which lasts until the sender is dropped.
+    pub async fn connect(&self) -> Result<http1::SendRequest<Body>, Error> {
         let tcp = self.tcp().await?;
         let Some((name, config)) = &self.tls else {
             return handshake(tcp).await;
@@ -175,7 +176,7 @@ fn plain(e: &(dyn std::error::Error + 'static)) -> String {
 }
 
 /// An error with its causes, which is where hyper says what happened.
-fn chain(e: &dyn std::error::Error) -> String {
+pub(crate) fn chain(e: &dyn std::error::Error) -> String {
     let mut text = e.to_string();
     let mut cause = e.source();
     while let Some(c) = cause {

@@ -20,7 +20,7 @@ pub(crate) mod dial;
 pub(crate) mod headers;
 mod logs;
 mod node;
-mod proxy;
+pub(crate) mod proxy;
 mod remote;
 pub(crate) mod target;
 pub(crate) mod tls;

@@ -52,7 +52,7 @@ pub(super) async fn serve(
 }
 
 /// A path before and after `/proxy`, both as they came: `/api/v1[/namespaces/N]/R/NAME/proxy` and the rest.
-fn split(path: &str, namespaced: bool) -> (&str, &str) {
+pub(crate) fn split(path: &str, namespaced: bool) -> (&str, &str) {
     let segments = if namespaced { 7 } else { 5 };
     let mut seen = 0;
     let mut inside = false;

@@ -11,6 +11,7 @@ mod cel;
 mod chosen;
 mod custom;
 mod definitions;
+mod dynamic_admission;
 mod encryption;
 mod evictions;
 mod extension;
@@ -32,6 +33,8 @@ mod resource_metrics;
 mod rules;
 mod storm;
 mod tls;
+mod webhook_server;
+mod webhooks;
 mod websocket;
 mod writes;
 

@@ -62,13 +62,18 @@ fn flags(certificates: &Path, own: &Path, store: &str, port: u16) -> Vec<String>
 impl Peer {
     /// Starts it with the certificates of `ours`, and as our server is started.
     pub async fn start(ours: &Cluster) -> Peer {
+        Self::start_with(ours, &[]).await
+    }
+
+    /// The same with further flags.
+    pub async fn start_with(ours: &Cluster, more: &[String]) -> Peer {
         let dir = tempfile::tempdir().unwrap();
         let mut options = keelson_kvstore::Options::new("peer", dir.path().join("store"));
         options.cache_bytes = 1 << 20;
         let options = options.serve_at((Ipv4Addr::LOCALHOST, 0).into(), None);
         let store = keelson_kvstore::Server::start(options).await.unwrap();
         let endpoint = format!("http://{}", store.client_addr().unwrap());
-        let mut peer = Self::start_on(ours, dir, &endpoint, &[]).await;
+        let mut peer = Self::start_on(ours, dir, &endpoint, more).await;
         peer.store = Some(store);
         peer
     }

@@ -144,7 +144,7 @@ impl Write<'_> {
         let (object, doing) = match self.request.operation {
             Operation::Create => (self.object, "create"),
             Operation::Delete => (self.request.old.unwrap_or(&Value::Null), "delete"),
-            Operation::Update => return Ok(()),
+            Operation::Update | Operation::Connect => return Ok(()),
         };
         if text(&object["spec"]["nodeName"]) == self.node {
             return Ok(());

@@ -210,7 +210,10 @@ fn rest(group: &str, plural: &str) -> (&'static [Column], Print) {
             Column::text("Validations", "integer",
                 "Validations indicates the number of validation rules defined in this configuration"),
             t("ParamKind", "ParamKind specifies the kind of resources used to parameterize this policy"), AGE),
-        ("admissionregistration.k8s.io", "validatingadmissionpolicybindings") => {
+        ("admissionregistration.k8s.io", "mutatingadmissionpolicies") => row!(other::admission_policy; NAME,
+            Column::text("Mutations", "integer", "The number of mutations in this policy"),
+            t("ParamKind", "The kind of the policy's parameters"), AGE),
+        ("admissionregistration.k8s.io", "validatingadmissionpolicybindings" | "mutatingadmissionpolicybindings") => {
             row!(other::admission_binding; NAME,
                 t("PolicyName", "PolicyName indicates the policy definition which the policy binding binded to"),
                 t("ParamRef", "ParamRef indicates the param resource which sets the configuration param"), AGE)

@@ -129,7 +129,7 @@ pub(super) fn admission_policy(o: &Value, now: Timestamp) -> Row {
     } else {
         "<unset>".into()
     };
-    let rules = items(&o["spec"]["validations"]).len();
+    let rules = items(&o["spec"]["validations"]).len() + items(&o["spec"]["mutations"]).len();
     Row::of(vec![name(o), rules.into(), kind.into(), created_since(o, now)])
 }
 

@@ -2,10 +2,12 @@
 use super::Cacher;
 use super::object::Object;
 use super::state::Objects;
+use crate::conversion;
 use crate::kinds::Kind;
 use crate::storage::encryption::require_plain;
 use crate::storage::{Error, KeyValue, Revision, WatchItem, WatchReceiver, keys};
 use imbl::OrdMap;
+use keelson_machinery::status::ApiError;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -22,6 +24,8 @@ enum End {
     /// The watch was cut: go on where it ended.
     Resume,
     Rest,
+    /// A conversion webhook failed. The cache rests, and the next reader tries again.
+    Unconverted(ApiError),
 }
 
 pub(super) async fn run(cacher: Arc<Cacher>) {
@@ -29,37 +33,42 @@ pub(super) async fn run(cacher: Arc<Cacher>) {
     let mut end = End::Relist;
     loop {
         let turn = match end {
-            End::Rest => break,
+            End::Rest => return rest(&cacher, None),
+            End::Unconverted(e) => return rest(&cacher, Some(e)),
             End::Relist => load(&cacher).await,
-            End::Resume => Ok(()),
+            End::Resume => Ok(Ok(())),
         };
         cacher
             .unreadable
             .send_replace(turn.clone().err().filter(|e| matches!(e, Error::Undecryptable(_))));
         end = match turn {
-            Ok(()) => follow(&cacher, &mut backoff).await,
+            Ok(Ok(())) => follow(&cacher, &mut backoff).await,
+            Ok(Err(e)) => End::Unconverted(e),
             Err(e) => {
                 tracing::warn!(prefix = cacher.prefix, error = %e, "load the watch cache");
                 End::Relist
             }
         };
-        if !matches!(end, End::Rest) {
+        if !matches!(end, End::Rest | End::Unconverted(_)) {
             tokio::select! {
                 () = cacher.stop.cancelled() => end = End::Rest,
                 () = tokio::time::sleep(backoff) => backoff = (backoff * 2).min(BACKOFF_MAX),
             }
         }
     }
-    rest(&cacher);
 }
 
 /// Drops everything; the next reader starts anew.
-fn rest(cacher: &Cacher) {
+fn rest(cacher: &Cacher, failure: Option<ApiError>) {
     let mut state = cacher.state.lock();
     state.reset(OrdMap::new(), 0);
     cacher.reached.send_replace(0);
     cacher.snapshots.lock().clear();
     state.fed = false;
+    if let Some(error) = failure {
+        tracing::warn!(prefix = cacher.prefix, %error, "convert objects for the watch cache");
+        cacher.failure.send_replace(Some(error));
+    }
 }
 
 fn insert(kind: &Kind, objects: &mut Objects, kv: &KeyValue) {
@@ -76,12 +85,16 @@ pub(super) fn undecodable(key: &[u8], e: &dyn std::fmt::Display) {
     tracing::error!(key = %String::from_utf8_lossy(key), error = %e, "read a stored object");
 }
 
-async fn load(cacher: &Cacher) -> Result<(), Error> {
+/// The outer error is the store's, the inner one that of a conversion webhook.
+async fn load(cacher: &Cacher) -> Result<Result<(), ApiError>, Error> {
     let (mut objects, mut at): (Objects, Revision) = (OrdMap::new(), 0);
     let mut start = cacher.prefix.as_bytes().to_vec();
     let end = keys::prefix_end(&start);
     loop {
-        let page = cacher.storage.list(&start, &end, PAGE_KEYS, at).await?;
+        let mut page = cacher.storage.list(&start, &end, PAGE_KEYS, at).await?;
+        if let Err(e) = cacher.convert(&mut page.items).await {
+            return Ok(Err(e));
+        }
         if at == 0 {
             at = page.revision;
         }
@@ -105,7 +118,7 @@ async fn load(cacher: &Cacher) -> Result<(), Error> {
     state.reset(objects, at);
     cacher.snapshots.lock().clear();
     cacher.reached.send_replace(at);
-    Ok(())
+    Ok(Ok(()))
 }
 
 async fn follow(cacher: &Cacher, backoff: &mut Duration) -> End {
@@ -133,7 +146,10 @@ async fn follow(cacher: &Cacher, backoff: &mut Duration) -> End {
                 }
             }
             batch = next(&mut events) => match batch {
-                Ok(items) => {
+                Ok(mut items) => {
+                    if let Err(e) = convert(cacher, &mut items).await {
+                        return End::Unconverted(e);
+                    }
                     *backoff = BACKOFF_MIN;
                     if apply(cacher, items) && std::mem::take(&mut bookmark_due) {
                         cacher.state.lock().bookmark();
@@ -143,6 +159,19 @@ async fn follow(cacher: &Cacher, backoff: &mut Duration) -> End {
             },
         }
     }
+}
+
+async fn convert(cacher: &Cacher, items: &mut [WatchItem]) -> Result<(), ApiError> {
+    if conversion::by_webhook(&cacher.kind).is_none() {
+        return Ok(());
+    }
+    let mut values = Vec::new();
+    for item in items {
+        if let WatchItem::Put { kv, .. } = item {
+            values.push(&mut kv.value);
+        }
+    }
+    conversion::to_served(&cacher.kind, &mut values).await
 }
 
 async fn next(events: &mut WatchReceiver) -> Result<Vec<WatchItem>, Error> {

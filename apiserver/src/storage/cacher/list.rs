@@ -4,6 +4,7 @@ use super::options::{self, Read};
 use super::select::Selection;
 use super::state::Objects;
 use super::{Cacher, ListOptions, Page, token, too_large};
+use crate::conversion::by_webhook;
 use crate::storage::{Error, Revision, keys};
 use keelson_machinery::status::ApiError;
 use std::ops::Bound;
@@ -52,9 +53,18 @@ impl Cacher {
                 Some(objects) => Ok(self.page(&objects, revision, &ask)),
                 None => self.read_store(revision, &ask).await,
             },
-            read => match self.view(read).await? {
-                Some((objects, revision)) => Ok(self.page(&objects, revision, &ask)),
-                None => self.read_store(0, &ask).await,
+            read => match self.view(read).await {
+                Ok(Some((objects, revision))) => Ok(self.page(&objects, revision, &ask)),
+                Ok(None) => self.read_store(0, &ask).await,
+                // Objects that cannot be converted must not block other namespaces, or their deletion.
+                Err(_)
+                    if !o.namespace.is_empty()
+                        && !matches!(read, Read::AtLeast(_))
+                        && by_webhook(&self.kind).is_some() =>
+                {
+                    self.read_store(0, &ask).await
+                }
+                Err(e) => return Err(e),
             },
         };
         match page {
@@ -151,7 +161,10 @@ impl Cacher {
         };
         let (mut items, mut more, mut remaining) = (Vec::new(), false, None);
         loop {
-            let page = self.storage.list(&start, &end, chunk, at).await?;
+            let mut page = self.storage.list(&start, &end, chunk, at).await?;
+            self.convert(&mut page.items)
+                .await
+                .map_err(|e| Error::Other(e.message))?;
             if at == 0 {
                 at = page.revision;
             }

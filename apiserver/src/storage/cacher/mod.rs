@@ -4,7 +4,8 @@
 //! nobody asked for a while: a kind that nobody uses costs nothing. Lists copy the map (one pointer) and
 //! filter outside of any lock; pages of one list read the same copy. Consistent reads ask the store for its
 //! revision and wait until the cache has seen it.
-use super::{Error, Revision, Storage, keys};
+use super::{Error, KeyValue, Revision, Storage, keys};
+use crate::conversion;
 use crate::kinds::Kind;
 use keelson_machinery::labels::{FieldSelector, Selector};
 use keelson_machinery::status::ApiError;
@@ -130,6 +131,8 @@ pub struct Cacher {
     reached: tokio::sync::watch::Sender<Revision>,
     /// Why the last load failed, if waiting is unlikely to help.
     unreadable: tokio::sync::watch::Sender<Option<Error>>,
+    /// Tells those who wait for the load that a conversion webhook has failed.
+    failure: tokio::sync::watch::Sender<Option<ApiError>>,
     used: Mutex<Instant>,
     next_id: AtomicU64,
     follower: OnceLock<Arc<dyn Follower>>,
@@ -152,6 +155,7 @@ impl Cacher {
             snapshots: Mutex::default(),
             reached: tokio::sync::watch::Sender::new(0),
             unreadable: tokio::sync::watch::Sender::new(None),
+            failure: tokio::sync::watch::Sender::new(None),
             used: Mutex::new(Instant::now()),
             next_id: AtomicU64::new(1),
             follower: OnceLock::new(),
@@ -174,9 +178,19 @@ impl Cacher {
         if let Some((objects, _)) = self.view(read).await? {
             return Ok(objects.get(key.as_bytes()).cloned());
         }
-        let (found, _) = self.storage.get(key.as_bytes()).await?;
+        let (mut found, _) = self.storage.get(key.as_bytes()).await?;
+        self.convert(found.as_mut_slice()).await?;
         let loaded = found.map(|kv| Object::load(&self.kind, &kv)).transpose();
         Ok(loaded.map_err(ApiError::internal)?.map(Arc::new))
+    }
+
+    /// Brings stored values into the version of the cache, if that needs a webhook.
+    async fn convert(&self, items: &mut [KeyValue]) -> Result<(), ApiError> {
+        if conversion::by_webhook(&self.kind).is_none() {
+            return Ok(());
+        }
+        let mut values: Vec<_> = items.iter_mut().map(|kv| &mut kv.value).collect();
+        conversion::to_served(&self.kind, &mut values).await
     }
 
     /// How many objects there are, if the cache is loaded. It does not load it.
@@ -189,7 +203,7 @@ impl Cacher {
     async fn loaded(self: &Arc<Self>) -> Result<(), ApiError> {
         *self.used.lock() = Instant::now();
         let mut reached = self.reached.subscribe();
-        {
+        let mut failure = {
             let mut state = self.state.lock();
             if state.revision > 0 {
                 return Ok(());
@@ -197,18 +211,17 @@ impl Cacher {
             if !std::mem::replace(&mut state.fed, true) {
                 tokio::spawn(feed::run(self.clone()));
             }
-        }
+            self.failure.subscribe()
+        };
         let mut unreadable = self.unreadable.subscribe();
         let failure = tokio::select! {
             biased;
             Ok(_) = reached.wait_for(|r| *r > 0) => return Ok(()),
-            Ok(error) = unreadable.wait_for(Option::is_some) => error.clone(),
+            Ok(error) = unreadable.wait_for(Option::is_some) => error.clone().map(ApiError::from),
+            Ok(()) = failure.changed() => self.failure.borrow().clone(),
             () = tokio::time::sleep(LOAD_WAIT_MAX) => None,
         };
-        Err(failure.map_or_else(
-            || ApiError::too_many_requests("storage is (re)initializing", 1),
-            Into::into,
-        ))
+        Err(failure.unwrap_or_else(|| ApiError::too_many_requests("storage is (re)initializing", 1)))
     }
 
     /// Waits until the cache has seen `target`.

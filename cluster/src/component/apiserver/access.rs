@@ -3,34 +3,9 @@
 use crate::fail::{Failure, Result};
 use clap::{ArgAction, Args};
 use keelson_apiserver::Access;
-use keelson_apiserver::admission::PLUGINS;
 use keelson_apiserver::auth::front_proxy::FrontProxy;
 use keelson_apiserver::auth::modes::Mode;
 use std::path::PathBuf;
-
-/// Upstream's admission plugins that are not built. To enable one is an error, to disable it changes nothing.
-const UNBUILT_PLUGINS: &[&str] = &[
-    "NamespaceAutoProvision",
-    "NamespaceExists",
-    "LimitPodHardAntiAffinityTopology",
-    "AlwaysPullImages",
-    "ImagePolicyWebhook",
-    "PodSecurity",
-    "PodNodeSelector",
-    "PodTolerationRestriction",
-    "EventRateLimit",
-    "ExtendedResourceToleration",
-    "OwnerReferencesPermissionEnforcement",
-    "ClusterTrustBundleAttest",
-    "DefaultIngressClass",
-    "DenyServiceExternalIPs",
-    "MutatingAdmissionWebhook",
-    "ValidatingAdmissionPolicy",
-    "ValidatingAdmissionWebhook",
-    "AlwaysDeny",
-];
-/// Does nothing upstream either.
-const ALWAYS_ADMIT: &str = "AlwaysAdmit";
 
 #[derive(Args)]
 pub struct AccessArgs {
@@ -78,12 +53,8 @@ pub struct AccessArgs {
     /// Whether the token that pods have by default lives for a year, with a warning after the hour
     #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     service_account_extend_token_expiration: bool,
-    /// Admission plugins that must run. All that are built do, NodeRestriction among them
-    #[arg(long, value_delimiter = ',')]
-    enable_admission_plugins: Vec<String>,
-    /// Admission plugins that do not run
-    #[arg(long, value_delimiter = ',')]
-    disable_admission_plugins: Vec<String>,
+    #[command(flatten)]
+    admission: super::admission::AdmissionArgs,
     /// How long pods stay on a node that is not ready, unless they say otherwise
     #[arg(long, default_value_t = 300)]
     default_not_ready_toleration_seconds: i64,
@@ -139,7 +110,8 @@ impl AccessArgs {
             former_issuers: self.service_account_issuer.iter().skip(1).cloned().collect(),
             audiences: self.api_audiences.clone(),
             extends_tokens: self.service_account_extend_token_expiration,
-            disabled_plugins: self.disabled_plugins()?,
+            disabled_plugins: self.admission.disabled_plugins()?,
+            admission: self.admission.settings()?,
             toleration_seconds: [
                 self.default_not_ready_toleration_seconds,
                 self.default_unreachable_toleration_seconds,
@@ -160,29 +132,5 @@ impl AccessArgs {
             tracing::warn!("--requestheader-username-headers has no effect without --requestheader-client-ca-file");
         }
         self.requestheader_client_ca_file.is_some().then_some(proxy)
-    }
-
-    fn disabled_plugins(&self) -> Result<Vec<String>> {
-        let is_built = |name: &str| PLUGINS.contains(&name) || name == ALWAYS_ADMIT;
-        for (flag, names) in [
-            ("enable-admission-plugins", &self.enable_admission_plugins),
-            ("disable-admission-plugins", &self.disable_admission_plugins),
-        ] {
-            for name in names.iter().filter(|n| !is_built(n)) {
-                if !UNBUILT_PLUGINS.contains(&name.as_str()) {
-                    return Err(Failure::new(format!("--{flag} plugin {name:?} is unknown")));
-                }
-                if flag.starts_with("enable") {
-                    return Err(Failure::new(format!("--{flag} {name}: this plugin is not built")));
-                }
-            }
-        }
-        let both = |name: &&String| self.enable_admission_plugins.contains(name);
-        if let Some(name) = self.disable_admission_plugins.iter().find(both) {
-            return Err(Failure::new(format!(
-                "[{name}] in enable-admission-plugins and disable-admission-plugins overlapped"
-            )));
-        }
-        Ok(self.disable_admission_plugins.clone())
     }
 }

@@ -1,6 +1,7 @@
 //! `keelson kube-apiserver`: the API server on any etcd, or on a datastore in its own process.
 
 mod access;
+mod admission;
 mod certificate;
 pub mod embedded;
 mod identity;

@@ -12,11 +12,6 @@ const FLAGS: &[Row] = &[
         Missing("use --enable-admission-plugins and --disable-admission-plugins"),
     ),
     (
-        "admission-control-config-file",
-        false,
-        Missing("the admission plugins here take no configuration"),
-    ),
-    (
         "allow-privileged",
         true,
         Only(&["true"], "privileged containers cannot be forbidden"),
@@ -83,13 +78,6 @@ const FLAGS: &[Row] = &[
         Missing("clients are told --advertise-address"),
     ),
     (
-        "feature-gates",
-        false,
-        Missing(
-            "features cannot be switched: they are as Kubernetes 1.35 has them by default, as far as they are built",
-        ),
-    ),
-    (
         "goaway-chance",
         false,
         Only(&["0"], "connections are not moved between servers"),
@@ -111,11 +99,6 @@ const FLAGS: &[Row] = &[
         Missing("requests are not passed on to other API servers"),
     ),
     ("profiling", true, Only(&["false"], "there are no Go profiles")),
-    (
-        "runtime-config",
-        false,
-        Missing("the stable versions are served, and no others"),
-    ),
     (
         "service-account-lookup",
         true,

@@ -91,6 +91,29 @@ fn modes_and_plugins() {
 }
 
 #[test]
+fn mutating_policies_need_their_gate_and_their_api() {
+    let (gate, api) = ("MutatingAdmissionPolicy=true", "admissionregistration.k8s.io/v1beta1");
+    for (gates, apis, expected) in [
+        (gate, api, "true"),
+        (gate, "api/all=true,apps/v1=true", "true"),
+        ("", api, "false"),
+        (gate, "api/all=true,api/beta=false", "needs --runtime-config"),
+        ("Other=true", "", "--feature-gates Other: only"),
+        ("", "apps/v1=false", "--runtime-config apps/v1: only"),
+    ] {
+        let found = options(&[
+            "--advertise-address=192.0.2.7",
+            &format!("--feature-gates={gates}"),
+            &format!("--runtime-config={apis}"),
+        ]);
+        match found {
+            Ok(o) => assert_eq!(o.access.admission.mutating_policies.to_string(), expected),
+            Err(e) => assert!(e.contains(expected) && expected.contains("--"), "{e}"),
+        }
+    }
+}
+
+#[test]
 fn the_address_that_clients_are_told() {
     let ip = |s: &str| -> IpAddr { s.parse().unwrap() };
     assert_eq!(advertised(None, ip("192.0.2.1")).unwrap(), ip("192.0.2.1"));

@@ -1,0 +1,190 @@
+//! The order of admission: built-in plugins, policies, webhooks, and last the quota.
+use super::dynamic::{Dynamic, Invocations};
+use super::{
+    Operation, Plugin, Request, certificates, device_access, escalation, ingress, limit_ranger, namespace, node,
+    optional, pod, quota, runtime_class, service_account, signers, storage, topology,
+};
+use crate::auth::rbac::Rbac;
+use crate::auth::{Attributes, Authorizer};
+use crate::objects::Objects;
+use crate::options::Access;
+use crate::registry::Registry;
+use crate::webhooks::Dialer;
+use keelson_machinery::status::ApiError;
+use serde_json::Value;
+use std::sync::Arc;
+
+/// The plugins that are on unless they are disabled by name, in upstream's order.
+pub const PLUGINS: &[&str] = &[
+    "NamespaceLifecycle",
+    "LimitRanger",
+    "ServiceAccount",
+    "NodeRestriction",
+    "TaintNodesByCondition",
+    "PodSecurity",
+    "Priority",
+    "DefaultTolerationSeconds",
+    "DefaultStorageClass",
+    "StorageObjectInUseProtection",
+    "PersistentVolumeClaimResize",
+    "RuntimeClass",
+    "CertificateApproval",
+    "CertificateSigning",
+    "CertificateSubjectRestriction",
+    "DefaultIngressClass",
+    "PodTopologyLabels",
+    "MutatingAdmissionPolicy",
+    "MutatingAdmissionWebhook",
+    "ValidatingAdmissionPolicy",
+    "ValidatingAdmissionWebhook",
+    "ResourceQuota",
+];
+
+/// The plugins that are off unless they are enabled by name.
+pub const OPTIONAL_PLUGINS: &[&str] = &[
+    "NamespaceAutoProvision",
+    "LimitPodHardAntiAffinityTopology",
+    "AlwaysPullImages",
+    "PodNodeSelector",
+    "ExtendedResourceToleration",
+    "DenyServiceExternalIPs",
+];
+
+/// Whether a plugin runs. Rules that upstream has in its registries are in neither list, and always do.
+pub(super) fn is_enabled(access: &Access, plugin: &str) -> bool {
+    let is_in = |names: &[String]| names.iter().any(|name| name == plugin);
+    match OPTIONAL_PLUGINS.contains(&plugin) {
+        true => is_in(&access.admission.enabled_plugins),
+        false => !(PLUGINS.contains(&plugin) && is_in(&access.disabled_plugins)),
+    }
+}
+
+/// The plugins in the order in which they run.
+pub struct Chain {
+    first: Vec<Box<dyn Plugin>>,
+    dynamic: Option<Dynamic>,
+    last: Vec<Box<dyn Plugin>>,
+    authorizer: Arc<dyn Authorizer>,
+}
+
+impl Chain {
+    /// The built-in plugins that are enabled.
+    pub fn standard(objects: Arc<dyn Objects>, rbac: Rbac, authorizer: Arc<dyn Authorizer>, access: &Access) -> Self {
+        let mut first: Vec<Box<dyn Plugin>> = vec![
+            Box::new(optional::NamespaceAutoProvision(objects.clone())),
+            Box::new(namespace::Lifecycle::new(objects.clone())),
+            Box::new(optional::AntiAffinityTopology),
+            Box::new(limit_ranger::LimitRanger::new(objects.clone())),
+            Box::new(service_account::ServiceAccount::new(objects.clone())),
+            Box::new(node::Restriction::new(objects.clone(), authorizer.clone())),
+            Box::new(node::Taints),
+            Box::new(optional::AlwaysPullImages),
+            Box::new(optional::PodNodeSelector::new(objects.clone(), &access.admission)),
+            Box::new(pod::Priority::new(objects.clone())),
+            Box::new(pod::DefaultTolerationSeconds {
+                seconds: access.toleration_seconds,
+            }),
+            Box::new(optional::ExtendedResourceToleration),
+            Box::new(storage::DefaultClass(objects.clone())),
+            Box::new(storage::InUseProtection),
+            Box::new(storage::ClaimResize(objects.clone())),
+            Box::new(runtime_class::RuntimeClass::new(objects.clone())),
+            Box::new(signers::Approval(authorizer.clone())),
+            Box::new(signers::Signing(authorizer.clone())),
+            Box::new(signers::SubjectRestriction),
+            Box::new(ingress::DefaultClass(objects.clone())),
+            Box::new(optional::DenyServiceExternalIps),
+            Box::new(topology::PodTopologyLabels::new(objects.clone())),
+            Box::new(device_access::AdminAccess(objects.clone())),
+            Box::new(escalation::Escalation::new(rbac, authorizer.clone())),
+        ];
+        let mut last: Vec<Box<dyn Plugin>> = vec![
+            // After the webhooks, so that none of them can forge the requester.
+            Box::new(certificates::Requester),
+            // It charges only what all others have admitted.
+            Box::new(quota::ResourceQuota::new(objects)),
+        ];
+        for plugins in [&mut first, &mut last] {
+            plugins.retain(|plugin| is_enabled(access, plugin.name()));
+        }
+        Chain {
+            first,
+            dynamic: None,
+            last,
+            authorizer,
+        }
+    }
+
+    /// Adds webhooks and policies. Returns when all that are stored are in force.
+    pub(crate) async fn with_dynamic(
+        mut self,
+        registry: &Arc<Registry>,
+        dialer: &Dialer,
+        access: &Access,
+    ) -> Result<Self, ApiError> {
+        self.dynamic = Some(Dynamic::start(registry, dialer, self.authorizer.clone(), access).await?);
+        Ok(self)
+    }
+
+    /// The mutating phase. Returns whether a webhook or a policy changed the object.
+    pub async fn mutate(&self, request: &Request<'_>, object: &mut Value) -> Result<bool, ApiError> {
+        let mut invocations = Invocations::default();
+        mutate(&self.first, request, object).await?;
+        if let Some(dynamic) = &self.dynamic {
+            dynamic.mutate(request, object, &mut invocations).await?;
+            if invocations.has_changes() {
+                // An injected container, for example, still needs its token mount and its default limits.
+                let before = object.clone();
+                mutate(&self.first, request, object).await?;
+                invocations.begin_second_round(*object != before);
+                dynamic.mutate(request, object, &mut invocations).await?;
+            }
+        }
+        mutate(&self.last, request, object).await?;
+        Ok(invocations.has_changes())
+    }
+
+    /// The validating phase.
+    pub async fn validate(&self, request: &Request<'_>, object: &Value) -> Result<(), ApiError> {
+        validate(&self.first, request, object).await?;
+        if let Some(dynamic) = &self.dynamic {
+            dynamic.validate(request, object).await?;
+        }
+        validate(&self.last, request, object).await
+    }
+
+    /// Whether who may update may also create: a PUT of an object that is not there does
+    /// (upstream: handlers/update.go, withAuthorization).
+    pub async fn authorize_create(&self, request: &Request<'_>) -> Result<(), ApiError> {
+        let asked = Attributes {
+            user: request.user.clone(),
+            verb: "create".into(),
+            namespace: request.namespace.into(),
+            group: request.resource.group.to_string(),
+            version: request.resource.version.to_string(),
+            resource: request.resource.plural.to_string(),
+            name: request.name.into(),
+            is_resource: true,
+            ..Attributes::default()
+        };
+        self.authorizer.authorize(&asked).await.require(&asked)
+    }
+}
+
+async fn mutate(plugins: &[Box<dyn Plugin>], request: &Request<'_>, object: &mut Value) -> Result<(), ApiError> {
+    if request.operation != Operation::Connect {
+        for plugin in plugins {
+            plugin.mutate(request, object).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn validate(plugins: &[Box<dyn Plugin>], request: &Request<'_>, object: &Value) -> Result<(), ApiError> {
+    if request.operation != Operation::Connect {
+        for plugin in plugins {
+            plugin.validate(request, object).await?;
+        }
+    }
+    Ok(())
+}

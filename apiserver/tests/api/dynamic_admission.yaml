@@ -1,0 +1,356 @@
+# Each step must show `expect` on both servers, and both must agree in all but the lines that contain `ignore`.
+# A step with `settle` only waits for `expect`. A policy applies to the objects with the label `policy: ITS-NAME`.
+defaults:
+  policies:
+    reinvocationPolicy: Never
+    matchConstraints: &everything
+      resourceRules: [{apiGroups: ["*"], apiVersions: [v1], operations: [CREATE], resources: ["*"]}]
+  policybindings: {validationActions: [Deny]}
+
+mutating:
+  webhooks:
+  - {path: first, reinvocationPolicy: IfNeeded}
+  - path: second
+    admissionReviewVersions: [v9, v1beta1]
+    clientConfig: {url: ~, service: {namespace: default, name: hook, port: $PORT, path: /second}}
+  policies:
+  - name: atomic
+    policies:
+      mutations:
+      - patchType: ApplyConfiguration
+        applyConfiguration:
+          expression: "Object{spec: Object.spec{containers: [Object.spec.containers{name: 'c', args: ['a']}]}}"
+  - name: sidecar
+    policies:
+      variables: [{name: image, expression: "'proxy-' + namespaceObject.metadata.name"}]
+      mutations:
+      - patchType: ApplyConfiguration
+        applyConfiguration:
+          expression: "Object{spec: Object.spec{containers: [Object.spec.containers{name: 's', image: variables.image}]}}"
+      - patchType: JSONPatch
+        jsonPatch:
+          expression: "[JSONPatch{op: 'test', path: '/kind', value: 'Other'}, JSONPatch{op: 'remove', path: '/spec'}]"
+      - patchType: JSONPatch
+        jsonPatch:
+          expression: >-
+            [JSONPatch{op: 'add', path: '/metadata/labels/' + jsonpatch.escapeKey('a.b/count'),
+            value: string(size(object.spec.containers))}]
+
+validating:
+  webhooks:
+  - {path: check}
+  - {path: open, failurePolicy: Ignore, matchPolicy: Exact}
+  - {path: slow, timeoutSeconds: 1, objectSelector: {matchLabels: {hook: slow}}}
+  - path: conditional
+    objectSelector: {matchLabels: {hook: conditional}}
+    matchConditions:
+    - {name: a, expression: "object.data.a == 'call'"}
+    - {name: b, expression: "request.name != 'skipped' && authorizer.requestResource.check('get').allowed()"}
+  policies:
+  - name: limit
+    policies:
+      paramKind: &configmap {apiVersion: v1, kind: ConfigMap}
+      matchConstraints:
+        excludeResourceRules:
+        - {apiGroups: [""], apiVersions: [v1], operations: ["*"], resources: ["*"], resourceNames: [excluded]}
+      matchConditions: [{name: a, expression: "request.name != 'skipped'"}]
+      variables: [{name: unused, expression: object.missing}, {name: count, expression: int(object.data.count)}]
+      validations:
+      - expression: variables.count <= int(params.data.max)
+        messageExpression: "'over ' + string(params.data.max) + ' in ' + namespaceObject.metadata.name"
+        reason: Forbidden
+      auditAnnotations: [{key: count, valueExpression: string(variables.count)}]
+    policybindings: {paramRef: {selector: {matchLabels: {is: limit}}, parameterNotFoundAction: Deny}}
+  - name: access
+    policies:
+      validations:
+      - expression: "!authorizer.serviceAccount('plain', 'default').path('/metrics').check('get').allowed()"
+      - {expression: "authorizer.group('').resource('secrets').check('list').allowed()", message: only for admins}
+  - name: costly
+    policies: {validations: [{expression: "[1, 2, 3].all(i, authorizer.path('/a').check('get').allowed())"}]}
+  - name: lenient
+    policies: {failurePolicy: Ignore, validations: [{expression: object.missing == 1}]}
+  - name: converted
+    policies: {validations: [{expression: "object.spec.size < 5 || request.requestKind.version != 'v2'"}]}
+  - name: warn
+    policies: {validations: [{expression: "object.spec.containers.all(c, has(c.resources.limits))"}]}
+    policybindings: {validationActions: [Warn, Audit]}
+
+setup:
+- do: POST /api/v1/namespaces
+  body: {metadata: {name: hooked, labels: {hooks: here}}}
+- do: POST /api/v1/namespaces
+  body: {metadata: {name: plain, annotations: {scheduler.alpha.kubernetes.io/node-selector: pool=a}}}
+- do: POST /api/v1/namespaces/hooked/serviceaccounts
+  body: {metadata: {name: default}, automountServiceAccountToken: false}
+- do: POST /api/v1/namespaces/plain/serviceaccounts
+  body: {metadata: {name: default}, automountServiceAccountToken: false}
+- do: POST /api/v1/namespaces/default/services
+  body: {metadata: {name: hook}, spec: {type: ExternalName, externalName: localhost}}
+- do: POST /api/v1/namespaces/plain/configmaps
+  body: {metadata: {name: limit, labels: {is: limit}}, data: {max: "3"}}
+- do: POST /apis/rbac.authorization.k8s.io/v1/clusterroles
+  body: {metadata: {name: create}, rules: [{apiGroups: ["*"], resources: ["*"], verbs: [create]}]}
+- do: POST /apis/rbac.authorization.k8s.io/v1/clusterrolebindings
+  body: {metadata: {name: jo}, roleRef: {kind: ClusterRole, name: create}, subjects: [{kind: User, name: jo}]}
+- do: POST /apis/networking.k8s.io/v1/ingressclasses
+  body:
+    metadata: {name: usual, annotations: {ingressclass.kubernetes.io/is-default-class: "true"}}
+    spec: {controller: example.com/a}
+- do: POST /api/v1/namespaces/hooked/pods
+  body: {metadata: {name: p}, spec: &pod {containers: [{name: c, image: a}]}}
+- do: POST /api/v1/namespaces/hooked/replicationcontrollers
+  body: {metadata: {name: r}, spec: {template: {metadata: {labels: {a: b}}, spec: *pod}}}
+
+steps:
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a}}
+  expect: "reviews.second"
+  settle: true
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a}}
+  expect: "reviews.check"
+  settle: true
+
+# Policies
+- do: POST /api/v1/namespaces/plain/pods?dryRun=All
+  body: {metadata: {name: a, labels: {policy: warn}}, spec: *pod}
+  expect: "Validation failed for"
+- do: POST /api/v1/namespaces/plain/pods?dryRun=All
+  body: {metadata: {name: a, labels: {policy: sidecar}}, spec: *pod}
+  expect: "a.b/count=2"
+- do: POST /api/v1/namespaces/plain/pods?dryRun=All
+  body: {metadata: {name: a, labels: {policy: atomic}}, spec: *pod}
+  expect: "may not mutate atomic"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: limit}}, data: {count: "4"}}
+  expect: "over 3 in plain"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: limit}}, data: {count: "3"}}
+  expect: "code=201"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: limit}}}
+  expect: "no such key: data"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: skipped, labels: {policy: limit}}}
+  expect: "code=201"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: excluded, labels: {policy: limit}}}
+  expect: "code=201"
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: limit}}}
+  expect: "no params found"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: access}}}
+  expect: "code=201"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: access}}}
+  expect: "only for admins"
+  as: jo
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: costly}}}
+  expect: "cost limit exceeded"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: lenient}}}
+  expect: "code=201"
+- do: POST /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies
+  body:
+    metadata: {name: bad}
+    spec:
+      matchConstraints: *everything
+      matchConditions: [{name: a, expression: variables.a}]
+      variables: [{name: a-b, expression: variables.later}]
+      validations: [{expression: object.a, messageExpression: "1"}, {expression: params.a == 1}]
+      auditAnnotations: [{key: a, valueExpression: "1"}]
+  expect: "compilation failed"
+- do: POST /apis/admissionregistration.k8s.io/v1beta1/mutatingadmissionpolicies
+  body:
+    metadata: {name: bad}
+    spec:
+      matchConstraints: {resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [DELETE], resources: [pods]}]}
+      mutations:
+      - {patchType: JSONPatch, applyConfiguration: {}}
+      - {patchType: JSONPatch, jsonPatch: {expression: "Object{}"}}
+  expect: "must evaluate to"
+- do: GET /apis/admissionregistration.k8s.io/v1beta1/mutatingadmissionpolicies/sidecar
+  expect: "failurePolicy=Fail"
+- do: POST /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies
+  body:
+    metadata: {name: reader}
+    spec: {matchConstraints: *everything, paramKind: *configmap, validations: [{expression: "true"}]}
+  expect: "field=spec.paramKind"
+  as: jo
+  ignore: message
+- do: POST /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings
+  body:
+    metadata: {name: reader}
+    spec: {policyName: limit, validationActions: [Deny], paramRef: {name: a, parameterNotFoundAction: Deny}}
+  expect: "field=spec.paramRef"
+  as: jo
+  ignore: message
+
+# Answers of webhooks
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {check: "{allowed: false}"}}}
+  expect: "without explanation"
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {first: "{allowed: false, warnings: [w], status: {code: 409, reason: Conflict}}"}}}
+  expect: "code=409"
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {check: "{uid: other}"}}}
+  expect: "code=500"
+  ignore: expected response.uid
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {open: "{uid: other}"}}}
+  expect: "code=201"
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {check: "{add: {/data: {}}}"}}}
+  expect: "may not return response.patch"
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {first: "{patchType: JSONPatch}"}}}
+  expect: "but not response.patch"
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {second: "{add: {/data: {a: b}, /unknown: 1}}"}}}
+  expect: "reviews.first.1.request.object.data.a=b"
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {first: "{add: {/metadata/name: b}}"}}}
+  expect: "body.metadata.name=b"
+  ignore: request.name=
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {first: "{add: {/metadata/namespace: plain}}"}}}
+  expect: "does not match the namespace"
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {first: "{add: {/metadata: 1}}"}}}
+  expect: "code=500"
+  ignore: message
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {first: "{add: {/a/b: 1}}"}}}
+  expect: "missing path"
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {hook: slow}, annotations: {slow: "{hang: true}"}}}
+  expect: "code=500"
+  ignore: slow
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {hook: conditional}}, data: {a: call}}
+  expect: "reviews.conditional"
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: skipped, labels: {hook: conditional}}}
+  expect: "code=201"
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {hook: conditional}}}
+  expect: "code=403"
+- do: POST /api/v1/namespaces/hooked/pods?dryRun=All
+  body:
+    metadata: {name: a, annotations: {second: "{add: {/spec/initContainers: [{name: i, image: 'a:1'}]}}"}}
+    spec: *pod
+  expect: "body.spec.initContainers.0.imagePullPolicy=Always"
+
+# Every operation and subresource
+- do: POST /api/v1/namespaces/hooked/configmaps?fieldManager=m&fieldValidation=Strict
+  body: {metadata: {name: a}}
+  expect: "options.fieldManager=m"
+- do: PATCH /api/v1/namespaces/hooked/configmaps/a
+  body: {data: {a: b}}
+  expect: "operation=UPDATE"
+- do: PATCH /api/v1/namespaces/hooked/configmaps/a
+  body: {metadata: {annotations: {first: "{add: {/metadata/name: b}}"}}}
+  expect: "code=422"
+  ignore: .body
+- do: DELETE /api/v1/namespaces/hooked/configmaps/a
+  body: {dryRun: [All], propagationPolicy: Background}
+  expect: "operation=DELETE"
+- do: DELETE /api/v1/namespaces/hooked/configmaps
+  expect: "operation=DELETE"
+  ignore: .body
+- do: PATCH /api/v1/namespaces/hooked
+  body: {metadata: {labels: {a: b}}}
+  expect: "request.namespace=hooked"
+- do: PATCH /api/v1/namespaces/hooked/pods/p/status
+  body: {status: {message: a}}
+  expect: "subResource=status"
+- do: PATCH /api/v1/namespaces/hooked/replicationcontrollers/r/scale
+  body: {spec: {replicas: 2}}
+  expect: "kind.kind=Scale"
+  ignore: managedFields
+- do: POST /api/v1/namespaces/hooked/pods/p/binding?dryRun=All
+  body: {metadata: {name: p, annotations: {check: "{allowed: false}"}}, target: {name: a}}
+  expect: "kind.kind=Binding"
+  ignore: managedFields
+- do: POST /api/v1/namespaces/hooked/pods/p/eviction?dryRun=All
+  body: {apiVersion: policy/v1, kind: Eviction, metadata: {name: p, annotations: {check: "{allowed: false}"}}}
+  expect: "kind.kind=Eviction"
+  ignore: managedFields
+- do: POST /api/v1/namespaces/hooked/serviceaccounts/default/token
+  body: {metadata: {annotations: {first: "{allowed: false}"}}}
+  expect: "kind.kind=TokenRequest"
+  ignore: managedFields
+- do: POST /api/v1/namespaces/hooked/pods/p/exec?command=a&command=b&stdout=1&container=c
+  expect: "object.command.1=b"
+- do: POST /api/v1/namespaces/hooked/pods/p/attach?stdin=true
+  expect: "kind=PodAttachOptions"
+- do: GET /api/v1/namespaces/hooked/pods/p/proxy/a/b
+  expect: "object.path=/a/b"
+
+# Conversion
+- do: APPLY /apis/example.com/v2/namespaces/plain/boxes/a?fieldManager=new
+  body: {apiVersion: example.com/v2, kind: Box, metadata: {name: a}, spec: {volume: 1, color: red}}
+  expect: "volume=1"
+- do: GET /apis/example.com/v1/namespaces/plain/boxes/a
+  expect: "size=1"
+- do: APPLY /apis/example.com/v1/namespaces/plain/boxes/a?fieldManager=old
+  body: {apiVersion: example.com/v1, kind: Box, metadata: {name: a}, spec: {size: 2}}
+  expect: "field=.spec.volume"
+- do: APPLY /apis/example.com/v1/namespaces/plain/boxes/a?fieldManager=new
+  body: {apiVersion: example.com/v1, kind: Box, metadata: {name: a}, spec: {size: 3}}
+  expect: "size=3"
+- do: PATCH /apis/example.com/v2/namespaces/plain/boxes/a
+  body: {spec: {volume: 4}}
+  expect: "volume=4"
+- do: GET /apis/example.com/v2/namespaces/plain/boxes?fieldSelector=spec.volume=4
+  expect: "items.0.spec.volume=4"
+- do: POST /apis/example.com/v2/namespaces/plain/boxes
+  body: {apiVersion: example.com/v2, kind: Box, metadata: {name: b}, spec: {color: renamed}}
+  expect: "must have the same name"
+- do: POST /apis/example.com/v2/namespaces/plain/boxes?dryRun=All
+  body:
+    {apiVersion: example.com/v2, kind: Box, spec: {volume: 5},
+     metadata: {name: b, labels: {policy: converted}}}
+  expect: "failed expression"
+- do: POST /apis/example.com/v2/namespaces/hooked/boxes
+  body:
+    {apiVersion: example.com/v2, kind: Box, spec: {volume: 5},
+     metadata: {name: b, annotations: {second: "{add: {/spec/size: 7}}"}}}
+  expect: "body.spec.volume=7"
+- do: DELETE /apis/example.com/v2/namespaces/hooked/boxes/b
+  expect: "oldObject.spec.size=7"
+
+# Small plugins
+- do: POST /apis/networking.k8s.io/v1/namespaces/plain/ingresses?dryRun=All
+  body: {metadata: {name: a}, spec: {defaultBackend: {service: {name: a, port: {number: 1}}}}}
+  expect: "ingressClassName=usual"
+- do: POST /api/v1/namespaces/plain/services?dryRun=All
+  body: {metadata: {name: a}, spec: {externalIPs: [192.0.2.9], ports: [{port: 1}]}}
+  expect: "external IPs is denied"
+- do: POST /api/v1/namespaces/plain/pods?dryRun=All
+  body: {metadata: {name: a}, spec: {containers: [{name: c, image: a, resources: {limits: {a.b/gpu: 1}}}]}}
+  expect: "key=a.b/gpu"
+- do: POST /api/v1/namespaces/plain/pods?dryRun=All
+  body: {metadata: {name: a}, spec: {<<: *pod, nodeSelector: {pool: b}}}
+  expect: "conflicts with its namespace"
+- do: POST /api/v1/namespaces/plain/pods?dryRun=All
+  body:
+    metadata: {name: a}
+    spec:
+      <<: *pod
+      affinity:
+        podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: zone, labelSelector: {}}]}
+  expect: "has TopologyKey zone"
+- do: POST /api/v1/namespaces/new/configmaps
+  body: {metadata: {name: a}}
+  expect: "code=201"
+- do: POST /apis/scheduling.k8s.io/v1/priorityclasses
+  body: {metadata: {name: a}, globalDefault: true}
+  expect: "code=201"
+- do: POST /apis/scheduling.k8s.io/v1/priorityclasses?dryRun=All
+  body: {metadata: {name: b}, globalDefault: true}
+  expect: "Only one default"
