@@ -1,6 +1,6 @@
 //! Validating and mutating admission policies and their bindings (upstream: pkg/apis/admissionregistration/validation).
 use super::field::{Errors, Field};
-use super::{Context, Strategy, meta, names, policy_expressions, webhooks};
+use super::{Context, Strategy, conditions, meta, names, policy_expressions, webhooks};
 use keelson_cel::admission::Compiler;
 use serde_json::Value;
 use std::collections::HashSet;
@@ -37,6 +37,23 @@ impl Strategy for Policy {
         } else {
             policy_expressions::validations(&spec, root.at("metadata").at("name").text(), &compiler, e);
         }
+        errors
+    }
+    fn validate_update(&self, c: &Context<'_>, object: &Value, _old: &Value) -> Errors {
+        if c.subresource.is_empty() {
+            return self.validate(c, object);
+        }
+        let (root, mut errors) = (Field::root(object), Errors::new());
+        let status = root.at("status");
+        for entry in status.at("typeChecking").at("expressionWarnings").items() {
+            if entry.at("warning").text().is_empty() {
+                entry.at("warning").required("", &mut errors);
+            }
+            if entry.at("fieldRef").text().trim().is_empty() {
+                entry.at("fieldRef").required("", &mut errors);
+            }
+        }
+        conditions::validate(&status.at("conditions"), &mut errors);
         errors
     }
     fn allow_unconditional_update(&self) -> bool {
