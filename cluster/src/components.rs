@@ -315,7 +315,7 @@ fn node(
     );
     standard_paths::configure(layout, &mut options);
     options.pod_cidr = state.pod_cidr.to_string();
-    options.cluster_dns = Some(state.dns_service_ip().into());
+    options.cluster_dns = vec![state.dns_service_ip().into()];
     options.cluster_domain = CLUSTER_DOMAIN.into();
     options.cgroup_parent = layout.cgroup_parent();
     options.listen = SocketAddr::from((Ipv4Addr::UNSPECIFIED, state.kubelet_port));

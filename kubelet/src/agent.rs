@@ -2,6 +2,7 @@
 use crate::admission::Admission;
 use crate::cgroups::Cgroups;
 use crate::cri::Cri;
+use crate::devices::Devices;
 use crate::images::Images;
 use crate::metrics::Metrics;
 use crate::node::machine::Machine;
@@ -34,6 +35,7 @@ pub struct Agent {
     pub services: InformerHandle<Service>,
     pub admission: Admission,
     pub cgroups: Cgroups,
+    pub devices: Devices,
     pub tokens: Tokens,
     pub volumes: Volumes,
     pub images: Images,

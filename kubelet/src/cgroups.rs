@@ -1,7 +1,11 @@
-//! Pod cgroups, cgroupfs driver, v1 (each hierarchy) and v2 (upstream: pkg/kubelet/cm).
+//! Pod cgroups, by either driver, v1 (each hierarchy) and v2 (upstream: pkg/kubelet/cm).
 //!
 //! Layout: `<cgroup_parent>/kubepods[/burstable|/besteffort]/pod<uid>`; the runtime makes the containers' below.
+mod driver;
+mod systemd;
 pub mod usage;
+
+pub use driver::CgroupDriver;
 
 use crate::pod::PodExt;
 use crate::pod::resources::{self, PodLimits};
@@ -33,10 +37,11 @@ pub struct Cgroups {
     hierarchies: Vec<Hierarchy>,
     /// Without slashes at its ends; may be empty.
     parent: String,
+    driver: CgroupDriver,
 }
 
 impl Cgroups {
-    pub fn detect(parent: &str) -> Result<Self> {
+    pub fn detect(parent: &str, driver: CgroupDriver) -> Result<Self> {
         let text = fs::read_to_string("/proc/self/mountinfo").map_err(Error::io("read /proc/self/mountinfo"))?;
         let hierarchies = parse_mounts(&text);
         if hierarchies.is_empty() {
@@ -47,6 +52,7 @@ impl Cgroups {
         }
         Ok(Cgroups {
             hierarchies,
+            driver,
             parent: parent.trim_matches('/').to_owned(),
         })
     }
@@ -61,6 +67,7 @@ impl Cgroups {
                 v2: false,
             }],
             parent: String::new(),
+            driver: CgroupDriver::Cgroupfs,
         }
     }
 
@@ -69,11 +76,14 @@ impl Cgroups {
         self.hierarchies.iter().all(|h| h.v2)
     }
 
+    /// The folder of a cgroup below `kubepods`, relative to each hierarchy.
+    fn folder(&self, below: &str) -> String {
+        self.driver
+            .folder(self.parent.split('/').chain(["kubepods"]).chain(below.split('/')))
+    }
+
     fn kubepods(&self) -> String {
-        match self.parent.is_empty() {
-            true => "kubepods".to_owned(),
-            false => format!("{}/kubepods", self.parent),
-        }
+        self.folder("")
     }
 
     /// Relative to each hierarchy.
@@ -83,7 +93,7 @@ impl Cgroups {
             Qos::Burstable => "/burstable",
             Qos::BestEffort => "/besteffort",
         };
-        format!("{}{class}/pod{}", self.kubepods(), pod.uid())
+        self.folder(&format!("{class}/pod{}", pod.uid()))
     }
 
     /// What CRI's `cgroup_parent` wants.
@@ -102,7 +112,7 @@ impl Cgroups {
         self.ensure(&root)?;
         self.apply(&root, &all);
         for class in ["burstable", "besteffort"] {
-            self.ensure(&format!("{root}/{class}"))?;
+            self.ensure(&self.folder(class))?;
             self.weigh(class, 0);
         }
         Ok(())
@@ -118,7 +128,7 @@ impl Cgroups {
             cpu_shares: resources::cpu_shares(cpu_milli),
             ..Default::default()
         };
-        self.apply(&format!("{}/{class}", self.kubepods()), &shares);
+        self.apply(&self.folder(class), &shares);
     }
 
     pub fn ensure_pod(&self, pod: &Pod) -> Result<()> {
@@ -132,11 +142,22 @@ impl Cgroups {
         Ok(())
     }
 
+    /// Limits the processes and threads of the pod.
+    pub fn limit_pids(&self, pod: &Pod, limit: u64) -> Result<()> {
+        self.set_properties(&self.pod_path(pod), &[format!("TasksMax={limit}")]);
+        self.of_pod(pod)
+            .limit_pids(limit)
+            .map_err(Error::io("limit the pod's processes"))
+    }
+
     /// Gives the pod's cgroup other limits: those that grow `before` its containers get theirs, the rest after it, so
     /// that no container ever has more than its pod.
     pub fn resize_pod(&self, pod: &Pod, before: bool) {
         let path = self.pod_path(pod);
         let limits = resources::pod_limits(pod);
+        if !before {
+            self.set_properties(&path, &systemd::properties(&limits, self.unified()));
+        }
         for h in &self.hierarchies {
             for (file, value) in h.settings(&limits, true) {
                 let file = h.mount.join(&path).join(file);
@@ -148,6 +169,9 @@ impl Cgroups {
     }
 
     fn ensure(&self, path: &str) -> Result<()> {
+        if self.driver == CgroupDriver::Systemd {
+            systemd::start(path)?;
+        }
         for h in &self.hierarchies {
             let mut at = h.mount.clone();
             for part in path.split('/') {
@@ -176,7 +200,16 @@ impl Cgroups {
         Ok(())
     }
 
+    fn set_properties(&self, path: &str, properties: &[String]) {
+        if self.driver == CgroupDriver::Systemd
+            && let Err(error) = systemd::set(path, properties)
+        {
+            tracing::warn!(%error, "set a slice's limits");
+        }
+    }
+
     fn apply(&self, path: &str, limits: &PodLimits) {
+        self.set_properties(path, &systemd::properties(limits, self.unified()));
         for h in &self.hierarchies {
             let dir = h.mount.join(path);
             for (file, value) in h.settings(limits, false) {
@@ -190,12 +223,12 @@ impl Cgroups {
         let mut uids = BTreeSet::new();
         for h in &self.hierarchies {
             for class in ["", "/burstable", "/besteffort"] {
-                let Ok(entries) = fs::read_dir(h.mount.join(format!("{}{class}", self.kubepods()))) else {
+                let Ok(entries) = fs::read_dir(h.mount.join(self.folder(class))) else {
                     continue;
                 };
                 for entry in entries.flatten() {
-                    if let Some(uid) = entry.file_name().to_str().and_then(|n| n.strip_prefix("pod")) {
-                        uids.insert(uid.to_owned());
+                    if let Some(uid) = entry.file_name().to_str().and_then(|n| self.driver.pod_uid(n)) {
+                        uids.insert(uid);
                     }
                 }
             }
@@ -206,9 +239,15 @@ impl Cgroups {
     /// Removes the pod's cgroups, whatever class it had. What still holds a process after a second is left and
     /// told.
     pub async fn remove_pod(&self, uid: &str) {
-        for h in &self.hierarchies {
-            for class in ["", "/burstable", "/besteffort"] {
-                let dir = h.mount.join(format!("{}{class}/pod{uid}", self.kubepods()));
+        for class in ["", "/burstable", "/besteffort"] {
+            let folder = self.folder(&format!("{class}/pod{uid}"));
+            if self.driver == CgroupDriver::Systemd
+                && let Err(error) = systemd::remove(&folder)
+            {
+                tracing::warn!(%error, "remove a pod's slice");
+            }
+            for h in &self.hierarchies {
+                let dir = h.mount.join(&folder);
                 let mut tries = 0;
                 while dir.is_dir() && !remove_tree(&dir, 0) {
                     tries += 1;

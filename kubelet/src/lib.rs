@@ -8,7 +8,8 @@
 //!
 //! Invariants:
 //! - The runtime is the truth about containers: labels and annotations on sandboxes and containers carry all that a
-//!   new agent needs. On disk are the volumes, the ids of user namespaces beside them, and who may use which image.
+//!   new agent needs. On disk are the volumes, the ids of user namespaces beside them, who may use which image,
+//!   and which pod holds which device.
 //! - A pod's API object is deleted only after its containers are gone and its final status was written, and only
 //!   with its uid as precondition.
 //! - No data is removed through a mount or a link. A volume is recorded on disk before anything may mount it.
@@ -24,6 +25,7 @@ mod agent;
 mod cgroups;
 mod cri;
 mod dbus;
+mod devices;
 mod env;
 mod error;
 mod eviction;
@@ -52,9 +54,12 @@ mod tests;
 mod userns;
 mod volumes;
 
+pub use cgroups::CgroupDriver;
 pub use error::{Error, Result};
 pub use eviction::settings::{Amount, Eviction, EvictionMaps, Signal, Threshold};
+pub use node::{Registration, VERSION};
 pub use options::{ImageGc, Options, Reserved, SwapBehavior, resolv_conf_for_pods};
+pub use server::Serving;
 pub use shutdown::settings::Shutdown;
 pub use volumes::mounts::{below as mounts_below, share_mount, unmount_below};
 pub use volumes::tree::remove_tree;

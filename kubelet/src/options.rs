@@ -1,6 +1,6 @@
 //! How a node agent is started.
 use crate::pod::dns::Resolver;
-use crate::{Eviction, Shutdown};
+use crate::{CgroupDriver, Eviction, Registration, Serving, Shutdown};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -74,19 +74,24 @@ pub struct Options {
     pub container_logs_dir: Option<PathBuf>,
     /// Put on the Node when it has none; empty leaves it to others.
     pub pod_cidr: String,
-    /// Address of cluster DNS; `None` gives every pod the node's resolver.
-    pub cluster_dns: Option<IpAddr>,
+    /// Addresses of cluster DNS; without any, every pod gets the node's resolver.
+    pub cluster_dns: Vec<IpAddr>,
     pub cluster_domain: String,
     /// Cgroup (cgroupfs notation, e.g. `/keelson`) under which `kubepods` is made; `/` is the root.
     pub cgroup_parent: String,
+    pub cgroup_driver: CgroupDriver,
     /// Where the HTTPS server listens.
     pub listen: SocketAddr,
     /// The port told to the API server; the bound one where `None`.
     pub advertise_port: Option<u16>,
     pub tls_cert: PathBuf,
     pub tls_key: PathBuf,
-    /// CA of client certificates that the HTTPS server accepts.
+    /// CA of client certificates that the HTTPS server accepts; empty accepts none.
     pub client_ca: PathBuf,
+    pub serving: Serving,
+    pub registration: Registration,
+    /// Containers without a seccomp profile get the runtime's default one.
+    pub seccomp_default: bool,
     /// Labels put on the Node at registration, beside the standard ones.
     pub labels: BTreeMap<String, String>,
     /// Image of sandboxes: never collected.
@@ -131,14 +136,18 @@ impl Options {
             pod_logs_dir: PathBuf::from("/var/log/pods"),
             container_logs_dir: None,
             pod_cidr: String::new(),
-            cluster_dns: None,
+            cluster_dns: Vec::new(),
             cluster_domain: "cluster.local".to_owned(),
             cgroup_parent: "/".to_owned(),
+            cgroup_driver: CgroupDriver::Cgroupfs,
             listen: SocketAddr::from(([0, 0, 0, 0], 10250)),
             advertise_port: None,
             tls_cert: PathBuf::new(),
             tls_key: PathBuf::new(),
             client_ca: PathBuf::new(),
+            serving: Serving::default(),
+            registration: Registration::default(),
+            seccomp_default: false,
             labels: BTreeMap::new(),
             pause_image: "registry.k8s.io/pause:3.10.1".to_owned(),
             reserved: Reserved::default(),

@@ -3,6 +3,7 @@ use crate::admission::Admission;
 use crate::agent::Agent;
 use crate::cgroups::Cgroups;
 use crate::cri::{self, Cri};
+use crate::devices::{self, Devices};
 use crate::images::{self, Images};
 use crate::logs;
 use crate::metrics::Metrics;
@@ -29,7 +30,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub async fn start(options: Options, client: Client, stop: CancellationToken) -> Result<Handle> {
-    let cgroups = Cgroups::detect(&options.cgroup_parent)?;
+    let cgroups = Cgroups::detect(&options.cgroup_parent, options.cgroup_driver)?;
     start_in(options, client, cgroups, stop).await
 }
 
@@ -69,6 +70,7 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
         services,
         admission: Admission::new(&options, &machine, cgroups.clone(), wake.clone()),
         cgroups,
+        devices: Devices::open(&options, &client, &stop)?,
         tokens: Tokens::new(client.clone()),
         volumes: Volumes::load(&options.root_dir, wake.clone()),
         images: Images::new(&options.root_dir),
@@ -90,7 +92,8 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
     tasks.spawn(stop.clone().run_until_cancelled_owned(shutdown::run(agent.clone())));
     tasks.spawn(keep_logs(agent.clone(), pods.clone()));
     tasks.spawn(collect_images(agent.clone()));
-    let handlers: Vec<Arc<dyn plugins::Handler>> = vec![Arc::new(CsiRegistration(agent.clone()))];
+    let mut handlers = Vec::from(devices::start(&agent, &tasks));
+    handlers.push(Arc::new(CsiRegistration(agent.clone())));
     tasks.spawn(plugins::run(agent.options.root_dir.clone(), handlers, stop));
     tasks.spawn(listener.run(agent, pods));
     tasks.close();
@@ -151,6 +154,7 @@ async fn watch_pods(agent: Arc<Agent>, pods: Pods, wake: cri::events::Wake) {
     let housekeeping = async {
         all_known().await;
         pods.listed();
+        devices::release_orphans(&agent);
         loop {
             pods.housekeeping().await;
             tokio::time::sleep(pods::HOUSEKEEPING_EVERY).await;

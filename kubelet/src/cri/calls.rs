@@ -100,6 +100,22 @@ impl Cri {
         let m = pb::StatusRequest { verbose: false };
         call!(self.runtime, status, CALL_TIMEOUT, m)
     }
+    /// The runtime's configuration in its own JSON; empty if it does not say.
+    pub async fn configuration(&self) -> Result<String> {
+        let mut answer = call!(self.runtime, status, CALL_TIMEOUT, pb::StatusRequest { verbose: true })?;
+        Ok(answer.info.remove("config").unwrap_or_default())
+    }
+    pub async fn cgroup_driver(&self) -> Result<Option<pb::CgroupDriver>> {
+        let answer = call!(self.runtime, runtime_config, CALL_TIMEOUT, pb::RuntimeConfigRequest {})?;
+        Ok(answer.linux.map(|linux| linux.cgroup_driver()))
+    }
+    /// Ranges of several address families are joined by commas.
+    pub async fn set_pod_cidr(&self, pod_cidr: String) -> Result<()> {
+        let network_config = Some(pb::NetworkConfig { pod_cidr });
+        let runtime_config = Some(pb::RuntimeConfig { network_config });
+        let m = pb::UpdateRuntimeConfigRequest { runtime_config };
+        call!(self.runtime, update_runtime_config, CALL_TIMEOUT, m).map(drop)
+    }
     pub async fn health(&self) -> Result<RuntimeHealth> {
         Ok(RuntimeHealth::new(self.status().await?))
     }

@@ -10,8 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const NAMESPACE: &str = "kube-node-lease";
-const DURATION_SECONDS: i32 = 40;
-const RENEW_EVERY: Duration = Duration::from_secs(10);
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(7);
 
@@ -22,7 +20,7 @@ pub async fn keep(agent: Arc<Agent>, node_uid: String) {
         let wait = match renew(&agent, &node_uid).await {
             Ok(()) => {
                 pause = RETRY_AFTER;
-                RENEW_EVERY
+                Duration::from_secs(agent.options.registration.lease_seconds.into()) / 4
             }
             Err(e) => {
                 tracing::warn!(error = %e, "renew the node's Lease");
@@ -40,7 +38,7 @@ async fn renew(agent: &Agent, node_uid: &str) -> Result<()> {
     let now = MicroTime(Timestamp::now());
     let spec = LeaseSpec {
         holder_identity: Some(name.clone()),
-        lease_duration_seconds: Some(DURATION_SECONDS),
+        lease_duration_seconds: Some(agent.options.registration.lease_seconds.into()),
         renew_time: Some(now),
         ..Default::default()
     };

@@ -1,9 +1,14 @@
 //! This machine as a Node: registered, kept Ready, its Lease renewed (upstream: pkg/kubelet/kubelet_node_status.go).
 //!
 //! Idle cost: a CRI Status call every ten seconds; a write every five minutes.
+mod follow;
 mod lease;
 pub mod machine;
+mod settings;
 mod status;
+
+pub use settings::Registration;
+pub use status::VERSION;
 
 use crate::agent::Agent;
 use crate::cri::RuntimeHealth;
@@ -14,6 +19,7 @@ use keelson_client::{Api, Patch, PatchParams};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -22,9 +28,6 @@ const RETRY_FIRST: Duration = Duration::from_millis(25);
 const RETRY_MAX: Duration = Duration::from_secs(1);
 /// How long the fast retries last.
 const RETRY_FAST_FOR: Duration = Duration::from_secs(20);
-const CHECK_EVERY: Duration = Duration::from_secs(10);
-/// A status that did not change is written this often.
-const REPORT_EVERY: Duration = Duration::from_secs(300);
 
 /// Pauses that are short at first.
 struct Pauses {
@@ -46,13 +49,16 @@ impl Pauses {
 /// Runs until the agent stops. `ready` becomes true when the Node was written as Ready, and false when no longer.
 pub async fn run(agent: Arc<Agent>, ready: watch::Sender<bool>) {
     let stop = agent.stop.clone();
+    let overwritten = AtomicBool::new(false);
     tokio::select! {
         () = stop.cancelled() => {}
-        () = keep(agent, ready) => {}
+        () = keep(agent.clone(), ready, &overwritten) => {}
+        () = follow::run(&agent, &overwritten) => {}
     }
 }
 
-async fn keep(agent: Arc<Agent>, ready: watch::Sender<bool>) {
+async fn keep(agent: Arc<Agent>, ready: watch::Sender<bool>, overwritten: &AtomicBool) {
+    let settings = &agent.options.registration;
     let version = runtime_version(&agent).await;
     let mut node = register_until_done(&agent, &version).await;
     let lease = tokio::spawn(lease::keep(
@@ -64,6 +70,9 @@ async fn keep(agent: Arc<Agent>, ready: watch::Sender<bool>) {
     let mut written: Option<(NodeStatus, Instant)> = None;
     let pauses = Pauses::new();
     loop {
+        if overwritten.swap(false, Ordering::Relaxed) {
+            (written, node.status) = (None, None);
+        }
         let health = health(&agent).await;
         let have = node
             .status
@@ -74,7 +83,7 @@ async fn keep(agent: Arc<Agent>, ready: watch::Sender<bool>) {
         let now = status::compute(&agent, &version, &health, &have, images);
         let due = match &written {
             None => true,
-            Some((old, at)) => at.elapsed() >= REPORT_EVERY || status::differs(old, &now),
+            Some((old, at)) => at.elapsed() >= settings.report_period || status::differs(old, &now),
         };
         if due {
             match write(&agent, &now).await {
@@ -95,7 +104,7 @@ async fn keep(agent: Arc<Agent>, ready: watch::Sender<bool>) {
         }
         let settled = health.ready() && written.is_some();
         tokio::select! {
-            () = tokio::time::sleep(if settled { CHECK_EVERY } else { pauses.next() }) => {}
+            () = tokio::time::sleep(if settled { settings.update_period } else { pauses.next() }) => {}
             () = agent.node_changed.notified() => {}
         }
     }
@@ -195,6 +204,12 @@ async fn register(agent: &Agent, version: &str) -> Result<Node> {
         let params = PatchParams::default();
         return Ok(api.patch(&options.node_name, &params, &Patch::Strategic(patch)).await?);
     }
+    let settings = &options.registration;
+    if !settings.create {
+        return Err(Error::Config(
+            "the Node does not exist, and registerNode is false".into(),
+        ));
+    }
     let pod_cidr = (!options.pod_cidr.is_empty()).then(|| options.pod_cidr.clone());
     let node = Node {
         metadata: ObjectMeta {
@@ -206,6 +221,8 @@ async fn register(agent: &Agent, version: &str) -> Result<Node> {
         spec: Some(NodeSpec {
             pod_cidrs: pod_cidr.clone().map(|c| vec![c]),
             pod_cidr,
+            taints: Some(settings.taints.clone()).filter(|taints| !taints.is_empty()),
+            provider_id: settings.provider_id.clone(),
             ..Default::default()
         }),
         status: Some(status::compute(

@@ -51,7 +51,7 @@ pub fn compute(
         name => name.to_owned(),
     };
     let port = options.advertise_port.unwrap_or(agent.server_addr.port());
-    NodeStatus {
+    let mut status = NodeStatus {
         capacity: Some(resources(
             machine.cpus.to_string(),
             machine.memory_bytes,
@@ -93,7 +93,9 @@ pub fn compute(
             supplemental_groups_policy: Some(f.supplemental_groups_policy),
         }),
         ..Default::default()
-    }
+    };
+    agent.devices.plugins.advertise(&mut status);
+    status
 }
 
 /// What schedulers and people may count on, by RuntimeClass handler.

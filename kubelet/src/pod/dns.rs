@@ -35,7 +35,7 @@ impl Resolver {
 }
 
 /// What the pod's resolv.conf says, by its dnsPolicy and dnsConfig.
-pub fn config(pod: &Pod, node: &Resolver, cluster_dns: Option<IpAddr>, cluster_domain: &str) -> pb::DnsConfig {
+pub fn config(pod: &Pod, node: &Resolver, cluster_dns: &[IpAddr], cluster_domain: &str) -> pb::DnsConfig {
     let spec = pod.spec();
     let policy = spec.dns_policy.as_deref().unwrap_or("ClusterFirst");
     let cluster = match policy {
@@ -44,9 +44,9 @@ pub fn config(pod: &Pod, node: &Resolver, cluster_dns: Option<IpAddr>, cluster_d
         "ClusterFirst" => !pod.host_network(),
         _ => false,
     };
-    let base = match cluster_dns.filter(|_| cluster) {
-        None => node.clone(),
-        Some(server) => {
+    let base = match cluster && !cluster_dns.is_empty() {
+        false => node.clone(),
+        true => {
             let mut searches = vec![
                 format!("{}.svc.{cluster_domain}", pod.namespace()),
                 format!("svc.{cluster_domain}"),
@@ -55,7 +55,7 @@ pub fn config(pod: &Pod, node: &Resolver, cluster_dns: Option<IpAddr>, cluster_d
             searches.retain(|_| !cluster_domain.is_empty());
             searches.extend(node.searches.iter().cloned());
             Resolver {
-                servers: vec![server.to_string()],
+                servers: cluster_dns.iter().map(IpAddr::to_string).collect(),
                 searches,
                 options: vec!["ndots:5".to_owned()],
             }
@@ -145,7 +145,7 @@ mod tests {
         let c = config(
             &pod(r#"{"containers":[]}"#),
             &node,
-            "10.96.0.10".parse().ok(),
+            &[[10, 96, 0, 10].into()],
             "cluster.local",
         );
         assert_eq!(c.servers, ["10.96.0.10"]);
@@ -157,7 +157,7 @@ mod tests {
         let c = config(
             &pod(r#"{"containers":[],"dnsPolicy":"Default","dnsConfig":{"options":[{"name":"ndots","value":"2"}]}}"#),
             &node,
-            "10.96.0.10".parse().ok(),
+            &[[10, 96, 0, 10].into()],
             "cluster.local",
         );
         assert_eq!(

@@ -196,6 +196,15 @@ pub fn container(
     }
 }
 
+/// `seccompDefault`: confines an unprivileged container for which neither it nor its pod names a profile.
+pub fn default_seccomp(pod: &Pod, c: &Container, context: &mut pb::LinuxContainerSecurityContext) {
+    let own = c.security_context.as_ref().is_some_and(|s| s.seccomp_profile.is_some());
+    let of_pod = pod.spec().security_context.as_ref();
+    if !own && of_pod.is_none_or(|s| s.seccomp_profile.is_none()) && !context.privileged {
+        context.seccomp.get_or_insert_default().profile_type = pb::security_profile::ProfileType::RuntimeDefault as i32;
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]

@@ -32,7 +32,11 @@ impl Making<'_> {
         let (agent, pod, c, image) = (self.agent, self.pod, self.container, self.image);
         let root = &agent.options.root_dir;
         security::check_non_root(pod, c, image.uid, &image.user)?;
-        let env = crate::env::variables(agent, pod, c, self.facts, self.ready).await?;
+        let mut env = crate::env::variables(agent, pod, c, self.facts, self.ready).await?;
+        let mut edits = Box::pin(crate::devices::edits(agent, pod, c)).await?;
+        for variable in edits.envs.drain(..) {
+            env.entry(variable.key).or_insert(variable.value);
+        }
         let users = super::sandbox::users(agent, pod)?;
         let able = self.recursive_read_only().await?;
         let mut mounts = self.mounts(&env, able).map_err(|e| e.to_string())?;
@@ -50,12 +54,15 @@ impl Making<'_> {
         let mut context = security::container(pod, c, image.uid, &image.user, root, users);
         context.supplemental_groups.extend(&self.ready.groups);
         let devices = self.block_devices()?;
+        if agent.options.seccomp_default {
+            security::default_seccomp(pod, c, &mut context);
+        }
         if let (Some(id), Some(namespaces)) = (self.target, &mut context.namespace_options) {
             namespaces.pid = pb::NamespaceMode::Target as i32;
             namespaces.target_id = id;
         }
         let limits = resources::container_resources(pod, c, agent.machine.memory_bytes);
-        Ok(pb::ContainerConfig {
+        let mut config = pb::ContainerConfig {
             metadata: Some(pb::ContainerMetadata {
                 name: c.name.clone(),
                 attempt: self.attempt,
@@ -82,7 +89,9 @@ impl Making<'_> {
                 security_context: Some(context),
             }),
             ..Default::default()
-        })
+        };
+        crate::devices::apply(edits, &mut config);
+        Ok(config)
     }
 
     /// Asked only for a container that wants it.

@@ -10,6 +10,7 @@ mod adopt;
 mod container;
 mod crash_loop;
 mod create;
+mod devices;
 mod ending;
 mod handle;
 mod hooks;
@@ -88,6 +89,7 @@ struct Worker {
     /// The volumes' last failure, so that it is told once a while only.
     volume_failure: Option<(String, Instant)>,
     sandbox_failures: u32,
+    devices_failing_since: Option<Instant>,
     torn_down: bool,
 }
 
@@ -132,6 +134,7 @@ impl Worker {
             cgroup_ready: false,
             volume_failure: None,
             sandbox_failures: 0,
+            devices_failing_since: None,
             torn_down: false,
         }
     }

@@ -53,7 +53,7 @@ pub fn config(agent: &Agent, pod: &Pod, attempt: u32) -> Result<pb::PodSandboxCo
         dns_config: Some(dns::config(
             pod,
             &agent.resolver(),
-            options.cluster_dns,
+            &options.cluster_dns,
             &options.cluster_domain,
         )),
         port_mappings: port_mappings(pod),
@@ -163,11 +163,7 @@ impl Worker {
             let started = std::time::Instant::now();
             self.agent.cgroups.ensure_pod(pod)?;
             if let Some(limit) = self.agent.options.pod_pids_max {
-                self.agent
-                    .cgroups
-                    .of_pod(pod)
-                    .limit_pids(limit)
-                    .map_err(crate::Error::io("limit the pod's processes"))?;
+                self.agent.cgroups.limit_pids(pod, limit)?;
             }
             self.agent
                 .metrics

@@ -87,6 +87,9 @@ impl Worker {
             return Next::Wait(earlier(held, earlier(deadline, renew)));
         }
         if let Some(attempt) = plan.sandbox {
+            if let Err(next) = self.acquire_devices(pod).await {
+                return next;
+            }
             return match self.make_sandbox(pod, &view, attempt).await {
                 Ok(()) => {
                     self.sandbox_failures = 0;
@@ -246,6 +249,9 @@ impl Worker {
             let grace = self.desired.borrow().grace_seconds();
             self.kill_and_report(pod, &view, grace).await;
             return Next::Again;
+        }
+        if let Err(next) = self.release_devices(pod, &view).await {
+            return next;
         }
         self.end(pod, &view);
         let desired = self.desired.borrow().clone();

@@ -30,6 +30,9 @@ impl Worker {
             self.kill_and_report(pod, &view, desired.grace_seconds()).await;
             return Next::Again;
         }
+        if let Err(next) = self.release_devices(pod, &view).await {
+            return next;
+        }
         self.end(pod, &view);
         self.wind_down(desired, view).await
     }

@@ -11,12 +11,15 @@ mod container_logs;
 mod metrics;
 mod query;
 mod routes;
+mod settings;
 mod spdy;
 mod stats;
 mod streams;
 mod summary;
 mod target;
 mod tls;
+
+pub use settings::Serving;
 
 use crate::agent::Agent;
 use crate::pods::Pods;
@@ -52,7 +55,7 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 pub struct Listener {
     socket: TcpListener,
     local_addr: SocketAddr,
-    tls: TlsAcceptor,
+    tls: tls::Tls,
 }
 
 /// What every request can reach.
@@ -67,7 +70,7 @@ pub struct State {
 
 /// Takes the port and reads the certificates.
 pub async fn bind(options: &Options) -> Result<Listener> {
-    let tls = tls::acceptor(options)?;
+    let tls = tls::Tls::new(options)?;
     let what = || format!("listen on {}", options.listen);
     let socket = TcpListener::bind(options.listen).await.map_err(Error::io(what()))?;
     let local_addr = socket.local_addr().map_err(Error::io(what()))?;
@@ -84,10 +87,10 @@ impl Listener {
     }
 
     /// Serves until the agent's stop.
-    pub async fn run(self, agent: Arc<Agent>, pods: Pods) {
+    pub async fn run(mut self, agent: Arc<Agent>, pods: Pods) {
         let stop = agent.stop.clone();
         let state = Arc::new(State {
-            auth: Auth::new(agent.client.clone(), &agent.options.node_name),
+            auth: Auth::new(agent.client.clone(), &agent.options.node_name, &agent.options.serving),
             sessions: Arc::new(Semaphore::new(SESSIONS_MAX)),
             tasks: TaskTracker::new(),
             agent,
@@ -104,7 +107,11 @@ impl Listener {
                 tokio::time::sleep(ACCEPT_RETRY).await;
                 continue;
             };
-            let (tls, served) = (self.tls.clone(), state.clone());
+            let Some(tls) = self.tls.current(&state.agent.options) else {
+                tracing::warn!("no serving certificate available for the kubelet: approve its signing request");
+                continue;
+            };
+            let served = state.clone();
             state.tasks.spawn(async move {
                 let _slot = slot;
                 if let Err(error) = connection(stream, tls, served).await {

@@ -15,6 +15,16 @@ use std::time::Duration;
 
 /// A command of `/run`.
 const RUN_TIMEOUT: Duration = Duration::from_secs(120);
+/// What `enableDebuggingHandlers: false` switches off.
+const DEBUGGING: [&str; 7] = [
+    "run",
+    "exec",
+    "attach",
+    "portForward",
+    "containerLogs",
+    "runningpods",
+    "configz",
+];
 
 pub async fn handle(state: &Arc<State>, user: Option<&User>, request: Request<Incoming>) -> Response<Body> {
     let (method, path) = (request.method().clone(), request.uri().path().to_owned());
@@ -38,7 +48,12 @@ async fn dispatch(state: &Arc<State>, request: Request<Incoming>) -> Result<Resp
     let parts = segments(request.uri().path());
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     let method = request.method().clone();
+    let serving = &state.agent.options.serving;
     match (&method, parts.as_slice()) {
+        (_, [first, ..]) if !serving.debugging_handlers && DEBUGGING.contains(first) => {
+            Err(disabled("Debug endpoints are disabled."))
+        }
+        (&Method::GET, ["configz"]) if serving.configz.is_some() => answer::json(&serving.configz),
         (&Method::GET, ["healthz"] | ["healthz", "ping" | "log" | "syncloop"]) => Ok(answer::text("ok")),
         (&Method::GET, ["pods"]) => pods(state.pods.list()),
         (&Method::GET, ["runningpods"]) => pods(target::running(&state.agent.cri).await?),

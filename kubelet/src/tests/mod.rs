@@ -3,6 +3,8 @@
 mod admission;
 mod claims;
 mod csi;
+mod device_plugins;
+mod dra;
 mod endings;
 mod eviction;
 mod images;
@@ -10,6 +12,7 @@ mod isolation;
 mod lifecycle;
 mod resources;
 mod restarts;
+mod settings;
 mod shutdown;
 mod static_pods;
 

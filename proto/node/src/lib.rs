@@ -2,7 +2,7 @@
 //!
 //! The crate has no logic. The files declare only the calls and fields that the kubelet uses, and maps are `BTreeMap`s.
 //!
-//! Invariants: names and field numbers are upstream's; changing one breaks foreign plugins.
+//! Invariants: names of calls and field numbers are upstream's; changing one breaks foreign plugins.
 //! Entry points: one module per protobuf package.
 
 /// The node service of the Container Storage Interface, `csi.v1`.
@@ -15,4 +15,22 @@ pub mod csi {
 #[allow(clippy::all, missing_docs)]
 pub mod registration {
     tonic::include_proto!("pluginregistration");
+}
+
+/// Device plugins.
+#[allow(clippy::all, missing_docs)]
+pub mod device_plugin {
+    tonic::include_proto!("v1beta1");
+}
+
+/// The node side of drivers for dynamic resource allocation.
+#[allow(clippy::all, missing_docs)]
+pub mod dra {
+    tonic::include_proto!("k8s.io.kubelet.pkg.apis.dra.v1");
+}
+
+/// Which container has which device.
+#[allow(clippy::all, missing_docs)]
+pub mod pod_resources {
+    tonic::include_proto!("v1");
 }

@@ -1,21 +1,16 @@
 //! Who calls, and whether they may: client certificates and bearer tokens, then a SubjectAccessReview
-//! (upstream: cmd/kubelet/app/auth.go). There are no anonymous callers.
+//! (upstream: cmd/kubelet/app/auth.go).
 mod attributes;
 
 pub use attributes::{Attributes, attributes};
 pub use keelson_client::review::User;
 
+use super::Serving;
 use super::answer::Refusal;
 use http::{HeaderMap, StatusCode};
 use keelson_client::Client;
 use keelson_client::review::{AccessReviews, TokenReviews, bearer};
-use std::time::Duration;
 use x509_parser::prelude::{FromDer, X509Certificate};
-
-/// Upstream's defaults of the webhook caches.
-const TOKEN_KEPT: Duration = Duration::from_secs(120);
-const ALLOWED_KEPT: Duration = Duration::from_secs(300);
-const DENIED_KEPT: Duration = Duration::from_secs(30);
 
 /// The subject of a certificate that the TLS layer has verified; `None` when it names nobody.
 pub fn user_of_certificate(der: &[u8]) -> Option<User> {
@@ -40,16 +35,23 @@ pub fn user_of_certificate(der: &[u8]) -> Option<User> {
 
 pub struct Auth {
     node_name: String,
-    tokens: TokenReviews,
-    access: AccessReviews,
+    anonymous: bool,
+    tokens: Option<TokenReviews>,
+    /// `None` allows everything.
+    access: Option<AccessReviews>,
 }
 
 impl Auth {
-    pub fn new(client: Client, node_name: &str) -> Self {
+    pub fn new(client: Client, node_name: &str, serving: &Serving) -> Self {
         Auth {
             node_name: node_name.to_owned(),
-            tokens: TokenReviews::new(client.clone(), TOKEN_KEPT),
-            access: AccessReviews::new(client, ALLOWED_KEPT, DENIED_KEPT),
+            anonymous: serving.anonymous,
+            tokens: serving
+                .review_tokens
+                .then(|| TokenReviews::new(client.clone(), serving.token_ttl)),
+            access: serving
+                .review_access
+                .then(|| AccessReviews::new(client, serving.allowed_ttl, serving.denied_ttl)),
         }
     }
 
@@ -60,14 +62,8 @@ impl Auth {
         headers: &HeaderMap,
         asked: &Attributes,
     ) -> Result<(), Refusal> {
-        let unauthorized = || Refusal::new(StatusCode::UNAUTHORIZED, "Unauthorized");
-        let user = match certificate {
-            Some(u) => u.clone(),
-            None => {
-                let token = bearer(headers).ok_or_else(unauthorized)?;
-                self.user_of_token(token).await.ok_or_else(unauthorized)?
-            }
-        };
+        let user = self.authenticate(certificate, headers).await;
+        let user = user.ok_or_else(|| Refusal::new(StatusCode::UNAUTHORIZED, "Unauthorized"))?;
         for subresource in &asked.subresources {
             if self.may(&user, asked.verb, subresource).await? {
                 return Ok(());
@@ -84,18 +80,30 @@ impl Auth {
         ))
     }
 
-    async fn user_of_token(&self, token: &str) -> Option<User> {
-        let reviewed = self.tokens.user(token).await;
+    /// A token that is not valid makes nobody anonymous.
+    async fn authenticate(&self, certificate: Option<&User>, headers: &HeaderMap) -> Option<User> {
+        if certificate.is_some() {
+            return certificate.cloned();
+        }
+        let Some((reviews, token)) = self.tokens.as_ref().zip(bearer(headers)) else {
+            return self.anonymous.then(|| User {
+                name: "system:anonymous".to_owned(),
+                groups: vec!["system:unauthenticated".to_owned()],
+                ..User::default()
+            });
+        };
+        let reviewed = reviews.user(token).await;
         reviewed
             .inspect_err(|error| tracing::warn!(%error, "review a token"))
             .ok()?
     }
 
     async fn may(&self, user: &User, verb: &str, subresource: &str) -> Result<bool, Refusal> {
+        let Some(access) = &self.access else { return Ok(true) };
         let attributes = serde_json::json!({
             "verb": verb, "version": "v1", "resource": "nodes", "subresource": subresource, "name": self.node_name,
         });
-        self.access.allows_resource(user, attributes).await.map_err(|error| {
+        access.allows_resource(user, attributes).await.map_err(|error| {
             tracing::warn!(user = user.name, verb, subresource, %error, "ask who may");
             let text = format!(
                 "Authorization error (user={}, verb={verb}, resource=nodes, subresource={subresource})",

@@ -57,7 +57,7 @@ fn headers(token: &str) -> HeaderMap {
 #[tokio::test]
 async fn tokens_and_decisions() {
     let reviews = Arc::new(Reviews::default());
-    let auth = Auth::new(Client::new(reviews.clone(), "test"), "n1");
+    let auth = Auth::new(Client::new(reviews.clone(), "test"), "n1", &Serving::default());
     let get = attributes(&Method::GET, "/pods");
     let post = attributes(&Method::POST, "/run/a/b/c");
     let code = |r: Result<(), Refusal>| r.err().map(|e| e.status.as_u16());

@@ -1,0 +1,57 @@
+//! A gRPC server on `kubelet.sock` in a folder.
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::service::TowerToHyperService;
+use keelson_client::transport::BoxError;
+use std::fs;
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt};
+use std::path::Path;
+use std::time::Duration;
+use tokio::net::{UnixListener, UnixStream};
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
+
+const CONNECTIONS_MAX: usize = 256;
+const PIPE_BYTES: usize = 16 << 10;
+const ACCEPT_RETRY: Duration = Duration::from_millis(50);
+
+/// Removes all sockets in `dir` first: that is how device plugins learn that they must register again.
+pub fn bind(dir: &Path) -> io::Result<UnixListener> {
+    fs::DirBuilder::new().recursive(true).mode(0o750).create(dir)?;
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry.file_type()?.is_socket()
+            && let Err(error) = fs::remove_file(entry.path())
+        {
+            tracing::warn!(socket = %entry.path().display(), %error, "remove an old socket");
+        }
+    }
+    UnixListener::bind(dir.join("kubelet.sock"))
+}
+
+/// Serves until `stop`, which also closes the connections.
+pub async fn serve(listener: UnixListener, routes: Routes, stop: CancellationToken) {
+    let mut connections = JoinSet::new();
+    loop {
+        tokio::select! {
+            () = stop.cancelled() => return,
+            Some(ended) = connections.join_next() => tracing::debug!(?ended, "a connection to kubelet.sock ended"),
+            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
+                Ok((stream, _)) => drop(connections.spawn(connection(stream, routes.clone()))),
+                Err(_) => tokio::time::sleep(ACCEPT_RETRY).await,
+            },
+        }
+    }
+}
+
+async fn connection(stream: UnixStream, routes: Routes) -> Result<(), BoxError> {
+    let (from_client, to_client) = stream.into_split();
+    let (repaired, to_server) = tokio::io::simplex(PIPE_BYTES);
+    let io = TokioIo::new(tokio::io::join(repaired, to_client));
+    let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+    tokio::select! {
+        served = server.serve_connection(io, TowerToHyperService::new(routes)) => Ok(served?),
+        copied = super::authority::copy(from_client, to_server) => Ok(copied?),
+    }
+}

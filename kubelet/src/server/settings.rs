@@ -1,0 +1,47 @@
+//! Whom the HTTPS server admits, and how.
+use std::time::Duration;
+
+/// Settings of the HTTPS server. The default is that of a KubeletConfiguration.
+#[derive(Clone, Debug)]
+pub struct Serving {
+    /// A request without credentials is made by `system:anonymous`, instead of being refused.
+    pub anonymous: bool,
+    /// Bearer tokens are checked by a TokenReview; else they are ignored.
+    pub review_tokens: bool,
+    /// Requests are checked by a SubjectAccessReview; else every authenticated one is allowed.
+    pub review_access: bool,
+    /// How long a TokenReview is cached.
+    pub token_ttl: Duration,
+    /// How long a SubjectAccessReview that allows is cached.
+    pub allowed_ttl: Duration,
+    /// How long one that denies is cached.
+    pub denied_ttl: Duration,
+    /// Whether logs, exec, attach, port-forward and `/configz` are served.
+    pub debugging_handlers: bool,
+    /// Whether TLS 1.2 is accepted beside 1.3.
+    pub tls12: bool,
+    /// The cipher suites of TLS 1.2, by their IANA names. Empty allows all that are built.
+    pub cipher_suites: Vec<String>,
+    /// The certificate may be missing at the start. Handshakes fail until it appears.
+    pub certificate_pending: bool,
+    /// The answer of `/configz`, in place of one made from the options.
+    pub configz: Option<serde_json::Value>,
+}
+
+impl Default for Serving {
+    fn default() -> Self {
+        Serving {
+            anonymous: false,
+            review_tokens: true,
+            review_access: true,
+            token_ttl: Duration::from_secs(120),
+            allowed_ttl: Duration::from_secs(300),
+            denied_ttl: Duration::from_secs(30),
+            debugging_handlers: true,
+            tls12: true,
+            cipher_suites: Vec::new(),
+            certificate_pending: false,
+            configz: None,
+        }
+    }
+}

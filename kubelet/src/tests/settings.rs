@@ -1,0 +1,50 @@
+//! What a node on a machine of its own is configured with, and told by the control plane.
+use super::{NODE, condition, when};
+use crate::fixture::Node;
+use keelson_proto::cri::security_profile::ProfileType;
+use serde_json::json;
+
+#[tokio::test]
+async fn the_agent_follows_its_node() {
+    let node = Node::start().await;
+    node.handle.wait_ready().await;
+    let change = json!({"spec": {"podCIDRs": ["10.244.1.0/24"]},
+        "status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}});
+    node.api.change(NODE, change);
+    node.runtime
+        .until("the pod CIDR", |s| {
+            when(s.count("UpdateRuntimeConfig", "10.244.1.0/24") == 1)
+        })
+        .await;
+    node.api
+        .until(NODE, |n| when(condition(n, "Ready")["status"] == "True"))
+        .await;
+}
+
+#[tokio::test]
+async fn seccomp_default_confines_containers_without_a_profile() {
+    let node = Node::start_with(|options, _| options.seccomp_default = true).await;
+    for (name, context, expected) in [
+        ("plain", json!({}), ProfileType::RuntimeDefault),
+        (
+            "free",
+            json!({"seccompProfile": {"type": "Unconfined"}}),
+            ProfileType::Unconfined,
+        ),
+        ("root", json!({"privileged": true}), ProfileType::Unconfined),
+    ] {
+        node.run(
+            name,
+            json!({"containers": [{"name": name, "image": "app:1", "securityContext": context}]}),
+        );
+        let linux = node
+            .runtime
+            .until(name, |s| s.running(name)?.config.linux.clone())
+            .await;
+        assert_eq!(
+            linux.security_context.unwrap().seccomp.unwrap().profile_type(),
+            expected,
+            "{name}"
+        );
+    }
+}
