@@ -56,7 +56,8 @@ fn upsert(config: &mut Value, list: &str, field: &str, name: &str, body: Value) 
     }
 }
 
-fn save(path: &Path, config: &Value) -> Result<()> {
+/// Replaces the file atomically; only its owner may read it.
+pub fn save(path: &Path, config: &Value) -> Result<()> {
     // A link (dotfiles kept elsewhere) stays a link: the file behind it is what is replaced.
     let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     if let Some(dir) = target.parent().filter(|d| !d.as_os_str().is_empty() && !d.exists()) {

@@ -24,6 +24,7 @@ mod local_volumes;
 mod logs;
 mod memory;
 mod network;
+mod node_credentials;
 mod pki;
 mod preflight;
 mod sandboxes;

@@ -193,7 +193,7 @@ fn pick_port(flag: &str, wanted: u16, usual: u16, ip: Ipv4Addr, taken: &dyn Fn(u
 }
 
 /// The node's name: the machine's, as a DNS subdomain.
-fn hostname() -> Result<String> {
+pub fn hostname() -> Result<String> {
     let name = rustix::system::uname();
     let name = name.nodename().to_string_lossy().to_lowercase();
     let ok = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '.';

@@ -8,6 +8,7 @@ mod common_flags;
 mod controller_manager;
 mod election;
 mod flags;
+pub mod kubelet;
 mod others;
 mod scheduler;
 mod serving;
@@ -28,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Names under which this program is that component.
-const NAMES: [&str; 3] = ["kube-apiserver", MANAGER, "kube-scheduler"];
+const NAMES: [&str; 4] = ["kube-apiserver", MANAGER, "kube-scheduler", "kubelet"];
 
 /// The command line with the component as its subcommand, where the program was started under a component's name.
 pub fn command_line(mut args: Vec<OsString>) -> Vec<OsString> {

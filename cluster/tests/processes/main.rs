@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod controller_manager;
+mod kubelet;
 mod plane;
 
 use plane::{Plane, eventually, keelson, port};

@@ -159,7 +159,17 @@ impl Plane {
         )
     }
 
-    fn kubectl(&self, line: &str) -> Command {
+    /// A file in the folder of all processes.
+    pub fn path(&self, name: &str) -> std::path::PathBuf {
+        self.dir.path().join(name)
+    }
+
+    /// Starts any program in that folder.
+    pub fn spawn(&self, name: &str, command: &mut Command) -> Running {
+        start(self.dir.path(), name, command)
+    }
+
+    pub fn kubectl(&self, line: &str) -> Command {
         let mut command = Command::new(std::env::var_os("KUBECTL").unwrap_or_else(|| "kubectl".into()));
         command.arg("--kubeconfig=admin.conf").args(line.split_whitespace());
         command.current_dir(self.dir.path()).env("HOME", self.dir.path());

@@ -38,9 +38,14 @@ impl SelfSigned {
         names.extend(addresses.map(|a: IpAddr| a.to_string()));
         names.sort();
         names.dedup();
+        SelfSigned::named(folder, "apiserver", names)
+    }
+
+    /// The same for any server: `<stem>.crt` and `<stem>.key`, valid for `names`.
+    pub fn named(folder: &Path, stem: &str, names: Vec<String>) -> Result<Self> {
         let own = SelfSigned {
-            cert: folder.join("apiserver.crt"),
-            key: folder.join("apiserver.key"),
+            cert: folder.join(format!("{stem}.crt")),
+            key: folder.join(format!("{stem}.key")),
             names,
         };
         std::fs::create_dir_all(folder).context(|| format!("make {}", folder.display()))?;

@@ -2,7 +2,7 @@
 
 mod access;
 mod admission;
-mod certificate;
+pub mod certificate;
 pub mod embedded;
 mod identity;
 mod others;

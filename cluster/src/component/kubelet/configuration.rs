@@ -1,0 +1,155 @@
+//! The KubeletConfiguration in force. Later sources win: defaults, `--config`, `--config-dir`, flags.
+
+use super::fields::{self, Effect, Kind, Overrides};
+use crate::component::flags;
+use crate::fail::{Context, Failure, Result};
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+const API_VERSION: &str = "kubelet.config.k8s.io/v1beta1";
+const KIND: &str = "KubeletConfiguration";
+
+#[derive(Default)]
+pub struct Configuration {
+    /// By the field's path.
+    values: BTreeMap<&'static str, Value>,
+    /// About unknown fields and those without effect, for the log.
+    pub warnings: Vec<String>,
+}
+
+/// Says what is wrong with a field.
+pub fn invalid(path: &str, why: impl std::fmt::Display) -> Failure {
+    Failure::new(format!("invalid configuration: {path}: {why}"))
+}
+
+impl Configuration {
+    pub fn load(file: Option<&Path>, dir: Option<&Path>, flags: &Overrides) -> Result<Self> {
+        let mut files = Vec::from_iter(file.map(Path::to_owned));
+        if let Some(dir) = dir {
+            drop_ins(dir, &mut files).context(|| format!("read --config-dir {}", dir.display()))?;
+        }
+        let mut config = Configuration::default();
+        for file in files {
+            config.read(&file).context(|| format!("load {}", file.display()))?;
+        }
+        // Before there were Leases, the one period also said how often the status is written.
+        if let Some(period) = config.values.get("nodeStatusUpdateFrequency").cloned() {
+            config.values.entry("nodeStatusReportFrequency").or_insert(period);
+        }
+        config.values.extend(flags.0.iter().cloned());
+        for field in fields::all() {
+            let value = config.values.entry(field.path).or_insert_with(|| field.default());
+            match field.effect {
+                _ if field.is_default(value) => {}
+                Effect::Acts => {}
+                Effect::Warns(why) => config.warnings.push(format!("{} has no effect: {why}", field.path)),
+                Effect::Refuses(why) => return Err(invalid(field.path, format!("{value} is not possible: {why}"))),
+            }
+        }
+        Ok(config)
+    }
+
+    fn read(&mut self, file: &Path) -> Result<()> {
+        let text = std::fs::read_to_string(file).context(|| "read the file")?;
+        let document: Value =
+            serde_saphyr::from_str(text.trim_start_matches('\u{feff}')).context(|| "parse the file")?;
+        let known = document["apiVersion"] == API_VERSION && document["kind"] == KIND;
+        match document {
+            Value::Object(map) if known => self.merge("", map, file.parent().unwrap_or(file)),
+            _ => Err(Failure::new(format!(
+                "expected apiVersion {API_VERSION} and kind {KIND}"
+            ))),
+        }
+    }
+
+    /// Maps merge, lists are replaced, and null restores the default.
+    fn merge(&mut self, prefix: &str, map: Map<String, Value>, dir: &Path) -> Result<()> {
+        for (key, mut value) in map {
+            let path = format!("{prefix}{key}");
+            let section = format!("{path}.");
+            if let Some(field) = fields::all().find(|field| field.path == path) {
+                if value.is_null() || !field.kind.check(&value).map_err(|why| invalid(&path, why))? {
+                    self.values.remove(field.path);
+                    continue;
+                }
+                if let Some(name) = value
+                    .as_str()
+                    .filter(|name| field.kind == Kind::Path && !name.is_empty())
+                {
+                    value = dir.join(name).to_string_lossy().into();
+                }
+                keelson_machinery::patch::merge_patch(self.values.entry(field.path).or_default(), &value);
+            } else if fields::all().any(|field| field.path.starts_with(&section)) {
+                match value {
+                    Value::Object(map) => self.merge(&section, map, dir)?,
+                    Value::Null => self.values.retain(|path, _| !path.starts_with(&section)),
+                    _ => return Err(invalid(&path, "expected a map")),
+                }
+            } else if path != "apiVersion" && path != "kind" {
+                self.warnings.push(format!("unknown field {path:?} is ignored"));
+            }
+        }
+        Ok(())
+    }
+
+    /// The field's value; `T`'s default where it has none.
+    pub fn get<T: DeserializeOwned + Default>(&self, path: &str) -> Result<T> {
+        match self.values.get(path).ok_or_else(|| invalid(path, "no such field"))? {
+            Value::Null => Ok(T::default()),
+            value => T::deserialize(value).map_err(|why| invalid(path, why)),
+        }
+    }
+
+    /// The field's text, converted.
+    pub fn parse<T, E: std::fmt::Display>(&self, path: &str, convert: fn(&str) -> Result<T, E>) -> Result<T> {
+        convert(&self.get::<String>(path)?).map_err(|why| invalid(path, why))
+    }
+
+    pub fn duration(&self, path: &str) -> Result<Duration> {
+        self.parse(path, flags::duration)
+    }
+
+    /// The duration between runs of a loop.
+    pub fn period(&self, path: &str) -> Result<Duration> {
+        let period = Some(self.duration(path)?).filter(|period| !period.is_zero());
+        period.ok_or_else(|| invalid(path, "must be greater than 0"))
+    }
+
+    /// An absolute path; `None` where the field is empty.
+    pub fn file(&self, path: &str) -> Result<Option<PathBuf>> {
+        super::absolute(&self.get(path)?)
+    }
+
+    /// Replaces a value by what the machine dictates.
+    pub fn set(&mut self, path: &'static str, value: Value) {
+        self.values.insert(path, value);
+    }
+
+    /// What `/configz` shows: the fields that are in force.
+    pub fn document(&self) -> Value {
+        let mut document = json!({"apiVersion": API_VERSION, "kind": KIND});
+        for field in fields::all().filter(|field| !matches!(field.effect, Effect::Warns(_))) {
+            if let Some(value) = self.values.get(field.path).filter(|value| !value.is_null()) {
+                *field.path.split('.').fold(&mut document, |at, key| &mut at[key]) = value.clone();
+            }
+        }
+        json!({"kubeletconfig": document})
+    }
+}
+
+/// Adds the `.conf` files below `dir`, sorted by name.
+fn drop_ins(dir: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
+    let mut entries = std::fs::read_dir(dir)?.collect::<Result<Vec<_>, _>>()?;
+    entries.sort_by_key(std::fs::DirEntry::file_name);
+    for entry in entries {
+        if entry.file_type()?.is_dir() {
+            drop_ins(&entry.path(), files)?;
+        } else if entry.path().extension().is_some_and(|e| e == "conf") {
+            files.push(entry.path());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,94 @@
+//! One CertificateSigningRequest, from a new key to the issued certificate.
+
+use super::store::Pair;
+use crate::fail::{Context, Failure, Result};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use http::Method;
+use keelson_client::Client;
+use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+const REQUESTS: &str = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
+/// A request that nobody decides is replaced after this, as upstream does.
+const DECISION_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+const POLL_MIN: Duration = Duration::from_millis(50);
+const POLL_MAX: Duration = Duration::from_secs(5);
+
+/// What the certificate is for.
+pub enum Purpose {
+    Client,
+    /// With the node's host names and addresses.
+    Serving(Vec<String>),
+}
+
+/// Requests a certificate for the node and waits until it is issued.
+pub async fn issue(client: &Client, node: &str, purpose: Purpose) -> Result<Pair> {
+    let key = KeyPair::generate().context(|| "generate a key")?;
+    let request = object(node, purpose, &key).context(|| "encode the certificate signing request")?;
+    let submitted = tokio::time::timeout(DECISION_TIMEOUT, submit(client, request)).await;
+    let certificate = submitted.context(|| "wait for approval")??;
+    Pair::parse([&certificate[..], b"\n", key.serialize_pem().as_bytes()].concat())
+}
+
+fn object(node: &str, purpose: Purpose, key: &KeyPair) -> Result<Value, rcgen::Error> {
+    let (signer, usage, names) = match purpose {
+        Purpose::Client => ("kubernetes.io/kube-apiserver-client-kubelet", "client auth", Vec::new()),
+        Purpose::Serving(names) => ("kubernetes.io/kubelet-serving", "server auth", names),
+    };
+    let mut params = CertificateParams::new(names)?;
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::OrganizationName, "system:nodes");
+    params
+        .distinguished_name
+        .push(DnType::CommonName, format!("system:node:{node}"));
+    let request = BASE64_STANDARD.encode(params.serialize_request(key)?.pem()?);
+    Ok(json!({
+        "apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest",
+        "metadata": {"generateName": "csr-"},
+        "spec": {"request": request, "signerName": signer, "usages": ["digital signature", usage]},
+    }))
+}
+
+async fn submit(client: &Client, request: Value) -> Result<Vec<u8>> {
+    let created = client
+        .json(Method::POST, REQUESTS, Some(request.to_string().into()))
+        .await;
+    let mut request: Value = created.context(|| "create a certificate signing request")?;
+    let name = request["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+    tracing::info!(csr = name, "waiting for the certificate signing request to be approved");
+    let mut pause = POLL_MIN;
+    loop {
+        if let Some(certificate) = outcome(&request["status"])? {
+            return Ok(certificate);
+        }
+        tokio::time::sleep(pause).await;
+        pause = (pause * 3 / 2).min(POLL_MAX);
+        match client.json(Method::GET, &format!("{REQUESTS}/{name}"), None).await {
+            Ok(newer) => request = newer,
+            // An administrator may be about to approve this very request.
+            Err(error) if error.is_transport() || error.code() >= 429 => tracing::warn!(%error, "read {name}"),
+            Err(error) => return Err(error).context(|| format!("read {name}")),
+        }
+    }
+}
+
+/// The certificate; `None` while the request is pending.
+fn outcome(status: &Value) -> Result<Option<Vec<u8>>> {
+    for condition in status["conditions"].as_array().into_iter().flatten() {
+        let [kind, reason, message] = ["type", "reason", "message"].map(|f| condition[f].as_str().unwrap_or_default());
+        let verdict = match kind {
+            "Denied" => "is denied",
+            "Failed" => "failed",
+            _ => continue,
+        };
+        return Err(Failure::new(format!(
+            "certificate signing request {verdict}, reason: {reason}, message: {message}"
+        )));
+    }
+    let certificate = status["certificate"].as_str().filter(|text| !text.is_empty());
+    certificate
+        .map(|text| BASE64_STANDARD.decode(text))
+        .transpose()
+        .context(|| "decode the certificate")
+}

@@ -1,0 +1,172 @@
+//! `kubelet` joins a cluster with a token, on a containerd of its own. It needs root.
+
+use crate::plane::{Plane, Running, eventually, keelson, port};
+use serde_json::{Value, json};
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+
+/// The signer dates certificates five minutes back, so that these are due for renewal at once.
+const MANAGER: &str = "--controllers=csrapproving,csrsigning --use-service-account-credentials
+    --cluster-signing-cert-file=ca.crt --cluster-signing-key-file=ca.key --cluster-signing-duration=33s";
+const CONFIG: &str = "apiVersion: kubelet.config.k8s.io/v1beta1
+kind: KubeletConfiguration
+address: 127.0.0.1
+authentication: {x509: {clientCAFile: ca.crt}}
+podLogsDir: pod-logs
+failSwapOn: false
+maxPods: 7";
+
+/// A node without pods. Its cgroups go with it.
+struct Machine<'a> {
+    plane: &'a Plane,
+    cgroup: String,
+    _containerd: Running,
+}
+
+impl<'a> Machine<'a> {
+    fn new(plane: &'a Plane) -> Self {
+        let dir = plane.path("containerd").display().to_string();
+        let config = format!(
+            "version = 2\nroot = '{dir}/root'\nstate = '{dir}/state'\n\
+             disabled_plugins = ['io.containerd.internal.v1.opt']\n[grpc]\naddress = '{dir}/sock'\n\
+             [plugins.'io.containerd.grpc.v1.cri'.cni]\nconf_dir = '{dir}/cni'\n"
+        );
+        std::fs::write(plane.path("containerd.toml"), config).unwrap();
+        std::fs::write(plane.path("kubelet.yaml"), CONFIG).unwrap();
+        std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_keelson"), plane.path("kubelet")).unwrap();
+        // The kubelet finds this one, and leaves the machine's systemd alone.
+        std::fs::write(plane.path("systemctl"), "#!/bin/sh\necho \"$@\" >> systemctl.log\n").unwrap();
+        std::fs::set_permissions(plane.path("systemctl"), PermissionsExt::from_mode(0o755)).unwrap();
+        let containerd = plane.spawn("containerd", Command::new("containerd").arg("--config=containerd.toml"));
+        Machine {
+            plane,
+            cgroup: format!("kubelet_test_{}", containerd.0.id()),
+            _containerd: containerd,
+        }
+    }
+
+    /// Returns when the kubelet is healthy, with its port. Its mounts end with its mount namespace.
+    fn kubelet(&self, flags: &str) -> (Running, u16) {
+        let (https, health) = (port(), port());
+        let line = format!(
+            "--mount env PATH=. ./kubelet --config=kubelet.yaml
+             --hostname-override=N1 --node-ip=127.0.0.1 --root-dir=root
+             --cert-dir=pki --kubeconfig=kubelet.conf --bootstrap-kubeconfig=bootstrap.conf --port={https}
+             --healthz-port={health} --cgroup-root=/{} --container-runtime-endpoint={} {flags}",
+            self.cgroup,
+            self.plane.path("containerd/sock").display()
+        );
+        let running = self
+            .plane
+            .spawn("kubelet", Command::new("unshare").args(line.split_whitespace()));
+        let url = format!("http://127.0.0.1:{health}/healthz");
+        eventually(
+            "health",
+            Command::new("curl").args(["-sS", "--noproxy", "*", &url]),
+            |out| out == "ok",
+        );
+        (running, https)
+    }
+}
+
+impl Drop for Machine<'_> {
+    fn drop(&mut self) {
+        let own = format!(
+            "cd /sys/fs/cgroup && find {0} {0}.slice */{0} */{0}.slice -type d -delete",
+            self.cgroup
+        );
+        // The paths of the other cgroup version are missing.
+        let _ = Command::new("sh").args(["-c", &own]).output();
+    }
+}
+
+/// Writes the bootstrap kubeconfig, and has client certificates approved as kubeadm does.
+fn invite(plane: &Plane) {
+    let header = plane.bearer("joiner");
+    let mut kubeconfig: Value = serde_json::from_slice(&std::fs::read(plane.path("admin.conf")).unwrap()).unwrap();
+    kubeconfig["users"][0]["user"] = json!({"token": header.rsplit(' ').next()});
+    std::fs::write(plane.path("bootstrap.conf"), kubeconfig.to_string()).unwrap();
+    let (requests, joiner) = (
+        "system:certificates.k8s.io:certificatesigningrequests",
+        "--serviceaccount=default:joiner",
+    );
+    for binding in [
+        format!("ask --clusterrole=system:node-bootstrapper {joiner}"),
+        format!("first --clusterrole={requests}:nodeclient {joiner}"),
+        format!("renew --clusterrole={requests}:selfnodeclient --group=system:nodes"),
+    ] {
+        plane.run(&format!("create clusterrolebinding {binding}"));
+    }
+}
+
+#[test]
+fn a_kubelet_bootstraps_and_rotates_its_certificates() {
+    let plane = Plane::start(keelson().arg("kube-apiserver"));
+    let machine = Machine::new(&plane);
+    let answers = |port, path: &str, args: &[&str], text: &str| {
+        eventually(text, &mut plane.curl(port, path, args), |out| out.contains(text));
+    };
+    invite(&plane);
+    // It is healthy before anyone signs: the control plane may be its own static pods.
+    let (kubelet, https) = machine.kubelet(
+        "--rotate-certificates --rotate-server-certificates --node-labels=rack=r7 --register-with-taints=new:NoSchedule",
+    );
+    let _manager = plane.component("kube-controller-manager", 0, MANAGER);
+    plane.until(
+        "get node n1 -o jsonpath={.metadata.labels.rack},{.spec.taints[0].key},{.status.capacity.pods}",
+        "r7,new,7",
+    );
+
+    // A request names the certificate that its sender showed. Two of them prove that the first was replaced in use.
+    let senders = r#"get csr -o jsonpath={.items[?(@.spec.username=="system:node:n1")].spec.extra.*}"#;
+    eventually("renewals", &mut plane.kubectl(senders), |out| {
+        out.split(' ').min() != out.split(' ').max()
+    });
+
+    assert!(!plane.curl(https, "/healthz", &[]).output().unwrap().status.success());
+    let serving = "get csr --field-selector=spec.signerName=kubernetes.io/kubelet-serving -o name";
+    let pending = eventually("a request", &mut plane.kubectl(serving), |out| !out.is_empty());
+    plane.run(&format!("certificate approve {pending}"));
+    answers(
+        https,
+        "/configz",
+        &["--no-insecure", "--cacert", "ca.crt", "--cert", "admin.pem"],
+        r#""maxPods":7"#,
+    );
+    answers(https, "/pods", &[], "Unauthorized");
+    answers(https, "/pods", &["--cert", "kube-scheduler.pem"], "Forbidden");
+    drop(kubelet);
+
+    // The next start finds the kubeconfig, and signs its serving certificate itself.
+    let (_kubelet, https) = machine.kubelet(
+        "--rotate-certificates --max-pods=8 --anonymous-auth --authorization-mode=AlwaysAllow
+         --enable-debugging-handlers=false --tls-min-version=VersionTLS13 --cgroup-driver=systemd",
+    );
+    plane.until("get node n1 -o jsonpath={.status.capacity.pods}", "8");
+    plane.until("--kubeconfig=kubelet.conf get node n1 -o name", "node/n1");
+    let slices = plane.logs("systemctl").concat();
+    // A containerd that reports its own driver overrides the flag.
+    if plane
+        .logs("kubelet")
+        .concat()
+        .contains("using the runtime's cgroup driver")
+    {
+        assert_eq!(slices, "");
+    } else {
+        assert!(
+            slices.contains(&format!("start {}-kubepods-burstable.slice", machine.cgroup)),
+            "{slices}"
+        );
+    }
+    answers(https, "/pods", &[], "PodList");
+    answers(https, "/pods", &["-H", "Authorization: Bearer wrong"], "Unauthorized");
+    answers(https, "/exec/a/b/c", &[], "Debug endpoints are disabled");
+    assert!(
+        !plane
+            .curl(https, "/pods", &["--tls-max", "1.2"])
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+}
