@@ -57,6 +57,7 @@ fn core(plural: &str) -> &'static dyn Strategy {
         "configmaps" => &config::ConfigMap,
         "endpoints" => &network::Endpoints,
         "events" => &event::Event {
+            has_new_names: false,
             rule: Rule::PathSegment,
         },
         "limitranges" => &quota::LimitRange,
@@ -84,6 +85,7 @@ fn other(group: &str, plural: &str) -> &'static dyn Strategy {
         ("coordination.k8s.io", "leases") => &plain::Lease,
         ("discovery.k8s.io", "endpointslices") => &network::EndpointSlice,
         ("events.k8s.io", "events") => &event::Event {
+            has_new_names: true,
             rule: Rule::DnsSubdomain,
         },
         ("node.k8s.io", "runtimeclasses") => &plain::RuntimeClass,

@@ -24,6 +24,8 @@ const IMMUTABLE: [(&str, &str); 7] = [
 pub struct Event {
     /// The older group asks less of names.
     pub rule: names::Rule,
+    /// Whether selectors may use the field names of `events.k8s.io`.
+    pub has_new_names: bool,
 }
 
 fn is_core(c: &Context<'_>) -> bool {
@@ -179,6 +181,11 @@ impl Strategy for Event {
             "source",
             "type",
         ]
+    }
+
+    fn is_selectable(&self, path: &str) -> bool {
+        let is_known = |path: &str| self.selectable_fields().contains(&path);
+        is_known(path) || (self.has_new_names && self.stored_paths(path).iter().all(|stored| is_known(stored)))
     }
 
     fn selectable_field(&self, object: &Value, path: &str) -> String {
