@@ -18,6 +18,11 @@ pub enum Change {
     Deleted(Value),
 }
 
+/// Objects that are decoded as they are taken.
+pub type LazyList = Box<dyn ExactSizeIterator<Item = Result<Value, ApiError>> + Send>;
+/// Some labels of an object.
+pub type Labels = std::collections::BTreeMap<&'static str, String>;
+
 #[async_trait::async_trait]
 pub trait Objects: Send + Sync + 'static {
     /// The object as last committed (a linearizable read, or a cache known to be as fresh).
@@ -33,6 +38,21 @@ pub trait Objects: Send + Sync + 'static {
         self.list(resource, namespace).await
     }
     async fn create(&self, resource: &Arc<Kind>, namespace: &str, object: Value) -> Result<Value, ApiError>;
+    /// As `list`, for a caller that looks at one object at a time.
+    async fn list_lazily(&self, resource: &Arc<Kind>, namespace: &str) -> Result<LazyList, ApiError> {
+        Ok(Box::new(self.list(resource, namespace).await?.into_iter().map(Ok)))
+    }
+    /// The given labels of a cluster-scoped object as they were a moment ago. `None` only if it does not exist.
+    async fn known_labels(
+        &self,
+        resource: &Arc<Kind>,
+        name: &str,
+        keys: &[&'static str],
+    ) -> Result<Option<Labels>, ApiError> {
+        let label = |object: &Value, key| Some((key, object["metadata"]["labels"][key].as_str()?.to_owned()));
+        let object = self.get(resource, "", name).await?;
+        Ok(object.map(|object| keys.iter().filter_map(|key| label(&object, *key)).collect()))
+    }
     /// Guarded by `metadata.resourceVersion` when the object carries one.
     async fn update(&self, resource: &Arc<Kind>, namespace: &str, name: &str, object: Value)
     -> Result<Value, ApiError>;

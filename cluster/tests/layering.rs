@@ -60,6 +60,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("keelson-cron", &["keelson-machinery"]),
     ("keelson-pods", &["keelson-machinery"]),
     ("keelson-quota", &["keelson-machinery", "keelson-pods"]),
+    ("keelson-pod-security", &[]),
     ("keelson-cel", &["keelson-machinery"]),
     ("keelson-client", &["keelson-metrics", "keelson-machinery"]),
     (
@@ -70,6 +71,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "keelson-cron",
             "keelson-pods",
             "keelson-quota",
+            "keelson-pod-security",
             "keelson-cel",
             "keelson-client",
             "keelson-metrics",

@@ -2,7 +2,7 @@
 use super::dynamic::{Dynamic, Invocations};
 use super::{
     Operation, Plugin, Request, certificates, device_access, escalation, ingress, limit_ranger, namespace, node,
-    optional, pod, quota, runtime_class, service_account, signers, storage, topology,
+    optional, pod, pod_security, quota, runtime_class, service_account, signers, storage, topology,
 };
 use crate::auth::rbac::Rbac;
 use crate::auth::{Attributes, Authorizer};
@@ -79,6 +79,10 @@ impl Chain {
             Box::new(node::Restriction::new(objects.clone(), authorizer.clone())),
             Box::new(node::Taints),
             Box::new(optional::AlwaysPullImages),
+            Box::new(pod_security::PodSecurity::new(
+                objects.clone(),
+                access.admission.pod_security.clone(),
+            )),
             Box::new(optional::PodNodeSelector::new(objects.clone(), &access.admission)),
             Box::new(pod::Priority::new(objects.clone())),
             Box::new(pod::DefaultTolerationSeconds {

@@ -25,6 +25,7 @@ mod namespace;
 mod node;
 mod optional;
 mod pod;
+mod pod_security;
 mod policies;
 mod quota;
 mod runtime_class;

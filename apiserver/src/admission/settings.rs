@@ -1,4 +1,5 @@
 //! What flags and the AdmissionConfiguration file say about admission.
+use super::pod_security;
 use crate::config_file;
 use crate::kinds::tree::{entries, items};
 use crate::webhooks::Credentials;
@@ -17,6 +18,7 @@ pub struct Settings {
     /// Whether MutatingAdmissionPolicies are served and enforced.
     pub mutating_policies: bool,
     configurations: BTreeMap<String, Value>,
+    pub(super) pod_security: pod_security::Config,
     pub(super) mutating_credentials: Credentials,
     pub(super) validating_credentials: Credentials,
 }
@@ -75,7 +77,8 @@ impl Settings {
                     return Err("podNodeSelectorPluginConfig must be a map of strings".into());
                 }
             }
-            "PodSecurity" | "ResourceQuota" => {}
+            "PodSecurity" => self.pod_security = pod_security::Config::parse(&configuration)?,
+            "ResourceQuota" => {}
             plugin => tracing::warn!(plugin, "no admission plugin reads this section of the configuration"),
         }
         self.configurations.insert(section.name, configuration);

@@ -3,7 +3,7 @@
 use super::{Ask, Registry};
 use crate::auth::UserInfo;
 use crate::kinds::Kind;
-use crate::objects::{Change, Objects};
+use crate::objects::{Change, Labels, LazyList, Objects};
 use crate::storage::cacher::{EventType, ListOptions, WatchEvent, WatchOptions};
 use keelson_machinery::labels::{FieldSelector, Selector};
 use keelson_machinery::status::ApiError;
@@ -81,6 +81,35 @@ impl Objects for Arc<Registry> {
     async fn create(&self, resource: &Arc<Kind>, namespace: &str, object: Value) -> Result<Value, ApiError> {
         let made = Registry::create(self, &Registry::internal(resource, namespace, ""), object).await?;
         made.into_tree(resource)
+    }
+
+    async fn list_lazily(&self, resource: &Arc<Kind>, namespace: &str) -> Result<LazyList, ApiError> {
+        let options = ListOptions {
+            namespace: namespace.to_owned(),
+            ..ListOptions::default()
+        };
+        let (page, resource) = (self.cacher(resource)?.list(&options).await?, resource.clone());
+        Ok(Box::new(
+            page.items.into_iter().map(move |object| object.tree(&resource)),
+        ))
+    }
+
+    async fn known_labels(
+        &self,
+        resource: &Arc<Kind>,
+        name: &str,
+        keys: &[&'static str],
+    ) -> Result<Option<Labels>, ApiError> {
+        let cache = self.cacher(resource)?;
+        let object = match cache.get("", name, "0").await? {
+            None => cache.get("", name, "").await?,
+            known => known,
+        };
+        Ok(object.map(|object| {
+            keys.iter()
+                .filter_map(|key| Some((*key, object.label(key)?.to_owned())))
+                .collect()
+        }))
     }
 
     async fn update(
