@@ -41,6 +41,7 @@ pub(crate) async fn connection(
     stop: CancellationToken,
 ) -> Result<(), BoxError> {
     stream.set_nodelay(true)?;
+    let address = stream.peer_addr()?.ip().to_canonical();
     let serving = tls.serving();
     let acceptor = tokio_rustls::TlsAcceptor::from(serving.config.clone());
     let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
@@ -54,7 +55,7 @@ pub(crate) async fn connection(
         let named = proxy.as_ref().and_then(|p| p.take_user(request.headers_mut()));
         let peer = named.map_or_else(|| peer.clone(), |user| Arc::new(Peer(Some(user))));
         let request = request.map(|b| b.map_err(|e| -> BoxError { Box::new(e) }).boxed());
-        let answer = api.clone().handle(peer, request);
+        let answer = api.clone().handle(peer, address, request);
         async move { Ok::<_, Infallible>(answer.await) }
     });
     match stream.get_ref().1.alpn_protocol() {

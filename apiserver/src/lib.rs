@@ -7,7 +7,8 @@
 //! `auth/` (authentication, RBAC, tokens), `admission/`, `definitions/` (custom resources), `aggregation/` (APIs of
 //! other servers), `bootstrap/` (the objects every cluster starts with), `endpoints/` (request parsing, content
 //! negotiation, discovery, OpenAPI), `streaming/` (logs, exec, attach, port-forward, proxy), `resource_metrics/` (usage of
-//! nodes and pods). `objects` is how the server's own parts read and write stored objects.
+//! nodes and pods), `fairness/` (priority and fairness), `audit/`.
+//! `objects` is how the server's own parts read and write stored objects.
 
 // Proving that compiled CEL inside a persistent map is `Send` takes more steps than the default allows.
 #![recursion_limit = "256"]
@@ -34,6 +35,7 @@ pub mod webhook_client;
 
 mod connection;
 mod expiring;
+mod fairness;
 mod options;
 mod reload;
 mod resource_metrics;

@@ -33,6 +33,7 @@ pub struct Options {
     pub encryption: storage::encryption::Options,
     pub access: Access,
     pub limits: Limits,
+    pub audit: crate::audit::Options,
 }
 
 /// Who is let in, and what is looked at before a write.
@@ -86,6 +87,8 @@ pub struct Limits {
     /// Requests that read, and that write, under way at once; 0: no limit.
     pub reads_in_flight: usize,
     pub writes_in_flight: usize,
+    /// Whether requests queue fairly for the sum of both limits. If the sum is 0, nothing is limited.
+    pub priority_and_fairness: bool,
     /// Deadline of a request that does not stream.
     pub request_timeout: Duration,
     /// How long Events are kept.
@@ -99,6 +102,7 @@ impl Default for Limits {
         Limits {
             reads_in_flight: 400,
             writes_in_flight: 200,
+            priority_and_fairness: true,
             request_timeout: Duration::from_secs(60),
             event_ttl: Duration::from_secs(3600),
             compaction_interval: storage::compactor::INTERVAL,

@@ -12,6 +12,7 @@ use crate::bootstrap;
 use crate::connection::connection;
 use crate::definitions::Definitions;
 use crate::endpoints::{self, Api, Peer};
+use crate::fairness;
 use crate::kinds::allocator::Allocators;
 use crate::objects::Objects;
 use crate::options::Options;
@@ -25,7 +26,7 @@ use futures::future::BoxFuture;
 use http::{Request, Response};
 use keelson_client::transport::BoxError;
 use keelson_client::{Body, Transport};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -96,7 +97,10 @@ impl Server {
         let compaction = options.limits.compaction_interval;
         tasks.spawn(compactor::run(storage, compaction, stop.clone()));
         tasks.spawn(serve(listener, Arc::new(tls), api.clone(), tasks.clone(), stop.clone()));
-        let wanted = bootstrap_objects(&options, &api.registry).await?;
+        let (wanted, ()) = tokio::try_join!(
+            bootstrap_objects(&options, &api.registry),
+            start_fairness(&api, &tasks, &stop)
+        )?;
         let objects: Arc<dyn Objects> = Arc::new(api.registry.clone());
         let client_ca = options.client_ca.clone();
         tasks.spawn(bootstrap::keep::run(objects, wanted, client_ca, stop.clone()));
@@ -140,6 +144,9 @@ impl Server {
         self.tasks.close();
         if tokio::time::timeout(DRAIN_TIMEOUT, self.tasks.wait()).await.is_err() {
             tracing::warn!("some requests did not end in time");
+        }
+        if let Some(audit) = &self.api.audit {
+            audit.close().await;
         }
     }
 }
@@ -196,7 +203,7 @@ async fn compose(options: &Options, storage: Arc<dyn Storage>, stop: &Cancellati
     let definitions = definitions.map_err(|e| store_failed("load the definitions of custom resources")(&e))?;
     let aggregation = Aggregation::start(&registry, &options.aggregation, stop.clone()).await;
     let aggregation = aggregation.map_err(|e| store_failed("load the APIServices")(&e))?;
-    Ok(Api::new(
+    Api::new(
         registry,
         definitions,
         aggregation,
@@ -207,9 +214,9 @@ async fn compose(options: &Options, storage: Arc<dyn Storage>, stop: &Cancellati
             reloads: reloader.metrics,
         },
         Arc::new(streaming),
-        options.advertise.to_string(),
-        &options.limits,
-    ))
+        options,
+    )
+    .map_err(|e| failed("set up audit")(&e))
 }
 
 /// All keys in one PEM text, and the names of the files for errors.
@@ -243,6 +250,20 @@ async fn bootstrap_objects(options: &Options, registry: &Arc<Registry>) -> start
         .await
         .map_err(|e| store_failed("write the bootstrap objects")(&e))?;
     Ok(wanted)
+}
+
+async fn start_fairness(api: &Api, tasks: &TaskTracker, stop: &CancellationToken) -> start::Result<()> {
+    if let Some(fairness) = api.fairness.clone() {
+        tasks.spawn(stop.clone().run_until_cancelled_owned(fairness.balance()));
+    }
+    let controller = fairness::Controller {
+        registry: api.registry.clone(),
+        fairness: api.fairness.clone(),
+    };
+    let synced = controller.sync().await;
+    synced.map_err(|e| store_failed("write the default FlowSchemas and priority levels")(&e))?;
+    tasks.spawn(stop.clone().run_until_cancelled_owned(controller.run()));
+    Ok(())
 }
 
 async fn serve(listener: TcpListener, tls: Arc<Tls>, api: Arc<Api>, tasks: TaskTracker, stop: CancellationToken) {
@@ -283,6 +304,10 @@ impl Transport for InMemory {
         if self.stop.is_cancelled() {
             return Err("the API server is stopping".into());
         }
-        Ok(self.api.clone().handle(self.peer.clone(), request).await)
+        Ok(self
+            .api
+            .clone()
+            .handle(self.peer.clone(), Ipv4Addr::LOCALHOST.into(), request)
+            .await)
     }
 }

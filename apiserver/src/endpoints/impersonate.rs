@@ -90,10 +90,12 @@ pub async fn apply(authorizer: &dyn Authorizer, user: UserInfo, headers: &Header
     if !groups.iter().any(|g| known.contains(&g.as_str())) {
         groups.push(if name == "system:anonymous" { known[1] } else { known[0] }.into());
     }
-    Ok(UserInfo {
+    let user = UserInfo {
         name,
         uid,
         groups,
         extra,
-    })
+    };
+    crate::audit::record_impersonation(&user);
+    Ok(user)
 }

@@ -1,6 +1,7 @@
 //! Lists: from cached bytes to an answer, item by item, without trees where the form allows.
 
 use super::negotiate::{Encoding, Form, Wanted};
+use super::pacing::Pacer;
 use super::pieces::{self, Pieces};
 use super::request::Info;
 use super::respond;
@@ -14,6 +15,9 @@ use keelson_machinery::schema::TypeId;
 use keelson_machinery::status::ApiError;
 use serde_json::{Value, json};
 use std::sync::Arc;
+
+/// A list that needs trees is built outside the runtime's threads if it has more stored bytes.
+const INLINE_TREE_BYTES_MAX: usize = 64 << 10;
 
 pub fn selectors(info: &Info) -> Result<(Selector, FieldSelector), ApiError> {
     let bad = |what: &str, text: &str, e: String| ApiError::bad_request(format!("invalid {what} {text:?}: {e}"));
@@ -94,7 +98,18 @@ fn meta_json(page: &Page) -> Value {
     m
 }
 
-pub fn respond(r: &Kind, page: Page, wanted: Wanted) -> Result<Response<Body>, ApiError> {
+pub async fn respond(pacer: &Pacer, r: &Arc<Kind>, page: Page, wanted: Wanted) -> Result<Response<Body>, ApiError> {
+    let is_streamed = wanted.form == Form::Object
+        && wanted.encoding != Encoding::Yaml
+        && (r.served_as_stored().is_some() || r.custom().is_some());
+    if is_streamed || page.items.iter().map(|o| o.value.len()).sum::<usize>() <= INLINE_TREE_BYTES_MAX {
+        return encode(r, page, wanted);
+    }
+    let r = r.clone();
+    pacer.offload(move || encode(&r, page, wanted)).await
+}
+
+fn encode(r: &Kind, page: Page, wanted: Wanted) -> Result<Response<Body>, ApiError> {
     match wanted.form {
         Form::Table => {
             let t = respond::table(r, &trees(r, &page.items)?, &meta_json(&page), wanted.include, true);

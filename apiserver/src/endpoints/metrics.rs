@@ -52,7 +52,7 @@ pub fn component_registry() -> Registry {
 }
 
 pub(crate) struct Metrics {
-    registry: Registry,
+    pub registry: Registry,
     requests: Arc<Family<Counter>>,
     terminations: Arc<Family<Counter>>,
     seconds: Arc<Family<Histogram>>,
@@ -72,7 +72,7 @@ impl Metrics {
             &LABELS[..DURATION_LABELS],
             &REQUEST_SECONDS,
         );
-        // Upstream subtracts the time in admission webhooks and fairness queues, and this server has neither.
+        // Upstream subtracts the time in admission webhooks and fairness queues. Here it is included.
         registry.alias("apiserver_request_sli_duration_seconds", help, seconds.clone());
         let in_flight = registry.gauges(
             "apiserver_current_inflight_requests",
@@ -209,6 +209,9 @@ fn state(api: &Api) -> String {
             &[("name", &remote.name)],
             f64::from(!remote.is_available()),
         );
+    }
+    if let Some(fairness) = &api.fairness {
+        fairness.write_gauges(&mut page);
     }
     page.into_text()
 }

@@ -1,9 +1,9 @@
 //! The way of a request: who asks, what about, whether they may, and then the registry.
 //!
-//! Order (upstream: DefaultBuildHandlerChain): panic guard, authentication, limit on requests in flight,
-//! impersonation, authorization, deadline, dispatch.
+//! `chain` has the filters that every request passes. This file dispatches what they let through.
 
 pub(crate) mod body;
+mod chain;
 mod connect;
 mod discovery;
 mod health;
@@ -13,6 +13,7 @@ mod list;
 mod metrics;
 mod negotiate;
 mod openapi;
+mod pacing;
 mod pieces;
 mod quantities;
 mod request;
@@ -20,7 +21,7 @@ mod resource_metrics;
 mod resources;
 mod respond;
 mod watch;
-mod websocket;
+pub(crate) mod websocket;
 pub(crate) mod yaml;
 
 pub use health::GIT_VERSION;
@@ -28,24 +29,22 @@ pub use metrics::component_registry;
 pub use request::{Info, Query, unescape};
 
 use crate::aggregation::Aggregation;
+use crate::audit::Audit;
 use crate::auth::tokens::Tokens;
 use crate::auth::{Attributes, Authenticator, Authorizer, UserInfo};
 use crate::definitions::Definitions;
-use crate::options::Limits;
+use crate::fairness::Fairness;
+use crate::options::Options;
 use crate::registry::Registry;
 use crate::resource_metrics::ResourceMetrics;
 use crate::streaming::Streaming;
-use futures::FutureExt;
-use futures::future::BoxFuture;
 use http::{Request, Response};
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
-use keelson_metrics::InFlight;
 use negotiate::{Form, Include};
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::Semaphore;
 
 /// Who somebody is, and what they may do.
@@ -71,6 +70,10 @@ pub struct Api {
     pub(crate) metrics: metrics::Metrics,
     documents: openapi::Documents,
     resource_metrics: ResourceMetrics,
+    pub(crate) audit: Option<Arc<Audit>>,
+    /// Without it, `reads` and `writes` limit the requests in flight.
+    pub(crate) fairness: Option<Arc<Fairness>>,
+    pacer: pacing::Pacer,
     reads: Semaphore,
     writes: Semaphore,
     request_timeout: Duration,
@@ -81,112 +84,43 @@ pub struct Api {
 pub struct Peer(pub Option<UserInfo>);
 
 impl Api {
+    /// Fails if audit cannot be set up.
     pub fn new(
         registry: Arc<Registry>,
         definitions: Arc<Definitions>,
         aggregation: Arc<Aggregation>,
         access: Access,
         streaming: Arc<Streaming>,
-        advertise: String,
-        limits: &Limits,
-    ) -> Self {
+        options: &Options,
+    ) -> Result<Self, String> {
+        let (limits, metrics) = (&options.limits, metrics::Metrics::new(registry.metrics.clone()));
+        let seats = limits.reads_in_flight.saturating_add(limits.writes_in_flight);
+        let is_fair = limits.priority_and_fairness && seats > 0;
         let places = |limit: usize| Semaphore::new(if limit == 0 { Semaphore::MAX_PERMITS } else { limit });
-        Api {
-            metrics: metrics::Metrics::new(registry.metrics.clone()),
+        Ok(Api {
             resource_metrics: ResourceMetrics::new(registry.clone(), streaming.clone()),
             registry,
             definitions,
             aggregation,
             access,
             streaming,
-            advertise,
+            advertise: options.advertise.to_string(),
             ready: AtomicBool::new(false),
+            audit: Audit::start(&options.audit, &metrics.registry)?,
+            fairness: is_fair.then(|| Arc::new(Fairness::new(seats, limits.request_timeout, &metrics.registry))),
+            pacer: pacing::Pacer::start(),
+            metrics,
             documents: openapi::Documents::default(),
             reads: places(limits.reads_in_flight),
             writes: places(limits.writes_in_flight),
             request_timeout: limits.request_timeout,
-        }
-    }
-
-    /// Answers one request. Never fails and never panics: what goes wrong is a Status.
-    /// Boxed, so that the chain's many lifetimes end here.
-    pub fn handle(self: Arc<Self>, peer: Arc<Peer>, request: Request<Body>) -> BoxFuture<'static, Response<Body>> {
-        Box::pin(async move { self.guarded(&peer, request).await })
-    }
-
-    async fn guarded(&self, peer: &Peer, request: Request<Body>) -> Response<Body> {
-        let info = Info::parse(request.method(), request.uri());
-        let (verb, began) = (metrics::verb(&info, request.headers()), Instant::now());
-        let encoding = resources::error_encoding(request.headers());
-        let outcome = AssertUnwindSafe(self.answer(peer, &info, request)).catch_unwind().await;
-        let response = match outcome {
-            Ok(Ok(r)) => r,
-            Ok(Err(e)) => respond::error(&e, encoding),
-            Err(_) => {
-                tracing::error!(path = %info.path, verb = %info.verb, "a handler panicked");
-                respond::error(
-                    &ApiError::internal("this request caused apiserver to panic. Look in the logs for details."),
-                    encoding,
-                )
-            }
-        };
-        metrics::record(self, &info, verb, response.status(), began.elapsed());
-        response
-    }
-
-    async fn answer(&self, peer: &Peer, info: &Info, request: Request<Body>) -> Result<Response<Body>, ApiError> {
-        let user = self
-            .access
-            .authenticator
-            .authenticate(peer.0.as_ref(), request.headers(), &info.path)
-            .await?;
-        let streams = info.verb == "watch" || self.streaming.handles(info);
-        let _permit = if streams {
-            None
-        } else {
-            Some(self.admit_in_flight(info)?)
-        };
-        let user = impersonate::apply(&*self.access.authorizer, user, request.headers()).await?;
-        self.authorize(info.attributes(user.clone())).await?;
-        // A WebSocket opens with GET: whoever may only read pods must not get a shell by it
-        // (upstream: AuthorizePodWebsocketUpgradeCreatePermission).
-        if self.streaming.handles(info)
-            && info.verb != "create"
-            && matches!(info.subresource.as_str(), "exec" | "attach" | "portforward")
-        {
-            let mut attributes = info.attributes(user.clone());
-            attributes.verb = "create".into();
-            self.authorize(attributes).await?;
-        }
-        let dispatch = self.dispatch(info, user, request);
-        if streams {
-            return dispatch.await;
-        }
-        match tokio::time::timeout(self.request_timeout, dispatch).await {
-            Ok(r) => r,
-            Err(_) => Err(ApiError::timeout(
-                "request did not complete within requested timeout - context deadline exceeded",
-                0,
-            )),
-        }
+        })
     }
 
     async fn authorize(&self, attributes: Attributes) -> Result<(), ApiError> {
         let answer = self.access.authorizer.authorize(&attributes).await;
         answer.audit();
         answer.require(&attributes)
-    }
-
-    fn admit_in_flight(&self, info: &Info) -> Result<(tokio::sync::SemaphorePermit<'_>, InFlight<'_>), ApiError> {
-        let reads = matches!(info.verb.as_str(), "get" | "list" | "head" | "options");
-        let (lane, gauge) = if reads {
-            (&self.reads, &self.metrics.reads_in_flight)
-        } else {
-            (&self.writes, &self.metrics.writes_in_flight)
-        };
-        lane.try_acquire()
-            .map(|permit| (permit, gauge.enter()))
-            .map_err(|_| ApiError::too_many_requests("too many requests, please try again later", 1))
     }
 
     async fn dispatch(&self, info: &Info, user: UserInfo, request: Request<Body>) -> Result<Response<Body>, ApiError> {
@@ -245,6 +179,9 @@ impl Api {
         }
         if let Some(r) = health::respond(self, info).await {
             return Ok(r);
+        }
+        if let Some(page) = self.fairness.as_ref().and_then(|fairness| fairness.debug_page(info)) {
+            return Ok(respond::bytes(200, "text/plain; charset=utf-8", page));
         }
         match info.path.trim_end_matches('/') {
             "/version" => return Ok(health::version()),

@@ -104,6 +104,7 @@ impl Pieces {
         }
         let mut response = respond::bytes(200, encoding.content_type(), Bytes::new());
         *response.body_mut() = self.boxed();
+        response.extensions_mut().insert(super::pacing::Backlog(usize::MAX));
         Ok(response)
     }
 }

@@ -6,6 +6,7 @@ use super::request::Info;
 use super::respond;
 use super::{Api, list, watch, yaml};
 use crate::admission;
+use crate::audit;
 use crate::auth::UserInfo;
 use crate::auth::reviews::Reviews;
 use crate::kinds::{self, Kind, Subresource};
@@ -163,7 +164,7 @@ impl Call<'_> {
                     .cacher(&self.resource)?
                     .list(&list::options(&self.resource, self.info)?)
                     .await?;
-                list::respond(&self.resource, page, self.wanted)
+                list::respond(&self.api.pacer, &self.resource, page, self.wanted).await
             }
             "watch" => watch::respond(&self.api.registry, &self.resource, self.info, self.wanted).await,
             "create" => self.create(sub, &body).await,
@@ -244,6 +245,7 @@ impl Call<'_> {
             None => body::decode(body, encoding, self.body_kind(sub), self.validation()?)?,
         };
         self.warnings.add(decoded.warnings);
+        audit::record_request(&decoded.value);
         Ok(decoded.value)
     }
 
@@ -386,6 +388,7 @@ impl Call<'_> {
             PatchType::Apply { .. } => yaml::parse(body)?,
             PatchType::Merge | PatchType::Strategic => strict::parse_any_json(body).map_err(not_json)?,
         };
+        audit::record_body(|| serde_json::from_slice(body).unwrap_or_else(|_| tree.clone()));
         let patch = Patch::new(kind, body.clone(), tree)?;
         let validation = self.validation()?;
         if matches!(kind, PatchType::Apply { .. }) {
@@ -411,6 +414,9 @@ impl Call<'_> {
 
     fn delete_options(&self, body: &[u8]) -> Result<(DeleteOptions, Ask), ApiError> {
         let tree = body::decode_options(body, self.headers)?;
+        if !body.is_empty() {
+            audit::record_body(|| tree.clone());
+        }
         let mut o = DeleteOptions::parse(&tree)?;
         let q = &self.info.query;
         if let Some(g) = q.get("gracePeriodSeconds") {

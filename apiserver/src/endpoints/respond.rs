@@ -77,6 +77,7 @@ pub fn text(code: u16, json: Vec<u8>, encoding: Encoding) -> Result<Response<Bod
 
 /// A tree in the encoding; falls back to JSON for kinds that have no protobuf (Table).
 pub fn value(code: u16, value: &Value, encoding: Encoding) -> Result<Response<Body>, ApiError> {
+    crate::audit::record_status(value);
     match encoding {
         Encoding::Json => Ok(json_value(code, value)),
         // By way of JSON, as upstream: the tree may hold more than what is to be seen.
@@ -209,6 +210,7 @@ pub fn table_of(columns: Value, meta: &Value, rows: Vec<Value>) -> Value {
 /// A failure, in the encoding that was asked for where that is known.
 pub fn error(e: &ApiError, encoding: Encoding) -> Response<Body> {
     let status = e.to_status();
+    crate::audit::record_status(&status);
     let mut r = match encoding {
         Encoding::Protobuf => match proto(&status) {
             Ok(Some(b)) => bytes(e.code, encoding.content_type(), b),

@@ -195,6 +195,7 @@ pub async fn respond(
         wanted.encoding = Encoding::Json;
     }
     let events = registry.cacher(r)?.watch(options(r, info)?).await?;
+    let backlog = super::pacing::Backlog(events.len());
     let framer = Framer {
         resource: r.clone(),
         wanted,
@@ -204,6 +205,7 @@ pub async fn respond(
         events: Some(events),
         framer,
     }));
+    response.extensions_mut().insert(backlog);
     let content_type = match wanted.encoding {
         Encoding::Protobuf => "application/vnd.kubernetes.protobuf;stream=watch",
         _ => "application/json",

@@ -1,6 +1,7 @@
-//! Watches over WebSocket, which browsers need: one message an event (upstream: endpoints/handlers/watch.go).
+//! Watches and pod logs over WebSocket, which browsers need. A watch sends one message for each event.
 
 use crate::auth::authenticate::without_token_protocol;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use futures::{SinkExt, StreamExt};
 use http::header::{self, HeaderMap, HeaderValue};
 use http::{Response, StatusCode};
@@ -21,6 +22,58 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes of the length before each event of a protobuf watch: a message has one of its own.
 const LENGTH_BYTES: usize = 4;
 
+/// The subprotocols of a log. The first is the default.
+const LOG_BINARY: &str = "binary.k8s.io";
+const LOG_BASE64: &str = "base64.binary.k8s.io";
+
+/// What the frames of a response are, and so how they become messages.
+#[derive(Clone, Copy)]
+enum Content {
+    JsonEvents,
+    ProtobufEvents,
+    Log,
+    Base64Log,
+}
+
+impl Content {
+    fn message(self, data: Bytes) -> Option<Message> {
+        Some(match self {
+            Content::JsonEvents => Message::Text(Utf8Bytes::try_from(data).ok()?),
+            Content::ProtobufEvents => Message::Binary(data.slice_ref(data.get(LENGTH_BYTES..)?)),
+            Content::Log => Message::Binary(data),
+            Content::Base64Log => Message::text(BASE64_STANDARD.encode(data)),
+        })
+    }
+}
+
+/// Chooses among the subprotocols that the client offers. A watch accepts any.
+fn negotiate(headers: &HeaderMap, response: &Response<Body>) -> Result<(Content, Option<HeaderValue>), ApiError> {
+    let lists = headers
+        .get_all(header::SEC_WEBSOCKET_PROTOCOL)
+        .iter()
+        .filter_map(|v| v.to_str().ok());
+    let lists: Vec<_> = lists.map(without_token_protocol).collect();
+    let offered: Vec<_> = lists
+        .iter()
+        .flat_map(|list| list.split(','))
+        .map(str::trim)
+        .filter(|p| !p.is_empty())
+        .collect();
+    let (content, protocol) = match response.headers().get(header::CONTENT_TYPE).map(HeaderValue::as_bytes) {
+        Some(b"application/json") => (Content::JsonEvents, offered.first()),
+        Some(b"text/plain") => match offered.iter().find(|p| [LOG_BINARY, LOG_BASE64].contains(p)) {
+            None if !offered.is_empty() => {
+                let why = format!("requested protocol(s) are not supported: use {LOG_BINARY} or {LOG_BASE64}");
+                return Err(ApiError::bad_request(why));
+            }
+            protocol @ Some(&LOG_BASE64) => (Content::Base64Log, protocol),
+            protocol => (Content::Log, protocol),
+        },
+        _ => (Content::ProtobufEvents, offered.first()),
+    };
+    Ok((content, protocol.and_then(|name| name.parse().ok())))
+}
+
 /// Whether the request asks for a WebSocket.
 pub fn is_asked(headers: &HeaderMap) -> bool {
     let has = |name, wanted: &str| {
@@ -32,14 +85,14 @@ pub fn is_asked(headers: &HeaderMap) -> bool {
     has(header::CONNECTION, "upgrade") && has(header::UPGRADE, "websocket")
 }
 
-/// Sends the events of `watch`, an answer that began well, as messages.
+/// Sends the body of a watch or a log as messages. A failure stays a plain response.
 pub fn carry(
     headers: &HeaderMap,
     upgrade: Option<OnUpgrade>,
-    watch: Response<Body>,
+    response: Response<Body>,
 ) -> Result<Response<Body>, ApiError> {
-    if watch.status() != StatusCode::OK {
-        return Ok(watch);
+    if response.status() != StatusCode::OK {
+        return Ok(response);
     }
     let key = headers.get(header::SEC_WEBSOCKET_KEY);
     let key = key.ok_or_else(|| ApiError::bad_request("a WebSocket needs the header Sec-WebSocket-Key"))?;
@@ -52,34 +105,21 @@ pub fn carry(
     out.insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));
     out.insert(header::UPGRADE, HeaderValue::from_static("websocket"));
     out.insert(header::SEC_WEBSOCKET_ACCEPT, accept);
-    let offered = headers.get_all(header::SEC_WEBSOCKET_PROTOCOL).iter();
-    let mut offered = offered.filter_map(|v| v.to_str().ok()).map(without_token_protocol);
-    if let Some(protocol) = offered.find(|p| !p.is_empty()) {
-        let first = protocol.split(',').next().unwrap_or_default().trim();
-        out.extend(
-            HeaderValue::from_str(first)
-                .ok()
-                .map(|v| (header::SEC_WEBSOCKET_PROTOCOL, v)),
-        );
-    }
-    tokio::spawn(run(upgrade, watch));
+    let (content, protocol) = negotiate(headers, &response)?;
+    out.extend(protocol.map(|name| (header::SEC_WEBSOCKET_PROTOCOL, name)));
+    tokio::spawn(crate::audit::extend(run(upgrade, response.into_body(), content)));
     Ok(answer)
 }
 
-async fn run(upgrade: OnUpgrade, watch: Response<Body>) {
-    let is_json = watch
-        .headers()
-        .get(header::CONTENT_TYPE)
-        .is_some_and(|v| v == "application/json");
+async fn run(upgrade: OnUpgrade, mut body: Body, content: Content) {
     let Ok(Ok(connection)) = tokio::time::timeout(SEND_TIMEOUT, upgrade).await else {
         return tracing::debug!("a client asked for a WebSocket and did not switch");
     };
     let socket = WebSocketStream::from_raw_socket(TokioIo::new(connection), Role::Server, None).await;
     let (mut sink, mut incoming) = socket.split();
-    let mut events = watch.into_body();
     loop {
         let data = tokio::select! {
-            frame = events.frame() => match frame {
+            frame = body.frame() => match frame {
                 Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
                 _ => break,
             },
@@ -89,13 +129,7 @@ async fn run(upgrade: OnUpgrade, watch: Response<Body>) {
                 Some(Ok(_)) => continue,
             },
         };
-        let message = match is_json {
-            true => match Utf8Bytes::try_from(data) {
-                Ok(text) => Message::Text(text),
-                Err(_) => break,
-            },
-            false => Message::Binary(Bytes::copy_from_slice(data.get(LENGTH_BYTES..).unwrap_or_default())),
-        };
+        let Some(message) = content.message(data) else { break };
         if !matches!(tokio::time::timeout(SEND_TIMEOUT, sink.send(message)).await, Ok(Ok(()))) {
             return;
         }

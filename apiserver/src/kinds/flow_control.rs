@@ -1,12 +1,11 @@
-//! FlowSchemas and PriorityLevelConfigurations (upstream: pkg/apis/flowcontrol/validation). That the two that every
-//! server has keep their content is not checked: nothing here acts by them.
+//! FlowSchemas and PriorityLevelConfigurations (upstream: pkg/apis/flowcontrol/validation).
 use super::field::{Errors, Field};
 use super::{Context, Strategy, names};
+use crate::fairness::defaults::{self, EXEMPT};
 use serde_json::Value;
 
 const PRECEDENCE_MAX: i64 = 10_000;
 const QUEUES_MAX: i64 = 10_000_000;
-const EXEMPT: &str = "exempt";
 const VERBS: [&str; 9] = [
     "create",
     "delete",
@@ -35,6 +34,24 @@ fn status(object: &Value) -> Errors {
         }
     }
     errors
+}
+
+/// The objects `exempt` and `catch-all` must keep their specs, so that every request has a level.
+fn mandatory(object: &Value, specs: fn() -> defaults::Specs, errors: &mut Errors) {
+    let name = keelson_machinery::meta::name(object);
+    let fixed = defaults::is_mandatory(name)
+        .then(specs)
+        .into_iter()
+        .flatten()
+        .find(|(known, _)| *known == name);
+    if let Some((_, fixed)) = fixed
+        && !super::tree::same(&defaults::expected(&fixed, &object["spec"]), &object["spec"])
+    {
+        let except = fixed.get("exempt").map_or("", |_| " except the 'spec.exempt' field");
+        Field::root(object)
+            .at("spec")
+            .invalid(&format!("spec of '{name}'{except} must equal the fixed value"), errors);
+    }
 }
 
 pub struct FlowSchema;
@@ -76,6 +93,7 @@ impl Strategy for FlowSchema {
             level.each(names::dns_subdomain(level.text()), e);
         }
         spec.at("rules").items().for_each(|r| rule(&r, e));
+        mandatory(object, defaults::schemas, e);
         errors
     }
 }
@@ -218,6 +236,7 @@ impl Strategy for PriorityLevelConfiguration {
             }
             _ => kind.not_supported(&["Exempt", "Limited"], e),
         }
+        mandatory(object, defaults::levels, e);
         errors
     }
 }

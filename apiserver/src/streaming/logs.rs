@@ -4,6 +4,7 @@ use super::dial::Backend;
 use super::target::encode;
 use super::tls::Trust;
 use super::{Call, Lease, body, container, node, unknown};
+use crate::endpoints::websocket;
 use http::header::{self, HeaderValue};
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
@@ -123,7 +124,11 @@ fn whole_seconds(text: &str) -> Result<String, ApiError> {
     Ok(whole.to_string())
 }
 
-pub(super) async fn serve(call: &Call<'_>, request: Request<Body>, lease: Lease) -> Result<Response<Body>, ApiError> {
+pub(super) async fn serve(
+    call: &Call<'_>,
+    mut request: Request<Body>,
+    lease: Lease,
+) -> Result<Response<Body>, ApiError> {
     if request.method() != Method::GET {
         return Err(ApiError::method_not_allowed("", "pods/log", &call.info.verb));
     }
@@ -152,6 +157,10 @@ pub(super) async fn serve(call: &Call<'_>, request: Request<Body>, lease: Lease)
     response
         .headers_mut()
         .insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache, private"));
+    if websocket::is_asked(request.headers()) {
+        let upgrade = request.extensions_mut().remove();
+        return websocket::carry(request.headers(), upgrade, response);
+    }
     Ok(response)
 }
 

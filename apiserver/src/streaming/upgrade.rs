@@ -55,7 +55,7 @@ pub(crate) async fn pass(
         return Ok(Response::from_parts(head, body::held(rest, lease)));
     }
     let server = hyper::upgrade::on(&mut answer);
-    tokio::spawn(relay(client, server, lease));
+    tokio::spawn(crate::audit::extend(relay(client, server, lease)));
     let mut response = Response::new(empty());
     *response.status_mut() = status;
     *response.headers_mut() = std::mem::take(answer.headers_mut());

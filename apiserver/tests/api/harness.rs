@@ -250,6 +250,7 @@ impl Cluster {
             aggregation: Default::default(),
             encryption: Default::default(),
             token_file: None,
+            audit: Default::default(),
             access: Access::default(),
             limits: Limits::default(),
         };

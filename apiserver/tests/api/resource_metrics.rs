@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const METRICS: &str = "/apis/metrics.k8s.io/v1beta1";
 const API_SERVICES: &str = "/apis/apiregistration.k8s.io/v1/apiservices";
 
-async fn start() -> Cluster {
+pub async fn start() -> Cluster {
     Cluster::start_with(tempfile::tempdir().unwrap(), Store::Embedded, |options| {
         options.kubelet.serves_resource_metrics = true;
         options.kubelet.ca = None;
@@ -35,7 +35,7 @@ fn reading(n: u64) -> String {
 }
 
 /// Returns its port, and counts the readings.
-async fn kubelet(readings: Arc<AtomicU64>) -> u16 {
+pub async fn kubelet(readings: Arc<AtomicU64>) -> u16 {
     let key = rcgen::KeyPair::generate().unwrap();
     let cert = rcgen::CertificateParams::default().self_signed(&key).unwrap();
     let config = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))

@@ -37,3 +37,35 @@ async fn a_watch_goes_over_a_websocket() {
     let last = tokio::time::timeout(WAIT_MAX, socket.next()).await.unwrap();
     assert!(last.is_none_or(|m| m.is_err() || m.unwrap().is_close()));
 }
+
+#[tokio::test]
+async fn a_log_goes_over_a_websocket() {
+    let c = resource_metrics::start().await;
+    // This kubelet answers every path with its metrics.
+    let port = resource_metrics::kubelet(Default::default()).await;
+    let status = json!({"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
+        "daemonEndpoints": {"kubeletEndpoint": {"Port": port}}});
+    c.admin()
+        .post("/api/v1/nodes", json!({"metadata": {"name": "n"}, "status": status}))
+        .await
+        .ok();
+    let mut pod = pod("a", json!({}));
+    pod["spec"]["nodeName"] = "n".into();
+    c.admin().post(PODS, pod).await.ok();
+    for (offered, is_binary, start) in [
+        ("binary.k8s.io", true, "node_c"),
+        ("x,base64.binary.k8s.io", false, "bm9kZV9j"),
+    ] {
+        let mut request = format!("wss://localhost{PODS}/a/log").into_client_request().unwrap();
+        request
+            .headers_mut()
+            .insert("sec-websocket-protocol", offered.parse().unwrap());
+        let (socket, _) = client_async(request, connect(&c, "admin", "http/1.1").await)
+            .await
+            .unwrap();
+        let messages = socket.filter_map(async |message| message.ok()).collect::<Vec<_>>();
+        let messages = tokio::time::timeout(WAIT_MAX, messages).await.unwrap();
+        assert!(messages[0].is_binary() == is_binary && messages[0].to_text().unwrap().starts_with(start));
+        assert!(messages.last().unwrap().is_close());
+    }
+}

@@ -86,6 +86,7 @@ impl World {
             aggregation: Default::default(),
             encryption: Default::default(),
             token_file: None,
+            audit: Default::default(),
             access: Default::default(),
             limits: Default::default(),
         };

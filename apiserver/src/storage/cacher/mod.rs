@@ -11,6 +11,7 @@ use keelson_machinery::labels::{FieldSelector, Selector};
 use keelson_machinery::status::ApiError;
 use parking_lot::Mutex;
 use serde_json::json;
+use std::ops::Bound;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -197,6 +198,31 @@ impl Cacher {
     pub fn count(&self) -> Option<usize> {
         let state = self.state.lock();
         (state.revision > 0).then(|| state.objects.len())
+    }
+
+    /// The stored size of the first `limit` objects of a namespace, or of all namespaces. It is at most `enough`.
+    pub fn stored_bytes(&self, namespace: &str, limit: usize, enough: usize) -> usize {
+        /// Only so many objects are looked at. If there are more, they are taken to fill the limit.
+        const SAMPLE: usize = 256;
+        let (objects, prefix) = (
+            self.state.lock().objects.clone(),
+            keys::list_prefix(&self.kind, namespace),
+        );
+        let from = objects.range::<_, [u8]>((Bound::Included(prefix.as_bytes()), Bound::Unbounded));
+        let mut sizes = from
+            .take_while(|(key, _)| key.starts_with(prefix.as_bytes()))
+            .take(limit)
+            .map(|(_, o)| o.value.len());
+        let sampled: usize = sizes.by_ref().take(SAMPLE).sum();
+        sizes
+            .next()
+            .map_or(sampled, |_| sampled / SAMPLE * limit.min(objects.len()))
+            .min(enough)
+    }
+
+    /// How many watchers every change is offered to: those that select neither one name nor one node.
+    pub fn unindexed_watchers(&self) -> usize {
+        self.state.lock().unindexed_watchers()
     }
 
     /// Starts the feed if it rests, and waits for the first load.

@@ -143,6 +143,10 @@ impl State {
         (self.objects, self.revision, self.oldest) = (objects, revision, revision);
     }
 
+    pub fn unindexed_watchers(&self) -> usize {
+        self.watchers.rest.len()
+    }
+
     /// Applies one change and tells the watchers.
     pub fn apply(&mut self, key: Bytes, after: Option<Arc<Object>>, revision: Revision, now: Instant) {
         let before = match &after {

@@ -2,6 +2,7 @@
 
 mod access;
 mod admission;
+mod audit;
 pub mod certificate;
 pub mod embedded;
 mod identity;
@@ -114,6 +115,11 @@ pub struct ApiserverArgs {
     /// Requests that write, under way at once; 0 is no limit
     #[arg(long, default_value_t = 200)]
     max_mutating_requests_inflight: usize,
+    /// Whether requests queue by FlowSchemas for the sum of those two limits
+    #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+    enable_priority_and_fairness: bool,
+    #[command(flatten)]
+    audit: audit::AuditArgs,
     /// Deadline of requests that do not stream
     #[arg(long, default_value = "1m", value_parser = flags::duration)]
     request_timeout: Duration,
@@ -199,9 +205,11 @@ impl ApiserverArgs {
             },
             token_file: self.access.token_auth_file,
             access,
+            audit: self.audit.options().map_err(Failure::new)?,
             limits: Limits {
                 reads_in_flight: self.max_requests_inflight,
                 writes_in_flight: self.max_mutating_requests_inflight,
+                priority_and_fairness: self.enable_priority_and_fairness,
                 request_timeout: self.request_timeout,
                 event_ttl: self.event_ttl,
                 compaction_interval: self.etcd_compaction_interval,

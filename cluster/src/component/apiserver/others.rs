@@ -3,8 +3,6 @@
 use crate::component::others::Verdict::{Idle, Missing, Only};
 use crate::component::others::{Flags, Row};
 
-const AUDIT: &str = "there is no audit log";
-
 const FLAGS: &[Row] = &[
     (
         "admission-control",
@@ -16,14 +14,6 @@ const FLAGS: &[Row] = &[
         true,
         Only(&["true"], "privileged containers cannot be forbidden"),
     ),
-    ("audit-log-compress", true, Idle(AUDIT)),
-    ("audit-log-format", false, Idle(AUDIT)),
-    ("audit-log-maxage", false, Idle(AUDIT)),
-    ("audit-log-maxbackup", false, Idle(AUDIT)),
-    ("audit-log-maxsize", false, Idle(AUDIT)),
-    ("audit-log-path", false, Missing(AUDIT)),
-    ("audit-policy-file", false, Missing(AUDIT)),
-    ("audit-webhook-config-file", false, Missing(AUDIT)),
     (
         "authorization-policy-file",
         false,
@@ -55,14 +45,6 @@ const FLAGS: &[Row] = &[
         "enable-garbage-collector",
         true,
         Only(&["true"], "finalizers of garbage collection are always served"),
-    ),
-    (
-        "enable-priority-and-fairness",
-        true,
-        Only(
-            &["false"],
-            "it is not built: requests are limited by --max-requests-inflight and --max-mutating-requests-inflight",
-        ),
     ),
     (
         "endpoint-reconciler-type",

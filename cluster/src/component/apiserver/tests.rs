@@ -80,13 +80,12 @@ fn modes_and_plugins() {
         ("--authorization-mode=RBAC,RBAC", "has mode specified more than once"),
         ("--enable-admission-plugins=EventRateLimit", "this plugin is not built"),
         ("--enable-admission-plugins=Quota", "plugin \"Quota\" is unknown"),
-        ("--audit-log-path=/x", "--audit-log-path: there is no audit log"),
         ("--allow-privileged=false", "privileged containers cannot be forbidden"),
     ] {
         let e = access(flag).unwrap_err();
         assert!(e.contains(why), "{flag}: {e}");
     }
-    let warned = parse(&["--audit-log-maxage=1", "--profiling=false"]).unwrap();
+    let warned = parse(&["--default-watch-cache-size=1", "--profiling=false"]).unwrap();
     assert_eq!(warned.others.warnings.len(), 1);
 }
 
@@ -149,5 +148,33 @@ fn a_certificate_of_our_own_is_kept_and_one_of_others_is_left_alone() {
         let old = p.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem();
         std::fs::write(dir.path().join("apiserver.crt"), &old).unwrap();
         assert_eq!(open() != old.as_bytes(), replaced, "{name}");
+    }
+}
+
+#[test]
+fn each_audit_backend_has_its_own_flags() {
+    use keelson_apiserver::audit::Mode::{Batch, BlockingStrict};
+    let with = |flag| {
+        options(&[
+            "--advertise-address=192.0.2.1",
+            "--audit-log-path=-",
+            "--audit-webhook-config-file=/w",
+            flag,
+        ])
+    };
+    let audit = with("--audit-log-mode=blocking-strict").unwrap().audit;
+    assert!(matches!(audit.log.unwrap().delivery.mode, BlockingStrict));
+    assert!(
+        matches!(audit.webhook.unwrap().delivery.mode, Batch(b) if b.events_max == 400 && b.interval.as_millis() == 100)
+    );
+    for bad in [
+        "--audit-webhook-batch-throttle-qps=0",
+        "--audit-webhook-batch-max-size=0",
+    ] {
+        assert!(
+            with(bad)
+                .unwrap_err()
+                .contains(&bad.replace("=0", " must be a positive number"))
+        );
     }
 }

@@ -1,0 +1,235 @@
+//! A backend: a bounded buffer, and one task that writes batches from it. Blocking requests share writes too.
+
+use super::event::Event;
+use super::file::LogFile;
+use super::options::{Batching, Delivery, Mode};
+use super::policy::Stage;
+use crate::webhook_client::WebhookClient;
+use keelson_metrics::Counter;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+
+const BUFFER_BYTES_MAX: usize = 256 << 20;
+/// Without truncation, a batch ends at this size.
+const BATCH_BYTES_MAX: usize = 32 << 20;
+/// How long a request waits for a blocking backend.
+const BLOCK_MAX: Duration = Duration::from_secs(30);
+/// The buffer of the blocking modes. It has room for the last events of all watches at a shutdown.
+const UNBATCHED: Batching = Batching {
+    buffered_events_max: 1 << 20,
+    events_max: 400,
+    wait_max: Duration::ZERO,
+    interval: Duration::ZERO,
+    burst: 1,
+};
+
+/// Where batches go.
+pub enum Sink {
+    Log(Arc<Mutex<LogFile>>),
+    /// With the initial backoff.
+    Webhook(Box<WebhookClient>, Duration),
+}
+
+impl Sink {
+    async fn write(&self, batch: &[Entry]) -> Result<(), String> {
+        let events: Vec<&[u8]> = batch.iter().map(|entry| &*entry.text).collect();
+        match self {
+            Sink::Log(file) => {
+                let (file, mut lines) = (file.clone(), events.join(&b'\n'));
+                lines.push(b'\n');
+                let written = tokio::task::spawn_blocking(move || file.lock().append(&lines)).await;
+                written
+                    .unwrap_or_else(|e| Err(e.into()))
+                    .map_err(|e| format!("write the log: {e}"))
+            }
+            Sink::Webhook(client, backoff) => {
+                let head = br#"{"kind":"EventList","apiVersion":"audit.k8s.io/v1","metadata":{},"items":["#;
+                let list = [&head[..], &events.join(&b','), b"]}"].concat();
+                client
+                    .post(list.into(), *backoff)
+                    .await
+                    .map(drop)
+                    .map_err(|e| format!("call the webhook: {e}"))
+            }
+        }
+    }
+}
+
+struct Entry {
+    text: Vec<u8>,
+    /// Dropped unsent if the write fails.
+    written: oneshot::Sender<()>,
+    _room: OwnedSemaphorePermit,
+}
+
+/// A submitted event.
+pub struct Receipt {
+    mode: Mode,
+    written: oneshot::Receiver<()>,
+}
+
+impl Receipt {
+    /// Waits if the mode asks for it, and returns whether the request may go on.
+    pub async fn may_proceed(self) -> bool {
+        matches!(self.mode, Mode::Batch(_))
+            || matches!(tokio::time::timeout(BLOCK_MAX, self.written).await, Ok(Ok(())))
+            || matches!(self.mode, Mode::Blocking)
+    }
+}
+
+pub struct Backend {
+    delivery: Delivery,
+    is_legacy: bool,
+    buffer: mpsc::Sender<Entry>,
+    room: Arc<Semaphore>,
+    lost: Arc<Counter>,
+}
+
+impl Backend {
+    pub fn new(sink: Sink, delivery: Delivery, is_legacy: bool, lost: Arc<Counter>) -> (Backend, Writer) {
+        let batching = match delivery.mode {
+            Mode::Batch(batching) => batching,
+            Mode::Blocking | Mode::BlockingStrict => UNBATCHED,
+        };
+        let (buffer, entries) = mpsc::channel(batching.buffered_events_max.clamp(1, Semaphore::MAX_PERMITS));
+        let bytes_max = delivery.truncation.map_or(BATCH_BYTES_MAX, |t| t.batch_bytes_max);
+        let writer = Writer {
+            sink,
+            batching,
+            bytes_max,
+            entries,
+            left_over: None,
+            lost: lost.clone(),
+        };
+        (
+            Backend {
+                delivery,
+                is_legacy,
+                buffer,
+                room: Arc::new(Semaphore::new(BUFFER_BYTES_MAX)),
+                lost,
+            },
+            writer,
+        )
+    }
+
+    /// The event in this backend's format, or `None` if it is too large even without its bodies.
+    pub fn encode(&self, event: &Event, stage: Stage) -> Option<Vec<u8>> {
+        let bytes_max = self.delivery.truncation.map_or(BUFFER_BYTES_MAX, |t| t.event_bytes_max);
+        let encode = |is_truncated| {
+            if self.is_legacy {
+                event.legacy(stage)
+            } else {
+                event.json(stage, is_truncated)
+            }
+        };
+        [false, true]
+            .into_iter()
+            .map(encode)
+            .find(|text| text.len() <= bytes_max)
+    }
+
+    /// Buffers the result of [`Backend::encode`], or counts it as lost.
+    pub fn submit(&self, text: Option<Vec<u8>>) -> Receipt {
+        let (written, receiver) = oneshot::channel();
+        let why = if text.is_some() {
+            "the buffer is full or closed"
+        } else {
+            "the event is too large"
+        };
+        let buffered = text.and_then(|text| {
+            let _room = self
+                .room
+                .clone()
+                .try_acquire_many_owned(text.len().try_into().ok()?)
+                .ok()?;
+            self.buffer.try_send(Entry { text, written, _room }).ok()
+        });
+        if buffered.is_none() {
+            count_lost(&self.lost, 1, why);
+        }
+        Receipt {
+            mode: self.delivery.mode,
+            written: receiver,
+        }
+    }
+}
+
+/// Logs the first losses, and then one in a thousand.
+fn count_lost(lost: &Counter, events: u64, why: &str) {
+    let before = lost.get();
+    lost.add(events);
+    if before < 10 || before % 1000 + events >= 1000 {
+        tracing::error!(total = before + events, "audit events are lost: {why}");
+    }
+}
+
+/// The task of a backend.
+pub struct Writer {
+    sink: Sink,
+    batching: Batching,
+    bytes_max: usize,
+    entries: mpsc::Receiver<Entry>,
+    /// The entry that did not fit into the last batch.
+    left_over: Option<Entry>,
+    lost: Arc<Counter>,
+}
+
+impl Writer {
+    /// The next entry. It waits for one at most `wait`, and not at all once the server is closing.
+    async fn next(&mut self, wait: Duration, closing: &CancellationToken) -> Option<Entry> {
+        let ready = self.left_over.take().or_else(|| self.entries.try_recv().ok());
+        if ready.is_some() || wait.is_zero() {
+            return ready;
+        }
+        tokio::select! {
+            entry = self.entries.recv() => entry,
+            () = tokio::time::sleep(wait) => None,
+            () = closing.cancelled() => self.entries.try_recv().ok(),
+        }
+    }
+
+    async fn batch(&mut self, closing: &CancellationToken) -> Option<Vec<Entry>> {
+        let first = self.next(Duration::MAX, closing).await?;
+        let (began, mut bytes, mut batch) = (Instant::now(), first.text.len(), vec![first]);
+        while batch.len() < self.batching.events_max {
+            let wait = self.batching.wait_max.saturating_sub(began.elapsed());
+            let Some(entry) = self.next(wait, closing).await else {
+                break;
+            };
+            bytes += entry.text.len();
+            if bytes > self.bytes_max {
+                self.left_over = Some(entry);
+                break;
+            }
+            batch.push(entry);
+        }
+        Some(batch)
+    }
+
+    /// Writes until `closing` is cancelled and the buffer is empty.
+    pub async fn run(mut self, closing: CancellationToken) {
+        let Batching { interval, burst, .. } = self.batching;
+        // A token bucket: each batch adds an interval to the debt, and time pays it off.
+        let (mut debt, mut paid) = (Duration::ZERO, Instant::now());
+        while let Some(batch) = self.batch(&closing).await {
+            debt = debt.saturating_sub(paid.elapsed()).saturating_add(interval);
+            paid = Instant::now();
+            let pause = debt.saturating_sub(interval.saturating_mul(burst));
+            if !pause.is_zero() {
+                closing.run_until_cancelled(tokio::time::sleep(pause)).await;
+            }
+            if let Err(why) = self.sink.write(&batch).await {
+                count_lost(&self.lost, batch.len() as u64, &why);
+                continue;
+            }
+            for entry in batch {
+                // Nobody waits in the mode `batch`.
+                let _ = entry.written.send(());
+            }
+        }
+    }
+}

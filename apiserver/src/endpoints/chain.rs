@@ -1,0 +1,237 @@
+//! The filters before dispatch, in upstream's order: audit id, panic guard, authentication, audit, impersonation,
+//! priority and fairness, deadline, authorization.
+
+use super::{Api, Info, Peer, impersonate, metrics, resources, respond};
+use crate::aggregation::Aggregation;
+use crate::audit::{self, Ending, Trail};
+use crate::auth::UserInfo;
+use crate::fairness::{Fairness, Schema, Seats, estimate};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use http::{HeaderValue, Request, Response};
+use keelson_client::Body;
+use keelson_machinery::codec;
+use keelson_machinery::status::ApiError;
+use std::net::IpAddr;
+use std::panic::AssertUnwindSafe;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// A request may spend this part of its time in a queue.
+const QUEUE_TIME_DIVISOR: u32 = 4;
+/// A list that reads more stored bytes waits for a turn before it begins.
+const UNPACED_BYTES_MAX: usize = 16 << 10;
+
+/// One request on its way through the filters.
+struct Passage<'a> {
+    api: &'a Api,
+    info: &'a Arc<Info>,
+    trail: Option<&'a Trail>,
+    schema: Option<Arc<Schema>>,
+    queued: Duration,
+    has_panicked: bool,
+}
+
+impl Api {
+    /// Answers one request from `address`. Never fails and never panics: what goes wrong is a Status.
+    /// Boxed, so that the chain's many lifetimes end here.
+    pub fn handle(
+        self: Arc<Self>,
+        peer: Arc<Peer>,
+        address: IpAddr,
+        request: Request<Body>,
+    ) -> BoxFuture<'static, Response<Body>> {
+        Box::pin(async move { self.observed(&peer, address, request).await })
+    }
+
+    /// Surrounds the filters with audit and metrics.
+    async fn observed(&self, peer: &Peer, address: IpAddr, mut request: Request<Body>) -> Response<Body> {
+        let info = Arc::new(Info::parse(request.method(), request.uri()));
+        let (verb, began) = (metrics::verb(&info, request.headers()), Instant::now());
+        let id = audit::identify(&mut request);
+        let trail = self
+            .audit
+            .as_ref()
+            .map(|audit| audit.open(&id, &info, &request, address));
+        let mut passage = Passage {
+            api: self,
+            info: &info,
+            trail: trail.as_deref(),
+            schema: None,
+            queued: Duration::ZERO,
+            has_panicked: false,
+        };
+        let mut response = {
+            let guarded = pin!(passage.guarded(peer, request));
+            match &trail {
+                Some(trail) => trail.scope(guarded).await,
+                None => guarded.await,
+            }
+        };
+        if let Some(trail) = &trail {
+            response = trail.clone().respond(response, passage.ending()).await;
+        }
+        let headers = response.headers_mut();
+        headers.insert(&audit::ID_HEADER, id);
+        if let Some(schema) = &passage.schema {
+            schema.add_headers(headers);
+        }
+        if !passage.queued.is_zero()
+            && let Ok(timing) = HeaderValue::try_from(format!("queue;dur={:.3}", passage.queued.as_secs_f64() * 1e3))
+        {
+            headers.append("server-timing", timing);
+        }
+        metrics::record(self, &info, verb, response.status(), began.elapsed());
+        response
+    }
+}
+
+impl Passage<'_> {
+    fn is_long_running(&self) -> bool {
+        // The subresources of aggregated APIs count too.
+        let streams = matches!(
+            &*self.info.subresource,
+            "log" | "exec" | "attach" | "portforward" | "proxy"
+        );
+        streams || self.info.verb == "watch"
+    }
+
+    fn is_read(&self) -> bool {
+        matches!(&*self.info.verb, "get" | "list" | "watch" | "head" | "options")
+    }
+
+    fn ending(&self) -> Ending {
+        if self.has_panicked {
+            Ending::Panic
+        } else if self.is_long_running() {
+            Ending::Stream
+        } else if self.info.is_resource
+            && Aggregation::target(&self.api.registry.catalogue(), &self.info.path).is_none()
+        {
+            Ending::Object
+        } else {
+            Ending::Opaque
+        }
+    }
+
+    /// The server's timeout, or the shorter one of the parameter `timeout`.
+    fn timeout(&self) -> Result<Duration, ApiError> {
+        let (text, longest) = (self.info.query.text("timeout"), self.api.request_timeout);
+        if text.is_empty() || self.is_long_running() {
+            return Ok(longest);
+        }
+        match codec::parse_duration(text) {
+            Some(nanos @ 1..) => Ok(longest.min(Duration::from_nanos(nanos.unsigned_abs()))),
+            Some(_) => Ok(longest),
+            None => Err(ApiError::bad_request(format!(
+                "invalid timeout specified in the request URL - time: invalid duration {text:?}"
+            ))),
+        }
+    }
+
+    async fn guarded(&mut self, peer: &Peer, request: Request<Body>) -> Response<Body> {
+        let encoding = resources::error_encoding(request.headers());
+        let outcome = AssertUnwindSafe(self.filtered(peer, request)).catch_unwind().await;
+        let outcome = outcome.unwrap_or_else(|_| {
+            tracing::error!(path = %self.info.path, verb = %self.info.verb, "a handler panicked");
+            self.has_panicked = true;
+            Err(ApiError::internal(
+                "this request caused apiserver to panic. Look in the logs for details.",
+            ))
+        });
+        outcome.unwrap_or_else(|error| respond::error(&error, encoding))
+    }
+
+    async fn filtered(&mut self, peer: &Peer, request: Request<Body>) -> Result<Response<Body>, ApiError> {
+        let (api, info) = (self.api, self.info);
+        let user = api
+            .access
+            .authenticator
+            .authenticate(peer.0.as_ref(), request.headers(), &info.path)
+            .await;
+        if let Some(trail) = self.trail {
+            trail.receive(user.as_ref().ok(), info).await?;
+        }
+        let user = impersonate::apply(&*api.access.authorizer, user?, request.headers()).await?;
+        let (timeout, is_bounded) = (self.timeout()?, !self.is_long_running());
+        let listed_bytes = estimate::listed_bytes(&api.registry, info);
+        let (lane, gauge) = match self.is_read() {
+            true => (&api.reads, &api.metrics.reads_in_flight),
+            false => (&api.writes, &api.metrics.writes_in_flight),
+        };
+        let (seats, _permit) = match &api.fairness {
+            Some(fairness) if is_bounded || info.verb == "watch" => {
+                (Some(self.queue(fairness, &user, listed_bytes, timeout).await?), None)
+            }
+            None if is_bounded => {
+                let full = |_| ApiError::too_many_requests("too many requests, please try again later", 1);
+                (None, Some(lane.try_acquire().map_err(full)?))
+            }
+            _ => (None, None),
+        };
+        let authorized = pin!(self.authorized(user, listed_bytes, request));
+        let response = if is_bounded {
+            let _in_flight = gauge.enter();
+            let late = |_| {
+                ApiError::timeout(
+                    "request did not complete within requested timeout - context deadline exceeded",
+                    0,
+                )
+            };
+            tokio::time::timeout(timeout.saturating_sub(self.queued), authorized)
+                .await
+                .map_err(late)??
+        } else {
+            authorized.await?
+        };
+        Ok(api.pacer.pace(response, seats))
+    }
+
+    async fn queue(
+        &mut self,
+        fairness: &Fairness,
+        user: &UserInfo,
+        listed_bytes: usize,
+        timeout: Duration,
+    ) -> Result<Seats, ApiError> {
+        // Counting watchers takes the lock of the watch cache, which pays only while seats are scarce.
+        let width = match !self.is_read() && fairness.is_congested() {
+            true => estimate::write_seats(&self.api.registry, self.info),
+            false => estimate::read_seats(listed_bytes),
+        };
+        let schema = self.schema.insert(fairness.classify(user, self.info)?);
+        let (seats, queued) = fairness
+            .admit(schema, &user.name, self.info, width, timeout / QUEUE_TIME_DIVISOR)
+            .await?;
+        self.queued = queued;
+        if !queued.is_zero() {
+            audit::annotate("apiserver.latency.k8s.io/apf-queue-wait", format!("{queued:?}"));
+        }
+        Ok(seats)
+    }
+
+    async fn authorized(
+        &self,
+        user: UserInfo,
+        listed_bytes: usize,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, ApiError> {
+        let (api, info) = (self.api, self.info);
+        api.authorize(info.attributes(user.clone())).await?;
+        // A WebSocket opens with GET: whoever may only read pods must not get a shell by it
+        // (upstream: AuthorizePodWebsocketUpgradeCreatePermission).
+        if api.streaming.handles(info)
+            && info.verb != "create"
+            && matches!(info.subresource.as_str(), "exec" | "attach" | "portforward")
+        {
+            let mut attributes = info.attributes(user.clone());
+            attributes.verb = "create".into();
+            api.authorize(attributes).await?;
+        }
+        if listed_bytes > UNPACED_BYTES_MAX {
+            api.pacer.turn().await;
+        }
+        api.dispatch(info, user, request).await
+    }
+}

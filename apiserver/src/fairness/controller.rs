@@ -1,0 +1,199 @@
+//! Maintains the default objects, puts the stored objects in force, and sets the condition `Dangling`.
+
+use super::Fairness;
+use super::defaults::{self, Specs};
+use crate::kinds::tree::{self, items, text};
+use crate::kinds::{self, Kind};
+use crate::objects::Objects;
+use crate::registry::delete::DeleteOptions;
+use crate::registry::{Ask, Registry};
+use futures::{StreamExt, stream};
+use keelson_machinery::status::ApiError;
+use keelson_machinery::{meta, time};
+use serde_json::{Value, json};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// While this annotation is true, the server owns the spec.
+const AUTO_UPDATE: &str = "apf.kubernetes.io/autoupdate-spec";
+const SPEC_MANAGER: &str = "api-priority-and-fairness-config-producer-v1";
+const STATUS_MANAGER: &str = "api-priority-and-fairness-config-consumer-v1";
+/// The shortest time between two syncs. It also slows down two servers that disagree about a default.
+const SYNC_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+const CONCURRENT_WRITES_MAX: usize = 16;
+
+enum Write {
+    Create,
+    Update,
+    UpdateStatus,
+    Delete,
+}
+
+/// The kinds of levels and of schemas.
+fn kinds() -> Result<(&'static Arc<Kind>, &'static Arc<Kind>), ApiError> {
+    let find = |plural| kinds::find("flowcontrol.apiserver.k8s.io", "v1", plural);
+    find("prioritylevelconfigurations")
+        .zip(find("flowschemas"))
+        .ok_or_else(|| ApiError::internal("flow control is not served"))
+}
+
+fn auto_update(object: &Value) -> Option<bool> {
+    match text(&object["metadata"]["annotations"][AUTO_UPDATE]) {
+        "true" | "True" | "TRUE" | "t" | "T" | "1" => Some(true),
+        "false" | "False" | "FALSE" | "f" | "F" | "0" => Some(false),
+        _ => None,
+    }
+}
+
+/// The writes that restore the defaults, and that delete those of other versions.
+fn repairs(kind: &Kind, stored: &[Value], defaults: &Specs) -> Vec<(Write, Value)> {
+    let mut writes = Vec::new();
+    for (name, spec) in defaults {
+        let Some(have) = stored.iter().find(|object| meta::name(object) == *name) else {
+            let metadata = json!({"name": name, "annotations": {AUTO_UPDATE: "true"}});
+            let object =
+                json!({"apiVersion": kind.api_version(), "kind": kind.kind, "metadata": metadata, "spec": spec});
+            writes.push((Write::Create, object));
+            continue;
+        };
+        let is_ours = defaults::is_mandatory(name) || auto_update(have).unwrap_or(have["metadata"]["generation"] == 1);
+        let mut wanted = have.clone();
+        wanted["metadata"]["annotations"][AUTO_UPDATE] = is_ours.to_string().into();
+        if is_ours {
+            wanted["spec"] = defaults::expected(spec, &have["spec"]);
+        }
+        if !tree::same(&wanted, have) {
+            writes.push((Write::Update, wanted));
+        }
+    }
+    let is_obsolete =
+        |o: &&Value| auto_update(o) == Some(true) && defaults.iter().all(|(name, _)| *name != meta::name(o));
+    writes.extend(
+        stored
+            .iter()
+            .filter(is_obsolete)
+            .map(|object| (Write::Delete, object.clone())),
+    );
+    writes
+}
+
+/// The schema with the right condition `Dangling`, unless it has it already.
+fn with_condition(schema: &Value, levels: &[Value]) -> Option<Value> {
+    let level = text(&schema["spec"]["priorityLevelConfiguration"]["name"]);
+    let (status, reason, outcome) = match levels.iter().any(|object| meta::name(object) == level) {
+        true => ("False", "Found", "and it exists"),
+        false => ("True", "NotFound", "but there is no such object"),
+    };
+    let message = format!("This FlowSchema references the PriorityLevelConfiguration object named {level:?} {outcome}");
+    let mut conditions = items(&schema["status"]["conditions"]).to_vec();
+    if conditions
+        .iter()
+        .any(|c| c["type"] == "Dangling" && c["status"] == status && c["message"] == message)
+    {
+        return None;
+    }
+    conditions.retain(|condition| condition["type"] != "Dangling");
+    conditions.push(json!({
+        "type": "Dangling", "status": status, "reason": reason, "message": message,
+        "lastTransitionTime": time::format(jiff::Timestamp::now()),
+    }));
+    let mut schema = schema.clone();
+    tree::set(&mut schema, "status", "conditions", conditions.into());
+    Some(schema)
+}
+
+/// The controller of the flow control objects.
+pub struct Controller {
+    pub registry: Arc<Registry>,
+    /// `None` if priority and fairness is off. The default objects exist all the same.
+    pub fairness: Option<Arc<Fairness>>,
+}
+
+impl Controller {
+    async fn write(&self, kind: &Arc<Kind>, write: Write, object: Value) -> Result<(), ApiError> {
+        let registry: &Registry = &self.registry;
+        let mut ask = Ask {
+            manager: SPEC_MANAGER.to_owned(),
+            ..Registry::internal(kind, "", meta::name(&object))
+        };
+        if matches!(write, Write::UpdateStatus) {
+            (ask.manager, ask.subresource) = (STATUS_MANAGER.to_owned(), "status".to_owned());
+        }
+        let written = match write {
+            Write::Create => registry.create(&ask, object).await.map(drop),
+            Write::Update | Write::UpdateStatus => registry.update(&ask, object).await.map(drop),
+            Write::Delete => {
+                let resource_version = Some(text(&object["metadata"]["resourceVersion"]).to_owned());
+                registry
+                    .delete(
+                        &ask,
+                        &DeleteOptions {
+                            resource_version,
+                            ..DeleteOptions::default()
+                        },
+                    )
+                    .await
+                    .map(drop)
+            }
+        };
+        match written {
+            // Another writer was faster, and its change causes the next sync.
+            Err(error) if matches!(error.code, 404 | 409) => Ok(()),
+            written => written,
+        }
+    }
+
+    async fn write_all(&self, kind: &Arc<Kind>, writes: Vec<(Write, Value)>) -> Result<(), ApiError> {
+        let writes = stream::iter(writes).map(|(write, object)| self.write(kind, write, object));
+        let results: Vec<_> = writes.buffer_unordered(CONCURRENT_WRITES_MAX).collect().await;
+        results.into_iter().collect()
+    }
+
+    async fn repair(&self, kind: &Arc<Kind>, defaults: Specs) -> Result<(), ApiError> {
+        let stored = self.registry.list(kind, "").await?;
+        self.write_all(kind, repairs(kind, &stored, &defaults)).await
+    }
+
+    /// Brings the objects and the configuration up to date. A failed write does not hold back the configuration.
+    pub async fn sync(&self) -> Result<(), ApiError> {
+        let (level_kind, schema_kind) = kinds()?;
+        let repaired = tokio::join!(
+            self.repair(level_kind, defaults::levels()),
+            self.repair(schema_kind, defaults::schemas())
+        );
+        if let Some(fairness) = &self.fairness {
+            let schemas = self.registry.list(schema_kind, "").await?;
+            let levels = self.registry.list(level_kind, "").await?;
+            fairness.configure(&levels, &schemas);
+            let changed = schemas.iter().filter_map(|schema| with_condition(schema, &levels));
+            let writes = changed.map(|schema| (Write::UpdateStatus, schema)).collect();
+            self.write_all(schema_kind, writes).await?;
+        }
+        repaired.0.and(repaired.1)
+    }
+
+    /// Syncs after every change until the server stops.
+    pub async fn run(self) {
+        while let Err(error) = self.follow().await {
+            tracing::warn!(%error, "sync the configuration of priority and fairness");
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    async fn follow(&self) -> Result<(), ApiError> {
+        let (level_kind, schema_kind) = kinds()?;
+        let mut levels = self.registry.watch(level_kind).await?;
+        let mut schemas = self.registry.watch(schema_kind).await?;
+        loop {
+            tokio::select! {
+                Some(_) = levels.recv() => {}
+                Some(_) = schemas.recv() => {}
+                else => return Ok(()),
+            }
+            tokio::time::sleep(SYNC_PAUSE).await;
+            while levels.try_recv().is_ok() || schemas.try_recv().is_ok() {}
+            self.sync().await?;
+        }
+    }
+}

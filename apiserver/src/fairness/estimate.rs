@@ -1,0 +1,54 @@
+//! How much work a request is, before it runs.
+
+use crate::endpoints::Info;
+use crate::registry::Registry;
+use crate::storage::cacher::Cacher;
+use std::sync::Arc;
+
+const BYTES_PER_SEAT: usize = 100_000;
+/// Upstream charges a seat for 10. Here all watchers share one encoding of an event.
+const WATCHERS_PER_SEAT: usize = 50;
+const SEATS_MAX: usize = 10;
+
+fn cache(registry: &Registry, info: &Info) -> Option<Arc<Cacher>> {
+    registry
+        .cacher(registry.catalogue().find(&info.group, &info.version, &info.resource)?)
+        .ok()
+}
+
+/// The stored bytes that a list or the start of a watch reads, up to the size that takes the most seats.
+pub fn listed_bytes(registry: &Registry, info: &Info) -> usize {
+    let query = &info.query;
+    let lists = match info.verb.as_str() {
+        "list" => true,
+        "watch" => query.flag("sendInitialEvents") || matches!(query.text("resourceVersion"), "" | "0"),
+        _ => false,
+    };
+    if !lists || !info.name.is_empty() {
+        return 0;
+    }
+    let reads_all = info.verb == "watch"
+        || query.text("resourceVersion") == "0"
+        || !query.text("labelSelector").is_empty()
+        || !query.text("fieldSelector").is_empty();
+    let limit = query
+        .text("limit")
+        .parse()
+        .ok()
+        .filter(|limit| *limit > 0 && !reads_all)
+        .unwrap_or(usize::MAX);
+    cache(registry, info).map_or(0, |cache| {
+        cache.stored_bytes(&info.namespace, limit, SEATS_MAX * BYTES_PER_SEAT)
+    })
+}
+
+/// The seats of a request that reads so many bytes.
+pub fn read_seats(bytes: usize) -> usize {
+    bytes.div_ceil(BYTES_PER_SEAT).clamp(1, SEATS_MAX)
+}
+
+/// The seats of a write, by the watchers that it wakes.
+pub fn write_seats(registry: &Registry, info: &Info) -> usize {
+    let cache = cache(registry, info).filter(|_| info.subresource != "token");
+    (1 + cache.map_or(0, |cache| cache.unindexed_watchers()) / WATCHERS_PER_SEAT).min(SEATS_MAX)
+}

@@ -1,0 +1,81 @@
+use super::*;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+fn queuing(limit: usize, length: usize) -> QueueSet<u64> {
+    QueueSet::new(
+        Overflow::Queue {
+            queues: 8,
+            hand: 1,
+            length,
+        },
+        limit,
+    )
+}
+
+#[test]
+fn all_hands_are_equally_likely() {
+    let mut hands = BTreeMap::<_, usize>::new();
+    for flow in 0..6 * 5 * 4 {
+        let hand = deal(flow, 6, 3);
+        assert!(hand[0] < hand[1] && hand[1] < hand[2] && hand[2] < 6);
+        *hands.entry(hand).or_default() += 1;
+    }
+    assert_eq!(hands.into_values().collect::<Vec<_>>(), [6; 20]);
+}
+
+#[test]
+fn flows_get_equal_time_whatever_their_backlog() {
+    let (mut set, mut now) = (queuing(1, 100), Instant::now());
+    let (backlog, milliseconds, mut used) = ([90, 2, 5], [10, 1, 40], [0; 3]);
+    for flow in 0..3 {
+        for _ in 0..backlog[flow as usize] {
+            set.arrive(flow, 1, now, flow);
+        }
+    }
+    while used.iter().sum::<u64>() < 30_000 {
+        let (&id, running) = set.requests.iter().find(|(_, r)| r.started.is_some()).unwrap();
+        let flow = running.flow;
+        used[flow as usize] += milliseconds[flow as usize];
+        now += Duration::from_millis(milliseconds[flow as usize]);
+        set.remove(id, now);
+        assert!(set.dispatch(now).is_some());
+        set.arrive(flow, 1, now, flow);
+    }
+    assert!(used.iter().all(|ms| ms.abs_diff(10_000) < 100), "{used:?}");
+}
+
+#[test]
+fn a_full_queue_rejects_only_its_flow_and_a_wide_request_runs_alone() {
+    let (mut set, now) = (queuing(2, 1), Instant::now());
+    assert_eq!(set.arrive(0, 5, now, 0), Arrival::Running(1));
+    assert_eq!(set.arrive(0, 1, now, 0), Arrival::Queued(2));
+    assert_eq!(set.arrive(0, 1, now, 0), Arrival::Rejected("queue-full"));
+    assert_eq!(set.arrive(1, 1, now, 1), Arrival::Queued(4));
+    assert_eq!(set.dispatch(now), None);
+    set.remove(2, now);
+    set.remove(1, now);
+    assert_eq!(set.dispatch(now), Some(&mut 1));
+    set.remove(4, now);
+    assert_eq!(
+        (set.take_peak_demand(), set.take_peak_demand(), set.queues.len()),
+        (7, 0, 0)
+    );
+}
+
+#[test]
+fn stalled_requests_delay_only_their_flow_up_to_a_bound() {
+    let (mut set, mut now) = (queuing(1, 9), Instant::now());
+    for flow in [0, 0, 1, 2, 3, 4] {
+        set.arrive(flow, 1, now, flow);
+    }
+    for expected in [Some(1), Some(2), Some(3), None] {
+        assert_eq!(set.dispatch(now), None);
+        now += STALLED_AFTER;
+        set.inspect(now, MINUTE);
+        assert_eq!(set.dispatch(now).copied(), expected);
+    }
+    set.inspect(now + MINUTE, MINUTE);
+    assert_eq!((set.running_seats, set.stalled_seats), (0, 0));
+    assert_eq!(set.dispatch(now), Some(&mut 0));
+}
