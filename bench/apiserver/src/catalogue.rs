@@ -14,6 +14,8 @@ pub enum Load {
     UpdateUnowned,
     Patch,
     Lease,
+    /// A kubelet renews its Lease while many clients list.
+    Heartbeat,
     List(&'static str),
     Watch,
     /// The memory of the watch cache of all pods, as they are and when nobody owns their fields.
@@ -83,6 +85,13 @@ pub const ALL: &[Workload] = &[
         10,
         true,
         &[Rate(10.0), AtMost("memory growth", 20.0)],
+    ),
+    of(
+        "heartbeat-x200",
+        Load::Heartbeat,
+        200,
+        false,
+        &[AtMost(crate::heartbeat::P99, 50.0)],
     ),
     of("watch-x100", Load::Watch, 100, true, &[]),
     of("list-custom", Load::ListCustom, 1, false, &[Rate(8.0)]),

@@ -4,6 +4,7 @@
 
 mod catalogue;
 mod custom;
+mod heartbeat;
 mod measure;
 mod policies;
 mod report;

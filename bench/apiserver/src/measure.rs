@@ -7,7 +7,7 @@ use crate::objects::{self, FILLED, RENEWAL, TURN, WORK};
 use crate::report::{Figure, Sample};
 use crate::servers::Side;
 use crate::work::{Creates, Gets, Lists, Patches, Updates};
-use crate::{custom, policies, watching};
+use crate::{custom, heartbeat, policies, watching};
 use keelson_bench_load::process::Usage;
 use serde_json::{Value, json};
 use std::io;
@@ -123,6 +123,7 @@ fn drive(target: &Target, workload: &Workload, time: Duration) -> io::Result<Out
             };
             run(target, plan, |_| Lists::of_pods(accept))
         }
+        Load::Heartbeat => heartbeat::run(target, workload.outstanding, time),
         Load::Watch => watching::run(target, workload.outstanding, &objects::pods(WORK), time),
         Load::WatchCustom => watching::run(target, workload.outstanding, &custom::widgets(WORK), time),
         Load::ListCustom => run(target, plan, |_| Lists {
@@ -182,6 +183,13 @@ fn timed(side: &mut Side, workload: &Workload, time: Duration) -> io::Result<Sam
             name: "memory growth",
             unit: "MB",
             value: grown,
+        });
+    }
+    if workload.load == Load::Heartbeat {
+        sample.figures.push(Figure {
+            name: heartbeat::P99,
+            unit: "ms",
+            value: sample.p99_us / 1e3,
         });
     }
     Ok(sample)

@@ -15,6 +15,9 @@ const START_MAX: Duration = Duration::from_secs(60);
 const LOOK: Duration = Duration::from_millis(5);
 /// A user of the group that may do everything, for setting up.
 const ADMIN: &str = "bench-admin";
+/// The token of a kubelet, and the name of its node.
+pub const KUBELET: &str = "kubelet-token";
+pub const NODE: &str = "node-000";
 
 #[derive(Clone, Debug)]
 pub enum Programs {
@@ -59,7 +62,10 @@ impl Side {
     pub fn start(programs: &Programs, keys: &Keys, dir: &Path) -> io::Result<Side> {
         std::fs::create_dir_all(dir)?;
         let tokens = dir.join("tokens.csv");
-        std::fs::write(&tokens, format!("{ADMIN},admin,1,system:masters\n"))?;
+        std::fs::write(
+            &tokens,
+            format!("{ADMIN},admin,1,system:masters\n{KUBELET},system:node:{NODE},2,system:nodes\n"),
+        )?;
         let [port, client, peer] = free_ports(3)?
             .try_into()
             .map_err(|_| io::Error::other("no free ports"))?;
@@ -105,8 +111,6 @@ impl Side {
             Programs::Ours(_) => {
                 side.name = "ours";
                 side.args.insert(0, "kube-apiserver".into());
-                // A stock controller manager without a rate limit would be refused, and would wait.
-                side.args.push("--max-mutating-requests-inflight=0".into());
                 side.args.push(flag("data-dir", &dir.join("data")));
             }
             Programs::Stock { etcd, .. } => {
