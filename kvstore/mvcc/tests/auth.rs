@@ -514,3 +514,14 @@ fn everything_is_there_again_after_a_restart() {
         "kept decoded, as etcd keeps it"
     );
 }
+
+#[test]
+fn a_grant_leaves_the_permissions_on_other_keys_as_they_are() {
+    let f = Fixture::enabled(&[("b", "", Type::Read), ("a", "", Type::Write)]);
+    let may_put = |key| {
+        f.store
+            .permit_command(&f.user("alice"), &Command::Put(put(key, 0, false)))
+            .is_ok()
+    };
+    assert_eq!([may_put("a"), may_put("b")], [true, false]);
+}

@@ -177,6 +177,17 @@ fn what_cannot_be_is_refused() {
         ..Default::default()
     };
     assert!(load.finish(&too_low, -1).is_err());
+    let dir = common::tempdir();
+    let compacted_beyond = keelson_mvcc::Holdings {
+        compacted: 3,
+        ..too_low
+    };
+    assert!(
+        Load::create(&options(dir.path()))
+            .unwrap()
+            .finish(&compacted_beyond, -1)
+            .is_err()
+    );
 }
 
 #[test]

@@ -231,3 +231,22 @@ fn keys_that_are_put_in_order_leave_full_leaves() {
     assert_eq!(entries, 10_000);
     assert!(leaves <= 10_000usize.div_ceil(leaf::LEAF_MAX), "{leaves} leaves");
 }
+
+#[test]
+fn loaded_keys_are_counted_and_no_node_outgrows_its_limit() {
+    let mut index = KeyIndex::default();
+    for main in 2..10_002 {
+        let version = Version {
+            rev: Rev::new(main, 0),
+            tombstone: false,
+        };
+        index.load(
+            format!("{main:08}").as_bytes(),
+            Recorded { version, bytes: 10 },
+            main,
+            1,
+        );
+    }
+    assert_eq!(index.live(), 10_000);
+    assert!(matches!(&index.root, node::Node::Inner(children) if children.len() <= node::INNER_MAX));
+}

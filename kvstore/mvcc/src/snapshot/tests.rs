@@ -57,3 +57,30 @@ proptest! {
         let _ = Position::decode(&bytes);
     }
 }
+
+#[test]
+fn a_position_depends_on_the_content_of_the_rows_before_it() {
+    let end = |value| {
+        parts(vec![Row {
+            cf: Cf::Data,
+            key: "k".into(),
+            value,
+        }])
+        .ends
+    };
+    assert_ne!(end("a".into()), end("b".into()));
+}
+
+#[test]
+fn a_row_counts_the_bytes_that_it_adds_to_a_chunk() {
+    let row = |key: &'static str| Row {
+        cf: Cf::Data,
+        key: key.into(),
+        value: "value".into(),
+    };
+    let size = |rows| parts(rows).encode().unwrap().len();
+    assert_eq!(
+        size(vec![row("abc"), row("z")]) - size(vec![row("z")]),
+        row("abc").bytes()
+    );
+}

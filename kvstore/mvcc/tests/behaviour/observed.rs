@@ -184,3 +184,36 @@ fn metrics_tell_what_was_done() {
     assert_eq!(f.store.counts(), expected);
     assert_eq!(*moments.lock().unwrap(), [Commit::Begins, Commit::Ends].repeat(5));
 }
+
+#[test]
+fn every_event_of_a_transaction_has_the_previous_value_from_before_it() {
+    let f = Fixture::new();
+    f.put("k", "before");
+    let delete = op(Request::RequestDeleteRange(pb::DeleteRangeRequest {
+        key: "k".into(),
+        ..Default::default()
+    }));
+    let success = vec![put_op("k", 0), put_op("k", 0), delete];
+    f.txn(pb::TxnRequest {
+        success,
+        ..Default::default()
+    })
+    .unwrap();
+    let revisions = f.store.ring().since(2, 1).unwrap();
+    let previous = revisions[0]
+        .events
+        .iter()
+        .map(|e| e.previous_kv(&f.store).unwrap().unwrap().value);
+    assert_eq!(previous.collect::<Vec<_>>(), ["before"; 3]);
+}
+
+#[test]
+fn the_ring_of_events_stays_within_four_mebibytes() {
+    let (f, value) = (Fixture::new(), "x".repeat(1 << 20));
+    for _ in 0..10 {
+        f.put("k", &value);
+        let ring = f.store.ring();
+        assert!(ring.since(ring.newest() - 4, 9).is_none());
+    }
+    assert_eq!(f.store.ring().since(8, 9).unwrap().len(), 3);
+}

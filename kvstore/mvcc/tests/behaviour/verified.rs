@@ -78,3 +78,32 @@ fn damage_is_named() {
     ];
     assert_eq!(strange, expected);
 }
+
+#[test]
+fn a_lost_lease_matters_only_to_the_latest_version() {
+    let with_lost_lease = |n| {
+        problems(|db| {
+            let (key, record) = row(db, "data", n);
+            let mut kv: keelson_proto::mvccpb::KeyValue = prost::Message::decode(&*record).unwrap();
+            kv.lease = 6;
+            db.put_cf(db.cf_handle("data").unwrap(), key, prost::Message::encode_to_vec(&kv))
+                .unwrap();
+        })
+    };
+    assert_eq!(with_lost_lease(0), [""; 0]);
+    assert_eq!(
+        with_lost_lease(2),
+        ["revision 3.0: its key hangs on a lease that is not there"]
+    );
+}
+
+#[test]
+fn problems_beyond_twenty_are_counted() {
+    let found = problems(|db| {
+        for n in 0..25 {
+            db.put_cf(db.cf_handle("data").unwrap(), format!("strange{n}"), b"")
+                .unwrap();
+        }
+    });
+    assert_eq!(found[20..], ["and 6 more"]);
+}
