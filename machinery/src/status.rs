@@ -186,13 +186,9 @@ impl ApiError {
     /// `kind` is the Kind, not the plural, as upstream's `NewInvalid`.
     pub fn invalid(group: &str, kind: &str, name: &str, errors: &[FieldError]) -> Self {
         // Upstream says each thing once, though it may have more causes.
-        let mut each: Vec<String> = Vec::with_capacity(errors.len());
-        for e in errors {
-            let text = format!("{}: {}", e.field, e.message);
-            if !each.contains(&text) {
-                each.push(text);
-            }
-        }
+        let mut seen = std::collections::HashSet::new();
+        let distinct = errors.iter().filter(|e| seen.insert((&e.field, &e.message)));
+        let each: Vec<String> = distinct.map(|e| format!("{}: {}", e.field, e.message)).collect();
         let text = match each.as_slice() {
             [one] => one.clone(),
             many => format!("[{}]", many.join(", ")),

@@ -21,6 +21,7 @@ mod dynamic;
 mod escalation;
 mod ingress;
 mod limit_ranger;
+mod mountable_secrets;
 mod namespace;
 mod node;
 mod optional;

@@ -1,6 +1,6 @@
 //! ServiceAccount: every pod runs as one, and finds its token, the cluster's CA and its namespace in a
 //! projected volume (upstream: plugin/pkg/admission/serviceaccount).
-use super::{Operation, Plugin, Request, core_object};
+use super::{Operation, Plugin, Request, core_object, mountable_secrets};
 use crate::auth::tokens::WARN_ONLY_LIFETIME_SECONDS;
 use crate::kinds;
 use crate::kinds::tree::{child, items, set, text};
@@ -24,6 +24,23 @@ pub struct ServiceAccount {
 impl ServiceAccount {
     pub fn new(objects: Arc<dyn Objects>) -> Self {
         ServiceAccount { objects }
+    }
+
+    async fn account_of(&self, r: &Request<'_>, pod: &Value) -> Result<Value, ApiError> {
+        let (namespace, name) = (r.namespace, text(&pod["spec"]["serviceAccountName"]));
+        self.account(namespace, name).await?.ok_or_else(|| {
+            let why = format!("error looking up service account {namespace}/{name}: serviceaccount {name:?} not found");
+            r.forbidden(pod, &why)
+        })
+    }
+
+    async fn check_secrets(&self, r: &Request<'_>, pod: &Value) -> Result<(), ApiError> {
+        let references = mountable_secrets::references(&pod["spec"], r.subresource == "ephemeralcontainers");
+        if references.is_empty() {
+            return Ok(());
+        }
+        let refusal = mountable_secrets::refusal(&self.account_of(r, pod).await?, &references);
+        refusal.map_or(Ok(()), |why| Err(r.forbidden(pod, &why)))
     }
 
     async fn account(&self, namespace: &str, name: &str) -> Result<Option<Value>, ApiError> {
@@ -80,13 +97,7 @@ impl Plugin for ServiceAccount {
         let name = text(&pod["spec"]["serviceAccountName"]).to_owned();
         // The deprecated field mirrors the one in use.
         set(pod, "spec", "serviceAccount", name.as_str().into());
-        let Some(account) = self.account(r.namespace, &name).await? else {
-            let why = format!(
-                "error looking up service account {}/{name}: serviceaccount {name:?} not found",
-                r.namespace
-            );
-            return Err(r.forbidden(pod, &why));
-        };
+        let account = self.account_of(r, pod).await?;
         let automount = pod["spec"]["automountServiceAccountToken"]
             .as_bool()
             .or_else(|| account["automountServiceAccountToken"].as_bool())
@@ -101,6 +112,9 @@ impl Plugin for ServiceAccount {
     }
 
     async fn validate(&self, r: &Request<'_>, pod: &Value) -> Result<(), ApiError> {
+        if r.is("", "pods", "ephemeralcontainers") {
+            return self.check_secrets(r, pod).await;
+        }
         if !r.is("", "pods", "") || r.operation != Operation::Create {
             return Ok(());
         }
@@ -111,7 +125,7 @@ impl Plugin for ServiceAccount {
                 let why = format!("no service account specified for pod {}/{name}", r.namespace);
                 return Err(r.forbidden(pod, &why));
             }
-            return Ok(());
+            return self.check_secrets(r, pod).await;
         }
         if !account.is_empty() {
             return Err(r.forbidden(pod, "a mirror pod may not reference service accounts"));

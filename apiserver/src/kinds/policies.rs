@@ -16,7 +16,7 @@ impl Strategy for Policy {
         let mut errors = Errors::new();
         let (root, e) = (Field::root(object), &mut errors);
         let spec = root.at("spec");
-        spec.at("failurePolicy").one_of(&["Fail", "Ignore"], e);
+        spec.at("failurePolicy").supported(&["Fail", "Ignore"], e);
         param_kind(&spec.at("paramKind"), e);
         let constraints = spec.at("matchConstraints");
         if constraints.is_set() {
@@ -107,7 +107,7 @@ fn param_kind(param: &Field, errors: &mut Errors) {
 
 /// What a policy or a binding is for.
 fn matched(resources: &Field, errors: &mut Errors) {
-    resources.at("matchPolicy").one_of(&["Equivalent", "Exact"], errors);
+    resources.at("matchPolicy").supported(&["Equivalent", "Exact"], errors);
     for key in ["namespaceSelector", "objectSelector"] {
         meta::label_selector(&resources.at(key), errors);
     }

@@ -1,6 +1,6 @@
 //! Binding of a pod to a node, and the conditions that the server itself writes.
 
-use super::{Ask, RACE_RETRIES_MAX, Registry, put};
+use super::{Ask, RACE_RETRIES_MAX, Registry, put_bytes, stored};
 use crate::admission::Operation;
 use keelson_machinery::meta;
 use keelson_machinery::status::{ApiError, FieldError};
@@ -25,7 +25,7 @@ impl Registry {
         self.admit(ask, Operation::Create, &binding, None).await?;
         for _ in 0..RACE_RETRIES_MAX {
             let current = self.current(ask).await?.ok_or_else(|| ask.not_found())?;
-            let mut pod = current.value.clone();
+            let mut pod = current.value;
             let precondition = |what: &str, wanted: &str, is: &str| match wanted.is_empty() || wanted == is {
                 true => Ok(()),
                 false => Err(ask.conflict(&format!(
@@ -55,7 +55,8 @@ impl Registry {
                 }
             }
             set_condition(&mut pod, "PodScheduled", "", "");
-            if ask.dry_run || put(self, ask, &pod, current.revision).await?.is_some() {
+            let bytes = stored::encode(&ask.resource, pod).await?;
+            if ask.dry_run || put_bytes(self, ask, bytes, current.revision).await?.is_some() {
                 return Ok(());
             }
         }

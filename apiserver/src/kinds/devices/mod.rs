@@ -10,6 +10,7 @@ pub use slice::ResourceSlice;
 
 use super::field::{Errors, Field};
 use super::names;
+use keelson_cel::devices::{COST_MAX, Selector};
 use serde_json::Value;
 use std::collections::HashSet;
 
@@ -69,7 +70,15 @@ fn selectors(selectors: &Field, errors: &mut Errors) {
             cel.required("", errors);
         } else if expression.text().len() > TEXT_BYTES_MAX {
             expression.too_long(TEXT_BYTES_MAX, errors);
-        } // COMPILE
+        } else {
+            match Selector::compile(expression.text()) {
+                Err(why) => expression.invalid_as(&expression.text().into(), &why, errors),
+                Ok(selector) if selector.cost_max > COST_MAX => {
+                    expression.forbidden("too complex, exceeds cost limit", errors)
+                }
+                Ok(_) => {}
+            }
+        }
     });
 }
 

@@ -57,6 +57,7 @@ fn selector(spec: &Field, what: &str, errors: &mut Errors) {
     }
     let template = spec.at("template");
     match selects(s.value, &template.value["metadata"]["labels"]) {
+        None if what == "statefulset" => s.wrong(&s.value.to_string(), errors),
         None => s.invalid("invalid label selector", errors),
         Some(true) => {}
         Some(false) => selects_others(&template, errors),

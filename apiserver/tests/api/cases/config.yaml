@@ -233,3 +233,11 @@
   update:
   - {/spec/leaseDurationSeconds: -1}
   - {/metadata/resourceVersion: ~}
+- path: /api/v1/namespaces/default/serviceaccounts
+  object:
+    apiVersion: v1
+    kind: ServiceAccount
+    metadata: {name: limited, annotations: {kubernetes.io/enforce-mountable-secrets: "true"}}
+    secrets: [{name: listed}]
+  update:
+  - {/secrets: ~}

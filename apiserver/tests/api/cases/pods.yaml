@@ -13,6 +13,11 @@
         readinessProbe: {httpGet: {path: /, port: 80}}
       volumes: [{name: v, emptyDir: {}}]
   create:
+  - {/spec/serviceAccountName: limited, /spec/volumes/1: {name: s, secret: {secretName: listed}}}
+  - {/spec/serviceAccountName: limited, /spec/volumes/1: {name: s, secret: {secretName: other}}}
+  - {/spec/serviceAccountName: limited, /spec/containers/0/envFrom: [{secretRef: {name: other}}]}
+  - {/spec/serviceAccountName: limited, /spec/containers/0/env: [{name: A, valueFrom: {secretKeyRef: {name: other, key: k}}}]}
+  - {/spec/serviceAccountName: limited, /spec/imagePullSecrets: [{name: listed}]}
   # Metadata
   - {/metadata/name: A_b}
   - {/metadata/name: ""}
