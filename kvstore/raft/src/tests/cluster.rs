@@ -2,10 +2,7 @@
 #![allow(clippy::unwrap_used)]
 use super::network::{Cluster, PATIENCE, member, put};
 use crate::{Error, Start};
-use std::{
-    collections::BTreeSet,
-    time::{Duration, Instant},
-};
+use std::collections::BTreeSet;
 
 #[tokio::test]
 async fn three_members_elect_one_and_hold_the_same() {
@@ -320,13 +317,25 @@ async fn leadership_is_handed_over_on_request() {
 async fn a_leader_that_stops_hands_over_first() {
     let mut cluster = Cluster::form(3).await;
     let leader = cluster.leader().await;
+    // A learner is as far as the voters, and must be passed over.
+    cluster.start(4, Start::Join).await;
+    cluster.node(leader).add_member(4, member(4), true).await.unwrap();
+    let acked = put(cluster.node(leader), "a").await.unwrap();
+    cluster.agree(&BTreeSet::from([acked])).await;
+    let leader = cluster.leader().await;
     let term = cluster.node(leader).term();
-    let begun = Instant::now();
     cluster.stop(leader).await.unwrap();
-    let next = cluster.leader().await;
-    // Without it, the others would wait an election timeout or two.
-    assert!(begun.elapsed() < Duration::from_millis(1500), "{:?}", begun.elapsed());
-    assert_eq!(cluster.node(next).term(), term + 1);
+    // Without a handover, the others would still wait for their election timeout.
+    assert!(cluster.running().any(|(_, node)| node.term() > term));
+    put(cluster.node(cluster.leader().await), "b").await.unwrap();
+}
+
+#[tokio::test]
+async fn a_new_group_can_be_forced_without_data() {
+    let mut cluster = Cluster::of(1);
+    cluster.start(1, Start::ForceNew).await;
+    put(cluster.node(1), "alone").await.unwrap();
+    assert_eq!(cluster.node(1).cluster_id(), 0xc1);
 }
 
 #[tokio::test]
