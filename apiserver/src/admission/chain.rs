@@ -153,6 +153,12 @@ impl Chain {
         validate(&self.first, request, object).await?;
         if let Some(dynamic) = &self.dynamic {
             dynamic.validate(request, object).await?;
+            if request.operation == Operation::Create && dynamic.has_rules() {
+                // A webhook may take longer than the deletion of a namespace, which the new object would then outlive.
+                if let Some(lifecycle) = self.first.iter().find(|plugin| plugin.name() == namespace::NAME) {
+                    lifecycle.mutate(request, &mut Value::Null).await?;
+                }
+            }
         }
         validate(&self.last, request, object).await
     }

@@ -7,6 +7,7 @@ use keelson_machinery::status::ApiError;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
+pub const NAME: &str = "NamespaceLifecycle";
 const IMMORTAL: [&str; 3] = ["default", "kube-system", "kube-public"];
 
 pub struct Lifecycle {
@@ -22,7 +23,7 @@ impl Lifecycle {
 #[async_trait::async_trait]
 impl Plugin for Lifecycle {
     fn name(&self) -> &'static str {
-        "NamespaceLifecycle"
+        NAME
     }
 
     async fn mutate(&self, r: &Request<'_>, object: &mut Value) -> Result<(), ApiError> {

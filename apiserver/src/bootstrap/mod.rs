@@ -85,6 +85,12 @@ fn wanted(options: &Options) -> Result<Vec<Wanted>, ApiError> {
                 "value": value, "description": description, "preemptionPolicy": "PreemptLowerPriority"}),
         });
     }
+    rest.push(Wanted {
+        resource: resource("networking.k8s.io", "v1", "servicecidrs")?,
+        namespace: "",
+        object: json!({"apiVersion": "networking.k8s.io/v1", "kind": "ServiceCIDR", "metadata": {"name": "kubernetes"},
+            "spec": {"cidrs": [options.service_cidr.trunc().to_string()]}}),
+    });
     let mut data = serde_json::Map::from_iter([("client-ca-file".to_owned(), options.client_ca.clone().into())]);
     if let Some((proxy, pem)) = &options.front_proxy {
         proxies::add(&mut data, proxy, pem.as_bytes());

@@ -172,3 +172,23 @@ async fn lists_and_watches_share_conversions_and_recover_from_a_failure() {
     admin.delete(&definition).await.ok();
     until(async || admin.get(&definition).await.code == 404).await;
 }
+
+#[tokio::test]
+async fn nothing_enters_a_namespace_that_was_deleted_during_a_call() {
+    let (cluster, hook) = (Cluster::start().await, WebhookServer::start().await);
+    let admin = cluster.admin();
+    admin
+        .post("/api/v1/namespaces", json!({"metadata": {"name": "n"}}))
+        .await
+        .ok();
+    let mut webhook = hook.webhook("check", &["configmaps"]);
+    (webhook["timeoutSeconds"], webhook["failurePolicy"]) = (5.into(), "Ignore".into());
+    register(&admin, webhook).await;
+    let create = admin.post("/api/v1/namespaces/n/configmaps", answered("{hang: true}"));
+    let delete = async {
+        until(async || !hook.log.lock().unwrap().reviews.is_empty()).await;
+        admin.delete("/api/v1/namespaces/n").await.ok();
+    };
+    let (_, message) = tokio::join!(create, delete).0.err();
+    assert!(message.ends_with("because it is being terminated"), "{message}");
+}

@@ -66,6 +66,11 @@ impl Dynamic {
             .ok_or_else(|| ApiError::internal("the server is stopping"))
     }
 
+    /// Whether any webhook or policy is configured.
+    pub fn has_rules(&self) -> bool {
+        (self.rules)().is_some_and(|rules| !(rules.mutating.is_empty() && rules.validating.is_empty()))
+    }
+
     /// One round of the mutating policies and webhooks.
     pub async fn mutate(
         &self,
