@@ -18,6 +18,7 @@ pub(crate) mod body;
 mod container;
 pub(crate) mod dial;
 pub(crate) mod headers;
+mod links;
 mod logs;
 mod node;
 pub(crate) mod proxy;

@@ -1,8 +1,8 @@
 //! The proxy verbs: requests that go on to a pod, a service's pod or a kubelet, and their answers that come back
-//! (upstream: apimachinery/pkg/util/proxy). Bodies are passed as they are: links in HTML are not rewritten.
+//! (upstream: apimachinery/pkg/util/proxy).
 
 use super::dial::Backend;
-use super::{Call, Lease, body, headers, target, unavailable, upgrade};
+use super::{Call, Lease, body, headers, links, target, unavailable, upgrade};
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http::{Method, Request, Response, StatusCode, Uri};
 use keelson_client::Body;
@@ -48,7 +48,11 @@ pub(super) async fn serve(
     relocate(&mut head.headers, &prefix, &backend, &host);
     head.extensions = http::Extensions::new();
     head.version = http::Version::default();
-    Ok(Response::from_parts(head, body::held(rest, lease)))
+    // The client chose the prefix, and it goes between quotes.
+    let prefix = prefix.replace('"', "%22").replace('\'', "%27");
+    let relink = |link: &str| through_proxy(link, &prefix, &backend, &host);
+    let rest = links::rewrite(&mut head.headers, body::held(rest, lease), &relink).await?;
+    Ok(Response::from_parts(head, rest))
 }
 
 /// A path before and after `/proxy`, both as they came: `/api/v1[/namespaces/N]/R/NAME/proxy` and the rest.
@@ -89,27 +93,27 @@ fn host_of(request: &Request<Body>, backend: &Backend) -> Result<HeaderValue, Ap
     HeaderValue::from_str(text).map_err(|e| ApiError::bad_request(e.to_string()))
 }
 
-/// A redirect within the backend leads through the proxy; one to elsewhere, or a relative one, stays as it is.
 fn relocate(headers: &mut HeaderMap, prefix: &str, backend: &Backend, host: &HeaderValue) {
-    let Some(text) = headers.get(header::LOCATION).and_then(|v| v.to_str().ok()) else {
-        return;
-    };
-    let path = match text.split_once("://") {
+    let location = headers.get(header::LOCATION).and_then(|v| v.to_str().ok());
+    if let Some(v) = location.and_then(|text| through_proxy(text, prefix, backend, host)?.parse().ok()) {
+        headers.insert(header::LOCATION, v);
+    }
+}
+
+/// A link within the backend leads through the proxy. `None` for one to elsewhere, and for a relative one.
+fn through_proxy(text: &str, prefix: &str, backend: &Backend, host: &HeaderValue) -> Option<String> {
+    let path = match text.split_once("://").filter(|_| !text.starts_with('/')) {
         None => text,
         Some((_, after)) => {
             let (to, _) = after.split_at(after.find(['/', '?', '#']).unwrap_or(after.len()));
             if to != backend.authority() && to.as_bytes() != host.as_bytes() {
-                return;
+                return None;
             }
             &after[to.len()..]
         }
     };
-    if !path.starts_with('/') || path.starts_with("//") || path.starts_with(prefix) {
-        return;
-    }
-    if let Ok(v) = HeaderValue::from_str(&format!("{prefix}{path}")) {
-        headers.insert(header::LOCATION, v);
-    }
+    let is_within = path.starts_with('/') && !path.starts_with("//") && !path.starts_with(prefix);
+    is_within.then(|| format!("{prefix}{path}"))
 }
 
 #[cfg(test)]

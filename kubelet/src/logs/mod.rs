@@ -26,19 +26,18 @@ pub fn termination_message(c: &ContainerView) -> String {
     if !said.is_empty() || c.exit_code == 0 || c.termination_message_policy != "FallbackToLogsOnError" {
         return said;
     }
-    let lines = tail_bytes(Path::new(&c.log_path));
-    let mut out = Vec::new();
-    for raw in lines.split(|b| *b == b'\n') {
-        if let Some(l) = line::parse(raw) {
-            out.push(String::from_utf8_lossy(l.content).into_owned());
-        }
+    last_lines(&tail_bytes(Path::new(&c.log_path)))
+}
+
+/// What the container wrote, from lines in the runtime's format.
+fn last_lines(log: &[u8]) -> String {
+    let lines: Vec<_> = log.split(|b| *b == b'\n').filter_map(line::parse).collect();
+    let mut text = Vec::new();
+    for line in lines.iter().skip(lines.len().saturating_sub(FALLBACK_LINES_MAX)) {
+        text.extend_from_slice(line.content);
+        text.extend((!line.partial).then_some(b'\n'));
     }
-    let from = out.len().saturating_sub(FALLBACK_LINES_MAX);
-    let mut text = out.get(from..).unwrap_or_default().join("\n");
-    if !text.is_empty() {
-        text.push('\n');
-    }
-    text
+    String::from_utf8_lossy(&text).into_owned()
 }
 
 fn head(path: &Path) -> String {
@@ -87,5 +86,14 @@ pub fn remove(log_path: &str) {
         if ours && let Err(error) = std::fs::remove_file(e.path()) {
             tracing::debug!(path = %e.path().display(), %error, "remove a log");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_whole_lines_end_in_a_newline() {
+        let log = b"t stdout P a\nt stdout F b\nt stdout P DONE\n";
+        assert_eq!(super::last_lines(log), "ab\nDONE");
     }
 }

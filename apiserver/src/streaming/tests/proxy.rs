@@ -27,6 +27,7 @@ fn mirror(r: Request<Incoming>) -> Response<Body> {
         .header("keep-alive", "timeout=5");
     let builder = match r.uri().path() {
         "/redirect" => builder.status(302).header("location", "/login"),
+        "/page" => builder.header("content-type", "text/html; charset=utf-8"),
         _ => builder,
     };
     builder.body(r.into_body().map_err(Into::into).boxed()).unwrap()
@@ -158,4 +159,19 @@ async fn a_pod_that_does_not_answer_is_unavailable() {
     );
     let body: Value = serde_json::from_str(&bed.get("/api/v1/namespaces/n/pods/q/proxy/x").await.1).unwrap();
     assert_eq!(body["code"], 404);
+}
+
+#[tokio::test]
+async fn links_in_a_page_lead_through_the_proxy() {
+    let (bed, _backend) = with_pod().await;
+    let prefix = "/api/v1/namespaces/n/pods/p/proxy";
+    let page = r#"<A title="href=/a>" HREF="@/a">href="/a"</A><img src=@/b><a href='c'><a href="//other/d">
+        <!-- <a href="/e"> --><script src='@/f'>"<a href='/g'>"</script>"#;
+    for (path, padding, inserted) in [("page", 0, prefix), ("text", 0, ""), ("page", 5 << 20, "")] {
+        let page = format!("{page}{}", " ".repeat(padding));
+        let mut ask = request(Method::POST, &format!("{prefix}/{path}"));
+        *ask.body_mut() = full(page.replace('@', ""));
+        let (_, answer) = text(bed.send(ask).await).await;
+        assert!(answer == page.replace('@', inserted), "{answer:.400}");
+    }
 }
