@@ -254,8 +254,6 @@ fn sources(dir: &Path, others: &BTreeSet<PathBuf>, text: &mut String) {
 /// A dependency that no line names costs every build its time.
 #[test]
 fn every_dependency_is_used() {
-    /// Only what is generated at build names it.
-    const GENERATED: [(&str, &str); 1] = [("keelson-proto", "tonic-prost")];
     let meta = metadata();
     let packages = meta["packages"].as_array().unwrap();
     let folder = |p: &serde_json::Value| {
@@ -274,7 +272,9 @@ fn every_dependency_is_used() {
         for dependency in package["dependencies"].as_array().unwrap() {
             let published = dependency["name"].as_str().unwrap();
             let known = dependency["rename"].as_str().unwrap_or(published);
-            if !words.contains(known.replace('-', "_").as_str()) && !GENERATED.contains(&(name, published)) {
+            // Only code that is generated at build names these.
+            let is_for_generated = name.starts_with("keelson-proto") && matches!(published, "prost" | "tonic-prost");
+            if !words.contains(known.replace('-', "_").as_str()) && !is_for_generated {
                 unused.push(format!("{name}: {published}"));
             }
         }

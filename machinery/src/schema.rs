@@ -220,7 +220,7 @@ mod tests {
         ];
         assert_eq!(counted, table::MARKS, "the table dropped a mark");
         assert_eq!(counted.map(|c| c.1), [317, 72, 54, 58]);
-        assert_eq!(types().len(), 641);
+        assert_eq!(types().len(), 656);
     }
 
     #[test]

@@ -92,7 +92,7 @@ async fn policies_are_checked_against_built_in_and_custom_kinds() {
         "resources": ["deployments", "deployments/scale"]});
     let correct = json!({"expression": "object.spec.replicas <= params.max && 'a' in params.metadata.labels && \
         object.spec.template.spec.containers.all(c, 'cpu' in c.resources.limits && c.livenessProbe.httpGet.port == 80)"});
-    let mistaken = json!({"expression": "object.spec.replicas > '1'", "messageExpression": "params.text"});
+    let mistaken = json!({"expression": "object.spec.replicas > '1'", "messageExpression": "params.text + '!'"});
     let spec = json!({"paramKind": {"apiVersion": "example.com/v1alpha1", "kind": "Limit"},
         "matchConstraints": {"resourceRules": [rule]}, "validations": [correct, mistaken]});
     policies.create("p", json!({"spec": spec})).await;
@@ -101,7 +101,7 @@ async fn policies_are_checked_against_built_in_and_custom_kinds() {
             "warning": "apps/v1, Kind=Deployment: ERROR: <input>:1:22: found no matching overload for '_>_' applied to \
                 '(int, string)'\n | object.spec.replicas > '1'\n | .....................^\n"},
         {"fieldRef": "spec.validations[1].messageExpression",
-            "warning": "apps/v1, Kind=Deployment: ERROR: <input>:1:7: undefined field 'text'\n | params.text\n | ......^\n"},
+            "warning": "apps/v1, Kind=Deployment: ERROR: <input>:1:7: undefined field 'text'\n | params.text + '!'\n | ......^\n"},
     ]});
     assert_eq!(policies.await_set("p", "/status/typeChecking").await, expected);
     policies.patch("p", json!({"spec": {"validations": [correct]}})).await;

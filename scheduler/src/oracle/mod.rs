@@ -73,6 +73,9 @@ fn checksum(facts: &[String]) -> String {
 
 #[test]
 fn decisions_equal_the_stored_answers_of_kube_scheduler() {
+    if std::env::var_os("ORACLE_CASES").is_some() {
+        return compare_with_oracle();
+    }
     let stored: Vec<_> = include_str!("answers.txt").split_whitespace().collect();
     assert_eq!(stored.len(), STORED_CASES);
     let differs = |seed: &usize| checksum(&facts(clusters::generate(*seed as u64))) != stored[*seed];
@@ -87,9 +90,8 @@ fn decisions_equal_the_stored_answers_of_kube_scheduler() {
     );
 }
 
-#[test]
-#[ignore = "needs a Go build: scheduler/compare runs it"]
-fn decisions_equal_those_of_kube_scheduler() {
+/// Asks the Go program, which `scheduler/compare` builds, in place of the stored answers.
+fn compare_with_oracle() {
     let setting = |name| std::env::var(name).expect(name);
     let [first, count] = ["ORACLE_FIRST", "ORACLE_CASES"].map(|name| setting(name).parse::<u64>().unwrap());
     let mut oracle = Command::new(setting("ORACLE"))
