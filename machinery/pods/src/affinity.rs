@@ -1,14 +1,15 @@
-//! Node selectors: `spec.nodeSelector`, required and preferred node affinity, compiled once per pod.
-use k8s_openapi::api::core::v1::{self, Node, NodeSelectorRequirement, NodeSelectorTerm, Pod};
+//! Node selectors: `spec.nodeSelector` and required node affinity, compiled once per pod.
+use k8s_openapi::api::core::v1::{Node, NodeSelectorRequirement, NodeSelectorTerm, Pod};
 use keelson_machinery::labels::{Operator, Requirement, Selector};
+use std::collections::BTreeSet;
+
+const NAME_FIELD: &str = "metadata.name";
 
 /// One term: all of its label and field requirements must hold. A term with none matches nothing.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Term {
     labels: Selector,
     fields: Selector,
-    /// A term that cannot be understood matches nothing.
-    valid: bool,
 }
 
 fn compile_requirements(list: Option<&Vec<NodeSelectorRequirement>>) -> Option<Selector> {
@@ -33,55 +34,46 @@ fn compile_requirements(list: Option<&Vec<NodeSelectorRequirement>>) -> Option<S
 }
 
 impl Term {
-    /// Compiles a term.
-    pub fn new(t: &NodeSelectorTerm) -> Self {
-        match (
-            compile_requirements(t.match_expressions.as_ref()),
-            compile_requirements(t.match_fields.as_ref()),
-        ) {
-            (Some(labels), Some(fields)) => Term {
-                valid: !(labels.is_empty() && fields.is_empty()),
-                labels,
-                fields,
-            },
-            _ => Term {
-                labels: Selector::default(),
-                fields: Selector::default(),
-                valid: false,
-            },
-        }
+    /// Compiles a term. An invalid one becomes empty.
+    pub fn new(term: &NodeSelectorTerm) -> Self {
+        let [labels, fields] = [&term.match_expressions, &term.match_fields].map(|l| compile_requirements(l.as_ref()));
+        let (labels, fields) = labels.zip(fields).unwrap_or_default();
+        Term { labels, fields }
+    }
+
+    /// The requirements on labels. `None` for an empty term.
+    pub fn labels(&self) -> Option<&Selector> {
+        (!self.labels.is_empty() || !self.fields.is_empty()).then_some(&self.labels)
+    }
+
+    /// Whether a node of this name meets the requirements on fields.
+    pub fn matches_name(&self, name: &str) -> bool {
+        self.fields.matches(|field| (field == NAME_FIELD).then_some(name))
     }
 
     /// Whether the node meets all requirements.
     pub fn matches(&self, node: &Node) -> bool {
-        self.valid
-            && self.labels.matches_map(node.metadata.labels.as_ref())
-            && self.fields.matches(|f| {
-                if f == "metadata.name" {
-                    node.metadata.name.as_deref()
-                } else {
-                    None
-                }
-            })
+        self.labels()
+            .is_some_and(|selector| selector.matches_map(node.metadata.labels.as_ref()))
+            && self.matches_name(node.metadata.name.as_deref().unwrap_or_default())
     }
 
     /// The node names to which the term is limited by `metadata.name In (…)`.
-    fn names(&self) -> Option<&[String]> {
-        self.fields
-            .requirements
-            .iter()
-            .find(|r| r.key == "metadata.name" && r.operator == Operator::In)
-            .map(|r| r.values.as_slice())
+    pub fn names(&self) -> Option<BTreeSet<String>> {
+        let requirements = self.fields.requirements.iter();
+        let by_name = requirements.filter(|r| r.key == NAME_FIELD && r.operator == Operator::In);
+        by_name
+            .map(|r| r.values.iter().cloned().collect::<BTreeSet<_>>())
+            .reduce(|a, b| &a & &b)
     }
 }
 
-/// What a pod demands of and prefers in the node it goes to.
+/// What a pod demands of the node it goes to.
 #[derive(Clone, Debug, Default)]
 pub struct NodeAffinity {
     node_selector: Vec<(String, String)>,
     /// `None` when nothing is required; otherwise one of the terms must match.
     required: Option<Vec<Term>>,
-    preferred: Vec<(i64, Term)>,
 }
 
 impl NodeAffinity {
@@ -91,42 +83,11 @@ impl NodeAffinity {
             return Self::default();
         };
         let affinity = spec.affinity.as_ref().and_then(|a| a.node_affinity.as_ref());
-        let mut out = affinity.map(Self::compile).unwrap_or_default();
-        out.node_selector = spec
-            .node_selector
-            .iter()
-            .flatten()
-            .map(|(k, v)| (k.clone(), v.clone()))
-            .collect();
-        out
-    }
-
-    /// Compiles an affinity that belongs to no pod.
-    pub fn compile(affinity: &v1::NodeAffinity) -> Self {
+        let required = affinity.and_then(|a| a.required_during_scheduling_ignored_during_execution.as_ref());
         NodeAffinity {
-            node_selector: Vec::new(),
-            required: affinity
-                .required_during_scheduling_ignored_during_execution
-                .as_ref()
-                .map(|s| s.node_selector_terms.iter().map(Term::new).collect()),
-            preferred: affinity
-                .preferred_during_scheduling_ignored_during_execution
-                .iter()
-                .flatten()
-                .filter(|p| p.weight != 0)
-                .map(|p| (i64::from(p.weight), Term::new(&p.preference)))
-                .collect(),
+            node_selector: spec.node_selector.clone().into_iter().flatten().collect(),
+            required: required.map(|s| s.node_selector_terms.iter().map(Term::new).collect()),
         }
-    }
-
-    /// Whether every node is allowed.
-    pub fn is_unrestricted(&self) -> bool {
-        self.node_selector.is_empty() && self.required.is_none()
-    }
-
-    /// Whether there are preferred terms.
-    pub fn has_preferences(&self) -> bool {
-        !self.preferred.is_empty()
     }
 
     /// Whether the node matches the node selector and a required term.
@@ -139,24 +100,6 @@ impl NodeAffinity {
                 .required
                 .as_ref()
                 .is_none_or(|terms| terms.iter().any(|t| t.matches(node)))
-    }
-
-    /// The sum of the weights of the preferred terms that the node matches.
-    pub fn preference(&self, node: &Node) -> i64 {
-        self.preferred
-            .iter()
-            .filter(|(_, t)| t.matches(node))
-            .map(|(w, _)| *w)
-            .sum()
-    }
-
-    /// Names of the only nodes that can match, when every required term names its nodes.
-    pub fn node_names(&self) -> Option<Vec<String>> {
-        let mut names = Vec::new();
-        for t in self.required.as_ref()? {
-            names.extend(t.names()?.iter().cloned());
-        }
-        Some(names)
     }
 }
 
@@ -187,7 +130,6 @@ mod tests {
         assert!(!a.allows(&n("n1", serde_json::json!({"os": "linux", "zone": "a", "cores": "3"}))));
         assert!(!a.allows(&n("n1", serde_json::json!({"zone": "a", "cores": "4"}))));
         assert!(a.allows(&n("n9", serde_json::json!({"os": "linux"}))));
-        assert!(a.node_names().is_none());
     }
 
     #[test]
@@ -195,6 +137,5 @@ mod tests {
         let a = affinity(serde_json::json!({"containers": [],
             "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [{}]}}}}));
         assert!(!a.allows(&node(serde_json::json!({"name": "x"}))));
-        assert!(!a.is_unrestricted());
     }
 }

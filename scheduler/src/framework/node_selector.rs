@@ -1,67 +1,15 @@
 //! Node selectors, compiled for the scheduler's compact nodes.
 use super::{Labels, Node};
 use k8s_openapi::api::core::v1;
-use keelson_machinery::labels::{Operator, Requirement, Selector};
+use keelson_pods::affinity::Term;
 use std::collections::BTreeSet;
 
-const NAME_FIELD: &str = "metadata.name";
-
-#[derive(Clone, Debug, PartialEq)]
-struct Term {
-    labels: Selector,
-    fields: Selector,
+fn matches_labels(term: &Term, labels: &Labels) -> bool {
+    term.labels().is_some_and(|selector| labels.satisfy(selector))
 }
 
-fn compile(list: &Option<Vec<v1::NodeSelectorRequirement>>) -> Option<Selector> {
-    let one = |r: &v1::NodeSelectorRequirement| {
-        let operator = match r.operator.as_str() {
-            "In" => Operator::In,
-            "NotIn" => Operator::NotIn,
-            "Exists" => Operator::Exists,
-            "DoesNotExist" => Operator::DoesNotExist,
-            "Gt" => Operator::Gt,
-            "Lt" => Operator::Lt,
-            _ => return None,
-        };
-        Some(Requirement {
-            key: r.key.clone(),
-            operator,
-            values: r.values.clone().unwrap_or_default(),
-        })
-    };
-    let requirements = list.iter().flatten().map(one).collect::<Option<_>>()?;
-    Some(Selector { requirements })
-}
-
-impl Term {
-    fn new(term: &v1::NodeSelectorTerm) -> Self {
-        let compiled = compile(&term.match_expressions).zip(compile(&term.match_fields));
-        let (labels, fields) = compiled.unwrap_or_default();
-        Term { labels, fields }
-    }
-
-    /// An empty term matches nothing, and an invalid one was compiled as empty.
-    fn matches_labels(&self, labels: &Labels) -> bool {
-        !(self.labels.is_empty() && self.fields.is_empty()) && labels.satisfy(&self.labels)
-    }
-
-    fn matches(&self, node: &Node) -> bool {
-        self.matches_labels(&node.labels)
-            && self
-                .fields
-                .matches(|field| (field == NAME_FIELD).then_some(&*node.name))
-    }
-
-    fn names(&self) -> Option<BTreeSet<String>> {
-        let by_name = self
-            .fields
-            .requirements
-            .iter()
-            .filter(|r| r.key == NAME_FIELD && r.operator == Operator::In);
-        by_name
-            .map(|r| r.values.iter().cloned().collect::<BTreeSet<_>>())
-            .reduce(|a, b| &a & &b)
-    }
+fn matches(term: &Term, node: &Node) -> bool {
+    matches_labels(term, &node.labels) && term.matches_name(&node.name)
 }
 
 /// Terms of which one must match.
@@ -83,12 +31,12 @@ impl NodeSelector {
 
     /// Whether a term matches the node.
     pub fn matches(&self, node: &Node) -> bool {
-        self.0.iter().any(|term| term.matches(node))
+        self.0.iter().any(|term| matches(term, node))
     }
 
     /// As [`NodeSelector::matches`], but ignores `matchFields`, as upstream does for volumes.
     pub fn matches_labels(&self, labels: &Labels) -> bool {
-        self.0.iter().any(|term| term.matches_labels(labels))
+        self.0.iter().any(|term| matches_labels(term, labels))
     }
 }
 
@@ -135,7 +83,7 @@ impl NodeAffinity {
     pub fn preference(&self, node: &Node) -> i64 {
         self.preferred
             .iter()
-            .filter(|(_, term)| term.matches(node))
+            .filter(|(_, term)| matches(term, node))
             .map(|(weight, _)| weight)
             .sum()
     }
