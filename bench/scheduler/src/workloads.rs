@@ -146,6 +146,8 @@ fn create(server: &Target, path: &str, numbers: Range<u64>, make: Make) -> io::R
 struct Bindings {
     client: Client,
     stream: u32,
+    /// Of the last event.
+    version: String,
 }
 
 impl Bindings {
@@ -156,19 +158,38 @@ impl Bindings {
             ..Request::default()
         })?;
         let list: Value = serde_json::from_slice(&list)?;
-        let version = list["metadata"]["resourceVersion"].as_str().unwrap_or_default();
-        let stream = client.request(&Request {
-            path: format!("{pods}?watch=1&resourceVersion={version}&fieldSelector=spec.nodeName!%3D"),
+        let version = list["metadata"]["resourceVersion"]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned();
+        let stream = Self::open(&mut client, &version);
+        Ok(Bindings {
+            client,
+            stream,
+            version,
+        })
+    }
+
+    fn open(client: &mut Client, version: &str) -> u32 {
+        client.request(&Request {
+            path: format!(
+                "{}?watch=1&resourceVersion={version}&fieldSelector=spec.nodeName!%3D",
+                pods(WORK)
+            ),
             accept: "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1",
             ..Request::default()
-        });
-        Ok(Bindings { client, stream })
+        })
     }
 
     /// Pods bound per second, from the first binding or eviction until `count` are bound or the limit has passed.
     fn rate(mut self, count: u64, limit: Duration) -> io::Result<f64> {
         let (mut text, mut bound, mut begin, mut ended) = (Vec::new(), 0, None, false);
-        while !ended {
+        loop {
+            // kube-apiserver ends a watch that falls behind.
+            if std::mem::take(&mut ended) {
+                text.clear();
+                self.stream = Self::open(&mut self.client, &self.version);
+            }
             self.client.step(|event| match event {
                 Event::Data { stream, bytes, end } if stream == self.stream => {
                     text.extend_from_slice(bytes);
@@ -181,6 +202,11 @@ impl Bindings {
                 continue;
             };
             let lines = text[..last].split(|b| *b == b'\n');
+            let event: Value = serde_json::from_slice(lines.clone().next_back().unwrap_or_default())?;
+            let version = event["object"]["metadata"]["resourceVersion"].as_str();
+            self.version = version
+                .ok_or_else(|| io::Error::other(format!("the watch failed: {event}")))?
+                .to_owned();
             bound += lines.filter(|line| line.starts_with(br#"{"type":"ADDED""#)).count() as u64;
             text.drain(..=last);
             // What arrived with the first event was bound before the clock started.
@@ -189,6 +215,5 @@ impl Bindings {
                 return Ok((bound - early) as f64 / start.elapsed().as_secs_f64());
             }
         }
-        Err(io::Error::other(format!("the watch ended after {bound} bindings")))
     }
 }

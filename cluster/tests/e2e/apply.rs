@@ -48,6 +48,7 @@ fn apply(c: &Cluster, server: &str) -> Vec<String> {
     // Their controllers write a status once.
     for (kind, field) in [
         ("resourcequota", "used.pods"),
+        ("statefulset,daemonset,pdb", "observedGeneration"),
         ("hpa", r#"conditions[?(@.type=="ScalingActive")].reason"#),
     ] {
         let written = format!("--for=jsonpath={{.status.{field}}}");
