@@ -6,10 +6,12 @@ use crate::layout::Layout;
 use keelson_kubelet::{mounts_below, share_mount, unmount_below};
 use rustix::mount::MountPropagationFlags;
 use std::os::unix::fs::MetadataExt;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 const KUBELET: &str = "/var/lib/kubelet";
+const DEVICE_PLUGINS: &str = "device-plugins";
 const POD_LOGS: &str = "/var/log/pods";
 const CONTAINER_LOGS: &str = "/var/log/containers";
 
@@ -62,6 +64,13 @@ pub fn mount(layout: &Layout) -> Result<()> {
     share_mount(&effective((layout.kubelet(), Path::new(KUBELET)))).context(|| "prepare the kubelet's root")
 }
 
+/// Whatever its root directory, a stock kubelet leaves its socket for device plugins here when it ends.
+fn is_used(standard: &Path) -> io::Result<bool> {
+    let mut entries = fs::read_dir(standard)?;
+    let has_files = entries.any(|entry| !entry.is_ok_and(|entry| entry.file_name() == DEVICE_PLUGINS));
+    Ok(has_files || UnixStream::connect(standard.join(DEVICE_PLUGINS).join("kubelet.sock")).is_ok())
+}
+
 fn take(own: &Path, standard: &Path) -> io::Result<()> {
     if shows(own, standard) {
         return Ok(());
@@ -70,7 +79,7 @@ fn take(own: &Path, standard: &Path) -> io::Result<()> {
         return Err(io::Error::other("the path can change only after `keelson down`"));
     }
     fs::create_dir_all(standard)?;
-    if standard.is_symlink() || fs::read_dir(standard)?.next().is_some() || !mounts_below(standard).is_empty() {
+    if standard.is_symlink() || is_used(standard)? || !mounts_below(standard).is_empty() {
         return Err(io::Error::other("another cluster or kubelet uses it"));
     }
     rustix::mount::mount_bind(own, standard)?;
@@ -89,7 +98,10 @@ pub fn unmount(layout: &Layout) -> Result<()> {
 fn give_back(own: &Path, standard: &Path) -> Result<()> {
     if shows(own, standard) {
         unmount_below(standard);
-        fs::remove_dir(standard).context(|| format!("remove {}", standard.display()))?;
+        match fs::remove_dir(standard) {
+            Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => {}
+            removed => removed.context(|| format!("remove {}", standard.display()))?,
+        }
     }
     unmount_below(own);
     Ok(())
@@ -115,5 +127,15 @@ mod tests {
         assert!(shows(&first, &standard));
         give_back(&first, &standard).unwrap();
         assert!(!standard.exists());
+
+        let socket = standard.join("device-plugins/kubelet.sock");
+        fs::create_dir_all(standard.join(DEVICE_PLUGINS)).unwrap();
+        let kubelet = std::os::unix::net::UnixListener::bind(&socket).unwrap();
+        assert!(take(&first, &standard).is_err());
+        // Closing is not enough while a child of another test still holds the descriptor.
+        rustix::net::shutdown(&kubelet, rustix::net::Shutdown::Both).unwrap();
+        take(&first, &standard).unwrap();
+        give_back(&first, &standard).unwrap();
+        assert!(socket.exists());
     }
 }
