@@ -54,7 +54,13 @@ pub fn teardown(layout: &Layout) -> Result<()> {
         }
         containerd::remove_all(layout)?;
     }
+    let group = containerd::running(layout).and_then(rustix::process::Pid::from_raw);
     containerd::stop(layout)?;
+    if let Some(group) = group {
+        // CNI plugins that are still at work. Usually there are none, and this fails.
+        let _ = rustix::process::kill_process_group(group, rustix::process::Signal::KILL);
+    }
+    network::remove_pod_links(layout);
     for pid in cgroups::processes(&layout.cgroup_parent()) {
         containerd::end(pid, Duration::ZERO)?;
     }

@@ -120,6 +120,18 @@ pub fn remove(layout: &Layout) -> Result<()> {
     restore_kernel_settings(layout)
 }
 
+/// Deletes the links of sandboxes that containerd left half made. The kernel would do so too, but only some time after
+/// their namespaces are unmounted.
+pub fn remove_pod_links(layout: &Layout) {
+    let namespaces = layout.containerd_state().join("io.containerd.grpc.v1.cri/netns");
+    for namespace in std::fs::read_dir(namespaces).into_iter().flatten().flatten() {
+        let enter = format!("--net={}", namespace.path().display());
+        if let Err(error) = tool("nsenter", &[&enter, "ip", "link", "delete", "eth0"]) {
+            tracing::debug!(%error, "a sandbox had no link yet");
+        }
+    }
+}
+
 /// CNI configuration for containerd: a routed veth a pod, addresses from host-local.
 pub fn write_cni(layout: &Layout, state: &State) -> Result<()> {
     let (first, last) = state.pod_range();
