@@ -20,6 +20,7 @@ mod fail;
 mod images;
 mod kubeconfig;
 mod layout;
+mod listeners;
 mod local_volumes;
 mod logs;
 mod memory;

@@ -1,14 +1,10 @@
 //! Runs flows and the real clients.
 
+pub use crate::commands::{Printed, WAIT, eventually, tool};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, Output, Stdio};
-use std::time::{Duration, Instant};
-
-/// Bound of a wait when a flow gives none.
-pub const WAIT: Duration = Duration::from_secs(60);
-/// How often a wait looks again.
-const LOOK: Duration = Duration::from_millis(100);
+use std::process::{Command, ExitCode, Stdio};
+use std::time::Instant;
 
 /// One thing that a user does. Those that are `always` run whatever the filter says.
 pub struct Flow {
@@ -29,24 +25,6 @@ pub fn flow(name: &'static str, run: fn(&Cluster)) -> Flow {
 pub struct Cluster {
     pub name: String,
     pub dir: PathBuf,
-}
-
-/// What a command printed.
-#[derive(Debug)]
-pub struct Printed {
-    pub out: String,
-    pub err: String,
-    pub ok: bool,
-}
-
-impl Printed {
-    fn of(o: Output) -> Self {
-        Printed {
-            out: String::from_utf8_lossy(&o.stdout).into_owned(),
-            err: String::from_utf8_lossy(&o.stderr).into_owned(),
-            ok: o.status.success(),
-        }
-    }
 }
 
 impl Cluster {
@@ -111,20 +89,7 @@ impl Cluster {
     }
 
     pub fn try_kubectl_with(&self, args: &[&str], input: &str) -> Printed {
-        use std::io::Write;
-        let mut c = self.command(args);
-        let mut child = c
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut to = child.stdin.take().unwrap();
-        let text = input.to_owned();
-        let feeder = std::thread::spawn(move || drop(to.write_all(text.as_bytes())));
-        let p = Printed::of(child.wait_with_output().unwrap());
-        feeder.join().unwrap();
-        p
+        Printed::with_input(self.command(args), input)
     }
 
     /// Runs a package of the Go module `cluster/tests/<module>` against the cluster, in that folder. Go keeps the
@@ -154,11 +119,6 @@ impl Cluster {
     }
 }
 
-/// A client from the environment (the test command builds them), else from the PATH.
-pub fn tool(variable: &str, name: &str) -> PathBuf {
-    std::env::var_os(variable).map_or_else(|| name.into(), PathBuf::from)
-}
-
 pub fn run_tool(program: &Path, args: &[&str]) -> Printed {
     Printed::of(
         Command::new(program)
@@ -166,18 +126,6 @@ pub fn run_tool(program: &Path, args: &[&str]) -> Printed {
             .output()
             .unwrap_or_else(|e| panic!("run {}: {e}", program.display())),
     )
-}
-
-/// Waits until `look` finds something; fails with `what` and the last thing seen when the bound is over.
-pub fn eventually<T>(what: &str, bound: Duration, mut look: impl FnMut() -> Result<T, String>) -> T {
-    let deadline = Instant::now() + bound;
-    loop {
-        match look() {
-            Ok(t) => return t,
-            Err(seen) if Instant::now() > deadline => panic!("{what}: not within {bound:?}; last seen: {seen}"),
-            Err(_) => std::thread::sleep(LOOK),
-        }
-    }
 }
 
 /// Runs the flows; prints a line each and a closing line in libtest's form.

@@ -8,6 +8,7 @@ mod apiserver_args;
 mod apply;
 mod autoscaling;
 mod clientgo;
+mod commands;
 mod controllers;
 mod credentials;
 mod harness;
