@@ -9,6 +9,41 @@ use keelson_client::api::Object;
 use keelson_client::{Api, Client};
 use serde_json::{Value, json};
 
+/// The path of the RBAC API.
+pub const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
+
+/// Creates `object` in the collection at that path, or replaces those of its top-level fields that differ. Existing
+/// metadata stays.
+pub async fn set(client: &Client, collection: &str, object: Value) -> Result<()> {
+    let path = format!(
+        "{collection}/{}",
+        object["metadata"]["name"].as_str().unwrap_or_default()
+    );
+    loop {
+        let (method, target, body) = match client.json::<Value>(http::Method::GET, &path, None).await {
+            Ok(old) => {
+                let mut new = old.as_object().cloned().unwrap_or_default();
+                let fields = object.as_object().cloned().into_iter().flatten();
+                new.extend(fields.filter(|(key, _)| key != "metadata"));
+                if old.as_object() == Some(&new) {
+                    return Ok(());
+                }
+                (http::Method::PUT, path.as_str(), Value::Object(new))
+            }
+            Err(e) if e.is_not_found() => (http::Method::POST, collection, object.clone()),
+            Err(e) => return Err(e).context(|| format!("read {path}")),
+        };
+        match client
+            .json::<Value>(method, target, Some(body.to_string().into()))
+            .await
+        {
+            // Another master wrote it meanwhile.
+            Err(e) if e.is_already_exists() || e.is_conflict() => {}
+            written => return written.map(drop).context(|| format!("write {path}")),
+        }
+    }
+}
+
 /// Creates `object` unless one of its name exists.
 pub async fn create<K: Object>(api: Api<K>, object: Value) -> Result<()> {
     let typed: K = keelson_client::json::from_value(object).context(|| "build an object of the cluster's own")?;
@@ -42,27 +77,6 @@ pub async fn ensure(client: &Client, state: &State) -> Result<()> {
         json!({"kind": "User", "apiGroup": "rbac.authorization.k8s.io", "name": "kube-apiserver-kubelet-client"});
     let kubelet_api = binding("keelson:kubelet-api-admin", "system:kubelet-api-admin", user);
     create::<ClusterRoleBinding>(Api::all(client.clone()), kubelet_api).await?;
-    let role = json!({
-        "metadata": {"name": "keelson:dns"},
-        "rules": [
-            {"apiGroups": [""], "resources": ["services", "pods", "namespaces"], "verbs": ["list", "watch"]},
-            {"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": ["list", "watch"]},
-        ],
-    });
-    create::<ClusterRole>(Api::all(client.clone()), role).await?;
-    let account = json!({"kind": "ServiceAccount", "namespace": "kube-system", "name": "kube-dns"});
-    create::<ClusterRoleBinding>(Api::all(client.clone()), binding("keelson:dns", "keelson:dns", account)).await?;
-    let user = json!({"kind": "User", "apiGroup": "rbac.authorization.k8s.io", "name": "system:kube-proxy"});
-    let role = json!({
-        "metadata": {"name": "keelson:proxy"},
-        "rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "watch"]}],
-    });
-    create::<ClusterRole>(Api::all(client.clone()), role).await?;
-    create::<ClusterRoleBinding>(
-        Api::all(client.clone()),
-        binding("keelson:proxy", "keelson:proxy", user),
-    )
-    .await?;
     // Not under metrics-server's name for this role: its installer must be able to create and delete its own.
     let role = json!({
         "metadata": {
@@ -96,7 +110,7 @@ async fn dns_service(client: &Client, state: &State) -> Result<()> {
                 "endpointslice.kubernetes.io/managed-by": "keelson",
             },
         },
-        "addressType": "IPv4",
+        "addressType": if state.link_ip().is_ipv4() { "IPv4" } else { "IPv6" },
         "endpoints": [{"addresses": [state.link_ip()], "conditions": {"ready": true, "serving": true, "terminating": false}}],
         "ports": [
             {"name": "dns", "port": 53, "protocol": "UDP"},

@@ -3,7 +3,7 @@
 use crate::component::{self, Component};
 use crate::fail::{Context, Failure, Result};
 use crate::layout::Layout;
-use crate::state::Wanted;
+use crate::state::{ClusterFlags, MachineFlags};
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use keelson_print::{print, println};
 use std::ffi::OsString;
@@ -23,7 +23,7 @@ struct Cli {
 #[derive(Subcommand)]
 enum Command {
     /// Start a cluster on this machine, or find it running
-    Up(UpArgs),
+    Up(Box<UpArgs>),
     /// Stop the cluster: processes, containers, mounts, network, cgroups
     Down(DownArgs),
     /// Tell the cluster's health, component by component
@@ -80,15 +80,10 @@ pub struct UpArgs {
     /// Stay in the foreground, logging to standard error (for service managers)
     #[arg(long)]
     pub foreground: bool,
-    /// Port of the API server (default: 6443 or the next free one)
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
-    pub api_port: u16,
-    /// Port of the datastore, on loopback (default: 2379 or the next free one)
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
-    pub etcd_port: u16,
-    /// Port of the kubelet (default: 10250 or the next free one)
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
-    pub kubelet_port: u16,
+    #[command(flatten)]
+    pub cluster: ClusterFlags,
+    #[command(flatten)]
+    pub machine: MachineFlags,
     /// Kubeconfig to merge the context into (default: $KUBECONFIG, else ~/.kube/config)
     #[arg(long)]
     pub kubeconfig: Option<PathBuf>,
@@ -156,16 +151,12 @@ pub fn run() -> Result<()> {
     match Cli::parse_from(component::command_line(std::env::args_os().collect())).command {
         Command::Up(args) => {
             let layout = Layout::new(&args.name.name)?;
-            let wanted = Wanted {
-                api_port: args.api_port,
-                etcd_port: args.etcd_port,
-                kubelet_port: args.kubelet_port,
-            };
             let kubeconfig = args.kubeconfig.clone().unwrap_or_else(crate::kubeconfig::default_path);
+            let kubeconfig = std::path::absolute(kubeconfig).context(|| "find the kubeconfig")?;
             if args.foreground {
-                crate::up::foreground(&layout, wanted, &kubeconfig, &args)
+                crate::up::foreground(&layout, &kubeconfig, &args)
             } else {
-                crate::up::background(&layout, &args, &kubeconfig)
+                crate::up::background(&layout, &args)
             }
         }
         Command::Down(args) => crate::down::run(&Layout::new(&args.name.name)?, args.purge),

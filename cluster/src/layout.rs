@@ -90,6 +90,10 @@ impl Layout {
     pub fn admin_kubeconfig(&self) -> PathBuf {
         self.data.join("admin.kubeconfig")
     }
+    /// A worker's credentials.
+    pub fn node_kubeconfig(&self) -> PathBuf {
+        self.data.join("node.kubeconfig")
+    }
     pub fn lock_file(&self) -> PathBuf {
         self.run.join("up.lock")
     }

@@ -2,7 +2,7 @@
 
 use crate::fail::{Context, Failure, Result};
 use crate::layout::{Layout, write_private};
-use crate::state::State;
+use crate::state::{State, nth};
 use serde_json::json;
 use std::fs;
 use std::net::IpAddr;
@@ -32,15 +32,14 @@ pub fn create(layout: &Layout, state: &State) -> Result<()> {
     }
     tool(
         "ip",
-        &["address", "replace", &format!("{}/32", state.link_ip()), "dev", &link],
+        &["address", "replace", &state.link_ip().to_string(), "dev", &link],
     )?;
     tool("ip", &["link", "set", &link, "up"])?;
     // The way to Service addresses for programs on the host, whether or not there is a default route; the rules
     // translate the destination before anything leaves this way.
-    tool(
-        "ip",
-        &["route", "replace", &state.service_cidr.to_string(), "dev", &link],
-    )?;
+    for range in &state.cluster.service_cidrs {
+        tool("ip", &["route", "replace", &range.to_string(), "dev", &link])?;
+    }
     set_kernel_settings(layout)
 }
 
@@ -134,7 +133,7 @@ pub fn remove_pod_links(layout: &Layout) {
 
 /// CNI configuration for containerd: a routed veth a pod, addresses from host-local.
 pub fn write_cni(layout: &Layout, state: &State) -> Result<()> {
-    let (first, last) = state.pod_range();
+    let range = |net| json!([{"subnet": net, "rangeStart": nth(net, 16), "gateway": nth(net, 1)}]);
     let conf = json!({
         "cniVersion": "0.4.0",
         "name": layout.nft_table(),
@@ -144,12 +143,7 @@ pub fn write_cni(layout: &Layout, state: &State) -> Result<()> {
             "ipam": {
                 "type": "host-local",
                 "dataDir": layout.cni_state(),
-                "ranges": [[{
-                    "subnet": state.pod_cidr,
-                    "rangeStart": first,
-                    "rangeEnd": last,
-                    "gateway": state.pod_gateway(),
-                }]],
+                "ranges": state.node_cidrs.iter().map(range).collect::<Vec<_>>(),
                 "routes": [{"dst": "0.0.0.0/0"}],
             },
         }],
@@ -174,7 +168,7 @@ mod tests {
         ip("link set lan up");
         ip("address add 192.0.2.1/24 dev lan");
         let state = State {
-            node_ip: [192, 0, 2, 1].into(),
+            node_ips: vec![[192, 0, 2, 1].into()],
             ..State::example()
         };
         ip("address add 198.51.100.1/24 dev lan");

@@ -137,7 +137,9 @@ fn leaf(pki: &Pki, ca: &Authority, l: Leaf<'_>) -> Result<()> {
 /// Who the certificates speak for.
 pub struct Names<'a> {
     pub node_name: &'a str,
-    pub node_ip: IpAddr,
+    pub node_ips: &'a [IpAddr],
+    /// Further names and addresses of the API server.
+    pub tls_sans: &'a [String],
     /// First address of the Service range: Service `default/kubernetes`.
     pub api_service_ip: IpAddr,
 }
@@ -148,8 +150,8 @@ pub fn prepare(layout: &Layout, names: &Names<'_>) -> Result<Pki> {
     let ca = authority(&pki, "ca", "kubernetes-ca")?;
     let etcd = authority(&pki, "etcd-ca", "etcd-ca")?;
     let loopback: [IpAddr; 2] = [[127, 0, 0, 1].into(), std::net::Ipv6Addr::LOCALHOST.into()];
-    let api_ips = [loopback[0], loopback[1], names.node_ip, names.api_service_ip];
-    let api_dns = [
+    let mut api_ips = [&loopback[..], names.node_ips, &[names.api_service_ip]].concat();
+    let mut api_dns = vec![
         "kubernetes",
         "kubernetes.default",
         "kubernetes.default.svc",
@@ -157,8 +159,14 @@ pub fn prepare(layout: &Layout, names: &Names<'_>) -> Result<Pki> {
         "localhost",
         names.node_name,
     ];
+    for name in names.tls_sans {
+        match name.parse() {
+            Ok(ip) => api_ips.push(ip),
+            Err(_) => api_dns.push(name),
+        }
+    }
     let node_user = format!("system:node:{}", names.node_name);
-    let kubelet_ips = [loopback[0], names.node_ip];
+    let kubelet_ips = [&loopback[..], names.node_ips].concat();
     let leaves = [
         Leaf {
             file: "apiserver",
@@ -245,7 +253,8 @@ mod tests {
         fs::create_dir(layout.pki()).unwrap();
         let names = Names {
             node_name: "n",
-            node_ip: [192, 0, 2, 1].into(),
+            node_ips: &[[192, 0, 2, 1].into()],
+            tls_sans: &[],
             api_service_ip: [10, 96, 0, 1].into(),
         };
         let first = prepare(&layout, &names).unwrap();

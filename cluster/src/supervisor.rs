@@ -57,6 +57,17 @@ impl Supervisor {
         self.tasks.spawn(async move { this.run(name, component).await });
     }
 
+    /// Like [`Supervisor::keep`], for a component that is simply dropped at the stop.
+    pub fn run_until_stop<Fut>(&self, name: &'static str, component: impl Fn() -> Fut + Send + 'static)
+    where
+        Fut: Future<Output = Result<()>> + Send + 'static,
+    {
+        self.keep(name, move |stop| {
+            let run = component();
+            async move { stop.run_until_cancelled(run).await.unwrap_or(Ok(())) }
+        });
+    }
+
     async fn run<F, Fut>(self, name: &'static str, component: F)
     where
         F: Fn(CancellationToken) -> Fut + Send + 'static,

@@ -7,7 +7,7 @@ use crate::cli::UpArgs;
 use crate::component::embedded_apiserver;
 use crate::fail::{Context, Failure, Result};
 use crate::layout::Layout;
-use crate::state::{State, Wanted};
+use crate::state::State;
 use crate::{cgroups, components, containerd, control, down, images, kubeconfig, network, pki, preflight, status};
 use keelson_print::println;
 use std::fs::{self, File, OpenOptions};
@@ -97,27 +97,29 @@ fn already_up(layout: &Layout, args: &UpArgs) -> Result<bool> {
 }
 
 /// Starts the cluster in a process of its own and follows its progress.
-pub fn background(layout: &Layout, args: &UpArgs, kubeconfig: &Path) -> Result<()> {
+pub fn background(layout: &Layout, args: &UpArgs) -> Result<()> {
     preflight::root()?;
     if already_up(layout, args)? {
         return Ok(());
     }
     let began = Instant::now();
+    spawn(layout, std::env::args_os().skip(1).collect())?;
+    println!(
+        "cluster {:?} is up: node Ready after {:.1} s",
+        layout.name,
+        began.elapsed().as_secs_f64()
+    );
+    print_next(layout);
+    Ok(())
+}
+
+/// Runs this program with `arguments`, which begin with `up`, in the background. Returns when the node is Ready.
+pub fn spawn(layout: &Layout, arguments: Vec<std::ffi::OsString>) -> Result<()> {
     let program = std::env::current_exe().context(|| "find this program's path")?;
     let mut command = Command::new(program);
     command
-        .args(["up", "--foreground", "--report", "--name", &layout.name])
-        .args(["--api-port", &args.api_port.to_string()])
-        .args(["--etcd-port", &args.etcd_port.to_string()])
-        .args(["--kubelet-port", &args.kubelet_port.to_string()])
-        .args(
-            args.kube_apiserver_arg
-                .iter()
-                .flat_map(|arg| ["--kube-apiserver-arg", arg]),
-        )
-        .arg("--kubeconfig")
-        .arg(kubeconfig)
-        .current_dir("/")
+        .args(arguments)
+        .args(["--foreground", "--report"])
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
@@ -136,15 +138,7 @@ pub fn background(layout: &Layout, args: &UpArgs, kubeconfig: &Path) -> Result<(
         let line = line.context(|| "read the cluster's progress")?;
         match line.split_once(' ').unwrap_or((line.as_str(), "")) {
             ("step", text) => println!("  {text}"),
-            ("ready", _) => {
-                println!(
-                    "cluster {:?} is up: node Ready after {:.1} s",
-                    layout.name,
-                    began.elapsed().as_secs_f64()
-                );
-                print_next(layout);
-                return Ok(());
-            }
+            ("ready", _) => return Ok(()),
             ("failed", text) => return Err(Failure::new(text)),
             _ => println!("  {line}"),
         }
@@ -218,13 +212,13 @@ impl Reporter {
 }
 
 /// Runs the cluster in this process until it is told to stop.
-pub fn foreground(layout: &Layout, wanted: Wanted, kubeconfig: &Path, args: &UpArgs) -> Result<()> {
+pub fn foreground(layout: &Layout, kubeconfig: &Path, args: &UpArgs) -> Result<()> {
     preflight::root()?;
     if !args.report && already_up(layout, args)? {
         return Ok(());
     }
     let mut reporter = Reporter { to_parent: args.report };
-    let outcome = start_and_run(layout, wanted, kubeconfig, args, &mut reporter);
+    let outcome = start_and_run(layout, kubeconfig, args, &mut reporter);
     if let Err(e) = &outcome {
         tracing::error!(error = %e, "the cluster ends");
         reporter.finish("failed", &e.to_string());
@@ -232,13 +226,7 @@ pub fn foreground(layout: &Layout, wanted: Wanted, kubeconfig: &Path, args: &UpA
     outcome
 }
 
-fn start_and_run(
-    layout: &Layout,
-    wanted: Wanted,
-    kubeconfig: &Path,
-    args: &UpArgs,
-    reporter: &mut Reporter,
-) -> Result<()> {
+fn start_and_run(layout: &Layout, kubeconfig: &Path, args: &UpArgs, reporter: &mut Reporter) -> Result<()> {
     // What can be told without leaving a trace is told first.
     preflight::programs()?;
     preflight::kernel()?;
@@ -246,18 +234,20 @@ fn start_and_run(
     let known = State::load(layout)?;
     let fresh = known.is_none();
     let mut state = match known {
-        Some(s) => s.with_ports(wanted),
-        None => State::choose(wanted)?,
+        Some(s) => s,
+        None => State::choose(&args.cluster, &args.machine)?,
     };
+    args.cluster.apply(&mut state.cluster)?;
+    args.machine.apply(&mut state)?;
     state.check_ports()?;
-    state.node_ip = state.new_address().unwrap_or(state.node_ip);
+    state.follow_addresses();
     state.apiserver_args = embedded_apiserver::merge(&state.apiserver_args, &args.kube_apiserver_arg);
     let (api, warnings) =
         embedded_apiserver::options(layout, &state).map_err(|e| embedded_apiserver::explain(e, &state))?;
     layout.create()?;
     let lock = hold(layout)?;
     crate::logs::init(reporter.to_parent.then(|| layout.log_file()).as_deref())?;
-    state.kubeconfig = Some(kubeconfig.to_owned());
+    state.kubeconfig = state.is_master().then(|| kubeconfig.to_owned());
     state.save(layout)?;
     if !state.apiserver_args.is_empty() {
         reporter.step(&format!("flags of the API server: {}", state.apiserver_args.join(" ")));
@@ -311,7 +301,7 @@ fn bring_up(
         .map_err(before)?;
     let access = status::etcd_access(layout, state);
     runtime.block_on(async {
-        let cluster = components::start(layout, state, &keys, api).await;
+        let cluster = components::start(layout, state, &keys, api).map_err(before)?;
         let node = async {
             reporter.step("starting the datastore, the API server, controllers, scheduler and node agent");
             let l = layout.clone();
@@ -342,10 +332,14 @@ fn bring_up(
 }
 
 fn prepare_keys(layout: &Layout, state: &State) -> Result<pki::Pki> {
+    if !state.is_master() {
+        return Ok(pki::Pki::of(layout));
+    }
     let names = pki::Names {
         node_name: &state.node_name,
-        node_ip: state.node_ip,
-        api_service_ip: state.api_service_ip().into(),
+        node_ips: &state.node_ips,
+        tls_sans: &state.cluster.tls_sans,
+        api_service_ip: state.api_service_ip(),
     };
     pki::prepare(layout, &names)
 }
@@ -373,6 +367,9 @@ fn write_kubeconfigs(
     user: &Path,
     merge: fn(&Path, &kubeconfig::Entry<'_>) -> Result<()>,
 ) -> Result<()> {
+    if !state.is_master() {
+        return Ok(());
+    }
     let read = |p: &Path| fs::read(p).context(|| format!("read {}", p.display()));
     let admin = keys.pair("admin");
     let (ca, cert, key) = (read(&keys.ca())?, read(&admin.cert)?, read(&admin.key)?);

@@ -67,10 +67,13 @@ fn own_flags(layout: &Layout, state: &State) -> Vec<(&'static str, String)> {
     let path = |path: PathBuf| path.display().to_string();
     vec![
         ("data-dir", path(layout.store())),
-        ("bind-address", "0.0.0.0".into()),
+        ("bind-address", state.any_ip().to_string()),
         ("secure-port", state.api_port.to_string()),
-        ("advertise-address", state.node_ip.to_string()),
-        ("service-cluster-ip-range", state.service_cidr.to_string()),
+        ("advertise-address", state.node_ip().to_string()),
+        (
+            "service-cluster-ip-range",
+            crate::state::comma_separated(&state.cluster.service_cidrs),
+        ),
         ("tls-cert-file", path(serving.cert)),
         ("tls-private-key-file", path(serving.key)),
         ("client-ca-file", path(keys.ca())),
@@ -100,6 +103,13 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
     }
     let mut line: Vec<String> = state.apiserver_args.iter().map(|arg| format!("--{arg}")).collect();
     line.extend(own.iter().map(|(name, value)| format!("--{name}={value}")));
+    if state
+        .apiserver_args
+        .iter()
+        .all(|arg| name_of(arg) != "enable-bootstrap-token-auth")
+    {
+        line.push("--enable-bootstrap-token-auth=true".into());
+    }
     // Last: an issuer of the user's signs, and the tokens that pods hold stay valid.
     line.push(format!(
         "--service-account-issuer=https://kubernetes.default.svc.{CLUSTER_DOMAIN}"

@@ -138,7 +138,7 @@ fn advertised(asked: Option<IpAddr>, bound: IpAddr) -> Result<IpAddr> {
     match asked {
         Some(address) if !address.is_unspecified() => Ok(address),
         _ if !bound.is_unspecified() && !bound.is_loopback() => Ok(bound),
-        _ => crate::state::node_ip().ok_or_else(|| {
+        _ => crate::state::host::default_address(true).ok_or_else(|| {
             Failure::new("this machine has no address that others reach: give --advertise-address or --bind-address")
         }),
     }

@@ -122,7 +122,7 @@ fn the_address_that_clients_are_told() {
     );
     // Where nobody else can reach the address that is listened on: the machine's, if it has one.
     for bound in ["127.0.0.1", "0.0.0.0", "::1"] {
-        match (advertised(None, ip(bound)), crate::state::node_ip()) {
+        match (advertised(None, ip(bound)), crate::state::host::default_address(true)) {
             (Ok(told), Some(own)) => assert_eq!(told, own),
             (Err(e), None) => assert!(e.to_string().contains("--advertise-address")),
             (told, own) => panic!("{told:?} {own:?}"),

@@ -40,7 +40,7 @@ impl NodeArgs {
     /// Options that describe the node and have defaults otherwise.
     pub fn options(&self, config: &Configuration) -> Result<Options> {
         let name = match self.hostname_override.as_deref().map(str::trim) {
-            None | Some("") => crate::state::hostname()?,
+            None | Some("") => crate::state::host::hostname()?,
             Some(name) => name.to_lowercase(),
         };
         let mut options = Options::new(name, self.address()?, "");
@@ -55,7 +55,7 @@ impl NodeArgs {
 
     fn address(&self) -> Result<IpAddr> {
         let given = match self.node_ip.as_deref().unwrap_or_default() {
-            "" | "0.0.0.0" => crate::state::node_ip(),
+            "" | "0.0.0.0" => crate::state::host::default_address(true),
             text if text.contains(',') => return Err(Failure::new("--node-ip: dual stack is not built")),
             text => Some(text.parse().context(|| format!("--node-ip {text:?}"))?),
         };

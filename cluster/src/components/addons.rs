@@ -1,0 +1,18 @@
+//! Installs the objects that the other components need.
+
+use super::{Context, Master, identity};
+
+/// Call it last, when all identities are known.
+pub fn start(ctx: &Context, master: &Master) {
+    let (own, admin) = (ctx.clone(), master.admin.clone());
+    ctx.supervisor.run_until_stop("addons", move || {
+        let (ctx, admin) = (own.clone(), admin.clone());
+        async move {
+            let identities = ctx.identities.lock().clone();
+            identity::install(&admin, &identities).await?;
+            crate::addons::ensure(&admin, &ctx.state).await?;
+            ctx.granted.send_replace(true);
+            std::future::pending().await
+        }
+    });
+}

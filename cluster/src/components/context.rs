@@ -1,0 +1,73 @@
+//! What every component is started with.
+
+use super::identity::{Identity, Transport as AsIdentity};
+use crate::layout::Layout;
+use crate::pki::Pki;
+use crate::state::State;
+use crate::supervisor::Supervisor;
+use crate::switch::{Current, Switch};
+use keelson_client::{Client, Transport};
+use keelson_metrics::Registry;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// This machine, and its ways to the API. Cheap to clone.
+#[derive(Clone)]
+pub struct Context {
+    pub supervisor: Supervisor,
+    pub layout: Arc<Layout>,
+    pub state: Arc<State>,
+    /// Of these files, a worker has only `ca()`.
+    pub keys: Pki,
+    /// `None` on a worker.
+    pub master: Option<Master>,
+    /// Authenticates as `system:node:NAME`.
+    pub(super) node: Arc<dyn Transport>,
+    /// The identities in use, whose roles a master installs.
+    pub(super) identities: Arc<Mutex<Vec<&'static Identity>>>,
+    /// Whether those roles exist.
+    pub(super) granted: watch::Sender<bool>,
+}
+
+/// What only the control plane's components get.
+#[derive(Clone)]
+pub struct Master {
+    /// The API server of this process.
+    pub current: Arc<Current>,
+    /// A member of `system:masters`.
+    pub admin: Client,
+    pub controller_metrics: Registry,
+    pub scheduler_metrics: Registry,
+}
+
+impl Context {
+    /// A client with the rights of `identity`, on a master or a worker. Its requests wait until the role exists.
+    ///
+    /// Call it in the component's `start`, not in its task: that is how the role gets installed.
+    pub fn client(&self, identity: &'static Identity) -> Client {
+        self.identities.lock().push(identity);
+        let transport = match &self.master {
+            Some(master) => AsIdentity::InProcess {
+                inner: match identity.service_account() {
+                    Some(name) => Switch::service_account(&master.current, name),
+                    None => Switch::transport(&master.current, identity.user, &[]),
+                },
+                granted: self.granted.subscribe(),
+            },
+            None => AsIdentity::Impersonated {
+                node: self.node.clone(),
+                user: identity.user,
+            },
+        };
+        Client::new(
+            Arc::new(transport),
+            identity.user.rsplit(':').next().unwrap_or_default(),
+        )
+    }
+
+    /// A client with the node's own rights, which the Node authorizer limits to its own objects.
+    pub fn node_client(&self, user_agent: &str) -> Client {
+        Client::new(self.node.clone(), user_agent)
+    }
+}

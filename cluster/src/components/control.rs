@@ -1,0 +1,55 @@
+//! Answers `keelson status`.
+
+use super::Context;
+use crate::control::{self, ComponentReport, Report};
+use crate::{containerd, status};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Returns the flag to set once the node is Ready.
+pub fn start(ctx: &Context) -> Arc<AtomicBool> {
+    let ready = Arc::new(AtomicBool::new(false));
+    let (own, seen) = (ctx.clone(), ready.clone());
+    ctx.supervisor.keep("control", move |stop| {
+        let (ctx, ready) = (own.clone(), seen.clone());
+        async move { control::serve(&ctx.layout, stop, || report(&ctx, ready.load(Ordering::Relaxed))).await }
+    });
+    ready
+}
+
+fn report(ctx: &Context, ready: bool) -> Report {
+    let Context {
+        supervisor,
+        layout,
+        state,
+        ..
+    } = ctx;
+    let me = std::process::id() as i32;
+    let mut pids = BTreeMap::new();
+    let mut components = BTreeMap::new();
+    for (name, health) in supervisor.health() {
+        let pid = if name == "containerd" {
+            containerd::running(layout)
+        } else {
+            Some(me)
+        };
+        let mut c = ComponentReport::from(health);
+        match pid {
+            Some(pid) => {
+                pids.insert(name.to_owned(), pid);
+            }
+            None => c.healthy = false,
+        }
+        components.insert(name.to_owned(), c);
+    }
+    Report {
+        name: layout.name.clone(),
+        ready: ready && components.values().all(|c| c.healthy),
+        kubeconfig: layout.admin_kubeconfig(),
+        server: state.server(),
+        etcd: status::etcd_access(layout, state),
+        pids,
+        components,
+    }
+}

@@ -1,0 +1,55 @@
+//! The controller manager.
+
+use super::{Context, IN_PROCESS, Master};
+use crate::fail::Context as _;
+use crate::state::comma_separated;
+use crate::switch::Switch;
+use keelson_client::Client;
+
+pub fn start(ctx: &Context, master: &Master) {
+    let Context {
+        supervisor,
+        state,
+        keys,
+        ..
+    } = ctx;
+    let (current, ca, metrics) = (master.current.clone(), keys.ca(), master.controller_metrics.clone());
+    let crate::pki::Pair { cert, key } = keys.pair("ca");
+    let with_keys = keelson_controllers::Options {
+        signing: keelson_controllers::Signing::all(Some(keelson_controllers::SigningFiles { cert, key })),
+        service_account_key_file: Some(keys.service_account_key()),
+        controllers: ["*", "bootstrap-signer-controller", "token-cleaner-controller"]
+            .map(String::from)
+            .into(),
+        cluster_cidr: (!state.owns_pod_network()).then(|| comma_separated(&state.cluster.pod_cidrs)),
+        node_ranges: keelson_controllers::NodeRanges {
+            reserved: state.cluster.first_node_cidrs(),
+            ..Default::default()
+        },
+        ..Default::default()
+    };
+    supervisor.keep("controller-manager", move |stop| {
+        let with_keys = with_keys.clone();
+        let (current, ca, metrics) = (current.clone(), ca.clone(), metrics.clone());
+        async move {
+            let root_ca_pem = std::fs::read_to_string(&ca).context(|| format!("read {}", ca.display()))?;
+            let options = keelson_controllers::Options {
+                metrics: metrics.clone(),
+                root_ca_pem,
+                ..with_keys
+            };
+            let client_for = move |name: &str| {
+                let transport = if name == "kube-controller-manager" {
+                    Switch::transport(&current, "system:kube-controller-manager", &[])
+                } else {
+                    Switch::service_account(&current, name)
+                };
+                // Upstream's controllers are one program: tools know the fields that it owns by its name.
+                Client::new(transport, "kube-controller-manager").measured(&metrics, IN_PROCESS)
+            };
+            keelson_controllers::run(options, client_for, stop)
+                .await
+                .context(|| "run the controllers")
+        }
+    });
+}

@@ -1,0 +1,111 @@
+//! The components of a machine, by role. Each has a file with a function `start`, which takes the shared [`Context`]
+//! and leaves a supervised task.
+
+mod addons;
+mod apiserver;
+mod containerd;
+mod context;
+mod control;
+mod controllers;
+pub mod credentials;
+mod datastore;
+mod dns;
+pub mod identity;
+mod kubelet;
+mod proxy;
+mod running;
+mod scheduler;
+mod storage;
+
+pub use context::{Context, Master};
+pub use identity::Identity;
+pub use running::{Cluster, Ended, signalled};
+
+use crate::fail::Result;
+use crate::layout::Layout;
+use crate::pki::Pki;
+use crate::state::State;
+use crate::supervisor::Supervisor;
+use crate::switch::Switch;
+use keelson_apiserver::endpoints::component_registry;
+use keelson_client::Client;
+use std::sync::Arc;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+pub const CLUSTER_DOMAIN: &str = "cluster.local";
+/// The label `host` of requests that reach the API server by a function call.
+const IN_PROCESS: &str = "in-process";
+
+/// Starts everything and returns at once. A worker ignores `api`.
+pub fn start(layout: &Layout, state: &State, keys: &Pki, api: keelson_apiserver::Options) -> Result<Cluster> {
+    let stop = CancellationToken::new();
+    let ctx = context(Supervisor::new(stop.clone()), layout, state, keys)?;
+    let misconfigured = match &ctx.master {
+        Some(master) => control_plane(&ctx, master, api),
+        None => watch::channel(None).1,
+    };
+    let posted = node(&ctx);
+    let ready = control::start(&ctx);
+    if let Some(master) = &ctx.master {
+        addons::start(&ctx, master);
+    }
+    Ok(Cluster {
+        stop,
+        ctx,
+        posted,
+        misconfigured,
+        ready,
+    })
+}
+
+/// What only masters run.
+fn control_plane(ctx: &Context, master: &Master, api: keelson_apiserver::Options) -> watch::Receiver<Option<String>> {
+    let store = datastore::start(ctx);
+    let misconfigured = apiserver::start(ctx, master, api, store);
+    controllers::start(ctx, master);
+    scheduler::start(ctx, master);
+    misconfigured
+}
+
+/// What every machine runs.
+fn node(ctx: &Context) -> watch::Receiver<bool> {
+    containerd::start(ctx);
+    proxy::start(ctx);
+    dns::start(ctx);
+    storage::start(ctx);
+    kubelet::start(ctx)
+}
+
+fn context(supervisor: Supervisor, layout: &Layout, state: &State, keys: &Pki) -> Result<Context> {
+    let master = state.is_master().then(|| {
+        let current = Arc::new(watch::Sender::new(None));
+        Master {
+            admin: Client::new(
+                Switch::transport(&current, "kubernetes-admin", &["system:masters"]),
+                "keelson",
+            ),
+            current,
+            controller_metrics: component_registry(),
+            scheduler_metrics: component_registry(),
+        }
+    });
+    let node = match &master {
+        Some(master) => Switch::transport(
+            &master.current,
+            &format!("system:node:{}", state.node_name),
+            &["system:nodes"],
+        ),
+        None => credentials::client(&supervisor, layout, state)?,
+    };
+    Ok(Context {
+        supervisor,
+        layout: Arc::new(layout.clone()),
+        state: Arc::new(state.clone()),
+        keys: keys.clone(),
+        master,
+        node,
+        identities: Arc::default(),
+        granted: watch::Sender::new(false),
+    })
+}

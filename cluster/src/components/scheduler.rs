@@ -1,0 +1,26 @@
+//! The scheduler.
+
+use super::{Context, IN_PROCESS, Master};
+use crate::fail::Context as _;
+use crate::switch::Switch;
+use keelson_client::Client;
+
+pub fn start(ctx: &Context, master: &Master) {
+    let metrics = master.scheduler_metrics.clone();
+    let scheduler = Client::new(
+        Switch::transport(&master.current, "system:kube-scheduler", &[]),
+        "kube-scheduler",
+    );
+    ctx.supervisor.keep("scheduler", move |stop| {
+        let c = scheduler.clone().measured(&metrics, IN_PROCESS);
+        let options = keelson_scheduler::Options {
+            metrics: metrics.clone(),
+            ..Default::default()
+        };
+        async move {
+            keelson_scheduler::run(options, c, stop)
+                .await
+                .context(|| "run the scheduler")
+        }
+    });
+}

@@ -1,0 +1,18 @@
+//! The provisioner of the default StorageClass.
+
+use super::Context;
+use crate::local_volumes;
+use crate::switch::Switch;
+use keelson_client::Client;
+
+pub fn start(ctx: &Context) {
+    let Some(master) = ctx.master.clone() else { return };
+    let own = Client::new(
+        Switch::service_account(&master.current, local_volumes::ACCOUNT),
+        local_volumes::ACCOUNT,
+    );
+    let (layout, node) = (ctx.layout.clone(), ctx.state.node_name.clone());
+    ctx.supervisor.run_until_stop("storage", move || {
+        local_volumes::run((*layout).clone(), node.clone(), master.admin.clone(), own.clone())
+    });
+}

@@ -1,0 +1,223 @@
+//! The flags that make or change a [`State`].
+
+use super::{Facts, Part, Role, State, comma_separated, host, overlap};
+use crate::fail::{Context, Failure, Result};
+use crate::layout::Layout;
+use clap::Args;
+use ipnet::IpNet;
+use std::net::IpAddr;
+
+/// Clusters on one machine: each takes a /16 for pods and one for Services.
+const CLUSTERS_MAX: u8 = 12;
+
+/// Settings of the whole cluster.
+#[derive(Args, Clone, Debug, Default, PartialEq)]
+pub struct ClusterFlags {
+    /// Pod range, or one of each address family; a node gets a /24 or /64 (default: 10.244.0.0/16 or the next free one)
+    #[arg(long, value_name = "CIDR", value_delimiter = ',')]
+    pub cluster_cidr: Vec<IpNet>,
+    /// Service range, or one of each address family (default: 10.96.0.0/16 or the next free one)
+    #[arg(long, value_name = "CIDR", value_delimiter = ',')]
+    pub service_cidr: Vec<IpNet>,
+    /// Further names and addresses for the API server's certificate; without a value, none
+    #[arg(long, value_name = "NAME", value_delimiter = ',', num_args = 0..=1, value_parser = parse_san)]
+    pub tls_san: Option<Vec<String>>,
+    /// Addresses on the nodes' link for Services of type LoadBalancer; without a value, the nodes' own
+    #[arg(long, value_name = "CIDR", value_delimiter = ',', num_args = 0..=1)]
+    pub load_balancer_range: Option<Vec<IpNet>>,
+    /// Built-in parts to turn off; without a value, none
+    #[arg(long, value_name = "PART", value_delimiter = ',', num_args = 0..=1)]
+    pub disable: Option<Vec<Part>>,
+}
+
+/// Settings of one machine.
+#[derive(Args, Clone, Debug, Default)]
+pub struct MachineFlags {
+    /// Name of this machine's Node (default: the host name)
+    #[arg(long, value_parser = parse_name)]
+    pub node_name: Option<String>,
+    /// Address at which other machines reach this one, or one of each family (default: from the routes)
+    #[arg(long, value_name = "IP", value_delimiter = ',')]
+    pub node_ip: Vec<IpAddr>,
+    /// Port of the API server (default: 6443 or the next free one)
+    #[arg(long, default_value_t = 0, hide_default_value = true)]
+    pub api_port: u16,
+    /// Port of the datastore, on loopback (default: 2379 or the next free one)
+    #[arg(long, default_value_t = 0, hide_default_value = true)]
+    pub etcd_port: u16,
+    /// Port of the kubelet (default: 10250 or the next free one)
+    #[arg(long, default_value_t = 0, hide_default_value = true)]
+    pub kubelet_port: u16,
+}
+
+fn parse_name(text: &str) -> Result<String, &'static str> {
+    let is_label = |label: &str| {
+        (1..=63).contains(&label.len())
+            && label.trim_matches('-') == label
+            && label.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+    };
+    (text.len() <= 253 && text.split('.').all(is_label))
+        .then(|| text.to_owned())
+        .ok_or("use a DNS name in lowercase")
+}
+
+fn parse_san(text: &str) -> Result<String, &'static str> {
+    if text.parse::<IpAddr>().is_err() {
+        parse_name(text.strip_prefix("*.").unwrap_or(text))?;
+    }
+    Ok(text.to_owned())
+}
+
+fn other_clusters() -> Vec<State> {
+    Layout::all()
+        .iter()
+        .filter_map(|l| State::load(l).ok().flatten())
+        .collect()
+}
+
+/// Routes of this machine, and ranges of its clusters.
+fn used_ranges() -> Vec<IpNet> {
+    let mut used = host::local_networks();
+    used.extend(other_clusters().iter().flat_map(|other| other.cluster.ranges()));
+    used
+}
+
+impl ClusterFlags {
+    /// The facts of a new cluster.
+    fn choose(&self) -> Result<Facts> {
+        let mut used = used_ranges();
+        used.extend(self.cluster_cidr.iter().chain(&self.service_cidr));
+        let or_default = |given: &[IpNet], second: u8| match given {
+            [] => {
+                let net = IpNet::new([10, second, 0, 0].into(), 16).ok()?;
+                used.iter().all(|other| !overlap(other, &net)).then(|| vec![net])
+            }
+            _ => Some(given.to_vec()),
+        };
+        let (pod_cidrs, service_cidrs) = (0..CLUSTERS_MAX)
+            .find_map(|i| or_default(&self.cluster_cidr, 244 - i).zip(or_default(&self.service_cidr, 96 + i)))
+            .ok_or_else(|| Failure::new(format!(
+                "no free address range: all {CLUSTERS_MAX} pairs from 10.244.0.0/16 and 10.96.0.0/16 on are taken; pass --cluster-cidr and --service-cidr, or free one with `keelson down --purge --name X`"
+            )))?;
+        let mut facts = Facts {
+            pod_cidrs,
+            service_cidrs,
+            ..Facts::default()
+        };
+        self.apply(&mut facts)?;
+        Ok(facts)
+    }
+
+    /// Changes what was given, and refuses what cannot change.
+    pub fn apply(&self, facts: &mut Facts) -> Result<()> {
+        for (flag, given, fixed) in [
+            ("--cluster-cidr", &self.cluster_cidr, &facts.pod_cidrs),
+            ("--service-cidr", &self.service_cidr, &facts.service_cidrs),
+        ] {
+            if !given.is_empty() && given != fixed {
+                return Err(Failure::new(format!(
+                    "{flag} cannot change: the cluster was created with {}",
+                    comma_separated(fixed)
+                )));
+            }
+        }
+        if let Some(names) = &self.tls_san {
+            facts.tls_sans.clone_from(names);
+        }
+        if let Some(ranges) = &self.load_balancer_range {
+            facts.load_balancer_ranges.clone_from(ranges);
+        }
+        if let Some(parts) = &self.disable {
+            facts.disabled = parts.iter().copied().collect();
+        }
+        facts.validate()
+    }
+}
+
+impl MachineFlags {
+    /// Changes what was given, and refuses what cannot change.
+    pub fn apply(&self, state: &mut State) -> Result<()> {
+        if self.node_name.as_ref().is_some_and(|name| *name != state.node_name) {
+            return Err(Failure::new(format!(
+                "--node-name cannot change: this node is {:?}",
+                state.node_name
+            )));
+        }
+        if self.etcd_port != 0 && !state.is_master() {
+            return Err(Failure::new("--etcd-port: a worker runs no datastore"));
+        }
+        for (port, wanted) in [
+            (&mut state.api_port, self.api_port),
+            (&mut state.etcd_port, self.etcd_port),
+            (&mut state.kubelet_port, self.kubelet_port),
+        ] {
+            if wanted != 0 {
+                *port = wanted;
+            }
+        }
+        for ip in &self.node_ip {
+            if ip.is_loopback() || ip.is_unspecified() || ip.is_multicast() || !host::has_address(*ip) {
+                return Err(Failure::new(format!(
+                    "--node-ip {ip}: use an address that `ip address show scope global` lists"
+                )));
+            }
+            state.set_node_ip(*ip);
+        }
+        if !self.node_ip.iter().all(|ip| state.node_ips.contains(ip)) {
+            return Err(Failure::new(
+                "--node-ip takes one address for each family of the cluster's ranges",
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl State {
+    /// The first machine of a new cluster.
+    pub fn choose(cluster: &ClusterFlags, machine: &MachineFlags) -> Result<State> {
+        State::for_machine(cluster.choose()?, Role::Master, machine, &[])
+    }
+
+    /// A new machine of `cluster`, with the addresses that reach `peers`. It has the first node's pod ranges; a
+    /// machine that joins replaces them with its own.
+    pub fn for_machine(cluster: Facts, role: Role, flags: &MachineFlags, peers: &[IpAddr]) -> Result<State> {
+        for used in used_ranges() {
+            // A wider route, such as a company's 10.0.0.0/8, would lose these addresses too.
+            if let Some(range) = cluster.ranges().find(|range| overlap(range, &used)) {
+                return Err(Failure::new(format!(
+                    "the cluster's range {range} overlaps {used}, which a route or another cluster on this machine uses: remove that, or create the cluster with another --cluster-cidr and --service-cidr"
+                )));
+            }
+        }
+        let node_name = flags.node_name.clone().map_or_else(host::hostname, Ok)?;
+        // The name is the value of the label kubernetes.io/hostname.
+        let fits = if node_name.len() > 63 {
+            Err("use at most 63 characters")
+        } else {
+            parse_name(&node_name)
+        };
+        fits.context(|| format!("--node-name {node_name:?}"))?;
+        let mut state = State {
+            node_cidrs: cluster.first_node_cidrs(),
+            cluster,
+            role,
+            node_name,
+            ..State::default()
+        };
+        state.node_ips = state.link_ips();
+        let defaults = [true, false].into_iter().filter_map(host::default_address);
+        for ip in defaults.chain(peers.iter().rev().copied().filter_map(host::source_towards)) {
+            state.set_node_ip(ip);
+        }
+        flags.apply(&mut state)?;
+        state.choose_ports(&other_clusters())?;
+        Ok(state)
+    }
+
+    /// Replaces the node's address of the same family, if it has one.
+    fn set_node_ip(&mut self, ip: IpAddr) {
+        if let Some(old) = self.node_ips.iter_mut().find(|old| old.is_ipv4() == ip.is_ipv4()) {
+            *old = ip;
+        }
+    }
+}

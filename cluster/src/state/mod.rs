@@ -1,0 +1,214 @@
+//! What a machine remembers between starts: the cluster's [`Facts`], and its own role, addresses and ports.
+
+mod facts;
+mod flags;
+pub mod host;
+mod ports;
+
+pub use facts::{Facts, Part, comma_separated, nth, overlap};
+pub use flags::{ClusterFlags, MachineFlags};
+
+use crate::fail::{Context, Failure, Result};
+use crate::layout::{Layout, write_private};
+use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::fs;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+/// What a machine runs.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub enum Role {
+    /// The control plane and a node.
+    #[default]
+    Master,
+    /// A node alone.
+    Worker,
+}
+
+/// The file `cluster.json`. Lists hold one item for each address family, the primary family first.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct State {
+    pub cluster: Facts,
+    #[serde(default)]
+    pub role: Role,
+    /// `HOST:PORT` of the API server that this machine joined through; `None` where the cluster was created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub joined: Option<String>,
+    pub node_name: String,
+    pub node_ips: Vec<IpAddr>,
+    /// This node's part of the cluster's pod ranges.
+    pub node_cidrs: Vec<IpNet>,
+    /// A master's API server listens here; a worker's API balancer does, on loopback.
+    pub api_port: u16,
+    /// 0 on a worker.
+    pub etcd_port: u16,
+    pub kubelet_port: u16,
+    /// The kubeconfig that this cluster's context was merged into.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubeconfig: Option<std::path::PathBuf>,
+    /// Flags of the API server, as `NAME=VALUE`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub apiserver_args: Vec<String>,
+}
+
+/// `nth` in the primary range. `State::parse` refuses empty lists.
+fn primary(nets: &[IpNet], n: u32) -> IpAddr {
+    nets.first().map_or(Ipv4Addr::UNSPECIFIED.into(), |net| nth(net, n))
+}
+
+impl State {
+    pub fn load(layout: &Layout) -> Result<Option<State>> {
+        let path = layout.state_file();
+        match fs::read(&path) {
+            Ok(bytes) => State::parse(&bytes)
+                .map(Some)
+                .context(|| format!("parse {}", path.display())),
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
+            Err(e) => Err(Failure::new(format!("read {}: {e}", path.display()))),
+        }
+    }
+
+    /// Reads a state file. In one of the first release, the only node owns the whole pod range.
+    pub fn parse(bytes: &[u8]) -> Result<State> {
+        let mut file: Value = serde_json::from_slice(bytes).context(|| "read JSON")?;
+        if file.is_object() && file["cluster"].is_null() {
+            file["cluster"] = json!({"podCidrs": [file["podCidr"]], "serviceCidrs": [file["serviceCidr"]]});
+            file["nodeCidrs"] = json!([file["podCidr"]]);
+            file["nodeIps"] = json!([file["nodeIp"]]);
+        }
+        // People edit the released key to move a node.
+        if let (Some(ip), Some(first)) = (file.get("nodeIp").cloned(), file.pointer_mut("/nodeIps/0")) {
+            *first = ip;
+        }
+        let state: State = serde_json::from_value(file).context(|| "read the fields")?;
+        state.cluster.validate()?;
+        if state.node_ips.is_empty() || state.node_cidrs.is_empty() {
+            return Err(Failure::new("nodeIps and nodeCidrs must not be empty"));
+        }
+        Ok(state)
+    }
+
+    /// The file's content, with the keys of the first release for those who read them.
+    fn encode(&self) -> serde_json::Result<Vec<u8>> {
+        let mut file = serde_json::to_value(self)?;
+        file["podCidr"] = json!(self.cluster.pod_cidrs.first());
+        file["serviceCidr"] = json!(self.cluster.service_cidrs.first());
+        file["nodeIp"] = json!(self.node_ip());
+        serde_json::to_vec_pretty(&file)
+    }
+
+    pub fn save(&self, layout: &Layout) -> Result<()> {
+        write_private(
+            &layout.state_file(),
+            &self.encode().context(|| "encode the cluster's state")?,
+        )
+    }
+
+    pub fn is_master(&self) -> bool {
+        self.role == Role::Master
+    }
+
+    /// Whether no pod range is left for another node.
+    pub fn owns_pod_network(&self) -> bool {
+        self.node_cidrs.iter().any(|net| self.cluster.pod_cidrs.contains(net))
+    }
+
+    /// The node's address in the primary family.
+    pub fn node_ip(&self) -> IpAddr {
+        self.node_ips.first().copied().unwrap_or(self.link_ip())
+    }
+
+    /// The address to bind for all interfaces. `::` takes IPv4 too.
+    pub fn any_ip(&self) -> IpAddr {
+        if self.node_ips.iter().any(IpAddr::is_ipv6) {
+            Ipv6Addr::UNSPECIFIED.into()
+        } else {
+            Ipv4Addr::UNSPECIFIED.into()
+        }
+    }
+
+    /// The replacement for an address of the node that the machine has lost, as after a new DHCP lease. `None` too
+    /// while the machine has no route to the outside.
+    pub fn new_address(&self) -> Option<IpAddr> {
+        self.node_ips.iter().find_map(|ip| self.replacement(*ip))
+    }
+
+    /// Replaces the addresses that the machine has lost.
+    pub fn follow_addresses(&mut self) {
+        self.node_ips = self
+            .node_ips
+            .iter()
+            .map(|ip| self.replacement(*ip).unwrap_or(*ip))
+            .collect();
+    }
+
+    fn replacement(&self, ip: IpAddr) -> Option<IpAddr> {
+        if host::has_address(ip) {
+            return None;
+        }
+        // The route to the old address serves on a network without a gateway.
+        let found = host::source_towards(ip).or_else(|| host::default_address(ip.is_ipv4()));
+        found.filter(|new| !self.cluster.ranges().any(|net| net.contains(new)))
+    }
+
+    /// Address of Service `default/kubernetes`.
+    pub fn api_service_ip(&self) -> IpAddr {
+        primary(&self.cluster.service_cidrs, 1)
+    }
+    /// Address of the cluster's DNS Service.
+    pub fn dns_service_ip(&self) -> IpAddr {
+        primary(&self.cluster.service_cidrs, 10)
+    }
+    /// The first of [`State::link_ips`].
+    pub fn link_ip(&self) -> IpAddr {
+        primary(&self.node_cidrs, 2)
+    }
+    /// Addresses on the cluster's own link, where the DNS server listens. In each of the node's ranges, offset 1 is
+    /// the pods' gateway, 2 is this, and pods get those from 16 on.
+    pub fn link_ips(&self) -> Vec<IpAddr> {
+        self.node_cidrs.iter().map(|net| nth(net, 2)).collect()
+    }
+    /// The URL at which this machine reaches the API.
+    pub fn server(&self) -> String {
+        match &self.joined {
+            Some(address) if !self.is_master() => format!("https://{address}"),
+            _ => format!("https://127.0.0.1:{}", self.api_port),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RELEASED: &str = r#"{"apiPort": 1, "etcdPort": 2, "kubeletPort": 3, "podCidr": "10.244.0.0/16",
+        "serviceCidr": "10.96.0.0/16", "nodeName": "n", "nodeIp": "127.0.0.1"}"#;
+
+    impl State {
+        pub fn example() -> State {
+            let mut state = State::parse(RELEASED.as_bytes()).unwrap();
+            state.node_cidrs = state.cluster.first_node_cidrs();
+            state
+        }
+    }
+
+    #[test]
+    fn a_released_file_opens_and_its_keys_are_still_written() {
+        let old = State::parse(RELEASED.as_bytes()).unwrap();
+        assert!(old.is_master() && old.owns_pod_network());
+        assert_eq!(
+            comma_separated(&[old.api_service_ip(), old.dns_service_ip(), old.link_ip()]),
+            "10.96.0.1,10.96.0.10,10.244.0.2"
+        );
+        let bytes = State::example().encode().unwrap();
+        assert_eq!(State::parse(&bytes).unwrap(), State::example());
+        let written: Value = serde_json::from_slice(&bytes).unwrap();
+        for (key, value) in RELEASED.parse::<Value>().unwrap().as_object().unwrap() {
+            assert_eq!(&written[key], value, "{key}");
+        }
+        assert!(State::parse(b"[]").is_err() && State::parse(b"{}").is_err());
+    }
+}

@@ -1,0 +1,87 @@
+//! The ports that a machine listens on.
+
+use super::State;
+use crate::fail::{Failure, Result};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+
+/// How many ports past the usual one are tried before giving up.
+const PORT_SEARCH_MAX: u16 = 200;
+
+impl State {
+    /// Chooses the ports that are still 0, clear of the other clusters' and of what listens now.
+    pub(super) fn choose_ports(&mut self, others: &[State]) -> Result<()> {
+        let taken = |p: u16| {
+            others
+                .iter()
+                .any(|o| [o.api_port, o.etcd_port, o.kubelet_port].contains(&p))
+        };
+        self.api_port = pick_port("--api-port", self.api_port, 6443, Ipv4Addr::UNSPECIFIED, &taken)?;
+        if self.is_master() {
+            self.etcd_port = pick_port("--etcd-port", self.etcd_port, 2379, Ipv4Addr::LOCALHOST, &taken)?;
+        }
+        self.kubelet_port = pick_port(
+            "--kubelet-port",
+            self.kubelet_port,
+            10250,
+            Ipv4Addr::UNSPECIFIED,
+            &taken,
+        )?;
+        Ok(())
+    }
+
+    /// Fails with one line when a port of this cluster is held by something else.
+    pub fn check_ports(&self) -> Result<()> {
+        for (what, ip, port) in [
+            ("--api-port", Ipv4Addr::UNSPECIFIED, self.api_port),
+            ("--etcd-port", Ipv4Addr::LOCALHOST, self.etcd_port),
+            ("--kubelet-port", Ipv4Addr::UNSPECIFIED, self.kubelet_port),
+        ] {
+            if !is_free(ip, port) {
+                return Err(port_taken(what, port));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn port_taken(flag: &str, port: u16) -> Failure {
+    Failure::new(format!(
+        "port {port} is taken by another program (`ss -ltnp 'sport = :{port}'` names it): stop it, or pass {flag} with a free one"
+    ))
+}
+
+fn is_free(ip: Ipv4Addr, port: u16) -> bool {
+    TcpListener::bind(SocketAddr::from((ip, port))).is_ok()
+}
+
+fn pick_port(flag: &str, wanted: u16, usual: u16, ip: Ipv4Addr, taken: &dyn Fn(u16) -> bool) -> Result<u16> {
+    if wanted != 0 {
+        return if is_free(ip, wanted) && !taken(wanted) {
+            Ok(wanted)
+        } else {
+            Err(port_taken(flag, wanted))
+        };
+    }
+    (usual..usual + PORT_SEARCH_MAX)
+        .find(|p| !taken(*p) && is_free(ip, *p))
+        .ok_or_else(|| port_taken(flag, usual))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn a_named_port_that_is_taken_is_refused_and_an_unnamed_one_moves_on() {
+        let held = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let port = held.local_addr().unwrap().port();
+        let none = |_: u16| false;
+        let e = pick_port("--etcd-port", port, 2379, Ipv4Addr::LOCALHOST, &none)
+            .unwrap_err()
+            .to_string();
+        assert!(e.contains(&port.to_string()) && e.contains("--etcd-port"), "{e}");
+        let other = pick_port("--etcd-port", 0, port, Ipv4Addr::LOCALHOST, &none).unwrap();
+        assert!(other > port);
+    }
+}
