@@ -26,6 +26,14 @@ enum Command {
     Up(Box<UpArgs>),
     /// Stop the cluster: processes, containers, mounts, network, cgroups
     Down(DownArgs),
+    /// Create, list and delete the tokens with which machines join
+    Token(crate::join::tokens::TokenArgs),
+    /// Make this machine a node of a cluster, with the line that `keelson token create` prints
+    Join(crate::join::JoinArgs),
+    /// Drain this machine, take it out of its cluster, and delete the cluster's data on it
+    Leave(crate::join::leave::LeaveArgs),
+    /// Prepare a cluster from an earlier release for more machines
+    Convert(crate::join::convert::ConvertArgs),
     /// Tell the cluster's health, component by component
     Status(StatusArgs),
     /// Show why the scheduler puts a pod where it does, or nowhere
@@ -160,6 +168,10 @@ pub fn run() -> Result<()> {
             }
         }
         Command::Down(args) => crate::down::run(&Layout::new(&args.name.name)?, args.purge),
+        Command::Token(args) => crate::join::tokens::run(&args),
+        Command::Join(args) => crate::join::run(&args),
+        Command::Leave(args) => crate::join::leave::run(&args),
+        Command::Convert(args) => crate::join::convert::run(&args),
         Command::Status(args) => crate::status::run(&Layout::new(&args.name.name)?, args.output),
         Command::Explain(subject) => crate::explain::run(subject),
         Command::Images(args) => images(&Layout::new(&args.name.name)?, args.command),

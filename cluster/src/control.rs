@@ -34,7 +34,9 @@ pub struct Report {
     pub ready: bool,
     pub kubeconfig: PathBuf,
     pub server: String,
-    pub etcd: EtcdAccess,
+    /// A worker has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd: Option<EtcdAccess>,
     /// Process id by component: components of one process share one.
     pub pids: BTreeMap<String, i32>,
     pub components: BTreeMap<String, ComponentReport>,

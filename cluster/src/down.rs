@@ -20,12 +20,7 @@ pub fn run(layout: &Layout, purge: bool) -> Result<()> {
     if state.is_none() && !layout.data.exists() && !layout.run.exists() {
         return Err(Failure::new(format!("there is no cluster {:?}", layout.name)));
     }
-    if let Some(pid) = crate::up::holder(layout)? {
-        println!("stopping the control plane and the node agent");
-        containerd::end(pid, PROCESS_TIMEOUT)?;
-    }
-    println!("stopping containers");
-    teardown(layout)?;
+    remove(layout, state.as_ref(), purge)?;
     if !purge {
         println!(
             "cluster {:?} is down; its data is kept: `keelson up --name {}` brings it back",
@@ -33,13 +28,38 @@ pub fn run(layout: &Layout, purge: bool) -> Result<()> {
         );
         return Ok(());
     }
+    match state.filter(|state| state.joined.is_some()) {
+        Some(state) => println!(
+            "cluster {:?} is gone from this machine; if its Node is left, run `kubectl delete node {}`",
+            layout.name, state.node_name
+        ),
+        None => println!("cluster {:?} is gone", layout.name),
+    }
+    Ok(())
+}
+
+/// Ends the cluster's process, if it runs. Containers keep running.
+pub fn stop_process(layout: &Layout) -> Result<()> {
+    if let Some(pid) = crate::up::holder(layout)? {
+        println!("stopping the cluster's process");
+        containerd::end(pid, PROCESS_TIMEOUT)?;
+    }
+    Ok(())
+}
+
+/// Stops everything, and with `purge` deletes the data too.
+pub fn remove(layout: &Layout, state: Option<&State>, purge: bool) -> Result<()> {
+    stop_process(layout)?;
+    println!("stopping containers");
+    teardown(layout)?;
+    if !purge {
+        return Ok(());
+    }
     unmount_below(&[&layout.data], None)?;
     for path in local_volumes::paths(layout)? {
         println!("deleting volume {}", path.display());
     }
-    forget(layout, state.as_ref())?;
-    println!("cluster {:?} is gone", layout.name);
-    Ok(())
+    forget(layout, state)
 }
 
 /// Removes containers, containerd, mounts, cgroups, links and rules. What is already gone is no failure.

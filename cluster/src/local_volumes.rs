@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
-/// The provisioner's ServiceAccount in `kube-system`. A node's own identity may not write PersistentVolumes.
+/// The provisioner's ServiceAccount in `kube-system`.
 pub const ACCOUNT: &str = "local-volume-provisioner";
 const ROLE: &str = "keelson:local-volume-provisioner";
 const GRANT_CHECK: Duration = Duration::from_millis(20);
@@ -36,7 +36,12 @@ pub async fn run(layout: Layout, node: String, admin: Client, own: Client) -> Re
             _ => break,
         }
     }
-    let directories = Arc::new(Directories(layout.volumes()));
+    provision(layout.volumes(), node, own).await
+}
+
+/// Provisions the node's volumes in `folder` until the future is dropped.
+pub async fn provision(folder: PathBuf, node: String, own: Client) -> Result<()> {
+    let directories = Arc::new(Directories(folder));
     provision_local_volumes(node, directories, own)
         .await
         .context(|| "provision local volumes")

@@ -8,6 +8,8 @@
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 mod addons;
+mod approver;
+mod balancer;
 mod cgroups;
 mod cli;
 mod component;
@@ -18,6 +20,7 @@ mod down;
 mod explain;
 mod fail;
 mod images;
+mod join;
 mod kubeconfig;
 mod layout;
 mod listeners;

@@ -6,6 +6,7 @@
 
 use crate::fail::{Context, Result};
 use crate::layout::{Layout, write_private};
+use crate::state::Role;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, SanType, date_time_ymd,
@@ -59,6 +60,22 @@ impl Pki {
         let half = std::time::Duration::from_secs(LEAF_VALIDITY_DAYS as u64 * 24 * 3600 / 2);
         let made = fs::metadata(self.pair("apiserver").cert).and_then(|m| m.modified());
         made.ok().and_then(|at| at.elapsed().ok()).is_some_and(|age| age > half)
+    }
+    /// When the first of the certificates in use expires.
+    pub fn earliest_expiry(&self, role: Role) -> Option<jiff::Timestamp> {
+        let expiry = |path: PathBuf| {
+            let name = path.to_str()?;
+            if !(name.ends_with(".crt") || (role == Role::Worker && name.ends_with("-current.pem"))) {
+                return None;
+            }
+            let (_, block) = x509_parser::pem::parse_x509_pem(&fs::read(&path).ok()?).ok()?;
+            jiff::Timestamp::from_second(block.parse_x509().ok()?.validity().not_after.timestamp()).ok()
+        };
+        fs::read_dir(&self.dir)
+            .ok()?
+            .flatten()
+            .filter_map(|entry| expiry(entry.path()))
+            .min()
     }
     pub fn service_account_key(&self) -> PathBuf {
         self.dir.join("service-account.key")

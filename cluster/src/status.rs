@@ -19,12 +19,15 @@ pub fn run(layout: &Layout, output: Output) -> Result<()> {
     };
     let up = control::ask(layout)?;
     let report = up.clone().unwrap_or_else(|| absent(layout, &state));
+    let expiry = crate::pki::Pki::of(layout).earliest_expiry(state.role);
     match output {
         Output::Json => {
-            let text = serde_json::to_string_pretty(&report).context(|| "encode the status")?;
-            println!("{text}");
+            let mut all = serde_json::to_value(&report).context(|| "encode the status")?;
+            all["node"] = serde_json::json!({"name": state.node_name, "role": state.role, "addresses": state.node_ips});
+            all["certificatesExpire"] = expiry.map(|at| at.to_string()).into();
+            println!("{all:#}");
         }
-        Output::Text => print(&report, up.is_some()),
+        Output::Text => print(&report, &state, expiry, up.is_some()),
     }
     match up {
         None => Err(Failure::new(format!(
@@ -61,15 +64,15 @@ fn absent(layout: &Layout, state: &State) -> Report {
     Report {
         name: layout.name.clone(),
         ready: false,
-        kubeconfig: layout.admin_kubeconfig(),
+        kubeconfig: state.own_kubeconfig(layout),
         server: state.server(),
-        etcd: etcd_access(layout, state),
+        etcd: state.is_master().then(|| etcd_access(layout, state)),
         pids,
         components: BTreeMap::from([("containerd".to_owned(), containerd)]),
     }
 }
 
-fn print(r: &Report, up: bool) {
+fn print(r: &Report, state: &State, expiry: Option<jiff::Timestamp>, up: bool) {
     println!(
         "cluster     {} ({})",
         r.name,
@@ -81,9 +84,16 @@ fn print(r: &Report, up: bool) {
             "not running"
         }
     );
+    let role = if state.is_master() { "master" } else { "worker" };
+    println!("node        {} ({role}, {})", state.node_name, state.node_ip());
     println!("server      {}", r.server);
     println!("kubeconfig  {}", r.kubeconfig.display());
-    println!("datastore   {}", r.etcd.endpoint);
+    if let Some(etcd) = &r.etcd {
+        println!("datastore   {}", etcd.endpoint);
+    }
+    if let Some(at) = expiry {
+        println!("expiry      {at} (earliest certificate; renewed automatically)");
+    }
     println!();
     println!(
         "{:<20} {:<10} {:>8} {:>9}  MESSAGE",

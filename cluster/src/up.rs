@@ -8,7 +8,7 @@ use crate::component::embedded_apiserver;
 use crate::fail::{Context, Failure, Result};
 use crate::layout::Layout;
 use crate::state::State;
-use crate::{cgroups, components, containerd, control, down, images, kubeconfig, network, pki, preflight, status};
+use crate::{cgroups, components, containerd, control, down, images, kubeconfig, network, pki, preflight};
 use keelson_print::println;
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufRead, BufReader, Read, Seek, Write};
@@ -51,7 +51,7 @@ pub fn holder(layout: &Layout) -> Result<Option<i32>> {
 }
 
 /// Takes the lock and writes our pid into it.
-fn hold(layout: &Layout) -> Result<File> {
+pub fn hold(layout: &Layout) -> Result<File> {
     let path = layout.lock_file();
     let mut file = OpenOptions::new()
         .create(true)
@@ -75,6 +75,14 @@ fn hold(layout: &Layout) -> Result<File> {
 fn already_up(layout: &Layout, args: &UpArgs) -> Result<bool> {
     if holder(layout)?.is_none() {
         return Ok(false);
+    }
+    if let Some(state) = State::load(layout)?
+        && state.with_flags(&args.cluster, &args.machine)? != state
+    {
+        return Err(Failure::new(format!(
+            "cluster {0:?} is up with other settings: run `keelson down --name {0}` first",
+            layout.name
+        )));
     }
     let in_force = State::load(layout)?
         .map(|state| state.apiserver_args)
@@ -109,8 +117,23 @@ pub fn background(layout: &Layout, args: &UpArgs) -> Result<()> {
         layout.name,
         began.elapsed().as_secs_f64()
     );
-    print_next(layout);
+    if State::load(layout)?.is_some_and(|state| state.is_master()) {
+        print_next(layout);
+    }
+    print_unit_hint(layout);
     Ok(())
+}
+
+/// Starts the machine in the background as its state file says.
+pub fn resume(layout: &Layout, state: &State) -> Result<()> {
+    let mut arguments = vec!["up".into(), "--name".into(), (&layout.name).into()];
+    arguments.extend(
+        state
+            .kubeconfig
+            .iter()
+            .flat_map(|path| ["--kubeconfig".into(), path.into()]),
+    );
+    spawn(layout, arguments)
 }
 
 /// Runs this program with `arguments`, which begin with `up`, in the background. Returns when the node is Ready.
@@ -172,6 +195,10 @@ fn print_next(layout: &Layout) {
         println!();
         println!("kubectl is missing from this machine: https://kubernetes.io/docs/tasks/tools/ (1.32 to 1.36)");
     }
+}
+
+/// Says how to start the cluster with the machine, where systemd runs.
+pub fn print_unit_hint(layout: &Layout) {
     if Path::new("/run/systemd/system").exists() {
         println!();
         println!(
@@ -190,6 +217,10 @@ impl Reporter {
     pub fn step(&self, text: &str) {
         tracing::info!("{text}");
         self.line("step", text);
+    }
+    fn ready(&mut self) {
+        self.finish("ready", "");
+        tracing::info!("the node is Ready");
     }
     fn line(&self, kind: &str, text: &str) {
         if self.to_parent {
@@ -234,19 +265,27 @@ fn start_and_run(layout: &Layout, kubeconfig: &Path, args: &UpArgs, reporter: &m
     let known = State::load(layout)?;
     let fresh = known.is_none();
     let mut state = match known {
-        Some(s) => s,
+        Some(s) if components::has_restarted() => s,
+        Some(s) => s.with_flags(&args.cluster, &args.machine)?,
         None => State::choose(&args.cluster, &args.machine)?,
     };
-    args.cluster.apply(&mut state.cluster)?;
-    args.machine.apply(&mut state)?;
+    if !state.is_master() && !args.kube_apiserver_arg.is_empty() {
+        return Err(Failure::new("--kube-apiserver-arg: a worker runs no API server"));
+    }
     state.check_ports()?;
     state.follow_addresses();
-    state.apiserver_args = embedded_apiserver::merge(&state.apiserver_args, &args.kube_apiserver_arg);
+    if !components::has_restarted() {
+        state.apiserver_args = embedded_apiserver::merge(&state.apiserver_args, &args.kube_apiserver_arg);
+    }
+    // The working directory could keep a file system from being unmounted.
+    std::env::set_current_dir("/").context(|| "change to /")?;
     let (api, warnings) =
         embedded_apiserver::options(layout, &state).map_err(|e| embedded_apiserver::explain(e, &state))?;
     layout.create()?;
     let lock = hold(layout)?;
     crate::logs::init(reporter.to_parent.then(|| layout.log_file()).as_deref())?;
+    let remembered = state.kubeconfig.take().filter(|_| components::has_restarted());
+    let kubeconfig = remembered.as_deref().unwrap_or(kubeconfig);
     state.kubeconfig = state.is_master().then(|| kubeconfig.to_owned());
     state.save(layout)?;
     if !state.apiserver_args.is_empty() {
@@ -299,11 +338,15 @@ fn bring_up(
         .build()
         .context(|| "start the runtime")
         .map_err(before)?;
-    let access = status::etcd_access(layout, state);
+    let needs_others = state.joined.is_some();
     runtime.block_on(async {
         let cluster = components::start(layout, state, &keys, api).map_err(before)?;
         let node = async {
-            reporter.step("starting the datastore, the API server, controllers, scheduler and node agent");
+            reporter.step(if state.is_master() {
+                "starting the datastore, the API server, controllers, scheduler and node agent"
+            } else {
+                "starting the node agent"
+            });
             let l = layout.clone();
             let images = tokio::task::spawn_blocking(move || {
                 containerd::wait_ready(&l)?;
@@ -311,9 +354,10 @@ fn bring_up(
             });
             images.await.context(|| "prepare images").and_then(|r| r).map_err(before)?;
             write_kubeconfigs(layout, state, &keys, kubeconfig, kubeconfig::merge).map_err(before)?;
-            cluster.wait_ready(READY_TIMEOUT).await.map_err(before)?;
-            reporter.finish("ready", &access.endpoint);
-            tracing::info!("the node is Ready");
+            if !needs_others {
+                cluster.wait_ready(READY_TIMEOUT).await.map_err(before)?;
+                reporter.ready();
+            }
             Ok(())
         };
         let early = tokio::select! {
@@ -326,9 +370,24 @@ fn bring_up(
         }
         tokio::select! {
             ended = cluster.run(layout, state) => ended.map_err(components::Ended::Running),
+            () = wait_for_others(&cluster, reporter), if needs_others => Ok(()),
             () = renew(layout, state, &keys, kubeconfig) => Ok(()),
         }
     })
+}
+
+/// A machine that depends on others keeps trying, and keeps its containers, for as long as they are away. Never returns.
+async fn wait_for_others(cluster: &components::Cluster, reporter: &mut Reporter) {
+    while let Err(error) = cluster.wait_ready(READY_TIMEOUT).await {
+        tracing::warn!(%error, "waiting for the cluster");
+        reporter.finish(
+            "failed",
+            &format!("{error}; it keeps trying: check that the masters are up"),
+        );
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    reporter.ready();
+    std::future::pending().await
 }
 
 fn prepare_keys(layout: &Layout, state: &State) -> Result<pki::Pki> {

@@ -7,7 +7,7 @@ mod apiserver;
 mod common_flags;
 mod controller_manager;
 mod election;
-mod flags;
+pub mod flags;
 pub mod kubelet;
 mod others;
 mod scheduler;

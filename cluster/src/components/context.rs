@@ -22,6 +22,8 @@ pub struct Context {
     pub keys: Pki,
     /// `None` on a worker.
     pub master: Option<Master>,
+    /// Lets a component end or restart the process.
+    pub exit: watch::Sender<Option<super::Exit>>,
     /// Authenticates as `system:node:NAME`.
     pub(super) node: Arc<dyn Transport>,
     /// The identities in use, whose roles a master installs.

@@ -46,9 +46,9 @@ fn report(ctx: &Context, ready: bool) -> Report {
     Report {
         name: layout.name.clone(),
         ready: ready && components.values().all(|c| c.healthy),
-        kubeconfig: layout.admin_kubeconfig(),
+        kubeconfig: state.own_kubeconfig(layout),
         server: state.server(),
-        etcd: status::etcd_access(layout, state),
+        etcd: state.is_master().then(|| status::etcd_access(layout, state)),
         pids,
         components,
     }

@@ -1,23 +1,36 @@
 //! A worker's certificates, which the cluster signs. A master signs its own.
 
 use super::Context;
-use crate::fail::Result;
+use crate::fail::{Context as _, Result};
 use crate::layout::Layout;
 use crate::node_credentials::{ClientCredentials, ClientSettings, ServingCertificate};
-use crate::pki::Pair;
+use crate::pki::{Pair, Pki};
 use crate::state::State;
 use crate::supervisor::Supervisor;
+use serde_json::json;
 use std::sync::Arc;
 
-/// Opens the client certificate that `join` got, and keeps it renewed.
-pub fn client(supervisor: &Supervisor, layout: &Layout, state: &State) -> Result<Arc<ClientCredentials>> {
-    let credentials = ClientCredentials::open(ClientSettings {
+/// Where the client certificate is kept.
+pub fn settings(layout: &Layout, state: &State) -> ClientSettings {
+    ClientSettings {
         node_name: state.node_name.clone(),
         kubeconfig: layout.node_kubeconfig(),
         bootstrap_kubeconfig: None,
         cert_dir: layout.pki(),
         rotate: true,
-    })?;
+    }
+}
+
+/// Opens the client certificate that `join` got, and keeps it renewed.
+pub fn client(supervisor: &Supervisor, layout: &Layout, state: &State) -> Result<Arc<ClientCredentials>> {
+    // The balancer's port may have changed.
+    let cluster = json!({"server": state.server(), "certificate-authority": Pki::of(layout).ca()});
+    let pem = layout.pki().join("kubelet-client-current.pem");
+    let kubeconfig = crate::join::api::kubeconfig(&cluster, &json!({"client-certificate": pem, "client-key": pem}));
+    crate::kubeconfig::save(&layout.node_kubeconfig(), &kubeconfig)?;
+    let credentials = ClientCredentials::open(settings(layout, state)).context(
+        || "the node's certificate is unusable; check the clock, or run `keelson leave --force` and join again",
+    )?;
     let renewed = credentials.clone();
     supervisor.run_until_stop("client-certificate", move || {
         let renewed = renewed.clone();

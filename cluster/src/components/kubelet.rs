@@ -34,6 +34,7 @@ pub fn start(ctx: &Context) -> watch::Receiver<bool> {
     options.listen = SocketAddr::from((state.any_ip(), state.kubelet_port));
     options.tls_cert = pair.cert;
     options.tls_key = pair.key;
+    options.serving.certificate_pending = !state.is_master();
     options.client_ca = keys.ca();
     options.eviction = keelson_kubelet::Eviction::for_shared_machine();
     options.static_pod_path = Some(layout.manifests());

@@ -3,6 +3,8 @@
 
 mod addons;
 mod apiserver;
+mod approver;
+mod balancer;
 mod containerd;
 mod context;
 mod control;
@@ -10,16 +12,18 @@ mod controllers;
 pub mod credentials;
 mod datastore;
 mod dns;
+pub mod facts;
 pub mod identity;
 mod kubelet;
 mod proxy;
+mod removal;
 mod running;
 mod scheduler;
 mod storage;
 
 pub use context::{Context, Master};
 pub use identity::Identity;
-pub use running::{Cluster, Ended, signalled};
+pub use running::{Cluster, Ended, Exit, has_restarted, signalled};
 
 use crate::fail::Result;
 use crate::layout::Layout;
@@ -47,8 +51,10 @@ pub fn start(layout: &Layout, state: &State, keys: &Pki, api: keelson_apiserver:
     };
     let posted = node(&ctx);
     let ready = control::start(&ctx);
-    if let Some(master) = &ctx.master {
-        addons::start(&ctx, master);
+    facts::start(&ctx);
+    match &ctx.master {
+        Some(master) => addons::start(&ctx, master),
+        None => removal::start(&ctx),
     }
     Ok(Cluster {
         stop,
@@ -64,6 +70,7 @@ fn control_plane(ctx: &Context, master: &Master, api: keelson_apiserver::Options
     let store = datastore::start(ctx);
     let misconfigured = apiserver::start(ctx, master, api, store);
     controllers::start(ctx, master);
+    approver::start(ctx, master);
     scheduler::start(ctx, master);
     misconfigured
 }
@@ -96,7 +103,11 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State, keys: &Pki) -
             &format!("system:node:{}", state.node_name),
             &["system:nodes"],
         ),
-        None => credentials::client(&supervisor, layout, state)?,
+        None => {
+            let credentials = credentials::client(&supervisor, layout, state)?;
+            balancer::start(&supervisor, layout, state, credentials.clone())?;
+            credentials
+        }
     };
     Ok(Context {
         supervisor,
@@ -105,6 +116,7 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State, keys: &Pki) -
         keys: keys.clone(),
         master,
         node,
+        exit: watch::Sender::new(None),
         identities: Arc::default(),
         granted: watch::Sender::new(false),
     })

@@ -7,7 +7,6 @@ use crate::network;
 use crate::state::State;
 use k8s_openapi::api::core::v1::Node;
 use keelson_client::Api;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -22,6 +21,23 @@ const RELEASE_AFTER: Duration = Duration::from_secs(20);
 pub enum Ended {
     BeforeReady(Failure),
     Running(Failure),
+}
+
+/// Why the process ends without a signal.
+#[derive(Clone)]
+pub enum Exit {
+    /// It starts again, for this reason. Containers keep running.
+    Restart(String),
+    /// The Node was deleted.
+    Removed,
+}
+
+/// Set for a process that has started itself again.
+const RESTARTED: &str = "KEELSON_RESTARTED";
+
+/// Whether this process has started itself again. Its flags are then older than the state file.
+pub fn has_restarted() -> bool {
+    std::env::var_os(RESTARTED).is_some()
 }
 
 /// A started cluster.
@@ -47,15 +63,16 @@ pub async fn signalled() -> Result<()> {
     Ok(())
 }
 
-/// Replaces this process by a new one of the same program and arguments. Returns only if that fails.
-fn start_again(ip: IpAddr) -> Failure {
+/// Replaces this process by the same program with these arguments. Returns only if that fails.
+fn exec(arguments: Vec<std::ffi::OsString>) -> Failure {
     use std::os::unix::process::CommandExt;
-    tracing::warn!(%ip, "the machine's address has changed; starting again");
-    let mut arguments = std::env::args_os();
     // Not by its path: the program may have been replaced by a newer one since.
     let mut command = std::process::Command::new("/proc/self/exe");
-    command.arg0(arguments.next().unwrap_or_default()).args(arguments);
-    Failure::new(format!("start again for the new address {ip}: {}", command.exec()))
+    command
+        .arg0(std::env::args_os().next().unwrap_or_default())
+        .args(arguments)
+        .env(RESTARTED, "1");
+    Failure::new(format!("start this program again: {}", command.exec()))
 }
 
 fn is_ready(node: &Node) -> bool {
@@ -73,6 +90,7 @@ impl Cluster {
         while tokio::time::Instant::now() < deadline {
             let mut misconfigured = self.misconfigured.clone();
             let node = tokio::select! {
+                () = tokio::time::sleep_until(deadline) => break,
                 node = nodes.get_opt(&self.ctx.state.node_name) => node,
                 Ok(why) = misconfigured.wait_for(Option::is_some) => {
                     return Err(Failure::new(why.clone().unwrap_or_default()));
@@ -113,7 +131,7 @@ impl Cluster {
 
     /// Serves until a signal. When the machine's address has changed, the program starts itself again: certificates,
     /// the Node and Service `default/kubernetes` name it.
-    pub async fn run(self, _layout: &Layout, state: &State) -> Result<()> {
+    pub async fn run(&self, layout: &Layout, state: &State) -> Result<()> {
         let release = async {
             tokio::time::sleep(RELEASE_AFTER).await;
             if let Err(error) = crate::memory::release_start_up() {
@@ -121,15 +139,32 @@ impl Cluster {
             }
             std::future::pending::<()>().await;
         };
+        let mut exit = self.ctx.exit.subscribe();
         let outcome = tokio::select! {
             o = signalled() => o.map(|()| None),
             () = release => Ok(None),
-            ip = network::moved(state) => Ok(Some(ip)),
+            ip = network::moved(state) => Ok(Some(Exit::Restart(format!("the machine's address has changed to {ip}")))),
+            Ok(exit) = exit.wait_for(Option::is_some) => Ok(exit.clone()),
         };
         tracing::info!("stopping; containers go on running");
         self.shutdown().await;
         match outcome? {
-            Some(ip) => Err(start_again(ip)),
+            Some(Exit::Restart(why)) => {
+                tracing::warn!("{why}; starting again");
+                Err(exec(std::env::args_os().skip(1).collect()))
+            }
+            Some(Exit::Removed) => {
+                tracing::warn!("the Node was deleted; leaving the cluster");
+                // Deleting a Node must not delete data.
+                let purge = crate::local_volumes::paths(layout)?.is_empty().then_some("--purge");
+                Err(exec(
+                    ["down", "--name", &layout.name]
+                        .into_iter()
+                        .chain(purge)
+                        .map(Into::into)
+                        .collect(),
+                ))
+            }
             None => Ok(()),
         }
     }

@@ -6,7 +6,17 @@ use crate::switch::Switch;
 use keelson_client::Client;
 
 pub fn start(ctx: &Context) {
-    let Some(master) = ctx.master.clone() else { return };
+    let Some(master) = ctx.master.clone() else {
+        let (ctx, supervisor) = (ctx.clone(), &ctx.supervisor);
+        // As the node, which an admission policy limits to its own volumes.
+        return supervisor.run_until_stop("storage", move || {
+            local_volumes::provision(
+                ctx.layout.volumes(),
+                ctx.state.node_name.clone(),
+                ctx.node_client(local_volumes::ACCOUNT),
+            )
+        });
+    };
     let own = Client::new(
         Switch::service_account(&master.current, local_volumes::ACCOUNT),
         local_volumes::ACCOUNT,

@@ -118,6 +118,12 @@ impl ClientCredentials {
         )
     }
 
+    /// Resolves at the next new certificate.
+    pub async fn renewed(&self) {
+        // The sender is part of `self`, so it outlives the wait.
+        let _ = self.current.subscribe().changed().await;
+    }
+
     /// Bootstraps if that is needed, then rotates if that is wanted. Failures are logged and retried.
     pub async fn maintain(self: Arc<Self>) {
         let mut backoff = super::Backoff::default();

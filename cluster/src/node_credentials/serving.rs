@@ -35,11 +35,14 @@ impl ServingCertificate {
             if let Some(pair) = self.store.load().filter(|pair| pair.names.is_superset(&self.names)) {
                 super::sleep_until(pair.renew_at).await;
             }
-            let purpose = Purpose::Serving(self.names.iter().cloned().collect());
-            let issued = request::issue(&client, &self.node_name, purpose).await;
-            backoff
-                .pause("serving", issued.and_then(|pair| self.store.save(&pair)))
-                .await;
+            backoff.pause("serving", self.renew(&client).await).await;
         }
+    }
+
+    /// Gets one new certificate.
+    pub async fn renew(&self, client: &Client) -> crate::fail::Result<()> {
+        let purpose = Purpose::Serving(self.names.iter().cloned().collect());
+        self.store
+            .save(&request::issue(client, &self.node_name, purpose).await?)
     }
 }

@@ -10,6 +10,8 @@ use std::net::IpAddr;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Facts {
+    /// Counts the changes, so that machines can tell which facts are newer.
+    pub generation: u64,
     pub pod_cidrs: Vec<IpNet>,
     pub service_cidrs: Vec<IpNet>,
     /// Addresses for Services of type LoadBalancer. Without any, they get the nodes' addresses.

@@ -50,7 +50,8 @@ pub struct MachineFlags {
     pub kubelet_port: u16,
 }
 
-fn parse_name(text: &str) -> Result<String, &'static str> {
+/// Accepts a DNS subdomain.
+pub fn parse_name(text: &str) -> Result<String, &'static str> {
     let is_label = |label: &str| {
         (1..=63).contains(&label.len())
             && label.trim_matches('-') == label
@@ -173,6 +174,22 @@ impl MachineFlags {
 }
 
 impl State {
+    /// The state after the flags of `keelson up`.
+    pub fn with_flags(&self, cluster: &ClusterFlags, machine: &MachineFlags) -> Result<State> {
+        let mut state = self.clone();
+        cluster.apply(&mut state.cluster)?;
+        machine.apply(&mut state)?;
+        if state.cluster != self.cluster {
+            if !self.is_master() {
+                return Err(Failure::new(
+                    "this machine is a worker: change the cluster's settings on a master",
+                ));
+            }
+            state.cluster.generation = self.cluster.generation.saturating_add(1);
+        }
+        Ok(state)
+    }
+
     /// The first machine of a new cluster.
     pub fn choose(cluster: &ClusterFlags, machine: &MachineFlags) -> Result<State> {
         State::for_machine(cluster.choose()?, Role::Master, machine, &[])

@@ -6,7 +6,7 @@ pub mod host;
 mod ports;
 
 pub use facts::{Facts, Part, comma_separated, nth, overlap};
-pub use flags::{ClusterFlags, MachineFlags};
+pub use flags::{ClusterFlags, MachineFlags, parse_name};
 
 use crate::fail::{Context, Failure, Result};
 use crate::layout::{Layout, write_private};
@@ -173,9 +173,14 @@ impl State {
     }
     /// The URL at which this machine reaches the API.
     pub fn server(&self) -> String {
-        match &self.joined {
-            Some(address) if !self.is_master() => format!("https://{address}"),
-            _ => format!("https://127.0.0.1:{}", self.api_port),
+        format!("https://127.0.0.1:{}", self.api_port)
+    }
+    /// The kubeconfig that commands on this machine use: the administrator's on a master, the node's on a worker.
+    pub fn own_kubeconfig(&self, layout: &Layout) -> std::path::PathBuf {
+        if self.is_master() {
+            layout.admin_kubeconfig()
+        } else {
+            layout.node_kubeconfig()
         }
     }
 }

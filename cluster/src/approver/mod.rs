@@ -1,0 +1,184 @@
+//! Decides on the certificate requests of machines: a token gets the client certificate of a node that does not exist
+//! yet, and a node gets a serving certificate for names that are nobody else's.
+//!
+//! Other requests are left to other approvers. Every master runs this, and the first decision stands.
+
+mod rules;
+
+pub use rules::is_reserved;
+
+use crate::fail::{Context, Failure, Result};
+use crate::join::access::JOINING;
+use crate::join::api::{self, NODES, items, text};
+use crate::state::State;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use k8s_openapi::api::core::v1::{Node, NodeStatus};
+use keelson_client::{Api, Client, DynamicApi, GroupVersionResource, Informer, ListParams, Store, WorkQueue};
+use rules::Request;
+use serde_json::{Value, json};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::OnceCell;
+use tokio_util::sync::CancellationToken;
+
+const BY_ADDRESS: &str = "address";
+const WORKERS: usize = 4;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+struct Approver {
+    requests: DynamicApi,
+    state: Arc<State>,
+    /// Filled at the first request of a machine.
+    nodes: OnceCell<Store<Node>>,
+    stop: CancellationToken,
+}
+
+/// Runs until `stop`.
+pub async fn run(admin: Client, state: Arc<State>, stop: CancellationToken) -> Result<()> {
+    let resource = GroupVersionResource {
+        group: "certificates.k8s.io".into(),
+        version: "v1".into(),
+        resource: "certificatesigningrequests".into(),
+    };
+    let requests = DynamicApi::new(admin, resource, None);
+    let queue = WorkQueue::<String>::new("node_approver");
+    let informer = Informer::dynamic(requests.clone().metadata_only(), ListParams::default()).run(stop.clone());
+    let added = queue.clone();
+    informer.on_event(move |event| added.add(event.object().metadata.name.clone().unwrap_or_default()));
+    let approver = Arc::new(Approver {
+        requests,
+        state,
+        nodes: OnceCell::new(),
+        stop: stop.clone(),
+    });
+    let work = queue.run(WORKERS, move |name| {
+        let approver = approver.clone();
+        async move { approver.reconcile(&name).await.map(|()| None) }
+    });
+    stop.run_until_cancelled(work).await;
+    Ok(())
+}
+
+/// The addresses and host names in a Node's status, each address in one spelling.
+fn addresses(node: &Node) -> Vec<String> {
+    let all = node.status.iter().flat_map(|status| status.addresses.iter().flatten());
+    all.map(|a| {
+        a.address
+            .parse()
+            .map_or_else(|_| a.address.clone(), |ip: IpAddr| ip.to_canonical().to_string())
+    })
+    .collect()
+}
+
+fn keep_addresses(node: &mut Node) {
+    node.metadata.managed_fields = None;
+    node.status = node.status.take().map(|status| NodeStatus {
+        addresses: status.addresses,
+        ..Default::default()
+    });
+}
+
+impl Approver {
+    async fn reconcile(&self, name: &str) -> Result<()> {
+        let client = &self.requests.client;
+        let mut object = api::get(client, &self.requests.path(Some(name), None)).await?;
+        let spec = &object["spec"];
+        let is_in = |group: &str| items(&spec["groups"]).iter().any(|g| g == group);
+        let serving = match text(&spec["signerName"]) {
+            _ if !items(&object["status"]["conditions"]).is_empty() => return Ok(()),
+            "kubernetes.io/kubelet-serving" if is_in("system:nodes") => true,
+            "kubernetes.io/kube-apiserver-client-kubelet" if is_in(JOINING) => false,
+            _ => return Ok(()),
+        };
+        let (kind, reason, message) = match self.objection(spec, serving).await? {
+            Some(why) => ("Denied", "AutoDenied", why),
+            None => ("Approved", "AutoApproved", "The names are the node's own.".into()),
+        };
+        object["status"] =
+            json!({"conditions": [{"type": kind, "status": "True", "reason": reason, "message": message}]});
+        match api::send(
+            client,
+            http::Method::PUT,
+            &self.requests.path(Some(name), Some("approval")),
+            Some(&object),
+        )
+        .await
+        {
+            Err(error) if !error.is_conflict() && !error.is_not_found() => {
+                Err(error).context(|| format!("decide on {name}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn nodes(&self) -> &Store<Node> {
+        let start = || async {
+            let informer = Informer::new(Api::<Node>::all(self.requests.client.clone()), ListParams::default());
+            let nodes = informer
+                .with_transform(keep_addresses)
+                .with_index(BY_ADDRESS, addresses)
+                .run(self.stop.clone());
+            nodes.wait_synced().await;
+            nodes.store()
+        };
+        self.nodes.get_or_init(start).await
+    }
+
+    /// Why the request is denied. An error means that it cannot be decided yet.
+    async fn objection(&self, spec: &Value, serving: bool) -> Result<Option<String>> {
+        let pem = BASE64_STANDARD.decode(text(&spec["request"])).ok();
+        let Some(request) = pem.as_deref().and_then(Request::parse) else {
+            return Ok(Some("this is not the request of one node".into()));
+        };
+        let (name, nodes) = (&request.node, self.nodes().await);
+        let owners = |address: &str| {
+            nodes
+                .by_index(BY_ADDRESS, address)
+                .iter()
+                .filter_map(|node| node.metadata.name.clone())
+                .collect()
+        };
+        if let Some(why) = rules::objection(&request, &self.state, &owners) {
+            return Ok(Some(why));
+        }
+        let node = api::get(&self.requests.client, &format!("{NODES}/{name}")).await?;
+        if !serving {
+            return Ok((!node.is_null()).then(|| format!("node {name} exists: delete it, or choose another name")));
+        }
+        if spec["username"] != format!("system:node:{name}") {
+            return Ok(Some(format!("only node {name} may ask for its certificate")));
+        }
+        let Some(endpoint) = endpoint(&node["status"], &request.ips) else {
+            return Err(Failure::new(format!(
+                "node {name} does not list the requested addresses yet"
+            )));
+        };
+        let why = match tokio::time::timeout(CONNECT_TIMEOUT, tokio::net::TcpStream::connect(endpoint)).await {
+            Ok(Ok(_)) => return Ok(None),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "no answer".into(),
+        };
+        Ok(Some(format!(
+            "master {} cannot reach the kubelet at {endpoint} ({why}): open this TCP port in the node's firewall, or pass another --node-ip",
+            self.state.node_name
+        )))
+    }
+}
+
+/// Where the API server will connect for logs and exec, if the Node's status lists all of `requested`.
+fn endpoint(status: &Value, requested: &[IpAddr]) -> Option<SocketAddr> {
+    let listed: Vec<IpAddr> = items(&status["addresses"])
+        .iter()
+        .filter_map(|a| text(&a["address"]).parse().ok())
+        .collect();
+    let ip = listed.iter().find(|ip| requested.contains(ip))?;
+    let port = status["daemonEndpoints"]["kubeletEndpoint"]["Port"]
+        .as_u64()?
+        .try_into()
+        .ok()?;
+    requested
+        .iter()
+        .all(|ip| listed.contains(ip))
+        .then_some(SocketAddr::new(*ip, port))
+}

@@ -1,0 +1,46 @@
+//! A worker's way to the API servers.
+
+use crate::balancer;
+use crate::fail::{Context as _, Result};
+use crate::layout::Layout;
+use crate::node_credentials::ClientCredentials;
+use crate::state::State;
+use crate::supervisor::Supervisor;
+use keelson_client::Config;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+/// Listens before it returns, so that no other component finds the port closed.
+pub fn start(
+    supervisor: &Supervisor,
+    layout: &Layout,
+    state: &State,
+    credentials: Arc<ClientCredentials>,
+) -> Result<()> {
+    let port = state.api_port;
+    let socket = Arc::new(
+        crate::listeners::tcp((Ipv4Addr::LOCALHOST, port).into()).context(|| format!("listen on port {port}"))?,
+    );
+    let options = balancer::Options {
+        file: layout.data.join("api-servers.json"),
+        seed: state.joined.clone().unwrap_or_default(),
+        credentials: Config::from_kubeconfig_file(&layout.node_kubeconfig())
+            .context(|| "read the node's kubeconfig")?,
+    };
+    supervisor.keep("api-balancer", move |stop| {
+        let (socket, options, credentials) = (socket.clone(), options.clone(), credentials.clone());
+        async move {
+            loop {
+                let listener = socket.try_clone().and_then(tokio::net::TcpListener::from_std);
+                let round = stop.child_token();
+                let _end = round.clone().drop_guard();
+                tokio::select! {
+                    ended = balancer::run(listener.context(|| "use the listener")?, options.clone(), round) => return ended,
+                    // This also closes the connections that were made with the old certificate.
+                    () = credentials.renewed() => {}
+                }
+            }
+        }
+    });
+    Ok(())
+}

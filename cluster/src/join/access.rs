@@ -1,0 +1,129 @@
+//! The objects that let other machines join and work. A cluster has none of them before its first token.
+
+use crate::addons::{RBAC, binding, set};
+use crate::components::facts;
+use crate::components::identity::NODE_COMPONENTS;
+use crate::fail::Result;
+use keelson_client::Client;
+use serde_json::{Value, json};
+
+/// The group of the tokens that `keelson token create` makes.
+pub const JOINING: &str = "system:bootstrappers:keelson";
+const NODES: &str = "system:nodes";
+const ADMISSION: &str = "/apis/admissionregistration.k8s.io/v1";
+
+fn rule(group: &str, resource: &str, verbs: &[&str]) -> Value {
+    json!({"apiGroups": [group], "resources": [resource], "verbs": verbs})
+}
+
+fn read_one(group: &str, resource: &str, name: &str, verbs: &[&str]) -> Value {
+    json!([{"apiGroups": [group], "resources": [resource], "resourceNames": [name], "verbs": verbs}])
+}
+
+/// Creates or updates them.
+pub async fn install(admin: &Client) -> Result<()> {
+    restrict_volumes(admin).await?;
+    let follow = ["get", "list", "watch"];
+    let of_workers = json!([
+        // For `keelson leave`. NodeRestriction allows only the node's own.
+        rule("", "nodes", &["delete"]),
+        rule(
+            "",
+            "persistentvolumes",
+            &["get", "list", "watch", "create", "update", "patch", "delete"]
+        ),
+        rule("", "persistentvolumeclaims", &["list", "watch"]),
+        rule("storage.k8s.io", "storageclasses", &["get"]),
+    ]);
+    // Namespace, role, its rules unless it exists already, and groups. Tokens do not get upstream's role `nodeclient`,
+    // which would give them the certificate of any node: `crate::approver` decides on their requests.
+    let grants: [(&str, &str, Value, &[&str]); 9] = [
+        ("", "system:node-bootstrapper", Value::Null, &[JOINING]),
+        (
+            "",
+            "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient",
+            Value::Null,
+            &[NODES],
+        ),
+        (
+            "",
+            "keelson:get-nodes",
+            json!([rule("", "nodes", &["get"])]),
+            &[JOINING],
+        ),
+        ("", "keelson:worker", of_workers, &[NODES]),
+        ("", NODE_COMPONENTS, Value::Null, &[NODES]),
+        ("kube-system", NODE_COMPONENTS, Value::Null, &[NODES]),
+        (
+            "kube-system",
+            "keelson:cluster-facts",
+            read_one("", "configmaps", facts::NAME, &follow),
+            &[JOINING, NODES],
+        ),
+        (
+            "default",
+            "keelson:api-servers",
+            read_one("discovery.k8s.io", "endpointslices", "kubernetes", &follow),
+            &[NODES],
+        ),
+        (
+            "kube-public",
+            "keelson:cluster-info",
+            read_one("", "configmaps", "cluster-info", &["get"]),
+            &["system:unauthenticated", "system:authenticated"],
+        ),
+    ];
+    for (namespace, role, rules, groups) in grants {
+        let (prefix, kind) = match namespace {
+            "" => (format!("{RBAC}/cluster"), "ClusterRole"),
+            _ => (format!("{RBAC}/namespaces/{namespace}/"), "Role"),
+        };
+        if !rules.is_null() {
+            set(
+                admin,
+                &format!("{prefix}roles"),
+                json!({"metadata": {"name": role}, "rules": rules}),
+            )
+            .await?;
+        }
+        let name = format!("keelson:{}", role.rsplit(':').next().unwrap_or(role));
+        let subject = |group| json!({"kind": "Group", "apiGroup": "rbac.authorization.k8s.io", "name": group});
+        let mut binding = binding(&name, role, Value::Null);
+        binding["roleRef"]["kind"] = kind.into();
+        binding["subjects"] = groups.iter().map(subject).collect();
+        set(admin, &format!("{prefix}rolebindings"), binding).await?;
+    }
+    Ok(())
+}
+
+/// A worker provisions its own volumes. If it could write any PersistentVolume, it could name any Secret in one, and
+/// the Node authorizer would let it read that.
+async fn restrict_volumes(admin: &Client) -> Result<()> {
+    let name = "keelson-local-volumes";
+    let is_own = |volume: &str| {
+        let expression = format!(
+            "{volume} == null || (has({volume}.spec.local) \
+             && {volume}.metadata.annotations['keelson.io/local-node'] == variables.node \
+             && {volume}.spec.nodeAffinity.required.nodeSelectorTerms.all(t, t.matchExpressions.exists(e, \
+             e.key == 'kubernetes.io/hostname' && e.operator == 'In' && e.values == [variables.node])))"
+        );
+        json!({"expression": expression, "reason": "Forbidden", "message": "a node may only write its own local volumes"})
+    };
+    let policy = json!({"metadata": {"name": name}, "spec": {
+        "matchConstraints": {"resourceRules": [{
+            "apiGroups": [""], "apiVersions": ["v1"], "resources": ["persistentvolumes"],
+            "operations": ["CREATE", "UPDATE", "DELETE"],
+        }]},
+        "matchConditions": [{"name": "nodes", "expression": format!("'{NODES}' in request.userInfo.groups")}],
+        "variables": [{"name": "node", "expression": "request.userInfo.username.substring(size('system:node:'))"}],
+        "validations": [is_own("object"), is_own("oldObject")],
+    }});
+    set(admin, &format!("{ADMISSION}/validatingadmissionpolicies"), policy).await?;
+    let binding = json!({"metadata": {"name": name}, "spec": {"policyName": name, "validationActions": ["Deny"]}});
+    set(
+        admin,
+        &format!("{ADMISSION}/validatingadmissionpolicybindings"),
+        binding,
+    )
+    .await
+}

@@ -1,0 +1,92 @@
+//! Reasons not to join, each with its remedy.
+
+use super::api::{self, NODES};
+use crate::fail::{Failure, Result};
+use crate::state::{Role, State};
+use keelson_client::Client;
+
+/// Certificates are valid from five minutes before their signing.
+const CLOCK_SKEW_SECONDS_MAX: u64 = 120;
+/// As upstream allows for kubelets.
+const MINOR_VERSIONS_BEHIND_MAX: u64 = 3;
+
+/// Fails if this machine's clock is too far from the master's.
+pub fn clock(seconds_ahead: i64) -> Result<()> {
+    let seconds = seconds_ahead.unsigned_abs();
+    if seconds <= CLOCK_SKEW_SECONDS_MAX {
+        return Ok(());
+    }
+    let direction = if seconds_ahead > 0 { "ahead of" } else { "behind" };
+    Err(Failure::new(format!(
+        "this machine's clock is {seconds} s {direction} the master's: run `timedatectl set-ntp true` on both"
+    )))
+}
+
+/// A master needs the cluster's minor version; a worker may be older.
+pub fn version(own: &str, cluster: &str, role: Role) -> Result<()> {
+    let parse = |version: &str| -> Option<(u64, u64)> {
+        let mut parts = version.split('.');
+        Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
+    };
+    let behind = parse(own)
+        .zip(parse(cluster))
+        .filter(|(a, b)| a.0 == b.0)
+        .and_then(|(a, b)| b.1.checked_sub(a.1));
+    match (behind, role) {
+        (Some(0), _) | (Some(..=MINOR_VERSIONS_BEHIND_MAX), Role::Worker) => Ok(()),
+        _ => Err(Failure::new(format!(
+            "Keelson {own} cannot join a cluster that runs {cluster}: install {cluster} on this machine"
+        ))),
+    }
+}
+
+/// Fails if the node's name or address cannot be used.
+pub async fn node(client: &Client, state: &State) -> Result<()> {
+    let name = &state.node_name;
+    if crate::approver::is_reserved(name, &state.cluster) {
+        return Err(Failure::new(format!(
+            "the node name {name:?} is reserved for the API server or a Service: pass another with --node-name"
+        )));
+    }
+    if !api::get(client, &format!("{NODES}/{name}")).await?.is_null() {
+        return Err(Failure::new(format!(
+            "the node name {name:?} is taken: pass another with --node-name, or run `kubectl delete node {name}` if that machine is gone"
+        )));
+    }
+    if let Some(missing) = state.node_ips.iter().find(|ip| state.link_ips().contains(ip)) {
+        let family = if missing.is_ipv4() { "IPv4" } else { "IPv6" };
+        return Err(Failure::new(format!(
+            "the cluster needs an {family} address of this machine: pass it with --node-ip"
+        )));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clocks_may_differ_by_two_minutes() {
+        assert!(clock(120).is_ok() && clock(-120).is_ok() && clock(i64::MIN).is_err());
+        assert!(clock(-121).unwrap_err().to_string().contains("121 s behind"));
+    }
+
+    #[test]
+    fn only_workers_may_be_older() {
+        for (own, allowed) in [
+            ("1.5.9", [true, true]),
+            ("1.2.0", [false, true]),
+            ("1.1.0", [false; 2]),
+            ("1.6.0", [false; 2]),
+            ("0.5.0", [false; 2]),
+            ("", [false; 2]),
+        ] {
+            assert_eq!(
+                [Role::Master, Role::Worker].map(|role| version(own, "1.5.0", role).is_ok()),
+                allowed,
+                "{own}"
+            );
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! What a new machine gets from the cluster before it starts: certificates, a Node, and pod ranges.
+
+use super::api::{self, NODES};
+use super::token::Token;
+use crate::components::credentials;
+use crate::fail::{Context, Failure, Result};
+use crate::layout::{Layout, write_private};
+use crate::node_credentials::{ClientCredentials, ClientSettings};
+use crate::pki::Pki;
+use crate::state::State;
+use keelson_client::Client;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(90);
+
+async fn in_time(request: impl Future<Output = Result<()>>) -> Result<()> {
+    let answer = tokio::time::timeout(CERTIFICATE_TIMEOUT, request).await;
+    answer.map_err(|_| {
+        Failure::new("no certificate was issued: see `kubectl get csr` and `keelson status` on a master")
+    })?
+}
+
+/// Exchanges the token for the node's certificate. Returns a client that uses it.
+pub async fn authenticate(layout: &Layout, state: &State, address: &str, ca: &[u8], token: &Token) -> Result<Client> {
+    write_private(&Pki::of(layout).ca(), ca)?;
+    let mut cluster = api::cluster_entry(&format!("https://{address}"), ca);
+    cluster["tls-server-name"] = crate::balancer::SERVER_NAME.into();
+    let bootstrap = layout.run.join("bootstrap.kubeconfig");
+    crate::kubeconfig::save(
+        &bootstrap,
+        &api::kubeconfig(&cluster, &json!({"token": token.bearer()})),
+    )?;
+    // A join that was killed may have left the credentials of another name or cluster.
+    write_private(&layout.node_kubeconfig(), b"")?;
+    let credentials = ClientCredentials::open(ClientSettings {
+        bootstrap_kubeconfig: Some(bootstrap.clone()),
+        ..credentials::settings(layout, state)
+    })?;
+    in_time(credentials.renew()).await?;
+    std::fs::remove_file(&bootstrap).context(|| format!("remove {}", bootstrap.display()))?;
+    Ok(Client::new(credentials, "kubelet"))
+}
+
+/// Creates the Node. Of two machines that join under one name, this fails for the second.
+pub async fn create_node(node: &Client, state: &State) -> Result<()> {
+    let addresses: Value = state
+        .node_ips
+        .iter()
+        .map(|ip| json!({"type": "InternalIP", "address": ip}))
+        .collect();
+    let object = json!({
+        "metadata": {"name": state.node_name},
+        "status": {"addresses": addresses, "daemonEndpoints": {"kubeletEndpoint": {"Port": state.kubelet_port}}},
+    });
+    api::send(node, http::Method::POST, NODES, Some(&object))
+        .await
+        .map(drop)
+        .context(|| "create the Node")
+}
+
+/// Gets the certificate of the kubelet's port. A master approves it only after it has connected to that port.
+pub async fn serving_certificate(node: &Client, layout: &Layout, state: &State) -> Result<()> {
+    let port = state.kubelet_port;
+    let _listening =
+        std::net::TcpListener::bind((state.node_ip(), port)).context(|| format!("listen on port {port}"))?;
+    in_time(credentials::serving(layout, state).renew(node)).await
+}
+
+/// Waits until the Node has its pod ranges.
+pub async fn pod_ranges(node: &Client, state: &State) -> Result<Vec<ipnet::IpNet>> {
+    let ranges = api::wait_for(node, &format!("{NODES}/{}", state.node_name), "/spec/podCIDRs").await?;
+    let ranges = ranges
+        .ok_or_else(|| Failure::new("the cluster has no pod range left for this node: delete Nodes that are gone"))?;
+    serde_json::from_value(ranges).context(|| "read the Node's pod ranges")
+}
