@@ -115,7 +115,12 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     ("keelson-proto-node", &[]),
-    ("keelson-proxy", &["keelson-machinery", "keelson-client"]),
+    ("keelson-nftables", &[]),
+    ("keelson-netns", &["keelson-client"]),
+    (
+        "keelson-proxy",
+        &["keelson-client", "keelson-metrics", "keelson-nftables"],
+    ),
     ("keelson-dns", &["keelson-machinery", "keelson-client"]),
     ("keelson-bench-load", &[]),
     (
