@@ -16,7 +16,7 @@
 //! # Entry points
 //! [`history`] is what is recorded, [`checker`] judges it, [`world`] is what is tested, [`faults`] break it,
 //! [`workload`] are the clients, [`runner`] puts them together, [`soak`] makes many runs, [`gate`] proves with planted bugs that it bites,
-//! [`report`] draws a run.
+//! [`report`] draws a run. [`machines`] tests a whole cluster instead of its parts.
 //!
 //! # Crash
 //! Namespaces, mounts and processes end with the process that made them; a folder of a run without `verdict.json` was
@@ -28,6 +28,7 @@ pub mod client;
 pub mod faults;
 pub mod gate;
 pub mod history;
+pub mod machines;
 pub mod report;
 pub mod runner;
 pub mod soak;

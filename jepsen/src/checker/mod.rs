@@ -11,6 +11,7 @@ pub mod lease;
 pub mod linear;
 pub mod liveness;
 pub mod lock;
+pub mod machines;
 pub mod past;
 pub mod register;
 pub mod replay;
@@ -141,7 +142,16 @@ pub trait Checker: Sync {
     fn check(&self, evidence: &Evidence) -> Judgement;
 }
 
-/// All checkers: each judges every run, and finds nothing to judge where its workload was not done.
+/// The checkers for a run. A run on whole machines sees only the API, while most of [`all`] read the datastore.
+pub fn for_run(meta: &Meta) -> Vec<Box<dyn Checker>> {
+    if meta.workloads.iter().any(|name| name == crate::machines::NAME) {
+        vec![Box::new(set::SetChecker), Box::new(machines::MachinesChecker)]
+    } else {
+        all()
+    }
+}
+
+/// All checkers of runs on the datastore: each judges every run, and finds nothing to judge where its workload was not done.
 pub fn all() -> Vec<Box<dyn Checker>> {
     // One a line, so that two who add one do not meet.
     vec![

@@ -21,6 +21,8 @@ pub(super) struct Arguments {
 pub(super) enum Verb {
     /// Makes one run and judges it.
     Run(RunArgs),
+    /// Cuts off and powers off the machines of a real cluster while clients write. Needs kubectl, or $KUBECTL.
+    Machines(MachinesArgs),
     /// Judges the folder of a run again.
     Check {
         /// The folder of the run.
@@ -37,6 +39,22 @@ pub(super) enum Verb {
     List,
     /// Plants seeded bugs, one after another, and finds each; the clean build must stay green.
     Gate(crate::gate::GateArgs),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct MachinesArgs {
+    /// The program [default: `keelson` beside this one, or $KEELSON_BIN].
+    #[arg(long)]
+    pub(super) keelson: Option<PathBuf>,
+    /// How long new faults begin. In four minutes each machine suffers each fault.
+    #[arg(long, default_value = "4m", value_parser = duration)]
+    pub(super) time: Duration,
+    /// The plan of faults comes from it [default: drawn and printed].
+    #[arg(long)]
+    pub(super) seed: Option<u64>,
+    /// Parent of the folders of runs.
+    #[arg(long, default_value = "runs")]
+    pub(super) out: PathBuf,
 }
 
 /// What is tested, and where.

@@ -38,6 +38,7 @@ pub fn main() -> ExitCode {
     }
     let done = match arguments.verb {
         Verb::Run(asked) => run::run(&asked),
+        Verb::Machines(asked) => run::machines(asked),
         Verb::Check { folder } => run::check(&folder),
         Verb::Report { folder } => run::report(&folder),
         Verb::List => {

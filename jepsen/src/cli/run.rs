@@ -1,6 +1,6 @@
-//! `run`, `check`, `report` and `list`.
+//! `run`, `machines`, `check`, `report` and `list`.
 
-use super::args::{Kind, RunArgs, TargetArgs};
+use super::args::{Kind, MachinesArgs, RunArgs, TargetArgs};
 use super::{Done, signals};
 use crate::checker::Verdict;
 use crate::faults;
@@ -46,6 +46,22 @@ pub(super) fn run(asked: &RunArgs) -> Done {
         report(&spec.folder)?;
     }
     Ok(verdict)
+}
+
+pub(super) fn machines(asked: MachinesArgs) -> Done {
+    let named = || std::env::var_os("KEELSON_BIN").map(PathBuf::from);
+    let missing = || RunError::Usage("there is no program to test: name it with --keelson".to_owned());
+    let keelson = asked.keelson.or_else(beside).or_else(named).ok_or_else(missing)?;
+    let seed = asked.seed.unwrap_or_else(|| rand::rng().random_range(1..1_000_000_000));
+    let folder = asked
+        .out
+        .join(name(seed, &["machines".to_owned()], &["all".to_owned()]));
+    println!("seed {seed}, folder {}", folder.display());
+    let ruling = crate::machines::run(&keelson, seed, asked.time, &folder, &signals::INTERRUPTED)?;
+    for (what, count) in ruling.judgements.iter().flat_map(|judgement| &judgement.stats) {
+        println!("{what}: {count}");
+    }
+    Ok(tell(&ruling, &folder))
 }
 
 pub(super) fn check(folder: &Path) -> Done {

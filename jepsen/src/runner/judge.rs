@@ -52,7 +52,7 @@ impl Ruling {
 pub fn judge(folder: &Folder) -> Result<Ruling, RunError> {
     let path = folder.path().display().to_string();
     let evidence = Evidence::read(folder).map_err(RunError::io(format!("read {path}")))?;
-    let ruling = Ruling::of(ask_all(&evidence, &checker::all()));
+    let ruling = Ruling::of(ask_all(&evidence, &checker::for_run(&evidence.meta)));
     folder
         .write_json("verdict.json", &ruling)
         .map_err(RunError::io(format!("write {path}/verdict.json")))?;

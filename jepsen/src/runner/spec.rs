@@ -58,7 +58,7 @@ pub enum RunError {
 }
 
 impl RunError {
-    pub(super) fn io(doing: impl Into<String>) -> impl FnOnce(io::Error) -> RunError {
+    pub(crate) fn io(doing: impl Into<String>) -> impl FnOnce(io::Error) -> RunError {
         let doing = doing.into();
         move |source| RunError::Io { doing, source }
     }

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 ///
 /// # Errors
 /// [`WorldError::Unavailable`] when it is not there, [`WorldError::Command`] when it fails.
-pub(super) fn run(program: &str, args: &[&str], input: &str) -> Result<String, WorldError> {
+pub(crate) fn run(program: &str, args: &[&str], input: &str) -> Result<String, WorldError> {
     let failed = |said: String| WorldError::Command {
         command: format!("{program} {}", args.join(" ")),
         said,

@@ -10,7 +10,7 @@
 //!   and loop devices go with the last who holds them. Only control groups outlive a runner that is killed; the next
 //!   world removes them.
 
-mod command;
+pub(crate) mod command;
 mod corrupt;
 mod disk;
 mod enter;

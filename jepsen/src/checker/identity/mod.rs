@@ -32,6 +32,7 @@ impl Checker for IdentityChecker {
         let ops: Vec<&Op> = evidence.history.ops.iter().filter(|op| op.workload == NAME).collect();
         if !ops.is_empty() {
             one_pod_per_name(&ops, &mut judgement);
+            identities(&ops, &mut judgement);
             claims(&Replay::build(evidence), &mut judgement);
             converged(&ops, &mut judgement);
         }
@@ -39,7 +40,7 @@ impl Checker for IdentityChecker {
     }
 }
 
-fn one_pod_per_name(ops: &[&Op], judgement: &mut Judgement) {
+pub(super) fn one_pod_per_name(ops: &[&Op], judgement: &mut Judgement) {
     // For each name that was ever started, the starts of the Pods that run.
     let mut names: BTreeMap<&str, Vec<&Op>> = BTreeMap::new();
     let mut replaced = 0;
@@ -65,15 +66,21 @@ fn one_pod_per_name(ops: &[&Op], judgement: &mut Judgement) {
             );
         }
         running.push(op);
+    }
+    judgement.count("replaced", replaced);
+    if replaced == 0 {
+        judgement.unknown("no pod was replaced".to_owned());
+    }
+}
+
+fn identities(ops: &[&Op], judgement: &mut Judgement) {
+    for op in ops.iter().filter(|op| op.f == "start") {
+        let pod = op.value["pod"].as_str().unwrap_or_default();
         let (hostname, claim) = (&op.value["hostname"], &op.value["claim"]);
         if hostname != pod || *claim != format!("data-{pod}") {
             let message = format!("pod {pod} started with the host name {hostname} and the claim {claim}");
             judgement.fail("wrong-identity", message, vec![op.index], json!({"pod": pod}));
         }
-    }
-    judgement.count("replaced", replaced);
-    if replaced == 0 {
-        judgement.unknown("no pod was replaced".to_owned());
     }
 }
 

@@ -80,7 +80,7 @@
 //!   the namespace, and each client of `kube-watch` and `kube-watchlist` that watches without selector sees it within the
 //!   bound; a stream that did not is `liveness`.
 
-mod api;
+pub(crate) mod api;
 mod bind;
 mod client;
 pub mod identity;
