@@ -39,6 +39,10 @@ enum Command {
     /// Show why the scheduler puts a pod where it does, or nowhere
     #[command(subcommand)]
     Explain(crate::explain::Subject),
+    /// Write the datastore, keys and settings into one encrypted file, or check such a file
+    Backup(crate::backup::BackupArgs),
+    /// Make the running machine change to this program, without refusing requests
+    Upgrade(crate::upgrade::UpgradeArgs),
     /// Images of the cluster's own containerd
     Images(ImagesArgs),
     /// Print a systemd unit that runs the cluster as a service
@@ -98,6 +102,14 @@ pub struct UpArgs {
     /// A flag of `keelson kube-apiserver`; may be repeated. Later starts remember it, until NAME- removes it
     #[arg(long, value_name = "NAME=VALUE", allow_hyphen_values = true, value_parser = component::embedded_apiserver::parse_arg)]
     pub kube_apiserver_arg: Vec<String>,
+    #[command(flatten)]
+    pub snapshots: crate::backup::Schedule,
+    /// First restore a backup on an empty machine, or a local snapshot on a master that is down
+    #[arg(long, value_name = "FILE")]
+    pub restore: Option<PathBuf>,
+    /// File whose first line is the backup's passphrase (default: ask at the terminal)
+    #[arg(long, value_name = "FILE", requires = "restore")]
+    pub passphrase_file: Option<PathBuf>,
     /// Report progress on standard output, a line each (used by `up` on the process it leaves behind)
     #[arg(long, hide = true)]
     pub report: bool,
@@ -174,6 +186,8 @@ pub fn run() -> Result<()> {
         Command::Convert(args) => crate::join::convert::run(&args),
         Command::Status(args) => crate::status::run(&Layout::new(&args.name.name)?, args.output),
         Command::Explain(subject) => crate::explain::run(subject),
+        Command::Backup(args) => crate::backup::run(&args),
+        Command::Upgrade(args) => crate::upgrade::run(&args),
         Command::Images(args) => images(&Layout::new(&args.name.name)?, args.command),
         Command::KubeApiserver(args) => component::run(Component::Apiserver(args)),
         Command::KubeControllerManager(args) => component::run(Component::ControllerManager(args)),

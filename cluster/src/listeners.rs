@@ -4,7 +4,7 @@
 //! clients wait instead of being refused. At any other time, dropping a socket frees its port.
 
 use parking_lot::Mutex;
-use rustix::io::{FdFlags, fcntl_dupfd_cloexec, fcntl_setfd};
+use rustix::io::fcntl_dupfd_cloexec;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -85,10 +85,8 @@ pub fn keep_open() -> io::Result<Vec<OwnedFd>> {
 }
 
 /// Offers a socket of the previous program to [`tcp`] and [`udp`].
-pub fn inherit(socket: OwnedFd) -> io::Result<()> {
-    fcntl_setfd(&socket, FdFlags::CLOEXEC)?;
+pub fn inherit(socket: OwnedFd) {
     INHERITED.lock().push(socket);
-    Ok(())
 }
 
 /// Closes the inherited sockets that this program does not use.

@@ -9,6 +9,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 mod addons;
 mod approver;
+mod backup;
 mod balancer;
 mod cgroups;
 mod cli;
@@ -38,6 +39,7 @@ mod status;
 mod supervisor;
 mod switch;
 mod up;
+mod upgrade;
 
 use keelson_print::eprintln;
 use std::process::ExitCode;

@@ -8,6 +8,7 @@ use crate::component::embedded_apiserver;
 use crate::fail::{Context, Failure, Result};
 use crate::layout::Layout;
 use crate::state::State;
+use crate::upgrade::{handover, version};
 use crate::{cgroups, components, containerd, control, down, images, kubeconfig, network, pki, preflight};
 use keelson_print::println;
 use std::fs::{self, File, OpenOptions};
@@ -77,7 +78,8 @@ fn already_up(layout: &Layout, args: &UpArgs) -> Result<bool> {
         return Ok(false);
     }
     if let Some(state) = State::load(layout)?
-        && state.with_flags(&args.cluster, &args.machine)? != state
+        && (state.with_flags(&args.cluster, &args.machine)? != state
+            || args.snapshots.or(state.snapshots) != state.snapshots)
     {
         return Err(Failure::new(format!(
             "cluster {0:?} is up with other settings: run `keelson down --name {0}` first",
@@ -107,6 +109,9 @@ fn already_up(layout: &Layout, args: &UpArgs) -> Result<bool> {
 /// Starts the cluster in a process of its own and follows its progress.
 pub fn background(layout: &Layout, args: &UpArgs) -> Result<()> {
     preflight::root()?;
+    if let Some(file) = &args.restore {
+        crate::backup::restore(layout, file, args)?;
+    }
     if already_up(layout, args)? {
         return Ok(());
     }
@@ -245,11 +250,18 @@ impl Reporter {
 /// Runs the cluster in this process until it is told to stop.
 pub fn foreground(layout: &Layout, kubeconfig: &Path, args: &UpArgs) -> Result<()> {
     preflight::root()?;
-    if !args.report && already_up(layout, args)? {
+    handover::receive()?;
+    // With `--report`, the parent process has restored.
+    if args.restore.is_some() && !args.report {
+        return Err(Failure::new(
+            "--restore does not go with --foreground: a service would restore at every start",
+        ));
+    }
+    if !args.report && !handover::in_progress() && already_up(layout, args)? {
         return Ok(());
     }
     let mut reporter = Reporter { to_parent: args.report };
-    let outcome = start_and_run(layout, kubeconfig, args, &mut reporter);
+    let outcome = start_and_run(layout, kubeconfig, args, &mut reporter).map_err(handover::roll_back);
     if let Err(e) = &outcome {
         tracing::error!(error = %e, "the cluster ends");
         reporter.finish("failed", &e.to_string());
@@ -262,6 +274,7 @@ fn start_and_run(layout: &Layout, kubeconfig: &Path, args: &UpArgs, reporter: &m
     preflight::programs()?;
     preflight::kernel()?;
     preflight::disk(&layout.data)?;
+    version::check_start(layout)?;
     let known = State::load(layout)?;
     let fresh = known.is_none();
     let mut state = match known {
@@ -272,7 +285,13 @@ fn start_and_run(layout: &Layout, kubeconfig: &Path, args: &UpArgs, reporter: &m
     if !state.is_master() && !args.kube_apiserver_arg.is_empty() {
         return Err(Failure::new("--kube-apiserver-arg: a worker runs no API server"));
     }
-    state.check_ports()?;
+    if !state.is_master() && args.snapshots != Default::default() {
+        return Err(Failure::new("a worker has no datastore to take snapshots of"));
+    }
+    state.snapshots = args.snapshots.or(state.snapshots);
+    if !handover::in_progress() {
+        state.check_ports()?;
+    }
     state.follow_addresses();
     if !components::has_restarted() {
         state.apiserver_args = embedded_apiserver::merge(&state.apiserver_args, &args.kube_apiserver_arg);
@@ -282,7 +301,7 @@ fn start_and_run(layout: &Layout, kubeconfig: &Path, args: &UpArgs, reporter: &m
     let (api, warnings) =
         embedded_apiserver::options(layout, &state).map_err(|e| embedded_apiserver::explain(e, &state))?;
     layout.create()?;
-    let lock = hold(layout)?;
+    let lock = handover::lock(|| hold(layout))?;
     crate::logs::init(reporter.to_parent.then(|| layout.log_file()).as_deref())?;
     let remembered = state.kubeconfig.take().filter(|_| components::has_restarted());
     let kubeconfig = remembered.as_deref().unwrap_or(kubeconfig);
@@ -292,8 +311,9 @@ fn start_and_run(layout: &Layout, kubeconfig: &Path, args: &UpArgs, reporter: &m
         reporter.step(&format!("flags of the API server: {}", state.apiserver_args.join(" ")));
     }
     warnings.iter().for_each(|warning| reporter.step(warning));
+    let upgrading = handover::in_progress();
     let outcome = bring_up(layout, &state, api, kubeconfig, reporter);
-    if let Err(components::Ended::BeforeReady(e)) = outcome {
+    if !upgrading && let Err(components::Ended::BeforeReady(e)) = outcome {
         // Nothing half-started stays: a first start is forgotten whole, a later one keeps its data.
         let undone = if fresh {
             down::teardown(layout).and_then(|()| down::forget(layout, Some(&state)))

@@ -19,11 +19,13 @@ mod proxy;
 mod removal;
 mod running;
 mod scheduler;
+mod snapshots;
 mod storage;
+mod upgrade;
 
 pub use context::{Context, Master};
 pub use identity::Identity;
-pub use running::{Cluster, Ended, Exit, has_restarted, signalled};
+pub use running::{Cluster, Ended, Exit, RESTARTED, has_restarted, signalled};
 
 use crate::fail::Result;
 use crate::layout::Layout;
@@ -51,6 +53,7 @@ pub fn start(layout: &Layout, state: &State, keys: &Pki, api: keelson_apiserver:
     };
     let posted = node(&ctx);
     let ready = control::start(&ctx);
+    upgrade::start(&ctx, &ready);
     facts::start(&ctx);
     match &ctx.master {
         Some(master) => addons::start(&ctx, master),
@@ -72,6 +75,7 @@ fn control_plane(ctx: &Context, master: &Master, api: keelson_apiserver::Options
     controllers::start(ctx, master);
     approver::start(ctx, master);
     scheduler::start(ctx, master);
+    snapshots::start(ctx);
     misconfigured
 }
 

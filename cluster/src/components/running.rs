@@ -5,6 +5,7 @@ use crate::fail::{Context as _, Failure, Result};
 use crate::layout::Layout;
 use crate::network;
 use crate::state::State;
+use crate::upgrade::handover::{self, Handover};
 use k8s_openapi::api::core::v1::Node;
 use keelson_client::Api;
 use std::sync::Arc;
@@ -30,10 +31,12 @@ pub enum Exit {
     Restart(String),
     /// The Node was deleted.
     Removed,
+    /// It becomes this program, and keeps its listening sockets.
+    Upgrade(std::path::PathBuf, Arc<Handover>),
 }
 
 /// Set for a process that has started itself again.
-const RESTARTED: &str = "KEELSON_RESTARTED";
+pub const RESTARTED: &str = "KEELSON_RESTARTED";
 
 /// Whether this process has started itself again. Its flags are then older than the state file.
 pub fn has_restarted() -> bool {
@@ -60,6 +63,8 @@ pub async fn signalled() -> Result<()> {
         _ = term.recv() => {}
         _ = int.recv() => {}
     }
+    // A stop during an upgrade must not bring the previous program back.
+    drop(handover::take());
     Ok(())
 }
 
@@ -153,6 +158,7 @@ impl Cluster {
                 tracing::warn!("{why}; starting again");
                 Err(exec(std::env::args_os().skip(1).collect()))
             }
+            Some(Exit::Upgrade(program, handover)) => Err(handover.pass_to(&program)),
             Some(Exit::Removed) => {
                 tracing::warn!("the Node was deleted; leaving the cluster");
                 // Deleting a Node must not delete data.

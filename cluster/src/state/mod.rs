@@ -52,6 +52,8 @@ pub struct State {
     /// Flags of the API server, as `NAME=VALUE`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub apiserver_args: Vec<String>,
+    #[serde(default)]
+    pub snapshots: crate::backup::Schedule,
 }
 
 /// `nth` in the primary range. `State::parse` refuses empty lists.

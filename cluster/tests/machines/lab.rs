@@ -132,6 +132,13 @@ impl Machine {
         self.run(&["sh", "-ec", line])
     }
 
+    /// Runs a shell line, which must fail with `message` on its standard error.
+    #[track_caller]
+    pub fn refuses(&self, line: &str, message: &str) {
+        let printed = self.try_sh(line);
+        assert!(!printed.ok && printed.err.contains(message), "{line}: {printed:?}");
+    }
+
     /// Repeats a shell line until it succeeds, and returns its standard output.
     pub fn sh_eventually(&self, line: &str) -> String {
         eventually(line, 2 * WAIT, || match self.try_sh(line) {

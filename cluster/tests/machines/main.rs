@@ -3,14 +3,18 @@
 //! `cargo test -p keelson --test machines [FILTER]...` runs the cases whose names contain a FILTER.
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
+mod backup;
 #[path = "../e2e/commands.rs"]
 mod commands;
 mod harness;
 mod lab;
 mod lab_script;
+mod upgrade;
 
 fn main() -> std::process::ExitCode {
     let mut cases = Vec::new();
+    cases.extend(backup::cases());
+    cases.extend(upgrade::cases());
     cases.extend(lab_script::cases());
     harness::run(cases)
 }

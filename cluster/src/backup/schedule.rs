@@ -1,0 +1,150 @@
+//! Snapshots that a master takes by itself, on its own disk.
+
+use super::snapshot;
+use crate::control::EtcdAccess;
+use crate::fail::{Context, Result};
+use crate::layout::{Layout, private_dir};
+use serde::{Deserialize, Serialize};
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+const INTERVAL: Duration = Duration::from_secs(12 * 3600);
+const RETENTION: u16 = 5;
+/// The least wait after a start or a failure.
+const DELAY: Duration = Duration::from_secs(300);
+const PREFIX: &str = "scheduled-";
+
+/// Flags of `keelson up`, as they are given and as they are remembered.
+#[derive(clap::Args, Clone, Copy, Debug, Default, Serialize, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct Schedule {
+    /// Time between a master's local snapshots of the datastore; 0 for none (default: 12h)
+    #[arg(long = "snapshot-interval", value_name = "DURATION", value_parser = parse_seconds)]
+    interval_seconds: Option<u32>,
+    /// How many local snapshots are kept (default: 5)
+    #[arg(long = "snapshot-retention", value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
+    retention: Option<u16>,
+}
+
+fn parse_seconds(text: &str) -> Result<u32, &'static str> {
+    let duration = if text == "0" { "0s" } else { text }
+        .parse::<jiff::SignedDuration>()
+        .ok();
+    let whole = duration.filter(|duration| duration.subsec_nanos() == 0);
+    whole
+        .and_then(|duration| duration.as_secs().try_into().ok())
+        .ok_or("use a duration such as 12h, 30m or 90s")
+}
+
+impl Schedule {
+    /// These settings, and `earlier` ones for those that are not given.
+    pub fn or(self, earlier: Schedule) -> Schedule {
+        Schedule {
+            interval_seconds: self.interval_seconds.or(earlier.interval_seconds),
+            retention: self.retention.or(earlier.retention),
+        }
+    }
+
+    /// `None` if snapshots are turned off.
+    pub fn interval(self) -> Option<Duration> {
+        let interval = self
+            .interval_seconds
+            .map_or(INTERVAL, |seconds| Duration::from_secs(seconds.into()));
+        (!interval.is_zero()).then_some(interval)
+    }
+
+    /// Takes snapshots until one fails.
+    pub async fn run(self, layout: &Layout, access: &EtcdAccess) -> Result<()> {
+        let folder = layout.data.join("snapshots");
+        let writing = || format!("write a snapshot to {}", folder.display());
+        while let Some(interval) = self.interval() {
+            // The time comes from files, so a machine that restarts often still gets its snapshots.
+            let newest = list(&folder)
+                .context(writing)?
+                .pop()
+                .unwrap_or_else(|| access.ca.clone());
+            let age = fs::metadata(newest)
+                .and_then(|file| file.modified())
+                .context(writing)?
+                .elapsed();
+            tokio::time::sleep(
+                interval
+                    .saturating_sub(age.unwrap_or_default())
+                    .max(DELAY.min(interval)),
+            )
+            .await;
+
+            crate::preflight::disk(&folder)?;
+            private_dir(&folder)?;
+            let path = folder.join(format!("{PREFIX}{}.db", super::timestamp()));
+            let partial = folder.join(".partial");
+            if let Err(error) = snapshot::save(access, &File::create(&partial).context(writing)?).await {
+                fs::remove_file(&partial).context(writing)?;
+                return Err(error);
+            }
+            fs::rename(&partial, &path)
+                .and_then(|()| super::sync_parent(&path))
+                .context(writing)?;
+            prune(&folder, &path, self.retention.unwrap_or(RETENTION)).context(|| "remove old snapshots")?;
+            tracing::info!(path = %path.display(), "saved a snapshot of the datastore");
+        }
+        Ok(())
+    }
+}
+
+/// The scheduled snapshots, oldest first.
+fn list(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
+    if folder.try_exists()? {
+        for entry in fs::read_dir(folder)? {
+            let name = entry?.file_name();
+            if name
+                .to_str()
+                .is_some_and(|name| name.starts_with(PREFIX) && name.ends_with("Z.db"))
+            {
+                paths.push(folder.join(name));
+            }
+        }
+    }
+    paths.sort();
+    Ok(paths)
+}
+
+/// `new` stays even if the clock was set back.
+fn prune(folder: &Path, new: &Path, retention: u16) -> io::Result<()> {
+    let older = list(folder)?.into_iter().rev().filter(|path| path != new);
+    older
+        .skip(retention.saturating_sub(1).into())
+        .try_for_each(fs::remove_file)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_new_snapshot_the_latest_others_and_foreign_files_stay() {
+        let folder = tempfile::tempdir().unwrap();
+        let paths =
+            ["scheduled-1Z.db", "scheduled-2Z.db", "scheduled-3Z.db", "mine.db"].map(|name| folder.path().join(name));
+        paths.iter().for_each(|path| fs::write(path, "").unwrap());
+        prune(folder.path(), &paths[0], 2).unwrap();
+        assert_eq!(paths.map(|path| path.exists()), [true, false, true, true]);
+    }
+
+    #[test]
+    fn intervals_are_whole_seconds() {
+        for (text, seconds) in [
+            ("0", Some(0)),
+            ("1h30m", Some(5400)),
+            ("5", None),
+            ("-1h", None),
+            ("5ms", None),
+            ("9999999h", None),
+        ] {
+            assert_eq!(parse_seconds(text).ok(), seconds, "{text}");
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Answers `keelson upgrade`: as the old program before the handover, and as the new one after it.
+
+use super::{Context, Exit, Identity};
+use crate::fail::{Context as _, Failure, Result};
+use crate::upgrade::handover::{self, Handover};
+use crate::upgrade::version::{self, Version};
+use crate::upgrade::{Answer, LINE_BYTES_MAX, Request, order, socket};
+use keelson_client::Client;
+use std::os::fd::AsFd;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{UnixListener, UnixStream};
+use tokio::time::{sleep, timeout};
+
+static IDENTITY: Identity = Identity {
+    role: "keelson:upgrade",
+    user: "system:serviceaccount:kube-system:keelson-upgrade",
+    rules: &[("", &["nodes"], &["list"])],
+};
+
+const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY: Duration = Duration::from_secs(5);
+/// Some components ask for their sockets only when they have read the API.
+const CLAIM_TIME: Duration = Duration::from_secs(30);
+
+pub fn start(ctx: &Context, ready: &Arc<AtomicBool>) {
+    let shared = (ctx.clone(), ctx.client(&IDENTITY), ready.clone());
+    ctx.supervisor.run_until_stop("upgrade", move || {
+        let (ctx, client, ready) = shared.clone();
+        async move {
+            let path = socket(&ctx.layout);
+            let listening = || format!("listen on {}", path.display());
+            if path.exists() {
+                std::fs::remove_file(&path).context(listening)?;
+            }
+            let listener = UnixListener::bind(&path).context(listening)?;
+            while !ready.load(Ordering::Relaxed) {
+                sleep(Duration::from_millis(25)).await;
+            }
+            complete_start(&ctx).await;
+            serve(&ctx, &client, &listener).await
+        }
+    });
+}
+
+async fn complete_start(ctx: &Context) {
+    let received = handover::take();
+    let announce = || async {
+        version::record(&ctx.layout)?;
+        order::announce(&ctx.node_client("keelson"), &ctx.state).await?;
+        match &ctx.master {
+            Some(master) => order::release(&master.admin, &ctx.state.node_name).await,
+            None => Ok(()),
+        }
+    };
+    while let Err(error) = announce().await {
+        tracing::warn!(%error, "announce this machine's version");
+        sleep(RETRY).await;
+    }
+    if let Some(handover) = received {
+        handover.finish();
+        tokio::spawn(async {
+            sleep(CLAIM_TIME).await;
+            crate::listeners::close_unclaimed();
+        });
+    }
+}
+
+async fn serve(ctx: &Context, client: &Client, listener: &UnixListener) -> Result<()> {
+    loop {
+        let (mut caller, _) = listener.accept().await.context(|| "accept a request to upgrade")?;
+        let admitted = timeout(CHECK_TIMEOUT, admit(ctx, client, &mut caller)).await;
+        let failure = match admitted.context(|| "check the upgrade").flatten() {
+            Ok(Some(exit)) => {
+                ctx.exit.send_replace(Some(exit));
+                return std::future::pending().await;
+            }
+            checked => checked.err().map(|error| error.to_string()),
+        };
+        if let Err(error) = caller.write_all(Answer { failure }.line().as_bytes()).await {
+            tracing::warn!(%error, "answer `keelson upgrade`");
+        }
+    }
+}
+
+/// `None` if the caller asked only for the checks.
+async fn admit(ctx: &Context, client: &Client, caller: &mut UnixStream) -> Result<Option<Exit>> {
+    let mut line = String::new();
+    BufReader::new((&mut *caller).take(LINE_BYTES_MAX))
+        .read_line(&mut line)
+        .await
+        .context(|| "read the request")?;
+    let Request { program, check } = serde_json::from_str(&line).context(|| "parse the request")?;
+    let new = version_of(&program).await?;
+    version::check_data(version::own()?, new)?;
+    order::check_nodes(client, &ctx.state, new).await?;
+    if check {
+        return Ok(None);
+    }
+    // A request may have waited for long. This fails if its caller has given up.
+    caller.write_all(b" ").await.context(|| "answer the request")?;
+    let handover = caller
+        .as_fd()
+        .try_clone_to_owned()
+        .and_then(Handover::prepare)
+        .context(|| "keep the sockets open")?;
+    if let Some(master) = &ctx.master {
+        order::acquire(&master.admin, &ctx.state.node_name).await?;
+    }
+    tracing::info!(version = %new, program = %program.display(), "upgrading");
+    Ok(Some(Exit::Upgrade(program, Arc::new(handover))))
+}
+
+/// Also shows that this process can run the program: a service may see other files than the caller does.
+async fn version_of(program: &Path) -> Result<Version> {
+    let output = tokio::process::Command::new(program)
+        .arg("--version")
+        .kill_on_drop(true)
+        .output()
+        .await;
+    let output = output.context(|| format!("run {}", program.display()))?;
+    match String::from_utf8_lossy(&output.stdout).strip_prefix("keelson ") {
+        Some(version) if output.status.success() => version.parse(),
+        _ => Err(Failure::new(format!(
+            "{} is not a Keelson that runs here",
+            program.display()
+        ))),
+    }
+}
