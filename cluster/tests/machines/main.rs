@@ -7,6 +7,7 @@ mod backup;
 #[path = "../e2e/commands.rs"]
 mod commands;
 mod harness;
+mod join;
 mod lab;
 mod lab_script;
 mod upgrade;
@@ -16,5 +17,6 @@ fn main() -> std::process::ExitCode {
     cases.extend(backup::cases());
     cases.extend(upgrade::cases());
     cases.extend(lab_script::cases());
+    cases.extend(join::cases());
     harness::run(cases)
 }
