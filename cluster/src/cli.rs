@@ -51,6 +51,8 @@ enum Command {
     Completions { shell: clap_complete::Shell },
     /// Write the manual pages into a folder
     Manual { folder: PathBuf },
+    /// Run the pod network alone, on a node with a stock kubelet
+    PodNetwork(component::pod_network::PodNetworkArgs),
     /// Run the API server alone on an etcd, with kube-apiserver's flags
     KubeApiserver(Box<crate::component::ApiserverArgs>),
     /// Run the controllers alone, with kube-controller-manager's flags
@@ -189,6 +191,7 @@ pub fn run() -> Result<()> {
         Command::Backup(args) => crate::backup::run(&args),
         Command::Upgrade(args) => crate::upgrade::run(&args),
         Command::Images(args) => images(&Layout::new(&args.name.name)?, args.command),
+        Command::PodNetwork(args) => component::pod_network::run(args),
         Command::KubeApiserver(args) => component::run(Component::Apiserver(args)),
         Command::KubeControllerManager(args) => component::run(Component::ControllerManager(args)),
         Command::KubeScheduler(args) => component::run(Component::Scheduler(args)),

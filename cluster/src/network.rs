@@ -1,14 +1,18 @@
 //! The cluster's own link and what the kernel must allow for pods to be routed.
 
+pub mod kernel_settings;
+
 use crate::fail::{Context, Failure, Result};
 use crate::layout::{Layout, write_private};
-use crate::state::{State, nth};
-use serde_json::json;
-use std::fs;
+use crate::state::State;
+use keelson_pod_network::{Peer, cni, firewall, links};
 use std::net::IpAddr;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
+
+/// The name of the CNI configuration in its folder.
+pub const CNI_FILE: &str = "10-keelson.conflist";
 
 /// Runs a tool of the system; its standard error becomes the failure.
 pub fn tool(program: &str, args: &[&str]) -> Result<String> {
@@ -27,67 +31,57 @@ pub fn tool(program: &str, args: &[&str]) -> Result<String> {
 /// one by one (CNI `ptp`), so that the node translates Service addresses on both ways of every packet.
 pub fn create(layout: &Layout, state: &State) -> Result<()> {
     let link = layout.link();
-    if !Path::new("/sys/class/net").join(&link).exists() {
-        tool("ip", &["link", "add", &link, "type", "bridge"])?;
+    if links::index(&link).is_none() {
+        tool("ip", &["link", "add", &link, "up", "type", "bridge"])?;
+    } else {
+        tool("ip", &["link", "set", &link, "up"])?;
     }
-    tool(
-        "ip",
-        &["address", "replace", &state.link_ip().to_string(), "dev", &link],
-    )?;
-    tool("ip", &["link", "set", &link, "up"])?;
-    // The way to Service addresses for programs on the host, whether or not there is a default route; the rules
-    // translate the destination before anything leaves this way.
-    for range in &state.cluster.service_cidrs {
-        tool("ip", &["route", "replace", &range.to_string(), "dev", &link])?;
+    for (ip, services) in state.link_ips().iter().zip(&state.cluster.service_cidrs) {
+        let address = ip.to_string();
+        let mut args = vec!["address", "replace", &address, "dev", &link];
+        args.extend(ip.is_ipv6().then_some("nodad"));
+        tool("ip", &args)?;
+        // Programs on the host reach Services by this route, even without a default route. The proxy's rules translate
+        // the destination before a packet leaves.
+        tool("ip", &["route", "replace", &services.to_string(), "dev", &link])?;
     }
-    set_kernel_settings(layout)
+    kernel_settings::set(layout, &state.cluster.pod_cidrs)
 }
 
-/// Kernel settings that routing to pods needs, with the value of each. `route_localnet` lets a NodePort or host
-/// port on 127.0.0.1 be translated; the proxy's rules drop packets from outside that abuse it.
-const KERNEL_SETTINGS: [(&str, &str); 2] = [
-    ("/proc/sys/net/ipv4/ip_forward", "1"),
-    ("/proc/sys/net/ipv4/conf/all/route_localnet", "1"),
-];
-
-/// Sets them, and notes what was there for `down`.
-fn set_kernel_settings(layout: &Layout) -> Result<()> {
-    let note = layout.run.join("kernel-settings.json");
-    let mut before: std::collections::BTreeMap<String, String> = fs::read(&note)
-        .ok()
-        .and_then(|b| serde_json::from_slice(&b).ok())
-        .unwrap_or_default();
-    for (path, wanted) in KERNEL_SETTINGS {
-        let now = fs::read_to_string(path).context(|| format!("read {path}"))?;
-        if now.trim() != wanted {
-            before.entry(path.to_owned()).or_insert_with(|| now.trim().to_owned());
-        }
-    }
-    let bytes = serde_json::to_vec(&before).context(|| "encode kernel settings")?;
-    write_private(&note, &bytes)?;
-    for (path, wanted) in KERNEL_SETTINGS {
-        fs::write(path, wanted).context(|| format!("set {path} to {wanted}"))?;
-    }
-    Ok(())
+/// The name of the VXLAN link. It is as long as that of the cluster's own link.
+pub fn tunnel(layout: &Layout) -> String {
+    layout
+        .link()
+        .strip_prefix("kls-")
+        .map_or("keelson-vxlan".into(), |name| format!("klv-{name}"))
 }
 
-/// Puts back what [`set_kernel_settings`] changed, unless another cluster needs it still.
-fn restore_kernel_settings(layout: &Layout) -> Result<()> {
-    let note = layout.run.join("kernel-settings.json");
-    let Ok(bytes) = fs::read(&note) else { return Ok(()) };
-    let before: std::collections::BTreeMap<String, String> = serde_json::from_slice(&bytes).unwrap_or_default();
-    let others: Vec<Layout> = Layout::all()
-        .into_iter()
-        .filter(|l| l.name != layout.name && l.run.join("kernel-settings.json").exists())
-        .collect();
-    if let Some(heir) = others.first() {
-        // The one that stays inherits the duty.
-        return fs::rename(&note, heir.run.join("kernel-settings.json")).context(|| "hand kernel settings over");
+/// The name of the pod network's table. A cluster's name has no dot, so no other cluster has this table.
+pub fn table(layout: &Layout) -> String {
+    format!("{}.network", layout.nft_table())
+}
+
+/// The TCP ports at which other machines reach this one.
+pub fn tcp_ports(state: &State) -> Vec<u16> {
+    let mut ports = vec![state.kubelet_port];
+    if state.is_master() {
+        ports.push(state.api_port);
     }
-    for (path, value) in before {
-        fs::write(&path, &value).context(|| format!("set {path} back to {value}"))?;
+    ports
+}
+
+/// What a firewall on this machine must let pass.
+pub fn firewall_needs(state: &State) -> firewall::Needs {
+    firewall::Needs {
+        ranges: state.cluster.pod_cidrs.clone(),
+        tcp_ports: tcp_ports(state),
     }
-    Ok(())
+}
+
+/// One warning for each active firewall that may block the cluster, with the commands that open it.
+pub fn firewall_advice(state: &State) -> Vec<String> {
+    firewall::obstacles(&firewall_needs(state))
+        .unwrap_or_else(|error| vec![format!("cannot check the firewall: {error}")])
 }
 
 /// How often it is looked whether the node still has its address: two system calls.
@@ -103,20 +97,30 @@ pub async fn moved(state: &State) -> IpAddr {
     }
 }
 
-/// Removes the link and the cluster's nftables table.
+/// Removes the cluster's links, routes, nftables tables and exceptions in firewalls.
 pub fn remove(layout: &Layout) -> Result<()> {
     let link = layout.link();
-    if Path::new("/sys/class/net").join(&link).exists() {
+    if links::index(&link).is_some() {
         tool("ip", &["link", "delete", &link])?;
     }
-    let table = layout.nft_table();
-    if tool("nft", &["list", "tables"])?
+    // `down` must also work when the state file is damaged.
+    let ranges = State::load(layout)
+        .ok()
+        .flatten()
+        .map(|state| state.cluster.pod_cidrs)
+        .unwrap_or_default();
+    keelson_pod_network::remove(&ranges, &tunnel(layout), &table(layout)).context(|| "remove the pod network")?;
+    let main = layout.nft_table();
+    firewall::remove(&main).context(|| "remove the firewall's exceptions")?;
+    for table in tool("nft", &["list", "tables"])?
         .lines()
-        .any(|l| l.trim() == format!("table inet {table}"))
+        .filter_map(|line| line.strip_prefix("table inet "))
     {
-        tool("nft", &["delete", "table", "inet", &table])?;
+        if table.split('.').next() == Some(&main) {
+            tool("nft", &["delete", "table", "inet", table])?;
+        }
     }
-    restore_kernel_settings(layout)
+    kernel_settings::restore(layout)
 }
 
 /// Deletes the links of sandboxes that containerd left half made. The kernel would do so too, but only some time after
@@ -131,25 +135,24 @@ pub fn remove_pod_links(layout: &Layout) {
     }
 }
 
-/// CNI configuration for containerd: a routed veth a pod, addresses from host-local.
+/// Writes the CNI configuration for the cluster's containerd.
 pub fn write_cni(layout: &Layout, state: &State) -> Result<()> {
-    let range = |net| json!([{"subnet": net, "rangeStart": nth(net, 16), "gateway": nth(net, 1)}]);
-    let conf = json!({
-        "cniVersion": "0.4.0",
-        "name": layout.nft_table(),
-        "plugins": [{
-            "type": "ptp",
-            "ipMasq": false,
-            "ipam": {
-                "type": "host-local",
-                "dataDir": layout.cni_state(),
-                "ranges": state.node_cidrs.iter().map(range).collect::<Vec<_>>(),
-                "routes": [{"dst": "0.0.0.0/0"}],
-            },
-        }],
-    });
-    let bytes = serde_json::to_vec_pretty(&conf).context(|| "encode the CNI configuration")?;
-    write_private(&layout.cni_conf().join("10-keelson.conflist"), &bytes)
+    let own = Peer {
+        addresses: state.node_ips.clone(),
+        ranges: state.node_cidrs.clone(),
+        ..Peer::default()
+    };
+    write_cni_file(&layout.cni_conf(), &layout.nft_table(), &own, &layout.cni_state())
+}
+
+/// Writes the configuration of the network `name` on the node `own` into `folder`.
+pub fn write_cni_file(folder: &Path, name: &str, own: &Peer, address_store: &Path) -> Result<()> {
+    let ip = own
+        .tunnel_end()
+        .ok_or_else(|| Failure::new("the node has no address"))?;
+    let mtu = cni::mtu(ip, &own.ranges).context(|| format!("read the MTU of the link with {ip}"))?;
+    let configuration = cni::configuration(name, &own.ranges, mtu, address_store);
+    write_private(&folder.join(CNI_FILE), format!("{configuration:#}").as_bytes())
 }
 
 #[cfg(test)]

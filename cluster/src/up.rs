@@ -349,6 +349,9 @@ fn bring_up(
     network::write_cni(layout, state).map_err(before)?;
     let had_containerd = containerd::running(layout).is_some();
     containerd::start(layout).map_err(before)?;
+    for advice in network::firewall_advice(state) {
+        advice.lines().for_each(|line| reporter.step(line));
+    }
 
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(std::thread::available_parallelism().map_or(2, |n| n.get().min(4)))

@@ -53,6 +53,11 @@ const ARROWS: &[(&str, &[&str])] = &[
             "keelson-raft",
         ],
     ),
+    ("keelson-pod-network", &["keelson-client", "keelson-nftables"]),
+    (
+        "keelson-load-balancer",
+        &["keelson-client", "keelson-nftables", "keelson-pod-network"],
+    ),
     ("keelson-proto-kms", &[]),
     ("keelson-print", &[]),
     ("keelson-crate-source", &[]),

@@ -10,6 +10,7 @@ mod election;
 pub mod flags;
 pub mod kubelet;
 mod others;
+pub mod pod_network;
 mod scheduler;
 mod serving;
 mod throttle;

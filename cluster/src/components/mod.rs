@@ -15,6 +15,8 @@ mod dns;
 pub mod facts;
 pub mod identity;
 mod kubelet;
+mod load_balancer;
+mod pod_network;
 mod proxy;
 mod removal;
 mod running;
@@ -74,6 +76,7 @@ fn control_plane(ctx: &Context, master: &Master, api: keelson_apiserver::Options
     let misconfigured = apiserver::start(ctx, master, api, store);
     controllers::start(ctx, master);
     approver::start(ctx, master);
+    load_balancer::start_controller(ctx, master);
     scheduler::start(ctx, master);
     snapshots::start(ctx);
     misconfigured
@@ -82,6 +85,7 @@ fn control_plane(ctx: &Context, master: &Master, api: keelson_apiserver::Options
 /// What every machine runs.
 fn node(ctx: &Context) -> watch::Receiver<bool> {
     containerd::start(ctx);
+    load_balancer::start_on_node(ctx, pod_network::start(ctx));
     proxy::start(ctx);
     dns::start(ctx);
     storage::start(ctx);

@@ -16,6 +16,8 @@ pub struct Facts {
     pub service_cidrs: Vec<IpNet>,
     /// Addresses for Services of type LoadBalancer. Without any, they get the nodes' addresses.
     pub load_balancer_ranges: Vec<IpNet>,
+    /// Pod traffic between nodes uses the tunnel on one subnet too.
+    pub vxlan: bool,
     pub disabled: BTreeSet<Part>,
     /// Further names and addresses in the API servers' certificates.
     pub tls_sans: Vec<String>,

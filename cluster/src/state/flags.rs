@@ -25,6 +25,9 @@ pub struct ClusterFlags {
     /// Addresses on the nodes' link for Services of type LoadBalancer; without a value, the nodes' own
     #[arg(long, value_name = "CIDR", value_delimiter = ',', num_args = 0..=1)]
     pub load_balancer_range: Option<Vec<IpNet>>,
+    /// Use VXLAN between nodes on one subnet too, as most clouds require
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub vxlan: Option<bool>,
     /// Built-in parts to turn off; without a value, none
     #[arg(long, value_name = "PART", value_delimiter = ',', num_args = 0..=1)]
     pub disable: Option<Vec<Part>>,
@@ -128,6 +131,7 @@ impl ClusterFlags {
         if let Some(ranges) = &self.load_balancer_range {
             facts.load_balancer_ranges.clone_from(ranges);
         }
+        facts.vxlan = self.vxlan.unwrap_or(facts.vxlan);
         if let Some(parts) = &self.disable {
             facts.disabled = parts.iter().copied().collect();
         }

@@ -10,6 +10,7 @@ mod harness;
 mod join;
 mod lab;
 mod lab_script;
+mod network;
 mod upgrade;
 
 fn main() -> std::process::ExitCode {
@@ -18,5 +19,6 @@ fn main() -> std::process::ExitCode {
     cases.extend(upgrade::cases());
     cases.extend(lab_script::cases());
     cases.extend(join::cases());
+    cases.extend(network::cases());
     harness::run(cases)
 }

@@ -1,0 +1,75 @@
+//! Services of type LoadBalancer.
+
+use super::{Context, Master};
+use crate::fail::Context as _;
+use crate::state::Part;
+use crate::switch::Switch;
+use keelson_client::Client;
+use keelson_load_balancer::{announcer, controller, ports};
+use serde_json::json;
+
+const ACCOUNT: &str = "keelson-load-balancer";
+const ROLE: &str = "keelson:load-balancer";
+
+/// Starts the controller. It is no [`super::Identity`], because nodes must not write Services.
+pub fn start_controller(ctx: &Context, master: &Master) {
+    let client = Client::new(Switch::service_account(&master.current, ACCOUNT), ACCOUNT);
+    let (state, admin) = (ctx.state.clone(), master.admin.clone());
+    ctx.supervisor.keep("load-balancer", move |stop| {
+        let (state, admin, client) = (state.clone(), admin.clone(), client.clone());
+        async move {
+            let work = async {
+                grant(&admin).await?;
+                if state.cluster.is_enabled(Part::LoadBalancer) {
+                    controller::run(state.cluster.load_balancer_ranges.clone(), client, stop.clone()).await;
+                } else {
+                    controller::release_all(&client)
+                        .await
+                        .context(|| "release the load balancers")?;
+                }
+                std::future::pending().await
+            };
+            stop.run_until_cancelled(work).await.unwrap_or(Ok(()))
+        }
+    });
+}
+
+async fn grant(admin: &Client) -> crate::fail::Result<()> {
+    use crate::addons::{RBAC, binding, set};
+    let role = json!({"metadata": {"name": ROLE}, "rules": [
+        {"apiGroups": [""], "resources": ["nodes", "services"], "verbs": ["list", "watch"]},
+        {"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": ["list", "watch"]},
+        {"apiGroups": [""], "resources": ["services", "services/status"], "verbs": ["patch"]},
+        {"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]},
+    ]});
+    set(admin, &format!("{RBAC}/clusterroles"), role).await?;
+    let subject = json!({"kind": "ServiceAccount", "namespace": "kube-system", "name": ACCOUNT});
+    set(
+        admin,
+        &format!("{RBAC}/clusterrolebindings"),
+        binding(ROLE, ROLE, subject),
+    )
+    .await
+}
+
+/// Starts a node's part: it announces addresses of the ranges or, without ranges, publishes the ports that it needs.
+pub fn start_on_node(ctx: &Context, reader: Client) {
+    if !ctx.state.cluster.is_enabled(Part::LoadBalancer) {
+        return;
+    }
+    let (state, node) = (ctx.state.clone(), ctx.node_client(ACCOUNT));
+    ctx.supervisor.keep("announcer", move |stop| {
+        let (state, node, reader) = (state.clone(), node.clone(), reader.clone());
+        async move {
+            let (name, ranges) = (state.node_name.clone(), state.cluster.load_balancer_ranges.clone());
+            if ranges.is_empty() {
+                stop.run_until_cancelled(ports::publish(node, &name, &crate::network::tcp_ports(&state)))
+                    .await;
+                stop.cancelled().await;
+            } else {
+                announcer::run(name, ranges, reader, stop).await;
+            }
+            Ok(())
+        }
+    });
+}

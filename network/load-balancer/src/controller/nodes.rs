@@ -1,0 +1,82 @@
+//! What the controller knows of all Nodes, updated one Node at a time.
+
+use super::claims::{Claim, family, requested};
+use crate::objects::NodeView;
+use k8s_openapi::api::core::v1::ServiceSpec;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
+
+/// Every proxy holds every listed address, so a large cluster lists only some of its nodes.
+const ADDRESSES_MAX: usize = 32;
+
+#[derive(Default)]
+pub struct Nodes {
+    views: HashMap<String, NodeView>,
+    /// The addresses of the nodes that may serve, with their names.
+    serving: BTreeMap<IpAddr, BTreeSet<String>>,
+    /// How many nodes use each address and port.
+    uses: HashMap<Claim, usize>,
+}
+
+fn uses(node: &NodeView) -> impl Iterator<Item = Claim> {
+    let ports = node.reserved.iter().cloned().map(Claim::Port);
+    ports.chain(node.addresses.iter().copied().map(Claim::Address))
+}
+
+impl Nodes {
+    pub fn insert(&mut self, name: &str, node: NodeView) {
+        self.remove(name);
+        for claim in uses(&node) {
+            *self.uses.entry(claim).or_default() += 1;
+        }
+        for ip in node.addresses.iter().filter(|ip| node.serves && !ip.is_loopback()) {
+            self.serving.entry(*ip).or_default().insert(name.to_owned());
+        }
+        self.views.insert(name.to_owned(), node);
+    }
+
+    pub fn remove(&mut self, name: &str) {
+        let Some(node) = self.views.remove(name) else { return };
+        for claim in uses(&node) {
+            match self.uses.get_mut(&claim) {
+                Some(count) if *count > 1 => *count -= 1,
+                _ => drop(self.uses.remove(&claim)),
+            }
+        }
+        for ip in &node.addresses {
+            if self
+                .serving
+                .get_mut(ip)
+                .is_some_and(|names| names.remove(name) && names.is_empty())
+            {
+                self.serving.remove(ip);
+            }
+        }
+    }
+
+    /// Whether a machine needs this address or port.
+    pub fn need(&self, claim: &Claim) -> bool {
+        self.uses.contains_key(claim)
+    }
+
+    /// The addresses for a Service's status, its first family first. `only` limits them to the named nodes.
+    pub fn addresses(&self, spec: &ServiceSpec, only: Option<&BTreeSet<String>>) -> Result<Vec<IpAddr>, String> {
+        let requested = requested(spec)?;
+        if let Some(ip) = requested.filter(|ip| !self.need(&Claim::Address(*ip))) {
+            return Err(format!(
+                "loadBalancerIP {ip} is no node's address, and the cluster has no --load-balancer-range"
+            ));
+        }
+        let mut addresses = Vec::new();
+        for name in spec.ip_families.iter().flatten() {
+            let requested = requested.filter(|ip| family(*ip) == name);
+            let fitting = self.serving.iter().filter(|(ip, nodes)| {
+                family(**ip) == name
+                    && requested.is_none_or(|wanted| wanted == **ip)
+                    && only.is_none_or(|only| !only.is_disjoint(nodes))
+            });
+            addresses.extend(fitting.map(|(ip, _)| *ip).take(ADDRESSES_MAX));
+        }
+        Ok(addresses)
+    }
+}

@@ -1,0 +1,126 @@
+//! What the controller and the announcer read of Services, EndpointSlices and Nodes.
+
+use crate::ports::{self, Port};
+use k8s_openapi::api::core::v1::{LoadBalancerIngress, Node, NodeStatus, Service, ServiceSpec};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use keelson_client::informer::InformerHandle;
+use keelson_client::{Api, Client, Informer, ListParams, Store};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use tokio_util::sync::CancellationToken;
+
+const CLASS: &str = "keelson.io/load-balancer";
+const EXCLUDE_LABEL: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
+const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
+const BY_SERVICE: &str = "service";
+
+/// Whether another implementation is responsible for the Service.
+pub fn is_foreign(service: &Service) -> bool {
+    let class = service.spec.as_ref().and_then(|spec| spec.load_balancer_class.as_ref());
+    class.is_some_and(|class| class != CLASS)
+}
+
+/// The spec of a Service that wants a load balancer of ours.
+pub fn balanced(service: &Service) -> Option<&ServiceSpec> {
+    let is_ours = !is_foreign(service) && service.metadata.deletion_timestamp.is_none();
+    service
+        .spec
+        .as_ref()
+        .filter(|spec| is_ours && spec.type_.as_deref() == Some("LoadBalancer"))
+}
+
+pub fn is_local(spec: &ServiceSpec) -> bool {
+    spec.external_traffic_policy.as_deref() == Some("Local")
+}
+
+pub fn ingress(service: &Service) -> &[LoadBalancerIngress] {
+    let balancer = service.status.as_ref().and_then(|status| status.load_balancer.as_ref());
+    balancer
+        .and_then(|balancer| balancer.ingress.as_deref())
+        .unwrap_or_default()
+}
+
+pub fn ingress_ips(service: &Service) -> Vec<IpAddr> {
+    ingress(service)
+        .iter()
+        .filter_map(|entry| entry.ip.as_ref()?.parse().ok())
+        .collect()
+}
+
+/// The key of the Service that a slice belongs to.
+pub fn service_of(slice: &EndpointSlice) -> Option<String> {
+    let name = slice.metadata.labels.as_ref()?.get(SERVICE_NAME_LABEL)?;
+    Some(format!("{}/{name}", slice.metadata.namespace.as_ref()?))
+}
+
+/// Watches EndpointSlices, and keeps what [`endpoint_nodes`] reads.
+pub fn watch_slices(client: &Client, stop: &CancellationToken) -> InformerHandle<EndpointSlice> {
+    Informer::<EndpointSlice>::new(Api::all(client.clone()), ListParams::default())
+        .with_index(BY_SERVICE, |slice| service_of(slice).into_iter().collect())
+        .with_transform(|slice| {
+            slice
+                .endpoints
+                .iter_mut()
+                .for_each(|endpoint| endpoint.target_ref = None)
+        })
+        .run(stop.clone())
+}
+
+/// The nodes with a ready endpoint of the Service or, if there is none, with a terminating one that still serves.
+pub fn endpoint_nodes(slices: &Store<EndpointSlice>, key: &str) -> BTreeSet<String> {
+    let (mut ready, mut serving) = (BTreeSet::new(), BTreeSet::new());
+    for endpoint in slices
+        .by_index(BY_SERVICE, key)
+        .iter()
+        .flat_map(|slice| &slice.endpoints)
+    {
+        let conditions = endpoint.conditions.clone().unwrap_or_default();
+        if conditions.ready != Some(false) {
+            ready.extend(endpoint.node_name.clone());
+        } else if conditions.serving == Some(true) {
+            serving.extend(endpoint.node_name.clone());
+        }
+    }
+    if ready.is_empty() { serving } else { ready }
+}
+
+/// Watches Nodes, and keeps what [`NodeView`] reads.
+pub fn watch_nodes(client: &Client, params: ListParams, stop: &CancellationToken) -> InformerHandle<Node> {
+    let trim = |status: NodeStatus| NodeStatus {
+        images: None,
+        node_info: None,
+        ..status
+    };
+    Informer::<Node>::new(Api::all(client.clone()), params)
+        .with_transform(move |node| node.status = node.status.take().map(trim))
+        .run(stop.clone())
+}
+
+/// What matters of a Node. A heartbeat does not change it.
+#[derive(Debug, PartialEq, Eq)]
+pub struct NodeView {
+    /// It is ready and not excluded by its label.
+    pub serves: bool,
+    pub addresses: Vec<IpAddr>,
+    pub reserved: Vec<Port>,
+}
+
+impl NodeView {
+    pub fn of(node: &Node) -> NodeView {
+        let status = node.status.as_ref();
+        let mut conditions = status.iter().flat_map(|status| status.conditions.iter().flatten());
+        let is_ready = conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True");
+        let is_excluded = node
+            .metadata
+            .labels
+            .as_ref()
+            .is_some_and(|labels| labels.contains_key(EXCLUDE_LABEL));
+        let addresses = status.iter().flat_map(|status| status.addresses.iter().flatten());
+        let addresses = addresses.filter(|address| ["InternalIP", "ExternalIP"].contains(&address.type_.as_str()));
+        NodeView {
+            serves: is_ready && !is_excluded && node.metadata.deletion_timestamp.is_none(),
+            addresses: addresses.filter_map(|address| address.address.parse().ok()).collect(),
+            reserved: ports::reserved_by(node),
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! The pod network between machines: a route to each other node's pod ranges. The route is direct when both nodes are
+//! on one subnet, and goes through a VXLAN tunnel otherwise.
+//!
+//! What it is not: it creates no pod's link (the CNI plugin `ptp` does, configured by [`cni`]), translates no Service
+//! address, encrypts nothing, and writes nothing to the API.
+//!
+//! Invariants: a change of one Node touches that Node's entries only; no route leads outside the cluster's pod ranges;
+//! the tunnel exists only while a peer needs it, and accepts packets from peers only; what another program deletes is
+//! written again.
+//!
+//! Entry points: [`run`], [`remove`], [`firewall`], [`cni`]. A crash leaves the routes in place. The next start
+//! corrects them without interrupting traffic.
+
+pub mod cni;
+pub mod firewall;
+mod kernel;
+pub mod links;
+mod monitor;
+mod plan;
+mod routes;
+#[cfg(test)]
+mod tests;
+mod tool;
+mod tunnel;
+
+pub use plan::Peer;
+
+use ipnet::IpNet;
+use k8s_openapi::api::core::v1::{Node, NodeStatus};
+use keelson_client::informer::key_of;
+use keelson_client::{Api, Client, Event, Informer, ListParams};
+use parking_lot::Mutex;
+use routes::Routes;
+use std::collections::BTreeSet;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+/// The tunnel's UDP port.
+pub const VXLAN_PORT: u16 = 8472;
+const RETRY_FIRST: Duration = Duration::from_millis(200);
+const RETRY_MAX: Duration = Duration::from_secs(10);
+
+/// The settings of one node.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The name of this machine's Node, which supplies its addresses and pod ranges.
+    pub node_name: String,
+    /// The cluster's pod ranges, in the same order on every node.
+    pub cluster_cidrs: Vec<IpNet>,
+    /// The name of the VXLAN link.
+    pub tunnel: String,
+    /// The name of the nftables table.
+    pub table: String,
+    /// Use the tunnel on one subnet too, for networks that drop packets with pods' addresses.
+    pub always_tunnel: bool,
+    /// Masquerade what pods send out of the cluster, where no other component does.
+    pub masquerade: bool,
+}
+
+/// Why the kernel could not be read or changed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A program failed.
+    #[error("{0}: {1}")]
+    Tool(&'static str, String),
+    /// A system call failed.
+    #[error("read the machine's network state: {0}")]
+    Io(#[from] std::io::Error),
+    /// A transaction of nftables failed.
+    #[error(transparent)]
+    Nftables(#[from] keelson_nftables::Error),
+}
+
+/// A running part of this crate. It is boxed so that it is compiled here and not with each caller.
+pub type Task = Pin<Box<dyn Future<Output = Result<(), Error>> + Send>>;
+
+/// Keeps the routes to other nodes until `stop`. The client needs to list and watch Nodes.
+#[inline(never)]
+pub fn run(options: Options, client: Client, stop: CancellationToken) -> Task {
+    Box::pin(async move {
+        let informers = stop.child_token();
+        let _stop_informers = informers.clone().drop_guard();
+        let work = follow(options, client, informers);
+        stop.run_until_cancelled(work).await.unwrap_or(Ok(()))
+    })
+}
+
+/// Removes the routes, the tunnel and the table that [`run`] made. Blocks.
+pub fn remove(cluster_cidrs: &[IpNet], tunnel: &str, table: &str) -> Result<(), Error> {
+    tunnel::remove(tunnel)?;
+    kernel::remove_routes(cluster_cidrs)?;
+    Ok(keelson_nftables::remove_table(table)?)
+}
+
+async fn follow(options: Options, client: Client, stop: CancellationToken) -> Result<(), Error> {
+    let changed = Arc::new(Mutex::new(BTreeSet::new()));
+    let wake = Arc::new(Notify::new());
+    let nodes = Informer::<Node>::new(Api::all(client), ListParams::default()).with_transform(|node| {
+        node.status = node.status.take().map(|status| NodeStatus {
+            addresses: status.addresses,
+            ..NodeStatus::default()
+        });
+    });
+    let (mark, notify) = (changed.clone(), wake.clone());
+    nodes.on_event(move |event| {
+        if !matches!(event, Event::Updated(old, new) if Peer::of(old) == Peer::of(new)) {
+            mark.lock().insert(key_of(&**event.object()));
+            notify.notify_one();
+        }
+    });
+    let nodes = nodes.run(stop);
+    nodes.wait_synced().await;
+
+    let mut routes = Routes::new(options, nodes.store());
+    let mut retry = RETRY_FIRST;
+    loop {
+        let names = std::mem::take(&mut *changed.lock());
+        let outcome = routes.sync(&names).await;
+        match &outcome {
+            Ok(()) => retry = RETRY_FIRST,
+            Err(error) => tracing::warn!(%error, "write the routes to other nodes; retrying"),
+        }
+        tokio::select! {
+            () = wake.notified() => {}
+            damaged = routes.damaged() => damaged?,
+            () = tokio::time::sleep(retry), if outcome.is_err() => retry = (retry * 2).min(RETRY_MAX),
+        }
+    }
+}
