@@ -59,6 +59,7 @@ pub use error::{Error, Result};
 pub use eviction::settings::{Amount, Eviction, EvictionMaps, Signal, Threshold};
 pub use node::{Registration, VERSION};
 pub use options::{ImageGc, Options, Reserved, SwapBehavior, resolv_conf_for_pods};
+pub use pod_worker::network_gate::NetworkGate;
 pub use server::Serving;
 pub use shutdown::settings::Shutdown;
 pub use volumes::mounts::{below as mounts_below, share_mount, unmount_below};

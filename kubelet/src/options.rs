@@ -122,6 +122,8 @@ pub struct Options {
     pub sync_frequency: Duration,
     /// Sysctls that pods may set beside the safe ones, by name, or by prefix with a `*` at the end.
     pub allowed_unsafe_sysctls: Vec<String>,
+    /// Holds containers back until their network policies are in force.
+    pub network_gate: Option<std::sync::Arc<dyn crate::NetworkGate>>,
 }
 
 impl Options {
@@ -167,6 +169,7 @@ impl Options {
             resolv_conf: PathBuf::from("/etc/resolv.conf"),
             sync_frequency: Duration::from_secs(60),
             allowed_unsafe_sysctls: Vec::new(),
+            network_gate: None,
         }
     }
 }

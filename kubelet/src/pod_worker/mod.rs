@@ -17,6 +17,7 @@ mod hooks;
 mod image_volumes;
 mod kill;
 mod mounts;
+pub mod network_gate;
 mod plan;
 mod refuse;
 mod resize;

@@ -43,6 +43,7 @@ impl Worker {
             self.adopt(pod, &view);
             self.adopted = true;
         }
+        self.announce_addresses(pod, view.ready_sandbox().map_or(&[], |s| &s.ips));
         self.resizing.complete(&mut view);
         self.agent.objects.set(pod.uid(), &volumes::payload::references(pod));
         let plan = plan::plan(pod, &view, &*self);
@@ -105,6 +106,9 @@ impl Worker {
         let Some(sandbox) = view.ready_sandbox().cloned() else {
             return Next::Again;
         };
+        if let Err(next) = self.wait_for_network(pod).await {
+            return next;
+        }
         for start in due {
             if self.desired.borrow().must_stop() {
                 break;

@@ -93,6 +93,7 @@ impl Worker {
                     return Next::Wait(Some(Instant::now() + RETRY));
                 }
             }
+            self.announce_addresses(pod, &[]);
             self.flush_status(desired).await;
             if let Err(e) = volumes::teardown(&self.agent, pod.uid()).await {
                 tracing::warn!(pod = pod.full_name(), error = %e, "remove the pod's volumes");

@@ -1,0 +1,43 @@
+//! Lets network policies take effect between the creation of a sandbox and the start of its containers.
+use super::{Next, Worker};
+use crate::pod::PodExt;
+use futures::future::BoxFuture;
+use k8s_openapi::api::core::v1::Pod;
+use std::net::IpAddr;
+use std::time::Duration;
+
+/// After this time a pod that still waits gets an event, and its worker looks at it again.
+const WAIT_MAX: Duration = Duration::from_secs(15);
+
+/// What enforces network policies in the kubelet's process.
+pub trait NetworkGate: std::fmt::Debug + Send + Sync {
+    /// Tells the addresses of the pod's sandbox: none if it has none that runs. It must not block.
+    fn set_addresses(&self, pod: &Pod, ips: Vec<IpAddr>);
+    /// Resolves when containers of the pod may start.
+    fn wait<'a>(&'a self, uid: &'a str) -> BoxFuture<'a, ()>;
+}
+
+impl Worker {
+    fn network_gate(&self, pod: &Pod) -> Option<&dyn NetworkGate> {
+        self.agent.options.network_gate.as_deref().filter(|_| !pod.host_network())
+    }
+
+    pub(super) fn announce_addresses(&self, pod: &Pod, ips: &[String]) {
+        if let Some(gate) = self.network_gate(pod) {
+            gate.set_addresses(pod, ips.iter().filter_map(|ip| ip.parse().ok()).collect());
+        }
+    }
+
+    pub(super) async fn wait_for_network(&self, pod: &Pod) -> Result<(), Next> {
+        let Some(gate) = self.network_gate(pod) else { return Ok(()) };
+        tokio::select! {
+            () = gate.wait(pod.uid()) => return Ok(()),
+            () = self.interrupted() => {}
+            () = tokio::time::sleep(WAIT_MAX) => {
+                let message = "network is not ready: the pod's network policies are not in force yet; see the node's log";
+                self.agent.warning(pod, None, "NetworkNotReady", message.to_owned());
+            }
+        }
+        Err(Next::Again)
+    }
+}
