@@ -1,9 +1,6 @@
-//! Objects that this composition needs beside upstream's bootstrap ones: the DNS Service and a few roles.
+//! Objects that this composition needs beside upstream's bootstrap ones: a few roles.
 
 use crate::fail::{Context, Result};
-use crate::state::State;
-use k8s_openapi::api::core::v1::Service;
-use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use keelson_client::api::Object;
 use keelson_client::{Api, Client};
@@ -72,7 +69,7 @@ pub fn binding(name: &str, role: &str, subject: Value) -> Value {
 }
 
 /// Creates what is missing. Idempotent.
-pub async fn ensure(client: &Client, state: &State) -> Result<()> {
+pub async fn ensure(client: &Client) -> Result<()> {
     let user =
         json!({"kind": "User", "apiGroup": "rbac.authorization.k8s.io", "name": "kube-apiserver-kubelet-client"});
     let kubelet_api = binding("keelson:kubelet-api-admin", "system:kubelet-api-admin", user);
@@ -85,37 +82,5 @@ pub async fn ensure(client: &Client, state: &State) -> Result<()> {
         },
         "rules": [{"apiGroups": ["metrics.k8s.io"], "resources": ["pods", "nodes"], "verbs": ["get", "list"]}],
     });
-    create::<ClusterRole>(Api::all(client.clone()), role).await?;
-    dns_service(client, state).await
-}
-
-/// Service `kube-system/kube-dns` has no selector: the server runs on the node, not in a pod.
-async fn dns_service(client: &Client, state: &State) -> Result<()> {
-    let labels =
-        json!({"k8s-app": "kube-dns", "kubernetes.io/cluster-service": "true", "kubernetes.io/name": "CoreDNS"});
-    let ports = json!([
-        {"name": "dns", "port": 53, "targetPort": 53, "protocol": "UDP"},
-        {"name": "dns-tcp", "port": 53, "targetPort": 53, "protocol": "TCP"},
-    ]);
-    let service = json!({
-        "metadata": {"name": "kube-dns", "namespace": "kube-system", "labels": labels},
-        "spec": {"clusterIP": state.dns_service_ip(), "ports": ports},
-    });
-    create::<Service>(Api::namespaced(client.clone(), "kube-system"), service).await?;
-    let slice = json!({
-        "metadata": {
-            "name": "kube-dns-node", "namespace": "kube-system",
-            "labels": {
-                "kubernetes.io/service-name": "kube-dns",
-                "endpointslice.kubernetes.io/managed-by": "keelson",
-            },
-        },
-        "addressType": if state.link_ip().is_ipv4() { "IPv4" } else { "IPv6" },
-        "endpoints": [{"addresses": [state.link_ip()], "conditions": {"ready": true, "serving": true, "terminating": false}}],
-        "ports": [
-            {"name": "dns", "port": 53, "protocol": "UDP"},
-            {"name": "dns-tcp", "port": 53, "protocol": "TCP"},
-        ],
-    });
-    create::<EndpointSlice>(Api::namespaced(client.clone(), "kube-system"), slice).await
+    create::<ClusterRole>(Api::all(client.clone()), role).await
 }

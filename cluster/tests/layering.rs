@@ -126,7 +126,11 @@ const ARROWS: &[(&str, &[&str])] = &[
         "keelson-proxy",
         &["keelson-client", "keelson-metrics", "keelson-nftables"],
     ),
-    ("keelson-dns", &["keelson-machinery", "keelson-client"]),
+    ("keelson-dns", &["keelson-client", "keelson-metrics"]),
+    (
+        "keelson-network-policy",
+        &["keelson-machinery", "keelson-client", "keelson-nftables"],
+    ),
     ("keelson-bench-load", &[]),
     (
         "keelson-bench-kv",

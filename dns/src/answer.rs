@@ -1,12 +1,17 @@
-//! One question in, one answer out.
+//! One query in, one reply out: the wire format, and the way through the plugins.
 
-use crate::forward::Forwarder;
-use crate::index::{Found, Index, TTL_SECONDS};
-use crate::names;
-use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
-use hickory_proto::rr::rdata::SOA;
-use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
+use crate::corefile::{Config, Server};
+use crate::index::Stores;
+use crate::plugins::pages::Metrics;
+use crate::plugins::{Request, failure};
+use crate::upstream::ResolvConf;
+use hickory_proto::op::{Edns, Message, MessageType, OpCode, ResponseCode};
+use hickory_proto::rr::{RData, Record, RecordType};
+use parking_lot::RwLock;
 use rand::seq::SliceRandom;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
 
 /// What is announced and kept to over UDP, bytes (the DNS flag day's figure).
 const UDP_BYTES_MAX: u16 = 1232;
@@ -14,22 +19,21 @@ const UDP_BYTES_MAX: u16 = 1232;
 /// Aliases of the cluster that are followed for one question, as many as CoreDNS follows.
 const ALIASES_MAX: usize = 10;
 
+/// Everything that answers are made of.
 pub struct Resolver {
-    pub index: Index,
-    pub forwarder: Forwarder,
+    pub stores: Stores,
+    pub resolv_conf: ResolvConf,
+    pub config: RwLock<Arc<Config>>,
+    pub metrics: Metrics,
 }
 
-fn labels_before(name: &Name, domain: &Name) -> Option<Vec<String>> {
-    if !domain.zone_of(name) {
-        return None;
-    }
-    let own = usize::from(name.num_labels()).checked_sub(domain.num_labels().into())?;
-    Some(
-        name.iter()
-            .take(own)
-            .map(|l| String::from_utf8_lossy(l).to_lowercase())
-            .collect(),
-    )
+/// Our OPT record.
+pub fn edns(dnssec_ok: bool) -> Edns {
+    let mut edns = Edns::new();
+    edns.set_max_payload(UDP_BYTES_MAX)
+        .set_version(0)
+        .set_dnssec_ok(dnssec_ok);
+    edns
 }
 
 /// Addresses in an order of chance, behind the aliases that lead to them: many clients take the first one.
@@ -67,8 +71,13 @@ fn fit(mut reply: Message, limit: usize) -> Option<Vec<u8>> {
 }
 
 impl Resolver {
+    /// The configuration in force. A query keeps the one that it began with.
+    pub fn config(&self) -> Arc<Config> {
+        self.config.read().clone()
+    }
+
     /// The bytes to send back; `None` where silence is right (not a query at all).
-    pub async fn answer(&self, bytes: &[u8], tcp: bool) -> Option<Vec<u8>> {
+    pub async fn answer(&self, bytes: &[u8], client: SocketAddr, tcp: bool) -> Option<Vec<u8>> {
         let query = match Message::from_vec(bytes) {
             Ok(m) => m,
             Err(_) => {
@@ -81,137 +90,144 @@ impl Resolver {
         if query.metadata.message_type != MessageType::Query {
             return None;
         }
-        let mut reply = Message::response(query.metadata.id, query.metadata.op_code);
-        reply.metadata.recursion_desired = query.metadata.recursion_desired;
-        reply.metadata.recursion_available = true;
-        if query.edns.is_some() {
-            let mut edns = Edns::new();
-            edns.set_max_payload(UDP_BYTES_MAX).set_version(0);
-            reply.set_edns(edns);
-        }
-        reply.add_queries(query.queries.iter().cloned());
-        if query.edns.as_ref().is_some_and(|e| e.version() != 0) {
+        let dnssec_ok = query.edns.as_ref().is_some_and(|e| e.flags().dnssec_ok);
+        let mut reply = match query.queries.as_slice() {
             // Our own version tells the client which one to use (RFC 6891, 6.1.3).
-            reply.metadata.response_code = ResponseCode::BADVERS;
-            return reply.to_vec().ok();
-        }
-        let [question] = query.queries.as_slice() else {
-            reply.metadata.response_code = ResponseCode::FormErr;
-            return reply.to_vec().ok();
-        };
-        if query.metadata.op_code != OpCode::Query {
-            reply.metadata.response_code = ResponseCode::NotImp;
-            return reply.to_vec().ok();
-        }
-        if !self.local(&mut reply, question).await {
-            if let Some(answer) = self.forwarder.ask(bytes, tcp).await {
-                return Some(answer);
+            _ if query.edns.as_ref().is_some_and(|e| e.version() != 0) => failure(ResponseCode::BADVERS),
+            _ if query.metadata.op_code != OpCode::Query => failure(ResponseCode::NotImp),
+            [question] => {
+                let request = Request {
+                    name: question.name().clone(),
+                    kind: question.query_type(),
+                    class: question.query_class(),
+                    dnssec_ok,
+                    checking_disabled: query.metadata.checking_disabled,
+                };
+                self.serve(&request, client, tcp).await
             }
-            reply.metadata.response_code = ResponseCode::ServFail;
-        }
+            _ => failure(ResponseCode::FormErr),
+        };
         let limit = if tcp {
             usize::from(u16::MAX)
         } else {
             query.max_payload().clamp(512, UDP_BYTES_MAX).into()
         };
+        reply.metadata.id = query.metadata.id;
+        reply.metadata.op_code = query.metadata.op_code;
+        reply.metadata.recursion_desired = query.metadata.recursion_desired;
+        reply.metadata.recursion_available = true;
+        reply.edns = query.edns.map(|_| edns(dnssec_ok));
+        reply.queries = query.queries;
         fit(reply, limit)
     }
 
-    /// Fills `reply` in when the question is the cluster's; false leaves it to the servers upstream.
-    async fn local(&self, reply: &mut Message, question: &Query) -> bool {
-        let (name, kind) = (question.name(), question.query_type());
-        if question.query_class() != DNSClass::IN {
-            return false;
-        }
-        if let Some(ip) = names::reverse(&name.to_ascii().to_lowercase()) {
-            let Some(records) = self.index.reverse(name, ip) else {
-                return false;
-            };
-            reply.metadata.authoritative = true;
-            if matches!(kind, RecordType::PTR | RecordType::ANY) {
-                reply.add_answers(records);
-            }
-            return true;
-        }
-        let Some(labels) = labels_before(name, &self.index.domain) else {
-            return false;
+    async fn serve(&self, request: &Request, client: SocketAddr, tcp: bool) -> Message {
+        let (config, started) = (self.config(), Instant::now());
+        let Some((server, zone)) = config.server_for(&request.name) else {
+            return failure(ResponseCode::Refused);
         };
-        let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
-        let found = self.index.find(name, kind, &names::parse(&labels));
-        reply.metadata.authoritative = true;
-        self.fill(reply, kind, found, labels.is_empty()).await;
-        shuffle_addresses(&mut reply.answers);
-        true
+        let mut reply = self.follow_aliases(&config, server, request, tcp).await;
+        if server.loadbalance {
+            shuffle_addresses(&mut reply.answers);
+        }
+        for log in &server.logs {
+            log.record(client, request, &reply, started.elapsed());
+        }
+        if server.prometheus {
+            self.metrics
+                .record(zone, client, tcp, request, &reply, started.elapsed());
+        }
+        reply
     }
 
-    /// Follows aliases (ExternalName) to the last name, so that clients need not ask twice. The code is that name's
-    /// (RFC 6604, 3).
-    async fn fill(&self, reply: &mut Message, kind: RecordType, mut found: Found, apex: bool) {
-        loop {
-            let alias = found.answers.first().and_then(|r| match &r.data {
-                RData::CNAME(c) if kind != RecordType::CNAME => Some(c.0.clone()),
-                _ => None,
-            });
-            let nothing = found.answers.is_empty();
-            reply.metadata.response_code = if found.exists {
-                ResponseCode::NoError
-            } else {
-                ResponseCode::NXDomain
-            };
-            reply.add_answers(found.answers);
-            reply.add_additionals(found.additionals);
-            let Some(target) = alias else {
-                if nothing && apex && kind == RecordType::SOA {
-                    reply.add_answer(self.soa());
-                } else if nothing {
-                    reply.add_authority(self.soa());
-                }
-                return;
-            };
-            if reply.answers.len() > ALIASES_MAX || reply.answers.iter().any(|r| r.name == target) {
+    /// Follows our own aliases (ExternalName, templates) to the last name, so that clients need not ask twice. The code
+    /// is that name's (RFC 6604, 3).
+    async fn follow_aliases(&self, config: &Config, server: &Server, request: &Request, tcp: bool) -> Message {
+        let (mut reply, mut own) = self.resolve(server, request.clone(), tcp).await;
+        let authoritative = reply.metadata.authoritative;
+        let mut aliases: Vec<Record> = Vec::new();
+        while own
+            && request.kind != RecordType::CNAME
+            && let Some(RData::CNAME(target)) = reply.answers.last().map(|record| record.data.clone())
+            && let Some((server, _)) = config.server_for(&target.0)
+        {
+            aliases.append(&mut reply.answers);
+            if aliases.len() > ALIASES_MAX || aliases.iter().any(|record| record.name == target.0) {
                 reply.metadata.response_code = ResponseCode::ServFail;
-                return;
+                break;
             }
-            let Some(labels) = labels_before(&target, &self.index.domain) else {
-                return self.fill_from_upstream(reply, target, kind).await;
+            (reply, own) = self
+                .resolve(
+                    server,
+                    Request {
+                        name: target.0,
+                        ..request.clone()
+                    },
+                    tcp,
+                )
+                .await;
+            reply.metadata.authentic_data = false;
+        }
+        reply.answers.splice(..0, aliases);
+        reply.metadata.authoritative = authoritative;
+        reply
+    }
+
+    /// The reply of one server block, and whether it is from our own data.
+    async fn resolve(&self, server: &Server, mut request: Request, tcp: bool) -> (Message, bool) {
+        let asked = request.name.clone();
+        let mut applied = Vec::new();
+        for rule in &server.rewrites {
+            let Some(name) = rule.question(&request.name) else {
+                continue;
             };
-            let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
-            found = self.index.find(&target, kind, &names::parse(&labels));
+            request.name = name;
+            applied.push(rule);
+            if !rule.continues {
+                break;
+            }
         }
+        let templated = server.templates.iter().find_map(|template| template.answer(&request));
+        let own = templated
+            .or_else(|| server.hosts.as_ref()?.answer(&request))
+            .or_else(|| server.kubernetes.as_ref()?.answer(&self.stores, &request));
+        let (mut reply, own) = match own {
+            Some(reply) => (reply, true),
+            None => (self.forward(server, &request, tcp).await, false),
+        };
+        for record in reply.answers.iter_mut().chain(&mut reply.additionals) {
+            if let Some(name) = applied.iter().rev().find_map(|rule| rule.answer(&record.name)) {
+                record.name = name;
+            }
+        }
+        // Clients discard records of a name that they did not ask for.
+        for record in reply.answers.iter_mut().filter(|record| record.name == request.name) {
+            record.name = asked.clone();
+        }
+        (reply, own)
     }
 
-    /// Adds what the servers upstream know of an alias' target.
-    async fn fill_from_upstream(&self, reply: &mut Message, target: Name, kind: RecordType) {
-        let mut query = Message::query();
-        query.metadata.recursion_desired = true;
-        query.add_query(Query::query(target, kind));
-        let mut edns = Edns::new();
-        edns.set_max_payload(UDP_BYTES_MAX).set_version(0);
-        query.set_edns(edns);
-        let ask = async |tcp| {
-            let answer = self.forwarder.ask(&query.to_vec().ok()?, tcp).await?;
-            Message::from_vec(&answer).ok()
-        };
-        let mut answer = ask(false).await;
-        if answer.as_ref().is_some_and(|a| a.metadata.truncation) {
-            // Not whole (RFC 2181, 9). Where there is no way by TCP, a part is better than nothing.
-            answer = ask(true).await.or(answer);
+    async fn forward(&self, server: &Server, request: &Request, tcp: bool) -> Message {
+        if let Some(reply) = server
+            .cache
+            .as_ref()
+            .and_then(|cache| cache.get(request, Instant::now()))
+        {
+            return reply;
         }
-        let Some(answer) = answer else {
-            reply.metadata.response_code = ResponseCode::ServFail;
-            return;
+        let outcome = match server.forwards.iter().find(|forward| forward.serves(&request.name)) {
+            Some(forward) => forward.answer(&self.resolv_conf, request, tcp).await,
+            None => Err("no plugin serves the name".to_owned()),
         };
-        reply.metadata.response_code = answer.metadata.response_code;
-        reply.metadata.truncation = answer.metadata.truncation;
-        reply.add_answers(answer.answers);
-        reply.add_authorities(answer.authorities);
-    }
-
-    fn soa(&self) -> Record {
-        let below = |label: &str| {
-            Name::from_ascii(format!("{label}.{}", self.index.domain)).unwrap_or_else(|_| self.index.domain.clone())
-        };
-        let soa = SOA::new(below("ns.dns"), below("hostmaster"), 1, 7200, 1800, 86_400, TTL_SECONDS);
-        Record::from_rdata(self.index.domain.clone(), TTL_SECONDS, RData::SOA(soa))
+        let mut reply = outcome.unwrap_or_else(|error| {
+            if server.errors {
+                tracing::warn!(name = request.name.to_ascii(), kind = %request.kind, error, "answer a DNS query");
+            }
+            failure(ResponseCode::ServFail)
+        });
+        if let Some(cache) = &server.cache {
+            cache.put(request, &mut reply, Instant::now());
+        }
+        reply
     }
 }

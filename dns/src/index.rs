@@ -6,11 +6,9 @@ use hickory_proto::rr::{Name, RData, Record, RecordType};
 use k8s_openapi::api::core::v1::{Namespace, Service};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
 use keelson_client::Store;
-use std::net::{IpAddr, Ipv4Addr};
+use std::collections::HashSet;
+use std::net::IpAddr;
 use std::sync::Arc;
-
-/// Seconds that answers may be kept: short, as endpoints come and go.
-pub const TTL_SECONDS: u32 = 5;
 
 /// Index names.
 pub const BY_CLUSTER_IP: &str = "clusterIP";
@@ -27,14 +25,17 @@ pub struct Found {
 }
 
 impl Found {
-    fn with(answers: Vec<Record>) -> Self {
+    /// The name exists and has these records.
+    pub fn with(answers: Vec<Record>) -> Self {
         Found {
             exists: true,
             answers,
             additionals: Vec::new(),
         }
     }
-    fn empty(exists: bool) -> Self {
+
+    /// The name has no record of the type.
+    pub fn empty(exists: bool) -> Self {
         Found {
             exists,
             ..Found::default()
@@ -42,12 +43,27 @@ impl Found {
     }
 }
 
-pub struct Index {
+/// The informers' copies.
+pub struct Stores {
     pub namespaces: Store<Namespace>,
     pub services: Store<Service>,
     pub slices: Store<EndpointSlice>,
-    /// With the closing dot.
-    pub domain: Name,
+}
+
+/// The cluster's objects as the records of one domain.
+pub struct Index<'a> {
+    pub stores: &'a Stores,
+    pub domain: &'a Name,
+    pub ttl: u32,
+}
+
+/// The A or AAAA data of `ip`, if a query for `kind` asks for its family.
+pub fn address_data(ip: IpAddr, kind: RecordType) -> Option<RData> {
+    match (ip, kind) {
+        (IpAddr::V4(ip), RecordType::A | RecordType::ANY) => Some(RData::A(ip.into())),
+        (IpAddr::V6(ip), RecordType::AAAA | RecordType::ANY) => Some(RData::AAAA(ip.into())),
+        _ => None,
+    }
 }
 
 /// `namespace/service` that a slice belongs to.
@@ -56,10 +72,10 @@ pub fn service_of(s: &EndpointSlice) -> Option<String> {
     Some(format!("{}/{name}", s.metadata.namespace.as_deref().unwrap_or("")))
 }
 
-pub fn cluster_ips(s: &Service) -> Vec<Ipv4Addr> {
+pub fn cluster_ips(s: &Service) -> Vec<IpAddr> {
     let Some(spec) = &s.spec else { return Vec::new() };
     let all = spec.cluster_ips.iter().flatten().chain(&spec.cluster_ip);
-    let mut ips: Vec<Ipv4Addr> = all.filter_map(|i| i.parse().ok()).collect();
+    let mut ips: Vec<IpAddr> = all.filter_map(|i| i.parse().ok()).collect();
     ips.sort_unstable();
     ips.dedup();
     ips
@@ -69,6 +85,8 @@ pub fn cluster_ips(s: &Service) -> Vec<Ipv4Addr> {
 fn endpoint_label(e: &Endpoint, address: &str) -> String {
     match e.hostname.as_deref() {
         Some(h) if !h.is_empty() => h.to_lowercase(),
+        // A label must not end with a hyphen.
+        _ if address.ends_with(':') => address.replace(':', "-") + "0",
         _ => address.replace(['.', ':'], "-"),
     }
 }
@@ -79,24 +97,19 @@ fn is_headless(s: &Service) -> bool {
 
 struct Address {
     label: String,
-    ip: Ipv4Addr,
+    ip: IpAddr,
     /// Ports of its slice: name, protocol, number.
     ports: Arc<[(String, String, u16)]>,
 }
 
-impl Index {
-    fn record(name: &Name, data: RData) -> Record {
-        Record::from_rdata(name.clone(), TTL_SECONDS, data)
+impl Index<'_> {
+    fn record(&self, name: &Name, data: RData) -> Record {
+        Record::from_rdata(name.clone(), self.ttl, data)
     }
 
-    fn a(name: &Name, kind: RecordType, ips: impl IntoIterator<Item = Ipv4Addr>) -> Vec<Record> {
-        match kind {
-            RecordType::A | RecordType::ANY => ips
-                .into_iter()
-                .map(|ip| Self::record(name, RData::A(ip.into())))
-                .collect(),
-            _ => Vec::new(),
-        }
+    fn address_records(&self, name: &Name, kind: RecordType, ips: impl IntoIterator<Item = IpAddr>) -> Vec<Record> {
+        let data = ips.into_iter().filter_map(|ip| address_data(ip, kind));
+        data.map(|data| self.record(name, data)).collect()
     }
 
     fn below_service(&self, labels: &[&str], namespace: &str, service: &str) -> Option<Name> {
@@ -116,10 +129,11 @@ impl Index {
             .unwrap_or(false);
         let mut found = Vec::new();
         for slice in self
+            .stores
             .slices
             .by_index(BY_SERVICE, key)
             .iter()
-            .filter(|s| s.address_type == "IPv4")
+            .filter(|s| s.address_type != "FQDN")
         {
             let ports: Arc<[_]> = slice
                 .ports
@@ -161,13 +175,13 @@ impl Index {
             Question::Nothing => Found::empty(false),
             Question::Version => match kind {
                 RecordType::TXT | RecordType::ANY => {
-                    Found::with(vec![Self::record(name, RData::TXT(TXT::new(vec!["1.1.0".to_owned()])))])
+                    Found::with(vec![self.record(name, RData::TXT(TXT::new(vec!["1.1.0".to_owned()])))])
                 }
                 _ => Found::empty(true),
             },
-            Question::Namespace(ns) => Found::empty(self.namespaces.contains(ns)),
-            Question::Pod { namespace, address } if self.namespaces.contains(namespace) => {
-                Found::with(Self::a(name, kind, [*address]))
+            Question::Namespace(ns) => Found::empty(self.stores.namespaces.contains(ns)),
+            Question::Pod { namespace, address } if self.stores.namespaces.contains(namespace) => {
+                Found::with(self.address_records(name, kind, [*address]))
             }
             Question::Pod { .. } => Found::empty(false),
             Question::Service { namespace, service } => self.service(name, kind, namespace, service),
@@ -183,10 +197,10 @@ impl Index {
                 endpoint,
             } => {
                 let key = format!("{namespace}/{service}");
-                let Some(s) = self.services.get(&key).filter(|s| is_headless(s)) else {
+                let Some(s) = self.stores.services.get(&key).filter(|s| is_headless(s)) else {
                     return Found::empty(false);
                 };
-                let ips: Vec<Ipv4Addr> = self
+                let ips: Vec<IpAddr> = self
                     .addresses(&key, &s)
                     .into_iter()
                     .filter(|a| a.label == *endpoint)
@@ -195,7 +209,7 @@ impl Index {
                 if ips.is_empty() {
                     Found::empty(false)
                 } else {
-                    Found::with(Self::a(name, kind, ips))
+                    Found::with(self.address_records(name, kind, ips))
                 }
             }
         }
@@ -203,7 +217,7 @@ impl Index {
 
     fn service(&self, name: &Name, kind: RecordType, namespace: &str, service: &str) -> Found {
         let key = format!("{namespace}/{service}");
-        let Some(s) = self.services.get(&key) else {
+        let Some(s) = self.stores.services.get(&key) else {
             return Found::empty(false);
         };
         let Some(spec) = &s.spec else {
@@ -217,7 +231,7 @@ impl Index {
             }
             let target = Name::from_ascii(format!("{}.", target.trim_end_matches('.')));
             return match target {
-                Ok(t) => Found::with(vec![Self::record(name, RData::CNAME(CNAME(t)))]),
+                Ok(t) => Found::with(vec![self.record(name, RData::CNAME(CNAME(t)))]),
                 Err(_) => Found::empty(false),
             };
         }
@@ -230,11 +244,11 @@ impl Index {
             if addresses.is_empty() {
                 return Found::empty(false);
             }
-            let mut ips: Vec<Ipv4Addr> = addresses.into_iter().map(|a| a.ip).collect();
+            let mut ips: Vec<IpAddr> = addresses.into_iter().map(|a| a.ip).collect();
             ips.dedup();
-            return Found::with(Self::a(name, kind, ips));
+            return Found::with(self.address_records(name, kind, ips));
         }
-        Found::with(Self::a(name, kind, cluster_ips(&s)))
+        Found::with(self.address_records(name, kind, cluster_ips(&s)))
     }
 
     /// SRV records: of one named port, or of all.
@@ -247,20 +261,25 @@ impl Index {
         only: Option<(&str, &str)>,
     ) -> Found {
         let key = format!("{namespace}/{service}");
-        let Some(s) = self.services.get(&key) else {
+        let Some(s) = self.stores.services.get(&key) else {
             return Found::empty(false);
         };
         let mut found = Found::default();
         let wanted = |port: &str, protocol: &str| only.is_none_or(|(p, q)| p == port && q == protocol);
-        let mut add = |target: Option<Name>, port: u16, ip: Ipv4Addr| {
+        let (mut ports_seen, mut addresses_seen) = (HashSet::new(), HashSet::new());
+        let mut add = |target: Option<Name>, port: u16, ip: IpAddr| {
             let Some(target) = target else { return };
             found.exists = true;
-            found
-                .answers
-                .push(Self::record(name, RData::SRV(SRV::new(0, 100, port, target.clone()))));
-            let extra = Self::record(&target, RData::A(ip.into()));
-            if !found.additionals.contains(&extra) {
-                found.additionals.push(extra);
+            // A target with an address in each family has one SRV record.
+            if ports_seen.insert((target.clone(), port)) {
+                found
+                    .answers
+                    .push(self.record(name, RData::SRV(SRV::new(0, 100, port, target.clone()))));
+            }
+            if addresses_seen.insert((target.clone(), ip)) {
+                found
+                    .additionals
+                    .extend(self.address_records(&target, RecordType::ANY, [ip]));
             }
         };
         if is_headless(&s) {
@@ -292,18 +311,18 @@ impl Index {
         found
     }
 
-    /// The names of an address of the cluster; `None` leaves the question to the servers upstream.
-    pub fn reverse(&self, name: &Name, ip: Ipv4Addr) -> Option<Vec<Record>> {
+    /// The names of an address of the cluster, if it has any.
+    pub fn reverse(&self, name: &Name, ip: IpAddr) -> Option<Vec<Record>> {
         let text = ip.to_string();
         let mut targets: Vec<Name> = Vec::new();
-        for s in self.services.by_index(BY_CLUSTER_IP, &text) {
+        for s in self.stores.services.by_index(BY_CLUSTER_IP, &text) {
             let m = &s.metadata;
             targets.extend(self.below_service(&[], m.namespace.as_deref()?, m.name.as_deref()?));
         }
         if targets.is_empty() {
-            for slice in self.slices.by_index(BY_ADDRESS, &text) {
+            for slice in self.stores.slices.by_index(BY_ADDRESS, &text) {
                 let Some(key) = service_of(&slice) else { continue };
-                if !self.services.get(&key).is_some_and(|s| is_headless(&s)) {
+                if !self.stores.services.get(&key).is_some_and(|s| is_headless(&s)) {
                     continue;
                 }
                 let Some((namespace, service)) = key.split_once('/') else {
@@ -318,7 +337,7 @@ impl Index {
         targets.dedup();
         let records: Vec<Record> = targets
             .into_iter()
-            .map(|t| Self::record(name, RData::PTR(PTR(t))))
+            .map(|t| self.record(name, RData::PTR(PTR(t))))
             .collect();
         (!records.is_empty()).then_some(records)
     }

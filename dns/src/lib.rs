@@ -1,35 +1,40 @@
-//! Cluster DNS over the API: Services, headless Services, pods, ExternalName, SRV and PTR; other names go upstream
-//! (reference: the Kubernetes DNS-based service discovery specification, version 1.1).
+//! Cluster DNS over the API: Services, headless Services, pods, ExternalName, SRV and PTR in both address families
+//! (reference: the Kubernetes DNS-based service discovery specification, version 1.1). The Corefile in the ConfigMap
+//! `kube-system/coredns` says what happens to other names.
 //!
-//! What it is not: no cache of other names, no zone files, no DNSSEC.
+//! What it is not: it reads no zone files, validates no DNSSEC and speaks no TLS.
 //!
-//! Invariants: the first answer is given only after namespaces, Services and EndpointSlices were read whole; nothing is held
-//! beside the informers' copies.
+//! Invariants: the first answer is given only after the configuration, namespaces, Services and EndpointSlices were read
+//! whole; a Corefile applies entirely or not at all; it can name no file of the node but resolv.conf.
 //!
-//! Entry points: [`Options`], [`run`]. It keeps nothing: a crash loses no state.
+//! Entry points: [`Options`], [`run`], [`default_corefile`]. A crash leaves one file, the last good configuration.
 
 mod answer;
-mod forward;
+mod corefile;
 mod index;
 mod names;
 mod options;
+mod plugins;
+mod reload;
 mod server;
 #[cfg(test)]
 mod tests;
+mod upstream;
 
+pub use corefile::default_corefile;
 pub use options::Options;
 
 use answer::Resolver;
-use forward::Forwarder;
-use futures::future::BoxFuture;
-use hickory_proto::rr::Name;
-use index::{BY_ADDRESS, BY_CLUSTER_IP, BY_SERVICE, Index};
+use futures::future::{BoxFuture, join, join_all};
+use index::{BY_ADDRESS, BY_CLUSTER_IP, BY_SERVICE, Stores};
 use k8s_openapi::api::core::v1::{Namespace, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use keelson_client::{Api, Client, Informer, ListParams};
+use reload::{ConfigMaps, Reloader};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
+use upstream::ResolvConf;
 
 /// What ends the server before its stop token does.
 #[derive(Debug, thiserror::Error)]
@@ -38,8 +43,6 @@ pub enum Error {
     Listen(SocketAddr, std::io::Error),
     #[error("--cluster-domain {0:?} is not a domain name")]
     Domain(String),
-    #[error("the sockets were closed")]
-    Closed,
 }
 
 /// Answers on UDP and TCP until `stop`.
@@ -47,28 +50,35 @@ pub enum Error {
 /// The future is boxed here, so that the server is compiled with this crate and not with each that runs it.
 #[inline(never)]
 pub fn run(options: Options, client: Client, stop: CancellationToken) -> BoxFuture<'static, Result<(), Error>> {
-    Box::pin(answer_until(options, client, stop))
+    Box::pin(serve(options, client, stop.child_token()))
 }
 
-async fn answer_until(options: Options, client: Client, stop: CancellationToken) -> Result<(), Error> {
-    let (udp, tcp) = server::bind(options.listen)
-        .await
-        .map_err(|e| Error::Listen(options.listen, e))?;
-    let Some(resolver) = resolver(&options, client, &stop).await? else {
+async fn serve(options: Options, client: Client, stop: CancellationToken) -> Result<(), Error> {
+    let _informers = stop.clone().drop_guard();
+    let mut sockets = Vec::new();
+    for address in &options.listen {
+        sockets.push(server::bind(&options, *address).map_err(|e| Error::Listen(*address, e))?);
+    }
+    let synced = join(watch(client.clone(), &stop), ConfigMaps::watch(&client, &stop));
+    let Some((stores, maps)) = stop.run_until_cancelled(synced).await else {
         return Ok(());
     };
-    server::serve(udp, tcp, Arc::new(resolver), stop.clone()).await;
-    if stop.is_cancelled() {
-        Ok(())
-    } else {
-        Err(Error::Closed)
-    }
+    let resolver = Arc::new(Resolver {
+        stores,
+        resolv_conf: ResolvConf::new(options.resolv_conf.clone(), options.listen.clone()),
+        config: Default::default(),
+        metrics: Default::default(),
+    });
+    let reloader = Reloader::start(options, client, maps, resolver.clone()).await?;
+    let servers = sockets
+        .into_iter()
+        .map(|(udp, tcp)| server::serve(udp, tcp, &resolver, &stop));
+    tokio::join!(join_all(servers), stop.run_until_cancelled(reloader.follow()));
+    Ok(())
 }
 
-/// Watches what answers are made of; `None` when stopped before it was read whole.
-async fn resolver(options: &Options, client: Client, stop: &CancellationToken) -> Result<Option<Resolver>, Error> {
-    let domain = format!("{}.", options.cluster_domain.trim_end_matches('.').to_lowercase());
-    let domain = Name::from_ascii(&domain).map_err(|_| Error::Domain(options.cluster_domain.clone()))?;
+/// Watches what answers are made of. Returns when it was read whole.
+async fn watch(client: Client, stop: &CancellationToken) -> Stores {
     let namespaces = Informer::<Namespace>::new(Api::all(client.clone()), ListParams::default()).run(stop.clone());
     let services = Informer::<Service>::new(Api::all(client.clone()), ListParams::default())
         .with_index(BY_CLUSTER_IP, |s| {
@@ -81,16 +91,10 @@ async fn resolver(options: &Options, client: Client, stop: &CancellationToken) -
             s.endpoints.iter().flat_map(|e| e.addresses.iter().cloned()).collect()
         })
         .run(stop.clone());
-    tokio::select! {
-        _ = async { tokio::join!(namespaces.wait_synced(), services.wait_synced(), slices.wait_synced()) } => {}
-        () = stop.cancelled() => return Ok(None),
-    }
-    let index = Index {
+    tokio::join!(namespaces.wait_synced(), services.wait_synced(), slices.wait_synced());
+    Stores {
         namespaces: namespaces.store(),
         services: services.store(),
         slices: slices.store(),
-        domain,
-    };
-    let forwarder = Forwarder::new(options.resolv_conf.clone(), options.listen.ip(), forward::PORT);
-    Ok(Some(Resolver { index, forwarder }))
+    }
 }

@@ -1,5 +1,7 @@
 //! What a name below the cluster's domain asks for.
 
+use std::net::{IpAddr, Ipv6Addr};
+
 /// A question about the cluster, parsed from the labels in front of the domain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Question {
@@ -29,7 +31,7 @@ pub enum Question {
     /// `a-b-c-d.<namespace>.pod.<domain>`
     Pod {
         namespace: String,
-        address: std::net::Ipv4Addr,
+        address: IpAddr,
     },
     Nothing,
 }
@@ -59,7 +61,11 @@ pub fn parse(labels: &[&str]) -> Question {
             service: own(service),
             endpoint: own(endpoint),
         },
-        [address, namespace, "pod"] => match address.replace('-', ".").parse() {
+        [address, namespace, "pod"] => match address
+            .replace('-', ".")
+            .parse()
+            .or_else(|_| address.replace('-', ":").parse())
+        {
             Ok(address) => Question::Pod {
                 namespace: own(namespace),
                 address,
@@ -70,8 +76,14 @@ pub fn parse(labels: &[&str]) -> Question {
     }
 }
 
-/// The address that a name below `in-addr.arpa` stands for.
-pub fn reverse(name: &str) -> Option<std::net::Ipv4Addr> {
+/// The address that a name below `in-addr.arpa` or `ip6.arpa` stands for.
+pub fn reverse(name: &str) -> Option<IpAddr> {
+    if let Some(nibbles) = name.trim_end_matches('.').strip_suffix(".ip6.arpa") {
+        let nibble = |label: &str| label.parse::<char>().ok()?.to_digit(16);
+        let nibbles: Vec<u32> = nibbles.rsplit('.').map(nibble).collect::<Option<_>>()?;
+        let bits = nibbles.iter().fold(0, |bits, nibble| bits << 4 | u128::from(*nibble));
+        return (nibbles.len() == 32).then(|| Ipv6Addr::from_bits(bits).into());
+    }
     let digits = name.trim_end_matches('.').strip_suffix(".in-addr.arpa")?;
     let mut parts: Vec<u8> = digits.split('.').map(str::parse).collect::<Result<_, _>>().ok()?;
     parts.reverse();

@@ -4,9 +4,17 @@ use std::path::PathBuf;
 /// How the DNS server runs.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// UDP and TCP.
-    pub listen: SocketAddr,
-    /// e.g. `cluster.local`
+    /// UDP and TCP, an address for each family.
+    pub listen: Vec<SocketAddr>,
+    /// Opens a non-blocking socket, which may be one that an earlier program left open.
+    pub bind_udp: fn(SocketAddr) -> std::io::Result<std::net::UdpSocket>,
+    /// The same for TCP.
+    pub bind_tcp: fn(SocketAddr) -> std::io::Result<std::net::TcpListener>,
+    /// The source of this server's events.
+    pub node_name: String,
+    /// The file that keeps the last good configuration through a restart.
+    pub last_good: PathBuf,
+    /// The domain in the default Corefile, such as `cluster.local`.
     pub cluster_domain: String,
     /// Names the servers that other names are forwarded to.
     pub resolv_conf: PathBuf,

@@ -1,86 +1,91 @@
 //! Sockets: UDP and TCP on one address.
 
+use crate::Options;
 use crate::answer::Resolver;
+use futures::future::BoxFuture;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
-use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 /// Questions answered at once over UDP; more wait in the socket's buffer.
-const UDP_IN_FLIGHT_MAX: usize = 1024;
+const UDP_IN_FLIGHT_MAX: usize = 2048;
 const TCP_CONNECTIONS_MAX: usize = 256;
 const TCP_IDLE: Duration = Duration::from_secs(10);
 const UDP_QUERY_BYTES_MAX: usize = 4096;
+/// How long queries in flight may delay a stop.
+const DRAIN: Duration = Duration::from_secs(1);
 
-pub async fn bind(address: SocketAddr) -> std::io::Result<(UdpSocket, TcpListener)> {
-    let udp = UdpSocket::bind(address).await?;
-    let tcp = TcpListener::bind(udp.local_addr()?).await?;
-    Ok((udp, tcp))
+/// Tasks that serve clients. One fails when its client goes away, which is the client's business.
+pub type Tasks = JoinSet<std::io::Result<()>>;
+
+/// Opens both sockets of `address`.
+pub fn bind(options: &Options, address: SocketAddr) -> std::io::Result<(UdpSocket, TcpListener)> {
+    Ok((
+        UdpSocket::from_std((options.bind_udp)(address)?)?,
+        TcpListener::from_std((options.bind_tcp)(address)?)?,
+    ))
 }
 
-/// Serves until `stop`.
-pub async fn serve(udp: UdpSocket, tcp: TcpListener, resolver: Arc<Resolver>, stop: CancellationToken) {
-    let ends = stop.clone();
+/// Serves until `stop`, and finishes the queries in flight.
+pub async fn serve(udp: UdpSocket, tcp: TcpListener, resolver: &Arc<Resolver>, stop: &CancellationToken) {
+    let (mut queries, mut connections) = (Tasks::new(), Tasks::new());
     tokio::select! {
-        () = serve_udp(udp, resolver.clone()) => {}
-        () = serve_tcp(tcp, resolver, stop) => {}
-        () = ends.cancelled() => {}
+        () = serve_udp(udp, &mut queries, resolver) => {}
+        () = accept(tcp, &mut connections, |stream, client| Box::pin(converse(stream, client, resolver.clone()))) => {}
+        () = stop.cancelled() => {}
+    }
+    let drain = async { while queries.join_next().await.is_some() || connections.join_next().await.is_some() {} };
+    if tokio::time::timeout(DRAIN, drain).await.is_err() {
+        queries.shutdown().await;
     }
 }
 
-async fn serve_udp(socket: UdpSocket, resolver: Arc<Resolver>) {
+async fn serve_udp(socket: UdpSocket, queries: &mut Tasks, resolver: &Arc<Resolver>) {
     let socket = Arc::new(socket);
-    let slots = Arc::new(Semaphore::new(UDP_IN_FLIGHT_MAX));
     let mut buffer = vec![0; UDP_QUERY_BYTES_MAX];
     loop {
-        let Ok(slot) = slots.clone().acquire_owned().await else {
-            return;
+        let received = tokio::select! {
+            Some(_) = queries.join_next() => continue,
+            received = socket.recv_from(&mut buffer), if queries.len() < UDP_IN_FLIGHT_MAX => received,
         };
         // An error here is of an earlier answer that nobody took (ICMP), not of the socket.
-        let Ok((n, from)) = socket.recv_from(&mut buffer).await else {
-            continue;
-        };
-        let query = buffer[..n].to_vec();
-        let (socket, resolver) = (socket.clone(), resolver.clone());
-        tokio::spawn(async move {
-            let _slot = slot;
-            if let Some(answer) = resolver.answer(&query, false).await {
-                let _ = socket.send_to(&answer, from).await;
+        let Ok((n, client)) = received else { continue };
+        let (query, socket, resolver) = (buffer[..n].to_vec(), socket.clone(), resolver.clone());
+        queries.spawn(async move {
+            if let Some(answer) = resolver.answer(&query, client, false).await {
+                socket.send_to(&answer, client).await?;
             }
+            Ok(())
         });
     }
 }
 
-async fn serve_tcp(listener: TcpListener, resolver: Arc<Resolver>, stop: CancellationToken) {
-    let slots = Arc::new(Semaphore::new(TCP_CONNECTIONS_MAX));
+/// Runs `handle` for a bounded number of connections at a time.
+pub async fn accept(
+    listener: TcpListener,
+    connections: &mut Tasks,
+    handle: impl Fn(TcpStream, SocketAddr) -> BoxFuture<'static, std::io::Result<()>>,
+) {
     loop {
-        let Ok(slot) = slots.clone().acquire_owned().await else {
-            return;
-        };
-        let stream = match listener.accept().await {
-            Ok((s, _)) => s,
-            Err(error) => {
-                // Out of descriptors, most likely: others must end first.
-                tracing::warn!(%error, "take a DNS connection");
-                tokio::time::sleep(Duration::from_millis(100)).await;
-                continue;
+        tokio::select! {
+            Some(_) = connections.join_next() => {}
+            accepted = listener.accept(), if connections.len() < TCP_CONNECTIONS_MAX => match accepted {
+                Ok((stream, client)) => drop(connections.spawn(handle(stream, client))),
+                Err(error) => {
+                    // Out of descriptors, most likely: others must end first.
+                    tracing::warn!(%error, "accept a connection to the DNS server");
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
             }
-        };
-        let (resolver, stop) = (resolver.clone(), stop.clone());
-        tokio::spawn(async move {
-            let _slot = slot;
-            tokio::select! {
-                _ = converse(stream, &resolver) => {}
-                () = stop.cancelled() => {}
-            }
-        });
+        }
     }
 }
 
-async fn converse(mut stream: TcpStream, resolver: &Resolver) -> std::io::Result<()> {
+async fn converse(mut stream: TcpStream, client: SocketAddr, resolver: Arc<Resolver>) -> std::io::Result<()> {
     loop {
         let read = async {
             let length = stream.read_u16().await?;
@@ -91,12 +96,11 @@ async fn converse(mut stream: TcpStream, resolver: &Resolver) -> std::io::Result
         let Ok(query) = tokio::time::timeout(TCP_IDLE, read).await else {
             return Ok(());
         };
-        let Some(answer) = resolver.answer(&query?, true).await else {
+        let Some(answer) = resolver.answer(&query?, client, true).await else {
             return Ok(());
         };
         let length = u16::try_from(answer.len()).map_err(std::io::Error::other)?;
-        stream
-            .write_all(&[length.to_be_bytes().as_slice(), &answer].concat())
-            .await?;
+        let framed = [length.to_be_bytes().as_slice(), &answer].concat();
+        tokio::time::timeout(TCP_IDLE, stream.write_all(&framed)).await??;
     }
 }

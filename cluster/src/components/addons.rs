@@ -1,6 +1,6 @@
 //! Installs the objects that the other components need.
 
-use super::{Context, Master, identity};
+use super::{Context, Master, dns_objects, identity};
 
 /// Call it last, when all identities are known.
 pub fn start(ctx: &Context, master: &Master) {
@@ -10,9 +10,9 @@ pub fn start(ctx: &Context, master: &Master) {
         async move {
             let identities = ctx.identities.lock().clone();
             identity::install(&admin, &identities).await?;
-            crate::addons::ensure(&admin, &ctx.state).await?;
+            tokio::try_join!(crate::addons::ensure(&admin), dns_objects::install(&admin, &ctx.state))?;
             ctx.granted.send_replace(true);
-            std::future::pending().await
+            dns_objects::publish(&admin, &ctx.state).await
         }
     });
 }

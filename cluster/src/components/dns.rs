@@ -4,18 +4,28 @@ use super::{CLUSTER_DOMAIN, Context, Identity};
 use crate::fail::Context as _;
 use std::net::SocketAddr;
 
-static IDENTITY: Identity = Identity {
+/// `dns_objects` adds its rights in `kube-system`.
+pub static IDENTITY: Identity = Identity {
     role: "keelson:dns",
     user: "system:serviceaccount:kube-system:kube-dns",
     rules: &[
-        ("", &["services", "pods", "namespaces"], &["list", "watch"]),
+        ("", &["services", "namespaces"], &["list", "watch"]),
         ("discovery.k8s.io", &["endpointslices"], &["list", "watch"]),
     ],
 };
 
 pub fn start(ctx: &Context) {
     let options = keelson_dns::Options {
-        listen: SocketAddr::from((ctx.state.link_ip(), 53)),
+        listen: ctx
+            .state
+            .link_ips()
+            .into_iter()
+            .map(|ip| SocketAddr::new(ip, 53))
+            .collect(),
+        bind_udp: crate::listeners::udp,
+        bind_tcp: crate::listeners::tcp,
+        node_name: ctx.state.node_name.clone(),
+        last_good: ctx.layout.data.join("dns.json"),
         cluster_domain: CLUSTER_DOMAIN.into(),
         resolv_conf: "/etc/resolv.conf".into(),
     };

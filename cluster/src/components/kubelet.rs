@@ -9,7 +9,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// Returns whether the agent has written its Node as Ready.
-pub fn start(ctx: &Context) -> watch::Receiver<bool> {
+pub fn start(ctx: &Context, network_gate: Option<Arc<dyn keelson_kubelet::NetworkGate>>) -> watch::Receiver<bool> {
     let Context {
         supervisor,
         layout,
@@ -38,6 +38,7 @@ pub fn start(ctx: &Context) -> watch::Receiver<bool> {
     options.client_ca = keys.ca();
     options.eviction = keelson_kubelet::Eviction::for_shared_machine();
     options.static_pod_path = Some(layout.manifests());
+    options.network_gate = network_gate;
     options.pause_image = containerd::PAUSE_IMAGE.into();
     options.resolv_conf = keelson_kubelet::resolv_conf_for_pods();
     let (post, posted) = watch::channel(false);

@@ -12,10 +12,12 @@ mod controllers;
 pub mod credentials;
 mod datastore;
 mod dns;
+mod dns_objects;
 pub mod facts;
 pub mod identity;
 mod kubelet;
 mod load_balancer;
+mod network_policy;
 mod pod_network;
 mod proxy;
 mod removal;
@@ -89,7 +91,7 @@ fn node(ctx: &Context) -> watch::Receiver<bool> {
     proxy::start(ctx);
     dns::start(ctx);
     storage::start(ctx);
-    kubelet::start(ctx)
+    kubelet::start(ctx, network_policy::start(ctx))
 }
 
 fn context(supervisor: Supervisor, layout: &Layout, state: &State, keys: &Pki) -> Result<Context> {

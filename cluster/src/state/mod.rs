@@ -164,6 +164,10 @@ impl State {
     pub fn dns_service_ip(&self) -> IpAddr {
         primary(&self.cluster.service_cidrs, 10)
     }
+    /// Its addresses in all families.
+    pub fn dns_service_ips(&self) -> Vec<IpAddr> {
+        self.cluster.service_cidrs.iter().map(|net| nth(net, 10)).collect()
+    }
     /// The first of [`State::link_ips`].
     pub fn link_ip(&self) -> IpAddr {
         primary(&self.node_cidrs, 2)

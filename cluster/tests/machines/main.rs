@@ -11,6 +11,7 @@ mod join;
 mod lab;
 mod lab_script;
 mod network;
+mod policy;
 mod upgrade;
 
 fn main() -> std::process::ExitCode {
@@ -20,5 +21,6 @@ fn main() -> std::process::ExitCode {
     cases.extend(lab_script::cases());
     cases.extend(join::cases());
     cases.extend(network::cases());
+    cases.extend(policy::cases());
     harness::run(cases)
 }

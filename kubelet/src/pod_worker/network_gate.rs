@@ -19,7 +19,11 @@ pub trait NetworkGate: std::fmt::Debug + Send + Sync {
 
 impl Worker {
     fn network_gate(&self, pod: &Pod) -> Option<&dyn NetworkGate> {
-        self.agent.options.network_gate.as_deref().filter(|_| !pod.host_network())
+        self.agent
+            .options
+            .network_gate
+            .as_deref()
+            .filter(|_| !pod.host_network())
     }
 
     pub(super) fn announce_addresses(&self, pod: &Pod, ips: &[String]) {
@@ -29,7 +33,9 @@ impl Worker {
     }
 
     pub(super) async fn wait_for_network(&self, pod: &Pod) -> Result<(), Next> {
-        let Some(gate) = self.network_gate(pod) else { return Ok(()) };
+        let Some(gate) = self.network_gate(pod) else {
+            return Ok(());
+        };
         tokio::select! {
             () = gate.wait(pod.uid()) => return Ok(()),
             () = self.interrupted() => {}

@@ -1,0 +1,89 @@
+//! Corefiles at work in a running server.
+
+use super::*;
+
+const COREFILE: &str = include_str!("all.Corefile");
+
+fn configure(s: &Served, name: &str, data: Value) {
+    s.put(
+        "configmaps",
+        json!({"metadata": {"name": name, "namespace": "kube-system"}, "data": data}),
+    );
+}
+
+async fn get(port: u16, path: &str) -> String {
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+    stream
+        .write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())
+        .await
+        .unwrap();
+    let mut page = String::new();
+    stream.read_to_string(&mut page).await.unwrap();
+    page
+}
+
+#[test]
+fn plugins_apply_live_and_end_with_their_configmap() {
+    with_server(async |s| {
+        configure(
+            &s,
+            "coredns",
+            json!({"Corefile": COREFILE, "NodeHosts": "2001:db8::8 node-a\r\n"}),
+        );
+        s.expect(&[
+            ("shop.test. A", "A 10.96.0.5"),
+            ("web.short. A", "A 10.96.0.5"),
+            ("default-web.pair. A", "A 10.96.0.5"),
+            ("old-printer.test. A", "A 192.0.2.7"),
+            ("new-printer.test. AAAA", "NoError"),
+            ("7.2.0.192.in-addr.arpa. PTR", "PTR new-printer.test."),
+            ("5.0.96.10.in-addr.arpa. PTR", "PTR web.default.svc.cluster.local."),
+            ("node-a. AAAA", "AAAA 2001:db8::8"),
+            ("ip-9.nip.test. A", "A 192.0.2.9"),
+            ("ip-999.nip.test. A", "ServFail"),
+            ("other.nip.test. A", "NXDomain"),
+            ("a.blocked.test. TXT", "Refused"),
+            ("a.private.test. A", "ServFail"),
+            ("10-9-8-7.default.pod.cluster.local. A", "NXDomain"),
+            ("a.loop.test. A", "ServFail"),
+        ])
+        .await;
+        assert_eq!(ask(&s, "shop.test.", RecordType::A).await.answers[0].ttl, 30);
+        let first = s.lookup("counter.example. A").await;
+        assert!(first.starts_with("A "), "the second server answers: {first}");
+        assert_eq!(s.lookup("counter.example. A").await, first, "cached");
+        assert!(get(8080, "/health").await.ends_with("OK") && get(8181, "/ready").await.ends_with("OK"));
+        assert!(get(8080, "/metrics").await.contains("404"));
+        assert!(get(9153, "/metrics").await.contains(r#"rcode="REFUSED""#));
+
+        s.api.delete("configmaps", "coredns");
+        s.expect(&[("shop.test. A", "NXDomain")]).await;
+        assert_ne!(s.lookup("counter.example. A").await, first);
+        until("a closed port", async || {
+            TcpStream::connect("127.0.0.1:9153").await.is_err()
+        })
+        .await;
+    });
+}
+
+#[test]
+fn the_last_good_configuration_outlasts_a_broken_one_and_a_restart() {
+    with_server(async |mut s| {
+        let custom = json!({
+            "a.server": "corp.test {\n hosts {\n 192.0.2.1 git.corp.test\n }\n}",
+            "b.override": "rewrite name shop.test web.default.svc.cluster.local",
+        });
+        configure(&s, "coredns-custom", custom);
+        let good = [("git.corp.test. A", "A 192.0.2.1"), ("shop.test. A", "A 10.96.0.5")];
+        s.expect(&good).await;
+        configure(&s, "coredns", json!({"Corefile": ". {\n etcd\n}"}));
+        s.restart().await;
+        s.expect(&good).await;
+        configure(&s, "coredns", json!({"Corefile": "cluster.local {\n kubernetes\n}"}));
+        s.expect(&[
+            ("shop.test. A", "Refused"),
+            ("web.default.svc.cluster.local. A", "A 10.96.0.5"),
+        ])
+        .await;
+    });
+}

@@ -1,0 +1,207 @@
+//! The records of the cluster, under the default configuration.
+
+use super::*;
+
+#[test]
+fn names_of_services_resolve_as_the_specification_says() {
+    with_server(async |s| {
+        let cases: [(&str, RecordType, &[&str]); 10] = [
+            ("web.default.svc.cluster.local.", RecordType::A, &["A 10.96.0.5"]),
+            ("WEB.default.svc.Cluster.Local.", RecordType::A, &["A 10.96.0.5"]),
+            (
+                "db.default.svc.cluster.local.",
+                RecordType::A,
+                &["A 10.244.0.20", "A 10.244.0.21"],
+            ),
+            ("db-0.db.default.svc.cluster.local.", RecordType::A, &["A 10.244.0.20"]),
+            (
+                "10-244-0-21.db.default.svc.cluster.local.",
+                RecordType::A,
+                &["A 10.244.0.21"],
+            ),
+            (
+                "_http._tcp.web.default.svc.cluster.local.",
+                RecordType::SRV,
+                &["SRV 0 100 80 web.default.svc.cluster.local."],
+            ),
+            (
+                "ext.default.svc.cluster.local.",
+                RecordType::A,
+                &["A 10.96.0.5", "CNAME web.default.svc.cluster.local."],
+            ),
+            (
+                "alias.default.svc.cluster.local.",
+                RecordType::A,
+                &[
+                    "A 10.96.0.5",
+                    "CNAME ext.default.svc.cluster.local.",
+                    "CNAME web.default.svc.cluster.local.",
+                ],
+            ),
+            (
+                "5.0.96.10.in-addr.arpa.",
+                RecordType::PTR,
+                &["PTR web.default.svc.cluster.local."],
+            ),
+            ("10-9-8-7.default.pod.cluster.local.", RecordType::A, &["A 10.9.8.7"]),
+        ];
+        for (name, kind, expected) in cases {
+            let m = ask(&s, name, kind).await;
+            assert_eq!(
+                (data(&m).as_slice(), m.metadata.authoritative),
+                (
+                    expected.iter().map(|s| (*s).to_owned()).collect::<Vec<_>>().as_slice(),
+                    true
+                ),
+                "{name}"
+            );
+        }
+    });
+}
+
+#[test]
+fn absence_is_told_apart_from_emptiness() {
+    with_server(async |s| {
+        let cases = [
+            (
+                "nothing.default.svc.cluster.local.",
+                RecordType::A,
+                ResponseCode::NXDomain,
+            ),
+            (
+                "web.default.svc.cluster.local.",
+                RecordType::AAAA,
+                ResponseCode::NoError,
+            ),
+            ("default.svc.cluster.local.", RecordType::A, ResponseCode::NoError),
+            ("other.svc.cluster.local.", RecordType::A, ResponseCode::NXDomain),
+            ("cluster.local.", RecordType::A, ResponseCode::NoError),
+            ("example.org.", RecordType::A, ResponseCode::NXDomain),
+            // A namespace exists without Services; a pod's name does not without its namespace.
+            ("empty.svc.cluster.local.", RecordType::A, ResponseCode::NoError),
+            ("empty.pod.cluster.local.", RecordType::A, ResponseCode::NoError),
+            ("other.pod.cluster.local.", RecordType::A, ResponseCode::NXDomain),
+            (
+                "10-9-8-7.other.pod.cluster.local.",
+                RecordType::A,
+                ResponseCode::NXDomain,
+            ),
+            (
+                "number.default.svc.cluster.local.",
+                RecordType::A,
+                ResponseCode::NXDomain,
+            ),
+        ];
+        for (name, kind, code) in cases {
+            let m = ask(&s, name, kind).await;
+            assert_eq!((m.metadata.response_code, m.answers.len()), (code, 0), "{name}");
+        }
+    });
+}
+
+/// The code of an alias is that of the last name (RFC 6604, 3).
+#[test]
+fn an_alias_reads_as_what_it_leads_to() {
+    with_server(async |s| {
+        let cases = [
+            ("lost", ResponseCode::NXDomain),
+            ("gone", ResponseCode::NXDomain),
+            ("circle", ResponseCode::ServFail),
+        ];
+        for (name, code) in cases {
+            let m = ask(&s, &format!("{name}.default.svc.cluster.local."), RecordType::A).await;
+            assert_eq!((m.metadata.response_code, m.answers.len()), (code, 1), "{name}");
+        }
+        // What upstream's short answer lacks is fetched by TCP; what the client's limit lacks is said.
+        let m = ask(&s, "large.default.svc.cluster.local.", RecordType::A).await;
+        assert!(m.metadata.truncation && m.answers.len() > 20, "{}", m.answers.len());
+        let m = ask_over_tcp(&s, "large.default.svc.cluster.local.", RecordType::A).await;
+        assert_eq!((m.metadata.truncation, m.answers.len()), (false, 101));
+    });
+}
+
+#[test]
+fn a_long_answer_is_cut_to_what_fits_and_begins_with_any_pod() {
+    with_server(async |s| {
+        let name = "many.default.svc.cluster.local.";
+        let mut first = std::collections::BTreeSet::new();
+        for _ in 0..20 {
+            let bytes = send(&s, &query(name, RecordType::A).to_vec().unwrap()).await;
+            let m = Message::from_vec(&bytes).unwrap();
+            assert!(bytes.len() <= 512 && bytes.len() > 490, "{}", bytes.len());
+            assert!(m.metadata.truncation);
+            first.insert(m.answers[0].data.to_string());
+        }
+        assert!(first.len() > 1, "{first:?}");
+        let m = ask_over_tcp(&s, name, RecordType::A).await;
+        assert_eq!((m.metadata.truncation, m.answers.len()), (false, MANY));
+    });
+}
+
+#[test]
+fn another_version_of_edns_is_refused_with_ours() {
+    with_server(async |s| {
+        let mut q = query("web.default.svc.cluster.local.", RecordType::A);
+        let mut edns = Edns::new();
+        edns.set_max_payload(1232).set_version(1);
+        q.set_edns(edns);
+        let m = Message::from_vec(&send(&s, &q.to_vec().unwrap()).await).unwrap();
+        let version = m.edns.as_ref().map(Edns::version);
+        assert_eq!(
+            (u16::from(m.metadata.response_code), version, m.answers.len()),
+            (16, Some(0), 0)
+        );
+    });
+}
+
+#[test]
+fn rubbish_is_answered_with_an_error() {
+    with_server(async |s| {
+        let broken = Message::from_vec(&send(&s, &[7, 7, 1, 0, 0, 9]).await).unwrap();
+        assert_eq!(
+            (broken.metadata.id, broken.metadata.response_code),
+            (0x0707, ResponseCode::FormErr)
+        );
+    });
+}
+
+#[test]
+fn both_families_are_served_on_both_listeners() {
+    with_server(async |mut s| {
+        let ports = json!([{"name": "http", "port": 80}]);
+        s.put(
+            "services",
+            service(
+                "dual",
+                json!({"clusterIPs": ["10.96.0.6", "fd00:96::6"], "ports": ports}),
+            ),
+        );
+        let meta = json!({"name": "db-6", "labels": {"kubernetes.io/service-name": "db"}});
+        let endpoints = json!([{"addresses": ["fd00::20"], "hostname": "db-0"}, {"addresses": ["fd00::21"]}]);
+        s.put(
+            "endpointslices",
+            json!({"metadata": meta, "addressType": "IPv6", "endpoints": endpoints}),
+        );
+        let reverse = |ip: &str| Name::from(ip.parse::<std::net::IpAddr>().unwrap()).to_ascii();
+        let cases = [
+            ("dual.default.svc.cluster.local. A", "A 10.96.0.6"),
+            ("dual.default.svc.cluster.local. AAAA", "AAAA fd00:96::6"),
+            (
+                "dual.default.svc.cluster.local. SRV",
+                "SRV 0 100 80 dual.default.svc.cluster.local.",
+            ),
+            ("db.default.svc.cluster.local. AAAA", "AAAA fd00::20, AAAA fd00::21"),
+            ("fd00--21.db.default.svc.cluster.local. AAAA", "AAAA fd00::21"),
+            ("fd00--9.default.pod.cluster.local. AAAA", "AAAA fd00::9"),
+            (&(reverse("fd00:96::6") + " PTR"), "PTR dual.default.svc.cluster.local."),
+            (
+                &(reverse("fd00::20") + " PTR"),
+                "PTR db-0.db.default.svc.cluster.local.",
+            ),
+        ];
+        for address in LISTEN {
+            s.address = address.parse().unwrap();
+            s.expect(&cases).await;
+        }
+    });
+}

@@ -1,0 +1,136 @@
+//! Feeds the planner from the API and the kubelet, and writes its plans.
+
+use crate::plan::Planner;
+use crate::pod::{self, Pod};
+use crate::policy::Policy;
+use crate::render::{Renderer, skeleton};
+use crate::watch::Watched;
+use crate::{Error, Gate, Options};
+use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use keelson_client::Client;
+use keelson_client::informer::split_key;
+use keelson_nftables::{Table, UnusedChains};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+const RETRY_FIRST: Duration = Duration::from_millis(200);
+const RETRY_MAX: Duration = Duration::from_secs(10);
+
+/// Runs until the future is dropped.
+pub async fn run(options: Options, client: Client, gate: Arc<Gate>) -> Result<(), Error> {
+    let policies =
+        Watched::<NetworkPolicy>::start(&client, &gate, |policy| policy.metadata.managed_fields = None).await;
+    gate.set_policies(policies.store.clone());
+    let table = Table::new(&options.table);
+    let mut may_exist = true;
+    loop {
+        let generation = gate.generation();
+        if !policies.store.is_empty() {
+            may_exist = true;
+            enforce(&options, &client, &gate, &policies, &table).await?;
+            continue;
+        }
+        if std::mem::take(&mut may_exist) && table.exists()? {
+            table.remove().await?;
+        }
+        gate.set_written(generation, HashMap::new());
+        gate.wake.notified().await;
+    }
+}
+
+/// Returns when the last policy is gone.
+async fn enforce(
+    options: &Options,
+    client: &Client,
+    gate: &Arc<Gate>,
+    policies: &Watched<NetworkPolicy>,
+    table: &Table,
+) -> Result<(), Error> {
+    let (pods, namespaces) = tokio::join!(
+        Watched::start(client, gate, pod::strip),
+        Watched::<Namespace>::start(client, gate, |namespace| namespace.metadata.managed_fields = None),
+    );
+    policies.mark_all();
+    let foreign = table.watch().map_err(Error::Watch)?;
+    let (mut planner, mut writer) = (Planner::new(options.dns.clone()), Writer::new(table));
+    let (mut planned, mut retry) = (None, RETRY_FIRST);
+    while !policies.store.is_empty() {
+        let generation = gate.generation();
+        if planned.replace(generation) != Some(generation) {
+            planner.set_sandboxes(gate.sandboxes());
+        }
+        for (key, policy) in policies.take_changed() {
+            let (namespace, name) = split_key(&key);
+            planner.set_policy(namespace, name, policy.as_deref().map(Policy::parse));
+        }
+        for (name, namespace) in namespaces.take_changed() {
+            planner.set_namespace(&name, namespace.map(|n| n.metadata.labels.clone().unwrap_or_default()));
+        }
+        for (key, pod) in pods.take_changed() {
+            planner.set_pod(&key, pod.and_then(|pod| Pod::from_status(&pod, &options.node_name)));
+        }
+        if let Err(error) = writer.write(&mut planner).await {
+            tracing::warn!(%error, "write the rules of network policies; replacing the table");
+            writer = Writer::new(table);
+            tokio::time::sleep(retry).await;
+            retry = RETRY_MAX.min(retry * 2);
+            continue;
+        }
+        retry = RETRY_FIRST;
+        gate.set_written(generation, planner.local_owners());
+        tokio::select! {
+            biased;
+            changed = foreign.changed_by_others() => {
+                changed.map_err(Error::Watch)?;
+                tracing::warn!("another program changed the table of network policies; replacing it");
+                writer = Writer::new(table);
+            }
+            () = writer.unused.due() => writer.unused.delete(table).await,
+            () = gate.wake.notified() => {}
+        }
+    }
+    Ok(())
+}
+
+/// Replaces the table with its first write, and writes differences after that.
+struct Writer<'a> {
+    table: &'a Table,
+    first: bool,
+    renderer: Renderer,
+    unused: UnusedChains,
+}
+
+impl Writer<'_> {
+    fn new(table: &Table) -> Writer<'_> {
+        Writer {
+            table,
+            first: true,
+            renderer: Renderer::new(table.name()),
+            unused: UnusedChains::default(),
+        }
+    }
+
+    async fn write(&mut self, planner: &mut Planner) -> Result<(), Error> {
+        let mut script = String::new();
+        if std::mem::take(&mut self.first) {
+            planner.reset();
+            script = self.table.replace_script() + &skeleton(self.table.name());
+        }
+        let transaction = self.renderer.render(planner.plan());
+        script += &transaction.script;
+        if !script.is_empty() {
+            self.table
+                .apply(&(script + &transaction.elements.script(self.table.name())))
+                .await?;
+        } else if !transaction.elements.is_empty() {
+            self.table.write(&transaction.elements).await?;
+        }
+        transaction
+            .unused
+            .into_iter()
+            .for_each(|chain| self.unused.retire(chain));
+        Ok(())
+    }
+}

@@ -1,0 +1,52 @@
+//! An informer that remembers which objects have changed.
+
+use crate::Gate;
+use keelson_client::api::Object;
+use keelson_client::informer::key_of;
+use keelson_client::{Api, Client, Informer, ListParams, Store};
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+/// All objects of a kind. The watch ends when this value is dropped.
+pub struct Watched<K> {
+    pub store: Store<K>,
+    changed: Arc<Mutex<BTreeSet<String>>>,
+    _stop: DropGuard,
+}
+
+impl<K: Object> Watched<K> {
+    /// Returns when all objects were read. Each change wakes the engine.
+    pub async fn start(client: &Client, gate: &Arc<Gate>, strip: fn(&mut K)) -> Watched<K> {
+        let informer = Informer::new(Api::<K>::all(client.clone()), ListParams::default()).with_transform(strip);
+        let stop = CancellationToken::new();
+        let watched = Watched {
+            store: informer.store(),
+            changed: Arc::default(),
+            _stop: stop.clone().drop_guard(),
+        };
+        let (changed, gate) = (watched.changed.clone(), gate.clone());
+        informer.on_event(move |event| {
+            changed.lock().insert(key_of(&**event.object()));
+            gate.wake.notify_one();
+        });
+        informer.run(stop).wait_synced().await;
+        watched
+    }
+
+    /// The keys that have changed since the last call, each with its object unless that is deleted.
+    pub fn take_changed(&self) -> impl Iterator<Item = (String, Option<Arc<K>>)> {
+        let keys = std::mem::take(&mut *self.changed.lock());
+        keys.into_iter().map(|key| {
+            let object = self.store.get(&key);
+            (key, object)
+        })
+    }
+
+    /// Counts every object as changed.
+    pub fn mark_all(&self) {
+        let keys = self.store.keys();
+        self.changed.lock().extend(keys.iter().map(ToString::to_string));
+    }
+}
