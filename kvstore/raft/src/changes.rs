@@ -182,6 +182,27 @@ impl Changes {
         .await
     }
 
+    pub(crate) async fn set_voters(&self, voters: BTreeSet<u64>) -> Result<(), Error> {
+        let _growing = self.context.published.grow();
+        let check = |m: &Members| match voters.iter().find(|id| !m.members.contains_key(id)) {
+            Some(id) => Err(Error::NotMember(*id)),
+            None if !voters.contains(&self.context.node_id) => Err(Error::NotVoter(self.context.node_id)),
+            None => Ok(()),
+        };
+        self.change(check, || {
+            let nodes = self.members().members.into_iter().map(|(id, mut view)| {
+                view.member.wants_vote = voters.contains(&id);
+                (id, view.member)
+            });
+            let changes = ChangeMembers::Batch(vec![
+                ChangeMembers::SetNodes(nodes.collect()),
+                ChangeMembers::ReplaceAllVoters(voters.clone()),
+            ]);
+            self.raft.change_membership(changes, true)
+        })
+        .await
+    }
+
     /// What the leader knows of the others; of itself, its own log.
     pub(crate) fn progress(&self) -> Result<BTreeMap<u64, PeerProgress>, Error> {
         self.must_lead()?;
@@ -317,7 +338,15 @@ impl Caretaker {
             true => (BTreeSet::new(), "end a change of members"),
             false => (ready, "give a member its vote"),
         };
-        let made = changes.set(ChangeMembers::AddVoterIds(ids.clone()));
+        // Voters that want no vote are being demoted, not removed: they stay as learners.
+        let retain = changes
+            .members()
+            .members
+            .values()
+            .any(|m| m.votes && !m.member.wants_vote);
+        let made = changes
+            .raft
+            .change_membership(ChangeMembers::AddVoterIds(ids.clone()), retain);
         match runtime::timeout(changes.context.timers.request(), made).await {
             Ok(Ok(_)) => tracing::info!(members = ?ids, "{wanted}"),
             Ok(Err(error)) => tracing::debug!(%error, "{wanted}"),

@@ -409,6 +409,14 @@ impl Inner {
             self.changes.promote(id).await
         })
     }
+    /// [`crate::Node::set_voters`].
+    pub(crate) fn set_voters(&self, voters: &[u64]) -> BoxFuture<'_, Result<(), Error>> {
+        let voters = voters.iter().copied().collect();
+        Box::pin(async move {
+            self.check_open()?;
+            self.changes.set_voters(voters).await
+        })
+    }
     /// [`crate::Node::transfer_leader`].
     pub(crate) fn transfer_leader(&self, to: u64) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {

@@ -116,6 +116,11 @@ impl<M: StateMachine> Node<M> {
     pub async fn promote_member(&self, id: u64) -> Result<(), Error> {
         self.inner.promote_member(id).await
     }
+    /// Makes exactly these members voters and all others learners, in one joint change. On the leader, which must be
+    /// among them.
+    pub async fn set_voters(&self, voters: &[u64]) -> Result<(), Error> {
+        self.inner.set_voters(voters).await
+    }
     /// Hands leadership over, and returns when `to` leads or an election timeout has passed. On the leader.
     pub async fn transfer_leader(&self, to: u64) -> Result<(), Error> {
         self.inner.transfer_leader(to).await

@@ -161,7 +161,8 @@ impl Core {
     async fn may_range(&self, caller: &Caller, r: &pb::RangeRequest) -> Result<Asker, Status> {
         check::range(r)?;
         if !r.serializable {
-            if self.log.is_learner() {
+            // etcd refuses its clients here. The barrier is as good on a learner, so an embedder may read.
+            if self.log.is_learner() && !matches!(caller, Caller::Member) {
                 return Err(status::not_for_learners());
             }
             self.barrier().await?;

@@ -40,6 +40,7 @@ mod kv;
 mod lease;
 mod listener;
 mod log;
+pub mod membership;
 mod metrics;
 mod options;
 mod peer;

@@ -12,19 +12,22 @@ use crate::kv::Kv;
 use crate::lease::{self, Forwarder, Lessor};
 use crate::listener::{Audience, Bound, ConnectionLimits};
 use crate::log::Log;
+use crate::membership::Membership;
 use crate::metrics::{self, MeteredLog, Metrics};
 use crate::options::SNAPSHOT_COUNT_DEFAULT;
 use crate::quota::Quota;
 use crate::slow::{SlowApplies, WatchedStore};
 use crate::watch::Hub;
-use crate::{AutoCompaction, Error, Options, Serves, auto_compact, bootstrap, corrupt, http, listener, peer, trim};
+use crate::{
+    AutoCompaction, Error, Options, Peers, Serves, auto_compact, bootstrap, corrupt, http, listener, peer, trim,
+};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use keelson_mvcc::{CACHE_BYTES_DEFAULT, Store};
 use keelson_raft::{Member, Node, Start, Timers, runtime};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -55,6 +58,8 @@ pub struct Server {
     client_addr: Option<SocketAddr>,
     stop: CancellationToken,
     tasks: TaskTracker,
+    node: Weak<Node<WatchedStore>>,
+    peers: Weak<peer::Members>,
 }
 
 fn start_error(what: &str, error: impl std::fmt::Display) -> Error {
@@ -137,16 +142,19 @@ impl Server {
             .await
             .map_err(|e| start_error("start the log", e))?;
         let handler = node.peer_handler();
+        let node = Arc::new(node);
+        let weak_node = Arc::downgrade(&node);
         let parts = Parts {
             identity,
             store,
             lessor,
-            log: Arc::new(node),
+            log: node,
             messenger: members.clone(),
             metrics,
             compacted,
         };
         let mut server = Self::assemble(&options, parts)?;
+        (server.node, server.peers) = (weak_node, Arc::downgrade(&members));
         // Before anything waits for the others: they wait for this one.
         let Server { core, tasks, stop, .. } = &server;
         peer::serve(peer_ports, &options.peers, core, handler, &members, tasks, stop);
@@ -228,6 +236,8 @@ impl Server {
             client_addr: None,
             stop,
             tasks,
+            node: Weak::new(),
+            peers: Weak::new(),
         })
     }
 
@@ -339,6 +349,35 @@ impl Server {
             core: Arc::downgrade(&self.core),
             stop: self.stop.clone(),
         }
+    }
+
+    /// The members of this member's cluster, and changes of them, without a socket.
+    pub fn membership(&self) -> Membership {
+        Membership {
+            core: Arc::downgrade(&self.core),
+            node: self.node.clone(),
+        }
+    }
+
+    /// Opens the listeners of `peers` while the member runs, so that one which started alone can be joined. Others are
+    /// called with the `client_tls` of its start.
+    pub fn listen_for_peers<'a>(&'a self, peers: &'a Peers) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let ports = peer::open(peers).await?;
+            let (Some(node), Some(members)) = (self.node.upgrade(), self.peers.upgrade()) else {
+                return Err(Error::Start("the member has stopped".into()));
+            };
+            peer::serve(
+                ports,
+                peers,
+                &self.core,
+                node.peer_handler(),
+                &members,
+                &self.tasks,
+                &self.stop,
+            );
+            Ok(())
+        })
     }
 
     pub fn client_addr(&self) -> Option<SocketAddr> {

@@ -5,12 +5,14 @@
 
 mod fill;
 mod offline;
+mod recover;
 mod restore;
 mod send;
 mod take_in;
 
 pub use fill::Restored;
 pub use offline::{Verified, defragment, hash_of_folder, verify};
+pub use recover::recover;
 pub use restore::{Restore, restore};
 pub(crate) use send::{SnapshotStream, open, room};
 pub(crate) use take_in::Folder;

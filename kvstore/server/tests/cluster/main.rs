@@ -3,6 +3,7 @@
 
 mod corruption;
 mod downgrade;
+mod embedded;
 mod etcds;
 mod fixture;
 mod leaders;
