@@ -32,6 +32,8 @@ enum Command {
     Join(crate::join::JoinArgs),
     /// Drain this machine, take it out of its cluster, and delete the cluster's data on it
     Leave(crate::join::leave::LeaveArgs),
+    /// Make this master the only one, after a majority of the masters was lost
+    Recover(crate::masters::recover::RecoverArgs),
     /// Prepare a cluster from an earlier release for more machines
     Convert(crate::join::convert::ConvertArgs),
     /// Tell the cluster's health, component by component
@@ -184,6 +186,7 @@ pub fn run() -> Result<()> {
         Command::Down(args) => crate::down::run(&Layout::new(&args.name.name)?, args.purge),
         Command::Token(args) => crate::join::tokens::run(&args),
         Command::Join(args) => crate::join::run(&args),
+        Command::Recover(args) => crate::masters::recover::run(&args),
         Command::Leave(args) => crate::join::leave::run(&args),
         Command::Convert(args) => crate::join::convert::run(&args),
         Command::Status(args) => crate::status::run(&Layout::new(&args.name.name)?, args.output),

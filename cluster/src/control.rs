@@ -37,6 +37,9 @@ pub struct Report {
     /// A worker has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd: Option<EtcdAccess>,
+    /// The masters, as this one sees them. Empty on a worker.
+    #[serde(default)]
+    pub members: Vec<crate::masters::status::Member>,
     /// Process id by component: components of one process share one.
     pub pids: BTreeMap<String, i32>,
     pub components: BTreeMap<String, ComponentReport>,

@@ -27,6 +27,7 @@ mod layout;
 mod listeners;
 mod local_volumes;
 mod logs;
+mod masters;
 mod memory;
 mod network;
 mod node_credentials;

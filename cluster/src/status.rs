@@ -67,6 +67,7 @@ fn absent(layout: &Layout, state: &State) -> Report {
         kubeconfig: state.own_kubeconfig(layout),
         server: state.server(),
         etcd: state.is_master().then(|| etcd_access(layout, state)),
+        members: Vec::new(),
         pids,
         components: BTreeMap::from([("containerd".to_owned(), containerd)]),
     }
@@ -104,4 +105,5 @@ fn print(r: &Report, state: &State, expiry: Option<jiff::Timestamp>, up: bool) {
         let health = if c.healthy { "healthy" } else { "unhealthy" };
         println!("{name:<20} {health:<10} {pid:>8} {:>9}  {}", c.restarts, c.message);
     }
+    crate::masters::status::print(&r.members);
 }

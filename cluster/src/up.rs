@@ -361,7 +361,7 @@ fn bring_up(
         .build()
         .context(|| "start the runtime")
         .map_err(before)?;
-    let needs_others = state.joined.is_some();
+    let needs_others = state.joined.is_some() || crate::masters::has_others(layout, state).map_err(before)?;
     runtime.block_on(async {
         let cluster = components::start(layout, state, &keys, api).map_err(before)?;
         let node = async {
@@ -413,7 +413,8 @@ async fn wait_for_others(cluster: &components::Cluster, reporter: &mut Reporter)
     std::future::pending().await
 }
 
-fn prepare_keys(layout: &Layout, state: &State) -> Result<pki::Pki> {
+/// Renews a master's certificates, and creates the keys that are missing.
+pub fn prepare_keys(layout: &Layout, state: &State) -> Result<pki::Pki> {
     if !state.is_master() {
         return Ok(pki::Pki::of(layout));
     }

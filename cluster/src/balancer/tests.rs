@@ -44,7 +44,7 @@ fn former_servers_and_the_seed_are_remembered() {
 async fn a_server_is_abandoned_only_for_a_better_one() {
     let servers = watch::Sender::new(Servers::default().updated(vec!["a".into(), "b".into()], 7, "former"));
     let (probe, chosen, refused) = (Answering::default(), watch::Sender::new(None::<Chosen>), Notify::new());
-    let steps: [(&[(&str, u64)], u64, &str); 6] = [
+    let steps: [(&[_], u64, &str); 6] = [
         (&[("a", 7)], 10, "a"),
         (&[], 30, "a"),
         (&[("a", 7), ("b", 7)], 30, "a"),

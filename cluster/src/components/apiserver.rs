@@ -19,9 +19,11 @@ pub fn start(
     ];
     let (refusal, misconfigured) = watch::channel(None);
     let current = master.current.clone();
+    let elections = master.elections.clone();
     ctx.supervisor.keep("apiserver", move |stop| {
         let (options, current, mut kv) = (options.clone(), current.clone(), kv_seen.clone());
         let (metrics, refusal) = (metrics.clone(), refusal.clone());
+        let elections = elections.clone();
         async move {
             let store = tokio::select! {
                 store = kv.wait_for(Option::is_some) => store.context(|| "wait for the datastore")?.clone(),
@@ -42,7 +44,7 @@ pub fn start(
             current.send_replace(Some(server.clone()));
             let gone = tokio::select! {
                 _ = kv.wait_for(Option::is_none) => true,
-                () = stop.cancelled() => false,
+                () = async { stop.cancelled().await; elections.released().await } => false,
             };
             current.send_replace(None);
             server.shutdown().await;

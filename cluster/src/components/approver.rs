@@ -4,7 +4,7 @@ use super::{Context, Master};
 
 pub fn start(ctx: &Context, master: &Master) {
     let (admin, state) = (master.admin.clone(), ctx.state.clone());
-    ctx.supervisor.keep("approver", move |stop| {
-        crate::approver::run(admin.clone(), state.clone(), stop)
+    ctx.keep_on_one_master("approver", "keelson-approver", move |leading| {
+        crate::approver::run(leading.guard(admin.clone()), state.clone(), leading.lost().clone())
     });
 }

@@ -39,6 +39,9 @@ pub struct Master {
     pub current: Arc<Current>,
     /// A member of `system:masters`.
     pub admin: Client,
+    pub elections: Arc<crate::masters::election::Elections>,
+    /// The datastore's members, once it has started.
+    pub members: watch::Sender<Option<keelson_kvstore::membership::Membership>>,
     pub controller_metrics: Registry,
     pub scheduler_metrics: Registry,
 }

@@ -43,12 +43,15 @@ fn report(ctx: &Context, ready: bool) -> Report {
         }
         components.insert(name.to_owned(), c);
     }
+    let members = crate::masters::status::members(ctx.master.as_ref());
+    let ready = ready && !crate::masters::status::lacks_leader(&members);
     Report {
         name: layout.name.clone(),
         ready: ready && components.values().all(|c| c.healthy),
         kubeconfig: state.own_kubeconfig(layout),
         server: state.server(),
         etcd: state.is_master().then(|| status::etcd_access(layout, state)),
+        members,
         pids,
         components,
     }

@@ -7,12 +7,7 @@ use crate::switch::Switch;
 use keelson_client::Client;
 
 pub fn start(ctx: &Context, master: &Master) {
-    let Context {
-        supervisor,
-        state,
-        keys,
-        ..
-    } = ctx;
+    let Context { state, keys, .. } = ctx;
     let (current, ca, metrics) = (master.current.clone(), keys.ca(), master.controller_metrics.clone());
     let crate::pki::Pair { cert, key } = keys.pair("ca");
     let with_keys = keelson_controllers::Options {
@@ -28,7 +23,8 @@ pub fn start(ctx: &Context, master: &Master) {
         },
         ..Default::default()
     };
-    supervisor.keep("controller-manager", move |stop| {
+    ctx.keep_on_one_master("controller-manager", "kube-controller-manager", move |leading| {
+        let stop = leading.lost().clone();
         let with_keys = with_keys.clone();
         let (current, ca, metrics) = (current.clone(), ca.clone(), metrics.clone());
         async move {
@@ -45,7 +41,9 @@ pub fn start(ctx: &Context, master: &Master) {
                     Switch::service_account(&current, name)
                 };
                 // Upstream's controllers are one program: tools know the fields that it owns by its name.
-                Client::new(transport, "kube-controller-manager").measured(&metrics, IN_PROCESS)
+                leading
+                    .guard(Client::new(transport, "kube-controller-manager"))
+                    .measured(&metrics, IN_PROCESS)
             };
             keelson_controllers::run(options, client_for, stop)
                 .await

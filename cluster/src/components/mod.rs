@@ -74,7 +74,7 @@ pub fn start(layout: &Layout, state: &State, keys: &Pki, api: keelson_apiserver:
 
 /// What only masters run.
 fn control_plane(ctx: &Context, master: &Master, api: keelson_apiserver::Options) -> watch::Receiver<Option<String>> {
-    let store = datastore::start(ctx);
+    let store = datastore::start(ctx, master);
     let misconfigured = apiserver::start(ctx, master, api, store);
     controllers::start(ctx, master);
     approver::start(ctx, master);
@@ -103,6 +103,8 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State, keys: &Pki) -
                 "keelson",
             ),
             current,
+            elections: crate::masters::election::Elections::new(layout),
+            members: watch::Sender::new(None),
             controller_metrics: component_registry(),
             scheduler_metrics: component_registry(),
         }

@@ -11,14 +11,14 @@ pub fn start(ctx: &Context, master: &Master) {
         Switch::transport(&master.current, "system:kube-scheduler", &[]),
         "kube-scheduler",
     );
-    ctx.supervisor.keep("scheduler", move |stop| {
-        let c = scheduler.clone().measured(&metrics, IN_PROCESS);
+    ctx.keep_on_one_master("scheduler", "kube-scheduler", move |leading| {
+        let c = leading.guard(scheduler.clone()).measured(&metrics, IN_PROCESS);
         let options = keelson_scheduler::Options {
             metrics: metrics.clone(),
             ..Default::default()
         };
         async move {
-            keelson_scheduler::run(options, c, stop)
+            keelson_scheduler::run(options, c, leading.lost().clone())
                 .await
                 .context(|| "run the scheduler")
         }

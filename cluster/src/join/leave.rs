@@ -36,7 +36,7 @@ pub fn marker(layout: &Layout) -> PathBuf {
 pub fn run(args: &LeaveArgs) -> Result<()> {
     let layout = Layout::new(&args.name.name)?;
     let state = api::state(&layout)?;
-    if state.is_master() {
+    if state.is_master() && !crate::masters::has_others(&layout, &state)? {
         return Err(Failure::new(
             "this machine is the cluster's only master: `keelson down --purge` deletes the cluster",
         ));
@@ -69,11 +69,17 @@ async fn unregister(layout: &Layout, state: &State, args: &LeaveArgs) -> Result<
         delete_volume(&client, &directory.file_name().unwrap_or_default().to_string_lossy()).await?;
     }
     write_private(&marker(layout), b"")?;
-    let deleted = api::delete(&client, &format!("{NODES}/{}", state.node_name)).await;
+    let deleted = if state.is_master() {
+        crate::masters::leave::run(layout, state).await
+    } else {
+        api::delete(&client, &format!("{NODES}/{}", state.node_name))
+            .await
+            .map(drop)
+    };
     if deleted.is_err() {
         std::fs::remove_file(marker(layout)).context(|| "cancel the removal")?;
     }
-    deleted.map(drop)
+    deleted
 }
 
 /// A bound PersistentVolume goes with its claim. By then no provisioner is left to remove its finalizer.

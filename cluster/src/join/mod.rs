@@ -17,6 +17,7 @@ pub mod tokens;
 use crate::cli::NameArgs;
 use crate::fail::{Context, Failure, Result};
 use crate::layout::Layout;
+use crate::masters::{self, join::Shared};
 use crate::pki::Pki;
 use crate::state::{MachineFlags, Role, State};
 use crate::{components, down, preflight, up};
@@ -65,6 +66,11 @@ fn join_again(layout: &Layout, mut state: State, args: &JoinArgs, token: &Token)
             "this machine is a master of that cluster: run the line on another machine",
         ));
     }
+    if is_same && token.key.is_some() {
+        return Err(Failure::new(
+            "this machine is a worker of that cluster: run `keelson leave` before it joins as a master",
+        ));
+    }
     if !is_same {
         let command = if state.joined.is_some() {
             "leave"
@@ -93,9 +99,16 @@ async fn join(layout: &Layout, args: &JoinArgs, token: &Token) -> Result<State> 
     preflight::kernel()?;
     preflight::disk(&layout.data)?;
     let found = discovery::discover(&args.address, token).await?;
-    let role = Role::Worker;
+    let shared = match &token.key {
+        Some(key) => Some(Shared::fetch(&found.client, &token.id, key).await?),
+        None => None,
+    };
+    let role = if shared.is_some() { Role::Master } else { Role::Worker };
     checks::version(env!("CARGO_PKG_VERSION"), &found.version, role)?;
-    let mut state = State::for_machine(found.facts.clone(), role, &args.machine, &found.peers)?;
+    let mut state = match &shared {
+        Some(shared) => masters::join::state(shared, found.facts.clone(), &args.machine, &found.peers)?,
+        None => State::for_machine(found.facts.clone(), role, &args.machine, &found.peers)?,
+    };
     state.joined = Some(args.address.clone());
     checks::node(&found.client, &state).await?;
 
@@ -104,6 +117,7 @@ async fn join(layout: &Layout, args: &JoinArgs, token: &Token) -> Result<State> 
     let mut attempt = Attempt {
         layout,
         state,
+        shared,
         registered: None,
     };
     let outcome = tokio::select! {
@@ -122,6 +136,8 @@ async fn join(layout: &Layout, args: &JoinArgs, token: &Token) -> Result<State> 
 struct Attempt<'a> {
     layout: &'a Layout,
     state: State,
+    /// `None` for a worker.
+    shared: Option<Shared>,
     /// The node's client, once this attempt has created the Node.
     registered: Option<Client>,
 }
@@ -135,6 +151,10 @@ impl Attempt<'_> {
         self.registered = Some(node.clone());
         enroll::serving_certificate(&node, layout, state).await?;
         state.node_cidrs = enroll::pod_ranges(&node, state).await?;
+        if let Some(shared) = &self.shared {
+            println!("  joining the masters");
+            masters::join::prepare(layout, state, address, shared).await?;
+        }
         state.save(layout)?;
         drop(lock);
         let (layout, state) = (layout.clone(), state.clone());

@@ -14,13 +14,15 @@ const ID_LEN: usize = 6;
 const SECRET_LEN: usize = 16;
 const PIN_LEN: usize = 64;
 
-/// Written as `ID.SECRET.PIN`.
+/// Written as `ID.SECRET.PIN`, or `ID.SECRET.PIN.KEY` for a master.
 #[derive(Clone)]
 pub struct Token {
     pub id: String,
     pub secret: String,
     /// See [`pin`].
     pub pin: String,
+    /// Opens the keys that masters share.
+    pub key: Option<String>,
 }
 
 fn is_part(text: &str, len: usize) -> bool {
@@ -57,17 +59,21 @@ impl Token {
             id: random(ID_LEN),
             secret: random(SECRET_LEN),
             pin: pin(ca_pem)?,
+            key: None,
         })
     }
 
     /// The error never repeats the text, which is a secret.
     pub fn parse(text: &str) -> Result<Token> {
         match text.trim().split('.').collect::<Vec<_>>()[..] {
-            [id, secret, pin] if is_part(id, ID_LEN) && is_part(secret, SECRET_LEN) && is_part(pin, PIN_LEN) => {
+            [id, secret, pin, ref key @ ..]
+                if key.len() <= 1 && is_part(id, ID_LEN) && is_part(secret, SECRET_LEN) && is_part(pin, PIN_LEN) =>
+            {
                 Ok(Token {
                     id: id.into(),
                     secret: secret.into(),
                     pin: pin.into(),
+                    key: key.first().map(|key| (*key).into()),
                 })
             }
             _ => Err(Failure::new(
@@ -103,7 +109,8 @@ impl Token {
 
 impl std::fmt::Display for Token {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}.{}", self.bearer(), self.pin)
+        write!(f, "{}.{}", self.bearer(), self.pin)?;
+        self.key.iter().try_for_each(|key| write!(f, ".{key}"))
     }
 }
 

@@ -45,8 +45,11 @@ enum Command {
 
 #[derive(Args)]
 struct CreateArgs {
-    /// How long machines can join with it; 0 is for ever
-    #[arg(long, default_value = "24h", value_parser = crate::component::flags::duration)]
+    /// Join further masters; whoever has this token can own the cluster
+    #[arg(long, conflicts_with = "bootstrap_kubeconfig")]
+    master: bool,
+    /// How long machines can join with it (2h with --master); 0 is for ever
+    #[arg(long, default_value = "24h", default_value_if("master", "true", "2h"), value_parser = crate::component::flags::duration)]
     ttl: Duration,
     /// A note that `keelson token list` shows
     #[arg(long, default_value = "", hide_default_value = true)]
@@ -98,11 +101,14 @@ async fn create(admin: &Client, layout: &Layout, state: &State, args: &CreateArg
     facts::publish(admin, &state.cluster).await?;
     publish_cluster_info(admin, &cluster).await?;
 
-    let token = Token::generate(&ca)?;
+    let mut token = Token::generate(&ca)?;
     let secret = secret(&token, args)?;
     api::send(admin, Method::POST, SECRETS, Some(&secret))
         .await
         .context(|| "create the token")?;
+    if args.master {
+        token.key = Some(crate::masters::share(admin, layout, state, &token.id).await?);
+    }
     let signature = format!("/data/{}", token.signature_key());
     if api::wait_for(admin, CLUSTER_INFO, &signature).await?.is_none() {
         api::delete(admin, &path_of(&token.id)).await?;

@@ -10,6 +10,7 @@ mod harness;
 mod join;
 mod lab;
 mod lab_script;
+mod masters;
 mod network;
 mod policy;
 mod upgrade;
@@ -22,5 +23,6 @@ fn main() -> std::process::ExitCode {
     cases.extend(join::cases());
     cases.extend(network::cases());
     cases.extend(policy::cases());
+    cases.extend(masters::cases());
     harness::run(cases)
 }

@@ -1,0 +1,50 @@
+//! Several masters: who is a member of the datastore, who runs the singletons, joining, leaving and recovery.
+//!
+//! Each master writes its entry into the [`roster`], and the datastore's leader makes the members follow it by the
+//! rules in [`plan`]. A master's own [`record`] on disk holds what it needs while there is no API.
+//!
+//! Invariants: the number of voters settles at 1, 3 or 5. No member is added while a singleton runs without a Lease.
+//! A master that learns of a recovery never serves its old data again. A master that nobody has asked to join has no
+//! peer port, no Lease and no timer.
+
+pub mod election;
+pub mod join;
+mod keys;
+pub mod leave;
+mod manage;
+pub mod member;
+mod peers;
+mod plan;
+mod record;
+pub mod recover;
+mod roster;
+pub mod status;
+pub mod tls;
+
+pub use keys::share;
+
+use crate::fail::Result;
+use crate::pki::Pki;
+use keelson_client::config::{Auth, Source};
+use keelson_client::{Client, Config};
+use std::path::PathBuf;
+
+/// Whether this machine is one of several masters.
+pub fn has_others(layout: &crate::layout::Layout, state: &crate::state::State) -> Result<bool> {
+    Ok(record::Record::load(layout)?.is_some_and(|record| !record.others(state).is_empty()))
+}
+
+fn credentials(ca: PathBuf, pair: crate::pki::Pair) -> Config {
+    let mut config = Config::new("");
+    config.ca = Some(Source::File(ca));
+    config.auth = Auth::ClientCertificate {
+        certificate: Source::File(pair.cert),
+        key: Source::File(pair.key),
+    };
+    config
+}
+
+/// An administrator's client of the API server at `HOST:PORT`.
+fn admin_at(server: &str, keys: &Pki) -> Result<Client> {
+    crate::balancer::client_of(server, &credentials(keys.ca(), keys.pair("admin")))
+}
