@@ -132,6 +132,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         &["keelson-machinery", "keelson-client", "keelson-nftables"],
     ),
     ("keelson-bench-load", &[]),
+    ("keelson-ingress", &["keelson-machinery", "keelson-client"]),
     (
         "keelson-bench-kv",
         &["keelson-bench-load", "keelson-print", "keelson-proto"],

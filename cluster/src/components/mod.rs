@@ -15,6 +15,7 @@ mod dns;
 mod dns_objects;
 pub mod facts;
 pub mod identity;
+mod ingress;
 mod kubelet;
 mod load_balancer;
 mod network_policy;
@@ -79,6 +80,7 @@ fn control_plane(ctx: &Context, master: &Master, api: keelson_apiserver::Options
     controllers::start(ctx, master);
     approver::start(ctx, master);
     load_balancer::start_controller(ctx, master);
+    ingress::start_controller(ctx, master);
     scheduler::start(ctx, master);
     snapshots::start(ctx);
     misconfigured
@@ -91,6 +93,7 @@ fn node(ctx: &Context) -> watch::Receiver<bool> {
     proxy::start(ctx);
     dns::start(ctx);
     storage::start(ctx);
+    ingress::start(ctx);
     kubelet::start(ctx, network_policy::start(ctx))
 }
 

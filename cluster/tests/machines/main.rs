@@ -7,6 +7,7 @@ mod backup;
 #[path = "../e2e/commands.rs"]
 mod commands;
 mod harness;
+mod ingress;
 mod join;
 mod lab;
 mod lab_script;
@@ -19,6 +20,7 @@ fn main() -> std::process::ExitCode {
     let mut cases = Vec::new();
     cases.extend(backup::cases());
     cases.extend(upgrade::cases());
+    cases.extend(ingress::cases());
     cases.extend(lab_script::cases());
     cases.extend(join::cases());
     cases.extend(network::cases());

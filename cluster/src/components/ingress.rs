@@ -1,0 +1,70 @@
+//! The built-in ingress: a proxy on every node, and its controller.
+
+use super::{Context, Identity, Master};
+use crate::state::{Part, State};
+use keelson_ingress::{Options, run_controller, run_proxy};
+use std::sync::Arc;
+
+const READ: &[&str] = &["list", "watch"];
+
+/// It has no right to Secrets here. The controller grants single ones by Roles, which the proxy watches.
+static IDENTITY: Identity = Identity {
+    role: "keelson:ingress",
+    user: "system:keelson-ingress",
+    rules: &[
+        ("", &["services", "namespaces"], READ),
+        ("", &["events"], &["create", "patch"]),
+        ("apiextensions.k8s.io", &["customresourcedefinitions"], READ),
+        ("discovery.k8s.io", &["endpointslices"], READ),
+        (
+            "gateway.networking.k8s.io",
+            &["gatewayclasses", "gateways", "httproutes", "referencegrants"],
+            READ,
+        ),
+        ("networking.k8s.io", &["ingresses", "ingressclasses"], READ),
+        ("rbac.authorization.k8s.io", &["roles"], READ),
+    ],
+};
+
+/// `None` if the ingress is disabled.
+fn options(state: &State) -> Option<Options> {
+    let cluster = &state.cluster;
+    cluster.is_enabled(Part::Ingress).then(|| Options {
+        gateway_addresses: cluster.is_enabled(Part::LoadBalancer) && !cluster.load_balancer_ranges.is_empty(),
+        reserved_ports: vec![
+            53,
+            state.api_port,
+            state.etcd_port,
+            state.etcd_port.saturating_add(1),
+            state.kubelet_port,
+        ],
+        node_name: state.node_name.clone(),
+        proxy_user: IDENTITY.user.into(),
+    })
+}
+
+/// Starts the node's proxy.
+pub fn start(ctx: &Context) {
+    let Some(options) = options(&ctx.state) else { return };
+    let client = ctx.client(&IDENTITY);
+    ctx.supervisor.keep("ingress", move |stop| {
+        let (options, client) = (options.clone(), client.clone());
+        async move {
+            run_proxy(options, client, Arc::new(crate::listeners::tcp), stop).await;
+            Ok(())
+        }
+    });
+}
+
+/// Starts the controller. It grants access to Secrets, so it cannot have an [`Identity`], which every node may use.
+pub fn start_controller(ctx: &Context, master: &Master) {
+    let Some(options) = options(&ctx.state) else { return };
+    let client = master.admin.with_user_agent("keelson-ingress");
+    ctx.supervisor.keep("ingress-controller", move |stop| {
+        let (options, client) = (options.clone(), client.clone());
+        async move {
+            run_controller(options, client, stop).await;
+            Ok(())
+        }
+    });
+}

@@ -1,0 +1,181 @@
+//! The built-in ingress, from a machine outside the cluster.
+
+use crate::harness::{Case, Cluster, IMAGE, Machine, WAIT, eventually, shared};
+use serde_json::json;
+use std::io::{Read, Write};
+use std::net::{IpAddr, TcpListener, TcpStream};
+use std::time::Duration;
+
+const KUBECTL: &str = "kubectl -n ingress";
+
+pub fn cases() -> Vec<Case> {
+    vec![shared(
+        "ingress: ports, a rolling update, Secrets and a Gateway",
+        ingress,
+    )]
+}
+
+/// The steps share one Deployment.
+fn ingress(cluster: &Cluster) {
+    let master = &cluster.master;
+    master.sh("kubectl create namespace ingress");
+    let container = json!({
+        "name": "web", "image": IMAGE,
+        "readinessProbe": {"tcpSocket": {"port": 8080}, "periodSeconds": 1, "failureThreshold": 60},
+        "lifecycle": {"preStop": {"sleep": {"seconds": 2}}},
+    });
+    let pod = json!({"metadata": {"labels": {"app": "web"}}, "spec": {"terminationGracePeriodSeconds": 3, "containers": [container]}});
+    let deployment = json!({
+        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"namespace": "ingress", "name": "web"},
+        "spec": {"replicas": 2, "selector": {"matchLabels": {"app": "web"}}, "template": pod},
+    });
+    master.apply(&deployment.to_string());
+    master.sh(&format!("{KUBECTL} expose deployment web --port 80 --target-port 8080"));
+
+    a_taken_port_is_an_event_until_it_is_free(cluster);
+    a_rolling_update_loses_no_request(cluster);
+    nodes_read_only_the_secrets_of_routes(cluster);
+    master.sh(&format!("{KUBECTL} delete ingress --all"));
+    wait_for_closed_ports(cluster);
+    master.sh_eventually(&format!("{KUBECTL} get roles,rolebindings 2>&1 | grep 'No resources'"));
+    gateway_api_is_noticed(cluster);
+    wait_for_closed_ports(cluster);
+    master.sh("kubectl delete namespace ingress --wait=false");
+}
+
+/// The pod's greeting, or what came instead.
+fn get(node: IpAddr) -> Result<String, String> {
+    let fetch = || {
+        let mut stream = TcpStream::connect_timeout(&(node, 80).into(), WAIT)?;
+        stream.set_read_timeout(Some(WAIT))?;
+        stream.write_all(b"GET / HTTP/1.0\r\nHost: web.test\r\n\r\n")?;
+        let mut response = String::new();
+        stream.read_to_string(&mut response).map(|_| response)
+    };
+    let response = fetch().map_err(|error| format!("{node}: {error}"))?;
+    response
+        .split_once("hello from ")
+        .map(|(_, pod)| pod.to_owned())
+        .ok_or(response)
+}
+
+fn wait_for_answers(
+    Cluster {
+        master, worker, client, ..
+    }: &Cluster,
+) {
+    for node in [master, worker].into_iter().flat_map(Machine::ips) {
+        client.in_network(|| eventually("an answer through the ingress", WAIT, || get(node)));
+    }
+}
+
+fn wait_for_closed_ports(cluster: &Cluster) {
+    for node in [&cluster.master, &cluster.worker] {
+        node.sh_eventually("open=$(ss -Hltn 'sport = :80 or sport = :443') && test -z \"$open\"");
+    }
+}
+
+fn a_taken_port_is_an_event_until_it_is_free(cluster: &Cluster) {
+    let Cluster { master, worker, .. } = cluster;
+    let other_server = worker.in_network(|| TcpListener::bind("0.0.0.0:80").unwrap());
+    master.sh(&format!("{KUBECTL} create ingress web --rule 'web.test/*=web:80'"));
+    master.sh_eventually(&format!(
+        "{KUBECTL} get events | grep 'node worker cannot listen on port 80'"
+    ));
+    drop(other_server);
+    master.sh_eventually(&format!("{KUBECTL} get ingress web -o yaml | grep 'ip: {}'", worker.ip));
+    master.sh(&format!("{KUBECTL} rollout status deployment web --timeout 3m"));
+    wait_for_answers(cluster);
+}
+
+fn a_rolling_update_loses_no_request(
+    Cluster {
+        master, worker, client, ..
+    }: &Cluster,
+) {
+    let old_pods = master.sh(&format!("{KUBECTL} get pods -o name")).replace('\n', " ");
+    let answers = std::thread::scope(|scope| {
+        let update = scope.spawn(|| {
+            master.sh(&format!("{KUBECTL} rollout restart deployment web"));
+            master.sh(&format!("{KUBECTL} wait --for=delete --timeout 3m {old_pods}"));
+        });
+        client.in_network(|| {
+            let mut answers = Vec::new();
+            while !update.is_finished() {
+                answers.extend([master, worker].map(|node| get(node.ip.into())));
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            answers
+        })
+    });
+    let lost: Vec<_> = answers.iter().filter(|answer| answer.is_err()).collect();
+    assert!(lost.is_empty(), "lost {} of {}: {lost:?}", lost.len(), answers.len());
+    assert_ne!(answers.first(), answers.last(), "the client did not see the update");
+}
+
+fn nodes_read_only_the_secrets_of_routes(
+    Cluster {
+        master, worker, client, ..
+    }: &Cluster,
+) {
+    master.sh(&format!("{KUBECTL} create secret generic private --from-literal a=b"));
+    master.sh(&format!(
+        "{KUBECTL} create ingress tls --rule 'tls.test/*=web:80,tls=site' --rule 'x.test/*=web:80,tls=private'"
+    ));
+    // The Secret appears after the Ingress, and is then renewed.
+    for _ in 0..2 {
+        let made = rcgen::generate_simple_self_signed(["tls.test".to_owned()]).unwrap();
+        let secret = json!({
+            "apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "ingress", "name": "site"},
+            "stringData": {"tls.crt": made.cert.pem(), "tls.key": made.signing_key.serialize_pem()},
+        });
+        master.apply(&secret.to_string());
+        std::fs::write(client.path("/run/site.crt"), made.cert.pem()).unwrap();
+        client.sh_eventually(&format!(
+            "curl -fsS -m 30 --noproxy '*' --cacert /run/site.crt --resolve tls.test:443:{} https://tls.test",
+            worker.ip
+        ));
+    }
+    for (what, answer) in [("secret/site", "yes"), ("secret/private", "no"), ("secrets", "no")] {
+        let asked = master.try_sh(&format!(
+            "{KUBECTL} auth can-i watch {what} --as system:keelson-ingress"
+        ));
+        assert_eq!(asked.out.trim(), answer, "{what}");
+    }
+}
+
+fn gateway_api_is_noticed(cluster: &Cluster) {
+    let (master, group) = (&cluster.master, "gateway.networking.k8s.io");
+    for (kind, plural, version, scope) in [
+        ("GatewayClass", "gatewayclasses", "v1", "Cluster"),
+        ("Gateway", "gateways", "v1", "Namespaced"),
+        ("HTTPRoute", "httproutes", "v1", "Namespaced"),
+        ("ReferenceGrant", "referencegrants", "v1beta1", "Namespaced"),
+    ] {
+        let schema = json!({"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}});
+        let version =
+            json!({"name": version, "served": true, "storage": true, "schema": schema, "subresources": {"status": {}}});
+        let definition = json!({
+            "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+            "metadata": {
+                "name": format!("{plural}.{group}"), "labels": {"test": "ingress"},
+                "annotations": {"api-approved.kubernetes.io": "unapproved"},
+            },
+            "spec": {"group": group, "scope": scope, "names": {"kind": kind, "plural": plural}, "versions": [version]},
+        });
+        master.apply(&definition.to_string());
+    }
+    let gateway =
+        json!({"gatewayClassName": "keelson", "listeners": [{"name": "web", "protocol": "HTTP", "port": 80}]});
+    let route = json!({"parentRefs": [{"name": "web"}], "rules": [{"backendRefs": [{"name": "web", "port": 80}]}]});
+    for (kind, spec) in [("Gateway", gateway), ("HTTPRoute", route)] {
+        let object =
+            json!({"apiVersion": format!("{group}/v1"), "kind": kind, "metadata": {"name": "web"}, "spec": spec});
+        master.sh_eventually(&format!("echo '{object}' | {KUBECTL} apply --validate=false -f -"));
+    }
+    master.sh(&format!(
+        "{KUBECTL} wait --for=condition=Programmed --timeout 2m gateway/web"
+    ));
+    wait_for_answers(cluster);
+    master.sh("kubectl delete crd -l test=ingress");
+}

@@ -1,0 +1,106 @@
+//! The controller: writes the built-in classes, statuses, Events, the Services of Gateways, and the Roles by which
+//! proxies read Secrets.
+
+mod addresses;
+mod writer;
+
+use crate::sources::{Kind, ROLES, Reader, Sources, Watch};
+use crate::translate::{PROXY_NAME_LABEL, Plan};
+use crate::warnings::Warnings;
+use crate::{CLASS, COMPONENT, CONTROLLER, Options, ROLE};
+use addresses::NodeAddresses;
+use keelson_client::informer::split_key;
+use keelson_client::{Client, ListParams};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+use writer::Writer;
+
+const BINDINGS: Kind = Kind(ROLES.0, "v1", "rolebindings", "RoleBinding");
+const SERVICES: Kind = Kind("", "v1", "services", "Service");
+const RETRY_FIRST: Duration = Duration::from_millis(500);
+const RETRY_MAX: Duration = Duration::from_secs(30);
+
+/// Runs the controller until `stop`. A cluster needs one.
+pub async fn run_controller(options: Options, client: Client, stop: CancellationToken) {
+    stop.run_until_cancelled(control(options, client)).await;
+}
+
+async fn control(options: Options, client: Client) {
+    let mut sources = Sources::new(options.clone(), client.clone(), Reader::Controller);
+    let mut warnings = Warnings::new(client.clone(), &options.node_name);
+    let [roles, bindings] = [ROLES, BINDINGS].map(|kind| sources.watcher.watch_roles(kind));
+    let (mut nodes, mut services) = (None, None);
+    let mut retry = RETRY_FIRST;
+    loop {
+        let (plan, complete) = sources
+            .plan(&nodes.as_ref().map(NodeAddresses::list).unwrap_or_default())
+            .await;
+        if plan.in_use && nodes.is_none() {
+            nodes = Some(NodeAddresses::follow(&sources.watcher).await);
+            continue;
+        }
+        let mut writer = Writer {
+            client: &client,
+            may_remove: complete,
+            failed: false,
+        };
+        let class = |field: &str| json!({"metadata": {"name": CLASS}, "spec": {field: CONTROLLER}});
+        writer
+            .create_if_missing(&sources.ingress_classes, &class("controller"))
+            .await;
+        bindings.informer.wait_synced().await;
+        let (wanted_roles, wanted_bindings) = secret_grants(&plan, &options.proxy_user, &bindings);
+        writer.keep(&roles, &wanted_roles).await;
+        writer.keep(&bindings, &wanted_bindings).await;
+        if let Some(classes) = sources.gateway_classes() {
+            writer.create_if_missing(classes, &class("controllerName")).await;
+            let ours = || {
+                sources
+                    .watcher
+                    .watch(SERVICES, ListParams::labels(format!("{PROXY_NAME_LABEL}={COMPONENT}")))
+            };
+            writer
+                .keep(services.get_or_insert_with(ours), &plan.load_balancers)
+                .await;
+        }
+        for (object, status) in &plan.statuses {
+            writer.write_status(object, status).await;
+        }
+        warnings.update(&plan.warnings);
+        drop(plan);
+        tokio::select! {
+            () = sources.watcher.wait() => {}
+            () = tokio::time::sleep(retry), if writer.failed => {}
+        }
+        retry = if writer.failed {
+            RETRY_MAX.min(retry * 2)
+        } else {
+            RETRY_FIRST
+        };
+    }
+}
+
+/// A Role and a RoleBinding for each namespace that has Secrets for the proxies.
+fn secret_grants(plan: &Plan, user: &str, bindings: &Watch) -> (Vec<Value>, Vec<Value>) {
+    let mut by_namespace = BTreeMap::<_, Vec<_>>::new();
+    for (namespace, name) in plan.valid_secrets.iter().map(|key| split_key(key)) {
+        by_namespace.entry(namespace).or_default().push(name);
+    }
+    let grants = by_namespace.into_iter().map(|(namespace, names)| {
+        // A proxy asks for a Secret as soon as the Role names it, so the binding has to be there first.
+        let is_bound = bindings.informer.store().contains(&format!("{namespace}/{ROLE}"));
+        let rule =
+            json!({"apiGroups": [""], "resources": ["secrets"], "resourceNames": names, "verbs": ["list", "watch"]});
+        let metadata = json!({"name": ROLE, "namespace": namespace});
+        let role = json!({"metadata": metadata, "rules": is_bound.then_some(rule).as_slice()});
+        let binding = json!({
+            "metadata": metadata,
+            "roleRef": {"apiGroup": ROLES.0, "kind": "Role", "name": ROLE},
+            "subjects": [{"apiGroup": ROLES.0, "kind": "User", "name": user}],
+        });
+        (role, binding)
+    });
+    grants.unzip()
+}

@@ -1,0 +1,55 @@
+//! Values by host name, with wildcards.
+
+use std::collections::HashMap;
+
+/// How many labels the star of `*.example.com` stands for.
+#[derive(Clone, Copy)]
+pub enum Wildcard {
+    /// As in Ingress.
+    OneLabel,
+    /// As in Gateway API.
+    ManyLabels,
+}
+
+/// A map whose keys are names, wildcards, or the empty pattern that matches every name.
+#[derive(Default)]
+pub struct Hosts<T> {
+    exact: HashMap<String, T>,
+    one_label: HashMap<String, T>,
+    many_labels: HashMap<String, T>,
+    any: Option<T>,
+}
+
+impl<T: Default> Hosts<T> {
+    /// The value of a pattern, created if it is missing.
+    pub fn entry(&mut self, pattern: &str, wildcard: Wildcard) -> &mut T {
+        let (map, key) = match (pattern.strip_prefix('*'), wildcard) {
+            _ if pattern.is_empty() => return self.any.get_or_insert_default(),
+            (None, _) => (&mut self.exact, pattern),
+            (Some(suffix), Wildcard::OneLabel) => (&mut self.one_label, suffix),
+            (Some(suffix), Wildcard::ManyLabels) => (&mut self.many_labels, suffix),
+        };
+        map.entry(key.to_owned()).or_default()
+    }
+
+    /// The values that match a lower-case name, most specific first, each with the number of literal characters.
+    pub fn matching<'a>(&'a self, host: &str) -> impl Iterator<Item = (usize, &'a T)> {
+        let suffixes = host
+            .match_indices('.')
+            .filter(|(at, _)| *at > 0)
+            .map(|(at, _)| &host[at..]);
+        std::iter::once((&self.exact, host))
+            .chain(suffixes.clone().take(1).map(|suffix| (&self.one_label, suffix)))
+            .chain(suffixes.map(|suffix| (&self.many_labels, suffix)))
+            .filter_map(|(map, key)| Some((key.len(), map.get(key)?)))
+            .chain(self.any.iter().map(|value| (0, value)))
+    }
+}
+
+/// The narrower of two Gateway API patterns, if one contains the other.
+pub fn intersect<'a>(a: &'a str, b: &'a str) -> Option<&'a str> {
+    let contains = |wide: &str, narrow: &str| {
+        wide.is_empty() || wide == narrow || wide.strip_prefix('*').is_some_and(|suffix| narrow.ends_with(suffix))
+    };
+    contains(a, b).then_some(b).or(contains(b, a).then_some(a))
+}

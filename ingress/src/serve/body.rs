@@ -1,0 +1,178 @@
+//! Streams bodies in both directions, within the limits of the rule.
+
+use super::pool::Lease;
+use super::{BoxError, Peer};
+use crate::routing::rule::Timeouts;
+use bytes::Bytes;
+use http::StatusCode;
+use http_body::{Body, Frame, SizeHint};
+use hyper::body::Incoming;
+use parking_lot::Mutex;
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, sleep_until};
+
+type Polled = Poll<Option<Result<Frame<Bytes>, BoxError>>>;
+
+/// A request in flight. Data in either direction postpones its timeout.
+pub(super) struct Exchange {
+    pub timeouts: Timeouts,
+    /// Why the client's body was cut off.
+    pub refused: OnceLock<StatusCode>,
+    deadline: Mutex<Instant>,
+    end: Instant,
+    _in_flight: (Arc<Peer>, OwnedSemaphorePermit),
+}
+
+impl Exchange {
+    /// Returns `None` if too many requests are in flight.
+    pub fn begin(peer: &Arc<Peer>, timeouts: Timeouts) -> Option<Arc<Exchange>> {
+        let permit = peer.proxy.requests.clone().try_acquire_owned().ok()?;
+        let end = Instant::now() + timeouts.total;
+        Some(Arc::new(Exchange {
+            timeouts,
+            refused: OnceLock::new(),
+            deadline: Mutex::new(end),
+            end,
+            _in_flight: (peer.clone(), permit),
+        }))
+    }
+
+    /// Allows `pause` from now until the next progress.
+    pub fn allow(&self, pause: Duration) {
+        *self.deadline.lock() = self.end.min(Instant::now() + pause);
+    }
+
+    /// Returns when the time is up.
+    pub async fn expired(&self) {
+        loop {
+            let (now, deadline) = (Instant::now(), *self.deadline.lock());
+            if deadline <= now {
+                return;
+            }
+            // The deadline moves closer when a short read timeout follows a long send timeout.
+            sleep_until(deadline.min(now + self.timeouts.read)).await;
+        }
+    }
+
+    /// The result of `work`, or `None` if the time is up first.
+    pub async fn in_time<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            result = work => Some(result),
+            () = self.expired() => None,
+        }
+    }
+}
+
+/// The body of a request to a backend.
+pub(super) struct Upload {
+    pub body: Option<Incoming>,
+    pub bytes_left: u64,
+    pub exchange: Arc<Exchange>,
+}
+
+impl Body for Upload {
+    type Data = Bytes;
+    type Error = BoxError;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Polled {
+        let Upload {
+            body: Some(body),
+            bytes_left,
+            exchange,
+        } = &mut *self
+        else {
+            return Poll::Ready(None);
+        };
+        let frame = ready!(Pin::new(&mut *body).poll_frame(cx));
+        let ended = frame.is_none() || body.is_end_stream();
+        exchange.allow(if ended {
+            exchange.timeouts.read
+        } else {
+            exchange.timeouts.send
+        });
+        let refuse = |status| BoxError::from(exchange.refused.get_or_init(|| status).to_string());
+        Poll::Ready(frame.map(|frame| {
+            let frame = frame.map_err(|_| refuse(StatusCode::BAD_REQUEST))?;
+            let length = frame.data_ref().map_or(0, Bytes::len) as u64;
+            *bytes_left = bytes_left
+                .checked_sub(length)
+                .ok_or_else(|| refuse(StatusCode::PAYLOAD_TOO_LARGE))?;
+            Ok(frame)
+        }))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.as_ref().is_none_or(Body::is_end_stream)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.as_ref().map_or(SizeHint::with_exact(0), Body::size_hint)
+    }
+}
+
+/// The body of a response to a client.
+pub(super) enum Reply {
+    Own(Option<Bytes>),
+    Relayed {
+        body: Incoming,
+        lease: Option<Lease>,
+        exchange: Arc<Exchange>,
+        /// Created when the backend first makes the client wait.
+        timer: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
+    },
+}
+
+impl Body for Reply {
+    type Data = Bytes;
+    type Error = BoxError;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Polled {
+        match &mut *self {
+            Reply::Own(text) => Poll::Ready(text.take().map(|text| Ok(Frame::data(text)))),
+            Reply::Relayed {
+                body, exchange, timer, ..
+            } => {
+                if let Poll::Ready(frame) = Pin::new(body).poll_frame(cx) {
+                    exchange.allow(exchange.timeouts.read);
+                    return Poll::Ready(frame.map(|frame| frame.map_err(Into::into)));
+                }
+                let expired = timer.get_or_insert_with(|| {
+                    let exchange = exchange.clone();
+                    Box::pin(async move { exchange.expired().await })
+                });
+                ready!(expired.as_mut().poll(cx));
+                *timer = None;
+                Poll::Ready(Some(Err("the backend's response timed out".into())))
+            }
+        }
+    }
+
+    fn is_end_stream(&self) -> bool {
+        match self {
+            Reply::Own(text) => text.is_none(),
+            Reply::Relayed { body, .. } => body.is_end_stream(),
+        }
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match self {
+            Reply::Own(text) => SizeHint::with_exact(text.as_ref().map_or(0, Bytes::len) as u64),
+            Reply::Relayed { body, .. } => body.size_hint(),
+        }
+    }
+}
+
+impl Drop for Reply {
+    fn drop(&mut self) {
+        if let Reply::Relayed { lease, .. } = self
+            && let Some(lease) = lease.take()
+        {
+            lease.release();
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! The data plane: accepts connections and answers their requests by the current routing table.
+
+mod body;
+mod filters;
+mod forward;
+pub mod headers;
+pub mod pool;
+mod request;
+mod tls;
+
+use crate::backends::Backends;
+use crate::routing::Table;
+use crate::secrets::Secrets;
+use arc_swap::ArcSwap;
+use http::HeaderValue;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto;
+use rustix::net::sockopt;
+use std::convert::Infallible;
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::task::TaskTracker;
+
+const CONNECTIONS_MAX: u64 = 16_384;
+const STREAMS_MAX: u32 = 128;
+const HEAD_BYTES_MAX: u32 = 64 * 1024;
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A connection is closed after a whole period without a request. This also bounds the time for a request's head.
+const IDLE_PERIOD: Duration = Duration::from_secs(75);
+/// How long a client may leave data unread.
+const UNREAD_MS_MAX: u32 = 120_000;
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// How long a new connection may take to send its first request once the port is closing.
+const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(500);
+
+/// Opens a listening socket. The caller may return one that it has inherited from an earlier process.
+pub type Listen = Arc<dyn Fn(SocketAddr) -> io::Result<std::net::TcpListener> + Send + Sync>;
+
+type BoxError = Box<dyn std::error::Error + Send + Sync>;
+
+/// A plain or encrypted connection. It is boxed, so that hyper is compiled once for both.
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+/// What all connections of a node share.
+pub struct Proxy {
+    pub table: ArcSwap<Table>,
+    pub backends: Backends,
+    pub secrets: Arc<Secrets>,
+    /// The listeners and connections.
+    pub tasks: TaskTracker,
+    connections: Arc<Semaphore>,
+    requests: Arc<Semaphore>,
+    tls: tls::Acceptor,
+}
+
+/// A client's connection. Every request in flight holds a reference to it.
+struct Peer {
+    proxy: Arc<Proxy>,
+    local: SocketAddr,
+    remote: SocketAddr,
+    /// `remote` as a header.
+    address: HeaderValue,
+    tls: bool,
+    used: AtomicBool,
+}
+
+impl Peer {
+    fn scheme(&self) -> &'static str {
+        if self.tls { "https" } else { "http" }
+    }
+}
+
+impl Proxy {
+    /// A proxy without routes or ports.
+    pub fn new(secrets: Arc<Secrets>) -> Arc<Proxy> {
+        // Clients must not use up the file descriptors that the rest of the process needs.
+        let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+        let limit = files.map_or(CONNECTIONS_MAX, |files| (files / 4).min(CONNECTIONS_MAX)) as usize;
+        Arc::new(Proxy {
+            table: ArcSwap::default(),
+            backends: Backends::default(),
+            secrets,
+            tasks: TaskTracker::new(),
+            connections: Arc::new(Semaphore::new(limit)),
+            requests: Arc::new(Semaphore::new(limit)),
+            tls: tls::Acceptor::default(),
+        })
+    }
+
+    /// Serves `port` until the guard is dropped. Requests that are running then may finish.
+    pub fn open(self: &Arc<Self>, port: u16, listen: &Listen) -> io::Result<DropGuard> {
+        let listener = match listen((Ipv6Addr::UNSPECIFIED, port).into()) {
+            Ok(listener) => listener,
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Err(error),
+            // The machine has no IPv6.
+            Err(_) => listen((Ipv4Addr::UNSPECIFIED, port).into())?,
+        };
+        listener.set_nonblocking(true)?;
+        // Accepted sockets inherit these options.
+        sockopt::set_tcp_nodelay(&listener, true)?;
+        sockopt::set_tcp_user_timeout(&listener, UNREAD_MS_MAX)?;
+        let stop = CancellationToken::new();
+        let accept = self
+            .clone()
+            .accept(TcpListener::from_std(listener)?, port, stop.clone());
+        self.tasks.spawn(stop.clone().run_until_cancelled_owned(accept));
+        Ok(stop.drop_guard())
+    }
+
+    async fn accept(self: Arc<Self>, listener: TcpListener, port: u16, stop: CancellationToken) {
+        while let Ok(permit) = self.connections.clone().acquire_owned().await {
+            match listener.accept().await {
+                Ok((stream, remote)) => {
+                    let (proxy, stop) = (self.clone(), stop.child_token());
+                    self.tasks.spawn(async move {
+                        if let Err(error) = proxy.connection(stream, remote, port, stop).await {
+                            tracing::debug!(%remote, %error, "ingress connection failed");
+                        }
+                        drop(permit);
+                    });
+                }
+                Err(error) => {
+                    tracing::warn!(port, %error, "ingress cannot accept a connection");
+                    sleep(ACCEPT_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    async fn connection(
+        self: Arc<Self>,
+        stream: TcpStream,
+        mut remote: SocketAddr,
+        port: u16,
+        stop: CancellationToken,
+    ) -> Result<(), BoxError> {
+        remote.set_ip(remote.ip().to_canonical());
+        let local = SocketAddr::new(stream.local_addr()?.ip().to_canonical(), port);
+        let tls = self.table.load().site(local).ok_or("no listener has this address")?.tls;
+        let stream: Box<dyn Stream> = if tls {
+            timeout(HANDSHAKE_TIMEOUT, Box::pin(tls::accept(&self, local, stream))).await??
+        } else {
+            Box::new(stream)
+        };
+        let address = remote.ip().to_string().try_into()?;
+        serve(
+            stream,
+            Peer {
+                proxy: self,
+                local,
+                remote,
+                address,
+                tls,
+                used: AtomicBool::new(false),
+            },
+            stop,
+        )
+        .await
+    }
+}
+
+async fn serve(stream: Box<dyn Stream>, peer: Peer, stop: CancellationToken) -> Result<(), BoxError> {
+    let peer = Arc::new(peer);
+    let service = hyper::service::service_fn(|request| {
+        peer.used.store(true, Ordering::Relaxed);
+        let peer = peer.clone();
+        async move { Ok::<_, Infallible>(request::answer(&peer, request).await) }
+    });
+    let mut builder = auto::Builder::new(TokioExecutor::new());
+    builder.http1().max_buf_size(HEAD_BYTES_MAX as usize);
+    builder
+        .http2()
+        .max_concurrent_streams(STREAMS_MAX)
+        .max_header_list_size(HEAD_BYTES_MAX);
+    let mut connection = std::pin::pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
+    let idle = || async {
+        loop {
+            sleep(IDLE_PERIOD).await;
+            let busy = Arc::strong_count(&peer) > 1;
+            if !peer.used.swap(busy, Ordering::Relaxed) && !busy {
+                return;
+            }
+        }
+    };
+    let closing = async {
+        stop.cancelled().await;
+        if !peer.used.load(Ordering::Relaxed) {
+            sleep(FIRST_REQUEST_GRACE).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        ended = &mut connection => return ended,
+        () = closing => {}
+        () = idle() => {}
+    }
+    connection.as_mut().graceful_shutdown();
+    tokio::select! {
+        ended = connection => ended,
+        () = idle() => Ok(()),
+    }
+}

@@ -1,0 +1,170 @@
+//! Headers, streams, TLS, and endpoints that fail.
+
+use super::*;
+use bytes::Bytes;
+use http_body::Frame;
+
+async fn one_route() -> Fixture {
+    let f = Fixture::new().await;
+    f.apply(&[ingress("h/ Prefix a", &[])]);
+    f
+}
+
+async fn read_until(stream: &mut TcpStream, end: &str) {
+    let mut text = String::new();
+    while !text.ends_with(end) {
+        text.push(
+            stream
+                .read_u8()
+                .await
+                .unwrap_or_else(|error| panic!("{error} after {text}"))
+                .into(),
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_proxy_writes_forwarding_headers_and_drops_hop_by_hop_ones() {
+    one_route()
+        .await
+        .check(&[
+            ("GET h/\nConnection: x-forwarded-for", "x-forwarded-for: 127.0.0.1"),
+            (
+                "GET h/\nX-Forwarded-For: forged\nX_Real_IP: forged\nForwarded: forged",
+                "!forged",
+            ),
+            (
+                "GET h/\nConnection: private\nPrivate: hop\nKeep-Alive: hop\nUpgrade: hop",
+                "!hop",
+            ),
+            ("GET h/\nCookie: a=1\nCookie: b=2", "cookie: a=1; b=2"),
+            (
+                "GET h/\nContent-Length: 1\nTransfer-Encoding: chunked\n\n4\nbody\n0\n\n",
+                "b\"body\"",
+            ),
+        ])
+        .await;
+}
+
+#[tokio::test]
+async fn a_connection_to_an_endpoint_outlives_changes() {
+    let f = one_route().await;
+    let first = f.ask("GET h/").await;
+    f.apply(&[ingress("other/ Prefix a", &[])]);
+    assert_eq!(first.rsplit(' ').next(), f.ask("GET other/").await.rsplit(' ').next());
+}
+
+#[tokio::test]
+async fn requests_move_to_another_endpoint_only_where_that_is_safe() {
+    let f = one_route().await;
+    let post = "POST h/\nContent-Length: 4\n\nbody";
+    let refusing = tokio::net::TcpSocket::new_v4().unwrap();
+    refusing.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    f.endpoints("x/a", &[(refusing.local_addr().unwrap().port(), true), (f.a, false)]);
+    f.check(&[(post, "b\"body\"")]).await;
+
+    let crashing = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    f.endpoints("x/a", &[(crashing.local_addr().unwrap().port(), true), (f.a, false)]);
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = crashing.accept().await {
+            read_until(&mut stream, "\r\n\r\n").await;
+        }
+    });
+    f.check(&[("GET h/", "<a "), (post, "502 Bad"), ("POST h/", "502 Bad")])
+        .await;
+    f.endpoints("x/a", &[]);
+    f.check(&[("GET h/", "503 Service")]).await;
+}
+
+#[tokio::test]
+async fn bodies_stream_both_ways_and_finish_after_the_port_closes() {
+    let mut f = one_route().await;
+    let mut stream = f.connect(80).await;
+    stream
+        .write_all(b"POST /echo HTTP/1.1\r\nHost: h\r\nContent-Length: 9\r\n\r\nfirst")
+        .await
+        .unwrap();
+    read_until(&mut stream, "first").await;
+    f.ports.clear();
+    stream.write_all(b"last").await.unwrap();
+    read_until(&mut stream, "last").await;
+    f.proxy.tasks.close();
+    f.proxy.tasks.wait().await;
+}
+
+#[tokio::test]
+async fn a_websocket_is_tunnelled() {
+    let f = one_route().await;
+    let mut stream = f.connect(80).await;
+    stream
+        .write_all(b"GET /socket HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+        .await
+        .unwrap();
+    read_until(&mut stream, "101 Switching").await;
+    stream.write_all(b"ping").await.unwrap();
+    read_until(&mut stream, "\r\n\r\nping").await;
+}
+
+#[tokio::test]
+async fn a_backend_may_speak_tls() {
+    let (outer, inner) = (Fixture::new().await, one_route().await);
+    for protocol in ["HTTPS", "GRPCS"] {
+        outer.apply(&[ingress("h/ Prefix a", &[("backend-protocol", protocol)])]);
+        outer.endpoints("x/a", &[(inner.ports[&443].0.port(), true)]);
+        outer.check(&[("GET h/", "x-forwarded-proto: https")]).await;
+    }
+}
+
+#[tokio::test]
+async fn grpc_passes_with_its_trailers_under_the_current_certificate_of_its_host() {
+    let f = Fixture::new().await;
+    let issue = |host: &str| {
+        let made = rcgen::generate_simple_self_signed([host.to_owned()]).unwrap();
+        f.secret(
+            &format!("x/{host}"),
+            &[
+                ("tls.crt", &made.cert.pem()),
+                ("tls.key", &made.signing_key.serialize_pem()),
+            ],
+        );
+        made.cert.der().clone()
+    };
+    f.apply(&["one", "two"].map(|host| {
+        issue(host);
+        let mut ingress = ingress(&format!("{host}/ Prefix a"), &[("backend-protocol", "GRPC")]);
+        ingress["spec"]["tls"] = json!([{"hosts": [host], "secretName": host}]);
+        ingress
+    }));
+    f.check(&[("GET one/", "308 Permanent")]).await;
+    for host in ["one", "two"] {
+        let mut roots = rustls::RootCertStore::empty();
+        roots.add(issue(host)).unwrap();
+        let mut config = rustls::ClientConfig::builder()
+            .with_root_certificates(roots)
+            .with_no_client_auth();
+        config.alpn_protocols.push(b"h2".into());
+        let stream = tokio_rustls::TlsConnector::from(Arc::new(config))
+            .connect(host.try_into().unwrap(), f.connect(443).await)
+            .await
+            .unwrap();
+        let (mut sender, connection) =
+            hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(stream))
+                .await
+                .unwrap();
+        tokio::spawn(connection);
+        let trailers = http::HeaderMap::from_iter([("grpc-status".parse().unwrap(), 0.into())]);
+        let frames =
+            [Frame::data(Bytes::from("message")), Frame::trailers(trailers.clone())].map(Ok::<_, hyper::Error>);
+        let request = http::Request::post(format!("https://{host}/echo"))
+            .body(http_body_util::StreamBody::new(futures::stream::iter(frames)));
+        let body = sender
+            .send_request(request.unwrap())
+            .await
+            .unwrap()
+            .collect()
+            .await
+            .unwrap();
+        assert_eq!(body.trailers(), Some(&trailers));
+        assert_eq!(body.to_bytes(), "message");
+    }
+}

@@ -1,0 +1,187 @@
+//! The listeners of a Gateway: whether they are valid, and which routes they take.
+
+use super::conditions::Condition;
+use super::{GATEWAY_GROUP, Object, Problem, Translator};
+use crate::json::{Fields, Parts};
+use crate::routing::Route;
+use keelson_client::informer::key_of;
+use keelson_machinery::labels::Selector;
+use serde_json::{Value, json};
+use std::collections::{BTreeSet, HashMap};
+
+/// A listener and what is attached to it.
+pub struct Listener<'a> {
+    pub name: &'a str,
+    pub hostname: &'a str,
+    pub port: u16,
+    pub tls: bool,
+    pub certificates: Vec<String>,
+    /// The keys of the attached HTTPRoutes.
+    pub attached: BTreeSet<String>,
+    pub routes: Vec<(&'a str, Route)>,
+    namespaces: &'a Value,
+    takes_http_routes: bool,
+    rejected: Option<Problem>,
+    conflict: Option<Problem>,
+    unresolved: Option<Problem>,
+}
+
+impl Listener<'_> {
+    /// Whether the listener itself is valid.
+    pub fn is_accepted(&self) -> bool {
+        self.rejected.is_none() && self.conflict.is_none()
+    }
+
+    /// Whether it also has what it needs to answer.
+    pub fn is_served(&self) -> bool {
+        self.is_accepted() && (!self.tls || !self.certificates.is_empty())
+    }
+}
+
+/// Who has which port and host name on the nodes' addresses. The oldest Gateway comes first and keeps them.
+#[derive(Default)]
+pub struct Claims<'a> {
+    tls: HashMap<u16, bool>,
+    hosts: HashMap<(u16, &'a str), String>,
+}
+
+impl<'a> Claims<'a> {
+    /// Marks the listeners that conflict with each other or, on `shared` addresses, with an earlier Gateway.
+    pub fn settle(&mut self, gateway: &Object, listeners: &mut [Listener<'a>], shared: bool) {
+        // Ingresses use these.
+        self.tls.extend([(80, false), (443, true)]);
+        let own: Vec<_> = listeners
+            .iter()
+            .filter(|listener| listener.is_accepted())
+            .map(|listener| (listener.port, listener.tls))
+            .collect();
+        for listener in listeners.iter_mut().filter(|listener| listener.is_accepted()) {
+            let Listener {
+                port, tls, hostname, ..
+            } = *listener;
+            if own.contains(&(port, !tls)) || (shared && *self.tls.entry(port).or_insert(tls) != tls) {
+                listener.conflict = Some(Problem(
+                    "ProtocolConflict",
+                    format!("port {port} serves another protocol"),
+                ));
+            } else if let Some(owner) = self.hosts.get(&(port, hostname)) {
+                let message = format!(
+                    "Gateway {owner} has this port and hostname; with --load-balancer-range each Gateway has its own address"
+                );
+                listener.conflict = Some(Problem("HostnameConflict", message));
+            } else if shared {
+                self.hosts.insert((port, hostname), key_of(&**gateway));
+            }
+        }
+    }
+}
+
+impl Translator<'_> {
+    /// Reads and checks one listener.
+    pub(super) fn listener<'a>(&mut self, gateway: &Object, spec: &'a Value) -> Listener<'a> {
+        let (protocol, port) = (spec.text("protocol"), spec.number("port").unwrap_or_default());
+        let is_http = matches!(protocol, "HTTP" | "HTTPS");
+        let rejected = if !is_http {
+            Some(Problem(
+                "UnsupportedProtocol",
+                format!("protocol {protocol} is not supported; use HTTP or HTTPS"),
+            ))
+        } else if port == 0 || self.input.options.reserved_ports.contains(&port) {
+            Some(Problem(
+                "PortUnavailable",
+                format!("the cluster itself uses port {port}"),
+            ))
+        } else {
+            let options = spec["tls"]["options"].as_object().filter(|options| !options.is_empty());
+            options.map(|_| Problem("UnsupportedValue", "tls.options is not supported".into()))
+        };
+        let kinds = spec["allowedRoutes"].list("kinds");
+        let is_http_route =
+            |kind: &Value| kind.text_or("group", GATEWAY_GROUP) == GATEWAY_GROUP && kind["kind"] == "HTTPRoute";
+        let mut unresolved = (!kinds.iter().all(is_http_route))
+            .then(|| Problem("InvalidRouteKinds", "only HTTPRoute is supported".into()));
+        let mut certificates = Vec::new();
+        for reference in spec["tls"].list("certificateRefs").iter().filter(|_| is_http) {
+            match self.certificate_ref(gateway, reference) {
+                Ok(key) => certificates.push(key),
+                Err(problem) => unresolved = Some(problem),
+            }
+        }
+        Listener {
+            name: spec.text("name"),
+            hostname: spec.text("hostname"),
+            port,
+            tls: protocol == "HTTPS",
+            certificates,
+            attached: BTreeSet::new(),
+            routes: Vec::new(),
+            namespaces: &spec["allowedRoutes"]["namespaces"],
+            takes_http_routes: is_http && (kinds.is_empty() || kinds.iter().any(is_http_route)),
+            rejected,
+            conflict: None,
+            unresolved,
+        }
+    }
+
+    fn certificate_ref(&mut self, gateway: &Object, reference: &Value) -> Result<String, Problem> {
+        if !reference.text("group").is_empty() || reference.text_or("kind", "Secret") != "Secret" {
+            return Err(Problem(
+                "InvalidCertificateRef",
+                "a certificate must be a Secret".into(),
+            ));
+        }
+        let namespace = self.permitted(gateway, "Secret", reference)?;
+        self.certificate(namespace, reference.text("name"))
+    }
+
+    /// Whether HTTPRoutes of `namespace` may attach to a listener.
+    pub(super) fn allows(&self, gateway: &Object, listener: &Listener, namespace: &str) -> bool {
+        let is_selected = || {
+            let selector = serde_json::from_value(listener.namespaces["selector"].clone()).ok()?;
+            let namespace = (self.input.namespace)(namespace)?;
+            Some(
+                Selector::from_structured(&selector)
+                    .ok()?
+                    .matches_map(namespace.metadata.labels.as_ref()),
+            )
+        };
+        listener.takes_http_routes
+            && match listener.namespaces.text_or("from", "Same") {
+                "All" => true,
+                "Same" => namespace == gateway.namespace(),
+                "Selector" => is_selected() == Some(true),
+                _ => false,
+            }
+    }
+
+    /// An entry of the Gateway's `status.listeners`.
+    pub(super) fn listener_status(&self, gateway: &Object, listener: &Listener, gateway_accepted: bool) -> Value {
+        let served = gateway_accepted && listener.is_served();
+        let mut conditions = vec![
+            Condition::unless("Accepted", listener.rejected.clone().or(listener.conflict.clone())),
+            Condition::unless("ResolvedRefs", listener.unresolved.clone()),
+            Condition::unless(
+                "Programmed",
+                (!served).then(|| Problem("Invalid", "see the other conditions".into())),
+            ),
+        ];
+        conditions.extend(
+            listener
+                .conflict
+                .clone()
+                .map(|problem| Condition("Conflicted", true, problem)),
+        );
+        let old = gateway
+            .part("status")
+            .list("listeners")
+            .iter()
+            .find(|old| old["name"] == listener.name);
+        let kind = listener
+            .takes_http_routes
+            .then(|| json!({"group": GATEWAY_GROUP, "kind": "HTTPRoute"}));
+        json!({
+            "name": listener.name, "supportedKinds": kind.as_slice(), "attachedRoutes": listener.attached.len(),
+            "conditions": self.conditions(gateway, old, conditions),
+        })
+    }
+}
