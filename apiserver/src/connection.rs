@@ -4,9 +4,8 @@
 //! what a connection has to say leaves in one write: one TLS record instead of one for each frame.
 
 use crate::endpoints::{Api, Peer};
-use crate::server::DRAIN_TIMEOUT;
 use crate::tls::Tls;
-use http::{Request, Response};
+use http::{HeaderValue, Request, Response, StatusCode, Version, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::rt::Executor;
@@ -22,6 +21,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
@@ -34,12 +34,34 @@ const STREAMS_MAX: u32 = 1000;
 const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
 
-pub(crate) async fn connection(
-    stream: TcpStream,
-    tls: &Tls,
-    api: Arc<Api>,
-    stop: CancellationToken,
-) -> Result<(), BoxError> {
+/// How long a draining server waits for the first request of a connection that it has accepted.
+const FIRST_REQUEST_WAIT: Duration = Duration::from_secs(1);
+/// HTTP/1.1 has no GOAWAY. A client that sends within this time is answered and told to close.
+const KEEPALIVE_LINGER: Duration = Duration::from_millis(100);
+
+/// Decides when a connection stops taking requests.
+struct Drain {
+    begun: CancellationToken,
+    used: Notify,
+}
+
+impl Drain {
+    async fn due(&self) {
+        self.begun.cancelled().await;
+        let _ = tokio::time::timeout(FIRST_REQUEST_WAIT, self.used.notified()).await;
+    }
+
+    fn announce(&self, response: &mut Response<Body>) {
+        if self.begun.is_cancelled() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
+            response
+                .headers_mut()
+                .insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
+    }
+}
+
+/// Serves until the client leaves, or until the server drains and the requests in flight are answered.
+pub(crate) async fn connection(stream: TcpStream, tls: &Tls, api: Arc<Api>) -> Result<(), BoxError> {
     stream.set_nodelay(true)?;
     let address = stream.peer_addr()?.ip().to_canonical();
     let serving = tls.serving();
@@ -51,16 +73,29 @@ pub(crate) async fn connection(
     }
     let caller = serving.caller(tls.front_proxy.as_ref(), chain);
     let (peer, proxy) = (Arc::new(Peer(caller.user)), caller.proxy);
+    let drain = Arc::new(Drain {
+        begun: api.registry.draining.child_token(),
+        used: Notify::new(),
+    });
+    let shared = drain.clone();
     let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
+        shared.used.notify_one();
+        let http1 = (request.version() < Version::HTTP_2).then(|| shared.clone());
         let named = proxy.as_ref().and_then(|p| p.take_user(request.headers_mut()));
         let peer = named.map_or_else(|| peer.clone(), |user| Arc::new(Peer(Some(user))));
         let request = request.map(|b| b.map_err(|e| -> BoxError { Box::new(e) }).boxed());
         let answer = api.clone().handle(peer, address, request);
-        async move { Ok::<_, Infallible>(answer.await) }
+        async move {
+            let mut response = answer.await;
+            if let Some(drain) = http1 {
+                drain.announce(&mut response);
+            }
+            Ok::<_, Infallible>(response)
+        }
     });
     match stream.get_ref().1.alpn_protocol() {
-        Some(b"h2") => serve_http2(stream, service, &stop).await,
-        _ => serve_any(stream, service, &stop).await,
+        Some(b"h2") => serve_http2(stream, service, &drain).await,
+        _ => serve_any(stream, service, &drain).await,
     }
 }
 
@@ -97,7 +132,7 @@ where
     .await
 }
 
-async fn serve_http2<S, F>(stream: TlsStream<TcpStream>, service: S, stop: &CancellationToken) -> Result<(), BoxError>
+async fn serve_http2<S, F>(stream: TlsStream<TcpStream>, service: S, drain: &Drain) -> Result<(), BoxError>
 where
     S: hyper::service::Service<Request<Incoming>, Response = Response<Body>, Error = Infallible, Future = F>,
     F: Future<Output = Result<Response<Body>, Infallible>> + Send + 'static,
@@ -113,14 +148,13 @@ where
     let mut connection = pin!(builder.serve_connection(TokioIo::new(io), service));
     tokio::select! {
         ended = pushed(&mut connection, &gathered) => return ended,
-        () = stop.cancelled() => connection.as_mut().graceful_shutdown(),
+        () = drain.due() => connection.as_mut().graceful_shutdown(),
     }
-    // Watches do not end by themselves: the drain is bounded.
-    tokio::time::timeout(DRAIN_TIMEOUT / 2, pushed(&mut connection, &gathered)).await?
+    pushed(&mut connection, &gathered).await
 }
 
 /// HTTP/1.1, which may leave HTTP, and HTTP/2 of those who do not announce it.
-async fn serve_any<S, F>(stream: TlsStream<TcpStream>, service: S, stop: &CancellationToken) -> Result<(), BoxError>
+async fn serve_any<S, F>(stream: TlsStream<TcpStream>, service: S, drain: &Drain) -> Result<(), BoxError>
 where
     S: hyper::service::Service<Request<Incoming>, Response = Response<Body>, Error = Infallible, Future = F>,
     F: Future<Output = Result<Response<Body>, Infallible>> + Send + 'static,
@@ -137,10 +171,14 @@ where
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .keep_alive_interval(KEEPALIVE_INTERVAL);
+    let lingered = async {
+        drain.due().await;
+        tokio::time::sleep(KEEPALIVE_LINGER).await;
+    };
     let mut connection = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
     tokio::select! {
         ended = connection.as_mut() => return ended,
-        () = stop.cancelled() => connection.as_mut().graceful_shutdown(),
+        () = lingered => connection.as_mut().graceful_shutdown(),
     }
-    tokio::time::timeout(DRAIN_TIMEOUT / 2, connection).await?
+    connection.await
 }

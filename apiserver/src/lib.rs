@@ -7,7 +7,7 @@
 //! `auth/` (authentication, RBAC, tokens), `admission/`, `definitions/` (custom resources), `aggregation/` (APIs of
 //! other servers), `bootstrap/` (the objects every cluster starts with), `endpoints/` (request parsing, content
 //! negotiation, discovery, OpenAPI), `streaming/` (logs, exec, attach, port-forward, proxy), `resource_metrics/` (usage of
-//! nodes and pods), `fairness/` (priority and fairness), `audit/`.
+//! nodes and pods), `fairness/` (priority and fairness), `audit/`, `allocation/` (cluster IPs and node ports).
 //! `objects` is how the server's own parts read and write stored objects.
 
 // Proving that compiled CEL inside a persistent map is `Send` takes more steps than the default allows.
@@ -33,6 +33,7 @@ pub mod storage;
 pub mod streaming;
 pub mod webhook_client;
 
+mod allocation;
 mod connection;
 mod expiring;
 mod fairness;

@@ -20,8 +20,10 @@ pub struct Options {
     pub service_account_keys: Vec<PathBuf>,
     /// `https://kubernetes.default.svc.cluster.local`
     pub service_account_issuer: String,
-    /// e.g. `10.96.0.0/16`
-    pub service_cidr: ipnet::IpNet,
+    /// The default ranges of Services: one, or one of each IP family with the primary family first.
+    pub service_cidrs: Vec<ipnet::IpNet>,
+    /// How long a lost server stays an endpoint of Service `kubernetes`. `None` leaves these endpoints to others.
+    pub master_lease_ttl: Option<Duration>,
     /// inclusive
     pub node_port_range: (u16, u16),
     /// How kubelets' ports are called.
@@ -95,6 +97,8 @@ pub struct Limits {
     pub event_ttl: Duration,
     /// Time between two compactions of the store; zero: none.
     pub compaction_interval: Duration,
+    /// Time between two checks of the allocated cluster IPs and node ports. It must exceed `request_timeout`.
+    pub repair_interval: Duration,
 }
 
 impl Default for Limits {
@@ -106,6 +110,7 @@ impl Default for Limits {
             request_timeout: Duration::from_secs(60),
             event_ttl: Duration::from_secs(3600),
             compaction_interval: storage::compactor::INTERVAL,
+            repair_interval: Duration::from_secs(180),
         }
     }
 }

@@ -87,14 +87,13 @@ impl Agent {
 
     /// For the downward API. `ips` are the sandbox's; pods on the host's network have the node's.
     pub fn facts(&self, pod: &Pod, ips: &[String]) -> Facts {
-        let host_ip = self.options.node_ip.to_string();
         let allocatable = self.machine.allocatable(&self.options);
         Facts {
             pod_ips: match pod.host_network() {
-                true => vec![host_ip.clone()],
-                false => ips.to_vec(),
+                true => self.options.node_ips(),
+                false => self.options.pod_ips(ips),
             },
-            host_ip,
+            host_ips: self.options.node_ips(),
             cpu_milli: allocatable.cpu_milli,
             memory_bytes: allocatable.memory_bytes,
             ephemeral_storage_bytes: allocatable.ephemeral_storage_bytes,

@@ -20,6 +20,7 @@
 //! A crash or a cancel leaves containers running, mounts in place and directories under `root_dir/pods`; the next
 //! start adopts what still has an API object and removes the rest.
 
+mod addresses;
 mod admission;
 mod agent;
 mod cgroups;

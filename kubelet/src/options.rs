@@ -62,7 +62,10 @@ impl std::str::FromStr for SwapBehavior {
 #[derive(Clone, Debug)]
 pub struct Options {
     pub node_name: String,
+    /// Its IP family comes first in the addresses of pods.
     pub node_ip: IpAddr,
+    /// The address of the other family, on a dual-stack node.
+    pub secondary_node_ip: Option<IpAddr>,
     /// `kubernetes.io/hostname`; the node's name where empty.
     pub hostname: String,
     /// Unix socket of the container runtime, with or without `unix://`.
@@ -72,7 +75,7 @@ pub struct Options {
     pub pod_logs_dir: PathBuf,
     /// Gets a link to the log of each container, for log collectors.
     pub container_logs_dir: Option<PathBuf>,
-    /// Put on the Node when it has none; empty leaves it to others.
+    /// Put on the Node when it has none; empty leaves it to others. A comma separates the ranges of two families.
     pub pod_cidr: String,
     /// Addresses of cluster DNS; without any, every pod gets the node's resolver.
     pub cluster_dns: Vec<IpAddr>,
@@ -82,6 +85,8 @@ pub struct Options {
     pub cgroup_driver: CgroupDriver,
     /// Where the HTTPS server listens.
     pub listen: SocketAddr,
+    /// Opens the socket at `listen`. A process that has inherited it returns that one.
+    pub bind: fn(SocketAddr) -> std::io::Result<std::net::TcpListener>,
     /// The port told to the API server; the bound one where `None`.
     pub advertise_port: Option<u16>,
     pub tls_cert: PathBuf,
@@ -132,6 +137,7 @@ impl Options {
         Options {
             node_name: node_name.into(),
             node_ip,
+            secondary_node_ip: None,
             hostname: String::new(),
             cri_endpoint: cri_endpoint.into(),
             root_dir: PathBuf::from("/var/lib/kubelet"),
@@ -142,6 +148,7 @@ impl Options {
             cluster_domain: "cluster.local".to_owned(),
             cgroup_parent: "/".to_owned(),
             cgroup_driver: CgroupDriver::Cgroupfs,
+            bind: std::net::TcpListener::bind,
             listen: SocketAddr::from(([0, 0, 0, 0], 10250)),
             advertise_port: None,
             tls_cert: PathBuf::new(),

@@ -42,7 +42,7 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
     private_dir(&options.root_dir)?;
     std::fs::create_dir_all(&options.pod_logs_dir)
         .map_err(Error::io(format!("make {}", options.pod_logs_dir.display())))?;
-    let listener = server::bind(&options).await?;
+    let listener = server::bind(&options)?;
     let local_addr = listener.local_addr();
 
     let pods = Pods::default();

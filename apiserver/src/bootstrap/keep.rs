@@ -1,6 +1,6 @@
 //! What the running server makes again when it is taken away, and keeps in step with its files
 //! (upstream: pkg/controlplane/controller/{systemnamespaces,kubernetesservice,clusterauthenticationtrust}).
-use super::{Options, addresses, ensure, namespaces, proxies, resource};
+use super::{Occasion, Options, ensure, ensure_service, namespaces, proxies, resource};
 use crate::auth::front_proxy::FrontProxy;
 use crate::objects::{Change, Objects};
 use keelson_machinery::status::ApiError;
@@ -49,20 +49,7 @@ async fn deletion(changes: &mut Option<tokio::sync::mpsc::Receiver<Change>>) {
 
 async fn all(objects: &Arc<dyn Objects>, options: &Options, client_ca: &Path) -> Result<(), ApiError> {
     ensure(objects, namespaces()?).await?;
-    // What is there stays as it is: another server may have written it.
-    let mut kinds = vec![("", "services")];
-    if !options.advertise.ip().is_loopback() {
-        kinds.extend([("", "endpoints"), ("discovery.k8s.io", "endpointslices")]);
-    }
-    for (group, plural) in kinds {
-        let there = objects
-            .get(resource(group, "v1", plural)?, "default", "kubernetes")
-            .await?;
-        if there.is_none() {
-            addresses(objects, options).await?;
-            break;
-        }
-    }
+    ensure_service(&**objects, options, Occasion::Upkeep).await?;
     let proxies = match &options.front_proxy {
         Some((proxy, _)) => Some((proxy, read(&proxy.ca).await?)),
         None => None,

@@ -4,26 +4,32 @@
 //!
 //! A crash in between leaves some of them; the next start writes the rest.
 use crate::auth::front_proxy::FrontProxy;
-use crate::kinds::{self, Kind};
+use crate::kinds::{Kind, require as resource};
 use crate::objects::Objects;
 use ipnet::IpNet;
 use keelson_machinery::status::ApiError;
 use serde_json::{Value, json};
 use std::collections::HashSet;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
+mod endpoints;
 pub mod keep;
+pub(crate) mod masters;
 pub mod policy;
 mod proxies;
+mod service;
+
+use service::Occasion;
+pub use service::kubernetes_service_ip;
 
 /// What the objects say about this server.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Where clients reach it.
     pub advertise: SocketAddr,
-    /// Its Service gets the first address.
-    pub service_cidr: IpNet,
+    /// Its Service gets the first address of the first range.
+    pub service_cidrs: Vec<IpNet>,
     /// PEM of the CA for client certificates.
     pub client_ca: String,
     /// Who may say for whom it asks, with the PEM of its CA.
@@ -32,10 +38,6 @@ pub struct Options {
 
 /// Writes in flight at once: they wait for the disk, not for each other.
 const CONCURRENT_WRITES_MAX: usize = 16;
-
-fn resource(group: &str, version: &str, plural: &str) -> Result<&'static Arc<Kind>, ApiError> {
-    kinds::find(group, version, plural).ok_or_else(|| ApiError::internal(format!("no such resource: {plural}")))
-}
 
 struct Wanted {
     resource: &'static Arc<Kind>,
@@ -85,12 +87,6 @@ fn wanted(options: &Options) -> Result<Vec<Wanted>, ApiError> {
                 "value": value, "description": description, "preemptionPolicy": "PreemptLowerPriority"}),
         });
     }
-    rest.push(Wanted {
-        resource: resource("networking.k8s.io", "v1", "servicecidrs")?,
-        namespace: "",
-        object: json!({"apiVersion": "networking.k8s.io/v1", "kind": "ServiceCIDR", "metadata": {"name": "kubernetes"},
-            "spec": {"cidrs": [options.service_cidr.trunc().to_string()]}}),
-    });
     let mut data = serde_json::Map::from_iter([("client-ca-file".to_owned(), options.client_ca.clone().into())]);
     if let Some((proxy, pem)) = &options.front_proxy {
         proxies::add(&mut data, proxy, pem.as_bytes());
@@ -116,30 +112,26 @@ fn wanted(options: &Options) -> Result<Vec<Wanted>, ApiError> {
 /// Writes what is missing; fast when all is there.
 pub async fn run(objects: Arc<dyn Objects>, options: &Options) -> Result<(), ApiError> {
     ensure(&objects, namespaces()?).await?;
-    ensure(&objects, wanted(options)?).await?;
+    tokio::try_join!(
+        ensure(&objects, wanted(options)?),
+        ensure_service(&*objects, options, Occasion::Start)
+    )
+    .map(drop)
+}
+
+async fn ensure_service(objects: &dyn Objects, options: &Options, occasion: Occasion) -> Result<(), ApiError> {
     for _ in 1..RACES_MAX {
-        match addresses(&objects, options).await {
+        match service::ensure(objects, options, occasion).await {
             // Another server was faster. Invalid: the address of the Service is the other's by now.
             Err(e) if matches!(e.reason, "AlreadyExists" | "Conflict" | "Invalid") => {}
             done => return done,
         }
     }
-    addresses(&objects, options).await
+    service::ensure(objects, options, occasion).await
 }
 
 /// Attempts at what another server that starts at the same time writes too: each loses at most one a write of it.
-const RACES_MAX: usize = 5;
-
-/// What tells where this server is.
-async fn addresses(objects: &Arc<dyn Objects>, options: &Options) -> Result<(), ApiError> {
-    service(objects, options).await?;
-    if options.advertise.ip().is_loopback() {
-        // Endpoints may not have such an address: from another machine or a pod it leads elsewhere.
-        tracing::debug!(address = %options.advertise, "Service kubernetes has no endpoint: this is a loopback address");
-        return Ok(());
-    }
-    endpoints(objects, options).await
-}
+const RACES_MAX: usize = 10;
 
 /// Lists each kind once, then creates what the lists lack.
 async fn ensure(objects: &Arc<dyn Objects>, wanted: Vec<Wanted>) -> Result<(), ApiError> {
@@ -171,80 +163,6 @@ async fn ensure(objects: &Arc<dyn Objects>, wanted: Vec<Wanted>) -> Result<(), A
         .await
 }
 
-/// The first usable address of the Service range: the Service `kubernetes` has it.
-pub fn kubernetes_service_ip(cidr: &IpNet) -> IpAddr {
-    match cidr {
-        IpNet::V4(n) => IpAddr::V4(u32::from(n.network()).saturating_add(1).into()),
-        IpNet::V6(n) => IpAddr::V6(u128::from(n.network()).saturating_add(1).into()),
-    }
-}
-
-async fn service(objects: &Arc<dyn Objects>, options: &Options) -> Result<(), ApiError> {
-    let services = resource("", "v1", "services")?;
-    let port = options.advertise.port();
-    if let Some(mut old) = objects.get(services, "default", "kubernetes").await? {
-        if old["spec"]["ports"][0]["targetPort"] != port
-            && let Some(p) = old.pointer_mut("/spec/ports/0").and_then(Value::as_object_mut)
-        {
-            p.insert("targetPort".into(), port.into());
-            objects.update(services, "default", "kubernetes", old).await?;
-        }
-        return Ok(());
-    }
-    let ip = kubernetes_service_ip(&options.service_cidr).to_string();
-    let family = if options.service_cidr.addr().is_ipv4() {
-        "IPv4"
-    } else {
-        "IPv6"
-    };
-    let object = json!({"apiVersion": "v1", "kind": "Service",
-        "metadata": {"name": "kubernetes", "namespace": "default",
-            "labels": {"provider": "kubernetes", "component": "apiserver"}},
-        "spec": {"type": "ClusterIP", "clusterIP": ip, "clusterIPs": [ip], "sessionAffinity": "None",
-            "ipFamilies": [family], "ipFamilyPolicy": "SingleStack", "internalTrafficPolicy": "Cluster",
-            "ports": [{"name": "https", "protocol": "TCP", "port": 443, "targetPort": port}]}});
-    objects.create(services, "default", object).await.map(|_| ())
-}
-
-async fn endpoints(objects: &Arc<dyn Objects>, options: &Options) -> Result<(), ApiError> {
-    let (ip, port) = (options.advertise.ip().to_string(), options.advertise.port());
-    let kind = if options.advertise.is_ipv4() { "IPv4" } else { "IPv6" };
-    let metadata = json!({"name": "kubernetes", "namespace": "default",
-        "labels": {"endpointslice.kubernetes.io/skip-mirror": "true"}});
-    let wanted = json!({"apiVersion": "v1", "kind": "Endpoints", "metadata": metadata,
-        "subsets": [{"addresses": [{"ip": ip}], "ports": [{"name": "https", "port": port, "protocol": "TCP"}]}]});
-    replace(objects, resource("", "v1", "endpoints")?, wanted, &["subsets"]).await?;
-    let wanted = json!({"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
-        "metadata": {"name": "kubernetes", "namespace": "default",
-            "labels": {"kubernetes.io/service-name": "kubernetes"}},
-        "addressType": kind,
-        "endpoints": [{"addresses": [ip], "conditions": {"ready": true}}],
-        "ports": [{"name": "https", "port": port, "protocol": "TCP"}]});
-    let slices = resource("discovery.k8s.io", "v1", "endpointslices")?;
-    replace(objects, slices, wanted, &["endpoints", "ports"]).await
-}
-
-/// Creates the object, or brings these fields of what is there up to date.
-async fn replace(
-    objects: &Arc<dyn Objects>,
-    resource: &Arc<Kind>,
-    wanted: Value,
-    fields: &[&str],
-) -> Result<(), ApiError> {
-    let Some(mut old) = objects.get(resource, "default", "kubernetes").await? else {
-        return objects.create(resource, "default", wanted).await.map(|_| ());
-    };
-    if fields.iter().all(|f| crate::kinds::tree::same(&old[*f], &wanted[*f])) {
-        return Ok(());
-    }
-    if let Some(o) = old.as_object_mut() {
-        for f in fields {
-            o.insert((*f).to_owned(), wanted[*f].clone());
-        }
-    }
-    objects.update(resource, "default", "kubernetes", old).await.map(|_| ())
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
@@ -258,7 +176,7 @@ mod tests {
     fn options(port: u16) -> Options {
         Options {
             advertise: SocketAddr::new("192.0.2.1".parse().unwrap(), port),
-            service_cidr: "10.96.0.0/16".parse().unwrap(),
+            service_cidrs: vec!["10.96.0.0/16".parse().unwrap()],
             client_ca: "PEM".into(),
             front_proxy: None,
         }
@@ -277,11 +195,6 @@ mod tests {
         assert_eq!(m.count(), count);
         assert_eq!(find("services")["metadata"]["uid"], before);
         assert_eq!(find("services")["spec"]["ports"][0]["targetPort"], 7443);
-        assert_eq!(find("endpoints")["subsets"][0]["ports"][0]["port"], 7443);
-        let slice = m
-            .find("discovery.k8s.io", "endpointslices", "default", "kubernetes")
-            .unwrap();
-        assert_eq!(slice["ports"][0]["port"], 7443);
     }
 
     /// What a server sees that reads just before another writes: at the first look nothing is there.
@@ -319,14 +232,14 @@ mod tests {
             looked: parking_lot::Mutex::default(),
         };
         let m = Arc::new(late);
-        for r in ["services", "endpoints", "endpointslices"] {
+        for r in ["services", "servicecidrs"] {
             m.looked.lock().insert(r.to_owned());
         }
         run(m.clone(), &options(6443)).await.unwrap();
         m.looked.lock().clear();
         run(m.clone(), &options(7443)).await.unwrap();
-        let endpoints = m.inner.find("", "endpoints", "default", "kubernetes").unwrap();
-        assert_eq!(endpoints["subsets"][0]["ports"][0]["port"], 7443);
+        let service = m.inner.find("", "services", "default", "kubernetes").unwrap();
+        assert_eq!(service["spec"]["ports"][0]["targetPort"], 7443);
     }
 
     #[tokio::test]

@@ -6,7 +6,10 @@ use super::respond;
 use http::Response;
 use keelson_client::Body;
 use serde_json::json;
-use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// A store without a quorum does not answer, and balancers need to know soon (upstream: etcd-readycheck-timeout).
+const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What this server stands in for.
 pub const GIT_VERSION: &str = concat!("v1.35.4+keelson.", env!("CARGO_PKG_VERSION"));
@@ -34,13 +37,10 @@ pub async fn respond(api: &Api, info: &Info) -> Option<Response<Body>> {
     let mut checks = vec![("ping", Ok(()))];
     let excluded: Vec<&str> = info.query.all("exclude").collect();
     if only.is_none_or(|o| o == "etcd") && !excluded.contains(&"etcd") {
-        let reachable = api
-            .registry
-            .storage
-            .current_revision()
-            .await
-            .map(|_| ())
-            .map_err(|e| e.to_string());
+        let reachable = match tokio::time::timeout(STORE_TIMEOUT, api.registry.storage.current_revision()).await {
+            Ok(answer) => answer.map(drop).map_err(|e| e.to_string()),
+            Err(_) => Err("the datastore did not answer in time".to_owned()),
+        };
         checks.push(("etcd", reachable));
     }
     // A restart does not mend a KMS plugin, so liveness leaves it out.
@@ -51,8 +51,8 @@ pub async fn respond(api: &Api, info: &Info) -> Option<Response<Body>> {
     {
         checks.push((name, check.await));
     }
-    if kind == "readyz" && !api.ready.load(Ordering::Relaxed) {
-        checks.push(("poststarthook/bootstrap", Err("not finished".to_owned())));
+    if kind == "readyz" && api.registry.draining.is_cancelled() {
+        checks.push(("shutdown", Err("process is shutting down".to_owned())));
     }
     if let Some(name) = only {
         checks.retain(|(n, _)| *n == name);

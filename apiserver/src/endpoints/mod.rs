@@ -43,7 +43,6 @@ use keelson_client::Body;
 use keelson_machinery::status::ApiError;
 use negotiate::{Form, Include};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
@@ -65,8 +64,6 @@ pub struct Api {
     pub streaming: Arc<Streaming>,
     /// `host:port` that clients are told.
     pub advertise: String,
-    /// Set when the bootstrap objects are written.
-    pub ready: AtomicBool,
     pub(crate) metrics: metrics::Metrics,
     documents: openapi::Documents,
     resource_metrics: ResourceMetrics,
@@ -105,7 +102,6 @@ impl Api {
             access,
             streaming,
             advertise: options.advertise.to_string(),
-            ready: AtomicBool::new(false),
             audit: Audit::start(&options.audit, &metrics.registry)?,
             fairness: is_fair.then(|| Arc::new(Fairness::new(seats, limits.request_timeout, &metrics.registry))),
             pacer: pacing::Pacer::start(),
@@ -115,6 +111,11 @@ impl Api {
             writes: places(limits.writes_in_flight),
             request_timeout: limits.request_timeout,
         })
+    }
+
+    /// Whether a request that does not stream is in flight.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.metrics.reads_in_flight.get() + self.metrics.writes_in_flight.get() > 0
     }
 
     async fn authorize(&self, attributes: Attributes) -> Result<(), ApiError> {

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio_util::sync::WaitForCancellationFutureOwned;
 
 /// How long a watch lasts when the client says nothing: this, and up to as much again
 /// (upstream: min-request-timeout).
@@ -203,6 +204,7 @@ pub async fn respond(
     };
     let mut response = Response::new(BodyExt::boxed(Events {
         events: Some(events),
+        ended: Box::pin(registry.watch_token().cancelled_owned()),
         framer,
     }));
     response.extensions_mut().insert(backlog);
@@ -223,6 +225,7 @@ pub async fn respond(
 /// The body of a watch: ends when its events do, or after an event that cannot be written.
 struct Events {
     events: Option<mpsc::Receiver<WatchEvent>>,
+    ended: Pin<Box<WaitForCancellationFutureOwned>>,
     framer: Framer,
 }
 
@@ -235,7 +238,11 @@ impl http_body::Body for Events {
         let Some(events) = &mut this.events else {
             return Poll::Ready(None);
         };
-        let Some(event) = std::task::ready!(events.poll_recv(cx)) else {
+        let next = match events.poll_recv(cx) {
+            Poll::Pending => this.ended.as_mut().poll(cx).map(|()| None),
+            ready => ready,
+        };
+        let Some(event) = std::task::ready!(next) else {
             this.events = None;
             return Poll::Ready(None);
         };

@@ -1,8 +1,8 @@
 //! What is particular to a kind: how its objects are prepared, validated and printed. A kind without an
 //! entry here gets the default strategy (metadata rules only).
 //!
-//! A write runs, in order: prepare, admission (mutating), [`begin`] (allocations), [`validate_create`] or
-//! [`validate_update`], storage, then `Reservation::commit`.
+//! A write runs, in order: prepare, admission (mutating), allocation for Services, [`validate_create`] or
+//! [`validate_update`], then storage.
 use crate::registry::Warnings;
 use keelson_machinery::managed::Reset;
 use keelson_machinery::status::{ApiError, FieldError};
@@ -10,7 +10,6 @@ use serde_json::Value;
 use std::borrow::Cow;
 
 mod access;
-pub mod allocator;
 mod api_service;
 mod autoscaling;
 mod catalogue;
@@ -30,7 +29,7 @@ mod field;
 mod flow_control;
 mod go_json;
 mod internal;
-mod ip;
+pub(crate) mod ip;
 mod jobs;
 mod kind;
 pub mod meta;
@@ -44,7 +43,7 @@ mod policy_expressions;
 pub mod printers;
 mod quota;
 mod resource_names;
-mod service;
+pub(crate) mod service;
 mod sources;
 pub mod standard;
 mod storage;
@@ -165,18 +164,6 @@ pub trait Strategy: Send + Sync {
     fn returns_deleted(&self) -> bool {
         false
     }
-    /// Takes what a write needs from the allocators (cluster IPs, node ports) and writes it into `object`.
-    fn begin(
-        &self,
-        _allocators: &allocator::Allocators,
-        _c: &Context<'_>,
-        _object: &mut Value,
-        _old: Option<&Value>,
-    ) -> Result<allocator::Reservation, ApiError> {
-        Ok(allocator::Reservation::none())
-    }
-    /// Gives back what a deleted object held.
-    fn after_delete(&self, _allocators: &allocator::Allocators, _object: &Value) {}
     /// Whether delete asks by default for orphaning of dependents (none of the served versions does).
     fn default_orphan(&self) -> bool {
         false
@@ -224,15 +211,9 @@ pub fn default(kind: &Kind, object: &mut Value) {
     }
 }
 
-/// What [`Strategy::begin`] of the kind gives. Dropping the reservation gives everything back; commit it when the object
-/// is stored.
-pub fn begin(
-    allocators: &allocator::Allocators,
-    c: &Context<'_>,
-    object: &mut Value,
-    old: Option<&Value>,
-) -> Result<allocator::Reservation, ApiError> {
-    c.resource.strategy().begin(allocators, c, object, old)
+/// A built-in kind that the server itself needs.
+pub(crate) fn require(group: &str, version: &str, plural: &str) -> Result<&'static std::sync::Arc<Kind>, ApiError> {
+    find(group, version, plural).ok_or_else(|| ApiError::internal(format!("no such resource: {plural}")))
 }
 
 #[cfg(test)]

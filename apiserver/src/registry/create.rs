@@ -2,6 +2,7 @@
 
 use super::{Ask, Registry, Written, owners, put_bytes, stored};
 use crate::admission::Operation;
+use crate::allocation::Reservation;
 use crate::kinds;
 use keelson_machinery::meta;
 use keelson_machinery::status::{ApiError, FieldError};
@@ -83,12 +84,26 @@ impl Registry {
         Err(ApiError::internal("no name could be generated"))
     }
 
-    async fn create_named(&self, ask: &Ask, mut object: Value) -> Result<Written, ApiError> {
+    async fn create_named(&self, ask: &Ask, object: Value) -> Result<Written, ApiError> {
+        let mut reservation = Reservation::default();
+        let written = self.create_reserved(ask, object, &mut reservation).await;
+        reservation.finish().await;
+        written
+    }
+
+    async fn create_reserved(
+        &self,
+        ask: &Ask,
+        mut object: Value,
+        reservation: &mut Reservation,
+    ) -> Result<Written, ApiError> {
         let r = &*ask.resource;
         let context = ask.context();
         // Only now: a Job's selector is made of its uid and its name.
         kinds::prepare_for_create(&context, &mut object);
-        let reservation = kinds::begin(&self.allocators, &context, &mut object, None)?;
+        if let Some(allocation) = self.allocate(ask, &mut object, None, reservation) {
+            allocation.await?;
+        }
         let errors = kinds::validate_create(&context, &object);
         if !errors.is_empty() {
             return Err(ApiError::invalid(&r.group, &r.kind, &ask.name, &errors));
@@ -107,13 +122,8 @@ impl Registry {
                 }),
             };
         }
-        match put_bytes(self, ask, bytes, 0).await? {
-            Some(written) => {
-                reservation.commit();
-                Ok(written)
-            }
-            None => Err(ApiError::already_exists(&r.group, &r.plural, &ask.name)),
-        }
+        let written = put_bytes(self, ask, bytes, 0, reservation).await?;
+        written.ok_or_else(|| ApiError::already_exists(&r.group, &r.plural, &ask.name))
     }
 }
 

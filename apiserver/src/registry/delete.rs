@@ -162,9 +162,8 @@ impl Registry {
             .await
             .map_err(storage_error)?
         {
-            Guarded::Done(_) => {
-                let strategy = ask.resource.strategy();
-                strategy.after_delete(&self.allocators, &current.value);
+            Guarded::Done(revision) => {
+                self.release(&ask.resource, &current.value, revision).await;
                 Ok(Some(()))
             }
             Guarded::Conflict { current: None, .. } => Err(ask.not_found()),

@@ -23,8 +23,9 @@ pub use stored::Written;
 pub use update::Updated;
 
 use crate::admission;
+use crate::allocation::{Allocators, Reservation};
 use crate::auth::UserInfo;
-use crate::kinds::{self, Catalogue, Kind, Name, Sources, allocator::Allocators};
+use crate::kinds::{self, Catalogue, Kind, Name, Sources};
 use crate::storage::cacher::Cacher;
 use crate::storage::{self, Guarded, Revision, Storage, keys};
 use arc_swap::ArcSwap;
@@ -32,8 +33,7 @@ use keelson_machinery::status::ApiError;
 use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::{BTreeSet, HashMap};
-use std::sync::Arc;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -122,7 +122,13 @@ pub struct Registry {
     /// By storage prefix: versions of a kind share one.
     cachers: HashMap<Name, Arc<Cacher>>,
     custom: CustomCaches,
-    pub allocators: Allocators,
+    pub(crate) allocators: Allocators,
+    /// For tasks that outlive a request.
+    pub(crate) this: Weak<Registry>,
+    /// Cancelled when the server begins to stop. Requests in flight still run to their end.
+    pub(crate) draining: CancellationToken,
+    /// Ends the watches of clients; a child of `draining`.
+    watching: Mutex<CancellationToken>,
     /// The server's metrics.
     pub(crate) metrics: keelson_metrics::Registry,
     admission: OnceLock<admission::Chain>,
@@ -131,7 +137,7 @@ pub struct Registry {
 }
 
 impl Registry {
-    pub fn new(
+    pub(crate) fn new(
         storage: Arc<dyn Storage>,
         allocators: Allocators,
         event_ttl: Duration,
@@ -148,7 +154,11 @@ impl Registry {
                 Cacher::new(storage.clone(), kind.clone(), stop.clone()),
             );
         }
-        Arc::new(Registry {
+        let draining = stop.child_token();
+        Arc::new_cyclic(|this| Registry {
+            this: this.clone(),
+            watching: Mutex::new(draining.child_token()),
+            draining,
             storage,
             catalogue: ArcSwap::from_pointee(Catalogue::built_in()),
             sources: Mutex::default(),
@@ -161,6 +171,16 @@ impl Registry {
             event_ttl,
             stop,
         })
+    }
+
+    /// A token that is cancelled when a client's watch that begins now has to end.
+    pub(crate) fn watch_token(&self) -> CancellationToken {
+        self.watching.lock().child_token()
+    }
+
+    /// Ends the open watches of all clients, which then reconnect.
+    pub(crate) fn end_watches(&self) {
+        std::mem::replace(&mut *self.watching.lock(), self.draining.child_token()).cancel();
     }
 
     /// Admission looks at objects through the registry, so it comes after it.
@@ -248,10 +268,19 @@ async fn put_bytes(
     ask: &Ask,
     bytes: Vec<u8>,
     expected: Revision,
+    reservation: &mut Reservation,
 ) -> Result<Option<Written>, ApiError> {
     let bytes = bytes::Bytes::from(bytes);
     let ttl = registry.ttl_seconds(&ask.resource);
+    reservation.sending();
     let written = registry.storage.put(&ask.key(), bytes.clone(), expected, ttl).await;
+    match &written {
+        Ok(Guarded::Done(revision)) => reservation.stored(*revision),
+        Ok(Guarded::Conflict { .. }) | Err(storage::Error::TooLarge | storage::Error::Unavailable(_)) => {
+            reservation.refused()
+        }
+        Err(_) => {}
+    }
     match written.map_err(storage_error)? {
         Guarded::Done(revision) => Written::read(&ask.resource, bytes, revision).await.map(Some),
         Guarded::Conflict { .. } => Ok(None),
@@ -261,6 +290,6 @@ async fn put_bytes(
 /// Writes a tree under the guard, and gives it as readers get it: see [`put_bytes`].
 async fn put(registry: &Registry, ask: &Ask, value: &Value, expected: Revision) -> Result<Option<Value>, ApiError> {
     let bytes = stored::encode(&ask.resource, value.clone()).await?;
-    let written = put_bytes(registry, ask, bytes, expected).await?;
+    let written = put_bytes(registry, ask, bytes, expected, &mut Reservation::default()).await?;
     written.map(|w| w.into_tree(&ask.resource)).transpose()
 }

@@ -56,7 +56,11 @@ impl Registry {
             }
             set_condition(&mut pod, "PodScheduled", "", "");
             let bytes = stored::encode(&ask.resource, pod).await?;
-            if ask.dry_run || put_bytes(self, ask, bytes, current.revision).await?.is_some() {
+            if ask.dry_run
+                || put_bytes(self, ask, bytes, current.revision, &mut Default::default())
+                    .await?
+                    .is_some()
+            {
                 return Ok(());
             }
         }

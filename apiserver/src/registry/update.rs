@@ -3,6 +3,7 @@
 use super::create::check_namespace;
 use super::{Ask, Current, MODIFIED, RACE_RETRIES_MAX, Registry, Written, owners, put_bytes, stored};
 use crate::admission::Operation;
+use crate::allocation::Reservation;
 use crate::kinds::{self, Kind};
 use crate::storage::keys;
 use keelson_machinery::meta;
@@ -74,8 +75,22 @@ impl Registry {
         &self,
         ask: &Ask,
         current: &Current,
+        new: Value,
+        owned: bool,
+    ) -> Result<Option<Written>, ApiError> {
+        let mut reservation = Reservation::default();
+        let written = self.write_reserved(ask, current, new, owned, &mut reservation).await;
+        reservation.finish().await;
+        written
+    }
+
+    async fn write_reserved(
+        &self,
+        ask: &Ask,
+        current: &Current,
         mut new: Value,
         owned: bool,
+        reservation: &mut Reservation,
     ) -> Result<Option<Written>, ApiError> {
         let (r, old) = (&*ask.resource, &current.value);
         // An unconditional update is one of what is there now.
@@ -95,7 +110,9 @@ impl Registry {
         kinds::default(r, &mut new);
         kinds::prepare_for_update(&ask.context(), &mut new, old);
         let context = ask.context();
-        let reservation = kinds::begin(&self.allocators, &context, &mut new, Some(old))?;
+        if let Some(allocation) = self.allocate(ask, &mut new, Some(old), reservation) {
+            allocation.await?;
+        }
         let errors = kinds::validate_update(&context, &new, old);
         if !errors.is_empty() {
             return Err(ApiError::invalid(&r.group, &r.kind, &ask.name, &errors));
@@ -113,11 +130,7 @@ impl Registry {
         if ask.dry_run || (bytes == current.bytes && !current.is_stale) {
             return Written::read(r, bytes.into(), current.revision).await.map(Some);
         }
-        let written = put_bytes(self, ask, bytes, current.revision).await?;
-        if written.is_some() {
-            reservation.commit();
-        }
-        Ok(written)
+        put_bytes(self, ask, bytes, current.revision, reservation).await
     }
 }
 

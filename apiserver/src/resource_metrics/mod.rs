@@ -67,8 +67,8 @@ pub struct ResourceMetrics {
 impl ResourceMetrics {
     pub fn new(registry: Arc<Registry>, streaming: Arc<Streaming>) -> Self {
         ResourceMetrics {
+            scraper: Scraper::new(registry.clone(), streaming),
             registry,
-            scraper: Scraper::new(streaming),
         }
     }
 

@@ -1,7 +1,10 @@
 //! Reads kubelets on demand, and keeps each one's last reading for a short time.
 
 use super::reading::{Reading, Report};
+use crate::kinds::tree::items;
+use crate::registry::Registry;
 use crate::streaming::Streaming;
+use keelson_machinery::status::ApiError;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -27,6 +30,7 @@ struct Node {
 type SharedNode = Arc<tokio::sync::Mutex<Node>>;
 
 pub struct Scraper {
+    registry: Arc<Registry>,
     streaming: Arc<Streaming>,
     /// With the time of the last request for each.
     nodes: Arc<Mutex<HashMap<String, (Instant, SharedNode)>>>,
@@ -34,8 +38,9 @@ pub struct Scraper {
 }
 
 impl Scraper {
-    pub fn new(streaming: Arc<Streaming>) -> Self {
+    pub fn new(registry: Arc<Registry>, streaming: Arc<Streaming>) -> Self {
         Scraper {
+            registry,
             streaming,
             nodes: Arc::default(),
             scrapes: Semaphore::new(CONCURRENT_SCRAPES_MAX),
@@ -57,7 +62,22 @@ impl Scraper {
         report
     }
 
+    /// Whether a node has stopped reporting. Asking it would delay every list by the whole timeout.
+    async fn is_unreachable(&self, name: &str) -> Result<bool, ApiError> {
+        let kind = super::core_kind("nodes")?;
+        let Some(node) = self.registry.cacher(kind)?.get("", name, "0").await? else {
+            return Ok(false);
+        };
+        let node = node.tree(kind)?;
+        Ok(items(&node["status"]["conditions"])
+            .iter()
+            .any(|c| c["type"] == "Ready" && c["status"] == "Unknown"))
+    }
+
     async fn measure(&self, name: &str, node: &mut Node) -> Result<Report, String> {
+        if self.is_unreachable(name).await.map_err(|e| e.message)? {
+            return Ok(Report::default());
+        }
         let earlier = match node.reading.take().filter(|(at, _)| at.elapsed() < WINDOW_MAX) {
             Some(earlier) => earlier,
             None => self.scrape(name).await?,

@@ -14,7 +14,11 @@ pub fn embedded(kv: Kv) -> Embedded {
 #[async_trait::async_trait]
 impl Calls for Kv {
     async fn range(&self, r: pb::RangeRequest) -> Result<pb::RangeResponse, tonic::Status> {
-        Kv::range(self, r).await
+        match Kv::range(self, r.clone()).await {
+            // An election interrupts reads. etcd's clients try them again too.
+            Err(status) if status.code() == tonic::Code::Unavailable => Kv::range(self, r).await,
+            answer => answer,
+        }
     }
     async fn txn(&self, r: pb::TxnRequest) -> Result<pb::TxnResponse, tonic::Status> {
         Kv::txn(self, r).await
@@ -24,6 +28,9 @@ impl Calls for Kv {
     }
     async fn lease_grant(&self, r: pb::LeaseGrantRequest) -> Result<pb::LeaseGrantResponse, tonic::Status> {
         Kv::lease_grant(self, r).await
+    }
+    async fn lease_keep_alive(&self, id: i64) -> Result<(), tonic::Status> {
+        Kv::lease_keep_alive(self, id).await.map(drop)
     }
     async fn watch(&self, requests: mpsc::Receiver<pb::WatchRequest>) -> Result<WatchStream, tonic::Status> {
         Ok(Box::pin(tokio_stream::wrappers::ReceiverStream::new(Kv::watch(

@@ -263,6 +263,16 @@ impl Calls for Grpc {
         // A lease too many ends by itself.
         self.members.ask(Again::Always, call).await
     }
+    async fn lease_keep_alive(&self, id: i64) -> Result<(), Status> {
+        let call = move |c| async move {
+            let request = tokio_stream::once(pb::LeaseKeepAliveRequest { id });
+            let mut answers = LeaseClient::new(c).lease_keep_alive(request).await?.into_inner();
+            // Read to the end, so that the stream is not reset.
+            while answers.message().await?.is_some() {}
+            Ok(())
+        };
+        self.members.ask(Again::Always, call).await
+    }
     async fn watch(&self, requests: mpsc::Receiver<pb::WatchRequest>) -> Result<WatchStream, Status> {
         let mut request = Request::new(tokio_stream::wrappers::ReceiverStream::new(requests));
         // Without a leader the stream is cancelled, so that a cut-off member never serves a stale watch.

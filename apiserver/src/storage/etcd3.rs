@@ -31,6 +31,7 @@ pub trait Calls: Send + Sync + 'static {
     async fn txn(&self, r: pb::TxnRequest) -> Result<pb::TxnResponse, Status>;
     async fn compact(&self, r: pb::CompactionRequest) -> Result<(), Status>;
     async fn lease_grant(&self, r: pb::LeaseGrantRequest) -> Result<pb::LeaseGrantResponse, Status>;
+    async fn lease_keep_alive(&self, id: i64) -> Result<(), Status>;
     async fn watch(&self, requests: mpsc::Receiver<pb::WatchRequest>) -> Result<WatchStream, Status>;
 }
 
@@ -232,6 +233,25 @@ impl<C: Calls> Storage for Etcd3<C> {
             }
             other => other.map_err(write_error),
         }
+    }
+
+    async fn put_leased(&self, key: &[u8], value: Bytes, ttl_seconds: u64) -> Result<i64, Error> {
+        let request = pb::LeaseGrantRequest {
+            ttl: signed(ttl_seconds),
+            id: 0,
+        };
+        let lease = self.calls.lease_grant(request).await.map_err(error)?.id;
+        let request = Some(put_request(key, value, lease));
+        let write = pb::TxnRequest {
+            success: vec![pb::RequestOp { request }],
+            ..Default::default()
+        };
+        self.calls.txn(write).await.map_err(write_error)?;
+        Ok(lease)
+    }
+
+    async fn keep_alive(&self, lease: i64) -> Result<(), Error> {
+        self.calls.lease_keep_alive(lease).await.map_err(error)
     }
 
     async fn delete(&self, key: &[u8], expected: Revision) -> Result<Guarded, Error> {

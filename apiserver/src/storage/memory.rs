@@ -127,6 +127,15 @@ impl Storage for Memory {
         Ok(Guarded::Done(s.write(key, value)))
     }
 
+    async fn put_leased(&self, key: &[u8], value: Bytes, ttl_seconds: u64) -> Result<i64, Error> {
+        let expected = self.get(key).await?.0.map_or(0, |kv| kv.mod_revision);
+        self.put(key, value, expected, ttl_seconds).await.map(|_| 1)
+    }
+
+    async fn keep_alive(&self, _lease: i64) -> Result<(), Error> {
+        Ok(())
+    }
+
     async fn delete(&self, key: &[u8], expected: Revision) -> Result<Guarded, Error> {
         let mut s = self.0.lock();
         let current = s.now().get(key).map(|(kv, _)| kv.clone());

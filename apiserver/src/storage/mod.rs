@@ -98,6 +98,10 @@ pub trait Storage: Send + Sync + 'static {
     async fn list(&self, start: &[u8], end: &[u8], limit: u64, at: Revision) -> Result<ListResult, Error>;
     /// Writes if the key's mod_revision is `expected` (0: absent). `ttl_seconds` attaches a lease (0: none).
     async fn put(&self, key: &[u8], value: Bytes, expected: Revision, ttl_seconds: u64) -> Result<Guarded, Error>;
+    /// Writes whatever is there, under a new lease of the key's own, and returns the lease.
+    async fn put_leased(&self, key: &[u8], value: Bytes, ttl_seconds: u64) -> Result<i64, Error>;
+    /// Restarts the time of a lease, if it still exists.
+    async fn keep_alive(&self, lease: i64) -> Result<(), Error>;
     async fn delete(&self, key: &[u8], expected: Revision) -> Result<Guarded, Error>;
     /// Events after `from` under `prefix`, with previous values; ends with an error item when compacted or cut.
     async fn watch(&self, prefix: &[u8], from: Revision) -> Result<WatchReceiver, Error>;

@@ -99,6 +99,14 @@ impl Storage for Prefixed {
         Ok(self.root.restore_outcome(outcome))
     }
 
+    async fn put_leased(&self, key: &[u8], value: Bytes, ttl_seconds: u64) -> Result<i64, Error> {
+        self.inner.put_leased(&self.root.stored(key), value, ttl_seconds).await
+    }
+
+    async fn keep_alive(&self, lease: i64) -> Result<(), Error> {
+        self.inner.keep_alive(lease).await
+    }
+
     async fn delete(&self, key: &[u8], expected: Revision) -> Result<Guarded, Error> {
         let outcome = self.inner.delete(&self.root.stored(key), expected).await?;
         Ok(self.root.restore_outcome(outcome))

@@ -1,6 +1,5 @@
 //! The backends of audit. `filters` compares the events themselves with kube-apiserver's.
-use super::fairness::until;
-use super::harness::{Cluster, Store, User, write};
+use super::harness::{Cluster, Store, User, until, write};
 use super::*;
 use http::{Method, Request, Response};
 use http_body_util::BodyExt;

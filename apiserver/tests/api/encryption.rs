@@ -1,6 +1,6 @@
 //! Encryption at rest: formats beside the stock kube-apiserver, rotation, and missing keys.
-use super::harness::{Cluster, Store, User, write};
-use super::identity_mocks::{admin_of, configure, reloaded, until};
+use super::harness::{Cluster, Store, User, until, write};
+use super::identity_mocks::{admin_of, configure, reloaded};
 use super::kms_plugin::Plugin;
 use super::peer::Peer;
 use super::*;

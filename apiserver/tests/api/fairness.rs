@@ -1,5 +1,5 @@
 //! Priority and fairness. A request holds its seat for as long as the test withholds its body.
-use super::harness::{Answer, Cluster, JSON, Store, User, WAIT_MAX};
+use super::harness::{Answer, Cluster, JSON, Store, User, until};
 use super::*;
 use bytes::Bytes;
 use futures::FutureExt;
@@ -14,15 +14,6 @@ const SCHEMAS: &str = "/apis/flowcontrol.apiserver.k8s.io/v1/flowschemas";
 const LEVELS: &str = "/apis/flowcontrol.apiserver.k8s.io/v1/prioritylevelconfigurations";
 const DEBUG: &str = "/debug/api_priority_and_fairness";
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
-
-pub async fn until(what: &str, holds: impl AsyncFn() -> bool) {
-    let wait = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(WAIT_MAX, wait).await.expect(what);
-}
 
 fn text(answer: Answer) -> String {
     String::from_utf8(answer.body).unwrap()

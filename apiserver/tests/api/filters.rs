@@ -1,7 +1,6 @@
 //! Audit events, pod security and the default flow control objects, compared with one kube-apiserver.
 use super::audit::{self, events};
-use super::fairness::until;
-use super::harness::{JSON, PROTOBUF, User};
+use super::harness::{JSON, PROTOBUF, User, until};
 use super::peer::Peer;
 use super::*;
 use http::Method;

@@ -13,15 +13,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A wait that a test may take before it is a failure.
-pub const WAIT_MAX: Duration = Duration::from_secs(20);
+pub const WAIT_MAX: Duration = Duration::from_secs(60);
 pub const JSON: &str = "application/json";
 pub const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
+
+/// Waits for a condition.
+pub async fn until(what: &str, holds: impl AsyncFn() -> bool) {
+    let wait = async {
+        while !holds().await {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(WAIT_MAX, wait).await.expect(what);
+}
 
 pub struct Cluster {
     pub dir: tempfile::TempDir,
     store: keelson_kvstore::Server,
     pub server: Server,
-    options: Options,
+    pub options: Options,
 }
 
 /// Where the server's objects are.
@@ -240,7 +250,8 @@ impl Cluster {
             client_ca: at("ca.pem"),
             service_account_keys: vec![at("sa.key")],
             service_account_issuer: "https://kubernetes.default.svc.cluster.local".into(),
-            service_cidr: "10.96.0.0/16".parse().unwrap(),
+            service_cidrs: vec!["10.96.0.0/16".parse().unwrap()],
+            master_lease_ttl: Some(Duration::from_secs(600)),
             node_port_range: (30000, 32767),
             kubelet: streaming::Options {
                 identity: Some((at("kubelet.pem"), at("kubelet.key"))),

@@ -1,5 +1,5 @@
 //! An HTTPS server on loopback that stands in for an identity provider or a webhook, and configuration files.
-use super::harness::{Cluster, User, WAIT_MAX, write};
+use super::harness::{Cluster, User, until, write};
 use super::*;
 use http_body_util::BodyExt;
 use keelson_apiserver::Server;
@@ -8,7 +8,6 @@ use keelson_client::net::NetTransport;
 use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 /// From the mock's URL, a path and a body to status and body.
 type Handler = dyn Fn(&str, &str, &Value) -> (u16, Value) + Send + Sync;
@@ -96,14 +95,6 @@ pub fn bearer(c: &Cluster, server: &Server, token: Option<&str>) -> User {
     config.ca = Some(Source::File(c.dir.path().join("ca.pem")));
     config.auth = token.map_or(Auth::None, |token| Auth::Token(Source::Bytes(token.into())));
     User(Arc::new(NetTransport::new(config).unwrap()))
-}
-
-pub async fn until(what: &str, holds: impl AsyncFn() -> bool) {
-    let deadline = Instant::now() + WAIT_MAX;
-    while !holds().await {
-        assert!(Instant::now() < deadline, "waited in vain: {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
 }
 
 /// Waits for the first reload that ends in `status`.

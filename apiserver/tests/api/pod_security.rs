@@ -1,6 +1,5 @@
 //! Pod security admission.
-use super::fairness::until;
-use super::harness::{Answer, Cluster, Store, User, warnings};
+use super::harness::{Answer, Cluster, Store, User, until, warnings};
 use super::*;
 
 const NAMESPACES: &str = "/api/v1/namespaces";

@@ -1,8 +1,7 @@
 //! Webhooks over time: connections, credentials, restarts, and webhooks that hang or fail.
-use super::harness::{Cluster, Store, User, WAIT_MAX, write};
+use super::harness::{Cluster, Store, User, until, write};
 use super::webhook_server::WebhookServer;
 use super::*;
-use std::time::Duration;
 
 const CONFIGURATIONS: &str = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
 const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
@@ -25,15 +24,6 @@ fn answered(answer: &str) -> Value {
     json!({"metadata": {"generateName": "a", "annotations": {"check": answer}}})
 }
 
-async fn until(holds: impl AsyncFn() -> bool) {
-    let wait = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(WAIT_MAX, wait).await.unwrap();
-}
-
 #[tokio::test]
 async fn connections_are_reused_and_a_hanging_call_blocks_no_other() {
     let (cluster, hook) = (Cluster::start().await, WebhookServer::start().await);
@@ -51,7 +41,10 @@ async fn connections_are_reused_and_a_hanging_call_blocks_no_other() {
             .any(|l| l.starts_with("apiserver_admission_webhook_request_total{") && l.ends_with(" 3"))
     );
     let others = async {
-        until(async || hook.log.lock().unwrap().reviews.len() == 4).await;
+        until("all reviews have arrived", async || {
+            hook.log.lock().unwrap().reviews.len() == 4
+        })
+        .await;
         admin.post(CONFIG_MAPS, answered("{}")).await.ok();
         webhook["timeoutSeconds"] = 1.into();
         register(&admin, webhook).await;
@@ -123,7 +116,7 @@ async fn lists_and_watches_share_conversions_and_recover_from_a_failure() {
     let (cluster, hook) = (Cluster::start().await, WebhookServer::start().await);
     let admin = cluster.admin();
     admin.post(DEFINITIONS, hook.definition()).await.ok();
-    until(async || admin.get(BOXES_V1).await.code == 200).await;
+    until("the kind is served", async || admin.get(BOXES_V1).await.code == 200).await;
     let create = async |size: i64| {
         let object = json!({"apiVersion": "example.com/v1", "kind": "Box",
             "metadata": {"name": format!("b{size}")}, "spec": {"size": size}});
@@ -170,7 +163,10 @@ async fn lists_and_watches_share_conversions_and_recover_from_a_failure() {
         {"op": "add", "path": "/spec/versions/1/storage", "value": true}]);
     admin.patch(&definition, "json", switch).await.ok();
     admin.delete(&definition).await.ok();
-    until(async || admin.get(&definition).await.code == 404).await;
+    until("the definition is gone", async || {
+        admin.get(&definition).await.code == 404
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -186,7 +182,10 @@ async fn nothing_enters_a_namespace_that_was_deleted_during_a_call() {
     register(&admin, webhook).await;
     let create = admin.post("/api/v1/namespaces/n/configmaps", answered("{hang: true}"));
     let delete = async {
-        until(async || !hook.log.lock().unwrap().reviews.is_empty()).await;
+        until("the review has arrived", async || {
+            !hook.log.lock().unwrap().reviews.is_empty()
+        })
+        .await;
         admin.delete("/api/v1/namespaces/n").await.ok();
     };
     let (_, message) = tokio::join!(create, delete).0.err();

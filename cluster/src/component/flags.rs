@@ -1,5 +1,6 @@
 //! Values of flags in the forms that Go's flags have.
 
+use std::net::{IpAddr, Ipv6Addr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -58,6 +59,14 @@ pub fn port_range(text: &str) -> Result<(u16, u16), String> {
     match (port(first)?, port(last)?) {
         (a, b) if a <= b => Ok((a, b)),
         _ => Err("the first port is above the last".to_owned()),
+    }
+}
+
+/// Where to listen so that `reached_at` is served. To upstream's programs 0.0.0.0 means both IP families.
+pub fn bind_address(given: IpAddr, reached_at: impl IntoIterator<Item = IpAddr>) -> IpAddr {
+    match given.is_unspecified() && reached_at.into_iter().any(|ip| ip.is_ipv6()) {
+        true => Ipv6Addr::UNSPECIFIED.into(),
+        false => given,
     }
 }
 

@@ -25,6 +25,7 @@ pub fn start(ctx: &Context, network_gate: Option<Arc<dyn keelson_kubelet::Networ
         layout.containerd_socket().display().to_string(),
     );
     standard_paths::configure(layout, &mut options);
+    options.secondary_node_ip = state.node_ips.get(1).copied();
     options.pod_cidr = comma_separated(&state.node_cidrs);
     // `join` creates the Node. Once that is deleted, its pod ranges may be another node's.
     options.registration.create = state.joined.is_none();

@@ -13,6 +13,7 @@ mod extenders;
 mod flows;
 mod garbage;
 mod handover;
+mod hints;
 mod jobs;
 mod mirrored;
 mod plain;

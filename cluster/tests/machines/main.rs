@@ -6,6 +6,7 @@
 mod backup;
 #[path = "../e2e/commands.rs"]
 mod commands;
+mod dual_stack;
 mod harness;
 mod ingress;
 mod join;
@@ -21,6 +22,7 @@ fn main() -> std::process::ExitCode {
     cases.extend(backup::cases());
     cases.extend(upgrade::cases());
     cases.extend(ingress::cases());
+    cases.extend(dual_stack::cases());
     cases.extend(lab_script::cases());
     cases.extend(join::cases());
     cases.extend(network::cases());

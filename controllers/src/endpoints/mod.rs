@@ -97,9 +97,11 @@ impl Controller {
                 Err(e) if e.is_not_found() => return Ok(None),
                 other => other.map(|_| ())?,
             },
-            Some(c) if build::differ(&c, &wanted) => {
-                api.replace(name, &wanted).await?;
-            }
+            Some(c) if build::differ(&c, &wanted) => match api.replace(name, &wanted).await {
+                // The deletion queues the Service again.
+                Err(e) if e.is_not_found() => {}
+                other => other.map(|_| ())?,
+            },
             Some(_) => {}
         }
         Ok(None)

@@ -1,8 +1,10 @@
 //! EndpointSlices: the addresses behind each Service that has a selector.
 pub mod desired;
+mod hints;
 mod plan;
 #[cfg(test)]
 mod tests;
+mod topology;
 
 use crate::common::service_pods::{matters, selector, selects};
 use crate::common::slices::Slices;
@@ -23,6 +25,7 @@ struct Controller {
     pods: Store<Pod>,
     nodes: Store<Node>,
     slices: Slices,
+    topology: topology::Topology,
     queue: WorkQueue<String>,
 }
 
@@ -36,6 +39,7 @@ pub async fn run(ctx: Context) {
         pods: pods.store(),
         nodes: nodes.store(),
         slices: Slices::new(&ctx, slices.store(), MANAGED_BY),
+        topology: Default::default(),
         queue: WorkQueue::new("endpoint_slice"),
         ctx: ctx.clone(),
     });
@@ -78,8 +82,11 @@ impl Controller {
         }
     }
 
-    /// Endpoints carry the zone of their node.
+    /// Endpoints carry the zone of their node, and automatic hints depend on all nodes.
     fn on_node(&self, event: &Event<Node>) {
+        for service in self.topology.observe(event) {
+            self.queue.add(service);
+        }
         let zone = |n: &Node| n.metadata.labels.as_ref().and_then(|l| l.get(ZONE_LABEL)).cloned();
         let changed = match event {
             Event::Updated(old, new) => zone(old) != zone(new),
@@ -102,6 +109,7 @@ impl Controller {
         let Some(service) = self.services.get(k) else {
             // The garbage collector takes the slices.
             self.slices.forget(k);
+            self.topology.forget(k);
             return Ok(None);
         };
         if selector(&service).is_none() || service.metadata.deletion_timestamp.is_some() {
@@ -118,11 +126,14 @@ impl Controller {
             .filter(|p| selects(&service, p.metadata.labels.as_ref()))
             .collect();
         let zone = |node: &str| self.nodes.get(node)?.metadata.labels.as_ref()?.get(ZONE_LABEL).cloned();
-        let wanted = desired::desired(&service, &pods, zone);
+        let mut wanted = desired::desired(&service, &pods, zone);
+        self.topology.add_hints(&self.ctx, &self.nodes, &service, &mut wanted);
         let existing = self.slices.of(k);
         let plan = plan::plan(&service, wanted, &existing);
         match self.slices.apply(k, plan).await {
             Ok(()) => Ok(None),
+            // A slice or the namespace is gone, and the informers will say so.
+            Err(e) if e.is_not_found() => Err(Error::Behind),
             Err(e) => {
                 if !e.is_conflict() {
                     self.ctx.events.event(

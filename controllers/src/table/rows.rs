@@ -195,11 +195,13 @@ pub static CONTROLLERS: &[Controller] = &[
     row("bootstrap-signer-controller", run!(tokens::bootstrap, run_signer))
         .old("bootstrapsigner")
         .account("bootstrap-signer")
+        .starts_with(&["v1/configmaps?metadata.name=cluster-info"])
         .workers(1)
         .off(),
     row("token-cleaner-controller", run!(tokens::bootstrap, run_cleaner))
         .old("tokencleaner")
         .account("token-cleaner")
+        .starts_with(&["v1/secrets?type=bootstrap.kubernetes.io/token"])
         .workers(1)
         .off(),
     row("clusterrole-aggregation-controller", run!(clusterroleaggregation)).old("clusterrole-aggregation"),

@@ -12,6 +12,7 @@ use crate::common::Context;
 use crate::common::metadata::Meta;
 use k8s_openapi::api::core::v1::{self, Pod};
 use keelson_client::informer::InformerHandle;
+use keelson_pods::volumes::claim_name;
 use objects::{Claim, Volume};
 
 /// Finds pods and volumes by the key of a claim that they name.
@@ -19,17 +20,6 @@ const BY_CLAIM: &str = "volume-claim";
 
 fn pod_volumes(pod: &Pod) -> impl Iterator<Item = &v1::Volume> {
     pod.spec.iter().flat_map(|s| s.volumes.iter().flatten())
-}
-
-/// The name of the claim behind a volume of `pod`.
-fn claim_name(pod: &Pod, volume: &v1::Volume) -> Option<String> {
-    match &volume.persistent_volume_claim {
-        Some(source) => Some(source.claim_name.clone()),
-        None => volume
-            .ephemeral
-            .as_ref()
-            .map(|_| format!("{}-{}", pod.name(), volume.name)),
-    }
 }
 
 fn claim_keys(pod: &Pod) -> Vec<String> {

@@ -189,6 +189,7 @@ async fn register(agent: &Agent, version: &str) -> Result<Node> {
         "volumes.kubernetes.io/controller-managed-attach-detach".to_owned(),
         "true".to_owned(),
     )]);
+    let pod_cidrs = options.pod_cidrs();
     if let Some(node) = api.get_opt(&options.node_name).await? {
         // Someone's own labels and taints stay.
         let has = |k: &String, v: &String| node.metadata.labels.as_ref().and_then(|l| l.get(k)) == Some(v);
@@ -199,7 +200,7 @@ async fn register(agent: &Agent, version: &str) -> Result<Node> {
         }
         let mut patch = json!({"metadata": {"labels": labels, "annotations": annotations}});
         if cidr.is_empty() && !options.pod_cidr.is_empty() {
-            patch["spec"] = json!({"podCIDR": options.pod_cidr, "podCIDRs": [options.pod_cidr]});
+            patch["spec"] = json!({"podCIDR": pod_cidrs.first(), "podCIDRs": pod_cidrs});
         }
         let params = PatchParams::default();
         return Ok(api.patch(&options.node_name, &params, &Patch::Strategic(patch)).await?);
@@ -210,7 +211,6 @@ async fn register(agent: &Agent, version: &str) -> Result<Node> {
             "the Node does not exist, and registerNode is false".into(),
         ));
     }
-    let pod_cidr = (!options.pod_cidr.is_empty()).then(|| options.pod_cidr.clone());
     let node = Node {
         metadata: ObjectMeta {
             name: Some(options.node_name.clone()),
@@ -219,8 +219,8 @@ async fn register(agent: &Agent, version: &str) -> Result<Node> {
             ..Default::default()
         },
         spec: Some(NodeSpec {
-            pod_cidrs: pod_cidr.clone().map(|c| vec![c]),
-            pod_cidr,
+            pod_cidr: pod_cidrs.first().cloned(),
+            pod_cidrs: Some(pod_cidrs).filter(|ranges| !ranges.is_empty()),
             taints: Some(settings.taints.clone()).filter(|taints| !taints.is_empty()),
             provider_id: settings.provider_id.clone(),
             ..Default::default()
@@ -238,8 +238,12 @@ async fn register(agent: &Agent, version: &str) -> Result<Node> {
 
 async fn write(agent: &Agent, status: &NodeStatus) -> Result<Node> {
     let api = Api::<Node>::all(agent.client.clone());
-    let status =
+    let mut status =
         keelson_client::json::to_value(status).map_err(|e| Error::Config(format!("encode the node's status: {e}")))?;
+    if let Some(addresses) = status["addresses"].as_array_mut() {
+        // Addresses merge by type, which would fold the InternalIPs of two families into one.
+        addresses.push(json!({"$patch": "replace"}));
+    }
     let patch = Patch::Strategic(json!({ "status": status }));
     Ok(api
         .patch_status(&agent.options.node_name, &PatchParams::default(), &patch)

@@ -51,6 +51,7 @@ pub fn compute(
         name => name.to_owned(),
     };
     let port = options.advertise_port.unwrap_or(agent.server_addr.port());
+    let internal = options.node_ips().into_iter().map(|ip| address("InternalIP", ip));
     let mut status = NodeStatus {
         capacity: Some(resources(
             machine.cpus.to_string(),
@@ -65,10 +66,7 @@ pub fn compute(
             options.pods_max,
         )),
         conditions: Some(conditions(agent, health, have)),
-        addresses: Some(vec![
-            address("InternalIP", options.node_ip.to_string()),
-            address("Hostname", hostname),
-        ]),
+        addresses: Some(internal.chain([address("Hostname", hostname)]).collect()),
         daemon_endpoints: Some(NodeDaemonEndpoints {
             kubelet_endpoint: Some(DaemonEndpoint { port: i32::from(port) }),
         }),

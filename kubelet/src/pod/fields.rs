@@ -7,7 +7,7 @@ use std::fmt::Write;
 /// What a pod's own object does not say yet when its containers start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Facts {
-    pub host_ip: String,
+    pub host_ips: Vec<String>,
     pub pod_ips: Vec<String>,
     /// Allocatable of the node: the default of limits.
     pub cpu_milli: i64,
@@ -73,7 +73,8 @@ pub fn field(pod: &Pod, path: &str, facts: &Facts) -> Result<String, String> {
         "metadata.annotations" => lines(meta.annotations.as_ref()),
         "spec.nodeName" => spec.node_name.clone().unwrap_or_default(),
         "spec.serviceAccountName" => spec.service_account_name.clone().unwrap_or_default(),
-        "status.hostIP" | "status.hostIPs" => facts.host_ip.clone(),
+        "status.hostIP" => facts.host_ips.first().cloned().unwrap_or_default(),
+        "status.hostIPs" => facts.host_ips.join(","),
         "status.podIP" => facts.pod_ips.first().cloned().unwrap_or_default(),
         "status.podIPs" => facts.pod_ips.join(","),
         _ => return Err(format!("unsupported fieldPath: {path}")),

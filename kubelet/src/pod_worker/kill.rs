@@ -47,7 +47,9 @@ fn declared<'a>(pod: &'a Pod, name: &str) -> Option<&'a Container> {
 fn pod_ip(agent: &Agent, view: &PodView) -> String {
     match view.sandboxes.first() {
         Some(sandbox) if sandbox.host_network => agent.options.node_ip.to_string(),
-        sandbox => sandbox.and_then(|s| s.ips.first()).cloned().unwrap_or_default(),
+        sandbox => sandbox
+            .and_then(|s| agent.options.pod_ips(&s.ips).into_iter().next())
+            .unwrap_or_default(),
     }
 }
 

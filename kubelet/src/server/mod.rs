@@ -69,10 +69,16 @@ pub struct State {
 }
 
 /// Takes the port and reads the certificates.
-pub async fn bind(options: &Options) -> Result<Listener> {
+pub fn bind(options: &Options) -> Result<Listener> {
     let tls = tls::Tls::new(options)?;
     let what = || format!("listen on {}", options.listen);
-    let socket = TcpListener::bind(options.listen).await.map_err(Error::io(what()))?;
+    let socket = (options.bind)(options.listen)
+        .and_then(|socket| {
+            socket
+                .set_nonblocking(true)
+                .and_then(|()| TcpListener::from_std(socket))
+        })
+        .map_err(Error::io(what()))?;
     let local_addr = socket.local_addr().map_err(Error::io(what()))?;
     Ok(Listener {
         socket,

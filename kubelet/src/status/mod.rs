@@ -111,7 +111,6 @@ pub fn compute(
         None => (last.reason.clone(), last.message.clone()),
     };
     let ips = pod_ips(agent, pod, view, last);
-    let host_ip = agent.options.node_ip.to_string();
     let mut conditions = conditions::all(pod, view, &init, &main, phase, last);
     if !context.terminal {
         conditions.extend(conditions::of_resize(pod, &context.resize, last));
@@ -127,8 +126,8 @@ pub fn compute(
         conditions: Some(conditions),
         reason,
         message,
-        host_ip: Some(host_ip.clone()),
-        host_ips: Some(vec![HostIP { ip: host_ip }]),
+        host_ip: Some(agent.options.node_ip.to_string()),
+        host_ips: Some(agent.options.node_ips().into_iter().map(|ip| HostIP { ip }).collect()),
         pod_ip: ips.first().cloned(),
         pod_ips: (!ips.is_empty()).then(|| ips.into_iter().map(|ip| PodIP { ip }).collect()),
         start_time: last
@@ -153,11 +152,11 @@ fn pod_ips(agent: &Agent, pod: &Pod, view: &PodView, last: &PodStatus) -> Vec<St
     if pod.host_network() {
         return match view.sandboxes.is_empty() && last.pod_ip.is_none() {
             true => Vec::new(),
-            false => vec![agent.options.node_ip.to_string()],
+            false => agent.options.node_ips(),
         };
     }
     match view.sandboxes.iter().find(|s| !s.ips.is_empty()) {
-        Some(s) => s.ips.clone(),
+        Some(s) => agent.options.pod_ips(&s.ips),
         // A sandbox that has ended no longer knows its address; the pod keeps the one it had.
         None => last.pod_ips.iter().flatten().map(|p| p.ip.clone()).collect(),
     }

@@ -12,6 +12,7 @@ mod resources;
 pub mod status;
 pub mod taints;
 mod view;
+pub mod volumes;
 
 pub use qos::Qos;
 pub use resources::{Amount, Options, ResourceList, is_pod_level_resource, limits, requests};

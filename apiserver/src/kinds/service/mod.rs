@@ -1,17 +1,16 @@
-//! Services (upstream: pkg/registry/core/service). Addresses and node ports come from [`super::allocator`].
-use super::allocator::{Allocators, Reservation, is_headless, needs_cluster_ip, needs_health_check, needs_node_port};
+//! Services (upstream: pkg/registry/core/service). Addresses and node ports come from [`crate::allocation`].
 use super::field::{Errors, Field};
 use super::{Context, Strategy, ip, names, standard, tree};
-use keelson_machinery::status::ApiError;
 use serde_json::Value;
 use std::collections::{HashMap, HashSet};
 use tree::{items, same, text};
 
+mod families;
 mod status;
 mod validate;
 
+pub use families::{Family, settle_families};
 pub(super) use status::load_balancer;
-pub(super) use validate::addresses;
 
 pub struct Service;
 
@@ -19,9 +18,30 @@ fn kind(s: &Value) -> &str {
     text(&s["spec"]["type"])
 }
 
+pub fn is_headless(s: &Value) -> bool {
+    s["spec"]["clusterIP"] == "None" || items(&s["spec"]["clusterIPs"]).iter().any(|ip| ip == "None")
+}
+
+pub fn needs_cluster_ip(s: &Value) -> bool {
+    kind(s) != "ExternalName"
+}
+
+pub fn may_have_node_ports(s: &Value) -> bool {
+    matches!(kind(s), "NodePort" | "LoadBalancer")
+}
+
+/// Whether ports that name no node port get one.
+pub fn needs_node_port(s: &Value) -> bool {
+    kind(s) == "NodePort" || (kind(s) == "LoadBalancer" && s["spec"]["allocateLoadBalancerNodePorts"] != false)
+}
+
+/// Whether a load balancer asks the nodes for endpoints of their own.
+pub fn needs_health_check(s: &Value) -> bool {
+    kind(s) == "LoadBalancer" && s["spec"]["externalTrafficPolicy"] == "Local"
+}
+
 fn externally_accessible(s: &Value) -> bool {
-    matches!(kind(s), "LoadBalancer" | "NodePort")
-        || (kind(s) == "ClusterIP" && !items(&s["spec"]["externalIPs"]).is_empty())
+    may_have_node_ports(s) || (kind(s) == "ClusterIP" && !items(&s["spec"]["externalIPs"]).is_empty())
 }
 
 /// Makes `clusterIP` and `clusterIPs` agree where one of them was given or changed (KEP-563).
@@ -96,12 +116,14 @@ fn drop_dependent(s: &mut Value, old: &Value) {
             }
         }
     }
-    if needs_node_port(old) && !needs_node_port(s) {
-        let numbers = |v: &Value| -> Vec<Value> {
-            let ports = items(&v["spec"]["ports"]);
-            ports.iter().map(|p| p["nodePort"].clone()).collect()
+    if may_have_node_ports(old) && !may_have_node_ports(s) {
+        let numbers = |v: &Value| -> HashSet<i64> {
+            let ports = items(&v["spec"]["ports"]).iter();
+            ports
+                .filter_map(|p| p["nodePort"].as_i64().filter(|n| *n != 0))
+                .collect()
         };
-        let same_ports = numbers(s) == numbers(old);
+        let same_ports = numbers(s).is_subset(&numbers(old));
         if let (true, Some(ports)) = (same_ports, s.pointer_mut("/spec/ports").and_then(Value::as_array_mut)) {
             for p in ports.iter_mut().filter_map(Value::as_object_mut) {
                 p.remove("nodePort");
@@ -130,22 +152,6 @@ fn drop_dependent(s: &mut Value, old: &Value) {
 impl Strategy for Service {
     fn returns_deleted(&self) -> bool {
         true
-    }
-    fn begin(
-        &self,
-        allocators: &Allocators,
-        c: &Context<'_>,
-        object: &mut Value,
-        old: Option<&Value>,
-    ) -> Result<Reservation, ApiError> {
-        if c.subresource.is_empty() {
-            allocators.services.begin(c, object, old)
-        } else {
-            Ok(Reservation::none())
-        }
-    }
-    fn after_delete(&self, allocators: &Allocators, object: &Value) {
-        allocators.services.release(object);
     }
     fn prepare_for_create(&self, c: &Context<'_>, object: &mut Value) {
         standard::prepare_for_create(c, object);

@@ -1,9 +1,8 @@
 //! Rules on Services (upstream: ValidateService, ValidateServiceUpdate).
-use super::super::allocator::{is_headless, needs_health_check};
 use super::super::field::{Errors, Field};
 use super::super::tree::{items, same, text};
 use super::super::{ip, meta, names, pod};
-use super::externally_accessible;
+use super::{externally_accessible, is_headless, needs_health_check};
 use serde_json::{Value, json};
 use std::collections::HashSet;
 

@@ -84,6 +84,16 @@ struct Encrypted {
 }
 
 impl Encrypted {
+    async fn encrypt(&self, key: &[u8], value: Bytes) -> Result<Bytes, Error> {
+        match self.providers.load_full().of(key).first() {
+            Some(writer) => writer
+                .seal(value, &self.inner.stored_key(key))
+                .await
+                .map_err(Error::Other),
+            None => Ok(value),
+        }
+    }
+
     async fn decrypt(&self, kv: &mut KeyValue) -> Result<(), Error> {
         let all = self.providers.load_full();
         let providers = all.of(&kv.key);
@@ -148,15 +158,20 @@ impl Storage for Encrypted {
         Ok(list)
     }
 
-    async fn put(&self, key: &[u8], mut value: Bytes, expected: Revision, ttl_seconds: u64) -> Result<Guarded, Error> {
-        if let Some(writer) = self.providers.load_full().of(key).first() {
-            value = writer
-                .seal(value, &self.inner.stored_key(key))
-                .await
-                .map_err(Error::Other)?;
-        }
+    async fn put(&self, key: &[u8], value: Bytes, expected: Revision, ttl_seconds: u64) -> Result<Guarded, Error> {
+        let value = self.encrypt(key, value).await?;
         self.decrypt_outcome(self.inner.put(key, value, expected, ttl_seconds).await?)
             .await
+    }
+
+    async fn put_leased(&self, key: &[u8], value: Bytes, ttl_seconds: u64) -> Result<i64, Error> {
+        self.inner
+            .put_leased(key, self.encrypt(key, value).await?, ttl_seconds)
+            .await
+    }
+
+    async fn keep_alive(&self, lease: i64) -> Result<(), Error> {
+        self.inner.keep_alive(lease).await
     }
 
     async fn delete(&self, key: &[u8], expected: Revision) -> Result<Guarded, Error> {

@@ -13,7 +13,8 @@ use keelson_apiserver::auth::modes::Mode;
 use std::path::PathBuf;
 
 /// Flags that `up` does not pass, and that cannot have their effect under it.
-const NOT_APPLICABLE: [&str; 7] = [
+const NOT_APPLICABLE: [&str; 8] = [
+    "endpoint-reconciler-type",
     "etcd-servers",
     "etcd-cafile",
     "etcd-certfile",

@@ -7,12 +7,12 @@ pub mod certificate;
 pub mod embedded;
 mod identity;
 mod others;
+mod ranges;
 mod store;
 
 use super::flags;
 use crate::fail::{Context, Failure, Result};
 use clap::{ArgAction, Args};
-use ipnet::IpNet;
 use keelson_apiserver::storage::{Storage, encryption, etcd};
 use keelson_apiserver::{Limits, Options, Server, aggregation, streaming};
 use std::net::{IpAddr, SocketAddr};
@@ -23,6 +23,8 @@ use std::time::Duration;
 /// How long a start waits for the store before the process gives up, as upstream's.
 const STORE_WAIT_MAX: Duration = Duration::from_secs(60);
 const STORE_RETRY: Duration = Duration::from_millis(500);
+/// Upstream's.
+const MASTER_LEASE_TTL: Duration = Duration::from_secs(15);
 
 #[derive(Args)]
 pub struct ApiserverArgs {
@@ -79,9 +81,12 @@ pub struct ApiserverArgs {
     /// Keys that verify ServiceAccount tokens; may be repeated
     #[arg(long)]
     service_account_key_file: Vec<PathBuf>,
-    /// Range of Services' addresses
-    #[arg(long, default_value = "10.0.0.0/24")]
-    service_cluster_ip_range: IpNet,
+    /// Range of Services' addresses; for dual stack one of each IP family, with a comma between
+    #[arg(long, default_value = "10.0.0.0/24", value_parser = ranges::parse)]
+    service_cluster_ip_range: ranges::ServiceRanges,
+    /// How the endpoints of Service kubernetes are kept: by a lease of each server, or not at all
+    #[arg(long, default_value = "lease", value_parser = ["lease", "none"])]
+    endpoint_reconciler_type: String,
     /// Range of Services' node ports
     #[arg(long, default_value = "30000-32767", value_parser = flags::port_range)]
     service_node_port_range: (u16, u16),
@@ -165,6 +170,13 @@ impl ApiserverArgs {
     fn options(self) -> Result<(Options, Option<certificate::SelfSigned>)> {
         let access = self.access.access()?;
         let advertise = advertised(self.advertise_address, self.bind_address)?;
+        let (ranges, has_lease) = (self.service_cluster_ip_range, self.endpoint_reconciler_type == "lease");
+        if has_lease && ranges.primary.addr().is_ipv4() != advertise.is_ipv4() {
+            tracing::warn!(
+                "pods cannot reach Service kubernetes: its range {} and the advertised address {advertise} differ in IP family",
+                ranges.primary
+            );
+        }
         let mut service_account_keys = vec![self.service_account_signing_key_file];
         service_account_keys.extend(self.service_account_key_file);
         let mut kubelet = streaming::Options {
@@ -178,20 +190,21 @@ impl ApiserverArgs {
         let (own, tls_cert, tls_key) = match self.tls_cert_file.zip(self.tls_private_key_file) {
             Some((cert, key)) => (None, cert, key),
             None => {
-                let own = certificate::SelfSigned::open(&self.cert_dir, advertise, &self.service_cluster_ip_range)?;
+                let own = certificate::SelfSigned::open(&self.cert_dir, advertise, &ranges.primary)?;
                 let (cert, key) = own.paths();
                 (Some(own), cert, key)
             }
         };
         let options = Options {
-            listen: SocketAddr::new(self.bind_address, self.secure_port),
+            listen: SocketAddr::new(flags::bind_address(self.bind_address, [advertise]), self.secure_port),
             advertise: SocketAddr::new(advertise, self.secure_port),
             tls_cert,
             tls_key,
             client_ca: self.access.client_ca_file,
             service_account_keys,
             service_account_issuer: self.access.service_account_issuer.first().cloned().unwrap_or_default(),
-            service_cidr: self.service_cluster_ip_range,
+            service_cidrs: std::iter::once(ranges.primary).chain(ranges.secondary).collect(),
+            master_lease_ttl: has_lease.then_some(MASTER_LEASE_TTL),
             node_port_range: self.service_node_port_range,
             kubelet,
             aggregation: aggregation::Options {
@@ -213,6 +226,9 @@ impl ApiserverArgs {
                 request_timeout: self.request_timeout,
                 event_ttl: self.event_ttl,
                 compaction_interval: self.etcd_compaction_interval,
+                repair_interval: Limits::default()
+                    .repair_interval
+                    .max(self.request_timeout.saturating_mul(2)),
             },
         };
         Ok((options, own))

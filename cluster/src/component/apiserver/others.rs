@@ -46,11 +46,6 @@ const FLAGS: &[Row] = &[
         true,
         Only(&["true"], "finalizers of garbage collection are always served"),
     ),
-    (
-        "endpoint-reconciler-type",
-        false,
-        Missing("the Endpoints of Service kubernetes name the server that started last"),
-    ),
     ("etcd-count-metric-poll-period", false, Idle("there is no such metric")),
     ("etcd-db-metric-poll-interval", false, Idle("there is no such metric")),
     ("etcd-servers-overrides", false, Missing("all kinds are in one etcd")),

@@ -178,3 +178,20 @@ fn each_audit_backend_has_its_own_flags() {
         );
     }
 }
+
+#[test]
+fn service_ranges_are_one_of_each_family() {
+    let with = |ranges| options(&["--advertise-address=2001:db8::1", "--service-cluster-ip-range", ranges]);
+    assert_eq!(
+        format!("{:?}", with("fd00::/112,10.0.0.0/16").unwrap().service_cidrs),
+        "[fd00::/112, 10.0.0.0/16]"
+    );
+    for wrong in [
+        "",
+        "10.0.0.0/31",
+        "10.0.0.0/16,10.1.0.0/16",
+        "10.0.0.0/16,fd00::/112,fd01::/112",
+    ] {
+        assert!(with(wrong).is_err(), "{wrong}");
+    }
+}

@@ -105,13 +105,13 @@ impl KubeletArgs {
 
     /// Chooses between a certificate of the cluster, the configured one and a self-signed one, and keeps it valid.
     fn serving_certificate(&self, options: &mut Options, client: &Client) -> Result<()> {
-        let names = [options.node_name.clone(), options.node_ip.to_string()];
+        let names = [vec![options.node_name.clone()], options.node_ips()].concat();
         if options.serving.certificate_pending {
-            let issued = ServingCertificate::new(&self.cert_dir, &options.node_name, names.into());
+            let issued = ServingCertificate::new(&self.cert_dir, &options.node_name, names.into_iter().collect());
             (options.tls_cert, options.tls_key) = (issued.path(), issued.path());
             tokio::spawn(issued.rotate(client.clone()));
         } else if options.tls_cert.as_os_str().is_empty() {
-            let own = SelfSigned::named(&self.cert_dir, "kubelet", names.into())?;
+            let own = SelfSigned::named(&self.cert_dir, "kubelet", names)?;
             (options.tls_cert, options.tls_key) = own.paths();
             tokio::spawn(own.renew());
         }

@@ -28,7 +28,7 @@ pub struct NodeArgs {
     /// Name of the Node (default: the machine's host name)
     #[arg(long, value_name = "NAME")]
     hostname_override: Option<String>,
-    /// Address of the Node (default: that of the default route)
+    /// Address of the Node, or one of each IP family with a comma between (default: that of the default route)
     #[arg(long, value_name = "ADDRESS")]
     node_ip: Option<String>,
     /// Labels of the Node
@@ -43,7 +43,9 @@ impl NodeArgs {
             None | Some("") => crate::state::host::hostname()?,
             Some(name) => name.to_lowercase(),
         };
-        let mut options = Options::new(name, self.address()?, "");
+        let (primary, secondary) = addresses(self.node_ip.as_deref().unwrap_or_default())?;
+        let mut options = Options::new(name, primary, "");
+        options.secondary_node_ip = secondary;
         let labels = self.node_labels.iter().filter(|text| !text.is_empty());
         options.labels = labels
             .map(|text| label(text))
@@ -52,15 +54,22 @@ impl NodeArgs {
         options.registration = registration(config)?;
         Ok(options)
     }
+}
 
-    fn address(&self) -> Result<IpAddr> {
-        let given = match self.node_ip.as_deref().unwrap_or_default() {
-            "" | "0.0.0.0" => crate::state::host::default_address(true),
-            text if text.contains(',') => return Err(Failure::new("--node-ip: dual stack is not built")),
-            text => Some(text.parse().context(|| format!("--node-ip {text:?}"))?),
-        };
-        let found = given.filter(|ip| !ip.is_unspecified());
-        found.ok_or_else(|| Failure::new("cannot detect the node's address: give it with --node-ip"))
+/// The primary and the secondary address of `--node-ip`.
+fn addresses(text: &str) -> Result<(IpAddr, Option<IpAddr>)> {
+    let undetected = || Failure::new("cannot detect the node's address: give it with --node-ip");
+    if matches!(text, "" | "0.0.0.0") {
+        return Ok((crate::state::host::default_address(true).ok_or_else(undetected)?, None));
+    }
+    let given: Result<Vec<IpAddr>, _> = text.split(',').map(|ip| ip.trim().parse()).collect();
+    match given.context(|| format!("--node-ip {text:?}"))?[..] {
+        ref all if all.iter().any(IpAddr::is_unspecified) => Err(undetected()),
+        [only] => Ok((only, None)),
+        [first, second] if first.is_ipv4() != second.is_ipv4() => Ok((first, Some(second))),
+        _ => Err(Failure::new(format!(
+            "--node-ip {text:?}: must contain either a single IP or a dual-stack pair of IPs"
+        ))),
     }
 }
 
@@ -109,4 +118,25 @@ fn registration(c: &Configuration) -> Result<Registration> {
         report_period: c.period("nodeStatusReportFrequency")?,
         lease_seconds: c.get("nodeLeaseDurationSeconds")?,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_has_one_address_of_each_family() {
+        assert_eq!(
+            format!("{:?}", addresses("fd00::1, 10.0.0.1").unwrap()),
+            "(fd00::1, Some(10.0.0.1))"
+        );
+        for wrong in [
+            "10.0.0.1,10.0.0.2",
+            "10.0.0.1,::",
+            "10.0.0.1,",
+            "10.0.0.1,fd00::1,fd00::2",
+        ] {
+            assert!(addresses(wrong).is_err(), "{wrong}");
+        }
+    }
 }

@@ -26,7 +26,9 @@ pub fn apply(c: &Configuration, o: &mut Options) -> Result<()> {
     o.cgroup_parent = c.get("cgroupRoot")?;
     o.cgroup_driver = c.parse("cgroupDriver", str::parse)?;
 
-    o.listen = SocketAddr::new(c.parse("address", str::parse)?, c.get("port")?);
+    let node_ips = std::iter::once(o.node_ip).chain(o.secondary_node_ip);
+    let address = crate::component::flags::bind_address(c.parse("address", str::parse)?, node_ips);
+    o.listen = SocketAddr::new(address, c.get("port")?);
     ensure(o.listen.port() != 0, "port", "must be between 1 and 65535")?;
     let (cert, key) = (c.file("tlsCertFile")?, c.file("tlsPrivateKeyFile")?);
     ensure(

@@ -8,6 +8,7 @@ use crate::pod::PodExt;
 use k8s_openapi::api::core::v1::{Node, NodeSelector, Pod, Volume};
 use keelson_client::{Api, json};
 use keelson_pods::affinity::Term;
+use keelson_pods::volumes::claim_name;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -86,16 +87,6 @@ pub fn claimed_read_only(volume: &Volume) -> bool {
         .persistent_volume_claim
         .as_ref()
         .is_some_and(|c| c.read_only == Some(true))
-}
-
-fn claim_name(pod: &Pod, volume: &Volume) -> Option<String> {
-    match &volume.persistent_volume_claim {
-        Some(source) => Some(source.claim_name.clone()),
-        None => volume
-            .ephemeral
-            .as_ref()
-            .map(|_| format!("{}-{}", pod.name(), volume.name)),
-    }
 }
 
 /// Reads the objects behind `volume`. A pod that `holds` the volume already keeps it while its claim is being deleted.

@@ -1,49 +1,50 @@
 //! The running server: its socket, its in-memory way in, and what it starts and stops with.
 
-use crate::admission::Chain;
-use crate::aggregation::Aggregation;
+mod compose;
+
 use crate::auth::UserInfo;
-use crate::auth::authenticate::Authentication;
-use crate::auth::modes::{Mode, Modes};
-use crate::auth::rbac::Rbac;
-use crate::auth::static_tokens::StaticTokens;
-use crate::auth::tokens::Tokens;
 use crate::bootstrap;
+use crate::bootstrap::masters::MasterLease;
 use crate::connection::connection;
-use crate::definitions::Definitions;
-use crate::endpoints::{self, Api, Peer};
+use crate::endpoints::{Api, Peer};
 use crate::fairness;
-use crate::kinds::allocator::Allocators;
 use crate::objects::Objects;
 use crate::options::Options;
 use crate::registry::Registry;
-use crate::reload::Reloader;
-use crate::storage::{Storage, compactor, encryption};
-use crate::streaming::Streaming;
+use crate::storage::{Storage, compactor};
 use crate::tls::Tls;
 use async_trait::async_trait;
+use compose::compose;
 use futures::future::BoxFuture;
 use http::{Request, Response};
 use keelson_client::transport::BoxError;
 use keelson_client::{Body, Transport};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// How long requests under way have to end after a stop.
-pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a stop waits for streams, for idle clients, and for each step that needs the store.
+const STOP_WAIT: Duration = Duration::from_secs(2);
+/// A stop waits this many times as long while requests are in flight.
+const DRAIN_WAITS_MAX: usize = 15;
 /// Connections at once; more wait in the kernel's queue.
 const CONNECTIONS_MAX: usize = 10_000;
+
+/// The master lease, and the task that keeps it.
+type KeptLease = (Arc<MasterLease>, tokio::task::JoinHandle<Option<()>>);
+
 /// A running API server.
 pub struct Server {
     api: Arc<Api>,
     local_addr: SocketAddr,
     stop: CancellationToken,
     tasks: TaskTracker,
+    /// What ends when the server drains: the listener and its connections.
+    connections: TaskTracker,
+    lease: parking_lot::Mutex<Option<KeptLease>>,
 }
 
 /// Errors of start-up: a sentence for the user.
@@ -79,15 +80,32 @@ impl Server {
     /// The future is boxed here, so that the server is compiled with this crate and not with each that starts one.
     #[inline(never)]
     pub fn start(options: Options, storage: Arc<dyn Storage>) -> BoxFuture<'static, start::Result<Server>> {
-        Box::pin(Self::open(options, storage))
+        Box::pin(Self::open(options, storage, None))
     }
 
-    async fn open(options: Options, storage: Arc<dyn Storage>) -> start::Result<Server> {
+    /// As [`Server::start`], on `listener` instead of `options.listen`. While the caller keeps a clone of it, clients
+    /// that connect between two servers wait and are not refused.
+    #[inline(never)]
+    pub fn start_on(
+        options: Options,
+        storage: Arc<dyn Storage>,
+        listener: std::net::TcpListener,
+    ) -> BoxFuture<'static, start::Result<Server>> {
+        Box::pin(Self::open(options, storage, Some(listener)))
+    }
+
+    async fn open(
+        options: Options,
+        storage: Arc<dyn Storage>,
+        listener: Option<std::net::TcpListener>,
+    ) -> start::Result<Server> {
         let stop = CancellationToken::new();
         let guard = stop.clone().drop_guard();
-        let listener = TcpListener::bind(options.listen)
-            .await
-            .map_err(|e| failed(format!("listen on {}", options.listen))(&e))?;
+        let listener = match listener {
+            Some(given) => given.set_nonblocking(true).and_then(|()| TcpListener::from_std(given)),
+            None => TcpListener::bind(options.listen).await,
+        };
+        let listener = listener.map_err(|e| failed(format!("listen on {}", options.listen))(&e))?;
         let local_addr = listener
             .local_addr()
             .map_err(|e| failed("ask for the listener's address")(&e))?;
@@ -95,22 +113,42 @@ impl Server {
         let api = Arc::new(compose(&options, storage.clone(), &stop).await?);
         let tasks = TaskTracker::new();
         let compaction = options.limits.compaction_interval;
-        tasks.spawn(compactor::run(storage, compaction, stop.clone()));
-        tasks.spawn(serve(listener, Arc::new(tls), api.clone(), tasks.clone(), stop.clone()));
-        let (wanted, ()) = tokio::try_join!(
+        tasks.spawn(
+            stop.clone()
+                .run_until_cancelled_owned(compactor::run(storage.clone(), compaction, stop.clone())),
+        );
+        let lease = MasterLease::new(&options, api.registry.clone(), storage).map(Arc::new);
+        let (wanted, (), ()) = tokio::try_join!(
             bootstrap_objects(&options, &api.registry),
-            start_fairness(&api, &tasks, &stop)
+            start_fairness(&api, &tasks, &stop),
+            acquire(lease.as_deref())
         )?;
         let objects: Arc<dyn Objects> = Arc::new(api.registry.clone());
         let client_ca = options.client_ca.clone();
         tasks.spawn(bootstrap::keep::run(objects, wanted, client_ca, stop.clone()));
-        api.ready.store(true, Ordering::Relaxed);
+        let lease = lease.map(|lease| {
+            (
+                lease.clone(),
+                tasks.spawn(stop.clone().run_until_cancelled_owned(lease.run())),
+            )
+        });
+        // Clients have waited in the listener's queue until now, so none is refused by a server that is not ready.
+        let connections = TaskTracker::new();
+        connections.spawn(serve(
+            listener,
+            Arc::new(tls),
+            api.clone(),
+            connections.clone(),
+            stop.clone(),
+        ));
         guard.disarm();
         Ok(Server {
             api,
             local_addr,
             stop,
             tasks,
+            connections,
+            lease: lease.into(),
         })
     }
 
@@ -125,7 +163,7 @@ impl Server {
         Arc::new(InMemory {
             api: self.api.clone(),
             peer: Arc::new(Peer(Some(user))),
-            stop: self.stop.clone(),
+            stop: self.api.registry.draining.clone(),
         })
     }
 
@@ -138,12 +176,37 @@ impl Server {
         self.local_addr
     }
 
-    /// Stops taking requests, closes watches, waits for the rest within a bound.
+    /// Removes this server from the endpoints of Service `kubernetes`, then [drains](Server::drain) it.
     pub async fn shutdown(&self) {
+        let lease = self.lease.lock().take();
+        if let Some((lease, task)) = lease {
+            task.abort();
+            let _ = task.await;
+            let released = tokio::time::timeout(STOP_WAIT, lease.release()).await;
+            if !matches!(released, Ok(Ok(()))) {
+                tracing::info!(?released, "the master lease is left to expire");
+            }
+        }
+        self.drain().await;
+    }
+
+    /// Stops accepting, ends watches, and lets the requests in flight finish within a bound. The master lease stays for
+    /// a successor at the same address.
+    pub async fn drain(&self) {
+        self.api.registry.draining.cancel();
+        self.connections.close();
+        for _ in 0..DRAIN_WAITS_MAX {
+            let was_busy = self.api.is_busy();
+            let is_drained = tokio::time::timeout(STOP_WAIT, self.connections.wait()).await.is_ok();
+            if is_drained || !(was_busy || self.api.is_busy()) {
+                break;
+            }
+        }
         self.stop.cancel();
         self.tasks.close();
-        if tokio::time::timeout(DRAIN_TIMEOUT, self.tasks.wait()).await.is_err() {
-            tracing::warn!("some requests did not end in time");
+        let ended = async { tokio::join!(self.connections.wait(), self.tasks.wait()) };
+        if tokio::time::timeout(STOP_WAIT, ended).await.is_err() {
+            tracing::warn!("some tasks did not end in time");
         }
         if let Some(audit) = &self.api.audit {
             audit.close().await;
@@ -157,80 +220,6 @@ impl Drop for Server {
     }
 }
 
-async fn compose(options: &Options, storage: Arc<dyn Storage>, stop: &CancellationToken) -> start::Result<Api> {
-    let reloader = Reloader {
-        metrics: Default::default(),
-        stop: stop.clone(),
-    };
-    let storage = encryption::wrap(storage, &options.encryption, &reloader)
-        .map_err(|e| failed("set up encryption at rest")(&e))?;
-    let allocators = Allocators::new(options.service_cidr, options.node_port_range);
-    let registry = Registry::new(storage, allocators, options.limits.event_ttl, stop.clone());
-    let objects: Arc<dyn Objects> = Arc::new(registry.clone());
-    let (rbac, services) = tokio::join!(
-        Rbac::start(objects.clone(), stop.clone()),
-        registry.allocators.run(objects.clone(), stop.clone())
-    );
-    let rbac = rbac.map_err(|e| store_failed("load RBAC policy")(&e))?;
-    services.map_err(|e| store_failed("load Service addresses")(&e))?;
-    let (keys, files) = service_account_keys(options)?;
-    let tokens = Tokens::new(&keys, &options.service_account_issuer, objects.clone())
-        .map_err(|e| failed(format!("use {files}"))(&e))?;
-    let tokens = Arc::new(tokens.with_access(&options.access));
-    let users = match &options.token_file {
-        Some(path) => StaticTokens::read(path).map_err(|e| failed(format!("use {}", path.display()))(&e))?,
-        None => StaticTokens::default(),
-    };
-    let access = &options.access;
-    let authorizer =
-        Modes::start(access, &registry, rbac.clone(), &reloader).map_err(|e| failed("set up authorization")(&e))?;
-    let chain = Chain::standard(objects.clone(), rbac, authorizer.clone(), access);
-    let dialer = crate::webhooks::Dialer::new(&registry, options.aggregation.to_endpoints);
-    let chain = chain.with_dynamic(&registry, &dialer, access).await;
-    registry.set_admission(chain.map_err(|e| store_failed("load admission webhooks and policies")(&e))?);
-    let streaming = Streaming::new(&options.kubelet, objects.clone(), stop.clone())
-        .map_err(|e| failed("set up the way to kubelets")(&e))?;
-    registry.serve(|sources| sources.has_resource_metrics = options.kubelet.serves_resource_metrics);
-    let mut authentication = Authentication::new(tokens.clone())
-        .with_static_tokens(users)
-        .with_anonymous(access.anonymous && !authorizer.has(Mode::AlwaysAllow))
-        .with_external(&access.identity, &reloader)
-        .map_err(|e| failed("set up authentication")(&e))?;
-    if access.bootstrap_tokens {
-        authentication = authentication.with_bootstrap_tokens(objects);
-    }
-    let definitions = Definitions::start(&registry, dialer, stop.clone()).await;
-    let definitions = definitions.map_err(|e| store_failed("load the definitions of custom resources")(&e))?;
-    let aggregation = Aggregation::start(&registry, &options.aggregation, stop.clone()).await;
-    let aggregation = aggregation.map_err(|e| store_failed("load the APIServices")(&e))?;
-    Api::new(
-        registry,
-        definitions,
-        aggregation,
-        endpoints::Access {
-            authenticator: Arc::new(authentication),
-            authorizer,
-            tokens,
-            reloads: reloader.metrics,
-        },
-        Arc::new(streaming),
-        options,
-    )
-    .map_err(|e| failed("set up audit")(&e))
-}
-
-/// All keys in one PEM text, and the names of the files for errors.
-fn service_account_keys(options: &Options) -> start::Result<(Vec<u8>, String)> {
-    let (mut pem, mut names) = (Vec::new(), Vec::new());
-    for path in &options.service_account_keys {
-        let text = std::fs::read(path).map_err(|e| failed(format!("read {}", path.display()))(&e))?;
-        pem.extend_from_slice(&text);
-        pem.push(b'\n');
-        names.push(path.display().to_string());
-    }
-    Ok((pem, names.join(", ")))
-}
-
 async fn bootstrap_objects(options: &Options, registry: &Arc<Registry>) -> start::Result<bootstrap::Options> {
     let read = |path: &std::path::Path| {
         std::fs::read_to_string(path).map_err(|e| failed(format!("read {}", path.display()))(&e))
@@ -241,7 +230,7 @@ async fn bootstrap_objects(options: &Options, registry: &Arc<Registry>) -> start
     };
     let wanted = bootstrap::Options {
         advertise: options.advertise,
-        service_cidr: options.service_cidr,
+        service_cidrs: options.service_cidrs.clone(),
         client_ca: read(&options.client_ca)?,
         front_proxy,
     };
@@ -250,6 +239,17 @@ async fn bootstrap_objects(options: &Options, registry: &Arc<Registry>) -> start
         .await
         .map_err(|e| store_failed("write the bootstrap objects")(&e))?;
     Ok(wanted)
+}
+
+async fn acquire(lease: Option<&MasterLease>) -> start::Result<()> {
+    let Some(lease) = lease else { return Ok(()) };
+    match lease.sync().await {
+        Err(error) if error.reason == "Invalid" => return Err(failed("advertise this server")(&error)),
+        // A full store takes no lease, but the server must start so that users can make room.
+        Err(error) => tracing::warn!(%error, "acquire the master lease"),
+        Ok(_) => {}
+    }
+    Ok(())
 }
 
 async fn start_fairness(api: &Api, tasks: &TaskTracker, stop: &CancellationToken) -> start::Result<()> {
@@ -270,21 +270,22 @@ async fn serve(listener: TcpListener, tls: Arc<Tls>, api: Arc<Api>, tasks: TaskT
     let slots = Arc::new(tokio::sync::Semaphore::new(CONNECTIONS_MAX));
     loop {
         let accepted = tokio::select! {
+            biased;
+            () = api.registry.draining.cancelled() => return,
             a = async {
                 let slot = slots.clone().acquire_owned().await;
                 (slot, listener.accept().await)
             } => a,
-            () = stop.cancelled() => return,
         };
         let (Ok(slot), Ok((stream, _))) = accepted else {
             // Out of descriptors, most likely: others must end first.
             tokio::time::sleep(Duration::from_millis(50)).await;
             continue;
         };
-        let (tls, api, stop) = (tls.clone(), api.clone(), stop.clone());
+        let (tls, api, stop) = (tls.clone(), api.clone(), stop.child_token());
         tasks.spawn(async move {
             let _slot = slot;
-            if let Err(error) = connection(stream, &tls, api, stop).await {
+            if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(connection(stream, &tls, api))).await {
                 tracing::debug!(%error, "connection ended");
             }
         });

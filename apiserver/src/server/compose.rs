@@ -1,0 +1,104 @@
+//! Puts the parts of a server together from its options.
+
+use super::{failed, start, store_failed};
+use crate::admission::Chain;
+use crate::aggregation::Aggregation;
+use crate::allocation::Allocators;
+use crate::allocation::repair::Repair;
+use crate::auth::authenticate::Authentication;
+use crate::auth::modes::{Mode, Modes};
+use crate::auth::rbac::Rbac;
+use crate::auth::static_tokens::StaticTokens;
+use crate::auth::tokens::Tokens;
+use crate::definitions::Definitions;
+use crate::endpoints::{self, Api};
+use crate::objects::Objects;
+use crate::options::Options;
+use crate::registry::Registry;
+use crate::reload::Reloader;
+use crate::storage::{Storage, encryption};
+use crate::streaming::Streaming;
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+pub(super) async fn compose(
+    options: &Options,
+    storage: Arc<dyn Storage>,
+    stop: &CancellationToken,
+) -> start::Result<Api> {
+    let reloader = Reloader {
+        metrics: Default::default(),
+        stop: stop.clone(),
+    };
+    let allocators = Allocators::new(options, storage.clone());
+    let storage = encryption::wrap(storage, &options.encryption, &reloader)
+        .map_err(|e| failed("set up encryption at rest")(&e))?;
+    let registry = Registry::new(storage, allocators, options.limits.event_ttl, stop.clone());
+    let objects: Arc<dyn Objects> = Arc::new(registry.clone());
+    let (rbac, repair) = tokio::join!(
+        Rbac::start(objects.clone(), stop.clone()),
+        Repair::start(registry.clone())
+    );
+    let rbac = rbac.map_err(|e| store_failed("load RBAC policy")(&e))?;
+    let repair = repair.map_err(|e| store_failed("check the addresses and node ports of Services")(&e))?;
+    tokio::spawn(
+        stop.clone()
+            .run_until_cancelled_owned(repair.run(options.limits.repair_interval)),
+    );
+    let (keys, files) = service_account_keys(options)?;
+    let tokens = Tokens::new(&keys, &options.service_account_issuer, objects.clone())
+        .map_err(|e| failed(format!("use {files}"))(&e))?;
+    let tokens = Arc::new(tokens.with_access(&options.access));
+    let users = match &options.token_file {
+        Some(path) => StaticTokens::read(path).map_err(|e| failed(format!("use {}", path.display()))(&e))?,
+        None => StaticTokens::default(),
+    };
+    let access = &options.access;
+    let authorizer =
+        Modes::start(access, &registry, rbac.clone(), &reloader).map_err(|e| failed("set up authorization")(&e))?;
+    let chain = Chain::standard(objects.clone(), rbac, authorizer.clone(), access);
+    let dialer = crate::webhooks::Dialer::new(&registry, options.aggregation.to_endpoints);
+    let chain = chain.with_dynamic(&registry, &dialer, access).await;
+    registry.set_admission(chain.map_err(|e| store_failed("load admission webhooks and policies")(&e))?);
+    let streaming = Streaming::new(&options.kubelet, objects.clone(), stop.clone())
+        .map_err(|e| failed("set up the way to kubelets")(&e))?;
+    registry.serve(|sources| sources.has_resource_metrics = options.kubelet.serves_resource_metrics);
+    let mut authentication = Authentication::new(tokens.clone())
+        .with_static_tokens(users)
+        .with_anonymous(access.anonymous && !authorizer.has(Mode::AlwaysAllow))
+        .with_external(&access.identity, &reloader)
+        .map_err(|e| failed("set up authentication")(&e))?;
+    if access.bootstrap_tokens {
+        authentication = authentication.with_bootstrap_tokens(objects);
+    }
+    let definitions = Definitions::start(&registry, dialer, stop.clone()).await;
+    let definitions = definitions.map_err(|e| store_failed("load the definitions of custom resources")(&e))?;
+    let aggregation = Aggregation::start(&registry, &options.aggregation, stop.clone()).await;
+    let aggregation = aggregation.map_err(|e| store_failed("load the APIServices")(&e))?;
+    Api::new(
+        registry,
+        definitions,
+        aggregation,
+        endpoints::Access {
+            authenticator: Arc::new(authentication),
+            authorizer,
+            tokens,
+            reloads: reloader.metrics,
+        },
+        Arc::new(streaming),
+        options,
+    )
+    .map_err(|e| failed("set up audit")(&e))
+}
+
+/// All keys in one PEM text, and the names of the files for errors.
+fn service_account_keys(options: &Options) -> start::Result<(Vec<u8>, String)> {
+    let (mut pem, mut names) = (Vec::new(), Vec::new());
+    for path in &options.service_account_keys {
+        let text = std::fs::read(path).map_err(|e| failed(format!("read {}", path.display()))(&e))?;
+        pem.extend_from_slice(&text);
+        pem.push(b'\n');
+        names.push(path.display().to_string());
+    }
+    Ok((pem, names.join(", ")))
+}
