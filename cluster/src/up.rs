@@ -361,7 +361,9 @@ fn bring_up(
         .build()
         .context(|| "start the runtime")
         .map_err(before)?;
-    let needs_others = state.joined.is_some() || crate::masters::has_others(layout, state).map_err(before)?;
+    // A new program must become ready in time, or give way to the previous one.
+    let needs_others = !handover::can_roll_back()
+        && (state.joined.is_some() || crate::masters::has_others(layout, state).map_err(before)?);
     runtime.block_on(async {
         let cluster = components::start(layout, state, &keys, api).map_err(before)?;
         let node = async {

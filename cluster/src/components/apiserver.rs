@@ -1,6 +1,6 @@
 //! A master's API server. It ends with the datastore, but not the other way round.
 
-use super::{Context, Master};
+use super::{Context, Exit, Master};
 use crate::fail::{Context as _, Failure};
 use keelson_apiserver as apiserver;
 use std::sync::Arc;
@@ -19,11 +19,11 @@ pub fn start(
     ];
     let (refusal, misconfigured) = watch::channel(None);
     let current = master.current.clone();
-    let elections = master.elections.clone();
+    let (elections, exit) = (master.elections.clone(), ctx.exit.clone());
     ctx.supervisor.keep("apiserver", move |stop| {
         let (options, current, mut kv) = (options.clone(), current.clone(), kv_seen.clone());
         let (metrics, refusal) = (metrics.clone(), refusal.clone());
-        let elections = elections.clone();
+        let (elections, exit) = (elections.clone(), exit.clone());
         async move {
             let store = tokio::select! {
                 store = kv.wait_for(Option::is_some) => store.context(|| "wait for the datastore")?.clone(),
@@ -33,7 +33,10 @@ pub fn start(
                 return Err(Failure::new("the datastore is gone"));
             };
             let storage = Arc::new(apiserver::storage::embedded::embedded(store));
-            let server = apiserver::Server::start(options, storage)
+            let listener = crate::listeners::tcp(options.listen)
+                .context(|| format!("listen on {}", options.listen))
+                .inspect_err(|e| drop(refusal.send_replace(Some(e.to_string()))))?;
+            let server = apiserver::Server::start_on(options, storage, listener)
                 .await
                 .inspect_err(|e| drop(refusal.send_replace((!e.of_store).then(|| e.to_string()))))
                 .context(|| "start the API server")?;
@@ -47,7 +50,13 @@ pub fn start(
                 () = async { stop.cancelled().await; elections.released().await } => false,
             };
             current.send_replace(None);
-            server.shutdown().await;
+            let upgrading = matches!(*exit.borrow(), Some(Exit::Upgrade(..)));
+            if upgrading {
+                // The server stays in Service `kubernetes`, because its socket stays open.
+                server.drain().await;
+            } else {
+                server.shutdown().await;
+            }
             if gone {
                 Err(Failure::new("the datastore ended"))
             } else {

@@ -33,6 +33,7 @@ pub fn start(ctx: &Context, network_gate: Option<Arc<dyn keelson_kubelet::Networ
     options.cluster_domain = CLUSTER_DOMAIN.into();
     options.cgroup_parent = layout.cgroup_parent();
     options.listen = SocketAddr::from((state.any_ip(), state.kubelet_port));
+    options.bind = crate::listeners::tcp;
     options.tls_cert = pair.cert;
     options.tls_key = pair.key;
     options.serving.certificate_pending = !state.is_master();

@@ -96,6 +96,13 @@ async fn admit(ctx: &Context, client: &Client, caller: &mut UnixStream) -> Resul
     let Request { program, check } = serde_json::from_str(&line).context(|| "parse the request")?;
     let new = version_of(&program).await?;
     version::check_data(version::own()?, new)?;
+    // A Node stays Ready for most of a minute after its machine is lost.
+    if let Some(away) = crate::masters::status::members(ctx.master.as_ref())
+        .iter()
+        .find(|member| !member.reachable)
+    {
+        return Err(order::not_ready(&away.name));
+    }
     order::check_nodes(client, &ctx.state, new).await?;
     if check {
         return Ok(None);

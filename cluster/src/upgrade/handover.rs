@@ -128,6 +128,14 @@ pub fn in_progress() -> bool {
     RECEIVED.lock().is_some()
 }
 
+/// Whether a failure of this start leads back to the previous program.
+pub fn can_roll_back() -> bool {
+    RECEIVED
+        .lock()
+        .as_ref()
+        .is_some_and(|handover| handover.failure.is_none())
+}
+
 /// The cluster's lock: the inherited one, or else the one that `acquire` returns.
 pub fn lock(acquire: impl FnOnce() -> Result<File>) -> Result<OwnedFd> {
     let duplicate = |fd: &OwnedFd| fd.try_clone().context(|| "duplicate the cluster's lock");
