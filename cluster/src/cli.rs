@@ -61,6 +61,8 @@ enum Command {
     KubeControllerManager(Box<crate::component::ControllerManagerArgs>),
     /// Run the scheduler alone, with kube-scheduler's flags
     KubeScheduler(Box<crate::component::SchedulerArgs>),
+    /// Run the Service proxy alone, with kube-proxy's flags and configuration file
+    KubeProxy(Box<component::kube_proxy::KubeProxyArgs>),
     /// Run the node agent alone, with the kubelet's flags and configuration file
     Kubelet(Box<component::kubelet::KubeletArgs>),
     /// Run the datastore alone, with etcd's flags, or one of its tools (`keelson kvstore --help`)
@@ -198,6 +200,7 @@ pub fn run() -> Result<()> {
         Command::KubeApiserver(args) => component::run(Component::Apiserver(args)),
         Command::KubeControllerManager(args) => component::run(Component::ControllerManager(args)),
         Command::KubeScheduler(args) => component::run(Component::Scheduler(args)),
+        Command::KubeProxy(args) => component::kube_proxy::run(*args),
         Command::Kubelet(args) => component::kubelet::run(&args),
         Command::SystemdUnit(args) => {
             let program = match args.program {

@@ -1,120 +1,142 @@
 //! Which endpoints serve a Service's port, for each traffic policy.
 
-use crate::rules::Protocol;
+use crate::rules::Backends;
 use k8s_openapi::api::core::v1::ServicePort;
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
+use keelson_nftables::{Family, Protocol};
 use std::collections::BTreeSet;
-use std::fmt;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-/// Address and port of an endpoint. Only what parsed as such reaches a rule's text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Backend {
-    pub ip: Ipv4Addr,
-    pub port: u16,
+/// Parses an address of the API, where old fields allow leading zeros and IPv4 mapped into IPv6.
+pub fn parse_ip(text: &str) -> Option<IpAddr> {
+    text.parse().ok().map(|ip: IpAddr| ip.to_canonical()).or_else(|| {
+        let octets: Vec<u8> = text.split('.').map(|n| n.parse().ok()).collect::<Option<_>>()?;
+        <[u8; 4]>::try_from(octets).ok().map(IpAddr::from)
+    })
 }
 
-impl fmt::Display for Backend {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.ip, self.port)
-    }
+/// A port of the API, where 0 means none.
+pub fn parse_port(number: i32) -> Option<u16> {
+    u16::try_from(number).ok().filter(|p| *p != 0)
 }
 
-/// The endpoints of one port. Ready ones are preferred; if there is none, those that still serve while they terminate
-/// are used (KEP-1669). That is decided for the whole cluster and for this node apart: the last pod of a node finishes
-/// the node's connections though others are ready elsewhere.
-#[derive(Debug, Default)]
+/// The endpoints of one port in one family. Ready ones are preferred; if there is none, those that serve while they
+/// terminate are used. That is decided separately for the cluster and for this node: the last pod of a node serves the
+/// node's connections although others are ready elsewhere.
+#[derive(Debug)]
 pub struct Endpoints {
-    /// For policy `Cluster`. Empty only if no endpoint of the cluster serves.
-    pub cluster: BTreeSet<Backend>,
+    /// For policy `Cluster`, narrowed by topology hints. Empty only if no endpoint of the cluster serves.
+    pub cluster: Backends,
     /// For policy `Local`.
-    pub local: BTreeSet<Backend>,
-    /// Those that serve, ready or not: they keep their UDP flows.
-    pub serving: BTreeSet<Backend>,
+    pub local: Backends,
+    /// All that serve, ready or not.
+    pub serving: Backends,
+    /// Those that are not known to be on another node.
+    pub hairpins: Backends,
 }
 
-#[derive(Default)]
-struct Candidates {
-    ready: BTreeSet<Backend>,
-    terminating: BTreeSet<Backend>,
+type Candidate<'a> = (SocketAddr, &'a Endpoint);
+
+fn is_ready(e: &Endpoint) -> bool {
+    e.conditions.as_ref().and_then(|c| c.ready).unwrap_or(true)
 }
 
-impl Candidates {
-    fn best(self) -> BTreeSet<Backend> {
-        if self.ready.is_empty() {
-            self.terminating
-        } else {
-            self.ready
-        }
-    }
-}
-
-/// Ready, serving, terminating; what is not said means ready.
-fn conditions(e: &Endpoint) -> (bool, bool, bool) {
-    let c = e.conditions.as_ref();
-    (
-        c.and_then(|c| c.ready).unwrap_or(true),
-        c.and_then(|c| c.serving).unwrap_or(true),
-        c.and_then(|c| c.terminating).unwrap_or(false),
-    )
-}
-
-fn addresses(e: &Endpoint) -> impl Iterator<Item = Ipv4Addr> {
-    e.addresses.iter().filter_map(|a| a.parse().ok())
+fn is_draining(e: &Endpoint) -> bool {
+    e.conditions
+        .as_ref()
+        .is_some_and(|c| c.serving != Some(false) && c.terminating == Some(true))
 }
 
 fn is_on(e: &Endpoint, node: &str) -> bool {
     e.node_name.as_deref() == Some(node)
 }
 
+/// The endpoints with their first addresses; further ones have no defined meaning.
+fn addressed(slice: &EndpointSlice, family: Family) -> impl Iterator<Item = (IpAddr, &Endpoint)> {
+    let all = slice.endpoints.iter().filter(|_| slice.address_type != "FQDN");
+    all.filter_map(|e| Some((parse_ip(e.addresses.first()?)?, e)))
+        .filter(move |(ip, _)| Family::of(*ip) == family)
+}
+
+/// `None` if no candidate is wanted.
+fn select(candidates: &[Candidate<'_>], is_wanted: &dyn Fn(&Endpoint) -> bool) -> Option<Backends> {
+    let found: BTreeSet<SocketAddr> = candidates.iter().filter(|c| is_wanted(c.1)).map(|c| c.0).collect();
+    (!found.is_empty()).then(|| found.into_iter().collect())
+}
+
+/// Hints count only if every ready endpoint has some and one is for us. `is_for_us` gives `None` where there are none.
+fn hinted(candidates: &[Candidate<'_>], is_for_us: &dyn Fn(&Endpoint) -> Option<bool>) -> Option<Backends> {
+    if candidates.iter().any(|(_, e)| is_ready(e) && is_for_us(e).is_none()) {
+        return None;
+    }
+    select(candidates, &|e| is_ready(e) && is_for_us(e) == Some(true))
+}
+
 impl Endpoints {
-    pub fn new(port: &ServicePort, slices: &[Arc<EndpointSlice>], node: &str) -> Endpoints {
+    pub fn new(
+        port: &ServicePort,
+        family: Family,
+        slices: &[Arc<EndpointSlice>],
+        node: &str,
+        zone: Option<&str>,
+    ) -> Endpoints {
         let wanted = (
             port.name.as_deref().unwrap_or(""),
             Protocol::parse(port.protocol.as_deref()),
         );
-        let (mut cluster, mut local) = (Candidates::default(), Candidates::default());
-        let mut serving = BTreeSet::new();
-        for slice in slices.iter().filter(|s| s.address_type == "IPv4") {
-            let number = slice.ports.iter().flatten().find_map(|p| {
-                let this = (p.name.as_deref().unwrap_or(""), Protocol::parse(p.protocol.as_deref()));
-                (this == wanted).then_some(p.port).flatten()
-            });
-            let Some(port) = number.and_then(|n| u16::try_from(n).ok()) else {
-                continue;
-            };
-            for e in &slice.endpoints {
-                let (is_ready, is_serving, is_terminating) = conditions(e);
-                for ip in addresses(e) {
-                    let b = Backend { ip, port };
-                    if is_serving {
-                        serving.insert(b);
-                    }
-                    for to in [Some(&mut cluster), is_on(e, node).then_some(&mut local)]
-                        .into_iter()
-                        .flatten()
-                    {
-                        if is_ready {
-                            to.ready.insert(b);
-                        } else if is_serving && is_terminating {
-                            to.terminating.insert(b);
-                        }
-                    }
-                }
+        let mut all = Vec::new();
+        for slice in slices {
+            let mut ports = slice.ports.iter().flatten();
+            let found =
+                ports.find(|p| (p.name.as_deref().unwrap_or(""), Protocol::parse(p.protocol.as_deref())) == wanted);
+            if let Some(number) = found.and_then(|p| parse_port(p.port?)) {
+                let usable = addressed(slice, family).filter(|(_, e)| is_ready(e) || is_draining(e));
+                all.extend(usable.map(|(ip, e)| (SocketAddr::new(ip, number), e)));
             }
         }
+        let for_node = |e: &Endpoint| {
+            let nodes = e.hints.as_ref()?.for_nodes.as_ref().filter(|n| !n.is_empty())?;
+            Some(nodes.iter().any(|n| n.name == node))
+        };
+        let for_zone = |e: &Endpoint| {
+            let zones = e.hints.as_ref()?.for_zones.as_ref().filter(|z| !z.is_empty())?;
+            Some(zones.iter().any(|z| Some(z.name.as_str()) == zone))
+        };
+        let serving = select(&all, &|_| true).unwrap_or_default();
         Endpoints {
-            cluster: cluster.best(),
-            local: local.best(),
+            cluster: hinted(&all, &for_node)
+                .or_else(|| hinted(&all, &for_zone))
+                .or_else(|| select(&all, &is_ready))
+                .unwrap_or_else(|| serving.clone()),
+            local: select(&all, &|e| is_on(e, node) && is_ready(e))
+                .or_else(|| select(&all, &|e| is_on(e, node)))
+                .unwrap_or_default(),
+            hairpins: select(&all, &|e| e.node_name.is_none() || is_on(e, node)).unwrap_or_default(),
             serving,
+        }
+    }
+
+    /// One server in the node's own network namespace.
+    pub fn on_host(server: SocketAddr) -> Endpoints {
+        let one = Backends::from([server]);
+        Endpoints {
+            cluster: one.clone(),
+            local: one.clone(),
+            serving: one,
+            hairpins: Backends::default(),
         }
     }
 }
 
-/// Pods of this node that are ready to serve any port of a Service.
+/// The number of ready pods on this node. A dual-stack pod counts once.
 pub fn ready_here(slices: &[Arc<EndpointSlice>], node: &str) -> usize {
-    let endpoints = slices.iter().flat_map(|s| &s.endpoints);
-    let here = endpoints.filter(|e| is_on(e, node) && conditions(e).0);
-    here.flat_map(addresses).collect::<BTreeSet<_>>().len()
+    let [v4, v6] = Family::ALL.map(|family| {
+        let all = slices.iter().flat_map(|s| addressed(s, family));
+        all.filter(|(_, e)| is_ready(e) && is_on(e, node))
+            .map(|(ip, _)| ip)
+            .collect::<BTreeSet<_>>()
+            .len()
+    });
+    v4.max(v6)
 }

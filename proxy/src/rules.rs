@@ -1,124 +1,112 @@
-//! What one Service, or one pod with host ports, contributes to the table.
+//! What one Service, or one pod with host ports, asks of the node.
 
-use crate::flows::Fronts;
 use crate::health_checks::HealthCheck;
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::hash::Hash;
-use std::net::Ipv4Addr;
+use keelson_nftables::{Family, Name, Protocol};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 
-/// Transport protocols that Services know.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Protocol {
-    Tcp,
-    Udp,
-    Sctp,
+/// The kinds of destinations, in the order in which a packet is matched against them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Entrance {
+    /// A cluster IP, an external IP or a load balancer's address.
+    Address,
+    /// A host port on one address, which must be the node's.
+    HostAddress,
+    HostPort,
+    NodePort,
 }
 
-impl Protocol {
-    /// Of an API field, where nothing means TCP; protocols that nftables has no word for get no rule.
-    pub fn parse(p: Option<&str>) -> Option<Protocol> {
-        match p.unwrap_or("TCP") {
-            "TCP" => Some(Protocol::Tcp),
-            "UDP" => Some(Protocol::Udp),
-            "SCTP" => Some(Protocol::Sctp),
-            _ => None,
+impl Entrance {
+    pub const ALL: [Entrance; 4] = [
+        Entrance::Address,
+        Entrance::HostAddress,
+        Entrance::HostPort,
+        Entrance::NodePort,
+    ];
+
+    pub fn has_address(self) -> bool {
+        matches!(self, Entrance::Address | Entrance::HostAddress)
+    }
+}
+
+/// Where clients send to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Frontend {
+    pub entrance: Entrance,
+    /// The unspecified address of the family, if the entrance has no address.
+    pub ip: IpAddr,
+    pub protocol: Protocol,
+    pub port: u16,
+}
+
+impl Frontend {
+    /// For an entrance without an address, only the family of `ip` counts.
+    pub fn new(entrance: Entrance, ip: IpAddr, protocol: Protocol, port: u16) -> Frontend {
+        let ip = match ip {
+            _ if entrance.has_address() => ip,
+            IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+            IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+        };
+        Frontend {
+            entrance,
+            ip,
+            protocol,
+            port,
         }
     }
 }
 
-impl fmt::Display for Protocol {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Protocol::Tcp => "tcp",
-            Protocol::Udp => "udp",
-            Protocol::Sctp => "sctp",
-        })
-    }
-}
+/// Endpoints, sorted and without duplicates.
+pub type Backends = Arc<[SocketAddr]>;
 
-/// Name of a chain or set, such as `endpoint-00c0ffee00c0ffee`: the kernel limits its length and characters. It is the
-/// same after a restart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Name {
-    kind: &'static str,
-    id: u64,
-}
-
-impl Name {
-    pub fn new(kind: &'static str, parts: impl Hash) -> Name {
-        let id = ahash::RandomState::with_seeds(1, 2, 3, 4).hash_one(parts);
-        Name { kind, id }
-    }
-}
-
-impl fmt::Display for Name {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{:016x}", self.kind, self.id)
-    }
-}
-
-/// Key of a map's or set's element.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Key {
-    Address(Ipv4Addr),
-    AddressPort(Ipv4Addr, Protocol, u16),
-    Port(Protocol, u16),
-}
-
-impl fmt::Display for Key {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Key::Address(ip) => write!(f, "{ip}"),
-            Key::AddressPort(ip, protocol, port) => write!(f, "{ip} . {protocol} . {port}"),
-            Key::Port(protocol, port) => write!(f, "{protocol} . {port}"),
-        }
-    }
-}
-
-/// A place in a map or set of the table, which one owner can have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Slot {
-    pub map: &'static str,
-    pub key: Key,
-}
-
-/// What happens to packets that match an element.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
-    Goto(Name),
+/// What happens to a new connection.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// It goes to one of these at random. If there is none it is dropped, so that the client tries another node.
+    Random(Backends),
+    /// A chain of the Service chooses, by session affinity.
+    Chain(Name),
     Refuse,
-    Drop,
-    /// The element is of a set, which has no verdicts.
-    Member,
 }
 
-impl fmt::Display for Verdict {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Verdict::Goto(chain) => write!(f, " : goto {chain}"),
-            Verdict::Refuse => f.write_str(" : goto refuse"),
-            Verdict::Drop => f.write_str(" : drop"),
-            Verdict::Member => Ok(()),
-        }
-    }
+/// Which clients are masqueraded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Policy {
+    /// At a cluster IP: all but pods.
+    Internal,
+    /// With `externalTrafficPolicy: Cluster`: all, since the answer from another node must come back this way.
+    External,
+    /// With `externalTrafficPolicy: Local`: the node itself.
+    Local,
+    /// At a host port: those on the loopback link.
+    Host,
+}
+
+/// All that the node does for one frontend.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Route {
+    pub policy: Policy,
+    pub target: Target,
+    /// With [`Policy::Local`], the target for clients outside the cluster.
+    pub outside: Option<Target>,
+    /// The chain that drops clients outside `loadBalancerSourceRanges`.
+    pub guard: Option<Name>,
+    /// Endpoints that may be on this node. One that reaches itself is masqueraded.
+    pub hairpins: Backends,
+    /// Flows to other servers than these are deleted. If it is empty, flows are left alone.
+    pub serving: Backends,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
-    /// Rules by chain.
+    /// Seconds since 1970 at which the object was created.
+    pub created: i64,
+    /// If a frontend appears twice, the first counts.
+    pub routes: Vec<(Frontend, Route)>,
+    /// Rules by chain. Only session affinity and source ranges need any.
     pub chains: BTreeMap<Name, Vec<String>>,
-    /// Sets of the clients that an endpoint keeps (session affinity).
-    pub client_sets: BTreeSet<Name>,
-    pub elements: BTreeMap<Slot, Verdict>,
-    /// Where UDP is received, and who serves there.
-    pub udp: Fronts,
+    /// Sets of the clients that an endpoint keeps.
+    pub client_sets: BTreeMap<Name, Family>,
     pub health: Option<HealthCheck>,
-}
-
-impl Rules {
-    /// The first verdict for a slot stays: an object may name one address twice.
-    pub fn element(&mut self, map: &'static str, key: Key, verdict: Verdict) {
-        self.elements.entry(Slot { map, key }).or_insert(verdict);
-    }
 }

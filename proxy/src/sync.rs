@@ -1,166 +1,162 @@
-//! From the informers' copies to the kernel.
+//! The loop that brings the informers' copies to the kernel.
 
-use crate::flows::{self, Front, Fronts};
+use crate::flows::Flows;
 use crate::health_checks::HealthChecks;
-use crate::nft::Nft;
-use crate::rules::Rules;
-use crate::written::{Contribution, Source, Written, delete_chains};
-use crate::{Error, Options, host_ports, key, service, table};
-use k8s_openapi::api::core::v1::{Pod, Service};
-use k8s_openapi::api::discovery::v1::EndpointSlice;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use keelson_client::{EventRecorder, Store};
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
-use std::time::Instant;
+use crate::host::{self, Host};
+use crate::objects::Objects;
+use crate::status::Status;
+use crate::written::{Change, Source, Written};
+use crate::{Error, Options, affinity, table};
+use k8s_openapi::jiff::Timestamp;
+use keelson_client::EventRecorder;
+use keelson_nftables::Table;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-/// Index of EndpointSlices by `namespace/service`.
-pub const BY_SERVICE: &str = "service";
-/// Services with one of these labels are not this proxy's.
-const OTHERS_LABELS: [&str; 2] = [
-    "service.kubernetes.io/service-proxy-name",
-    "service.kubernetes.io/headless",
-];
+const RETRY_FIRST: Duration = Duration::from_millis(200);
+const RETRY_MAX: Duration = Duration::from_secs(10);
 
-pub struct Proxy {
-    options: Options,
-    services: Store<Service>,
-    slices: Store<EndpointSlice>,
-    /// Those of this node.
-    pods: Store<Pod>,
-    nft: Nft,
+pub struct Proxy<'a> {
+    options: &'a Options,
+    objects: Objects,
+    status: Arc<Status>,
+    flows: &'a Flows,
     health: HealthChecks,
+    table: Table,
+    host: Host,
     written: Written,
+    /// Whether the next transaction replaces the table, because `written` may not describe it.
+    replace: bool,
 }
 
-fn contribution(meta: &ObjectMeta, rules: Rules) -> Contribution {
-    let created = meta.creation_timestamp.as_ref().map_or(0, |t| t.0.as_second());
-    Contribution { created, rules }
-}
-
-impl Proxy {
+impl<'a> Proxy<'a> {
     pub fn new(
-        options: Options,
-        (services, slices, pods): (Store<Service>, Store<EndpointSlice>, Store<Pod>),
-        nft: Nft,
+        options: &'a Options,
+        objects: Objects,
+        status: Arc<Status>,
+        flows: &'a Flows,
         recorder: EventRecorder,
-    ) -> Proxy {
+    ) -> Self {
         Proxy {
             options,
-            services,
-            slices,
-            pods,
-            nft,
-            health: HealthChecks::new(recorder),
+            objects,
+            health: HealthChecks::new(status.clone(), recorder),
+            status,
+            flows,
+            table: Table::new(&options.table),
+            host: Host::default(),
             written: Written::default(),
+            replace: true,
         }
     }
 
-    fn wanted(&self, source: &Source) -> Contribution {
-        match source {
-            Source::Service(key) => {
-                let is_ours = |s: &Service| {
-                    let labels = s.metadata.labels.as_ref();
-                    !labels.is_some_and(|l| OTHERS_LABELS.iter().any(|o| l.contains_key(*o)))
-                };
-                let Some(service) = self.services.get(key).filter(|s| is_ours(s)) else {
-                    return Contribution::default();
-                };
-                let slices = self.slices.by_index(BY_SERVICE, key);
-                let rules = service::rules(key, &service, &slices, &self.options);
-                contribution(&service.metadata, rules)
+    /// Writes each change at once. Those that arrive during a transaction share the next one.
+    pub async fn run(mut self) -> Result<(), Error> {
+        let watch = self.table.watch().map_err(Error::Watch)?;
+        loop {
+            let mut retry = RETRY_FIRST;
+            while let Err(error) = self.sync().await {
+                tracing::warn!(%error, "write rules; replacing the table");
+                self.status.metrics.failed();
+                self.replace = true;
+                tokio::time::sleep(retry).await;
+                retry = (retry * 2).min(RETRY_MAX);
             }
-            Source::Pod(key) => match self.pods.get(key) {
-                Some(pod) => contribution(&pod.metadata, host_ports::rules(key, &pod)),
-                None => Contribution::default(),
-            },
-        }
-    }
-
-    /// Writes the difference for `sources`, or everything.
-    pub async fn sync(&mut self, sources: BTreeSet<Source>, whole: bool) -> Result<(), Error> {
-        let outcome = self.write(sources, whole).await;
-        self.health.set_healthy(outcome.is_ok());
-        outcome
-    }
-
-    async fn write(&mut self, mut sources: BTreeSet<Source>, whole: bool) -> Result<(), Error> {
-        let (mut text, mut kept) = (String::new(), BTreeMap::new());
-        if whole {
-            // Those that are gone are asked for too: their health checks must end.
-            sources.extend(self.written.contributions().map(|(s, _)| s.clone()));
-            sources.extend(self.services.list().iter().map(|s| Source::Service(key(&**s))));
-            sources.extend(self.pods.list().iter().map(|p| Source::Pod(key(&**p))));
-            self.written = Written::default();
-            text = table::skeleton(&self.options);
-            // The table may be gone, or not ours to read; then clients choose their endpoints anew.
-            kept = self.nft.clients(&self.options.table).await.unwrap_or_else(|error| {
-                tracing::warn!(%error, "read session affinities");
-                BTreeMap::new()
-            });
-        }
-        let nothing = Contribution::default();
-        let mut changes = Vec::new();
-        let mut fronts = BTreeSet::new();
-        for source in sources {
-            let new = self.wanted(&source);
-            let old = self.written.get(&source).unwrap_or(&nothing);
-            let (before, after) = (&old.rules.udp, &new.rules.udp);
-            let named = before.keys().chain(after.keys());
-            fronts.extend(named.filter(|f| before.get(f) != after.get(f)).copied());
-            if let Source::Service(service) = &source {
-                self.health.set(service, new.rules.health);
-            }
-            if *old != new {
-                changes.push((source, new));
-            }
-        }
-        let table = &self.options.table;
-        text.push_str(&self.written.change(table, changes, Instant::now()));
-        if !kept.is_empty() {
-            for set in self.written.contributions().flat_map(|(_, c)| &c.rules.client_sets) {
-                if let Some(clients) = kept.get(&set.to_string()) {
-                    let _ = writeln!(text, "add element inet {table} {set} {{ {clients} }}");
+            tokio::select! {
+                () = self.objects.queue.wake.notified() => {}
+                changed = watch.changed_by_others() => {
+                    changed.map_err(Error::Watch)?;
+                    tracing::warn!("another program changed the nftables table; replacing it");
+                    self.replace = true;
                 }
+                () = self.written.unused.due() => self.written.unused.delete(&self.table).await,
             }
         }
-        if !text.is_empty() {
-            self.nft.apply(&text).await?;
+    }
+
+    async fn sync(&mut self) -> Result<(), keelson_nftables::Error> {
+        let began = Instant::now();
+        let mut changed = std::mem::take(&mut *self.objects.queue.changed.lock());
+        if changed.host || self.replace {
+            self.read_host();
         }
-        self.delete_unused().await;
-        flows::forget_stale(self.serving(&fronts)).await;
+        if self.replace {
+            changed.sources.extend(self.objects.sources());
+            self.written = Written::default();
+        } else if changed.sources.is_empty() {
+            return Ok(());
+        }
+        self.status.metrics.began();
+        self.status.state.lock().pending_since.get_or_insert(began);
+        self.write(changed.sources).await?;
+        self.status
+            .metrics
+            .succeeded(self.replace, began.elapsed(), &changed.triggers);
+        self.replace = false;
+        let mut state = self.status.state.lock();
+        (state.pending_since, state.last_written) = (None, Some(Timestamp::now()));
         Ok(())
     }
 
-    /// Who serves `fronts`. Two Services may name one: flows to either are as good.
-    fn serving(&self, fronts: &BTreeSet<Front>) -> Fronts {
-        let mut found = Fronts::new();
-        if fronts.is_empty() {
-            return found;
+    fn read_host(&mut self) {
+        let host = self.objects.host(self.options);
+        let node = self.objects.nodes.get(&self.options.node_name);
+        if node.is_none() && host.ips.is_empty() {
+            tracing::warn!(
+                node = self.options.node_name,
+                "there is no such Node, so its addresses are unknown"
+            );
         }
-        for (_, c) in self.written.contributions() {
-            for (front, serving) in c.rules.udp.iter().filter(|(f, _)| fronts.contains(f)) {
-                found.entry(*front).or_default().extend(serving);
+        let mut state = self.status.state.lock();
+        if let Some(node) = node {
+            state.node_is_leaving = !host::is_eligible(&node);
+        }
+        state.node_port_ranges.clone_from(&host.node_port_ranges);
+        self.replace |= host != self.host;
+        self.host = host;
+    }
+
+    async fn write(&mut self, sources: BTreeSet<Source>) -> Result<(), keelson_nftables::Error> {
+        let (mut changes, mut checks) = (Vec::new(), Vec::new());
+        for source in sources {
+            let rules = self.objects.rules(&source, self.options, &self.host);
+            if let Source::Service(service) = &source {
+                checks.push((service.clone(), rules.health));
+            }
+            changes.push((source, rules));
+        }
+        let change = self.written.change(self.table.name(), changes);
+        let outcome = self.apply(&change).await;
+        // These come after the rules, and also after a failure: the next attempt does not know what was deleted.
+        for (service, check) in checks {
+            self.health.set(service, check);
+        }
+        self.flows.check(change.flows);
+        outcome
+    }
+
+    async fn apply(&self, change: &Change) -> Result<(), keelson_nftables::Error> {
+        if !self.replace && change.script.is_empty() {
+            return self.table.write(&change.elements).await;
+        }
+        let mut script = String::new();
+        if self.replace {
+            if self.options.replace_kube_proxy {
+                script += table::DELETE_KUBE_PROXY;
+            }
+            script += &self.table.replace_script();
+            script += &table::skeleton(self.options, &self.host);
+        }
+        script += &change.script;
+        script += &change.elements.script(self.table.name());
+        if self.replace {
+            let sets = self.written.client_sets().map(ToString::to_string).collect();
+            match affinity::restore_script(&self.table, sets).await {
+                Ok(clients) => script += &clients,
+                Err(error) => tracing::warn!(%error, "read session affinities; clients get new endpoints"),
             }
         }
-        found
-    }
-
-    pub fn next_deletion(&self) -> Option<Instant> {
-        self.written.next_deletion()
-    }
-
-    /// Deletes chains that nothing has pointed at for a while. They are empty: one that stays harms nobody.
-    async fn delete_unused(&mut self) {
-        let now = Instant::now();
-        let chains = self.written.unused_until(now);
-        if chains.is_empty() {
-            return;
-        }
-        let outcome = self.nft.apply(&delete_chains(&self.options.table, &chains)).await;
-        if let Err(error) = &outcome {
-            tracing::debug!(%error, chains = chains.len(), "delete unused chains; trying again later");
-        }
-        self.written.deleted(&chains, outcome.is_ok(), now);
+        self.table.apply(&script).await
     }
 }

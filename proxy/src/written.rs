@@ -1,201 +1,221 @@
 //! What stands in the kernel's table, and the transactions that change it.
 
-use crate::rules::{Name, Rules, Slot, Verdict};
-use std::collections::BTreeMap;
-use std::fmt::Write;
-use std::time::{Duration, Instant};
+use crate::flows::Servers;
+use crate::rules::{Frontend, Policy, Route, Rules};
+use crate::sets::{self, Set};
+use keelson_nftables::{Data, Elements, Family, Name, Protocol, UnusedChains, Value};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// How long a chain stays, empty, after its last use. Kernels before 6.2 may count a map element that a transaction
-/// deletes as a user of its chain until some time after that transaction.
-const CHAIN_KEPT: Duration = Duration::from_secs(1);
-/// When a deletion that the kernel refused is tried again.
-const DELETE_RETRY: Duration = Duration::from_secs(30);
 /// Clients that one endpoint can keep.
 const CLIENTS_MAX: u32 = 65_536;
 
-/// Whose rules they are.
+/// The object that rules come from, by `namespace/name`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Source {
     Service(String),
     Pod(String),
 }
 
-/// The rules of one source, as they should be from now on.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Contribution {
-    /// Seconds since 1970 at which the object was created.
-    pub created: i64,
-    pub rules: Rules,
-}
-
 struct Claim {
     created: i64,
     source: Source,
-    verdict: Verdict,
+    route: Route,
 }
 
-/// Invariant: a slot belongs to the oldest object that claims it. So no Service can take an address and port from
-/// another, and two that name the same one do not make the transaction fail for all.
+impl Claim {
+    fn rank(&self) -> impl Ord {
+        (self.route.policy != Policy::Internal, self.created, &self.source)
+    }
+}
+
+/// What one source has in the table.
+#[derive(Default)]
+struct Holdings {
+    frontends: Vec<Frontend>,
+    chains: BTreeMap<Name, Vec<String>>,
+    client_sets: BTreeMap<Name, Family>,
+}
+
+/// Invariant: a frontend belongs to the Service whose cluster IP it is, or else to the oldest object that claims it. So
+/// no Service can take an address and port from another, and a conflict does not fail the transaction for all.
 #[derive(Default)]
 pub struct Written {
-    contributions: BTreeMap<Source, Contribution>,
+    sources: BTreeMap<Source, Holdings>,
     /// Never empty; the owner comes first.
-    claims: BTreeMap<Slot, Vec<Claim>>,
-    /// Emptied chains, and when each is to be deleted.
-    unused: BTreeMap<Name, Instant>,
+    claims: BTreeMap<Frontend, Vec<Claim>>,
+    /// How many frontends ask for each element of a shared set.
+    shared: BTreeMap<(Set, Data), usize>,
+    declared: BTreeSet<Set>,
+    pub unused: UnusedChains,
 }
 
-/// Text for `nft -f -`. Its parts are kept apart: a chain must exist before a rule jumps to it, and a set must have no
-/// user when it is deleted.
-#[derive(Default)]
-struct Script {
-    add: String,
-    delete_elements: String,
-    fill: String,
-    add_elements: String,
-    delete_sets: String,
+/// One transaction.
+#[derive(Debug, Default)]
+pub struct Change {
+    /// Changes to chains and sets, which come first. Usually there are none.
+    pub script: String,
+    pub elements: Elements,
+    /// The frontends whose flows are to be checked afterwards.
+    pub flows: Servers,
 }
 
 impl Written {
-    pub fn get(&self, source: &Source) -> Option<&Contribution> {
-        self.contributions.get(source)
+    pub fn client_sets(&self) -> impl Iterator<Item = &Name> {
+        self.sources.values().flat_map(|h| h.client_sets.keys())
     }
 
-    pub fn contributions(&self) -> impl Iterator<Item = (&Source, &Contribution)> {
-        self.contributions.iter()
+    fn route(&self, frontend: &Frontend) -> Option<Route> {
+        Some(self.claims.get(frontend)?.first()?.route.clone())
     }
 
-    fn owner(&self, slot: &Slot) -> Option<Verdict> {
-        self.claims.get(slot)?.first().map(|c| c.verdict)
-    }
-
-    fn release(&mut self, slot: &Slot, source: &Source) {
-        if let Some(claims) = self.claims.get_mut(slot) {
+    fn release(&mut self, frontend: &Frontend, source: &Source) {
+        if let Some(claims) = self.claims.get_mut(frontend) {
             claims.retain(|c| c.source != *source);
             if claims.is_empty() {
-                self.claims.remove(slot);
+                self.claims.remove(frontend);
             }
         }
     }
 
-    fn claim(&mut self, slot: Slot, claim: Claim) {
-        let claims = self.claims.entry(slot).or_insert_with(|| Vec::with_capacity(1));
-        let at = claims.partition_point(|c| (c.created, &c.source) < (claim.created, &claim.source));
+    fn claim(&mut self, frontend: Frontend, claim: Claim) {
+        let claims = self.claims.entry(frontend).or_insert_with(|| Vec::with_capacity(1));
+        if claims.iter().any(|c| c.source == claim.source) {
+            return;
+        }
+        let at = claims.partition_point(|c| c.rank() < claim.rank());
         claims.insert(at, claim);
         if let [owner, .., last] = claims.as_slice() {
-            tracing::warn!(map = slot.map, key = %slot.key, owner = ?owner.source, also = ?last.source,
-                "two objects claim one address and port: the older one has it");
+            tracing::warn!(?frontend, owner = ?owner.source, also = ?last.source, "two objects claim one address and port");
         }
     }
 
-    /// Records `changes` and returns the transaction that writes them; empty when nothing changes in the kernel.
-    pub fn change(&mut self, table: &str, changes: Vec<(Source, Contribution)>, now: Instant) -> String {
-        let mut script = Script::default();
+    /// Records the rules that sources have from now on, and returns the transaction that writes the difference.
+    pub fn change(&mut self, table: &str, changes: Vec<(Source, Rules)>) -> Change {
+        let mut change = Change::default();
         let mut before = BTreeMap::new();
-        for (source, new) in changes {
-            let old = self.contributions.remove(&source).unwrap_or_default();
-            self.chains(&mut script, table, &old.rules, &new.rules, now);
-            for slot in old.rules.elements.keys().chain(new.rules.elements.keys()) {
-                before.entry(*slot).or_insert_with(|| self.owner(slot));
+        for (
+            source,
+            Rules {
+                created,
+                routes,
+                chains,
+                client_sets,
+                ..
+            },
+        ) in changes
+        {
+            let old = self.sources.remove(&source).unwrap_or_default();
+            let new = Holdings {
+                frontends: routes.iter().map(|r| r.0).collect(),
+                chains,
+                client_sets,
+            };
+            change.script += &self.chains(table, &old, &new);
+            for frontend in old.frontends.iter().chain(&new.frontends) {
+                before.entry(*frontend).or_insert_with(|| self.route(frontend));
             }
-            for slot in old.rules.elements.keys() {
-                self.release(slot, &source);
+            for frontend in &old.frontends {
+                self.release(frontend, &source);
             }
-            for (slot, verdict) in &new.rules.elements {
-                let claim = Claim {
-                    created: new.created,
-                    source: source.clone(),
-                    verdict: *verdict,
-                };
-                self.claim(*slot, claim);
+            for (frontend, route) in routes {
+                self.claim(
+                    frontend,
+                    Claim {
+                        created,
+                        source: source.clone(),
+                        route,
+                    },
+                );
             }
-            if new.rules != Rules::default() {
-                self.contributions.insert(source, new);
+            if !new.frontends.is_empty() || !new.chains.is_empty() {
+                self.sources.insert(source, new);
             }
         }
-        for (slot, old) in before {
-            let new = self.owner(&slot);
+        let mut shared: BTreeMap<(Set, Data), isize> = BTreeMap::new();
+        for (frontend, old) in before {
+            let new = self.route(&frontend);
             if old == new {
                 continue;
             }
-            let Slot { map, key } = slot;
-            if old.is_some() {
-                let _ = writeln!(script.delete_elements, "delete element inet {table} {map} {{ {key} }}");
+            note_flows(&mut change.flows, frontend, old.as_ref(), new.as_ref());
+            let [old, new] = [old, new].map(|route| route.map(|r| sets::elements(frontend, &r)).unwrap_or_default());
+            for (slot @ (set, key), _) in old.iter().filter(|(slot, value)| new.get(slot) != Some(value)) {
+                if set.is_shared() {
+                    *shared.entry(slot.clone()).or_default() -= 1;
+                } else {
+                    change.elements.delete(set, key);
+                }
             }
-            if let Some(verdict) = new {
-                let _ = writeln!(
-                    script.add_elements,
-                    "add element inet {table} {map} {{ {key}{verdict} }}"
-                );
+            for (slot @ (set, key), value) in new.iter().filter(|(slot, value)| old.get(slot) != Some(value)) {
+                if self.declared.insert(*set) {
+                    change.script += &set.declaration(table);
+                }
+                if set.is_shared() {
+                    *shared.entry(slot.clone()).or_default() += 1;
+                } else {
+                    change.elements.add(set, key, value);
+                }
             }
         }
-        [
-            script.add,
-            script.delete_elements,
-            script.fill,
-            script.add_elements,
-            script.delete_sets,
-        ]
-        .concat()
+        for (slot, difference) in shared {
+            self.count(slot, difference, &mut change.elements);
+        }
+        change
     }
 
-    fn chains(&mut self, script: &mut Script, table: &str, old: &Rules, new: &Rules, now: Instant) {
-        for set in new.client_sets.difference(&old.client_sets) {
-            let _ = writeln!(
-                script.add,
-                "add set inet {table} {set} {{ type ipv4_addr; flags dynamic,timeout; size {CLIENTS_MAX}; }}"
+    /// An element of a shared set comes with its first user and goes with its last.
+    fn count(&mut self, slot: (Set, Data), difference: isize, elements: &mut Elements) {
+        let before = self.shared.remove(&slot).unwrap_or(0);
+        let after = before.saturating_add_signed(difference);
+        if before == 0 && after > 0 {
+            elements.add(slot.0, &slot.1, &Value::None);
+        } else if before > 0 && after == 0 {
+            elements.delete(slot.0, &slot.1);
+        }
+        if after > 0 {
+            self.shared.insert(slot, after);
+        }
+    }
+
+    /// A chain must exist before a rule jumps to it, and a set must have no user when it is deleted.
+    fn chains(&mut self, table: &str, old: &Holdings, new: &Holdings) -> String {
+        let (mut declare, mut fill) = (String::new(), String::new());
+        for (set, family) in new.client_sets.iter().filter(|(s, _)| !old.client_sets.contains_key(s)) {
+            let address = family.address_type();
+            declare += &format!(
+                "add set inet {table} {set} {{ type {address}; flags dynamic,timeout; size {CLIENTS_MAX}; }}\n"
             );
         }
         for (name, rules) in &new.chains {
-            let before = old.chains.get(name);
-            if before == Some(rules) {
-                continue;
+            match old.chains.get(name) {
+                Some(before) if before == rules => continue,
+                Some(_) => fill += &format!("flush chain inet {table} {name}\n"),
+                None => declare += &format!("add chain inet {table} {name}\n"),
             }
-            let _ = writeln!(script.add, "add chain inet {table} {name}");
-            if before.is_some() {
-                let _ = writeln!(script.fill, "flush chain inet {table} {name}");
-            }
-            for r in rules {
-                let _ = writeln!(script.fill, "add rule inet {table} {name} {r}");
-            }
-            self.unused.remove(name);
+            fill.extend(
+                rules
+                    .iter()
+                    .map(|rule| format!("add rule inet {table} {name} {rule}\n")),
+            );
+            self.unused.reuse(name);
         }
-        for name in old.chains.keys().filter(|c| !new.chains.contains_key(*c)) {
-            let _ = writeln!(script.fill, "flush chain inet {table} {name}");
-            self.unused.insert(*name, now + CHAIN_KEPT);
+        for name in old.chains.keys().filter(|c| !new.chains.contains_key(c)) {
+            fill += &format!("flush chain inet {table} {name}\n");
+            self.unused.retire(*name);
         }
-        for set in old.client_sets.difference(&new.client_sets) {
-            let _ = writeln!(script.delete_sets, "delete set inet {table} {set}");
+        for set in old.client_sets.keys().filter(|s| !new.client_sets.contains_key(s)) {
+            fill += &format!("delete set inet {table} {set}\n");
         }
-    }
-
-    /// When [`Written::unused_until`] has something to return.
-    pub fn next_deletion(&self) -> Option<Instant> {
-        self.unused.values().min().copied()
-    }
-
-    /// Chains to be deleted now, in a transaction of their own.
-    pub fn unused_until(&self, now: Instant) -> Vec<Name> {
-        let due = self.unused.iter().filter(|(_, at)| **at <= now);
-        due.map(|(name, _)| *name).collect()
-    }
-
-    /// What became of chains that [`Written::unused_until`] returned.
-    pub fn deleted(&mut self, chains: &[Name], done: bool, now: Instant) {
-        for name in chains {
-            if done {
-                self.unused.remove(name);
-            } else {
-                self.unused.insert(*name, now + DELETE_RETRY);
-            }
-        }
+        declare + &fill
     }
 }
 
-/// The transaction that deletes `chains`.
-pub fn delete_chains(table: &str, chains: &[Name]) -> String {
-    chains.iter().fold(String::new(), |mut text, name| {
-        let _ = writeln!(text, "delete chain inet {table} {name}");
-        text
-    })
+/// Flows can be stale if a server has left, or if there was none. While there is none, they have no better place.
+fn note_flows(flows: &mut Servers, frontend: Frontend, old: Option<&Route>, new: Option<&Route>) {
+    let [before, after] = [old, new].map(|route| route.map(|r| r.serving.clone()).unwrap_or_default());
+    let has_moved = before.is_empty() || before.iter().any(|server| after.binary_search(server).is_err());
+    let is_deleted = new.is_none() && frontend.protocol == Protocol::Udp;
+    if is_deleted || (has_moved && !after.is_empty()) {
+        flows.insert(frontend, after);
+    }
 }

@@ -5,9 +5,12 @@
 
 mod apiserver;
 mod common_flags;
+mod configuration;
 mod controller_manager;
 mod election;
+mod fields;
 pub mod flags;
+pub mod kube_proxy;
 pub mod kubelet;
 mod others;
 pub mod pod_network;
@@ -30,7 +33,7 @@ use tokio_util::sync::CancellationToken;
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Names under which this program is that component.
-const NAMES: [&str; 4] = ["kube-apiserver", MANAGER, "kube-scheduler", "kubelet"];
+const NAMES: [&str; 5] = ["kube-apiserver", MANAGER, "kube-proxy", "kube-scheduler", "kubelet"];
 
 /// The command line with the component as its subcommand, where the program was started under a component's name.
 pub fn command_line(mut args: Vec<OsString>) -> Vec<OsString> {
@@ -135,7 +138,7 @@ mod tests {
             ["/usr/bin/kube-scheduler", "kube-scheduler", "--config=x"]
         );
         assert_eq!(line(&["keelson", "up"]), ["keelson", "up"]);
-        assert_eq!(line(&["kube-proxy"]), ["kube-proxy"]);
+        assert_eq!(line(&["kubeadm"]), ["kubeadm"]);
         assert_eq!(line(&[]), [""; 0]);
     }
 }

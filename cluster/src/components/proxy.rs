@@ -2,6 +2,7 @@
 
 use super::{Context, Identity};
 use crate::fail::Context as _;
+use keelson_proxy::{Family, Options, PodTraffic};
 
 /// Upstream's role `system:node-proxier` is bound to this user too.
 static IDENTITY: Identity = Identity {
@@ -12,12 +13,19 @@ static IDENTITY: Identity = Identity {
 
 pub fn start(ctx: &Context) {
     let state = &ctx.state;
-    let options = keelson_proxy::Options {
-        node_name: state.node_name.clone(),
-        node_ip: state.node_ip(),
-        table: ctx.layout.nft_table(),
-        cluster_cidr: state.cluster.pod_cidrs.first().copied().unwrap_or_default(),
-        service_cidr: state.cluster.service_cidrs.first().copied().unwrap_or_default(),
+    let options = Options {
+        node_ips: state.node_ips.clone(),
+        families: Family::ALL
+            .into_iter()
+            .filter(|f| state.cluster.ranges().any(|r| Family::of(r.addr()) == *f))
+            .collect(),
+        service_cidrs: state.cluster.service_cidrs.clone(),
+        pod_traffic: PodTraffic::Ranges(state.cluster.pod_cidrs.clone()),
+        masquerade_cidrs: state.cluster.pod_cidrs.clone(),
+        localhost_node_ports: true,
+        host_ports: true,
+        local_dns: state.link_ips(),
+        ..Options::new(state.node_name.clone(), ctx.layout.nft_table())
     };
     let client = ctx.client(&IDENTITY);
     ctx.supervisor.keep("proxy", move |stop| {

@@ -15,6 +15,7 @@ mod lab_script;
 mod masters;
 mod network;
 mod policy;
+mod services;
 mod upgrade;
 
 fn main() -> std::process::ExitCode {
@@ -28,5 +29,6 @@ fn main() -> std::process::ExitCode {
     cases.extend(network::cases());
     cases.extend(policy::cases());
     cases.extend(masters::cases());
+    cases.extend(services::cases());
     harness::run(cases)
 }

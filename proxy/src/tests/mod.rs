@@ -1,195 +1,206 @@
-//! Rules as they are planned, as the real `nft` takes them, and as packets meet them. Each test has networks of its own.
+//! Routes as they are planned, as the kernel takes them, and as packets meet them. Each test has networks of its own.
 #![allow(clippy::unwrap_used)]
 
 mod machines;
+mod node;
 mod traffic;
 
-use crate::flows::Front;
-use crate::rules::{Rules, Slot, Verdict};
-use crate::written::{Contribution, Source, Written, delete_chains};
+use crate::host::Host;
+use crate::rules::{Rules, Target};
+use crate::written::{Change, Source, Written};
 use crate::{host_ports, service, table};
-use k8s_openapi::api::core::v1::{Pod, Service};
-use k8s_openapi::api::discovery::v1::EndpointSlice;
-use machines::{Machine, options};
-use serde_json::{Value, json};
+use keelson_netns::Machine;
+use keelson_nftables::Table;
+use machines::{options, runtime};
+use serde_json::{Value, from_value, json};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
-fn slice(endpoints: Value) -> Arc<EndpointSlice> {
-    let s = json!({
-        "metadata": {"name": "web-1", "namespace": "default", "labels": {"kubernetes.io/service-name": "web"}},
-        "addressType": "IPv4", "endpoints": endpoints,
-        "ports": [{"name": "http", "port": 8080, "protocol": "TCP"}],
-    });
-    Arc::new(serde_json::from_value(s).unwrap())
+fn host() -> Host {
+    Host {
+        zone: Some("z1".into()),
+        ..Host::new(&options(), None, Vec::new())
+    }
 }
 
-fn endpoint(ip: &str, node: &str, ready: bool, terminating: bool) -> Value {
-    json!({"addresses": [ip], "nodeName": node, "conditions": {"ready": ready, "serving": true, "terminating": terminating}})
-}
-
-const WEB: &str = r#"{"clusterIP":"10.96.0.5","type":"NodePort","ports":[{"name":"http","port":80,"nodePort":30080}]}"#;
-
-fn web(extra: Value) -> Service {
-    let mut spec: Value = serde_json::from_str(WEB).unwrap();
+fn web(extra: Value) -> Value {
+    let mut spec = json!({"clusterIP": "10.96.0.5", "ports": [{"port": 80, "nodePort": 30080}]});
     spec.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
-    serde_json::from_value(json!({"metadata": {"name": "web", "namespace": "default"}, "spec": spec})).unwrap()
+    json!({"metadata": {}, "spec": spec, "status": {"loadBalancer": {"ingress": [{"ip": "203.0.113.9"}]}}})
 }
 
-fn rules_of(s: &Service, endpoints: Value) -> Rules {
-    service::rules("default/web", s, &[slice(endpoints)], &options())
+/// The endpoints get the addresses 10.244.0.1, 10.244.0.2 and so on.
+fn rules_of(service: Value, mut endpoints: Vec<Value>) -> Rules {
+    for (endpoint, n) in endpoints.iter_mut().zip(1..) {
+        endpoint["addresses"] = json!([format!("10.244.0.{n}")]);
+    }
+    let slice = json!({"addressType": "IPv4", "endpoints": endpoints, "ports": [{"port": 8080}]});
+    service::rules(
+        "default/web",
+        &from_value(service).unwrap(),
+        &[Arc::new(from_value(slice).unwrap())],
+        &options(),
+        &host(),
+    )
 }
 
-fn change(written: &mut Written, rules: Rules, now: Instant) -> String {
-    let contribution = Contribution { created: 0, rules };
-    let source = Source::Service("default/web".into());
-    written.change(&options().table, vec![(source, contribution)], now)
+fn change(written: &mut Written, name: &str, rules: Rules) -> Change {
+    written.change(&options().table, vec![(Source::Service(name.into()), rules)])
 }
 
-fn ruleset(machine: &Machine) -> String {
-    machine.tool("nft", &["list", "ruleset"], String::new())
-}
-
-/// Kernels before 6.2 refuse to delete a chain in the transaction that deletes the last element pointing at it.
 #[test]
-fn the_kernel_takes_every_kind_of_service_and_gives_it_all_back_in_two_steps() {
-    let machine = Machine::new();
-    machine.nft(&table::skeleton(&options()));
-    let empty = ruleset(&machine);
-    let two = json!([
-        endpoint("10.244.0.20", "n1", true, false),
-        endpoint("10.244.0.21", "n2", true, false)
-    ]);
-    let affinity =
-        json!({"sessionAffinity": "ClientIP", "externalTrafficPolicy": "Local", "externalIPs": ["203.0.113.7"]});
-    let (mut written, now) = (Written::default(), Instant::now());
-    for extra in [json!({}), affinity] {
-        let full = rules_of(&web(extra), two.clone());
-        machine.nft(&change(&mut written, full, now));
-        let loaded = ruleset(&machine);
-        assert!(loaded.contains("10.96.0.5 . tcp . 80 : goto"), "{loaded}");
-        let one = rules_of(&web(json!({})), json!([endpoint("10.244.0.21", "n2", true, false)]));
-        machine.nft(&change(&mut written, one, now));
-        let last = change(&mut written, Rules::default(), now);
-        assert!(
-            last.contains("delete element") && !last.contains("delete chain"),
-            "{last}"
-        );
-        machine.nft(&last);
-        assert!(written.unused_until(now).is_empty());
-        let later = written.next_deletion().unwrap();
-        assert_eq!(later, now + Duration::from_secs(1));
-        let chains = written.unused_until(later);
-        machine.nft(&delete_chains(&options().table, &chains));
-        written.deleted(&chains, true, later);
-        assert_eq!((ruleset(&machine), written.next_deletion()), (empty.clone(), None));
+fn the_kernel_takes_every_change_and_keeps_nothing_of_a_deleted_service() {
+    let node = Machine::new();
+    let work = async {
+        let table = Table::new(options().table);
+        table
+            .apply(&(table.replace_script() + &table::skeleton(&options(), &host())))
+            .await
+            .unwrap();
+        let kinds = [
+            json!({}),
+            json!({"sessionAffinity": "ClientIP", "externalTrafficPolicy": "Local", "externalIPs": ["203.0.113.9"]}),
+            json!({"internalTrafficPolicy": "Local", "loadBalancerSourceRanges": ["192.0.2.0/24", "192.0.2.1/32"]}),
+        ];
+        let steps = kinds
+            .into_iter()
+            .flat_map(|kind| [5, 0, 1, 6].map(|n| rules_of(web(kind.clone()), vec![json!({"nodeName": "n1"}); n])));
+        let mut written = Written::default();
+        for rules in steps.chain([Rules::default()]) {
+            let Change { script, elements, .. } = change(&mut written, "web", rules);
+            // Kernels before 6.2 would refuse that.
+            assert!(!script.contains("delete chain"));
+            match script.is_empty() {
+                true => table.write(&elements).await.unwrap(),
+                false => table.apply(&(script + &elements.script(table.name()))).await.unwrap(),
+            }
+        }
+        // Chains are due a second after their last use.
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        written.unused.delete(&table).await;
+    };
+    node.run(|| runtime().block_on(work));
+    let left = node.nft("list ruleset\n");
+    assert!(left.contains("address4_main_8_endpoints"), "{left}");
+    for trace in ["elements", "endpoint-", "clients-", "cluster-", "local-", "sources-"] {
+        assert!(!left.contains(trace), "{trace}: {left}");
     }
 }
 
 #[test]
-fn a_chain_that_is_used_again_is_not_deleted() {
-    let (mut written, now) = (Written::default(), Instant::now());
-    let rules = rules_of(&web(json!({})), json!([endpoint("10.244.0.20", "n1", true, false)]));
-    assert!(!change(&mut written, rules.clone(), now).is_empty());
-    assert_eq!(change(&mut written, rules.clone(), now), "");
-    change(&mut written, Rules::default(), now);
-    assert!(written.next_deletion().is_some());
-    change(&mut written, rules, now);
-    assert_eq!(written.next_deletion(), None);
-}
-
-#[test]
-fn ready_endpoints_win_and_draining_ones_serve_when_alone() {
-    let s = web(json!({}));
-    let both = rules_of(
-        &s,
-        json!([
-            endpoint("10.244.0.20", "n1", true, false),
-            endpoint("10.244.0.21", "n1", false, true)
-        ]),
-    );
-    let text = format!("{:?}", both.chains);
-    assert!(
-        text.contains("10.244.0.20:8080") && !text.contains("10.244.0.21"),
-        "{text}"
-    );
-    let draining = rules_of(&s, json!([endpoint("10.244.0.21", "n1", false, true)]));
-    assert!(format!("{:?}", draining.chains).contains("10.244.0.21:8080"));
-}
-
-fn slots(r: &Rules, map: &str) -> Vec<(String, Verdict)> {
-    let all = r.elements.iter().filter(|(Slot { map: m, .. }, _)| *m == map);
-    all.map(|(slot, v)| (slot.key.to_string(), *v)).collect()
-}
-
-#[test]
-fn a_service_without_backends_is_refused_not_dropped() {
-    let r = rules_of(&web(json!({})), json!([endpoint("10.244.0.20", "n1", false, false)]));
+fn an_ordinary_change_needs_no_script_and_shared_elements_stay() {
+    let rules = |ip, n| rules_of(web(json!({"clusterIP": ip})), vec![json!({}); n]);
+    let mut written = Written::default();
+    change(&mut written, "a", rules("10.96.0.5", 4));
+    assert!(change(&mut written, "a", rules("10.96.0.5", 4)).elements.is_empty());
+    assert_eq!(change(&mut written, "b", rules("10.96.0.6", 4)).script, "");
+    let less = change(&mut written, "b", rules("10.96.0.6", 3));
+    assert_eq!(less.script, "");
     assert_eq!(
-        slots(&r, "closed_ips"),
-        [("10.96.0.5 . tcp . 80".into(), Verdict::Refuse)]
+        less.elements.script("t"),
+        "delete element inet t address4_main_4_endpoints { 10.96.0.6 . 6 . 80 . 3 }\n"
     );
-    assert_eq!(
-        slots(&r, "closed_node_ports"),
-        [("tcp . 30080".into(), Verdict::Refuse)]
-    );
-    assert!(slots(&r, "service_ips").is_empty() && slots(&r, "node_ports").is_empty());
 }
 
 #[test]
-fn internal_policy_local_keeps_to_this_node() {
-    let s = web(json!({"internalTrafficPolicy": "Local"}));
-    let elsewhere = endpoint("10.244.0.21", "n2", true, false);
-    let r = rules_of(
-        &s,
-        json!([endpoint("10.244.0.20", "n1", true, false), elsewhere.clone()]),
-    );
-    let [(_, Verdict::Goto(chain))] = slots(&r, "service_ips")[..] else {
-        panic!("{r:?}")
+fn endpoints_are_chosen_by_readiness_policy_and_hints() {
+    let endpoint = |words: &str| {
+        let has = |word| words.split(' ').any(|w| w == word);
+        let hints = |names: [&'static str; 2]| {
+            Vec::from_iter(names.into_iter().filter(|n| has(*n)).map(|n| json!({"name": n})))
+        };
+        json!({
+            "nodeName": if has("here") { "n1" } else { "n2" },
+            "conditions": {"ready": has("ready"), "serving": !has("down"), "terminating": has("ending")},
+            "hints": {"forZones": hints(["z1", "z2"]), "forNodes": hints(["n1", "n2"])},
+        })
     };
-    let last = r.chains[&chain].last().unwrap();
-    let target = r
-        .chains
-        .iter()
-        .find(|(name, _)| *last == format!("goto {name}"))
-        .unwrap();
-    assert!(target.1.iter().any(|l| l.contains("10.244.0.20:8080")));
-    let r = rules_of(&s, json!([elsewhere]));
-    assert_eq!(
-        slots(&r, "closed_ips"),
-        [("10.96.0.5 . tcp . 80".into(), Verdict::Drop)]
-    );
+    for (policy, endpoints, expected) in [
+        ("Cluster", "ready, ending, down", Some(vec![1])),
+        ("Cluster", "ending, ending down", Some(vec![1])),
+        ("Cluster", "down", None),
+        ("Cluster", "ready z2, ready z1, ending", Some(vec![2])),
+        ("Cluster", "ready z2, ready z1, ready", Some(vec![1, 2, 3])),
+        ("Cluster", "ready z2, ready z2, ending z1", Some(vec![1, 2])),
+        ("Cluster", "ending z2, ending z1", Some(vec![1, 2])),
+        ("Cluster", "ready z1 n2, ready z1 n1", Some(vec![2])),
+        ("Cluster", "ready z1 n2, ready z2 n2", Some(vec![1])),
+        ("Cluster", "ready z1, ready z1 n1", Some(vec![1, 2])),
+        ("Local", "ready z1, ready here z2, ending here", Some(vec![2])),
+        ("Local", "ready, ending here", Some(vec![2])),
+        ("Local", "ready", Some(vec![])),
+        ("Local", "down here", None),
+    ] {
+        let rules = rules_of(
+            web(json!({"internalTrafficPolicy": policy})),
+            endpoints.split(',').map(endpoint).collect(),
+        );
+        let random =
+            |numbers: Vec<u8>| Target::Random(numbers.into_iter().map(|n| ([10, 244, 0, n], 8080).into()).collect());
+        assert_eq!(
+            rules.routes[0].1.target,
+            expected.map_or(Target::Refuse, random),
+            "{policy}: {endpoints}"
+        );
+    }
+}
+
+fn frontends(rules: &Rules) -> String {
+    Vec::from_iter(
+        rules
+            .routes
+            .iter()
+            .map(|(f, _)| std::net::SocketAddr::new(f.ip, f.port).to_string()),
+    )
+    .join(" ")
 }
 
 #[test]
-fn a_balancer_that_is_a_proxy_keeps_its_address() {
-    let mut s = web(json!({"type": "LoadBalancer"}));
-    let ingress = json!({"loadBalancer": {"ingress": [{"ip": "203.0.113.8", "ipMode": "Proxy"}, {"ip": "203.0.113.9", "ipMode": "VIP"}]}});
-    s.status = Some(serde_json::from_value(ingress).unwrap());
-    let r = rules_of(&s, json!([endpoint("10.244.0.20", "n1", true, false)]));
-    let found: Vec<String> = slots(&r, "service_ips").into_iter().map(|(key, _)| key).collect();
-    assert_eq!(found, ["10.96.0.5 . tcp . 80", "203.0.113.9 . tcp . 80"]);
-}
-
-#[test]
-fn host_ports_follow_the_pod() {
-    let pod = |phase: &str| -> Pod {
-        let ports = json!([{"containerPort": 80, "hostPort": 8081}, {"containerPort": 53, "hostPort": 53, "protocol": "UDP", "hostIP": "192.0.2.9"}]);
-        serde_json::from_value(json!({
-            "metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "ports": ports}]},
-            "status": {"phase": phase, "podIP": "10.244.0.30"},
-        }))
-        .unwrap()
+fn only_the_addresses_that_are_ours_get_routes() {
+    let with = |pointer: &str, value: Value| {
+        let mut service = web(json!({"externalIPs": ["2001:db8::1", "1.2.3.4 }"], "type": "LoadBalancer"}));
+        *service.pointer_mut(pointer).unwrap() = value;
+        frontends(&rules_of(service, Vec::new()))
     };
-    let r = host_ports::rules("default/p", &pod("Running"));
-    assert!(r.udp.contains_key(&Front::Address([192, 0, 2, 9].into(), 53)));
-    let machine = Machine::new();
-    machine.nft(&table::skeleton(&options()));
-    machine.nft(&change(&mut Written::default(), r, Instant::now()));
-    let loaded = ruleset(&machine);
-    assert!(
-        loaded.contains("tcp . 8081 : goto") && loaded.contains("192.0.2.9 . udp . 53 : goto"),
-        "{loaded}"
+    assert_eq!(
+        with("/spec/clusterIP", json!("10.96.0.011")),
+        "10.96.0.11:80 203.0.113.9:80 0.0.0.0:30080"
     );
-    assert_eq!(host_ports::rules("default/p", &pod("Succeeded")), Rules::default());
+    assert_eq!(
+        with("/spec/clusterIP", json!("fd96::5")),
+        "[fd96::5]:80 [2001:db8::1]:80 [::]:30080"
+    );
+    assert_eq!(with("/spec/clusterIP", json!("None")), "");
+    assert_eq!(with("/spec/type", json!("ExternalName")), "");
+    assert_eq!(
+        with(
+            "/metadata",
+            json!({"labels": {"service.kubernetes.io/service-proxy-name": "x"}})
+        ),
+        ""
+    );
+    let ingress = json!([
+        {"ip": "203.0.113.1", "ipMode": "Proxy"},
+        {"ip": "203.0.113.2", "ports": [{"port": 81, "protocol": "TCP"}]},
+        {"ip": "203.0.113.3", "ports": [{"port": 80, "protocol": "TCP"}]},
+    ]);
+    assert_eq!(
+        with("/status/loadBalancer/ingress", ingress),
+        "10.96.0.5:80 203.0.113.3:80 0.0.0.0:30080"
+    );
+}
+
+#[test]
+fn host_ports_follow_the_pod_and_its_families() {
+    let of = |phase: &str, host_ip: &str| {
+        let pod = json!({
+            "spec": {"containers": [{"name": "c", "ports": [{"containerPort": 80, "hostPort": 81, "hostIP": host_ip}]}]},
+            "status": {"phase": phase, "podIPs": [{"ip": "10.244.0.30"}, {"ip": "fd44::30"}]},
+        });
+        frontends(&host_ports::rules(&from_value(pod).unwrap(), &options().families))
+    };
+    assert_eq!(of("Running", ""), "0.0.0.0:81 [::]:81");
+    assert_eq!(of("Running", "::"), "[::]:81");
+    assert_eq!(of("Running", "192.0.2.9"), "192.0.2.9:81");
+    assert_eq!(of("Running", "nonsense"), "");
+    assert_eq!(of("Succeeded", ""), "");
 }

@@ -1,21 +1,20 @@
 //! The proxy as it runs on a node: objects go in by the API, packets by the kernel.
 
-use super::machines::{Api, CLIENT, Machine, Net, PODS, eventually};
+use super::machines::{CLIENT, NODE, Net, PODS};
+use keelson_netns::{Api, Machine, eventually};
 use serde_json::{Value, json};
 use std::io::{ErrorKind, Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 
-const NODE: &str = "192.0.2.9";
-
-fn endpoint(pod: usize, is_ready: bool) -> Value {
+pub fn endpoint(pod: usize, is_ready: bool) -> Value {
     let node = ["n1", "n1", "n2"][pod];
     let conditions = json!({"ready": is_ready, "serving": true, "terminating": !is_ready});
     json!({"addresses": [PODS[pod]], "nodeName": node, "conditions": conditions})
 }
 
 /// Has Service `name` served by `endpoints`, at port 5514/UDP.
-fn serve(api: &Api, name: &str, endpoints: &[Value]) {
+pub fn serve(api: &Api, name: &str, endpoints: &[Value]) {
     let slice = json!({
         "metadata": {"labels": {"kubernetes.io/service-name": name}},
         "addressType": "IPv4", "endpoints": endpoints,
@@ -25,7 +24,7 @@ fn serve(api: &Api, name: &str, endpoints: &[Value]) {
 }
 
 /// A Service for syslog: 514/UDP, and 30514 on nodes.
-fn syslog(extra: Value) -> Value {
+pub fn syslog(extra: Value) -> Value {
     let mut spec = json!({
         "type": "LoadBalancer", "clusterIP": "10.96.0.5", "clusterIPs": ["10.96.0.5"],
         "ports": [{"port": 514, "nodePort": 30514, "protocol": "UDP"}],
@@ -35,24 +34,22 @@ fn syslog(extra: Value) -> Value {
     json!({"metadata": {}, "spec": spec, "status": {"loadBalancer": {"ingress": ingress}}})
 }
 
-fn sockets(net: &Net) -> [UdpSocket; 3] {
+pub fn sockets(net: &Net) -> [UdpSocket; 3] {
     [0, 1, 2].map(|i| net.pods[i].udp(&format!("{}:5514", PODS[i])))
 }
 
 /// Sends from `client` to `to`, and returns the source that `server` sees.
-fn pass(client: &UdpSocket, to: &str, server: &UdpSocket) -> Option<Ipv4Addr> {
+pub fn pass(client: &UdpSocket, to: &str, server: &UdpSocket) -> Option<IpAddr> {
     // What came late for an earlier question is not the answer to this one.
     server.set_nonblocking(true).unwrap();
     while server.recv(&mut [0; 64]).is_ok() {}
     server.set_nonblocking(false).unwrap();
     client.send_to(b"x", to).ok()?;
-    match server.recv_from(&mut [0; 64]).ok()?.1 {
-        SocketAddr::V4(from) => Some(*from.ip()),
-        SocketAddr::V6(_) => None,
-    }
+    Some(server.recv_from(&mut [0; 64]).ok()?.1.ip())
 }
 
-fn arrives(client: &UdpSocket, to: &str, server: &UdpSocket) -> String {
+#[track_caller]
+pub fn arrives(client: &UdpSocket, to: &str, server: &UdpSocket) -> String {
     eventually(&format!("a packet to {to}"), || pass(client, to, server)).to_string()
 }
 
@@ -135,13 +132,12 @@ fn a_client_keeps_its_pod_as_long_as_it_comes_back_in_time() {
         let (_, rest) = rules.split_once(&format!("{{ {CLIENT} timeout ")).unwrap();
         milliseconds(rest.split([' ', ',']).nth(2).unwrap())
     };
-    // 50 ms are longer than a connection takes, also on a busy machine.
-    let aged = eventually("time to pass", || Some(left()).filter(|ms| *ms < 600_000 - 50));
     // Any further connection renews it, also by another way to the Service, and goes to the same pod.
-    let client = net.client.udp("0.0.0.0:0");
-    arrives(&client, "203.0.113.10:514", &pods[first]);
-    let renewed = left();
-    assert!(renewed > aged, "{aged} {renewed}");
+    eventually("a renewal", || {
+        let aged = left();
+        arrives(&net.client.udp("0.0.0.0:0"), "203.0.113.10:514", &pods[first]);
+        (left() > aged).then_some(())
+    });
     for _ in 0..20 {
         assert_eq!(connect(), first);
     }
@@ -200,7 +196,7 @@ fn addresses_of_clients_are_kept_where_the_answer_finds_its_way() {
     // A pod that reaches itself must get the answer from the Service.
     serve(&api, "syslog", &[endpoint(0, true)]);
     assert_eq!(arrives(&inside, "10.96.0.5:514", &pods[0]), NODE);
-    assert!(is_refused(&net.pods[0], "10.96.0.5:515"));
+    eventually("a refusal", || is_refused(&net.pods[0], "10.96.0.5:515").then_some(()));
     assert!(!is_refused(&net.pods[0], "10.96.0.6:514"));
 }
 

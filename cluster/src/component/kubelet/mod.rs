@@ -1,7 +1,5 @@
 //! `keelson kubelet`: the node agent on a machine of any cluster, with upstream's flags and KubeletConfiguration.
 
-mod configuration;
-mod fields;
 mod healthz;
 mod node;
 mod options;
@@ -10,12 +8,13 @@ mod others;
 mod tests;
 
 use super::apiserver::certificate::SelfSigned;
+use super::configuration::{Configuration, absolute, invalid};
+use super::fields;
 use super::others::Others;
 use super::throttle::Throttled;
 use crate::fail::{Context, Failure, Result};
 use crate::node_credentials::{ClientCredentials, ClientSettings, ServingCertificate};
 use clap::Args;
-use configuration::{Configuration, invalid};
 use keelson_client::{Client, Transport};
 use keelson_kubelet::{CgroupDriver, Kubelet, Options};
 use std::net::SocketAddr;
@@ -50,7 +49,7 @@ pub struct KubeletArgs {
     #[command(flatten)]
     node: node::NodeArgs,
     #[command(flatten)]
-    overrides: fields::Overrides,
+    overrides: fields::Overrides<Schema>,
     #[command(flatten)]
     others: Others<others::Kubelet>,
 }
@@ -59,12 +58,15 @@ fn folder(text: &str) -> std::io::Result<PathBuf> {
     std::path::absolute(text)
 }
 
-/// The runtime and the written kubeconfig do not share our working directory.
-fn absolute(name: &Option<String>) -> Result<Option<PathBuf>> {
-    super::flags::file(name)
-        .map(std::path::absolute)
-        .transpose()
-        .context(|| "find the working directory")
+struct Schema;
+
+impl fields::Schema for Schema {
+    const API_VERSION: &str = "kubelet.config.k8s.io/v1beta1";
+    const KIND: &str = "KubeletConfiguration";
+    const CONFIGZ: &str = "kubeletconfig";
+    const FIELDS: &str = include_str!("fields.txt");
+    // Before there were Leases, the one period also said how often the status is written.
+    const FALLBACKS: &[(&str, &str)] = &[("nodeStatusReportFrequency", "nodeStatusUpdateFrequency")];
 }
 
 impl KubeletArgs {
@@ -169,12 +171,5 @@ fn prepare_process(config: &Configuration) -> Result<()> {
     if config.get("failCgroupV1")? && !Path::new("/sys/fs/cgroup/cgroup.controllers").exists() {
         return Err(invalid("failCgroupV1", "this machine uses cgroup v1"));
     }
-    let score @ -1000..=1000 = config.get::<i32>("oomScoreAdj")? else {
-        return Err(invalid("oomScoreAdj", "must be between -1000 and 1000"));
-    };
-    // Lowering it takes a capability that a kubelet in a container may lack.
-    if let Err(error) = std::fs::write("/proc/self/oom_score_adj", score.to_string()) {
-        tracing::warn!(%error, "set oomScoreAdj");
-    }
-    Ok(())
+    config.adjust_oom_score()
 }

@@ -1,6 +1,6 @@
 //! Who the node is: its name, address, labels and taints.
 
-use super::configuration::{Configuration, invalid};
+use crate::component::configuration::{Configuration, invalid};
 use crate::fail::{Context, Failure, Result};
 use clap::Args;
 use k8s_openapi::api::core::v1::Taint;

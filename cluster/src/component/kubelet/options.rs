@@ -1,6 +1,6 @@
 //! Converts a configuration to the options of the node agent, and validates it on the way.
 
-use super::configuration::{Configuration, invalid};
+use crate::component::configuration::{Configuration, invalid};
 use crate::fail::{Context, Result};
 use keelson_kubelet::{Eviction, EvictionMaps, ImageGc, Options, Reserved, Serving, Shutdown};
 use keelson_machinery::quantity::Quantity;

@@ -29,15 +29,16 @@ fn every_row_of_the_table_parses() {
         .lines()
         .filter(|line| line.starts_with(' '))
         .collect();
-    assert_eq!(fields::all().count(), rows.len());
-    for (field, row) in fields::all().zip(rows) {
+    assert_eq!(fields::all(include_str!("fields.txt")).count(), rows.len());
+    for (field, row) in fields::all(include_str!("fields.txt")).zip(rows) {
         assert_eq!(field.default().is_null(), row.ends_with(" -"), "{row}");
     }
 }
 
 #[test]
 fn the_zero_values_that_kubeadm_writes_select_defaults_silently() {
-    let periods = fields::all().filter(|field| field.kind == fields::Kind::Period && !field.path.contains('.'));
+    let periods = fields::all(include_str!("fields.txt"))
+        .filter(|field| field.kind == fields::Kind::Period && !field.path.contains('.'));
     let mut file: String = periods.map(|field| format!("{}: 0s\n", field.path)).collect();
     file += "cgroupDriver: systemd\ncontainerRuntimeEndpoint: ''\nmemorySwap: {}\ncrashLoopBackOff: {}\n\
         authentication: {webhook: {cacheTTL: 0s, enabled: true}}\n\

@@ -1,6 +1,6 @@
-//! The KubeletConfiguration in force. Later sources win: defaults, `--config`, `--config-dir`, flags.
+//! The configuration in force of the kubelet or kube-proxy. Later sources win: defaults, `--config`, `--config-dir`, flags.
 
-use super::fields::{self, Effect, Kind, Overrides};
+use super::fields::{self, Effect, Kind, Overrides, Schema};
 use crate::component::flags;
 use crate::fail::{Context, Failure, Result};
 use serde::de::DeserializeOwned;
@@ -9,11 +9,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-const API_VERSION: &str = "kubelet.config.k8s.io/v1beta1";
-const KIND: &str = "KubeletConfiguration";
-
 #[derive(Default)]
 pub struct Configuration {
+    api_version: &'static str,
+    kind: &'static str,
+    configz: &'static str,
+    fields: &'static str,
     /// By the field's path.
     values: BTreeMap<&'static str, Value>,
     /// About unknown fields and those without effect, for the log.
@@ -25,22 +26,37 @@ pub fn invalid(path: &str, why: impl std::fmt::Display) -> Failure {
     Failure::new(format!("invalid configuration: {path}: {why}"))
 }
 
+/// The file that a flag or field names. The runtime and a written kubeconfig do not share our working directory.
+pub fn absolute(name: &Option<String>) -> Result<Option<PathBuf>> {
+    flags::file(name)
+        .map(std::path::absolute)
+        .transpose()
+        .context(|| "find the working directory")
+}
+
 impl Configuration {
-    pub fn load(file: Option<&Path>, dir: Option<&Path>, flags: &Overrides) -> Result<Self> {
+    pub fn load<S: Schema>(file: Option<&Path>, dir: Option<&Path>, flags: &Overrides<S>) -> Result<Self> {
         let mut files = Vec::from_iter(file.map(Path::to_owned));
         if let Some(dir) = dir {
             drop_ins(dir, &mut files).context(|| format!("read --config-dir {}", dir.display()))?;
         }
-        let mut config = Configuration::default();
+        let mut config = Configuration {
+            api_version: S::API_VERSION,
+            kind: S::KIND,
+            configz: S::CONFIGZ,
+            fields: S::FIELDS,
+            ..Configuration::default()
+        };
         for file in files {
             config.read(&file).context(|| format!("load {}", file.display()))?;
         }
-        // Before there were Leases, the one period also said how often the status is written.
-        if let Some(period) = config.values.get("nodeStatusUpdateFrequency").cloned() {
-            config.values.entry("nodeStatusReportFrequency").or_insert(period);
+        for (field, other) in S::FALLBACKS {
+            if let Some(value) = config.values.get(other).cloned() {
+                config.values.entry(field).or_insert(value);
+            }
         }
         config.values.extend(flags.0.iter().cloned());
-        for field in fields::all() {
+        for field in fields::all(S::FIELDS) {
             let value = config.values.entry(field.path).or_insert_with(|| field.default());
             match field.effect {
                 _ if field.is_default(value) => {}
@@ -56,11 +72,12 @@ impl Configuration {
         let text = std::fs::read_to_string(file).context(|| "read the file")?;
         let document: Value =
             serde_saphyr::from_str(text.trim_start_matches('\u{feff}')).context(|| "parse the file")?;
-        let known = document["apiVersion"] == API_VERSION && document["kind"] == KIND;
+        let known = document["apiVersion"] == self.api_version && document["kind"] == self.kind;
         match document {
             Value::Object(map) if known => self.merge("", map, file.parent().unwrap_or(file)),
             _ => Err(Failure::new(format!(
-                "expected apiVersion {API_VERSION} and kind {KIND}"
+                "expected apiVersion {} and kind {}",
+                self.api_version, self.kind
             ))),
         }
     }
@@ -70,7 +87,7 @@ impl Configuration {
         for (key, mut value) in map {
             let path = format!("{prefix}{key}");
             let section = format!("{path}.");
-            if let Some(field) = fields::all().find(|field| field.path == path) {
+            if let Some(field) = fields::all(self.fields).find(|field| field.path == path) {
                 if value.is_null() || !field.kind.check(&value).map_err(|why| invalid(&path, why))? {
                     self.values.remove(field.path);
                     continue;
@@ -82,7 +99,7 @@ impl Configuration {
                     value = dir.join(name).to_string_lossy().into();
                 }
                 keelson_machinery::patch::merge_patch(self.values.entry(field.path).or_default(), &value);
-            } else if fields::all().any(|field| field.path.starts_with(&section)) {
+            } else if fields::all(self.fields).any(|field| field.path.starts_with(&section)) {
                 match value {
                     Value::Object(map) => self.merge(&section, map, dir)?,
                     Value::Null => self.values.retain(|path, _| !path.starts_with(&section)),
@@ -120,7 +137,19 @@ impl Configuration {
 
     /// An absolute path; `None` where the field is empty.
     pub fn file(&self, path: &str) -> Result<Option<PathBuf>> {
-        super::absolute(&self.get(path)?)
+        absolute(&self.get(path)?)
+    }
+
+    /// Applies `oomScoreAdj` to this process.
+    pub fn adjust_oom_score(&self) -> Result<()> {
+        let score @ -1000..=1000 = self.get::<i32>("oomScoreAdj")? else {
+            return Err(invalid("oomScoreAdj", "must be between -1000 and 1000"));
+        };
+        // Lowering it takes a capability that a process in a container may lack.
+        if let Err(error) = std::fs::write("/proc/self/oom_score_adj", score.to_string()) {
+            tracing::warn!(%error, "set oomScoreAdj");
+        }
+        Ok(())
     }
 
     /// Replaces a value by what the machine dictates.
@@ -130,13 +159,13 @@ impl Configuration {
 
     /// What `/configz` shows: the fields that are in force.
     pub fn document(&self) -> Value {
-        let mut document = json!({"apiVersion": API_VERSION, "kind": KIND});
-        for field in fields::all().filter(|field| !matches!(field.effect, Effect::Warns(_))) {
+        let mut document = json!({"apiVersion": self.api_version, "kind": self.kind});
+        for field in fields::all(self.fields).filter(|field| !matches!(field.effect, Effect::Warns(_))) {
             if let Some(value) = self.values.get(field.path).filter(|value| !value.is_null()) {
                 *field.path.split('.').fold(&mut document, |at, key| &mut at[key]) = value.clone();
             }
         }
-        json!({"kubeletconfig": document})
+        json!({self.configz: document})
     }
 }
 

@@ -1,8 +1,21 @@
-//! The table of configuration fields in `fields.txt`, and the flags that mirror them.
+//! The table of a component's configuration fields in its `fields.txt`, and the flags that mirror them.
 
 use crate::component::flags;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use serde_json::{Value, json};
+use std::marker::PhantomData;
+
+/// One kind of configuration file.
+pub trait Schema {
+    const API_VERSION: &str;
+    const KIND: &str;
+    /// The key of the configuration in `/configz`.
+    const CONFIGZ: &str;
+    /// The text of `fields.txt`.
+    const FIELDS: &str;
+    /// Fields that take the value of another if the files set only that other.
+    const FALLBACKS: &[(&str, &str)] = &[];
+}
 
 /// What a value other than the default does.
 #[derive(Clone, Copy, PartialEq)]
@@ -41,9 +54,9 @@ pub struct Field {
 }
 
 /// All fields.
-pub fn all() -> impl Iterator<Item = Field> {
+pub fn all(table: &'static str) -> impl Iterator<Item = Field> {
     let mut effect = Effect::Acts;
-    include_str!("fields.txt").lines().filter_map(move |line| {
+    table.lines().filter_map(move |line| {
         match line.split_once(": ") {
             Some(("warns", why)) => effect = Effect::Warns(why),
             Some(("refuses", why)) => effect = Effect::Refuses(why),
@@ -160,11 +173,11 @@ fn taint(text: &str) -> Result<Value, String> {
 }
 
 /// The values given by flags, by the path of their field.
-pub struct Overrides(pub Vec<(&'static str, Value)>);
+pub struct Overrides<S>(pub Vec<(&'static str, Value)>, PhantomData<S>);
 
-impl Args for Overrides {
+impl<S: Schema> Args for Overrides<S> {
     fn augment_args(command: Command) -> Command {
-        command.args(all().filter_map(|field| {
+        command.args(all(S::FIELDS).filter_map(|field| {
             let flag = field.flag?;
             let default = field.default.map(|d| format!(" [default: {d}]")).unwrap_or_default();
             let arg = Arg::new(flag)
@@ -187,7 +200,7 @@ impl Args for Overrides {
     }
 }
 
-impl FromArgMatches for Overrides {
+impl<S: Schema> FromArgMatches for Overrides<S> {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let given = |field: Field| {
             Some((
@@ -195,7 +208,7 @@ impl FromArgMatches for Overrides {
                 matches.get_many::<Value>(field.flag?)?.cloned().reduce(repeat)?,
             ))
         };
-        Ok(Overrides(all().filter_map(given).collect()))
+        Ok(Overrides(all(S::FIELDS).filter_map(given).collect(), PhantomData))
     }
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
         *self = Self::from_arg_matches(matches)?;

@@ -1,0 +1,3 @@
+module keelson/bench/network
+
+go 1.23

@@ -1,0 +1,117 @@
+//! The plain HTTP server behind health checks and metrics.
+
+use http_body_util::Full;
+use hyper::body::{Bytes, Incoming};
+use hyper::header::{self, HeaderValue};
+use hyper::service::service_fn;
+use hyper::{Request, StatusCode};
+use hyper_util::rt::TokioIo;
+use std::convert::Infallible;
+use std::io;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpSocket};
+use tokio::task::JoinSet;
+
+/// Connections to one port at once; more wait.
+const CONNECTIONS_MAX: usize = 64;
+const BACKLOG: u32 = 128;
+/// A connection carries one request, and may take this long.
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a port that another program holds is tried.
+const BIND_RETRY: Duration = Duration::from_secs(2);
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
+pub const JSON: &str = "application/json";
+pub const TEXT: &str = "text/plain; charset=utf-8";
+
+pub type Response = hyper::Response<Full<Bytes>>;
+
+/// What one port serves.
+pub trait Pages: Send + Sync {
+    fn get(&self, path: &str) -> Response;
+
+    /// Whether connections to this address of the node are answered.
+    fn answers_on(&self, _ip: IpAddr) -> bool {
+        true
+    }
+}
+
+pub fn response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response {
+    let mut response = Response::new(Full::new(body.into()));
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    response
+}
+
+/// The answer to a health check.
+pub fn health(is_healthy: bool, body: &serde_json::Value) -> Response {
+    response(
+        if is_healthy {
+            StatusCode::OK
+        } else {
+            StatusCode::SERVICE_UNAVAILABLE
+        },
+        JSON,
+        body.to_string(),
+    )
+}
+
+/// An unspecified address stands for both families, where the machine has both.
+pub async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+    if address.ip().is_unspecified()
+        && let Ok(socket) = TcpSocket::new_v6()
+    {
+        rustix::net::sockopt::set_ipv6_v6only(&socket, false)?;
+        socket.set_reuseaddr(true)?;
+        socket.bind((Ipv6Addr::UNSPECIFIED, address.port()).into())?;
+        return socket.listen(BACKLOG);
+    }
+    TcpListener::bind(address).await
+}
+
+/// Tries until the port is free.
+pub async fn bind_later(address: SocketAddr) -> TcpListener {
+    loop {
+        tokio::time::sleep(BIND_RETRY).await;
+        if let Ok(listener) = bind(address).await {
+            return listener;
+        }
+    }
+}
+
+/// Dropping the future closes the port and its connections.
+pub async fn serve(listener: TcpListener, pages: Arc<dyn Pages>) -> Infallible {
+    let mut connections = JoinSet::new();
+    loop {
+        if connections.len() >= CONNECTIONS_MAX {
+            connections.join_next().await;
+        }
+        let stream = match listener.accept().await {
+            Ok((stream, _)) => stream,
+            Err(error) => {
+                tracing::warn!(%error, "accept a connection");
+                tokio::time::sleep(ACCEPT_RETRY).await;
+                continue;
+            }
+        };
+        if !stream
+            .local_addr()
+            .is_ok_and(|a| pages.answers_on(a.ip().to_canonical()))
+        {
+            continue;
+        }
+        let pages = pages.clone();
+        let service = service_fn(move |request: Request<Incoming>| {
+            std::future::ready(Ok::<_, Infallible>(pages.get(request.uri().path())))
+        });
+        let connection = hyper::server::conn::http1::Builder::new()
+            .keep_alive(false)
+            .serve_connection(TokioIo::new(stream), service);
+        // An error is the client's: it went away or sent no HTTP.
+        connections.spawn(tokio::time::timeout(CONNECTION_TIMEOUT, connection));
+    }
+}

@@ -1,0 +1,100 @@
+//! The proxy's own health, and kube-proxy's two ports.
+
+use crate::Error;
+use crate::http::{self, JSON, Pages, Response, TEXT, response};
+use crate::metrics::Metrics;
+use hyper::StatusCode;
+use ipnet::IpNet;
+use k8s_openapi::jiff::Timestamp;
+use keelson_metrics::Registry;
+use parking_lot::Mutex;
+use serde_json::json;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The proxy is unhealthy once a change has waited this long, as kube-proxy is by default.
+const PENDING_MAX: Duration = Duration::from_secs(60);
+
+/// What the loop that writes rules tells the ports.
+#[derive(Default)]
+pub struct State {
+    pub last_written: Option<Timestamp>,
+    pub pending_since: Option<Instant>,
+    pub node_is_leaving: bool,
+    pub node_port_ranges: Vec<IpNet>,
+}
+
+impl State {
+    fn is_alive(&self) -> bool {
+        self.pending_since.is_none_or(|since| since.elapsed() < PENDING_MAX)
+    }
+
+    pub fn is_healthy(&self) -> bool {
+        self.last_written.is_some() && self.is_alive()
+    }
+}
+
+/// Serves `/healthz` and `/livez`.
+pub struct Status {
+    pub state: Mutex<State>,
+    pub metrics: Metrics,
+}
+
+fn not_found() -> Response {
+    response(StatusCode::NOT_FOUND, TEXT, "404 page not found\n")
+}
+
+impl Pages for Status {
+    fn get(&self, path: &str) -> Response {
+        let state = self.state.lock();
+        let written = state.last_written.unwrap_or_default();
+        let mut body = json!({"lastUpdated": written.to_string(), "currentTime": Timestamp::now().to_string()});
+        let (is_healthy, answers) = match path {
+            "/livez" => (state.is_alive(), &self.metrics.livez),
+            "/healthz" => {
+                body["nodeEligible"] = json!(!state.node_is_leaving);
+                (state.is_healthy() && !state.node_is_leaving, &self.metrics.healthz)
+            }
+            _ => return not_found(),
+        };
+        body["healthy"] = json!(is_healthy);
+        let response = http::health(is_healthy, &body);
+        answers.with(&[response.status().as_str()]).inc();
+        response
+    }
+}
+
+/// Serves the metrics port.
+pub struct Reports {
+    pub registry: Registry,
+    pub configz: String,
+}
+
+impl Pages for Reports {
+    fn get(&self, path: &str) -> Response {
+        match path {
+            "/metrics" => response(StatusCode::OK, keelson_metrics::CONTENT_TYPE, self.registry.render()),
+            "/proxyMode" => response(StatusCode::OK, TEXT, "nftables"),
+            "/healthz" => response(StatusCode::OK, TEXT, "ok"),
+            "/configz" => response(StatusCode::OK, JSON, self.configz.clone()),
+            _ => not_found(),
+        }
+    }
+}
+
+/// Serves `address`, if there is one. It returns only if the port cannot be opened and `hard_fail` is set.
+pub async fn serve(address: Option<SocketAddr>, hard_fail: bool, pages: Arc<dyn Pages>) -> Error {
+    let Some(address) = address else {
+        return std::future::pending().await;
+    };
+    let listener = match http::bind(address).await {
+        Ok(listener) => listener,
+        Err(error) if hard_fail => return Error::Listen(address, error),
+        Err(error) => {
+            tracing::warn!(%error, %address, "listen; trying again until the port is free");
+            http::bind_later(address).await
+        }
+    };
+    match http::serve(listener, pages).await {}
+}
