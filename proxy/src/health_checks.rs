@@ -1,5 +1,6 @@
 //! The ports on which load balancers ask whether this node has endpoints of a Service with `externalTrafficPolicy: Local`.
 
+use crate::Listen;
 use crate::http::{self, Pages, Response};
 use crate::status::Status;
 use k8s_openapi::api::core::v1::ObjectReference;
@@ -25,6 +26,7 @@ pub struct HealthCheck {
 pub struct HealthChecks {
     status: Arc<Status>,
     recorder: EventRecorder,
+    listen: Listen,
     /// By `namespace/name` of the Service.
     served: BTreeMap<String, (Arc<Answer>, AbortOnDropHandle<Infallible>)>,
 }
@@ -37,10 +39,11 @@ struct Answer {
 }
 
 impl HealthChecks {
-    pub fn new(status: Arc<Status>, recorder: EventRecorder) -> HealthChecks {
+    pub fn new(status: Arc<Status>, recorder: EventRecorder, listen: Listen) -> HealthChecks {
         HealthChecks {
             status,
             recorder,
+            listen,
             served: BTreeMap::new(),
         }
     }
@@ -61,15 +64,15 @@ impl HealthChecks {
             endpoints: endpoints.into(),
             status: self.status.clone(),
         });
-        let task = tokio::spawn(serve(answer.clone(), self.recorder.clone()));
+        let task = tokio::spawn(serve(answer.clone(), self.recorder.clone(), self.listen));
         self.served.insert(service, (answer, AbortOnDropHandle::new(task)));
     }
 }
 
-async fn serve(answer: Arc<Answer>, recorder: EventRecorder) -> Infallible {
+async fn serve(answer: Arc<Answer>, recorder: EventRecorder, listen: Listen) -> Infallible {
     let Answer { service, port, .. } = &*answer;
     let address = (Ipv4Addr::UNSPECIFIED, *port).into();
-    let listener = match http::bind(address).await {
+    let listener = match http::bind(listen, address) {
         Ok(listener) => listener,
         Err(error) => {
             tracing::warn!(%error, service, port, "open the health check port");
@@ -82,7 +85,7 @@ async fn serve(answer: Arc<Answer>, recorder: EventRecorder) -> Infallible {
             };
             let message = format!("the health check port {port} cannot be opened on this node: {error}");
             recorder.event(&about, "Warning", "FailedToStartServiceHealthcheck", message);
-            http::bind_later(address).await
+            http::bind_later(listen, address).await
         }
     };
     http::serve(listener, answer).await

@@ -1,5 +1,6 @@
 //! The plain HTTP server behind health checks and metrics.
 
+use crate::{Family, Listen};
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{self, HeaderValue};
@@ -11,12 +12,11 @@ use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 /// Connections to one port at once; more wait.
 const CONNECTIONS_MAX: usize = 64;
-const BACKLOG: u32 = 128;
 /// A connection carries one request, and may take this long.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a port that another program holds is tried.
@@ -61,23 +61,20 @@ pub fn health(is_healthy: bool, body: &serde_json::Value) -> Response {
 }
 
 /// An unspecified address stands for both families, where the machine has both.
-pub async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
-    if address.ip().is_unspecified()
-        && let Ok(socket) = TcpSocket::new_v6()
-    {
-        rustix::net::sockopt::set_ipv6_v6only(&socket, false)?;
-        socket.set_reuseaddr(true)?;
-        socket.bind((Ipv6Addr::UNSPECIFIED, address.port()).into())?;
-        return socket.listen(BACKLOG);
+pub fn bind(listen: Listen, mut address: SocketAddr) -> io::Result<TcpListener> {
+    if address.ip().is_unspecified() && Family::V6.is_supported() {
+        address.set_ip(Ipv6Addr::UNSPECIFIED.into());
     }
-    TcpListener::bind(address).await
+    let listener = listen(address)?;
+    listener.set_nonblocking(true)?;
+    TcpListener::from_std(listener)
 }
 
 /// Tries until the port is free.
-pub async fn bind_later(address: SocketAddr) -> TcpListener {
+pub async fn bind_later(listen: Listen, address: SocketAddr) -> TcpListener {
     loop {
         tokio::time::sleep(BIND_RETRY).await;
-        if let Ok(listener) = bind(address).await {
+        if let Ok(listener) = bind(listen, address) {
             return listener;
         }
     }

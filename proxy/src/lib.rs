@@ -32,7 +32,7 @@ mod tests;
 mod written;
 
 pub use keelson_nftables::Family;
-pub use options::{InterfacePattern, NodePortAddresses, Options, PodTraffic};
+pub use options::{InterfacePattern, Listen, NodePortAddresses, Options, PodTraffic};
 
 use keelson_client::{Client, EventRecorder};
 use keelson_nftables::Table;
@@ -83,8 +83,8 @@ pub fn run(
         tokio::select! {
             outcome = rules => outcome,
             never = flows.run(&status.metrics.deleted_flows) => match never {},
-            error = status::serve(options.healthz_address, options.bind_hard_fail, status.clone()) => Err(error),
-            error = status::serve(options.metrics_address, options.bind_hard_fail, reports) => Err(error),
+            error = status::serve(options.healthz_address, &options, status.clone()) => Err(error),
+            error = status::serve(options.metrics_address, &options, reports) => Err(error),
             () = stop.cancelled() => Ok(()),
         }
     })

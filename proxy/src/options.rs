@@ -5,6 +5,9 @@ use keelson_metrics::Registry;
 use keelson_nftables::Family;
 use std::net::{IpAddr, SocketAddr};
 
+/// Opens a port. `[::]` should accept IPv4 too.
+pub type Listen = fn(SocketAddr) -> std::io::Result<std::net::TcpListener>;
+
 /// How the proxy of one node runs.
 #[derive(Clone)]
 pub struct Options {
@@ -41,6 +44,8 @@ pub struct Options {
     pub metrics_address: Option<SocketAddr>,
     /// Whether the proxy ends if one of those two is taken. Otherwise it keeps trying.
     pub bind_hard_fail: bool,
+    /// Opens those two and the health check ports. A caller can keep them open across an upgrade this way.
+    pub listen: Listen,
     pub metrics: Registry,
     /// The body of `/configz`.
     pub configz: String,
@@ -68,6 +73,7 @@ impl Options {
             healthz_address: None,
             metrics_address: None,
             bind_hard_fail: false,
+            listen: std::net::TcpListener::bind,
             metrics: Registry::default(),
             configz: String::new(),
         }

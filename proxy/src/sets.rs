@@ -9,7 +9,7 @@ use keelson_nftables::{Data, Family, Value};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// How often an index is drawn before one is taken from the lower half, where all exist. More than half of the draws
+/// How often an index is drawn before one is taken from those that every frontend has. More than half of the draws
 /// hit, so fewer than 1 connection in 4,096 is distributed unevenly.
 const DRAWS: usize = 12;
 

@@ -1,8 +1,8 @@
 //! The proxy's own health, and kube-proxy's two ports.
 
-use crate::Error;
 use crate::http::{self, JSON, Pages, Response, TEXT, response};
 use crate::metrics::Metrics;
+use crate::{Error, Options};
 use hyper::StatusCode;
 use ipnet::IpNet;
 use k8s_openapi::jiff::Timestamp;
@@ -83,17 +83,17 @@ impl Pages for Reports {
     }
 }
 
-/// Serves `address`, if there is one. It returns only if the port cannot be opened and `hard_fail` is set.
-pub async fn serve(address: Option<SocketAddr>, hard_fail: bool, pages: Arc<dyn Pages>) -> Error {
+/// Serves `address`, if there is one. It returns only if the port cannot be opened and that is fatal.
+pub async fn serve(address: Option<SocketAddr>, options: &Options, pages: Arc<dyn Pages>) -> Error {
     let Some(address) = address else {
         return std::future::pending().await;
     };
-    let listener = match http::bind(address).await {
+    let listener = match http::bind(options.listen, address) {
         Ok(listener) => listener,
-        Err(error) if hard_fail => return Error::Listen(address, error),
+        Err(error) if options.bind_hard_fail => return Error::Listen(address, error),
         Err(error) => {
             tracing::warn!(%error, %address, "listen; trying again until the port is free");
-            http::bind_later(address).await
+            http::bind_later(options.listen, address).await
         }
     };
     match http::serve(listener, pages).await {}

@@ -41,7 +41,7 @@ impl<'a> Proxy<'a> {
         Proxy {
             options,
             objects,
-            health: HealthChecks::new(status.clone(), recorder),
+            health: HealthChecks::new(status.clone(), recorder, options.listen),
             status,
             flows,
             table: Table::new(&options.table),

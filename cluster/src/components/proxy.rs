@@ -25,6 +25,7 @@ pub fn start(ctx: &Context) {
         localhost_node_ports: true,
         host_ports: true,
         local_dns: state.link_ips(),
+        listen: crate::listeners::tcp,
         ..Options::new(state.node_name.clone(), ctx.layout.nft_table())
     };
     let client = ctx.client(&IDENTITY);

@@ -25,7 +25,8 @@ fn host() -> Host {
 fn web(extra: Value) -> Value {
     let mut spec = json!({"clusterIP": "10.96.0.5", "ports": [{"port": 80, "nodePort": 30080}]});
     spec.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
-    json!({"metadata": {}, "spec": spec, "status": {"loadBalancer": {"ingress": [{"ip": "203.0.113.9"}]}}})
+    let ingress = json!([{"ip": "203.0.113.9"}, {"ip": "2001:db8::9"}]);
+    json!({"metadata": {}, "spec": spec, "status": {"loadBalancer": {"ingress": ingress}}})
 }
 
 /// The endpoints get the addresses 10.244.0.1, 10.244.0.2 and so on.
@@ -57,6 +58,7 @@ fn the_kernel_takes_every_change_and_keeps_nothing_of_a_deleted_service() {
             .await
             .unwrap();
         let kinds = [
+            json!({"clusterIP": "fd96::5", "loadBalancerSourceRanges": ["::ffff:192.0.2.0/120", "add::/16", "::/128", "ffff::/16"]}),
             json!({}),
             json!({"sessionAffinity": "ClientIP", "externalTrafficPolicy": "Local", "externalIPs": ["203.0.113.9"]}),
             json!({"internalTrafficPolicy": "Local", "loadBalancerSourceRanges": ["192.0.2.0/24", "192.0.2.1/32"]}),
@@ -167,7 +169,7 @@ fn only_the_addresses_that_are_ours_get_routes() {
     );
     assert_eq!(
         with("/spec/clusterIP", json!("fd96::5")),
-        "[fd96::5]:80 [2001:db8::1]:80 [::]:30080"
+        "[fd96::5]:80 [2001:db8::9]:80 [2001:db8::1]:80 [::]:30080"
     );
     assert_eq!(with("/spec/clusterIP", json!("None")), "");
     assert_eq!(with("/spec/type", json!("ExternalName")), "");

@@ -209,3 +209,25 @@ fn clients_of_a_lost_api_server_are_reset_and_closed_ports_refuse() {
         outcome.err().filter(|e| e.kind() == ErrorKind::ConnectionReset)
     });
 }
+
+#[test]
+fn invalid_tcp_packets_of_pods_are_dropped_if_asked() {
+    use rustix::net::{AddressFamily, SocketType, ipproto, socket};
+    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    // One byte is no TCP header.
+    let raw = || UdpSocket::from(socket(AddressFamily::INET, SocketType::RAW, Some(ipproto::TCP)).unwrap());
+    let [from, to] = [0, 1].map(|i| net.pods[i].run(raw));
+    to.set_read_timeout(Some(keelson_netns::SILENCE)).unwrap();
+    for drop_invalid in [true, false] {
+        let _proxy = net.proxy_with(
+            &api,
+            Options {
+                drop_invalid,
+                ..options()
+            },
+        );
+        eventually("the setting", || {
+            (pass(&from, "10.244.0.21:0", &to).is_none() == drop_invalid).then_some(())
+        });
+    }
+}

@@ -45,6 +45,7 @@ pub fn from(c: &Configuration) -> Result<Options> {
         bind_hard_fail: c.get("bindAddressHardFail")?,
         metrics: keelson_apiserver::endpoints::component_registry(),
         configz: c.document().to_string(),
+        listen: crate::listeners::tcp,
         ..Options::new(node_name, super::NAME.to_owned())
     })
 }
