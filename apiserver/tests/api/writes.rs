@@ -365,8 +365,17 @@ async fn a_claim_template_with_its_kind_can_be_written_again() {
     let path = format!("{sets}/db");
     let made = admin.post(sets, set.clone()).await.ok();
     let patch = json!({"spec": {"volumeClaimTemplates": set["spec"]["volumeClaimTemplates"]}});
-    admin.patch(&path, "merge", patch.clone()).await.ok();
-    admin.patch(&path, "strategic-merge", patch).await.ok();
+    // A later manager stands behind the first, until the first gets a new time. Times have whole seconds.
+    let (as_other, label) = (
+        format!("{path}?fieldManager=zzz"),
+        json!({"metadata": {"labels": {"a": "b"}}}),
+    );
+    let labelled = admin.patch(&as_other, "merge", label).await.ok();
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    for kind in ["merge", "strategic-merge"] {
+        let repeated = admin.patch(&path, kind, patch.clone()).await.ok();
+        assert_eq!(repeated["metadata"], labelled["metadata"], "{kind}");
+    }
     let apply = [("content-type", "application/apply-patch+yaml")];
     for _ in 0..2 {
         let path = format!("{path}?fieldManager=m&force=true");

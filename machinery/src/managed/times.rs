@@ -11,7 +11,7 @@ use serde_json::Value;
 /// the live object in the new one.
 pub fn keep_times(node: Node, live: &Value, new: &mut Value) {
     let (before, after) = (list_of(live), list_of(new));
-    if before.len() != after.len() || before == after || !before.iter().zip(after).all(is_same_entry) {
+    if before.len() != after.len() || before == after || !are_same_entries(before, after) {
         return;
     }
     let Some(fresh) = meta::unset(new, "managedFields") else {
@@ -25,6 +25,16 @@ pub fn keep_times(node: Node, live: &Value, new: &mut Value) {
     if !is_same {
         meta::set(new, "managedFields", fresh);
     }
+}
+
+/// Whether two lists of one length differ only in times and order. Entries are sorted by time, so a new time can move one.
+fn are_same_entries(before: &[Value], after: &[Value]) -> bool {
+    fn by_owner(entries: &[Value]) -> Vec<&Value> {
+        let mut sorted: Vec<&Value> = entries.iter().collect();
+        sorted.sort_by_key(|&entry| ["manager", "operation", "apiVersion", "subresource"].map(|k| entry[k].as_str()));
+        sorted
+    }
+    by_owner(before).into_iter().zip(by_owner(after)).all(is_same_entry)
 }
 
 /// Whether two entries differ in their time at most.
