@@ -33,9 +33,19 @@ impl Nemesis {
         let scene = Arc::new(Scene::new(world, recorder)?);
         let end = Arc::new(AtomicBool::new(false));
         let (watched, over) = (Arc::clone(&scene), Arc::clone(&end));
-        let poller = thread("poller", move || Poller::new(watched).run(&over))?;
+        let (looked, first_look) = std::sync::mpsc::channel::<()>();
+        let poller = thread("poller", move || {
+            let mut poller = Poller::new(watched);
+            poller.look();
+            drop(looked);
+            poller.run(&over);
+        })?;
         let struck = Arc::clone(&scene);
-        let conductor = thread("conductor", move || conduct(&struck, plan.steps))?;
+        let conductor = thread("conductor", move || {
+            // The poller must know who led before the first fault, or it misses the change that this fault causes.
+            let _ = first_look.recv();
+            conduct(&struck, plan.steps);
+        })?;
         Ok(Nemesis {
             scene,
             conductor: Some(conductor),

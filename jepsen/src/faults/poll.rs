@@ -45,12 +45,12 @@ impl Poller {
     /// Goes on until it is told to end.
     pub(super) fn run(mut self, end: &AtomicBool) {
         while !end.load(Ordering::Acquire) {
-            self.look();
             let mut waited = Duration::ZERO;
             while waited < EVERY && !end.load(Ordering::Acquire) {
                 std::thread::sleep(LOOK);
                 waited += LOOK;
             }
+            self.look();
         }
         // What was written since the last time.
         self.look();
@@ -60,7 +60,8 @@ impl Poller {
         self.scene.record(0, Phase::Effect, what, nodes, detail);
     }
 
-    fn look(&mut self) {
+    /// Records the members' state, and what changed since the last call.
+    pub(super) fn look(&mut self) {
         let scene = Arc::clone(&self.scene);
         for node in scene.world.nodes() {
             self.ends(node);

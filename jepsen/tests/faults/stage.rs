@@ -96,28 +96,24 @@ impl Stage {
         Ok(answer.kvs.first().map(|kv| client::text(&kv.value)))
     }
 
-    /// Does these faults one after another, each until it is over, heals, and returns what was written down.
+    /// Does these faults one after another, heals after each, and returns what was written down.
     pub fn play(&self, faults: impl IntoIterator<Item = (Fault, u64)>) -> Vec<FaultRecord> {
-        let mut at_ms = 0;
-        let mut steps = Vec::new();
-        for (number, (fault, for_ms)) in faults.into_iter().enumerate() {
-            steps.push(Step {
-                id: number as u64 + 1,
-                at_ms,
+        let recorder = Arc::new(Recorder::create(&self.folder, Clock::begin()).unwrap());
+        // One plan for each: in a common one they would overlap on a slow machine.
+        for (id, (fault, for_ms)) in (1..).zip(faults) {
+            let steps = vec![Step {
+                id,
+                at_ms: 0,
                 for_ms,
                 fault,
+            }];
+            let mut nemesis = Nemesis::start(Arc::clone(&self.world), Arc::clone(&recorder), Plan { steps }).unwrap();
+            eventually("the end of the fault", || match nemesis.is_done() {
+                true => Ok(()),
+                false => Err("it goes on".to_owned()),
             });
-            at_ms += for_ms + 500;
+            nemesis.heal(BOUND).unwrap();
         }
-        let recorder = Arc::new(Recorder::create(&self.folder, Clock::begin()).unwrap());
-        let plan = Plan { steps };
-        let mut nemesis = Nemesis::start(Arc::clone(&self.world), Arc::clone(&recorder), plan).unwrap();
-        eventually("the end of the faults", || match nemesis.is_done() {
-            true => Ok(()),
-            false => Err("they go on".to_owned()),
-        });
-        nemesis.heal(BOUND).unwrap();
-        drop(nemesis);
         recorder.finish().unwrap();
         self.folder.faults().unwrap()
     }
