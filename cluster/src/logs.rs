@@ -61,7 +61,11 @@ impl<'a> MakeWriter<'a> for Sink {
 }
 
 fn filter(level: &str) -> EnvFilter {
-    let usual = || EnvFilter::new(format!("{level},openraft=warn,hyper=warn,h2=warn"));
+    let usual = || {
+        EnvFilter::new(format!(
+            "{level},openraft=warn,openraft::core::heartbeat=error,hyper=warn,h2=warn"
+        ))
+    };
     EnvFilter::try_from_env("KEELSON_LOG").unwrap_or_else(|_| usual())
 }
 

@@ -15,8 +15,9 @@ const ROLE: &str = "keelson:load-balancer";
 pub fn start_controller(ctx: &Context, master: &Master) {
     let client = Client::new(Switch::service_account(&master.current, ACCOUNT), ACCOUNT);
     let (state, admin) = (ctx.state.clone(), master.admin.clone());
-    ctx.supervisor.keep("load-balancer", move |stop| {
-        let (state, admin, client) = (state.clone(), admin.clone(), client.clone());
+    ctx.keep_on_one_master("load-balancer", ACCOUNT, move |leading| {
+        let stop = leading.lost().clone();
+        let (state, admin, client) = (state.clone(), admin.clone(), leading.guard(client.clone()));
         async move {
             let work = async {
                 grant(&admin).await?;

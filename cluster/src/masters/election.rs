@@ -18,6 +18,11 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 type Task = dyn Fn(Leadership) -> BoxFuture<'static, Result<()>> + Send + Sync;
 
+/// The holder's name in Leases. A machine runs one process, so after a crash it may take its Leases back at once.
+pub fn identity(node: &str) -> String {
+    format!("{node}_keelson")
+}
+
 /// Whether this master's singletons need Leases.
 pub struct Elections {
     contested: watch::Sender<bool>,
@@ -93,6 +98,7 @@ impl Elections {
             tokio::select! {
                 () = work => {}
                 () = interrupt => {}
+                () = stop.cancelled().then(|()| tokio::time::sleep(RELEASE_TIMEOUT)), if contested => {}
             }
             if let Some(outcome) = ended_by_itself {
                 return outcome;
@@ -118,8 +124,7 @@ impl Context {
 
     fn keep_elected(&self, name: &'static str, lease: &str, task: Arc<Task>) {
         let Some(master) = self.master.clone() else { return };
-        // A machine runs one process, so after a crash it may take its own Lease back at once.
-        let election = LeaderElection::new("kube-system", lease, &self.state.node_name);
+        let election = LeaderElection::new("kube-system", lease, &identity(&self.state.node_name));
         self.supervisor.keep(name, move |stop| {
             let (master, election, task) = (master.clone(), election.clone(), task.clone());
             async move { master.elections.run(&election, &master.admin, &*task, stop).await }

@@ -3,13 +3,12 @@
 
 use super::record::Record;
 use super::roster::{self, Entry};
-use super::{member, peers, plan};
+use super::{member, peers, plan, withdraw};
 use crate::components::{Context, Master};
 use crate::fail::{Context as _, Failure, Result};
 use keelson_client::{Informer, ListParams};
 use keelson_kvstore::Server;
 use keelson_kvstore::membership::{Change, MemberState, View};
-use keelson_proto::etcdserverpb::DeleteRangeRequest;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -108,6 +107,7 @@ impl Manager<'_> {
         }
         let own = record.entry(state, view.cluster_id, view.member_id);
         if !entries.contains(&own) {
+            roster::label_node(admin, &own.node).await?;
             roster::set(admin, own.member_id, Some(&own)).await?;
             return Ok(Some(ROUND));
         }
@@ -115,6 +115,10 @@ impl Manager<'_> {
             return Ok(Some(ROUND));
         }
         for entry in outdated {
+            if view.members.iter().all(|m| m.name != entry.node) {
+                withdraw::endpoint(&self.server.kv(), &entry).await?;
+                withdraw::leases(admin, &entry).await?;
+            }
             roster::set(admin, entry.member_id, None).await?;
         }
         if let Some(change) = self.next_change(&view, &record.masters).await? {
@@ -175,7 +179,7 @@ impl Manager<'_> {
     }
 
     /// Takes lost masters out of Service `kubernetes`. Their own leases would be late, since every election of the
-    /// datastore starts them anew. An API server that is alive puts its key back.
+    /// datastore starts them anew.
     async fn withdraw_silent(&self) -> Result<()> {
         let (mut followed, mut withdrawn) = (Instant::now(), BTreeSet::new());
         loop {
@@ -197,13 +201,9 @@ impl Manager<'_> {
                 if !silent.contains(&lost.member_id) || withdrawn.contains(&lost.member_id) {
                     continue;
                 }
-                let request = DeleteRangeRequest {
-                    key: format!("/registry/masterleases/{}", lost.api.ip()).into(),
-                    ..Default::default()
-                };
-                match self.server.kv().delete_range(request).await {
-                    Ok(_) => withdrawn.extend([lost.member_id]),
-                    Err(error) => tracing::warn!(%error, node = lost.node, "withdraw a silent master"),
+                match withdraw::endpoint(&self.server.kv(), lost).await {
+                    Ok(()) => withdrawn.extend([lost.member_id]),
+                    Err(error) => tracing::warn!(%error, "withdraw a silent master"),
                 }
             }
         }

@@ -158,6 +158,7 @@ async fn enrol(ctx: &Context, record: &Record, via: &Entry, cluster_id: u64) -> 
         None => prepare_join(&store, cluster_id).context(|| "prepare the datastore")?,
     };
     let own = record.entry(&ctx.state, cluster_id, member_id);
+    roster::label_node(&admin, &own.node).await?;
     roster::set(&admin, member_id, Some(&own)).await
 }
 

@@ -20,6 +20,7 @@ pub mod recover;
 mod roster;
 pub mod status;
 pub mod tls;
+mod withdraw;
 
 pub use keys::share;
 

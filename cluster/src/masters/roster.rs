@@ -74,6 +74,18 @@ pub async fn set(client: &Client, member_id: u64, entry: Option<&Entry>) -> Resu
     patched.map(drop).context(|| "write the list of masters")
 }
 
+/// Marks a Node, if it exists, so that `kubectl get nodes` shows it as a master.
+pub async fn label_node(client: &Client, name: &str) -> Result<()> {
+    let patch = Patch::Merge(json!({"metadata": {"labels": {"node-role.kubernetes.io/control-plane": ""}}}));
+    match Api::<Node>::all(client.clone())
+        .patch(name, &PatchParams::default(), &patch)
+        .await
+    {
+        Err(e) if e.is_not_found() => Ok(()),
+        patched => patched.map(drop).context(|| format!("label Node {name:?}")),
+    }
+}
+
 /// The UID of a Node, if it exists.
 pub async fn node_uid(client: &Client, name: &str) -> Result<Option<String>> {
     let node = Api::<Node>::all(client.clone()).get_opt(name).await;

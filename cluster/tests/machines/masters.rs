@@ -52,11 +52,6 @@ fn wait_for_servers(worker: &Machine, masters: &[&Machine]) {
     ));
 }
 
-fn refused(machine: &Machine, line: &str, words: &str) {
-    let said = machine.sh(&format!("! {} 2>&1", line.trim()));
-    assert!(said.contains(words), "{said}");
-}
-
 fn join_fail_recover_and_leave() {
     const THREE: [&str; 3] = ["leader", "voter", "voter"];
     const ENCRYPTION: &str = "echo '{apiVersion: apiserver.config.k8s.io/v1, kind: EncryptionConfiguration, resources: \
@@ -67,9 +62,9 @@ fn join_fail_recover_and_leave() {
     a.sh(ENCRYPTION);
     a.sh("keelson up --kube-apiserver-arg encryption-provider-config=/var/lib/encryption.yaml");
     worker.join(&a, &[]);
-    refused(&a, "kubectl -n kube-system get lease kube-scheduler", "NotFound");
+    a.refuses("kubectl -n kube-system get lease kube-scheduler", "NotFound");
     let line = a.sh("keelson token create --master");
-    refused(&b, &line, "that file is missing here");
+    b.refuses(&line, "that file is missing here");
 
     b.sh(&format!("{ENCRYPTION}; {line}"));
     wait_for_roles(&b, &["leader", "learner"]);
