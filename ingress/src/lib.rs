@@ -16,6 +16,7 @@ mod backends;
 mod control;
 mod htpasswd;
 mod json;
+mod kinds;
 mod node;
 mod routing;
 mod secrets;

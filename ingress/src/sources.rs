@@ -1,14 +1,13 @@
 //! Follows the API. A kind is watched only from the moment when something needs it.
 
 use crate::json::{Fields, Parts};
+use crate::kinds::{DEFINITION, GATEWAY_API, INGRESS, INGRESS_CLASS, Kind, NAMESPACE, ROLES};
 use crate::secrets::Watches;
-use crate::translate::{self, GATEWAY_GROUP, Input, Object, Objects, Plan, Regexes};
+use crate::translate::{self, Input, Object, Objects, Plan, Regexes};
 use crate::{Options, ROLE};
 use k8s_openapi::api::core::v1::Service;
 use keelson_client::informer::{InformerHandle, key_of};
-use keelson_client::{
-    Client, DynamicApi, DynamicObject, Event, GroupVersionResource, Informer, InformerFactory, ListParams,
-};
+use keelson_client::{Client, DynamicObject, Event, Informer, InformerFactory, ListParams};
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;
@@ -22,49 +21,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 const BATCH: Duration = Duration::from_millis(20);
 /// How long Gateway API or a Secret may hold up everything else while it is first read.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Group, version, resource and kind.
-#[derive(Clone, Copy)]
-pub struct Kind(pub &'static str, pub &'static str, pub &'static str, pub &'static str);
-
-pub const INGRESS: Kind = Kind("networking.k8s.io", "v1", "ingresses", "Ingress");
-pub const INGRESS_CLASS: Kind = Kind("networking.k8s.io", "v1", "ingressclasses", "IngressClass");
-pub const GATEWAY_CLASS: Kind = Kind(GATEWAY_GROUP, "v1", "gatewayclasses", "GatewayClass");
-pub const ROLES: Kind = Kind("rbac.authorization.k8s.io", "v1", "roles", "Role");
-pub const GATEWAY_API: [Kind; 4] = [
-    GATEWAY_CLASS,
-    Kind(GATEWAY_GROUP, "v1", "gateways", "Gateway"),
-    Kind(GATEWAY_GROUP, "v1", "httproutes", "HTTPRoute"),
-    Kind(GATEWAY_GROUP, "v1beta1", "referencegrants", "ReferenceGrant"),
-];
-const DEFINITION: Kind = Kind(
-    "apiextensions.k8s.io",
-    "v1",
-    "customresourcedefinitions",
-    "CustomResourceDefinition",
-);
-const NAMESPACE: Kind = Kind("", "v1", "namespaces", "Namespace");
-
-impl Kind {
-    /// The `apiVersion` of its objects.
-    pub fn api_version(self) -> String {
-        format!("{}/{}", self.0, self.1).trim_start_matches('/').into()
-    }
-
-    /// Access to the kind in one namespace, or in all if it is empty.
-    pub fn api(self, client: &Client, namespace: &str) -> DynamicApi {
-        let resource = GroupVersionResource {
-            group: self.0.into(),
-            version: self.1.into(),
-            resource: self.2.into(),
-        };
-        DynamicApi::new(
-            client.clone(),
-            resource,
-            (!namespace.is_empty()).then(|| namespace.into()),
-        )
-    }
-}
 
 /// An informer that wakes the translation, and stops when it is dropped.
 pub struct Watch {
@@ -225,10 +181,16 @@ impl Sources {
             self.gateway_api = None;
             return;
         }
+        let mut served = GATEWAY_API;
+        if self.gateway_api.is_none() {
+            for kind in &mut served {
+                *kind = kind.served(&self.watcher.factory.client).await;
+            }
+        }
         let watch = |kind| self.watcher.watch(kind, ListParams::default());
         let (kinds, namespaces) = &*self
             .gateway_api
-            .get_or_insert_with(|| (GATEWAY_API.map(watch), watch(NAMESPACE)));
+            .get_or_insert_with(|| (served.map(watch), watch(NAMESPACE)));
         for watch in kinds.iter().chain([namespaces]) {
             watch.informer.wait_synced().await;
         }

@@ -4,7 +4,8 @@
 mod addresses;
 mod writer;
 
-use crate::sources::{Kind, ROLES, Reader, Sources, Watch};
+use crate::kinds::{Kind, ROLES};
+use crate::sources::{Reader, Sources, Watch};
 use crate::translate::{PROXY_NAME_LABEL, Plan};
 use crate::warnings::Warnings;
 use crate::{CLASS, COMPONENT, CONTROLLER, Options, ROLE};

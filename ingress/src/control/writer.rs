@@ -1,7 +1,8 @@
 //! The controller's writes. One that fails does not hold up the others.
 
 use crate::json::{Fields, Parts, is_applied};
-use crate::sources::{GATEWAY_API, INGRESS, Kind, Watch};
+use crate::kinds::{GATEWAY_API, INGRESS, Kind};
+use crate::sources::Watch;
 use crate::translate::Object;
 use http::Method;
 use keelson_client::Client;
