@@ -60,10 +60,10 @@ pub fn start(ctx: &Context) {
 pub fn start_controller(ctx: &Context, master: &Master) {
     let Some(options) = options(&ctx.state) else { return };
     let client = master.admin.with_user_agent("keelson-ingress");
-    ctx.supervisor.keep("ingress-controller", move |stop| {
-        let (options, client) = (options.clone(), client.clone());
+    ctx.keep_on_one_master("ingress-controller", "keelson-ingress", move |leading| {
+        let (options, client) = (options.clone(), leading.guard(client.clone()));
         async move {
-            run_controller(options, client, stop).await;
+            run_controller(options, client, leading.lost().clone()).await;
             Ok(())
         }
     });
