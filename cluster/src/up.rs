@@ -116,7 +116,11 @@ pub fn background(layout: &Layout, args: &UpArgs) -> Result<()> {
         return Ok(());
     }
     let began = Instant::now();
-    spawn(layout, std::env::args_os().skip(1).collect())?;
+    spawn(layout, std::env::args_os().skip(1).collect()).inspect_err(|_| {
+        if let Ok(Some(_)) = control::ask(layout) {
+            println!("  it keeps trying in the background: see `keelson status`");
+        }
+    })?;
     println!(
         "cluster {:?} is up: node Ready after {:.1} s",
         layout.name,
@@ -370,7 +374,7 @@ fn bring_up(
             reporter.step(if state.is_master() {
                 "starting the datastore, the API server, controllers, scheduler and node agent"
             } else {
-                "starting the node agent"
+                "starting the node agent, and waiting for a master"
             });
             let l = layout.clone();
             let images = tokio::task::spawn_blocking(move || {
@@ -405,10 +409,7 @@ fn bring_up(
 async fn wait_for_others(cluster: &components::Cluster, reporter: &mut Reporter) {
     while let Err(error) = cluster.wait_ready(READY_TIMEOUT).await {
         tracing::warn!(%error, "waiting for the cluster");
-        reporter.finish(
-            "failed",
-            &format!("{error}; it keeps trying: check that the masters are up"),
-        );
+        reporter.finish("failed", &format!("{error}; check that the masters are up"));
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     reporter.ready();

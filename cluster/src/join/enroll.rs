@@ -64,7 +64,14 @@ pub async fn serving_certificate(node: &Client, layout: &Layout, state: &State) 
     let port = state.kubelet_port;
     let _listening =
         std::net::TcpListener::bind((state.node_ip(), port)).context(|| format!("listen on port {port}"))?;
-    in_time(credentials::serving(layout, state).renew(node)).await
+    let issued = in_time(credentials::serving(layout, state).renew(node)).await;
+    issued.map_err(|error| {
+        Failure::new(
+            [vec![error.to_string()], crate::network::firewall_advice(state)]
+                .concat()
+                .join("\n"),
+        )
+    })
 }
 
 /// Waits until the Node has its pod ranges.
