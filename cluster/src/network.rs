@@ -61,7 +61,7 @@ pub fn table(layout: &Layout) -> String {
     format!("{}.network", layout.nft_table())
 }
 
-/// The TCP ports at which other machines reach this one.
+/// The TCP ports at which nodes and pods reach this machine.
 pub fn tcp_ports(state: &State) -> Vec<u16> {
     let mut ports = vec![state.kubelet_port];
     if state.is_master() {
@@ -79,9 +79,12 @@ pub fn firewall_needs(state: &State) -> firewall::Needs {
 }
 
 /// One warning for each active firewall that may block the cluster, with the commands that open it.
-pub fn firewall_advice(state: &State) -> Vec<String> {
-    firewall::obstacles(&firewall_needs(state))
-        .unwrap_or_else(|error| vec![format!("cannot check the firewall: {error}")])
+pub fn firewall_advice(layout: &Layout, state: &State) -> Vec<String> {
+    let mut needs = firewall_needs(state);
+    needs
+        .tcp_ports
+        .extend(state.is_master().then(|| crate::masters::peer_port(layout)));
+    firewall::obstacles(&needs).unwrap_or_else(|error| vec![format!("cannot check the firewall: {error}")])
 }
 
 /// How often it is looked whether the node still has its address: two system calls.

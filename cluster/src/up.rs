@@ -353,7 +353,7 @@ fn bring_up(
     network::write_cni(layout, state).map_err(before)?;
     let had_containerd = containerd::running(layout).is_some();
     containerd::start(layout).map_err(before)?;
-    for advice in network::firewall_advice(state) {
+    for advice in network::firewall_advice(layout, state) {
         advice.lines().for_each(|line| reporter.step(line));
     }
 

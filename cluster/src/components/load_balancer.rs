@@ -59,13 +59,15 @@ pub fn start_on_node(ctx: &Context, reader: Client) {
         return;
     }
     let (state, node) = (ctx.state.clone(), ctx.node_client(ACCOUNT));
+    let layout = ctx.layout.clone();
     ctx.supervisor.keep("announcer", move |stop| {
+        let mut needed = crate::network::tcp_ports(&state);
+        needed.push(crate::masters::peer_port(&layout));
         let (state, node, reader) = (state.clone(), node.clone(), reader.clone());
         async move {
             let (name, ranges) = (state.node_name.clone(), state.cluster.load_balancer_ranges.clone());
             if ranges.is_empty() {
-                stop.run_until_cancelled(ports::publish(node, &name, &crate::network::tcp_ports(&state)))
-                    .await;
+                stop.run_until_cancelled(ports::publish(node, &name, &needed)).await;
                 stop.cancelled().await;
             } else {
                 announcer::run(name, ranges, reader, stop).await;

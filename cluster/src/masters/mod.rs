@@ -35,6 +35,12 @@ pub fn has_others(layout: &crate::layout::Layout, state: &crate::state::State) -
     Ok(record::Record::load(layout)?.is_some_and(|record| !record.others(state).is_empty()))
 }
 
+/// The port for other masters, or the usual one while none is chosen. The datastore's start reports a damaged record.
+pub fn peer_port(layout: &crate::layout::Layout) -> u16 {
+    let record = record::Record::load(layout).ok().flatten();
+    record.map_or(record::PEER_PORT, |record| record.peer_port)
+}
+
 fn credentials(ca: PathBuf, pair: crate::pki::Pair) -> Config {
     let mut config = Config::new("");
     config.ca = Some(Source::File(ca));

@@ -9,7 +9,7 @@ use std::net::{SocketAddr, TcpListener};
 
 const FILE: &str = "masters.json";
 /// etcd's. If it is taken, the next free one of `PEER_PORTS` is used.
-const PEER_PORT: u16 = 2380;
+pub const PEER_PORT: u16 = 2380;
 const PEER_PORTS: u16 = 100;
 
 /// What a master must know of the others before its datastore runs.
