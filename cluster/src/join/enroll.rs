@@ -67,7 +67,7 @@ pub async fn serving_certificate(node: &Client, layout: &Layout, state: &State) 
     let issued = in_time(credentials::serving(layout, state).renew(node)).await;
     issued.map_err(|error| {
         Failure::new(
-            [vec![error.to_string()], crate::network::firewall_advice(state)]
+            [vec![error.to_string()], crate::network::firewall_advice(layout, state)]
                 .concat()
                 .join("\n"),
         )
