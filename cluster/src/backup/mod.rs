@@ -119,7 +119,9 @@ fn take_snapshot(layout: &Layout, state: &State) -> Result<File> {
         .context(|| "start a runtime")?
         .block_on(snapshot::save(&crate::status::etcd_access(layout, state), &file))?;
     if !current {
-        keelson_print::eprintln!("warning: this master reaches no majority, so the backup may lack the latest changes");
+        keelson_print::eprintln!(
+            "warning: this master is a learner or reaches no majority, so the backup may lack the latest changes"
+        );
     }
     Ok(file)
 }

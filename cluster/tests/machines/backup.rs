@@ -17,10 +17,16 @@ resources: [{resources: [secrets], providers: [{aesgcm: {keys: [{name: k, secret
 
 fn restore() {
     let lab = Lab::new();
-    let [old, new] = ["old", "new"].map(|spec| lab.add(spec));
+    let [old, new, worker] = ["old", "new", "worker"].map(|spec| lab.add(spec));
     fs::write(old.path("/etc/encryption.yaml"), ENCRYPTION).unwrap();
     old.sh("keelson up --kube-apiserver-arg encryption-provider-config=/etc/encryption.yaml");
     old.sh_eventually(&format!("kubectl run web --image {IMAGE}"));
+    old.sh_eventually("kubectl get pod web -o jsonpath={.spec.nodeName} | grep old");
+    worker.join(&old, &[]);
+    old.sh(&format!(
+        r#"kubectl run stays --image {IMAGE} --overrides '{{"spec": {{"nodeName": "worker"}}}}'"#
+    ));
+    old.sh_eventually("kubectl exec stays -- touch /tmp/same-container");
     old.sh("kubectl create secret generic saved --from-literal k=v
         echo right >/run/right
         keelson backup /run/backup --passphrase-file /run/right
@@ -45,7 +51,7 @@ fn restore() {
     }
     assert_eq!(new.sh("find /var/lib -mindepth 2"), "");
     new.sh("cd /run; keelson backup --check backup --passphrase-file right
-        keelson up --restore backup --passphrase-file right --snapshot-interval 1s --snapshot-retention 2");
+        keelson up --restore backup --passphrase-file right --snapshot-interval 2s --snapshot-retention 1");
     assert_eq!(new.get(&["secret", "saved"])["data"]["k"], "dg==");
     new.refuses("kubectl get secret later", "NotFound");
     assert!(revision(&new) > last_revision + 1_000_000);
@@ -54,6 +60,9 @@ fn restore() {
         new.ip
     ));
     new.sh_eventually("kubectl exec web -- true");
+    worker.join(&new, &[]);
+    new.sh_eventually("kubectl exec stays -- ls /tmp/same-container");
+    worker.power_off();
     roll_back(&new);
 }
 

@@ -37,6 +37,7 @@ fn upgrade() {
     let created = lab.machine("router").in_network(|| {
         let during_failure = api.count_during(|| failing_upgrade(&master));
         assert_eq!(master.sh(PROCESS), before[0]);
+        master.sh_eventually("/run/new upgrade --check");
         during_failure + api.count_during(|| drop(master.sh("/run/new upgrade")))
     });
     assert_eq!(
@@ -45,6 +46,7 @@ fn upgrade() {
     );
     master.sh_eventually("kubectl exec web -- ls /tmp/same-container");
     master.refuses("kubectl -n kube-system get lease keelson-upgrade", "NotFound");
+    worker.sh_eventually("/run/new upgrade --check");
     worker.sh("/run/new upgrade");
     for (machine, before) in [&master, &worker].into_iter().zip(before) {
         assert_eq!(
