@@ -89,7 +89,10 @@
   - {/spec/internalTrafficPolicy: What}
   - {/spec/healthCheckNodePort: 30005}
   - {/spec/healthCheckNodePort: 30005, /spec/type: LoadBalancer, /spec/externalTrafficPolicy: Cluster}
-  - {/spec/healthCheckNodePort: 5, /spec/type: LoadBalancer, /spec/externalTrafficPolicy: Local}
+  - why: upstream's dry run does not look at the range, though the write is refused
+    /spec/healthCheckNodePort: 5
+    /spec/type: LoadBalancer
+    /spec/externalTrafficPolicy: Local
   - {/spec/sessionAffinity: What}
   - {/spec/sessionAffinity: ClientIP}
   - {/spec/sessionAffinity: ClientIP, /spec/sessionAffinityConfig: {clientIP: {timeoutSeconds: 0}}}
@@ -108,6 +111,7 @@
   - {/spec/clusterIP: 10.96.255.255}
   - {/spec/ports/0/nodePort: 80, /spec/type: NodePort}
   - {/spec/ports/0/nodePort: -1, /spec/type: NodePort}
+  - {/spec/healthCheckNodePort: 5, /spec/type: LoadBalancer, /spec/externalTrafficPolicy: Local}
   - {/metadata/name: kubernetes}
   update:
   - {/spec/clusterIP: 10.96.0.99}
