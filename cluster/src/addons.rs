@@ -6,6 +6,9 @@ use keelson_client::api::Object;
 use keelson_client::{Api, Client};
 use serde_json::{Value, json};
 
+const GRANT_CHECK: std::time::Duration = std::time::Duration::from_millis(10);
+const GRANT_CHECKS_MAX: u32 = 200;
+
 /// The path of the RBAC API.
 pub const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
 
@@ -39,6 +42,45 @@ pub async fn set(client: &Client, collection: &str, object: Value) -> Result<()>
             written => return written.map(drop).context(|| format!("write {path}")),
         }
     }
+}
+
+/// Creates or updates a ClusterRole, and binds it to `subject`. The authorizer learns of that a moment later, so this
+/// waits until the last rule is in force.
+pub async fn grant(admin: &Client, role: Value, subject: Value) -> Result<()> {
+    use crate::join::api::{items, send, text};
+    let user = match subject["namespace"].as_str() {
+        Some(namespace) => format!("system:serviceaccount:{namespace}:{}", text(&subject["name"])),
+        None => text(&subject["name"]).to_owned(),
+    };
+    let name = text(&role["metadata"]["name"]);
+    let (roles, bindings) = (format!("{RBAC}/clusterroles"), format!("{RBAC}/clusterrolebindings"));
+    tokio::try_join!(
+        set(admin, &roles, role.clone()),
+        set(admin, &bindings, binding(name, name, subject))
+    )?;
+    let Some(rule) = items(&role["rules"]).last() else {
+        return Ok(());
+    };
+    let resource = text(&rule["resources"][0]);
+    let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
+    let review = json!({"spec": {"user": user, "resourceAttributes": {
+        "group": rule["apiGroups"][0], "resource": resource, "subresource": subresource, "verb": rule["verbs"][0],
+    }}});
+    for _ in 0..GRANT_CHECKS_MAX {
+        let answer = send(
+            admin,
+            http::Method::POST,
+            "/apis/authorization.k8s.io/v1/subjectaccessreviews",
+            Some(&review),
+        )
+        .await;
+        if answer.context(|| format!("check role {name}"))?["status"]["allowed"] == true {
+            return Ok(());
+        }
+        tokio::time::sleep(GRANT_CHECK).await;
+    }
+    tracing::warn!(role = name, "the role is not in force yet");
+    Ok(())
 }
 
 /// Creates `object` unless one of its name exists.

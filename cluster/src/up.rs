@@ -351,7 +351,6 @@ fn bring_up(
     crate::standard_paths::mount(layout).map_err(before)?;
     network::create(layout, state).map_err(before)?;
     network::write_cni(layout, state).map_err(before)?;
-    let had_containerd = containerd::running(layout).is_some();
     containerd::start(layout).map_err(before)?;
     for advice in network::firewall_advice(layout, state) {
         advice.lines().for_each(|line| reporter.step(line));
@@ -379,7 +378,12 @@ fn bring_up(
             let l = layout.clone();
             let images = tokio::task::spawn_blocking(move || {
                 containerd::wait_ready(&l)?;
-                if had_containerd { Ok(()) } else { images::ensure(&l) }
+                // A start that was killed may have left a containerd without them.
+                let imported = l.run.join("images-imported");
+                if !imported.exists() {
+                    images::ensure(&l)?;
+                }
+                fs::write(&imported, "").context(|| format!("write {}", imported.display()))
             });
             images.await.context(|| "prepare images").and_then(|r| r).map_err(before)?;
             write_kubeconfigs(layout, state, &keys, kubeconfig, kubeconfig::merge).map_err(before)?;

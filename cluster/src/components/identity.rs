@@ -3,8 +3,9 @@
 //! A worker holds one credential, the node's certificate, and may impersonate these users with it. So every node has
 //! the rights of every [`Identity`]: none may read all Secrets, or write what decides who gets them.
 
-use crate::addons::{RBAC, binding, set};
+use crate::addons::{RBAC, grant, set};
 use crate::fail::Result;
+use futures::future::try_join_all;
 use keelson_client::transport::BoxError;
 use keelson_client::{Body, Client};
 use serde_json::{Value, json};
@@ -42,38 +43,27 @@ impl Identity {
 
 /// Creates or updates the roles and their bindings.
 pub(super) async fn install(admin: &Client, identities: &[&Identity]) -> Result<()> {
-    let mut objects = Vec::new();
+    let mut grants = Vec::new();
     let (mut users, mut accounts) = (Vec::new(), Vec::new());
     for identity in identities {
         let rule =
             |(group, resources, verbs): &Rule| json!({"apiGroups": [group], "resources": resources, "verbs": verbs});
         let rules: Vec<Value> = identity.rules.iter().map(rule).collect();
-        objects.push((
-            "clusterroles",
-            json!({"metadata": {"name": identity.role}, "rules": rules}),
-        ));
-        objects.push((
-            "clusterrolebindings",
-            binding(identity.role, identity.role, identity.subject()),
-        ));
+        let role = json!({"metadata": {"name": identity.role}, "rules": rules});
+        grants.push(grant(admin, role, identity.subject()));
         let impersonate = |resource, name| json!({"apiGroups": [""], "resources": [resource], "resourceNames": [name], "verbs": ["impersonate"]});
         match identity.service_account() {
             Some(name) => accounts.push(impersonate("serviceaccounts", name)),
             None => users.push(impersonate("users", identity.user)),
         }
     }
+    let mut writes = Vec::new();
     for (collection, rules) in [("clusterroles", users), ("namespaces/kube-system/roles", accounts)] {
-        objects.push((
-            collection,
-            json!({"metadata": {"name": NODE_COMPONENTS}, "rules": rules}),
-        ));
+        let role = json!({"metadata": {"name": NODE_COMPONENTS}, "rules": rules});
+        writes.push(async move { set(admin, &format!("{RBAC}/{collection}"), role).await });
     }
     // Concurrent writes share the datastore's disk syncs.
-    let mut writes = Vec::new();
-    for (collection, object) in objects {
-        writes.push(async move { set(admin, &format!("{RBAC}/{collection}"), object).await });
-    }
-    futures::future::try_join_all(writes).await.map(drop)
+    tokio::try_join!(try_join_all(grants), try_join_all(writes)).map(drop)
 }
 
 /// Sends requests as an [`Identity`].

@@ -36,21 +36,14 @@ pub fn start_controller(ctx: &Context, master: &Master) {
 }
 
 async fn grant(admin: &Client) -> crate::fail::Result<()> {
-    use crate::addons::{RBAC, binding, set};
     let role = json!({"metadata": {"name": ROLE}, "rules": [
         {"apiGroups": [""], "resources": ["nodes", "services"], "verbs": ["list", "watch"]},
         {"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": ["list", "watch"]},
         {"apiGroups": [""], "resources": ["services", "services/status"], "verbs": ["patch"]},
         {"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]},
     ]});
-    set(admin, &format!("{RBAC}/clusterroles"), role).await?;
     let subject = json!({"kind": "ServiceAccount", "namespace": "kube-system", "name": ACCOUNT});
-    set(
-        admin,
-        &format!("{RBAC}/clusterrolebindings"),
-        binding(ROLE, ROLE, subject),
-    )
-    .await
+    crate::addons::grant(admin, role, subject).await
 }
 
 /// Starts a node's part: it announces addresses of the ranges or, without ranges, publishes the ports that it needs.

@@ -164,9 +164,10 @@ impl Attempt<'_> {
     }
 
     async fn undo(&self) -> Result<()> {
-        let removed = down::stop_process(self.layout)
-            .and_then(|()| down::teardown(self.layout))
-            .and_then(|()| down::forget(self.layout, State::load(self.layout)?.as_ref()));
+        let layout = self.layout.clone();
+        // The teardown starts a runtime of its own.
+        let removal = tokio::task::spawn_blocking(move || down::remove(&layout, State::load(&layout)?.as_ref(), true));
+        let removed = removal.await.context(|| "remove the node")?;
         if let Some(node) = &self.registered {
             api::delete(node, &format!("{}/{}", api::NODES, self.state.node_name)).await?;
         }

@@ -98,6 +98,8 @@ async fn create(admin: &Client, layout: &Layout, state: &State, args: &CreateArg
     let address = SocketAddr::new(state.node_ip(), state.api_port);
     let cluster = api::cluster_entry(&format!("https://{address}"), &ca);
     access::install(admin).await?;
+    let label = json!({"metadata": {"labels": {"node-role.kubernetes.io/control-plane": ""}}});
+    api::patch(admin, &format!("{}/{}", api::NODES, state.node_name), &label).await?;
     facts::publish(admin, &state.cluster).await?;
     publish_cluster_info(admin, &cluster).await?;
 

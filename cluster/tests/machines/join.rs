@@ -60,6 +60,10 @@ fn refusals(cluster: &Cluster) {
     new.sh("ip route delete 10.244.7.0/24");
     new.sh("nft 'add table inet wall; add chain inet wall in { type filter hook input priority 0; tcp dport 10250 reject with tcp reset; }'");
     refused(&new, line, &format!("cannot reach the kubelet at {}:10250", new.ip));
+    // Without its API balancer the node cannot become Ready before the interruption.
+    new.sh("nft 'flush chain inet wall in; add rule inet wall in tcp dport 6443 reject with tcp reset'");
+    let started = "until [ -e /run/keelson/keelson/containerd.sock ]; do kill -0 $!; sleep 0.05; done";
+    refused(&new, &format!("{line} & {started}; kill $!; wait $!"), "interrupted");
     refused(master, "kubectl get node refused", "NotFound");
 
     master.keelson(&["token", "delete", id]);
