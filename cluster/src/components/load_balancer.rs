@@ -4,12 +4,16 @@ use super::{Context, Master};
 use crate::fail::Context as _;
 use crate::state::Part;
 use crate::switch::Switch;
-use keelson_client::Client;
+use k8s_openapi::api::core::v1::Service;
+use keelson_client::{Api, Client, ListParams};
 use keelson_load_balancer::{announcer, controller, ports};
 use serde_json::json;
+use std::time::Duration;
 
 const ACCOUNT: &str = "keelson-load-balancer";
 const ROLE: &str = "keelson:load-balancer";
+const AUTHORIZATION_CHECK: Duration = Duration::from_millis(50);
+const AUTHORIZATION_CHECKS_MAX: usize = 100;
 
 /// Starts the controller. It is no [`super::Identity`], because nodes must not write Services.
 pub fn start_controller(ctx: &Context, master: &Master) {
@@ -21,6 +25,7 @@ pub fn start_controller(ctx: &Context, master: &Master) {
         async move {
             let work = async {
                 grant(&admin).await?;
+                wait_until_authorized(&client).await;
                 if state.cluster.is_enabled(Part::LoadBalancer) {
                     controller::run(state.cluster.load_balancer_ranges.clone(), client, stop.clone()).await;
                 } else {
@@ -33,6 +38,20 @@ pub fn start_controller(ctx: &Context, master: &Master) {
             stop.run_until_cancelled(work).await.unwrap_or(Ok(()))
         }
     });
+}
+
+/// The authorizer learns of a new binding a moment after it is written. The controller reports an error that lasts.
+async fn wait_until_authorized(client: &Client) {
+    let (services, one) = (
+        Api::<Service>::all(client.clone()),
+        ListParams::fields("metadata.name=kubernetes"),
+    );
+    for _ in 0..AUTHORIZATION_CHECKS_MAX {
+        if !services.list(&one).await.is_err_and(|error| error.is_forbidden()) {
+            return;
+        }
+        tokio::time::sleep(AUTHORIZATION_CHECK).await;
+    }
 }
 
 async fn grant(admin: &Client) -> crate::fail::Result<()> {
