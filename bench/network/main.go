@@ -27,7 +27,7 @@ oomScoreAdj: 0
 nftables: {minSyncPeriod: 1ms}
 conntrack: {maxPerCore: 0}
 `
-	changesMin, changesMax = 3, 200
+	changesMax = 200
 )
 
 type figure struct {
@@ -104,12 +104,13 @@ func (f *figures) requests(name, to string, phase time.Duration) {
 func (f *figures) changes(name string, pid int, phase time.Duration, change func(n int)) {
 	var times []time.Duration
 	cpu, began := processCPU(pid), time.Now()
-	for n := 1; n <= changesMax && (n <= changesMin || time.Since(began) < phase); n++ {
+	for n := 1; n <= changesMax && time.Since(began) < phase; n++ {
 		took := timed(func() { change(n) })
 		times = append(times, took)
 		// The proxy finishes its work on this change before the next comes.
 		time.Sleep(30*time.Millisecond + took/2)
 	}
+	log.Printf("%s: %d samples", name, len(times))
 	f.add(name+", CPU", max(tick, processCPU(pid)-cpu)/time.Duration(len(times)))
 	f.add(name+", median", percentile(times, 50))
 	f.add(name+", 90th percentile", percentile(times, 90))
@@ -122,6 +123,9 @@ func measure(services int, phase time.Duration, command ...string) (f figures) {
 	pid, stop := start(command, a)
 	defer stop()
 	f.add("start", timed(func() { await(services, "10.") }))
+	// Once a first change has arrived, the CPU of the start has been accounted for.
+	a["endpointslices"].send("MODIFIED", slice(services, 190))
+	await(services, "10.19")
 	f.changes("changed endpoints", pid, 2*phase, func(n int) {
 		a["endpointslices"].send("MODIFIED", slice(n, 200))
 		await(n, "10.20")
@@ -155,6 +159,7 @@ func main() {
 		phase = 2 * time.Second
 	}
 	ours, theirs := measure(*services, phase, *keelson, "kube-proxy"), measure(*services, phase, *stock)
+	fmt.Printf("%s\n", must(exec.Command("nft", "--version").Output()))
 	fmt.Printf("| %d Services | Keelson | kube-proxy | ratio |\n|---|---|---|---|\n", *services)
 	for i, f := range ours {
 		fmt.Printf("| %s | %.3f | %.3f | %.2f |\n", f.name, f.value, theirs[i].value, theirs[i].value/f.value)
