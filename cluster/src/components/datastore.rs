@@ -9,6 +9,8 @@ use tokio::sync::watch;
 
 /// RocksDB's block cache, bytes: small, since the API server's watch caches sit above it.
 const STORE_CACHE_BYTES: usize = 8 << 20;
+/// Twice etcd's. It also bounds the answer that confirms a read, and a master is busy with more than its datastore.
+const HEARTBEAT: Duration = Duration::from_millis(200);
 /// How long a stopping store waits for the API server to finish.
 const USERS_TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -24,6 +26,7 @@ pub fn start(ctx: &Context, master: &Master) -> watch::Receiver<Option<Kv>> {
                 Some(tls::server(&ctx.keys)?),
             );
             options.cache_bytes = STORE_CACHE_BYTES;
+            options.raft.heartbeat = HEARTBEAT;
             let server = member::start(&ctx, &master, options).await?;
             kv.send_replace(Some(server.kv()));
             let outcome = member::attend(&ctx, &master, &server, &stop).await;
