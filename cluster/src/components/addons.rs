@@ -12,6 +12,7 @@ pub fn start(ctx: &Context, master: &Master) {
             identity::install(&admin, &identities).await?;
             tokio::try_join!(crate::addons::ensure(&admin), dns_objects::install(&admin, &ctx.state))?;
             ctx.granted.send_replace(true);
+            dns_objects::install_corefile(&admin).await?;
             dns_objects::publish(&admin, &ctx.state).await
         }
     });

@@ -26,7 +26,7 @@ fn ports() -> Value {
     json!([{"name": "dns", "port": 53, "protocol": "UDP"}, {"name": "dns-tcp", "port": 53, "protocol": "TCP"}])
 }
 
-/// Creates what is missing. The Service has no selector: the server runs on the node, not in a pod.
+/// Creates the server's Role and its Service. That has no selector: the server runs on the node, not in a pod.
 pub async fn install(admin: &Client, state: &State) -> Result<()> {
     let labels =
         json!({"k8s-app": "kube-dns", "kubernetes.io/cluster-service": "true", "kubernetes.io/name": "CoreDNS"});
@@ -40,8 +40,6 @@ pub async fn install(admin: &Client, state: &State) -> Result<()> {
         "metadata": {"name": "kube-dns", "labels": labels},
         "spec": {"clusterIP": ips.first(), "clusterIPs": ips, "ipFamilyPolicy": families, "ports": ports()},
     });
-    let corefile = keelson_dns::default_corefile(CLUSTER_DOMAIN);
-    let config = json!({"metadata": {"name": "coredns"}, "data": {"Corefile": corefile}});
     let role = json!({
         "metadata": {"name": IDENTITY.role},
         "rules": [
@@ -57,11 +55,18 @@ pub async fn install(admin: &Client, state: &State) -> Result<()> {
     let [roles, grants] = ["roles", "rolebindings"].map(|kind| format!("{RBAC}/namespaces/{NAMESPACE}/{kind}"));
     tokio::try_join!(
         create::<Service>(Api::namespaced(admin.clone(), NAMESPACE), service),
-        create::<ConfigMap>(Api::namespaced(admin.clone(), NAMESPACE), config),
         set(admin, &roles, role),
         set(admin, &grants, grant),
     )
     .map(drop)
+}
+
+/// Creates the ConfigMap that people edit, unless it exists. No component waits for it: a webhook whose pod is not running
+/// yet may refuse it.
+pub async fn install_corefile(admin: &Client) -> Result<()> {
+    let corefile = keelson_dns::default_corefile(CLUSTER_DOMAIN);
+    let config = json!({"metadata": {"name": "coredns"}, "data": {"Corefile": corefile}});
+    create::<ConfigMap>(Api::namespaced(admin.clone(), NAMESPACE), config).await
 }
 
 /// What the names of a master's slices start with.

@@ -87,3 +87,38 @@ fn the_last_good_configuration_outlasts_a_broken_one_and_a_restart() {
         .await;
     });
 }
+
+#[test]
+fn forwarded_records_of_any_type_arrive_unchanged() {
+    const RECORDS: [(u16, &[u8]); 6] = [
+        (16, b"\x02\xff\x00\x00"),
+        (46, b"\x00\x01\x0d\x02123412341234ab\x04test\x00signature"),
+        (48, b"\x01\x01\x03\x0dkey"),
+        (65, b"\x00\x01\x00\x00\x01\x00\x03\x02h2"),
+        (257, b"\x00\x05issueca.test;  a=b"),
+        (65_280, b"private"),
+    ];
+    with_server(async |s| {
+        let socket = UdpSocket::bind("127.0.0.4:53").await.unwrap();
+        tokio::spawn(async move {
+            let mut buffer = [0; 512];
+            while let Ok((n, from)) = socket.recv_from(&mut buffer).await {
+                let mut reply = Message::from_vec(&buffer[..n]).unwrap().into_response();
+                let (name, code) = (reply.queries[0].name().clone(), reply.queries[0].query_type());
+                let (_, bytes) = RECORDS.iter().find(|(kind, _)| *kind == u16::from(code)).unwrap();
+                let rdata = hickory_proto::rr::rdata::NULL::with(bytes.to_vec());
+                reply.add_answer(Record::from_rdata(name, 5, RData::Unknown { code, rdata }));
+                socket.send_to(&reply.to_vec().unwrap(), from).await.unwrap();
+            }
+        });
+        configure(&s, "coredns", json!({"Corefile": "test {\n forward . 127.0.0.4\n}"}));
+        s.expect(&[("other. A", "Refused")]).await;
+        for (kind, bytes) in RECORDS {
+            let query = query("a.test.", kind.into()).to_vec().unwrap();
+            until(&format!("type {kind}"), async || {
+                send(&s, &query).await.ends_with(bytes)
+            })
+            .await;
+        }
+    });
+}

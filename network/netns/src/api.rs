@@ -58,6 +58,17 @@ impl Api {
         }
     }
 
+    /// Whether a watch of `resource` is open.
+    pub fn is_watched(&self, resource: &str) -> bool {
+        let state = self.state.lock().unwrap();
+        state
+            .watchers
+            .get(resource)
+            .into_iter()
+            .flatten()
+            .any(|w| !w.is_closed())
+    }
+
     /// Deletes what was put under `name`.
     pub fn delete(&self, resource: &str, name: &str) {
         let mut state = self.state.lock().unwrap();

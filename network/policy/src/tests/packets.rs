@@ -111,6 +111,7 @@ fn rules_outlast_the_engine_and_a_flush_and_go_with_the_last_policy() {
     let mut net = Net::new();
     assert!(net.admits("a", A, PATIENCE));
     assert_eq!(net.host(NODE).nft("list ruleset"), "");
+    assert!(!net.api.is_watched("pods"));
     net.policy("a", json!({"ingress": [{"from": [app("b")]}]}));
     net.stop();
     net.expect(&[(B, A, 1)], &[(C, A, 1)]);
@@ -122,6 +123,7 @@ fn rules_outlast_the_engine_and_a_flush_and_go_with_the_last_policy() {
     net.expect(&[(B, A, 1)], &[(C, A, 1)]);
     net.api.delete("networkpolicies", "a");
     net.api.delete("networkpolicies", "marker");
+    eventually("no watch of pods", || (!net.api.is_watched("pods")).then_some(()));
     eventually("no table", || {
         net.host(NODE).nft("list tables").is_empty().then_some(())
     });
