@@ -65,8 +65,8 @@ fn policies(c: &Cluster) {
         ],
     );
     m.sh("kubectl -n policy expose pod web --port 80 --target-port http");
-    let fetch = |target: &str| {
-        format!("kubectl -n policy exec friend -- sh -c 'timeout 1 wget -qO- http://{target} || echo blocked'")
+    let fetch = |target: &str, seconds: u8| {
+        format!("kubectl -n policy exec friend -- sh -c 'timeout {seconds} wget -qO- http://{target} || echo blocked'")
     };
     let ips = m.sh("kubectl -n policy get pod web -o 'jsonpath={.status.podIPs[*].ip}'");
     let mut targets: Vec<String> = ips
@@ -75,7 +75,7 @@ fn policies(c: &Cluster) {
         .collect();
     targets.push("web.policy.svc.cluster.local.".to_owned());
     for target in &targets {
-        m.sh_eventually(&format!("{} | grep 'hello from web'", fetch(target)));
+        m.sh_eventually(&format!("{} | grep 'hello from web'", fetch(target, 20)));
     }
 
     // The very first packet of a new pod is already subject to the policy.
@@ -93,14 +93,14 @@ fn policies(c: &Cluster) {
 
     m.sh("kubectl -n policy label pod friend app=stranger --overwrite");
     for target in &targets {
-        m.sh_eventually(&format!("{} | grep blocked", fetch(target)));
+        m.sh_eventually(&format!("{} | grep blocked", fetch(target, 1)));
     }
     m.sh("kubectl -n policy delete networkpolicy --all");
     for node in [m, &c.worker] {
         node.sh_eventually("! nft list tables | grep policy");
     }
     eventually("a connection without policies", WAIT, || {
-        m.sh(&fetch(&outside));
+        m.sh(&fetch(&outside, 1));
         listener.accept().map_err(|error| error.to_string())
     });
     m.sh("kubectl delete namespace policy --wait=false");
