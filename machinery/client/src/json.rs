@@ -25,10 +25,22 @@ fn error(what: &str, source: serde_json::Error) -> Error {
     }
 }
 
-/// As [`serde_json::from_slice`].
+/// As [`serde_json::from_slice`], but it also reads a condition without a time.
 #[inline(never)]
 pub fn from_slice<T: DeserializeOwned>(bytes: &[u8]) -> serde_json::Result<T> {
-    serde_json::from_slice(bytes)
+    serde_json::from_slice(bytes).or_else(|error| serde_json::from_slice(&with_zero_times(bytes).ok_or(error)?))
+}
+
+/// API servers write Go's zero time as `null`, and accept it in a Service's conditions. The type `Condition` requires a
+/// time, so one such object would stop every informer of its kind.
+fn with_zero_times(bytes: &[u8]) -> Option<Vec<u8>> {
+    // No string contains this: its quotes would be escaped.
+    const UNSET: &str = r#""lastTransitionTime":null"#;
+    let text = std::str::from_utf8(bytes).ok().filter(|text| text.contains(UNSET))?;
+    Some(
+        text.replace(UNSET, r#""lastTransitionTime":"0001-01-01T00:00:00Z""#)
+            .into_bytes(),
+    )
 }
 
 /// As [`serde_json::to_vec`].
