@@ -9,7 +9,10 @@ async fn endpoints_written_by_hand_reach_slices() {
     let w = World::start().await;
     // A condition without a time is valid here, and must not stop the informers of Services.
     let timeless = Patch::Merge(json!({"status": {"conditions": [{"type": "Seen", "status": "True"}]}}));
-    w.api::<Service>("default").patch_status("kubernetes", &PatchParams::default(), &timeless).await.unwrap();
+    w.api::<Service>("default")
+        .patch_status("kubernetes", &PatchParams::default(), &timeless)
+        .await
+        .unwrap();
     let service: Service = from(json!({"metadata": {"name": "db"}, "spec": {"ports": [{"port": 5432}]}}));
     w.api::<Service>("default").create(&service).await.unwrap();
     let endpoints = w.api::<Endpoints>("default");
