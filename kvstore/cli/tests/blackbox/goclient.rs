@@ -39,6 +39,7 @@ pub fn program() -> &'static Path {
 
 fn lines(kind: Kind, size: usize) -> Vec<String> {
     let cluster = Cluster::start(kind, size, &QUICK_PASSWORDS);
+    cluster.wait_versions();
     if size > 1 {
         cluster.lead_by(2);
     }
@@ -69,6 +70,8 @@ fn same_lines(size: usize) {
         "the program printed little of etcd: {:?}",
         theirs.last()
     );
+    // A step that times out on both sides would compare equal and show nothing.
+    assert_eq!(theirs.iter().find(|line| line.contains("deadline exceeded")), None);
     let mut report = String::new();
     let mut different = 0;
     let step = |line: &str| {

@@ -131,6 +131,10 @@ func memory(ctx context.Context, w *world) {
 					fail("a transfer", err)
 				}
 			}()
+			// This level detects no conflict: how many concurrent transfers it loses is chance.
+			if level == concurrency.ReadCommitted {
+				all.Wait()
+			}
 		}
 		all.Wait()
 		r, err := w.client.Get(ctx, "stm/", clientv3.WithPrefix())

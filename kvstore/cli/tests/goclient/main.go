@@ -8,6 +8,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -33,6 +34,8 @@ const (
 	silence = 300 * time.Millisecond
 	// recvBytesMax is the largest answer that is taken.
 	recvBytesMax = 64 << 20
+	// stringBytesMax is the longest string that is printed whole.
+	stringBytesMax = 2000
 )
 
 // world is what a part works with.
@@ -130,7 +133,18 @@ func (w *world) tell(step string, answer any, err error) {
 	if err != nil {
 		fail(step, err)
 	}
-	fmt.Println(string(text))
+	fmt.Println(abridged(string(text)))
+}
+
+// abridged replaces long strings by their checksums, which are much quicker to compare.
+func abridged(text string) string {
+	pieces := strings.Split(text, `"`)
+	for i, piece := range pieces {
+		if len(piece) > stringBytesMax {
+			pieces[i] = fmt.Sprintf("%x", sha256.Sum256([]byte(piece)))
+		}
+	}
+	return strings.Join(pieces, `"`)
 }
 
 func words(err error) string {

@@ -121,7 +121,7 @@ func names(ctx context.Context, w *world) {
 	if err != nil {
 		fail("naming watch", err)
 	}
-	w.tell("naming: nothing yet", len(<-changes), nil)
+	w.tell("naming: nothing yet", len(changes), nil)
 	w.tell("naming: add", true, m.AddEndpoint(ctx, "services/web/1", endpoints.Endpoint{Addr: "10.0.0.1:80"}))
 	for _, u := range <-changes {
 		w.tell("naming: told", u.Endpoint.Addr, nil)
