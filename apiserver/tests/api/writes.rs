@@ -384,8 +384,18 @@ async fn a_claim_template_with_its_kind_can_be_written_again() {
             .await
             .ok();
     }
+    let without_kind = json!([{"op": "remove", "path": "/spec/volumeClaimTemplates/0/kind"}]);
+    admin.patch(&path, "json", without_kind).await.ok();
     let now = admin.get(&path).await.ok();
     assert_eq!(now["metadata"]["generation"], made["metadata"]["generation"]);
+    // Tools that compare a manifest with the live object would otherwise see a difference for ever.
+    for shown in [&made, &now, &admin.get(sets).await.ok()["items"][0]] {
+        let template = &shown["spec"]["volumeClaimTemplates"][0];
+        assert_eq!(
+            [&template["apiVersion"], &template["kind"]],
+            ["v1", "PersistentVolumeClaim"]
+        );
+    }
 }
 
 #[tokio::test]

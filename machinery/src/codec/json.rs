@@ -332,9 +332,21 @@ impl Writer<'_> {
                 continue;
             }
             self.comma(&mut first);
-            self.value(field.kind, record.payload, Place::Inside, depth)?;
+            match field.message() {
+                Some(id) if field.json == "volumeClaimTemplates" => self.claim_template(id, record.payload, depth)?,
+                _ => self.value(field.kind, record.payload, Place::Inside, depth)?,
+            }
         }
         self.out.push(b']');
+        Ok(())
+    }
+
+    /// The one nested object whose kind upstream shows, though protobuf does not store it (upstream's issue 87583).
+    fn claim_template(&mut self, id: TypeId, payload: Payload, depth: usize) -> Result<(), Error> {
+        self.out
+            .extend_from_slice(br#"{"kind":"PersistentVolumeClaim","apiVersion":"v1""#);
+        self.fields(schema::get(id), payload.bytes()?, &mut false, Place::Inside, depth + 1)?;
+        self.out.push(b'}');
         Ok(())
     }
 

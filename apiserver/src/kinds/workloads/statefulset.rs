@@ -35,27 +35,27 @@ fn drop_disabled(object: &mut Value, old: Option<&Value>) {
     }
 }
 
-/// Many charts state the kind of a claim's template. The stored form has no place for it, so an update that repeats it would
-/// seem to change the templates, which is forbidden (upstream: pkg/apis/apps/v1/conversion.go, issue 87583).
-fn drop_kind_of_claims(object: &mut Value) {
+/// A stored claim template is read back with its kind. An update that leaves the kind out would seem to change the
+/// templates, which is forbidden.
+fn set_kind_of_claims(object: &mut Value) {
     let claims = object
         .pointer_mut("/spec/volumeClaimTemplates")
         .and_then(Value::as_array_mut);
     for claim in claims.into_iter().flatten().filter_map(Value::as_object_mut) {
-        claim.remove("apiVersion");
-        claim.remove("kind");
+        claim.insert("apiVersion".into(), "v1".into());
+        claim.insert("kind".into(), "PersistentVolumeClaim".into());
     }
 }
 
 impl Strategy for StatefulSet {
     fn prepare_for_create(&self, c: &Context<'_>, object: &mut Value) {
         super::prepare_for_create(c, object);
-        drop_kind_of_claims(object);
+        set_kind_of_claims(object);
         drop_disabled(object, None);
     }
 
     fn prepare_for_update(&self, c: &Context<'_>, object: &mut Value, old: &Value) {
-        drop_kind_of_claims(object);
+        set_kind_of_claims(object);
         if c.subresource.is_empty() {
             drop_disabled(object, Some(old));
         }
