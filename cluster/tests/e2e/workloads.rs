@@ -17,6 +17,7 @@ pub fn flows() -> Vec<Flow> {
             healing,
         ),
         flow("a rolling update never drops below its available count", update),
+        flow("a pod stays Ready while its image is changed in place", image_change),
         flow("jobs: retries, deadlines, indexed", jobs),
         flow("a changed ConfigMap reaches its volume within 2 s", config_change),
         flow("init containers, sidecars, hooks and termination", container_order),
@@ -277,6 +278,29 @@ fn healing(c: &Cluster) {
     let events = c.kubectl(&["events", "--for=pod/fragile"]);
     assert!(events.contains("Unhealthy") && events.contains("Killing"), "{events}");
     c.kubectl(&["delete", "pod", "fragile", "--grace-period=1"]);
+}
+
+fn image_change(c: &Cluster) {
+    c.kubectl(&["run", "in-place", "--image", DEMO]);
+    c.kubectl(&["wait", "pod/in-place", "--for=condition=Ready", "--timeout=60s"]);
+    let ready = || {
+        let condition = r#"jsonpath={.status.conditions[?(@.type=="Ready")]['status','lastTransitionTime']}"#;
+        c.kubectl(&["get", "pod/in-place", "-o", condition])
+    };
+    let before = ready();
+    assert!(before.starts_with("True 2"), "{before}");
+    // The time of a transition counts whole seconds.
+    std::thread::sleep(Duration::from_secs(1));
+    c.kubectl(&["set", "image", "pod/in-place", "*=localhost/keelson/demo:2.0"]);
+    eventually("the new container", WAIT, || match restarts(c, "in-place") {
+        0 => Err("no restart yet".into()),
+        _ => Ok(()),
+    });
+    assert_eq!(ready(), before);
+
+    c.kubectl(&["set", "image", "pod/in-place", "*=localhost:1/missing:1.0"]);
+    c.kubectl(&["wait", "pod/in-place", "--for=condition=Ready=False", "--timeout=60s"]);
+    c.kubectl(&["delete", "pod/in-place"]);
 }
 
 fn update(c: &Cluster) {

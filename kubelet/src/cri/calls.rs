@@ -53,7 +53,8 @@ async fn bounded<T>(
 macro_rules! call {
     ($cri:ident.$client:ident, $method:ident, $timeout:expr, $message:expr) => {{
         let (mut client, began) = ($cri.$client.clone(), std::time::Instant::now());
-        let answer = bounded($timeout, client.$method(request($message, $timeout))).await;
+        // A call's future is large, and would be part of every pod's worker and of many stack frames.
+        let answer = Box::pin(bounded($timeout, client.$method(request($message, $timeout)))).await;
         $cri.metrics
             .runtime_call(stringify!($method), began.elapsed(), answer.is_err());
         answer

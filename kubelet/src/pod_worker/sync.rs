@@ -4,7 +4,7 @@ use super::plan::{Kill, KillReason, Knowledge, Plan, Start};
 use super::{Hold, Next, RETRY, Worker, earlier, instant_of, plan};
 use crate::cri::{ContainerView, PodView};
 use crate::images::now_nanos;
-use crate::pod::{PodExt, RestartPolicy, container_policy};
+use crate::pod::{PodExt, RestartPolicy, container_hash, container_policy};
 use crate::probes::results::Health;
 use crate::status::Waiting;
 use crate::volumes;
@@ -65,13 +65,52 @@ impl Worker {
                 }
             }
         }
-        self.report(pod, &view);
-        self.sync_probes(pod, &view, false);
+        // Upstream stops a changed container and starts its successor with no status in between, so the pod stays Ready.
+        let is_seamless = plan.kills.is_empty() && self.replaces_at_once(&due).await;
+        if !is_seamless {
+            self.report(pod, &view);
+        }
+        let next = self.carry_out(pod, &view, &plan, due, held).await;
+        if is_seamless && matches!(next, Next::Wait(_)) {
+            self.report(pod, &view);
+        }
+        next
+    }
+
+    /// Whether all starts are successors of changed containers, and none has to wait for an image or a hook.
+    async fn replaces_at_once(&self, due: &[Start]) -> bool {
+        for start in due {
+            let c = &start.container;
+            let is_changed = |old: &ContainerView| self.to_restart.contains(&old.id) && old.hash != container_hash(c);
+            let may_wait = self.context.waiting.contains_key(&c.name)
+                || c.image_pull_policy.as_deref() == Some("Always")
+                || c.lifecycle.as_ref().is_some_and(|hooks| hooks.post_start.is_some());
+            let image = c.image.as_deref().unwrap_or_default();
+            if may_wait
+                || !start.after.as_ref().is_some_and(is_changed)
+                || !matches!(self.agent.cri.image_status(image).await, Ok(Some(_)))
+            {
+                return false;
+            }
+        }
+        !due.is_empty()
+    }
+
+    /// Takes the plan's next step. `due` and `held` are the results of `hold_back`.
+    async fn carry_out(
+        &mut self,
+        pod: &Arc<Pod>,
+        view: &PodView,
+        plan: &Plan,
+        due: Vec<Start>,
+        held: Option<Instant>,
+    ) -> Next {
+        self.sync_probes(pod, view, false);
         if !plan.kills.is_empty() {
-            self.run_kills(pod, &plan).await;
+            self.run_kills(pod, plan).await;
             return Next::Again;
         }
-        if self.resize(pod, &view).await {
+        if self.resize(pod, view).await {
             return Next::Again;
         }
         let deadline = earlier(self.deadline(pod).map(instant_of), self.resizing.retry_at());
@@ -84,14 +123,14 @@ impl Worker {
         };
         let renew = ready.renew_at.map(instant_of);
         if nothing_to_start || ready.pending {
-            self.collect_dead(&view).await;
+            self.collect_dead(view).await;
             return Next::Wait(earlier(held, earlier(deadline, renew)));
         }
         if let Some(attempt) = plan.sandbox {
             if let Err(next) = self.acquire_devices(pod).await {
                 return next;
             }
-            return match self.make_sandbox(pod, &view, attempt).await {
+            return match self.make_sandbox(pod, view, attempt).await {
                 Ok(()) => {
                     self.sandbox_failures = 0;
                     Next::Again
