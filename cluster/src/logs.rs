@@ -6,17 +6,20 @@ use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::MakeWriter;
 
 /// Size at which the log file is set aside, bytes; one older file is kept.
 const LOG_BYTES_MAX: u64 = 10 << 20;
 
+static LOG_FILE: OnceLock<Sink> = OnceLock::new();
+
 struct Rotating {
     path: PathBuf,
     file: File,
     written_bytes: u64,
+    is_stderr: bool,
 }
 
 impl Rotating {
@@ -27,14 +30,20 @@ impl Rotating {
             path: path.to_owned(),
             file,
             written_bytes,
+            is_stderr: false,
         })
+    }
+    fn become_stderr(&mut self) {
+        self.is_stderr = rustix::stdio::dup2_stderr(&self.file).is_ok();
     }
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<()> {
         if self.written_bytes > LOG_BYTES_MAX {
             let mut old = self.path.as_os_str().to_owned();
             old.push(".1");
             std::fs::rename(&self.path, old)?;
-            *self = Rotating::open(&self.path)?;
+            if std::mem::replace(self, Rotating::open(&self.path)?).is_stderr {
+                self.become_stderr();
+            }
         }
         self.written_bytes += bytes.len() as u64;
         self.file.write_all(bytes)
@@ -91,8 +100,16 @@ pub fn init(file: Option<&Path>) -> Result<()> {
         None => builder.with_writer(std::io::stderr).init(),
         Some(path) => {
             let r = Rotating::open(path).context(|| format!("open {}", path.display()))?;
-            builder.with_writer(Sink(Arc::new(Mutex::new(r)))).init();
+            let sink = LOG_FILE.get_or_init(|| Sink(Arc::new(Mutex::new(r))));
+            builder.with_writer(sink.clone()).init();
         }
     }
     Ok(())
+}
+
+/// Sends standard error to the log file, if there is one. Panics and aborts give their reason only there.
+pub fn capture_stderr() {
+    if let Some(sink) = LOG_FILE.get() {
+        sink.0.lock().become_stderr();
+    }
 }

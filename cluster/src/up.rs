@@ -247,6 +247,7 @@ impl Reporter {
         {
             let _ = rustix::stdio::dup2_stdout(&null);
             let _ = rustix::stdio::dup2_stderr(&null);
+            crate::logs::capture_stderr();
         }
     }
 }
@@ -359,7 +360,6 @@ fn bring_up(
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(std::thread::available_parallelism().map_or(2, |n| n.get().min(4)))
         .max_blocking_threads(16)
-        .thread_stack_size(1 << 20)
         .enable_all()
         .build()
         .context(|| "start the runtime")

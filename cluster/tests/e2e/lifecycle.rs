@@ -83,7 +83,9 @@ fn traces() -> Traces {
     for p in names("/proc").iter().filter(|p| p.bytes().all(|b| b.is_ascii_digit())) {
         let line = fs::read(Path::new("/proc").join(p).join("cmdline")).unwrap_or_default();
         let line = String::from_utf8_lossy(&line).replace('\0', " ");
-        if ["containerd", "keelson up", "pause"].iter().any(|w| line.contains(w)) {
+        // The machines of a lab have their own clusters.
+        let is_here = fs::read_to_string(format!("/proc/{p}/cgroup")).is_ok_and(|groups| !groups.contains(":/lab-"));
+        if is_here && ["containerd", "keelson up", "pause"].iter().any(|w| line.contains(w)) {
             processes.insert(line);
         }
     }
@@ -341,6 +343,11 @@ pub fn kill(c: &Cluster) {
 }
 
 fn crash(c: &Cluster) {
+    let stderr = fs::read_link(format!("/proc/{}/fd/2", c.status()["pids"]["apiserver"])).unwrap();
+    assert!(
+        stderr.ends_with("log/keelson.log"),
+        "the reason of a crash would go to {stderr:?}"
+    );
     c.kubectl(&[
         "create",
         "deployment",
