@@ -30,6 +30,8 @@ say "running the tests"
 # A shell's background job ignores SIGINT, and so would everything it starts; the tests end programs by it.
 env --default-signal=INT,QUIT cargo test --workspace --locked --no-fail-fast 2>&1 | tee "$out"
 status=${PIPESTATUS[0]}
+# Why each test failed stands again at the end, where the tail of a log shows it.
+[ "$status" = 0 ] || grep -a -A 14 "^thread '.* panicked at " "$out" | grep -av '^ *\([0-9]*: \|at \)' | cut -c 1-700
 passed=$(awk '/^test result:/{p+=$4} END{print p+0}' "$out")
 failed=$(awk '/^test result:/{f+=$6} END{print f+0}' "$out")
 # A build that broke or a run that died has no result line of its own: it counts as a failure.

@@ -165,7 +165,7 @@ impl Allocation<'_> {
 }
 
 fn is_service(kind: &Kind) -> bool {
-    kind.group.is_empty() && kind.plural == "services"
+    kind.is("", "services")
 }
 
 fn services() -> Result<&'static Arc<Kind>, ApiError> {
