@@ -208,7 +208,7 @@ pub fn run() -> Result<()> {
                 None => std::env::current_exe().context(|| "find this program's path")?,
             };
             let layout = Layout::new(&args.name.name)?;
-            print!("{}", crate::up::systemd_unit(&program, &layout.name));
+            print!("{}", crate::systemd::unit(&program, &layout.name));
             Ok(())
         }
         Command::Completions { shell } => {

@@ -29,10 +29,13 @@ pub fn run(layout: &Layout, purge: bool) -> Result<()> {
         return Ok(());
     }
     match state.filter(|state| state.joined.is_some()) {
-        Some(state) => println!(
-            "cluster {:?} is gone from this machine; if its Node is left, run `kubectl delete node {}`",
-            layout.name, state.node_name
-        ),
+        Some(state) => {
+            crate::systemd::disable(&layout.name);
+            println!(
+                "cluster {:?} is gone from this machine; if its Node is left, run `kubectl delete node {}`",
+                layout.name, state.node_name
+            );
+        }
         None => println!("cluster {:?} is gone", layout.name),
     }
     Ok(())

@@ -39,6 +39,7 @@ mod state;
 mod status;
 mod supervisor;
 mod switch;
+mod systemd;
 mod up;
 mod upgrade;
 

@@ -129,7 +129,7 @@ pub fn background(layout: &Layout, args: &UpArgs) -> Result<()> {
     if State::load(layout)?.is_some_and(|state| state.is_master()) {
         print_next(layout);
     }
-    print_unit_hint(layout);
+    crate::systemd::print_hint(&layout.name);
     Ok(())
 }
 
@@ -203,17 +203,6 @@ fn print_next(layout: &Layout) {
     if preflight::find("kubectl").is_none() {
         println!();
         println!("kubectl is missing from this machine: https://kubernetes.io/docs/tasks/tools/ (1.32 to 1.36)");
-    }
-}
-
-/// Says how to start the cluster with the machine, where systemd runs.
-pub fn print_unit_hint(layout: &Layout) {
-    if Path::new("/run/systemd/system").exists() {
-        println!();
-        println!(
-            "To start it with the machine: keelson systemd-unit --name {} > /etc/systemd/system/keelson-{}.service",
-            layout.name, layout.name
-        );
     }
 }
 
@@ -473,15 +462,4 @@ fn write_kubeconfigs(
     };
     kubeconfig::write(&layout.admin_kubeconfig(), &entry)?;
     merge(user, &entry)
-}
-
-/// A unit for machines that systemd runs: the containers outlive a restart of the service. It is restarted on failure
-/// alone, so that `keelson down` ends it, and a cluster that was up already is no reason to try again each second.
-pub fn systemd_unit(program: &Path, name: &str) -> String {
-    format!(
-        "[Unit]\nDescription=Keelson cluster {name}\nAfter=network-online.target\nWants=network-online.target\n\n\
-         [Service]\nExecStart={program} up --foreground --name {name}\nKillMode=process\nDelegate=yes\nRestart=on-failure\nRestartSec=1\nLimitNOFILE=1048576\nTasksMax=infinity\n\n\
-         [Install]\nWantedBy=multi-user.target\n",
-        program = program.display(),
-    )
 }

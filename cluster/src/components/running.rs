@@ -161,6 +161,7 @@ impl Cluster {
             Some(Exit::Upgrade(program, handover)) => Err(handover.pass_to(&program)),
             Some(Exit::Removed) => {
                 tracing::warn!("the Node was deleted; leaving the cluster");
+                crate::systemd::disable(&layout.name);
                 // Deleting a Node must not delete data.
                 let purge = crate::local_volumes::paths(layout)?.is_empty().then_some("--purge");
                 Err(exec(

@@ -56,6 +56,7 @@ pub fn run(args: &LeaveArgs) -> Result<()> {
         Err(error) => return Err(Failure::new(format!("{error} (--force leaves anyway)"))),
     }
     down::remove(&layout, Some(&state), true)?;
+    crate::systemd::disable(&layout.name);
     println!("node {:?} has left the cluster", state.node_name);
     Ok(())
 }

@@ -53,7 +53,7 @@ pub fn run(args: &JoinArgs) -> Result<()> {
         state.node_name,
         began.elapsed().as_secs_f64()
     );
-    up::print_unit_hint(&layout);
+    crate::systemd::print_hint(&layout.name);
     Ok(())
 }
 

@@ -227,7 +227,9 @@ fn life() {
         "disruption budget",
     );
     master.sh("kubectl delete pdb app");
+    enable_unit(&worker);
     worker.sh("keelson leave --delete-volumes");
+    worker.sh(&format!("! test -e {ENABLED_UNITS}/k.service"));
     worker.sh(NOTHING_LEFT);
     master.sh("kubectl delete pvc data");
     master.sh_eventually(
@@ -258,6 +260,16 @@ fn conversion() {
     master.sh_eventually("kubectl exec app -- ls /data/kept");
 
     worker.join(&master, &[]);
+    enable_unit(&worker);
     master.sh("kubectl delete node worker");
     worker.sh_eventually(NOTHING_LEFT);
+    worker.sh(&format!("! test -e {ENABLED_UNITS}/k.service"));
+}
+
+const ENABLED_UNITS: &str = "/etc/systemd/system/multi-user.target.wants";
+
+fn enable_unit(machine: &Machine) {
+    machine.sh(&format!(
+        "mkdir -p {ENABLED_UNITS}; cd {ENABLED_UNITS}; keelson systemd-unit >../k.service; ln -s ../k.service"
+    ));
 }
