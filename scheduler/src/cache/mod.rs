@@ -4,8 +4,9 @@
 //! next used, so an event costs the same however many of them exist.
 mod summary;
 mod tally;
+mod twins;
 
-use crate::framework::{Node, NodeInfo, PodId, PodInfo, Slot};
+use crate::framework::{HOSTNAME, Node, NodeInfo, PodId, PodInfo, Slot, digest_of};
 use ahash::{AHashMap, AHashSet};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use summary::Summary;
 use tally::Tally;
 pub(crate) use tally::{Counts, Rule};
+pub(crate) use twins::{Group, GroupId, Twins};
 
 /// The journal holds as many changes as there are nodes, and at least this many.
 const JOURNAL_MIN: usize = 256;
@@ -20,7 +22,9 @@ const JOURNAL_MIN: usize = 256;
 const STRIDE: u64 = 2_654_435_761;
 
 pub(crate) struct Change {
-    pub slot: Slot,
+    slot: Slot,
+    /// The groups of twins that the node left and joined.
+    pub groups: [Option<GroupId>; 2],
     /// A pod that came (1) or went (-1). `None` if the node itself or its nominees changed.
     pod: Option<(Arc<PodInfo>, i64)>,
 }
@@ -38,6 +42,7 @@ pub struct Cluster {
     revision: u64,
     tallies: Mutex<AHashMap<u64, Arc<Tally>>>,
     pub(crate) summary: Summary,
+    pub(crate) twins: Twins,
     /// Victims of this scheduler that are still on their nodes. The watch may not show their deletion yet.
     pub(crate) victims: AHashSet<PodId>,
 }
@@ -62,6 +67,12 @@ impl Cluster {
     pub(crate) fn nodes_scattered(&self) -> impl Iterator<Item = &NodeInfo> {
         let (len, start) = (self.slots.len() as u64, u64::from(rand::random::<u32>()));
         (0..len).filter_map(move |i| self.at(((start + i * STRIDE) % len) as Slot))
+    }
+
+    /// The nodes among `len` neighbouring slots, from a random start.
+    pub(crate) fn nodes_sampled(&self, len: usize) -> impl Iterator<Item = &NodeInfo> {
+        let (before, after) = self.slots.split_at(rand::random_range(0..=self.slots.len()));
+        after.iter().chain(before).take(len).filter(|node| node.exists)
     }
 
     /// The node of this name.
@@ -104,10 +115,15 @@ impl Cluster {
         let info = &mut self.slots[slot as usize];
         let old = info.exists.then(|| info.node.clone());
         if old.as_ref() != Some(&node) {
-            old.iter().for_each(|old| self.summary.count_node(old, -1));
+            let were_unique = self.summary.hostnames_are_unique();
+            if let Some(old) = &old {
+                self.summary.count_node(old, -1);
+                info.likeness -= twins::of_node(old);
+            }
             self.summary.count_node(&node, 1);
+            info.likeness += twins::of_node(&node);
             (info.node, info.exists) = (node, true);
-            self.record(slot, None);
+            self.record_node(slot, were_unique);
         }
         old
     }
@@ -115,9 +131,11 @@ impl Cluster {
     /// The node's pods stay until they are deleted, because the node may come back.
     pub(crate) fn remove_node(&mut self, name: &str) -> Option<Arc<Node>> {
         let (slot, node) = self.node(name).map(|info| (info.slot, info.node.clone()))?;
-        self.slots[slot as usize].exists = false;
+        let (info, were_unique) = (&mut self.slots[slot as usize], self.summary.hostnames_are_unique());
+        info.exists = false;
+        info.likeness -= twins::of_node(&node);
         self.summary.count_node(&node, -1);
-        self.record(slot, None);
+        self.record_node(slot, were_unique);
         Some(node)
     }
 
@@ -125,7 +143,9 @@ impl Cluster {
     pub(crate) fn put_pod(&mut self, pod: Arc<PodInfo>, node: &str) -> Option<Arc<PodInfo>> {
         let old = self.remove_pod(pod.id);
         let slot = self.slot_for(node);
-        self.slots[slot as usize].add_pod(pod.clone());
+        let info = &mut self.slots[slot as usize];
+        info.add_pod(pod.clone());
+        info.likeness += twins::of_pod(&pod);
         self.summary.count_pod(&pod, slot, 1);
         self.placed.insert(pod.id, (slot, pod.clone()));
         self.record(slot, Some((pod, 1)));
@@ -134,7 +154,9 @@ impl Cluster {
 
     pub(crate) fn remove_pod(&mut self, id: PodId) -> Option<Arc<PodInfo>> {
         let (slot, pod) = self.placed.remove(&id)?;
-        self.slots[slot as usize].remove_pod(&pod);
+        let info = &mut self.slots[slot as usize];
+        info.remove_pod(&pod);
+        info.likeness -= twins::of_pod(&pod);
         self.summary.count_pod(&pod, slot, -1);
         self.record(slot, Some((pod.clone(), -1)));
         Some(pod)
@@ -145,7 +167,9 @@ impl Cluster {
         self.withdraw(pod.id);
         let slot = self.slot_for(node);
         self.nominations.insert(pod.id, slot);
-        self.slots[slot as usize].nominated.push(pod);
+        let info = &mut self.slots[slot as usize];
+        info.likeness += twins::of_nominee(&pod);
+        info.nominated.push(pod);
         self.record(slot, None);
     }
 
@@ -153,7 +177,9 @@ impl Cluster {
     pub(crate) fn withdraw(&mut self, id: PodId) -> Option<Arc<str>> {
         let slot = self.nominations.remove(&id)?;
         let info = &mut self.slots[slot as usize];
-        info.nominated.retain(|pod| pod.id != id);
+        for pod in info.nominated.extract_if(.., |pod| pod.id == id) {
+            info.likeness -= twins::of_nominee(&pod);
+        }
         let name = info.node.name.clone();
         self.record(slot, None);
         Some(name)
@@ -180,14 +206,28 @@ impl Cluster {
         slot
     }
 
+    /// Journals a change of a node itself. Nodes that share a hostname share a topology domain, so while any do,
+    /// twins must have the same hostname. All nodes are grouped anew when that begins or ends.
+    fn record_node(&mut self, slot: Slot, hostnames_were_unique: bool) {
+        self.record(slot, None);
+        if hostnames_were_unique != self.summary.hostnames_are_unique() {
+            for slot in self.nodes().map(|node| node.slot).collect::<Vec<_>>() {
+                self.record(slot, None);
+            }
+        }
+    }
+
     /// Journals a change, and frees the slot if nothing is left in it.
     fn record(&mut self, slot: Slot, pod: Option<(Arc<PodInfo>, i64)>) {
         if self.journal.len() >= self.slots.len().max(JOURNAL_MIN) {
             self.journal.pop_front();
         }
-        self.journal.push_back(Change { slot, pod });
-        self.revision += 1;
         let info = &self.slots[slot as usize];
+        let hostname = (!self.summary.hostnames_are_unique()).then(|| info.node.labels.get(HOSTNAME));
+        let likeness = info.exists.then(|| digest_of((info.likeness, hostname)));
+        let groups = self.twins.assign(slot, likeness);
+        self.journal.push_back(Change { slot, groups, pod });
+        self.revision += 1;
         if !info.exists && info.pods.is_empty() && info.nominated.is_empty() {
             self.by_name.remove(info.name());
             self.free.push(slot);

@@ -1,9 +1,9 @@
-//! Nodes grouped into cells, and ordered by a score within each. A node moves in constant time.
-use crate::framework::Slot;
+//! Groups of twins sorted into cells, and ordered by a score within each. A group moves in constant time.
+use crate::cache::{Group, GroupId};
 use ahash::AHashMap;
 use std::collections::BTreeMap;
 
-/// Where a node belongs.
+/// Where a group belongs.
 #[derive(Clone, Copy, PartialEq)]
 pub struct Address {
     pub cell: u64,
@@ -12,22 +12,31 @@ pub struct Address {
 
 #[derive(Default)]
 pub struct Cell {
-    pub len: usize,
-    by_score: BTreeMap<i64, Vec<Slot>>,
+    pub nodes: usize,
+    by_score: BTreeMap<i64, Vec<GroupId>>,
 }
 
 impl Cell {
-    /// The nodes of the highest score.
-    pub fn best(&self) -> &[Slot] {
-        self.by_score.last_key_value().map_or(&[], |(_, slots)| slots)
+    /// The groups of the highest score.
+    pub fn best(&self) -> &[GroupId] {
+        self.by_score.last_key_value().map_or(&[], |(_, groups)| groups)
     }
+}
+
+#[derive(Clone, Copy)]
+struct Place {
+    likeness: u64,
+    address: Address,
+    /// Among the groups of the same address.
+    position: u32,
+    nodes: u32,
 }
 
 #[derive(Default)]
 pub struct Cells {
     cells: AHashMap<u64, Cell>,
-    /// By slot: the address, and the position among the nodes there.
-    places: Vec<Option<(Address, usize)>>,
+    /// By group.
+    places: Vec<Option<Place>>,
 }
 
 impl Cells {
@@ -36,39 +45,51 @@ impl Cells {
         self.cells.values()
     }
 
-    /// Moves a node; `None` removes it.
-    pub fn put(&mut self, slot: Slot, address: Option<Address>) {
-        let at = slot as usize;
+    /// Records what is at a group's position now. `address` is called only for a group that is new here.
+    pub fn put(&mut self, id: GroupId, group: Option<&Group>, address: impl FnOnce(&Group) -> Option<Address>) {
+        let at = id as usize;
         if self.places.len() <= at {
             self.places.resize(at + 1, None);
         }
-        if self.places[at].map(|(old, _)| old) == address {
+        if let (Some(place), Some(group)) = (&mut self.places[at], group)
+            && place.likeness == group.likeness
+            && let Some(cell) = self.cells.get_mut(&place.address.cell)
+        {
+            cell.nodes = cell.nodes + group.slots.len() - place.nodes as usize;
+            place.nodes = group.slots.len() as u32;
             return;
         }
         self.remove(at);
-        if let Some(address) = address {
+        if let Some(group) = group
+            && let Some(address) = address(group)
+        {
             let cell = self.cells.entry(address.cell).or_default();
-            let slots = cell.by_score.entry(address.score).or_default();
-            self.places[at] = Some((address, slots.len()));
-            slots.push(slot);
-            cell.len += 1;
+            let groups = cell.by_score.entry(address.score).or_default();
+            self.places[at] = Some(Place {
+                likeness: group.likeness,
+                address,
+                position: groups.len() as u32,
+                nodes: group.slots.len() as u32,
+            });
+            groups.push(id);
+            cell.nodes += group.slots.len();
         }
     }
 
     fn remove(&mut self, at: usize) -> Option<()> {
-        let (address, position) = self.places[at].take()?;
-        let cell = self.cells.get_mut(&address.cell)?;
-        let slots = cell.by_score.get_mut(&address.score)?;
-        slots.swap_remove(position);
-        if let Some(moved) = slots.get(position) {
-            self.places[*moved as usize] = Some((address, position));
+        let place = self.places[at].take()?;
+        let cell = self.cells.get_mut(&place.address.cell)?;
+        let groups = cell.by_score.get_mut(&place.address.score)?;
+        groups.swap_remove(place.position as usize);
+        if let Some(moved) = groups.get(place.position as usize) {
+            self.places[*moved as usize].as_mut()?.position = place.position;
         }
-        if slots.is_empty() {
-            cell.by_score.remove(&address.score);
+        if groups.is_empty() {
+            cell.by_score.remove(&place.address.score);
         }
-        cell.len -= 1;
-        if cell.len == 0 {
-            self.cells.remove(&address.cell);
+        cell.nodes -= place.nodes as usize;
+        if cell.nodes == 0 {
+            self.cells.remove(&place.address.cell);
         }
         Some(())
     }

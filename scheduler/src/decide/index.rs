@@ -2,19 +2,22 @@
 //!
 //! Two nodes share a cell if every plugin treats them alike, apart from the scores that depend on the node alone
 //! (free resources). Those scores order the nodes within the cell. A search runs the ordinary plugins on the best node
-//! of each cell, so the index holds no scheduling rule of its own. A placement moves one node.
+//! of each cell, so the index holds no scheduling rule of its own. Cells hold the cache's groups of twins, so a new
+//! class costs one evaluation per group, and a placement changes two groups.
 use super::cells::{Address, Cells};
 use super::plain::nodes_enough;
 use super::{Found, Search, highest};
-use crate::cache::evict_oldest;
-use crate::framework::{Code, CycleState, Feasible, Filters, Locality, NodeInfo, Plugin, PodInfo, Point, digest};
+use crate::cache::{Group, GroupId, Twins, evict_oldest};
+use crate::framework::{Code, CycleState, Feasible, Filters, Locality, NodeInfo, Plugin, PodInfo, Point, Slot, digest};
 use ahash::AHashMap;
-use rand::seq::IndexedRandom;
+use rand::Rng;
 use smallvec::SmallVec;
 use std::hash::{Hash, Hasher};
 
-/// Classes times nodes that are kept, at about 40 bytes each.
+/// Classes times nodes that are kept, at up to 44 bytes each.
 const PLACES_MAX: usize = 2_000_000;
+/// A tie between more groups than this is broken within a random sample of this size.
+const TIED_GROUPS_MAX: usize = 8;
 
 /// The plugins that concern one pod, by the part that they play in a node's address.
 #[derive(Default)]
@@ -37,7 +40,7 @@ impl<'a> Plan<'a> {
             pod,
             cluster,
         } = *search;
-        if filters.only.is_some() || !profile.extenders_for(pod).is_empty() {
+        if filters.only.is_some() || pod.class.node_affinity.reads_name() || !profile.extenders_for(pod).is_empty() {
             return None;
         }
         let mut plan = Plan::default();
@@ -114,29 +117,33 @@ struct View {
 
 impl View {
     /// Brings the cells up to date, once that costs no more than the plain searches that it would have saved.
-    /// A class of a single pod is therefore never indexed in a large cluster.
+    /// A class of a single pod is therefore never indexed in a large cluster whose nodes all differ.
     fn catch_up(&mut self, plan: &Plan, search: &Search, state: &CycleState, plain_cost: usize) -> bool {
-        let cluster = search.cluster;
+        let (cluster, twins) = (search.cluster, &search.cluster.twins);
         let changes = self.revision.and_then(|revision| cluster.changes_since(revision));
         self.credit += plain_cost;
-        if self.credit < changes.as_ref().map_or(usize::MAX, |c| c.len()).min(cluster.len()) {
+        if self.credit < changes.as_ref().map_or(usize::MAX, |c| c.len()).min(twins.len()) {
             return false;
         }
-        let address = |node| plan.address(state, search.pod, node);
+        let address = |group: &Group| Some(plan.address(state, search.pod, cluster.at(*group.slots.first()?)?));
         if let Some(changes) = changes {
-            let mut previous = None;
-            for change in changes.filter(|c| previous.replace(c.slot) != Some(c.slot)) {
-                self.cells.put(change.slot, cluster.at(change.slot).map(address));
+            for id in changes.flat_map(|change| change.groups).flatten() {
+                self.cells.put(id, twins.get(id), address);
             }
         } else {
             self.cells = Cells::default();
-            cluster
-                .nodes()
-                .for_each(|node| self.cells.put(node.slot, Some(address(node))));
+            twins.ids().for_each(|id| self.cells.put(id, twins.get(id), address));
         }
         (self.revision, self.credit) = (Some(cluster.revision()), 0);
         true
     }
+}
+
+/// A decision of the index.
+pub(super) struct Answer<'c> {
+    pub found: Found<'c>,
+    /// One node of each feasible cell.
+    pub feasible: Vec<Feasible<'c>>,
 }
 
 #[derive(Default)]
@@ -147,7 +154,7 @@ pub struct Index {
 
 impl Index {
     /// `None` if the plain evaluator is needed, or is cheaper.
-    pub(super) fn find<'c>(&mut self, search: &Search<'_, 'c>, state: &mut CycleState) -> Option<Found<'c>> {
+    pub(super) fn find<'c>(&mut self, search: &Search<'_, 'c>, state: &mut CycleState) -> Option<Answer<'c>> {
         let Search {
             profile,
             filters,
@@ -171,14 +178,17 @@ impl Index {
         }
         let (mut feasible, mut equals, mut rejected) = (Vec::new(), Vec::new(), Vec::new());
         for cell in view.cells.iter() {
-            let node = cluster.at(*cell.best().first()?)?;
+            let node = cluster.at(*cluster.twins.get(*cell.best().first()?)?.slots.first()?)?;
             match filters.run(state, pod, node) {
                 Ok(()) => {
-                    feasible.push(Feasible { node, count: cell.len });
+                    feasible.push(Feasible {
+                        node,
+                        count: cell.nodes,
+                    });
                     equals.push(cell.best());
                 }
                 Err(error) if error.code == Code::Error => return None,
-                Err(rejection) => rejected.push((rejection, cell.len)),
+                Err(rejection) => rejected.push((rejection, cell.nodes)),
             }
         }
         let best = match feasible.len() {
@@ -187,11 +197,32 @@ impl Index {
                 rejected
                     .iter()
                     .for_each(|(rejection, nodes)| diagnosis.count(rejection, *nodes));
-                return Some(Err(diagnosis));
+                return Some(Answer {
+                    found: Err(diagnosis),
+                    feasible,
+                });
             }
             1 => 0,
             _ => highest(&profile.score(state, pod, cluster, &feasible, &mut |_, _| {}))?,
         };
-        cluster.at(*equals[best].choose(&mut rand::rng())?).map(Ok)
+        let found = Ok(cluster.at(any_node(&cluster.twins, equals[best])?)?);
+        Some(Answer { found, feasible })
     }
+}
+
+/// A random node of the groups. A group weighs as much as it has nodes: otherwise a node that has just got a pod, and
+/// is alone in its group, would get the next one as often as all empty nodes together.
+fn any_node(twins: &Twins, groups: &[GroupId]) -> Option<Slot> {
+    let rng = &mut rand::rng();
+    let sample: SmallVec<[GroupId; TIED_GROUPS_MAX]> = match groups.len() {
+        ..=TIED_GROUPS_MAX => groups.into(),
+        len => (0..TIED_GROUPS_MAX).map(|_| groups[rng.random_range(0..len)]).collect(),
+    };
+    let size = |id: &GroupId| twins.get(*id).map_or(0, |group| group.slots.len());
+    let mut left = rng.random_range(0..sample.iter().map(size).sum::<usize>().max(1));
+    sample.iter().filter_map(|id| twins.get(*id)).find_map(|group| {
+        let slot = group.slots.get(left).copied();
+        left = left.saturating_sub(group.slots.len());
+        slot
+    })
 }

@@ -11,13 +11,14 @@ mod tests;
 use crate::framework::{
     Cluster, CycleState, Diagnosis, FailedAttempt, Filters, NodeInfo, Nomination, PodInfo, Profile, Rejection,
 };
-use index::Index;
+use index::{Answer, Index};
 use keelson_metrics::{Counter, Registry};
 use std::sync::Arc;
 
-/// One of this many answers of the index is checked. A check visits all nodes, so larger clusters check one answer
-/// in as many as they have nodes.
-const CHECK_PERIOD_MIN: usize = 1000;
+/// One of this many answers of the index is checked.
+const CHECK_PERIOD: usize = 1000;
+/// A check evaluates at most this many nodes. In a larger cluster they are a sample.
+const CHECK_NODES_MAX: usize = 500;
 
 /// Why a decision ended without a node.
 #[derive(Debug)]
@@ -67,7 +68,7 @@ pub struct Decider {
 impl Decider {
     pub fn new(metrics: &Registry) -> Self {
         let searches = metrics.counters("scheduler_node_searches_total", "Searches for a node.", &["method"]);
-        let help = "Answers of the index that were compared with an evaluation of every node.";
+        let help = "Answers of the index that were compared with an evaluation node by node.";
         let checks = metrics.counters("scheduler_index_checks_total", help, &["result"]);
         Decider {
             index: Index::default(),
@@ -137,24 +138,28 @@ impl Decider {
         {
             return Ok(Ok(node));
         }
-        if let Some(found) = self.index.find(search, state)
-            && self.passes_check(search, state, &found)
+        if let Some(answer) = self.index.find(search, state)
+            && self.passes_check(search, state, &answer)
         {
             self.by_index.inc();
-            return Ok(found);
+            return Ok(answer.found);
         }
         self.by_plain.inc();
         search.find(state).await
     }
 
-    fn passes_check(&mut self, search: &Search, state: &mut CycleState, found: &Found) -> bool {
+    fn passes_check(&mut self, search: &Search, state: &mut CycleState, answer: &Answer) -> bool {
         if self.unchecked > 0 {
             self.unchecked -= 1;
             return true;
         }
-        if search.confirms(state, found) {
+        let is_right = match search.cluster.len() {
+            ..=CHECK_NODES_MAX => search.confirms(state, &answer.found),
+            _ => search.sample_confirms(state, answer, CHECK_NODES_MAX),
+        };
+        if is_right {
             self.equal.inc();
-            self.unchecked = search.cluster.len().max(CHECK_PERIOD_MIN) - 1;
+            self.unchecked = CHECK_PERIOD - 1;
             return true;
         }
         self.different.inc();

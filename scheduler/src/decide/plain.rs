@@ -1,5 +1,5 @@
 //! The plain evaluator: upstream's search, node by node, with extenders.
-use super::{Failure, Found, Search, highest};
+use super::{Answer, Failure, Found, Search, highest};
 use crate::framework::{Code, CycleState, Diagnosis, Feasible, NodeInfo, Point, Rejection};
 
 /// From this many nodes on, a search stops once it has found enough that fit.
@@ -73,6 +73,28 @@ impl<'c> Search<'_, 'c> {
             (Ok(nodes), Err(given)) => nodes.is_empty() && diagnosis == *given,
             (Err(_), _) => false,
         }
+    }
+
+    /// Whether no node of a sample contradicts the answer. The index's feasible nodes are scored along, because scores
+    /// are normalized over all that fit.
+    pub(super) fn sample_confirms(&self, state: &mut CycleState, answer: &Answer, len: usize) -> bool {
+        let fits = |node: &&NodeInfo| self.filters.run(state, self.pod, node).is_ok();
+        let mut sample = self.cluster.nodes_sampled(len).filter(fits);
+        let Ok(chosen) = answer.found else {
+            return sample.next().is_none();
+        };
+        if !fits(&chosen) {
+            return false;
+        }
+        let added = [chosen]
+            .into_iter()
+            .chain(sample)
+            .map(|node| Feasible { node, count: 0 });
+        let nodes: Vec<_> = added.chain(answer.feasible.iter().copied()).collect();
+        let totals = self
+            .profile
+            .score(state, self.pod, self.cluster, &nodes, &mut |_, _| {});
+        totals.first() == totals.iter().max()
     }
 
     fn filter(

@@ -73,8 +73,8 @@ impl Dice {
             )
     }
 
-    fn change(&mut self, templates: &[Value]) -> Value {
-        let name = format!("p{}", self.0.random_range(0..30));
+    fn change(&mut self, templates: &[Value], pods: u32) -> Value {
+        let name = format!("p{}", self.0.random_range(0..pods));
         let pod = self
             .pick(templates)
             .with("metadata.name", name.as_str())
@@ -97,11 +97,13 @@ fn histories(seeds: u64, mut check: impl FnMut(u64, &mut Simulator, Vec<&Value>,
     for seed in 0..seeds {
         let mut dice = Dice(StdRng::seed_from_u64(seed));
         let templates = [(); 4].map(|()| dice.template());
+        // With few pods, many nodes are twins.
+        let pods = if seed % 2 == 0 { 30 } else { 5 };
         let (mut live, mut objects) = (simulator("", &[]), BTreeMap::new());
         for step in 0..40 {
             // The burst is longer than the journal.
             for _ in 0..if step == 20 && seed % 4 == 0 { 300 } else { 4 } {
-                let object = dice.change(&templates);
+                let object = dice.change(&templates, pods);
                 live.add(&object.to_string()).unwrap();
                 objects.insert(object["metadata"]["name"].as_str().unwrap().to_owned(), object);
             }
@@ -122,8 +124,8 @@ fn histories(seeds: u64, mut check: impl FnMut(u64, &mut Simulator, Vec<&Value>,
 
 #[test]
 fn the_index_answers_as_the_plain_evaluator_does() {
-    let (mut indexes, mut answers) = (BTreeMap::<u64, Index>::new(), [0, 0]);
-    histories(40, |seed, live, _, json| {
+    let (mut indexes, mut answers, mut with_twins) = (BTreeMap::<u64, Index>::new(), [0, 0], 0);
+    histories(80, |seed, live, _, json| {
         let pod = &live.decode(json).unwrap();
         let (profile, cluster, mut state) = (&live.profile(pod).unwrap(), &live.cluster, CycleState::default());
         let filters = &profile.pre_filter(&mut state, pod, cluster).unwrap();
@@ -133,11 +135,14 @@ fn the_index_answers_as_the_plain_evaluator_does() {
             pod,
             cluster,
         };
-        let found = indexes.entry(seed).or_default().find(&search, &mut state).unwrap();
-        assert!(search.confirms(&mut state, &found), "seed {seed}: {json}");
-        answers[usize::from(found.is_ok())] += 1;
+        let answer = indexes.entry(seed).or_default().find(&search, &mut state).unwrap();
+        assert!(search.confirms(&mut state, &answer.found), "seed {seed}: {json}");
+        assert!(search.sample_confirms(&mut state, &answer, 5), "seed {seed}: {json}");
+        answers[usize::from(answer.found.is_ok())] += 1;
+        with_twins += usize::from(cluster.twins.len() < cluster.len());
     });
     assert!(answers.iter().all(|count| *count > 100), "{answers:?}");
+    assert!(with_twins > 100, "{with_twins}");
 }
 
 #[test]
@@ -182,10 +187,9 @@ fn a_removal_that_makes_a_pod_fit_wakes_it() {
     assert!(woken > 20, "{woken}");
 }
 
-#[test]
-fn a_large_cluster_indexes_a_class_once_that_pays() {
-    assert_eq!([1000, 6000].map(|nodes| plain::nodes_enough(nodes, 0)), [420, 300]);
-    let nodes = (0..1000).map(|i| node(&format!("n{i}"), APPS[i % 3]));
+/// Places 1,000 replicas on 1,000 nodes, one on each. Returns the counts of plain searches, indexed ones and checks.
+fn place_replicas(make: impl Fn(Value, usize) -> Value) -> [u64; 3] {
+    let nodes = (0..1000).map(|i| make(node(&format!("n{i}"), APPS[i % 3]), i));
     let mut live = simulator("", &nodes.chain([service("web")]).collect::<Vec<_>>());
     let mut decider = Decider::new(&Registry::default());
     for i in 0..1000 {
@@ -195,22 +199,62 @@ fn a_large_cluster_indexes_a_class_once_that_pays() {
         let name = node.node.name.clone();
         live.cluster.put_pod(pod, &name);
     }
-    assert_eq!(
-        [decider.by_plain, decider.by_index, decider.equal].map(|c| c.get()),
-        [2, 998, 1]
-    );
+    [decider.by_plain, decider.by_index, decider.equal].map(|c| c.get())
+}
+
+#[test]
+fn a_large_cluster_indexes_a_class_once_that_pays() {
+    assert_eq!([1000, 6000].map(|nodes| plain::nodes_enough(nodes, 0)), [420, 300]);
+    let with_rack = |node: Value, i: usize| node.with("metadata.labels.rack", i.to_string());
+    assert_eq!(place_replicas(with_rack), [2, 998, 1]);
+}
+
+#[test]
+fn twins_are_indexed_from_the_first_pod() {
+    assert_eq!(place_replicas(|node, _| node), [0, 1000, 1]);
+}
+
+#[test]
+fn a_pod_that_reads_names_tells_twins_apart() {
+    let nodes: Vec<_> = (0..20).map(|i| node(&format!("n{i}"), "")).collect();
+    let term = |list: &str, key: &str| json!({list: [{"key": key, "operator": "In", "values": ["n7"]}]});
+    let prefers = |term: Value| json!({PREFERRED: [{"weight": 100, "preference": term}]});
+    let by_hostname = prefers(term("matchExpressions", HOSTNAME));
+    let added = format!("{{name: NodeAffinity, args: {{addedAffinity: {by_hostname}}}}}");
+    for (config, field, value) in [
+        ("", "nodeSelector", json!({HOSTNAME: "n7"})),
+        ("", "affinity.nodeAffinity", by_hostname),
+        (
+            "",
+            "affinity.nodeAffinity",
+            prefers(term("matchFields", "metadata.name")),
+        ),
+        (&added, "priority", json!(0)),
+    ] {
+        let mut live = simulator(config, &nodes);
+        let json = pod("p", "1").with(&format!("spec.{field}"), value).to_string();
+        let (pod, mut decider) = (live.decode(&json).unwrap(), Decider::new(&Registry::default()));
+        decider.unchecked = CHECK_PERIOD;
+        for _ in 0..5 {
+            let (node, _) = block_on(decider.decide(&live.profile(&pod).unwrap(), &live.cluster, &pod, None)).unwrap();
+            assert_eq!(node.name(), "n7", "{json}");
+        }
+    }
 }
 
 #[test]
 fn a_wrong_answer_of_the_index_is_counted_and_not_used() {
-    // Both clusters are at the same revision, so the index of the first is not updated for the second.
-    let mut decider = Decider::new(&Registry::default());
-    for (busy, free) in [("n1", "n2"), ("n2", "n1")] {
-        let mut live = simulator("", &[node("n1", ""), node("n2", ""), on(busy, "x", "2")]);
-        let pod = live.decode(&pod("p", "1").to_string()).unwrap();
-        decider.unchecked = 0;
-        let (node, _) = block_on(decider.decide(&live.profile(&pod).unwrap(), &live.cluster, &pod, None)).unwrap();
-        assert_eq!(node.name(), free);
+    for count in [2, CHECK_NODES_MAX + 100] {
+        let mut decider = Decider::new(&Registry::default());
+        // Both clusters are at the same revision, so the index of the first is not updated for the second.
+        for sizes in [["2", "8"], ["8", "2"]] {
+            let sized = |i: usize| node(&format!("n{i}"), "").with("status.allocatable.cpu", sizes[i % 2]);
+            let mut live = simulator("", &(0..count).map(sized).collect::<Vec<_>>());
+            let pod = live.decode(&pod("p", "1").to_string()).unwrap();
+            decider.unchecked = 0;
+            let (node, _) = block_on(decider.decide(&live.profile(&pod).unwrap(), &live.cluster, &pod, None)).unwrap();
+            assert_eq!(node.node.allocatable.milli_cpu, 8000);
+        }
+        assert_eq!([decider.equal.get(), decider.different.get()], [1, 1]);
     }
-    assert_eq!([decider.equal.get(), decider.different.get()], [1, 1]);
 }

@@ -1,6 +1,7 @@
 //! Nodes as plugins see them.
 use super::{Labels, PodInfo, Resources};
 use k8s_openapi::api::core::v1::Taint;
+use std::num::Wrapping;
 use std::sync::Arc;
 
 /// The label that normally has another value on every node.
@@ -36,6 +37,8 @@ pub struct NodeInfo {
     pub nominated: Vec<Arc<PodInfo>>,
     /// False if only pods name the node. Plugins never see such a node.
     pub(crate) exists: bool,
+    /// Equal for twins. The cache keeps it; a dry run does not.
+    pub(crate) likeness: Wrapping<u64>,
 }
 
 impl NodeInfo {

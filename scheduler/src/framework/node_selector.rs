@@ -1,5 +1,5 @@
 //! Node selectors, compiled for the scheduler's compact nodes.
-use super::{Labels, Node};
+use super::{HOSTNAME, Labels, Node};
 use k8s_openapi::api::core::v1;
 use keelson_pods::affinity::Term;
 use std::collections::BTreeSet;
@@ -10,6 +10,11 @@ fn matches_labels(term: &Term, labels: &Labels) -> bool {
 
 fn matches(term: &Term, node: &Node) -> bool {
     matches_labels(term, &node.labels) && term.matches_name(&node.name)
+}
+
+fn reads_name(term: &v1::NodeSelectorTerm) -> bool {
+    term.match_fields.iter().flatten().next().is_some()
+        || term.match_expressions.iter().flatten().any(|r| r.key == HOSTNAME)
 }
 
 /// Terms of which one must match.
@@ -46,6 +51,7 @@ pub struct NodeAffinity {
     labels: Labels,
     required: Option<NodeSelector>,
     preferred: Vec<(i64, Term)>,
+    reads_name: bool,
 }
 
 impl NodeAffinity {
@@ -54,7 +60,10 @@ impl NodeAffinity {
         let required = affinity.and_then(|a| a.required_during_scheduling_ignored_during_execution.as_ref());
         let preferred = affinity.and_then(|a| a.preferred_during_scheduling_ignored_during_execution.as_ref());
         let preferred = preferred.into_iter().flatten();
+        let terms = required.into_iter().flat_map(|selector| &selector.node_selector_terms);
+        let mut terms = terms.chain(preferred.clone().map(|p| &p.preference));
         NodeAffinity {
+            reads_name: labels.get(HOSTNAME).is_some() || terms.any(reads_name),
             labels,
             required: required.map(NodeSelector::new),
             preferred: preferred.map(|p| (p.weight.into(), Term::new(&p.preference))).collect(),
@@ -64,6 +73,11 @@ impl NodeAffinity {
     /// Whether every node is allowed.
     pub fn is_unrestricted(&self) -> bool {
         self.labels.iter().next().is_none() && self.required.is_none()
+    }
+
+    /// Whether it can tell nodes apart by their name or hostname.
+    pub fn reads_name(&self) -> bool {
+        self.reads_name
     }
 
     /// Whether there are preferred terms.

@@ -44,6 +44,9 @@ pub struct Feasible<'a> {
 }
 
 /// What a plugin's Filter and Score depend on. The index uses it to avoid visiting nodes.
+///
+/// Only an `Opaque` plugin may read the names of the node and its pods, the claims of those pods, or the value of the
+/// node's hostname label other than as a topology domain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Locality {
     /// Only the pod's class and the node with its pods. The score needs no normalization.

@@ -12,7 +12,7 @@ pub const DEFAULT_MEMORY_BYTES: i64 = 200 * 1024 * 1024;
 type List = BTreeMap<String, ApiQuantity>;
 
 /// A vector of resource amounts. CPU is in millicores, the rest in whole units.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Resources {
     pub milli_cpu: i64,
     pub memory_bytes: i64,

@@ -61,6 +61,9 @@ impl Plugin for NodeAffinity {
     }
 
     fn locality(&self) -> Locality {
-        Locality::NodeNormalized
+        match self.added.reads_name() {
+            true => Locality::Opaque,
+            false => Locality::NodeNormalized,
+        }
     }
 }
