@@ -1,6 +1,5 @@
 //! What the kernel says of processes, and how they are ended.
 
-use rustix::time::{ClockId, clock_gettime};
 use std::io;
 use std::net::TcpListener;
 use std::path::Path;
@@ -63,13 +62,13 @@ fn cpu_seconds(pid: u32) -> io::Result<f64> {
     Ok((ticks(11) + ticks(12)) / TICKS_PER_SECOND)
 }
 
-/// Processor time of this thread.
+/// Processor time of this thread, to a tick of the scheduler; zero where the kernel does not count it.
+///
+/// `clock_gettime` needs a feature of rustix that `keelson` lacks, and building both would compile `keelson` again.
 pub fn own_cpu() -> Duration {
-    let t = clock_gettime(ClockId::ThreadCPUTime);
-    Duration::new(
-        u64::try_from(t.tv_sec).unwrap_or(0),
-        u32::try_from(t.tv_nsec).unwrap_or(0),
-    )
+    let figures = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
+    let nanos = figures.split(' ').next().and_then(|first| first.parse().ok());
+    Duration::from_nanos(nanos.unwrap_or(0))
 }
 
 /// From here on `peak_bytes` of the process starts anew.
