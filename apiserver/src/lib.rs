@@ -37,6 +37,7 @@ mod allocation;
 mod connection;
 mod expiring;
 mod fairness;
+mod opaque;
 mod options;
 mod reload;
 mod resource_metrics;

@@ -1,4 +1,5 @@
 //! The CEL expressions of the authentication and authorization files. Each sees one variable.
+use crate::opaque::Opaque;
 use keelson_cel::decl::{Decl, Kind, Order};
 use keelson_cel::{Env, Error, Program, Type, Value, from_json};
 use serde_json::Value as Json;
@@ -71,7 +72,7 @@ impl Variable {
 /// A compiled expression.
 pub(super) struct Expression {
     pub source: String,
-    program: Program,
+    program: Opaque<Program>,
     may_be_bool: bool,
 }
 
@@ -82,7 +83,7 @@ impl Expression {
         let checked = keelson_cel::Expression::compile(&variable.env(), source).map_err(|e| invalid(e.to_string()))?;
         Ok(Expression {
             source: source.to_owned(),
-            program: checked.program().map_err(|e| invalid(e.to_string()))?,
+            program: Opaque::new(checked.program().map_err(|e| invalid(e.to_string()))?),
             may_be_bool: matches!(checked.output(), Type::Bool | Type::Dyn),
         })
     }

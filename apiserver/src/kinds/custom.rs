@@ -5,6 +5,7 @@ use super::standard::custom as rules;
 use super::tree::{items, text};
 use super::{Context, Strategy};
 use crate::conversion::Converter;
+use crate::opaque::Opaque;
 use crate::webhooks::Dialer;
 use bytes::Bytes;
 use keelson_cel::rules::Validator;
@@ -154,7 +155,7 @@ fn kind(id: u64, d: CustomKind, columns: Columns, storage: &str, schemas: Arc<Sc
         storage_version: (word(&d.group), word(storage)),
         deprecation: d.deprecation.clone().map(Name::Owned),
         counts_generations: true,
-        form: Form::Custom(Box::new(Custom {
+        form: Form::Custom(Opaque::new(Custom {
             definition: d,
             columns,
             schemas,

@@ -2,6 +2,7 @@
 
 use super::custom::Custom;
 use super::{Strategy, dispatch, standard};
+use crate::opaque::Opaque;
 use keelson_machinery::resources::{self, Resource};
 use keelson_machinery::schema::TypeId;
 use std::borrow::Cow;
@@ -58,7 +59,7 @@ pub enum Form {
         strategy: &'static dyn Strategy,
     },
     /// JSON in the store, with the fields of a definition's schema.
-    Custom(Box<Custom>),
+    Custom(Opaque<Custom>),
 }
 
 impl fmt::Debug for Kind {

@@ -18,6 +18,7 @@ mod webhook;
 use super::Request;
 use crate::auth::Authorizer;
 use crate::kinds::{self, Kind};
+use crate::opaque::Opaque;
 use crate::options::Access;
 use crate::registry::Registry;
 use crate::webhooks::Dialer;
@@ -27,7 +28,7 @@ use review::Review;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
-use store::{Rules, Store};
+use store::Store;
 
 /// The API group of webhook configurations and policies.
 pub const GROUP: &str = "admissionregistration.k8s.io";
@@ -36,8 +37,7 @@ pub const GROUP: &str = "admissionregistration.k8s.io";
 pub struct Dynamic {
     registry: Weak<Registry>,
     authorizer: Arc<dyn Authorizer>,
-    /// [`Store::rules`]. The closure keeps the store's deeply nested type out of the server's, and so out of other crates.
-    rules: Box<dyn Fn() -> Option<Arc<Rules>> + Send + Sync>,
+    store: Opaque<Arc<Store>>,
     metrics: Metrics,
 }
 
@@ -55,7 +55,7 @@ impl Dynamic {
         Ok(Dynamic {
             registry: Arc::downgrade(registry),
             authorizer,
-            rules: Box::new(move || store.rules()),
+            store: Opaque::new(store),
             metrics: Metrics::new(&registry.metrics),
         })
     }
@@ -68,7 +68,9 @@ impl Dynamic {
 
     /// Whether any webhook or policy is configured.
     pub fn has_rules(&self) -> bool {
-        (self.rules)().is_some_and(|rules| !(rules.mutating.is_empty() && rules.validating.is_empty()))
+        self.store
+            .rules()
+            .is_some_and(|rules| !(rules.mutating.is_empty() && rules.validating.is_empty()))
     }
 
     /// One round of the mutating policies and webhooks.
@@ -78,7 +80,7 @@ impl Dynamic {
         object: &mut Value,
         invocations: &mut Invocations,
     ) -> Result<(), ApiError> {
-        let Some(rules) = (self.rules)().filter(|rules| !rules.mutating.is_empty()) else {
+        let Some(rules) = self.store.rules().filter(|rules| !rules.mutating.is_empty()) else {
             return Ok(());
         };
         let catalogue = self.registry()?.catalogue();
@@ -96,7 +98,7 @@ impl Dynamic {
         if request.resource.group == GROUP {
             Box::pin(params::authorize(self, request, object)).await?;
         }
-        let Some(rules) = (self.rules)().filter(|rules| !rules.validating.is_empty()) else {
+        let Some(rules) = self.store.rules().filter(|rules| !rules.validating.is_empty()) else {
             return Ok(());
         };
         let catalogue = self.registry()?.catalogue();
