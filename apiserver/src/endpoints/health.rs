@@ -1,11 +1,13 @@
-//! `/healthz`, `/livez`, `/readyz`, `/version`.
+//! `/healthz`, `/livez`, `/readyz`, `/metrics/slis`, `/version`.
 
 use super::Api;
 use super::request::Info;
 use super::respond;
 use http::Response;
 use keelson_client::Body;
+use keelson_metrics::{CONTENT_TYPE, Counter, Family, Gauge, Registry};
 use serde_json::json;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A store without a quorum does not answer, and balancers need to know soon (upstream: etcd-readycheck-timeout).
@@ -29,6 +31,52 @@ pub fn version() -> Response<Body> {
     respond::json_value(200, &v)
 }
 
+/// What the checks have found.
+pub struct Results {
+    registry: Registry,
+    last: Arc<Family<Gauge>>,
+    counts: Arc<Family<Counter>>,
+}
+
+impl Results {
+    pub fn new() -> Self {
+        let registry = Registry::default();
+        Results {
+            last: registry.gauges(
+                "kubernetes_healthcheck",
+                "1 if the check passed last time.",
+                &["name", "type"],
+            ),
+            counts: registry.counters(
+                "kubernetes_healthchecks_total",
+                "Runs of a check.",
+                &["name", "status", "type"],
+            ),
+            registry,
+        }
+    }
+
+    fn record(&self, kind: &str, name: &str, passed: bool) {
+        self.last.with(&[name, kind]).set(passed.into());
+        self.counts
+            .with(&[name, if passed { "success" } else { "error" }, kind])
+            .inc();
+    }
+
+    /// `/metrics/slis`.
+    pub fn page(&self) -> Response<Body> {
+        respond::bytes(200, CONTENT_TYPE, self.registry.render())
+    }
+}
+
+/// Whether the datastore answers a linearizable read.
+pub async fn check_store(api: &Api) -> Result<(), String> {
+    match tokio::time::timeout(STORE_TIMEOUT, api.registry.storage.current_revision()).await {
+        Ok(answer) => answer.map(drop).map_err(|e| e.to_string()),
+        Err(_) => Err("the datastore did not answer in time".to_owned()),
+    }
+}
+
 /// Answers the health paths; `None` when the path is none of them.
 pub async fn respond(api: &Api, info: &Info) -> Option<Response<Body>> {
     let mut parts = info.path.trim_matches('/').splitn(2, '/');
@@ -37,11 +85,7 @@ pub async fn respond(api: &Api, info: &Info) -> Option<Response<Body>> {
     let mut checks = vec![("ping", Ok(()))];
     let excluded: Vec<&str> = info.query.all("exclude").collect();
     if only.is_none_or(|o| o == "etcd") && !excluded.contains(&"etcd") {
-        let reachable = match tokio::time::timeout(STORE_TIMEOUT, api.registry.storage.current_revision()).await {
-            Ok(answer) => answer.map(drop).map_err(|e| e.to_string()),
-            Err(_) => Err("the datastore did not answer in time".to_owned()),
-        };
-        checks.push(("etcd", reachable));
+        checks.push(("etcd", check_store(api).await));
     }
     // A restart does not mend a KMS plugin, so liveness leaves it out.
     if let Some((name, check)) = api.registry.storage.health_check()
@@ -61,6 +105,9 @@ pub async fn respond(api: &Api, info: &Info) -> Option<Response<Body>> {
         }
     }
     checks.retain(|(n, _)| !excluded.contains(n));
+    for (name, result) in &checks {
+        api.health.record(kind, name, result.is_ok());
+    }
     let failed = checks.iter().any(|(_, r)| r.is_err());
     let verbose = info.query.get("verbose").is_some();
     if !failed && !verbose {

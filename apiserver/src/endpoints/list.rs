@@ -110,39 +110,34 @@ pub async fn respond(pacer: &Pacer, r: &Arc<Kind>, page: Page, wanted: Wanted) -
 }
 
 fn encode(r: &Kind, page: Page, wanted: Wanted) -> Result<Response<Body>, ApiError> {
-    match wanted.form {
-        Form::Table => {
-            let t = respond::table(r, &trees(r, &page.items)?, &meta_json(&page), wanted.include, true);
-            respond::value(200, &t, wanted.encoding)
-        }
-        Form::PartialMetadata => {
-            let items: Vec<Value> = trees(r, &page.items)?.iter().map(respond::partial).collect();
-            let list = json!({
-                "kind": "PartialObjectMetadataList", "apiVersion": "meta.k8s.io/v1",
-                "metadata": meta_json(&page), "items": items,
-            });
-            respond::value(200, &list, wanted.encoding)
-        }
-        Form::Object => match r.served_as_stored() {
-            Some(_) if wanted.encoding == Encoding::Protobuf => proto(r, page)?.respond(wanted.encoding),
-            Some(id) if wanted.encoding == Encoding::Json => plain(r, id, page).respond(wanted.encoding),
-            None if r.custom().is_some() => match wanted.encoding {
-                Encoding::Yaml => respond::text(200, custom(r, page).whole()?, wanted.encoding),
-                _ => custom(r, page).respond(Encoding::Json),
-            },
-            _ => {
-                let mut items = trees(r, &page.items)?;
-                for i in &mut items {
-                    if let Some(o) = i.as_object_mut() {
-                        o.remove("apiVersion");
-                        o.remove("kind");
-                    }
-                }
-                let list = json!({"kind": &r.list_kind, "apiVersion": r.api_version(), "metadata": meta_json(&page), "items": items});
-                respond::value(200, &list, wanted.encoding)
-            }
-        },
+    match (wanted.form, wanted.encoding, r.served_as_stored(), r.custom()) {
+        (Form::Object, Encoding::Protobuf, Some(_), _) => proto(r, page)?.respond(wanted.encoding),
+        (Form::Object, Encoding::Json, Some(id), _) => plain(r, id, page).respond(wanted.encoding),
+        (Form::Object, Encoding::Yaml, None, Some(_)) => respond::text(200, custom(r, page).whole()?, wanted.encoding),
+        (Form::Object, _, None, Some(_)) => custom(r, page).respond(Encoding::Json),
+        _ => of_trees(r, trees(r, &page.items)?, meta_json(&page), wanted),
     }
+}
+
+/// A list of objects that are decoded already, in any form.
+pub fn of_trees(r: &Kind, mut items: Vec<Value>, metadata: Value, wanted: Wanted) -> Result<Response<Body>, ApiError> {
+    let list = match wanted.form {
+        Form::Table => respond::table(r, &items, &metadata, wanted.include, true),
+        Form::PartialMetadata => json!({
+            "kind": "PartialObjectMetadataList", "apiVersion": "meta.k8s.io/v1",
+            "metadata": metadata, "items": items.iter().map(respond::partial).collect::<Value>(),
+        }),
+        Form::Object => {
+            for item in items.iter_mut().filter_map(Value::as_object_mut) {
+                item.remove("apiVersion");
+                item.remove("kind");
+            }
+            let mut list = json!({"kind": &r.list_kind, "apiVersion": r.api_version(), "metadata": metadata});
+            list["items"] = items.into();
+            list
+        }
+    };
+    respond::value(200, &list, wanted.encoding)
 }
 
 fn proto(r: &Kind, page: Page) -> Result<Pieces, ApiError> {
@@ -170,10 +165,4 @@ fn custom(r: &Kind, page: Page) -> Pieces {
     }
     let end = format!("],\"kind\":{},\"metadata\":{metadata}}}", json!(r.list_kind));
     Pieces::new(pieces::Form::Custom(end), head.into(), page.items)
-}
-
-/// An empty list of a kind that stores nothing (ComponentStatus).
-pub fn empty(r: &Kind, wanted: Wanted) -> Result<Response<Body>, ApiError> {
-    let list = json!({"kind": &r.list_kind, "apiVersion": r.api_version(), "metadata": {}, "items": []});
-    respond::value(200, &list, wanted.encoding)
 }

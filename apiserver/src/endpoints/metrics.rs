@@ -171,7 +171,7 @@ pub fn record(api: &Api, info: &Info, verb: &'static str, status: StatusCode, to
 /// The server's own page, or with `?component=` that of another component in this process.
 pub fn respond(api: &Api, info: &Info) -> Result<Response<Body>, ApiError> {
     let text = match info.query.get("component") {
-        None => api.metrics.registry.render() + &api.access.reloads.render() + &state(api),
+        None => api.metrics.registry.render() + &state(api),
         Some(name) => {
             let registry = api.metrics.components.lock().get(name).cloned();
             let absent = || ApiError::new(404, "NotFound", format!("no component {name:?} runs in this process"));

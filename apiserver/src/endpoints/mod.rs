@@ -4,6 +4,7 @@
 
 pub(crate) mod body;
 mod chain;
+mod component_status;
 mod connect;
 mod discovery;
 mod health;
@@ -51,8 +52,6 @@ pub struct Access {
     pub authenticator: Arc<dyn Authenticator>,
     pub authorizer: Arc<dyn Authorizer>,
     pub tokens: Arc<Tokens>,
-    /// Counts the reloads of configuration files.
-    pub reloads: keelson_metrics::Registry,
 }
 
 /// Everything that a request may need.
@@ -65,6 +64,7 @@ pub struct Api {
     /// `host:port` that clients are told.
     pub advertise: String,
     pub(crate) metrics: metrics::Metrics,
+    health: health::Results,
     documents: openapi::Documents,
     resource_metrics: ResourceMetrics,
     pub(crate) audit: Option<Arc<Audit>>,
@@ -106,6 +106,7 @@ impl Api {
             fairness: is_fair.then(|| Arc::new(Fairness::new(seats, limits.request_timeout, &metrics.registry))),
             pacer: pacing::Pacer::start(),
             metrics,
+            health: health::Results::new(),
             documents: openapi::Documents::default(),
             reads: places(limits.reads_in_flight),
             writes: places(limits.writes_in_flight),
@@ -187,6 +188,7 @@ impl Api {
         match info.path.trim_end_matches('/') {
             "/version" => return Ok(health::version()),
             "/metrics" => return metrics::respond(self, info),
+            "/metrics/slis" => return Ok(self.health.page()),
             "/.well-known/openid-configuration" => {
                 return Ok(respond::json_value(200, &self.access.tokens.openid_configuration()));
             }
@@ -222,6 +224,7 @@ impl Api {
                 "/healthz",
                 "/livez",
                 "/metrics",
+                "/metrics/slis",
                 "/openapi/v2",
                 "/openapi/v3",
                 "/readyz",

@@ -4,7 +4,7 @@ use super::body::{self, Fields, Validation};
 use super::negotiate::{self, Encoding, Form, Wanted};
 use super::request::Info;
 use super::respond;
-use super::{Api, list, watch, yaml};
+use super::{Api, component_status, list, watch, yaml};
 use crate::admission;
 use crate::audit;
 use crate::auth::UserInfo;
@@ -139,6 +139,9 @@ impl Call<'_> {
             ));
         }
         match verb {
+            "get" | "list" if self.resource.is("", "componentstatuses") => {
+                component_status::respond(self.api, &self.resource, self.info, self.wanted).await
+            }
             "get" => {
                 let ask = Ask {
                     subresource: self.read_subresource(),
@@ -156,7 +159,6 @@ impl Call<'_> {
                 let o = self.api.registry.get(&ask).await?;
                 self.single(200, sub, &o)
             }
-            "list" if !self.resource.is_stored() => list::empty(&self.resource, self.wanted),
             "list" => {
                 let page = self
                     .api

@@ -164,7 +164,7 @@ pub trait Strategy: Send + Sync {
     fn returns_deleted(&self) -> bool {
         false
     }
-    /// Whether delete asks by default for orphaning of dependents (none of the served versions does).
+    /// Whether a deletion that names no propagation policy orphans the dependents.
     fn default_orphan(&self) -> bool {
         false
     }

@@ -110,6 +110,12 @@ impl Registry {
         }
         ask.warnings.add(r.strategy().warnings(&context, &object, None));
         self.admit(ask, Operation::Create, &object, None).await?;
+        // Only now: upstream's store refuses it, so whatever else is wrong is told first.
+        if !matches!(meta::resource_version(&object), "" | "0") {
+            return Err(ApiError::bad_request(
+                "resourceVersion should not be set on objects to be created",
+            ));
+        }
         stored::set_gvk(r, &mut object);
         let bytes = stored::encode(r, object).await?;
         if ask.dry_run {
@@ -136,17 +142,7 @@ fn check_metadata(ask: &Ask, object: &mut Value) -> Result<(), ApiError> {
         object["metadata"] = Value::Object(Default::default());
     }
     check_namespace(ask, object)?;
-    if !matches!(meta::resource_version(object), "" | "0") {
-        return Err(ApiError::bad_request(
-            "resourceVersion should not be set on objects to be created",
-        ));
-    }
-    for field in [
-        "resourceVersion",
-        "selfLink",
-        "deletionTimestamp",
-        "deletionGracePeriodSeconds",
-    ] {
+    for field in ["selfLink", "deletionTimestamp", "deletionGracePeriodSeconds"] {
         meta::unset(object, field);
     }
     if meta::name(object).is_empty() && meta::generate_name(object).is_empty() {

@@ -11,6 +11,8 @@ use serde_json::{Value, json};
 
 const ORPHAN: &str = "orphan";
 const FOREGROUND: &str = "foregroundDeletion";
+const JOB_ORPHANS_PODS: &str = "child pods are preserved by default when jobs are deleted; \
+    set propagationPolicy=Background to remove them or set propagationPolicy=Orphan to suppress this warning";
 /// Objects that a collection's deletion reads at a time.
 const COLLECTION_PAGE: u64 = 500;
 /// Objects of a collection that are deleted at once, so that they share an fsync.
@@ -93,6 +95,9 @@ pub enum Deleted {
 
 impl Registry {
     pub async fn delete(&self, ask: &Ask, options: &DeleteOptions) -> Result<Deleted, ApiError> {
+        if options.policy().is_none() && ask.resource.is("batch", "jobs") {
+            ask.warnings.add([JOB_ORPHANS_PODS.to_owned()]);
+        }
         for _ in 0..RACE_RETRIES_MAX {
             let current = self.current(ask).await?.ok_or_else(|| ask.not_found())?;
             check_preconditions(ask, &current, options)?;

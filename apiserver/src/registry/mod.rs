@@ -26,6 +26,7 @@ use crate::admission;
 use crate::allocation::{Allocators, Reservation};
 use crate::auth::UserInfo;
 use crate::kinds::{self, Catalogue, Kind, Name, Sources};
+use crate::opaque::Opaque;
 use crate::storage::cacher::Cacher;
 use crate::storage::{self, Guarded, Revision, Storage, keys};
 use arc_swap::ArcSwap;
@@ -120,8 +121,8 @@ pub struct Registry {
     /// Tells the task that looks after APIServices that something else is served.
     pub(crate) served: Notify,
     /// By storage prefix: versions of a kind share one.
-    cachers: HashMap<Name, Arc<Cacher>>,
-    custom: CustomCaches,
+    cachers: Opaque<HashMap<Name, Arc<Cacher>>>,
+    custom: Opaque<CustomCaches>,
     pub(crate) allocators: Allocators,
     /// For tasks that outlive a request.
     pub(crate) this: Weak<Registry>,
@@ -141,6 +142,7 @@ impl Registry {
         storage: Arc<dyn Storage>,
         allocators: Allocators,
         event_ttl: Duration,
+        metrics: keelson_metrics::Registry,
         stop: CancellationToken,
     ) -> Arc<Self> {
         let mut cachers = HashMap::new();
@@ -163,10 +165,10 @@ impl Registry {
             catalogue: ArcSwap::from_pointee(Catalogue::built_in()),
             sources: Mutex::default(),
             served: Notify::new(),
-            cachers,
-            custom: CustomCaches::default(),
+            cachers: Opaque::new(cachers),
+            custom: Opaque::new(CustomCaches::default()),
             allocators,
-            metrics: crate::endpoints::component_registry(),
+            metrics,
             admission: OnceLock::new(),
             event_ttl,
             stop,

@@ -26,14 +26,15 @@ pub(super) async fn compose(
     storage: Arc<dyn Storage>,
     stop: &CancellationToken,
 ) -> start::Result<Api> {
+    let metrics = endpoints::component_registry();
     let reloader = Reloader {
-        metrics: Default::default(),
+        metrics: metrics.clone(),
         stop: stop.clone(),
     };
     let allocators = Allocators::new(options, storage.clone());
     let storage = encryption::wrap(storage, &options.encryption, &reloader)
         .map_err(|e| failed("set up encryption at rest")(&e))?;
-    let registry = Registry::new(storage, allocators, options.limits.event_ttl, stop.clone());
+    let registry = Registry::new(storage, allocators, options.limits.event_ttl, metrics, stop.clone());
     let objects: Arc<dyn Objects> = Arc::new(registry.clone());
     let (rbac, repair) = tokio::join!(
         Rbac::start(objects.clone(), stop.clone()),
@@ -83,7 +84,6 @@ pub(super) async fn compose(
             authenticator: Arc::new(authentication),
             authorizer,
             tokens,
-            reloads: reloader.metrics,
         },
         Arc::new(streaming),
         options,

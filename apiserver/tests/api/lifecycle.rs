@@ -163,3 +163,41 @@ async fn nobody_may_what_no_role_allows() {
     assert_eq!(nobody.post(path, review.clone()).await.ok()["status"]["allowed"], false);
     assert_eq!(c.admin().post(path, review).await.ok()["status"]["allowed"], true);
 }
+
+#[tokio::test]
+async fn jobs_and_replication_controllers_orphan_their_pods_by_default() {
+    let cluster = Cluster::start().await;
+    let admin = cluster.admin();
+    let template = |policy: &str| {
+        let spec = json!({"restartPolicy": policy, "containers": [{"name": "c", "image": "busybox"}]});
+        json!({"metadata": {"labels": {"app": "a"}}, "spec": spec})
+    };
+    for (path, policy, warned) in [
+        ("/apis/batch/v1/namespaces/default/jobs", "Never", 1),
+        ("/api/v1/namespaces/default/replicationcontrollers", "Always", 0),
+    ] {
+        for name in ["silent", "told"] {
+            let object = json!({"metadata": {"name": name}, "spec": {"template": template(policy)}});
+            admin.post(path, object).await.ok();
+        }
+        let answer = admin.delete(&format!("{path}/silent")).await;
+        assert_eq!(crate::harness::warnings(&answer).len(), warned, "{path}");
+        assert_eq!(answer.ok()["metadata"]["finalizers"], json!(["orphan"]), "{path}");
+        let answer = admin.delete(&format!("{path}/told?propagationPolicy=Background")).await;
+        assert_eq!(crate::harness::warnings(&answer).len(), 0, "{path}");
+        assert_eq!(admin.get(&format!("{path}/told")).await.code, 404, "{path}");
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn a_create_with_a_resource_version_is_refused_after_admission() {
+    let cluster = Cluster::start().await;
+    let admin = cluster.admin();
+    let object = json!({"metadata": {"name": "copied", "resourceVersion": "7"}});
+    let (_, message) = admin.post(CONFIG_MAPS, object.clone()).await.err();
+    assert_eq!(message, "resourceVersion should not be set on objects to be created");
+    let (code, message) = admin.post("/api/v1/namespaces/absent/configmaps", object).await.err();
+    assert_eq!(code, 404, "{message}");
+    cluster.stop().await;
+}

@@ -37,6 +37,11 @@ async fn requests_are_counted_under_upstreams_labels() {
     has(r#"apiserver_current_inflight_requests{request_kind="readOnly"} 1"#);
     has(r#"apiserver_resource_objects{group="",resource="configmaps"}"#);
     assert!(!text.contains("made-up"), "{text}");
+    // Prometheus' parser refuses a page that declares a metric twice.
+    let mut declared = std::collections::HashSet::new();
+    for line in text.lines().filter(|line| line.starts_with("# TYPE ")) {
+        assert!(declared.insert(line), "{line}");
+    }
 }
 
 #[tokio::test]
@@ -55,4 +60,26 @@ async fn other_components_of_the_process_have_pages_of_their_own() {
         assert_eq!(c.user("jane", &[]).get(path).await.code, 403);
     }
     assert_eq!(monitor.get("/metrics?component=absent").await.code, 404);
+}
+
+#[tokio::test]
+async fn health_checks_show_as_metrics_and_as_a_component_status() {
+    let cluster = Cluster::start().await;
+    let admin = cluster.admin();
+    assert_eq!(admin.get("/readyz").await.code, 200);
+    let page = String::from_utf8(admin.get("/metrics/slis").await.body.to_vec()).unwrap();
+    for line in [
+        r#"kubernetes_healthcheck{name="etcd",type="readyz"} 1"#,
+        r#"kubernetes_healthchecks_total{name="ping",status="success",type="readyz"} 1"#,
+    ] {
+        assert!(page.lines().any(|shown| shown == line), "{line}: {page}");
+    }
+
+    let get = async |rest: &str| admin.get(&format!("/api/v1/componentstatuses{rest}")).await;
+    assert_eq!(get("").await.ok()["items"][0]["metadata"]["name"], "etcd-0");
+    assert_eq!(get("/etcd-0").await.ok()["conditions"][0]["status"], "True");
+    assert_eq!(get("/scheduler").await.code, 404);
+    let others = get("?fieldSelector=metadata.name!=etcd-0").await.ok();
+    assert!(others["items"][0].is_null(), "{others}");
+    cluster.stop().await;
 }

@@ -151,6 +151,10 @@ fn immutable(spec: &Field, old: &Value, errors: &mut Errors) {
 }
 
 impl Strategy for Job {
+    fn default_orphan(&self) -> bool {
+        true
+    }
+
     fn prepare_for_create(&self, c: &Context<'_>, object: &mut Value) {
         standard::prepare_for_create(c, object);
         pod::prepare::drop_disabled(object, None, &POD_SPEC);

@@ -8,6 +8,10 @@ use serde_json::Value;
 pub struct ReplicationController;
 
 impl Strategy for ReplicationController {
+    fn default_orphan(&self) -> bool {
+        true
+    }
+
     fn prepare_for_create(&self, c: &Context<'_>, object: &mut Value) {
         super::prepare_for_create(c, object);
     }
