@@ -460,6 +460,7 @@ spec:
     let sh = |script: &str| c.kubectl(&["exec", "seer", "--", "sh", "-c", script]).trim().to_owned();
     assert_eq!(sh("echo $BOTH; hostname; id -u"), "seer-33554432\nlooking\n1000");
     assert!(sh("grep ' /mem ' /proc/mounts").contains("tmpfs"));
+    assert_eq!(sh("stat -c %a /mem"), "1777");
     assert_eq!(sh("cat /all/labels"), "a=\"b\"");
     assert!(sh("cat /all/ca").contains("BEGIN CERTIFICATE"));
     assert_eq!(sh("cat /all/token").split('.').count(), 3);

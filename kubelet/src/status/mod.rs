@@ -102,9 +102,9 @@ pub fn compute(
         (_, _, "Succeeded" | "Failed") => "Running",
         (_, _, computed) => computed,
     };
-    // A pod that was over before it had containers says nothing of them.
-    let never_began =
-        matches!(phase, "Succeeded" | "Failed") && view.containers.is_empty() && last.container_statuses.is_none();
+    // A pod that was refused, or was over before it came here, says nothing of its containers. A deleted one does.
+    let is_settled = matches!(was, "Succeeded" | "Failed") || (context.terminal && context.failure.is_some());
+    let never_began = is_settled && view.containers.is_empty() && last.container_statuses.is_none();
     let told = |list: Vec<ContainerStatus>| (!list.is_empty() && !never_began).then_some(list);
     let (reason, message) = match &context.failure {
         Some((r, m)) => (Some(r.clone()), Some(m.clone())),

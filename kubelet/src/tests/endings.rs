@@ -100,3 +100,19 @@ async fn any_answer_to_an_http_hook_will_do() {
             .any(|c| c.method == "StopContainer")
     );
 }
+
+#[tokio::test]
+async fn a_pod_that_is_deleted_before_its_start_still_has_container_statuses() {
+    let node = Node::start().await;
+    let mut pod = crate::fixture::pod("p", json!({}));
+    pod["metadata"]["deletionTimestamp"] = "2024-01-01T00:00:30Z".into();
+    pod["metadata"]["deletionGracePeriodSeconds"] = 30.into();
+    pod["metadata"]["finalizers"] = json!(["batch.kubernetes.io/job-tracking"]);
+    node.api.create(crate::fixture::PODS, pod);
+    let pod = super::in_phase(&node, "p", "Failed").await;
+    let ended = &container(&pod, "c")["state"]["terminated"];
+    assert_eq!(
+        (&ended["exitCode"], &ended["reason"]),
+        (&json!(137), &json!("ContainerStatusUnknown"))
+    );
+}

@@ -156,14 +156,16 @@ fn empty_dir(dir: &Path, source: &EmptyDirVolumeSource, pod: &Pod, group: Option
                 (Some(a), Some(b)) => Some(a.min(b)),
                 (a, b) => a.or(b),
             };
-            mounts::tmpfs(dir, size, 0o777)?;
+            // Sticky, as the kernel's default is that upstream mounts with.
+            mounts::tmpfs(dir, size, 0o1777)?;
         }
         other => return Err(Error::Config(format!("emptyDir medium {other:?} is not supported"))),
     }
     if let (true, Some(group)) = (fresh, group) {
         let what = || format!("set the group of {}", dir.display());
         chown(dir, None, Some(group)).map_err(Error::io(what()))?;
-        fs::set_permissions(dir, fs::Permissions::from_mode(0o2777)).map_err(Error::io(what()))?;
+        let mode = fs::metadata(dir).map_err(Error::io(what()))?.permissions().mode();
+        fs::set_permissions(dir, fs::Permissions::from_mode(mode | 0o2000)).map_err(Error::io(what()))?;
     }
     Ok(())
 }
