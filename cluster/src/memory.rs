@@ -1,7 +1,14 @@
-//! Gives memory back that only the start needed.
+//! The process and the machine's memory: its rank before the OOM killer, and what only the start needed.
 
 use crate::fail::{Context, Result};
 use std::fs;
+
+/// Sets this process's `oom_score_adj`. Lowering it takes a capability that a process in a container may lack.
+pub fn set_oom_score(score: i32) {
+    if let Err(error) = fs::write("/proc/self/oom_score_adj", score.to_string()) {
+        tracing::warn!(%error, score, "set oom_score_adj");
+    }
+}
 
 /// A mapping of this program's own file.
 struct Mapping {

@@ -22,6 +22,9 @@ use std::time::{Duration, Instant};
 /// How long a start may take until the node must be Ready.
 pub const READY_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// The `oom_score_adj` of the cluster's process and of containerd: the kernel ends any pod before them.
+const OOM_SCORE: i32 = -999;
+
 /// How often it is looked whether certificates are to be renewed.
 const RENEWAL_CHECK: Duration = Duration::from_secs(24 * 3600);
 
@@ -294,6 +297,7 @@ fn start_and_run(layout: &Layout, kubeconfig: &Path, args: &UpArgs, reporter: &m
     std::env::set_current_dir("/").context(|| "change to /")?;
     let (api, warnings) =
         embedded_apiserver::options(layout, &state).map_err(|e| embedded_apiserver::explain(e, &state))?;
+    let (kubelet, of_kubelet) = crate::component::kubelet::embedded::options(layout, &state)?;
     layout.create()?;
     let lock = handover::lock(|| hold(layout))?;
     crate::logs::init(reporter.to_parent.then(|| layout.log_file()).as_deref())?;
@@ -304,9 +308,21 @@ fn start_and_run(layout: &Layout, kubeconfig: &Path, args: &UpArgs, reporter: &m
     if !state.apiserver_args.is_empty() {
         reporter.step(&format!("flags of the API server: {}", state.apiserver_args.join(" ")));
     }
-    warnings.iter().for_each(|warning| reporter.step(warning));
+    if let Some(file) = &state.kubelet_config {
+        reporter.step(&format!("configuration of the kubelet: {}", file.display()));
+    }
+    warnings
+        .iter()
+        .chain(&of_kubelet)
+        .for_each(|warning| reporter.step(warning));
     let upgrading = handover::in_progress();
-    let outcome = bring_up(layout, &state, api, kubeconfig, reporter);
+    let outcome = bring_up(
+        layout,
+        &state,
+        components::Settings { api, kubelet },
+        kubeconfig,
+        reporter,
+    );
     if !upgrading && let Err(components::Ended::BeforeReady(e)) = outcome {
         // Nothing half-started stays: a first start is forgotten whole, a later one keeps its data.
         let undone = if fresh {
@@ -330,7 +346,7 @@ fn start_and_run(layout: &Layout, kubeconfig: &Path, args: &UpArgs, reporter: &m
 fn bring_up(
     layout: &Layout,
     state: &State,
-    api: keelson_apiserver::Options,
+    settings: components::Settings,
     kubeconfig: &Path,
     reporter: &mut Reporter,
 ) -> Result<(), components::Ended> {
@@ -341,6 +357,8 @@ fn bring_up(
     crate::standard_paths::mount(layout).map_err(before)?;
     network::create(layout, state).map_err(before)?;
     network::write_cni(layout, state).map_err(before)?;
+    // Before containerd, which inherits the score and gives no container a lower one.
+    crate::memory::set_oom_score(OOM_SCORE);
     containerd::start(layout).map_err(before)?;
     for advice in network::firewall_advice(layout, state) {
         advice.lines().for_each(|line| reporter.step(line));
@@ -357,7 +375,7 @@ fn bring_up(
     let needs_others = !handover::can_roll_back()
         && (state.joined.is_some() || crate::masters::has_others(layout, state).map_err(before)?);
     runtime.block_on(async {
-        let cluster = components::start(layout, state, &keys, api).map_err(before)?;
+        let cluster = components::start(layout, state, &keys, settings).map_err(before)?;
         let node = async {
             reporter.step(if state.is_master() {
                 "starting the datastore, the API server, controllers, scheduler and node agent"

@@ -17,6 +17,8 @@ pub struct Configuration {
     fields: &'static str,
     /// By the field's path.
     values: BTreeMap<&'static str, Value>,
+    /// The fields that act and that a file or a flag has set.
+    pub given: Vec<&'static str>,
     /// About unknown fields and those without effect, for the log.
     pub warnings: Vec<String>,
 }
@@ -57,6 +59,9 @@ impl Configuration {
         }
         config.values.extend(flags.0.iter().cloned());
         for field in fields::all(S::FIELDS) {
+            if field.effect == Effect::Acts && config.values.contains_key(field.path) {
+                config.given.push(field.path);
+            }
             let value = config.values.entry(field.path).or_insert_with(|| field.default());
             match field.effect {
                 _ if field.is_default(value) => {}
@@ -145,10 +150,7 @@ impl Configuration {
         let score @ -1000..=1000 = self.get::<i32>("oomScoreAdj")? else {
             return Err(invalid("oomScoreAdj", "must be between -1000 and 1000"));
         };
-        // Lowering it takes a capability that a process in a container may lack.
-        if let Err(error) = std::fs::write("/proc/self/oom_score_adj", score.to_string()) {
-            tracing::warn!(%error, "set oomScoreAdj");
-        }
+        crate::memory::set_oom_score(score);
         Ok(())
     }
 

@@ -175,6 +175,12 @@ fn taint(text: &str) -> Result<Value, String> {
 /// The values given by flags, by the path of their field.
 pub struct Overrides<S>(pub Vec<(&'static str, Value)>, PhantomData<S>);
 
+impl<S> Overrides<S> {
+    pub fn none() -> Self {
+        Overrides(Vec::new(), PhantomData)
+    }
+}
+
 impl<S: Schema> Args for Overrides<S> {
     fn augment_args(command: Command) -> Command {
         command.args(all(S::FIELDS).filter_map(|field| {

@@ -9,7 +9,11 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// Returns whether the agent has written its Node as Ready.
-pub fn start(ctx: &Context, network_gate: Option<Arc<dyn keelson_kubelet::NetworkGate>>) -> watch::Receiver<bool> {
+pub fn start(
+    ctx: &Context,
+    mut options: keelson_kubelet::Options,
+    network_gate: Option<Arc<dyn keelson_kubelet::NetworkGate>>,
+) -> watch::Receiver<bool> {
     let Context {
         supervisor,
         layout,
@@ -19,11 +23,6 @@ pub fn start(ctx: &Context, network_gate: Option<Arc<dyn keelson_kubelet::Networ
     } = ctx;
     let pair = super::credentials::serving_pair(ctx);
     let agent = ctx.node_client("kubelet");
-    let mut options = keelson_kubelet::Options::new(
-        &state.node_name,
-        state.node_ip(),
-        layout.containerd_socket().display().to_string(),
-    );
     standard_paths::configure(layout, &mut options);
     options.secondary_node_ip = state.node_ips.get(1).copied();
     options.pod_cidr = comma_separated(&state.node_cidrs);
@@ -38,7 +37,6 @@ pub fn start(ctx: &Context, network_gate: Option<Arc<dyn keelson_kubelet::Networ
     options.tls_key = pair.key;
     options.serving.certificate_pending = !state.is_master();
     options.client_ca = keys.ca();
-    options.eviction = keelson_kubelet::Eviction::for_shared_machine();
     options.static_pod_path = Some(layout.manifests());
     options.network_gate = network_gate;
     options.pause_image = containerd::PAUSE_IMAGE.into();

@@ -48,15 +48,22 @@ pub const CLUSTER_DOMAIN: &str = "cluster.local";
 /// The label `host` of requests that reach the API server by a function call.
 const IN_PROCESS: &str = "in-process";
 
-/// Starts everything and returns at once. A worker ignores `api`.
-pub fn start(layout: &Layout, state: &State, keys: &Pki, api: keelson_apiserver::Options) -> Result<Cluster> {
+/// The options that the user's flags and files have a say in. They are checked before anything is started.
+pub struct Settings {
+    /// A worker ignores them.
+    pub api: keelson_apiserver::Options,
+    pub kubelet: keelson_kubelet::Options,
+}
+
+/// Starts everything and returns at once.
+pub fn start(layout: &Layout, state: &State, keys: &Pki, settings: Settings) -> Result<Cluster> {
     let stop = CancellationToken::new();
     let ctx = context(Supervisor::new(stop.clone()), layout, state, keys)?;
     let misconfigured = match &ctx.master {
-        Some(master) => control_plane(&ctx, master, api),
+        Some(master) => control_plane(&ctx, master, settings.api),
         None => watch::channel(None).1,
     };
-    let posted = node(&ctx);
+    let posted = node(&ctx, settings.kubelet);
     let ready = control::start(&ctx);
     upgrade::start(&ctx, &ready);
     facts::start(&ctx);
@@ -87,14 +94,14 @@ fn control_plane(ctx: &Context, master: &Master, api: keelson_apiserver::Options
 }
 
 /// What every machine runs.
-fn node(ctx: &Context) -> watch::Receiver<bool> {
+fn node(ctx: &Context, kubelet: keelson_kubelet::Options) -> watch::Receiver<bool> {
     containerd::start(ctx);
     load_balancer::start_on_node(ctx, pod_network::start(ctx));
     proxy::start(ctx);
     dns::start(ctx);
     storage::start(ctx);
     ingress::start(ctx);
-    kubelet::start(ctx, network_policy::start(ctx))
+    kubelet::start(ctx, kubelet, network_policy::start(ctx))
 }
 
 fn context(supervisor: Supervisor, layout: &Layout, state: &State, keys: &Pki) -> Result<Context> {

@@ -15,6 +15,7 @@ mod token;
 pub mod tokens;
 
 use crate::cli::NameArgs;
+use crate::component::kubelet;
 use crate::fail::{Context, Failure, Result};
 use crate::layout::Layout;
 use crate::masters::{self, join::Shared};
@@ -85,6 +86,7 @@ fn join_again(layout: &Layout, mut state: State, args: &JoinArgs, token: &Token)
     api::block_on(discovery::discover(&args.address, token))?;
     let before = state.clone();
     args.machine.apply(&mut state)?;
+    kubelet::embedded::options(layout, &state)?;
     state.joined = Some(args.address.clone());
     if state != before || !crate::control::ask(layout)?.is_some_and(|report| report.ready) {
         down::stop_process(layout)?;
@@ -110,6 +112,7 @@ async fn join(layout: &Layout, args: &JoinArgs, token: &Token) -> Result<State> 
         None => State::for_machine(found.facts.clone(), role, &args.machine, &found.peers)?,
     };
     state.joined = Some(args.address.clone());
+    kubelet::embedded::options(layout, &state)?;
     checks::node(&found.client, &state).await?;
 
     layout.create()?;

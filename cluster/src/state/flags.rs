@@ -6,6 +6,7 @@ use crate::layout::Layout;
 use clap::Args;
 use ipnet::IpNet;
 use std::net::IpAddr;
+use std::path::PathBuf;
 
 /// Clusters on one machine: each takes a /16 for pods and one for Services.
 const CLUSTERS_MAX: u8 = 12;
@@ -51,6 +52,9 @@ pub struct MachineFlags {
     /// Port of the kubelet (default: 10250 or the next free one)
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub kubelet_port: u16,
+    /// A KubeletConfiguration with limits of pods, reservations, eviction and shutdown; without a value, none
+    #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text))]
+    pub kubelet_config: Option<Option<PathBuf>>,
 }
 
 /// Accepts a DNS subdomain.
@@ -159,6 +163,9 @@ impl MachineFlags {
             if wanted != 0 {
                 *port = wanted;
             }
+        }
+        if let Some(file) = &self.kubelet_config {
+            state.kubelet_config.clone_from(file);
         }
         for ip in &self.node_ip {
             if ip.is_loopback() || ip.is_unspecified() || ip.is_multicast() || !host::has_address(*ip) {

@@ -52,6 +52,9 @@ pub struct State {
     /// Flags of the API server, as `NAME=VALUE`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub apiserver_args: Vec<String>,
+    /// The absolute path of a KubeletConfiguration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubelet_config: Option<std::path::PathBuf>,
     #[serde(default)]
     pub snapshots: crate::backup::Schedule,
 }

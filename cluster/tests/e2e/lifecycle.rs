@@ -43,6 +43,10 @@ pub fn last() -> Vec<Flow> {
             "flags of the API server are checked and remembered",
             crate::apiserver_args::remembered,
         ),
+        flow(
+            "the kubelet's configuration is checked and remembered",
+            crate::kubelet_config::remembered,
+        ),
         flow("purge forgets the cluster", purge),
     ]
 }

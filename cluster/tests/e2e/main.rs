@@ -14,6 +14,7 @@ mod credentials;
 mod harness;
 mod installers;
 mod kubectl;
+mod kubelet_config;
 mod lifecycle;
 mod node;
 mod store;

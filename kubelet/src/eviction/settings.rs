@@ -171,10 +171,9 @@ impl Eviction {
         }
     }
 
-    /// Reads the thresholds. The other fields have their defaults.
-    pub fn parse(maps: &EvictionMaps) -> Result<Self, String> {
-        let mut eviction = Eviction::default();
-        let all = &mut eviction.thresholds;
+    /// Reads the thresholds. Those of `self` are the defaults.
+    pub fn configured(mut self, maps: &EvictionMaps) -> Result<Self, String> {
+        let all = &mut self.thresholds;
         if let Some(hard) = &maps.hard {
             all.retain(|default| maps.merge_defaults && !hard.contains_key(default.signal.as_str()));
             all.extend(thresholds(hard)?);
@@ -199,7 +198,7 @@ impl Eviction {
                 threshold.minimum_reclaim = amount;
             }
         }
-        Ok(eviction)
+        Ok(self)
     }
 
     /// What the signal's hard threshold takes from the node's allocatable resources.
@@ -250,7 +249,9 @@ mod tests {
                 merge_defaults,
                 ..Default::default()
             };
-            let found = Eviction::parse(&maps).map(|e| (e.thresholds.len(), e.margin(Signal::NodeFs, 1000)));
+            let found = Eviction::default()
+                .configured(&maps)
+                .map(|e| (e.thresholds.len(), e.margin(Signal::NodeFs, 1000)));
             assert_eq!(found.ok(), expected, "{name} {text}");
         }
     }
@@ -262,9 +263,9 @@ mod tests {
             minimum_reclaim: one("pid.available", "3"),
             ..Default::default()
         };
-        assert!(Eviction::parse(&maps).is_err());
+        assert!(Eviction::default().configured(&maps).is_err());
         maps.soft_grace_period = one("pid.available", "1m30s");
-        let soft = Eviction::parse(&maps).unwrap().thresholds.pop().unwrap();
+        let soft = Eviction::default().configured(&maps).unwrap().thresholds.pop().unwrap();
         assert_eq!((soft.grace.as_secs(), soft.minimum_reclaim), (90, Amount::Units(3)));
     }
 

@@ -1,5 +1,6 @@
 //! `keelson kubelet`: the node agent on a machine of any cluster, with upstream's flags and KubeletConfiguration.
 
+pub mod embedded;
 mod healthz;
 mod node;
 mod options;

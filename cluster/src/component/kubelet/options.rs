@@ -40,19 +40,24 @@ pub fn apply(c: &Configuration, o: &mut Options) -> Result<()> {
     o.client_ca = c.file("authentication.x509.clientCAFile")?.unwrap_or_default();
     o.serving = serving(c)?;
 
-    o.reserved = reserved(c)?;
-    o.eviction = eviction(c)?;
-    o.shutdown = shutdown(c)?;
-    o.image_gc = image_gc(c)?;
-    pods(c, o)
-}
-
-fn pods(c: &Configuration, o: &mut Options) -> Result<()> {
     o.static_pod_path = c.file("staticPodPath")?;
-    o.file_check_frequency = c.period("fileCheckFrequency")?;
     o.cluster_dns = c.get("clusterDNS")?;
     o.cluster_domain = c.get("clusterDomain")?;
     o.resolv_conf = c.file("resolvConf")?.unwrap_or_default();
+    if let Some(dir) = c.file("podLogsDir")? {
+        o.pod_logs_dir = dir;
+    }
+    apply_tuning(c, o)
+}
+
+/// Sets what concerns pods and resources, and not the node's place in its cluster. The eviction thresholds of `o` are
+/// the defaults.
+pub fn apply_tuning(c: &Configuration, o: &mut Options) -> Result<()> {
+    o.reserved = reserved(c)?;
+    o.eviction = eviction(c, o.eviction.clone())?;
+    o.shutdown = shutdown(c)?;
+    o.image_gc = image_gc(c)?;
+    o.file_check_frequency = c.period("fileCheckFrequency")?;
     o.pods_max = c.get("maxPods")?;
     if let per_core @ 1.. = c.get::<u32>("podsPerCore")? {
         let cores = std::thread::available_parallelism().context(|| "count the processors")?;
@@ -75,9 +80,6 @@ fn pods(c: &Configuration, o: &mut Options) -> Result<()> {
         delay,
         "must be between 1s and 300s",
     )?;
-    if let Some(dir) = c.file("podLogsDir")? {
-        o.pod_logs_dir = dir;
-    }
     // A negative size switches rotation off.
     o.container_log_bytes_max = c
         .parse("containerLogMaxSize", Quantity::parse)?
@@ -142,7 +144,7 @@ fn reserved(c: &Configuration) -> Result<Reserved> {
     Ok(reserved)
 }
 
-fn eviction(c: &Configuration) -> Result<Eviction> {
+fn eviction(c: &Configuration, defaults: Eviction) -> Result<Eviction> {
     let maps = EvictionMaps {
         hard: c.get("evictionHard")?,
         merge_defaults: c.get("mergeDefaultEvictionSettings")?,
@@ -153,7 +155,7 @@ fn eviction(c: &Configuration) -> Result<Eviction> {
     Ok(Eviction {
         transition_period: c.duration("evictionPressureTransitionPeriod")?,
         pod_grace_seconds_max: c.get::<i32>("evictionMaxPodGracePeriod")?.into(),
-        ..Eviction::parse(&maps).context(|| "invalid configuration")?
+        ..defaults.configured(&maps).context(|| "invalid configuration")?
     })
 }
 

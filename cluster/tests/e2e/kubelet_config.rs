@@ -1,0 +1,51 @@
+//! `keelson up --kubelet-config`.
+
+use crate::harness::{Cluster, WAIT, eventually};
+
+const HEAD: &str = "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\n";
+const POD: &str = "
+apiVersion: v1
+kind: Pod
+metadata: {name: tuned}
+spec:
+  terminationGracePeriodSeconds: 1
+  securityContext: {sysctls: [{name: net.core.somaxconn, value: '1234'}]}
+  containers: [{name: main, image: 'localhost/keelson/demo:1.0'}]
+";
+
+fn await_capacity(c: &Cluster, pods: &str) {
+    eventually("the node's capacity", WAIT, || {
+        let shown = c.kubectl(&["get", "nodes", "-o", "jsonpath={.items[0].status.capacity.pods}"]);
+        (shown == pods).then_some(()).ok_or(shown)
+    });
+}
+
+pub fn remembered(c: &Cluster) {
+    let file = c.dir.join("kubelet.yaml");
+    let up = |fields: &str| {
+        std::fs::write(&file, format!("{HEAD}{fields}")).unwrap();
+        c.keelson(&["up", "--kubelet-config", file.to_str().unwrap()])
+    };
+    let refused = |fields: &str, why: &str| {
+        let printed = up(fields);
+        assert!(!printed.ok && printed.err.contains(why), "{fields}: {printed:?}");
+    };
+    refused("maxPods: 42", "is up with other settings");
+    assert!(c.keelson(&["down"]).ok);
+    refused("maxPods: many", "maxPods: expected an integer");
+    refused("clusterDomain: example.org", "clusterDomain: `keelson up` owns");
+
+    assert!(up("maxPods: 42\nallowedUnsafeSysctls: [net.core.*]").ok);
+    await_capacity(c, "42");
+    assert!(c.keelson(&["down"]).ok);
+    assert!(c.keelson(&["up"]).ok);
+    c.kubectl_with(&["create", "-f", "-"], POD);
+    c.kubectl(&["wait", "--for=condition=Ready", "--timeout=60s", "pod/tuned"]);
+    let value = c.kubectl(&["exec", "tuned", "--", "cat", "/proc/sys/net/core/somaxconn"]);
+    assert_eq!(value.trim(), "1234");
+    c.kubectl(&["delete", "pod", "tuned"]);
+
+    assert!(c.keelson(&["down"]).ok);
+    assert!(c.keelson(&["up", "--kubelet-config"]).ok);
+    await_capacity(c, "110");
+}
