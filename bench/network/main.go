@@ -135,7 +135,9 @@ func measure(services int, phase time.Duration, command ...string) (f figures) {
 		a["services"].send("ADDED", service(services+n))
 		await(services+n, "10.20")
 	})
-	f.requests("ClusterIP", clusterIP(services)+":80", phase)
+	// Not a Service that was awaited: conntrack remembers the attempts from before its rules, and a connection that
+	// reuses the port of one hangs.
+	f.requests("ClusterIP", clusterIP(services-1)+":80", phase)
 	f.requests("NodePort", fmt.Sprint(nodeIP, ":", nodePort), phase)
 	return append(f, figure{"resident memory, MB", float64(residentBytes(pid)) / 1e6})
 }
@@ -143,14 +145,14 @@ func measure(services int, phase time.Duration, command ...string) (f figures) {
 func main() {
 	keelson := flag.String("keelson", "", "the keelson program")
 	stock := flag.String("stock", "", "the kube-proxy program")
-	services := flag.Int("services", 10_000, "number of Services, from 200 to 100000")
+	services := flag.Int("services", 10_000, "number of Services, from 202 to 100000")
 	quick := flag.Bool("quick", false, "shorter phases")
 	isServer := flag.Bool("serve", false, "be the endpoints")
 	flag.Parse()
 	if *isServer {
 		serve()
 	}
-	if *keelson == "" || *services < changesMax || *services > 100_000 {
+	if *keelson == "" || *services <= changesMax+1 || *services > 100_000 {
 		flag.Usage()
 		os.Exit(2)
 	}
