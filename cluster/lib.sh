@@ -63,7 +63,7 @@ target_folder() {
 
 # The release binary: KEELSON_BINARY, and the folder of cargo's output, KEELSON_TARGET.
 need_binary() {
-  say "building keelson (the first time takes over 20 minutes on two cores)"
+  say "building keelson (the first time takes about half an hour on two cores)"
   (cd "$KEELSON_ROOT" && cargo build --release --locked --bin keelson) || die "keelson did not compile"
   KEELSON_TARGET=$(target_folder)
   KEELSON_BINARY=$KEELSON_TARGET/release/keelson
