@@ -156,7 +156,7 @@ fn empty_dir(dir: &Path, source: &EmptyDirVolumeSource, pod: &Pod, group: Option
                 (Some(a), Some(b)) => Some(a.min(b)),
                 (a, b) => a.or(b),
             };
-            // Sticky, as the kernel's default is that upstream mounts with.
+            // Upstream mounts with the kernel's default mode, which is sticky.
             mounts::tmpfs(dir, size, 0o1777)?;
         }
         other => return Err(Error::Config(format!("emptyDir medium {other:?} is not supported"))),
