@@ -36,10 +36,23 @@ impl Escalation {
         self.authorizer.authorize(&asked).await.is_allowed()
     }
 
-    /// The rules among `wanted` that the user does not hold.
+    /// The rules among `wanted` that the user does not hold, each with the verbs that are lacking.
     fn missing(&self, r: &Request<'_>, wanted: &[Rule]) -> Vec<Rule> {
         let held = self.rbac.rules(r.user, r.namespace);
-        wanted.iter().filter(|w| !w.covered_by(&held)).cloned().collect()
+        let lacking = |rule: &Rule| {
+            let mut rule = rule.clone();
+            let mut verbs = std::mem::take(&mut rule.verbs);
+            verbs.retain(|verb| {
+                rule.verbs = vec![verb.clone()];
+                !rule.covered_by(&held)
+            });
+            Rule { verbs, ..rule }
+        };
+        wanted
+            .iter()
+            .map(lacking)
+            .filter(|rule| !rule.verbs.is_empty())
+            .collect()
     }
 
     fn confirm(&self, r: &Request<'_>, object: &Value, wanted: &[Rule]) -> Result<(), ApiError> {
@@ -49,13 +62,30 @@ impl Escalation {
         }
         let list: Vec<String> = missing.iter().map(shown).collect();
         let why = format!(
-            "user {:?} (groups={:?}) is attempting to grant RBAC permissions not currently held:\n{}",
+            "user {:?} (groups={}) is attempting to grant RBAC permissions not currently held:\n{}",
             r.user.name,
-            r.user.groups,
+            quoted(&r.user.groups),
             list.join("\n")
         );
         Err(r.forbidden(object, &why))
     }
+}
+
+/// `["get" "list"]`
+fn quoted(list: &[String]) -> String {
+    let items: Vec<String> = list.iter().map(|item| format!("{item:?}")).collect();
+    format!("[{}]", items.join(" "))
+}
+
+/// Whether an update changes no more than owners and finalizers, as the garbage collector's do. Labels count as a grant:
+/// they make a ClusterRole a part of an aggregated one.
+fn grants_nothing(old: &Value, new: &Value) -> bool {
+    let in_metadata = ["labels", "annotations"];
+    let at_the_top = ["rules", "aggregationRule", "roleRef", "subjects"];
+    in_metadata
+        .iter()
+        .all(|f| same(&old["metadata"][f], &new["metadata"][f]))
+        && at_the_top.iter().all(|f| same(&old[f], &new[f]))
 }
 
 /// `{APIGroups:[""], Resources:["pods"], Verbs:["get"]}`
@@ -69,7 +99,7 @@ fn shown(rule: &Rule) -> String {
         ("Verbs", &rule.verbs),
     ] {
         if !list.is_empty() {
-            parts.push(format!("{name}:{list:?}"));
+            parts.push(format!("{name}:{}", quoted(list)));
         }
     }
     format!("{{{}}}", parts.join(", "))
@@ -86,32 +116,31 @@ impl Plugin for Escalation {
         if r.resource.group != GROUP || !writes || r.user.groups.iter().any(|g| g == MASTERS) {
             return Ok(());
         }
+        if r.old.is_some_and(|old| grants_nothing(old, object)) {
+            return Ok(());
+        }
         let plural = &*r.resource.plural;
         if matches!(plural, "roles" | "clusterroles") {
-            let unchanged = |o: &Value| {
-                same(&o["rules"], &object["rules"]) && same(&o["aggregationRule"], &object["aggregationRule"])
-            };
-            if r.old.is_some_and(unchanged) || self.may(r, "escalate", plural, r.name).await {
+            if self.may(r, "escalate", plural, r.name).await {
                 return Ok(());
             }
             let wanted: Vec<Rule> = items(&object["rules"]).iter().map(Rule::from_json).collect();
             self.confirm(r, object, &wanted)?;
-            if object["aggregationRule"].is_object()
+            let aggregates = |role: &Value| role["aggregationRule"].is_object();
+            if (aggregates(object) || r.old.is_some_and(aggregates))
                 && !self.missing(r, &[Rule::everything(), Rule::every_path()]).is_empty()
             {
                 return Err(r.forbidden(object, "must have cluster-admin privileges to use the aggregationRule"));
             }
             return Ok(());
         }
-        let unchanged =
-            |o: &Value| same(&o["roleRef"], &object["roleRef"]) && same(&o["subjects"], &object["subjects"]);
         let reference = &object["roleRef"];
         let name = text(&reference["name"]);
         let (referred, namespace) = match text(&reference["kind"]) {
             "Role" => ("roles", r.namespace),
             _ => ("clusterroles", ""),
         };
-        if r.old.is_some_and(unchanged) || self.may(r, "bind", referred, name).await {
+        if self.may(r, "bind", referred, name).await {
             return Ok(());
         }
         match self.rbac.role(namespace, name) {

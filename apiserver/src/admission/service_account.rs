@@ -1,6 +1,7 @@
 //! ServiceAccount: every pod runs as one, and finds its token, the cluster's CA and its namespace in a
 //! projected volume (upstream: plugin/pkg/admission/serviceaccount).
 use super::{Operation, Plugin, Request, core_object, mountable_secrets};
+use crate::auth::node::references;
 use crate::auth::tokens::WARN_ONLY_LIFETIME_SECONDS;
 use crate::kinds;
 use crate::kinds::tree::{child, items, set, text};
@@ -130,8 +131,10 @@ impl Plugin for ServiceAccount {
         if !account.is_empty() {
             return Err(r.forbidden(pod, "a mirror pod may not reference service accounts"));
         }
-        let volumes = items(&pod["spec"]["volumes"]);
-        if volumes.iter().any(|v| v["secret"].is_object()) {
+        if references::of_pod(pod)
+            .iter()
+            .any(|(kind, _)| *kind == references::Kind::Secret)
+        {
             return Err(r.forbidden(pod, "a mirror pod may not reference secrets"));
         }
         let projects_token = |v: &Value| {
@@ -139,7 +142,7 @@ impl Plugin for ServiceAccount {
                 .iter()
                 .any(|s| s["serviceAccountToken"].is_object())
         };
-        if volumes.iter().any(projects_token) {
+        if items(&pod["spec"]["volumes"]).iter().any(projects_token) {
             let why = "a mirror pod may not use ServiceAccountToken volume projections";
             return Err(r.forbidden(pod, why));
         }

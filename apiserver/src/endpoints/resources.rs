@@ -260,11 +260,11 @@ impl Call<'_> {
         let response = match sub.map(|s| s.name) {
             Some("binding") => {
                 registry.bind(&ask, &object).await?;
-                respond::value(201, &success(), self.wanted.encoding)?
+                respond::value(201, &created(), self.wanted.encoding)?
             }
             Some("eviction") => {
                 registry.evict(&ask, &object).await?;
-                respond::value(201, &success(), self.wanted.encoding)?
+                respond::value(201, &created(), self.wanted.encoding)?
             }
             Some("token") => {
                 registry.admit_virtual(&ask, &mut object).await?;
@@ -313,7 +313,7 @@ impl Call<'_> {
                         &object,
                     )
                     .await?;
-                respond::value(201, &success(), self.wanted.encoding)?
+                respond::value(201, &created(), self.wanted.encoding)?
             }
             None => {
                 let made = registry.create(&ask, object).await?;
@@ -476,6 +476,12 @@ impl Call<'_> {
         list["items"] = Value::Array(gone);
         respond::value(200, &list, self.wanted.encoding)
     }
+}
+
+fn created() -> Value {
+    let mut status = success();
+    status["code"] = 201.into();
+    status
 }
 
 fn success() -> Value {

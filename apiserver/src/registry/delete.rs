@@ -56,21 +56,14 @@ impl DeleteOptions {
                 errors.push(FieldError::not_supported(
                     "propagationPolicy",
                     &p.as_str().into(),
-                    &["Background", "Foreground", "Orphan"],
+                    &["Foreground", "Background", "Orphan", "nil"],
                 ));
             }
-        }
-        if self.grace_period_seconds.is_some_and(|g| g < 0) {
-            errors.push(FieldError::invalid(
-                "gracePeriodSeconds",
-                &self.grace_period_seconds.into(),
-                "must be greater than or equal to 0",
-            ));
         }
         if errors.is_empty() {
             Ok(())
         } else {
-            Err(ApiError::invalid("", "DeleteOptions", "", &errors))
+            Err(ApiError::invalid("meta.k8s.io", "DeleteOptions", "", &errors))
         }
     }
 
@@ -121,13 +114,17 @@ impl Registry {
         current: Current,
     ) -> Result<Option<Deleted>, ApiError> {
         let strategy = ask.resource.strategy();
-        let grace = strategy
-            .grace_period_seconds(&current.value, options.grace_period_seconds)
-            .unwrap_or(0)
-            .max(0);
         let mut new = current.value.clone();
+        let already = meta::deletion_timestamp(&new).is_some();
+        let old_grace = new["metadata"]["deletionGracePeriodSeconds"].as_i64().unwrap_or(0);
+        let of_kind = strategy.grace_period_seconds(&new, options.grace_period_seconds);
+        // Only a request that names a grace period shortens one that runs.
+        let grace = match already && options.grace_period_seconds.is_none() {
+            true => old_grace,
+            false => of_kind.unwrap_or(0).max(0),
+        };
         let mut finalizers = wanted_finalizers(strategy.default_orphan(), options, &new);
-        if meta::deletion_timestamp(&new).is_none()
+        if !already
             && let Some(own) = strategy.deletion_finalizer()
             && !finalizers.iter().any(|f| f == own)
         {
@@ -139,10 +136,12 @@ impl Registry {
         }
         let held = !finalizers.is_empty() || strategy.holds(&new);
         if !held && grace == 0 {
-            return Ok(self.remove(ask, &current).await?.map(|_| Deleted::Gone(current.value)));
+            if of_kind.is_some() {
+                // The answer shows the deletion, though no mark is stored.
+                mark(&mut new, 0, already, old_grace);
+            }
+            return Ok(self.remove(ask, &current).await?.map(|()| Deleted::Gone(new)));
         }
-        let already = meta::deletion_timestamp(&new).is_some();
-        let old_grace = new["metadata"]["deletionGracePeriodSeconds"].as_i64().unwrap_or(0);
         if already && !changed && grace >= old_grace {
             return Ok(Some(Deleted::Marked(current.value)));
         }
@@ -287,7 +286,7 @@ fn mark(new: &mut Value, grace: i64, already: bool, old_grace: i64) {
     meta::set(new, "deletionTimestamp", keelson_machinery::time::format(at));
     meta::set(new, "deletionGracePeriodSeconds", grace);
     let generation = meta::generation(new);
-    if generation > 0 {
+    if generation > 0 && !already {
         meta::set(new, "generation", generation + 1);
     }
 }

@@ -1,6 +1,7 @@
 //! PATCH: the object is read, changed and written under its guard; a lost race starts over.
 
-use super::update::Updated;
+use super::create::check_namespace;
+use super::update::{Updated, check_name};
 use super::{Ask, MODIFIED, RACE_RETRIES_MAX, Registry, Written, owners};
 use bytes::Bytes;
 use keelson_machinery::patch::{Error, json_patch, merge_patch};
@@ -114,13 +115,8 @@ impl Registry {
             if guarded {
                 return Err(ask.conflict(MODIFIED));
             }
-            if meta::name(&after) != ask.name {
-                return Err(ApiError::bad_request(format!(
-                    "the name of the object ({}) does not match the name on the URL ({})",
-                    meta::name(&after),
-                    ask.name
-                )));
-            }
+            check_name(ask, &after)?;
+            check_namespace(ask, &mut after)?;
             if is_scale {
                 match self.update_scale(ask, &after, patch.is_apply()).await {
                     Ok(scale) => {
@@ -163,6 +159,7 @@ impl Registry {
         if meta::name(&object).is_empty() {
             meta::set(&mut object, "name", ask.name.as_str());
         }
+        check_name(ask, &object)?;
         let object = self.create_owned(ask, object, true).await?;
         Ok(Updated { object, created: true })
     }

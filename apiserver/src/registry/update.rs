@@ -20,6 +20,7 @@ pub struct Updated {
 impl Registry {
     /// Replaces an object, or one of its subresources.
     pub async fn update(&self, ask: &Ask, mut object: Value) -> Result<Updated, ApiError> {
+        check_name(ask, &object)?;
         if ask.subresource == "scale" {
             let scale = self.update_scale(ask, &object, false).await?;
             return Ok(Updated {
@@ -27,7 +28,6 @@ impl Registry {
                 created: false,
             });
         }
-        check_name(ask, &object)?;
         let wanted = meta::resource_version(&object).to_owned();
         let is_conditional = !matches!(wanted.as_str(), "" | "0");
         let strategy = ask.resource.strategy();
@@ -134,17 +134,13 @@ impl Registry {
     }
 }
 
-fn check_name(ask: &Ask, object: &Value) -> Result<(), ApiError> {
+/// The request was authorized for the name in its URL: the body may have no other.
+pub(super) fn check_name(ask: &Ask, object: &Value) -> Result<(), ApiError> {
     match meta::name(object) {
-        "" => {
-            let e = FieldError::required("metadata.name", "name must be provided");
-            Err(ApiError::invalid(
-                &ask.resource.group,
-                &ask.resource.kind,
-                &ask.name,
-                &[e],
-            ))
-        }
+        "" => Err(ApiError::bad_request(format!(
+            "the name of the object ({} based on URL) was undeterminable: name must be provided",
+            ask.name
+        ))),
         n if n == ask.name => Ok(()),
         other => Err(ApiError::bad_request(format!(
             "the name of the object ({other}) does not match the name on the URL ({})",

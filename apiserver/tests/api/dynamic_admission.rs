@@ -1,6 +1,7 @@
 //! Webhooks, policies and conversion beside the stock server: the same answers, and the same reviews.
-use super::harness::{Answer, Cluster, JSON, Store, User, warnings};
+use super::harness::{Cluster, Store, User, warnings};
 use super::peer::Peer;
+use super::steps::{flatten, list, send};
 use super::webhook_server::WebhookServer;
 use keelson_machinery::patch::merge_patch;
 use serde_json::{Value, json};
@@ -11,10 +12,6 @@ const OPTIONAL_PLUGINS: &str = "AlwaysPullImages,PodNodeSelector,ExtendedResourc
     LimitPodHardAntiAffinityTopology,NamespaceAutoProvision";
 /// How long the stock server's informers may lag.
 const LAG_MAX: Duration = Duration::from_secs(40);
-
-fn list(value: &Value) -> &[Value] {
-    value.as_array().unwrap()
-}
 
 async fn install(admin: &User, hook: &WebhookServer, script: &Value) {
     admin
@@ -53,47 +50,6 @@ async fn install(admin: &User, hook: &WebhookServer, script: &Value) {
                     .ok();
             }
         }
-    }
-}
-
-async fn send(admin: &User, step: &Value) -> Answer {
-    let (verb, path) = step["do"].as_str().unwrap().split_once(' ').unwrap();
-    let (method, content_type) = match verb {
-        "APPLY" => ("PATCH", "application/apply-patch+yaml"),
-        "PATCH" => ("PATCH", "application/merge-patch+json"),
-        other => (other, JSON),
-    };
-    let user = step["as"].as_str().unwrap_or("root");
-    let group = if user == "root" { "system:masters" } else { "users" };
-    let headers = [
-        ("content-type", content_type),
-        ("user-agent", "test"),
-        ("impersonate-user", user),
-        ("impersonate-group", group),
-    ];
-    let body = step.get("body").map(Value::to_string).unwrap_or_default();
-    admin.send(method.parse().unwrap(), path, &headers, body.into()).await
-}
-
-/// One line for each value, without those that differ from run to run.
-fn flatten(value: &Value, path: &str, lines: &mut Vec<String>) {
-    let name = path.rsplit('.').next().unwrap();
-    match value {
-        _ if ["uid", "resourceVersion", "time", "continue"].contains(&name) || name.ends_with("Timestamp") => {}
-        // Their order depends on the second of each write.
-        Value::Array(items) if name == "managedFields" => items
-            .iter()
-            .for_each(|item| flatten(item, &format!("{path}.{}", item["manager"]), lines)),
-        Value::Object(members) if !members.is_empty() => members
-            .iter()
-            .for_each(|(key, member)| flatten(member, &format!("{path}.{key}"), lines)),
-        Value::Array(items) => items
-            .iter()
-            .enumerate()
-            .for_each(|(i, item)| flatten(item, &format!("{path}.{i}"), lines)),
-        Value::String(text) if text.is_empty() => {}
-        Value::String(text) => lines.push(format!("{path}={text}")),
-        other => lines.push(format!("{path}={other}")),
     }
 }
 

@@ -39,6 +39,8 @@ mod quotas;
 mod raw;
 mod resource_metrics;
 mod rules;
+mod scripts;
+mod steps;
 mod storm;
 mod tls;
 mod webhook_server;
