@@ -111,3 +111,20 @@ pub struct PeerStats {
     pub round_trips: u64,
     pub round_trip_micros: u64,
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_round_trip_counts_in_the_first_bucket_that_holds_it() {
+        let counters = PeerCounters::default();
+        let bound = ROUND_TRIP_BUCKETS_MICROS[1];
+        for micros in [bound, bound + 1, 3_600_000_000] {
+            counters.note_round_trip(Duration::from_micros(micros));
+        }
+        let stats = counters.read();
+        assert_eq!(stats.round_trip_buckets[..4], [0, 1, 1, 0]);
+        assert_eq!((stats.round_trips, stats.round_trip_buckets.iter().sum()), (3, 2u64));
+    }
+}

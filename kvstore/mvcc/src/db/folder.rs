@@ -119,8 +119,7 @@ impl Folder {
 
     /// A file without a name, on the disk that the store is on.
     pub fn scratch(&self) -> Result<File, StorageError> {
-        let named = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        let disk = named.unwrap_or(Path::new("."));
+        let disk = parent(&self.path);
         tempfile::tempfile_in(disk).map_err(|e| failed("create a file without a name in", disk, &e))
     }
 
@@ -221,6 +220,15 @@ mod tests {
         drop(db);
         let names: Vec<_> = fs::read_dir(root).unwrap().map(|f| f.unwrap().file_name()).collect();
         assert_eq!(names, ["state"], "nothing is left beside it");
+    }
+
+    #[test]
+    fn a_scratch_file_lies_beside_the_state() {
+        use std::os::fd::AsRawFd;
+        let root = tempfile::tempdir().unwrap();
+        let file = Folder::new(&root.path().join("state"), 1 << 20).scratch().unwrap();
+        let place = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).unwrap();
+        assert_eq!(place.parent().unwrap(), root.path().canonicalize().unwrap());
     }
 
     #[test]

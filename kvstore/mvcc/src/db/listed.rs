@@ -37,3 +37,24 @@ pub fn check(wanted: &Recorded, record: &[u8]) -> Result<(), StorageError> {
         wanted.bytes
     )))
 }
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::revision::{Rev, Version};
+
+    #[test]
+    fn a_record_of_another_length_than_promised_is_an_error() {
+        let version = Version {
+            rev: Rev::new(7, 1),
+            tombstone: false,
+        };
+        let wanted = Recorded { version, bytes: 3 };
+        assert!(check(&wanted, b"abc").is_ok());
+        assert_eq!(
+            check(&wanted, b"ab").unwrap_err().0,
+            "the record of revision 7.1 has 2 bytes, and the index says 3"
+        );
+    }
+}

@@ -195,3 +195,21 @@ impl MemoryBatch {
         self.bytes
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn a_replaced_state_flushes_nothing_over_its_successor() {
+        let disk = MemoryDisk::default();
+        let (old, staged) = (disk.open(), disk.stage());
+        let mut batch = MemoryBatch::default();
+        batch.put(Cf::Meta, b"who", b"old");
+        old.write(batch);
+        disk.take_over(&staged).unwrap();
+        old.flush().unwrap();
+        assert_eq!(disk.open().get(Cf::Meta, b"who"), None);
+    }
+}

@@ -5,6 +5,7 @@
 mod common;
 mod guards;
 mod observed;
+mod sizes;
 mod verified;
 
 use bytes::Bytes;

@@ -111,6 +111,7 @@ async fn the_log_is_purged_below_what_is_flushed_and_no_further() {
     o.flush_log_bytes = 16 << 10;
     let node = Node::start_alone(o.clone(), Recorder::open(&persisted)).await.unwrap();
     let big = Bytes::from(vec![7u8; 1000]);
+    assert!(node.first_log_index().is_some_and(|first| first <= 1));
     for _ in 0..400 {
         node.propose(big.clone()).await.unwrap();
         // Were an entry gone that is not flushed, no restart could bring it back.

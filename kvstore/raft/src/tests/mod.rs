@@ -1,6 +1,7 @@
 //! A state machine whose "disk" the tests hold, and the helpers they share.
 #![allow(clippy::unwrap_used)]
 
+mod changes;
 mod cluster;
 mod crash;
 mod faults;
