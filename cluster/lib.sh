@@ -56,6 +56,18 @@ need_cargo() {
 # ask for it.
 need_rocksdb() { :; }
 
+# Builds the real peers of the tests, and exports each under the name by which the tests look for it: etcdctl is
+# ETCDCTL, and so on.
+need_peers() {
+  command -v go >/dev/null || die "go is missing (1.26 or newer): the tests build the real etcd, etcdctl, kubectl and others from the pinned modules in bench/peers"
+  local peer built name
+  for peer in etcd etcdctl etcdutl kubectl kube-apiserver kube-controller-manager kube-scheduler; do
+    built=$("$KEELSON_ROOT/bench/peers/build" --quick "$peer") || die "$peer did not build"
+    name=${peer^^}
+    export "${name//-/_}=$built"
+  done
+}
+
 # The folder of cargo's output.
 target_folder() {
   (cd "$KEELSON_ROOT" && cargo metadata --format-version 1 --no-deps --locked | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')

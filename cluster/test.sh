@@ -8,14 +8,8 @@ node_packages
 build_packages
 packages curl openssl strace e2fsprogs dpkg-dev
 need_cargo
-command -v go >/dev/null || die "go is missing (1.26 or newer): the tests build the real etcd, etcdctl, kubectl and others from the pinned modules in bench/peers"
-say "building the real peers (once: ten minutes)"
-# Each under the name in the environment by which the tests look for it: etcdctl is ETCDCTL, and so on.
-for peer in etcd etcdctl etcdutl kubectl kube-apiserver kube-controller-manager kube-scheduler; do
-  built=$("$KEELSON_ROOT/bench/peers/build" "$peer") || die "$peer did not build"
-  name=${peer^^}
-  export "${name//-/_}=$built"
-done
+say "building the real peers (once)"
+need_peers
 cd "$KEELSON_ROOT"
 out=$(mktemp)
 trap 'rm -f "$out"' EXIT

@@ -96,10 +96,12 @@ impl Cluster {
     /// program in its cache. It is not optimized, which shortens the first build.
     pub fn go_run(&self, module: &str, package: &str, args: &[&str]) -> Printed {
         let mut go = Command::new(tool("GO", "go"));
-        go.args(["run", "-trimpath", "-gcflags=all=-N -l -dwarf=false", package])
+        // The flags of `bench/peers/build --quick`, whose compiled packages serve here too.
+        go.args(["run", "-trimpath", "-gcflags=all=-N -l -dwarf=false"])
+            .args(["-gcflags=std=-dwarf=false", package])
             .args(args)
             .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(module))
-            .env("CGO_ENABLED", "0")
+            .envs([("CGO_ENABLED", "0"), ("GOGC", "400")])
             .env("KUBECONFIG", self.kubeconfig())
             .envs(["KUBECACHEDIR", "HELM_CACHE_HOME", "HELM_CONFIG_HOME"].map(|name| (name, &self.dir)));
         Printed::of(go.output().unwrap_or_else(|e| panic!("run go: {e}")))

@@ -27,20 +27,20 @@ pub fn keelson() -> &'static Path {
 /// The same with seeded bugs.
 pub fn kvstore_with_bugs() -> &'static Path {
     static PATH: OnceLock<PathBuf> = OnceLock::new();
-    PATH.get_or_init(|| build(KVSTORE, &["--features", "seeded-bugs"]))
+    PATH.get_or_init(|| build(KVSTORE, &["--features", "keelson-kvstore-cli/seeded-bugs"]))
 }
 
-/// Package and program.
-type Program = [&'static str; 2];
-const KVSTORE: Program = ["keelson-kvstore-cli", "keelson-kvstore"];
-const KEELSON: Program = ["keelson", "keelson"];
+const KVSTORE: &str = "keelson-kvstore";
+const KEELSON: &str = "keelson";
 
 /// Has cargo build it, and puts it into a folder of its own below the target folder, so that builds with and without
 /// bugs do not take each other's place.
-fn build([package, program]: Program, more: &[&str]) -> PathBuf {
+fn build(program: &str, more: &[&str]) -> PathBuf {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let built = Command::new(cargo)
-        .args(["build", "--locked", "--offline", "--package", package])
+        // With the workspace and its examples selected, the dependencies have the features that `cargo test --workspace`
+        // gave them, and are not compiled again.
+        .args(["build", "--locked", "--offline", "--workspace", "--examples"])
         .args(["--bin", program, "--message-format", "json-render-diagnostics"])
         .args(more)
         .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
@@ -60,7 +60,7 @@ fn build([package, program]: Program, more: &[&str]) -> PathBuf {
         .next_back()
         .unwrap();
     // The next build writes to the same place.
-    let folder = path.with_file_name(format!("jepsen-{program}{}", more.concat()));
+    let folder = path.with_file_name(format!("jepsen-{program}{}", more.concat().replace('/', "-")));
     std::fs::create_dir_all(&folder).unwrap();
     let own = folder.join(program);
     let part = own.with_extension("part");

@@ -14,14 +14,14 @@ const SHOWN_MAX: usize = 25;
 /// A step is shown up to this many characters.
 const SHOWN_CHARS_MAX: usize = 600;
 
-/// Built once a run; Go's cache makes every time but the first one quick.
+/// Built once a run; with the flags of `bench/peers/build`, Go's cache has most packages already.
 static PROGRAM: LazyLock<(tempfile::TempDir, PathBuf)> = LazyLock::new(|| {
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path().join("goclient");
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/goclient");
     let go = std::env::var_os("GO").map_or_else(|| PathBuf::from("go"), PathBuf::from);
     let built = Command::new(&go)
-        .args(["build", "-trimpath", "-o"])
+        .args(["build", "-trimpath", "-gcflags=all=-dwarf=false", "-o"])
         .arg(&out)
         .arg(".")
         .current_dir(&source)
