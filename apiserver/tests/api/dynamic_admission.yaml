@@ -35,6 +35,12 @@ mutating:
           expression: >-
             [JSONPatch{op: 'add', path: '/metadata/labels/' + jsonpatch.escapeKey('a.b/count'),
             value: string(size(object.spec.containers))}]
+  - name: broken
+    policies:
+      matchConditions: [{name: a, expression: "object.data.a == 'run'"}]
+      mutations: [&broken {patchType: JSONPatch, jsonPatch: {expression: "[JSONPatch{op: 'remove', path: '/a/b'}]"}}]
+  - name: forgiven
+    policies: {failurePolicy: Ignore, mutations: [*broken]}
 
 validating:
   webhooks:
@@ -75,8 +81,62 @@ validating:
   - name: warn
     policies: {validations: [{expression: "object.spec.containers.all(c, has(c.resources.limits))"}]}
     policybindings: {validationActions: [Warn, Audit]}
+  - name: reasons
+    policies:
+      validations:
+      - {expression: "request.name != 'who'", reason: Forbidden}
+      - {expression: "request.name != 'large'", reason: RequestEntityTooLarge, messageExpression: "' '", message: fallback}
+      - {expression: "request.name != 'lines'", messageExpression: "'a\\nb'"}
+      - {expression: "request.name != 'scope' || namespaceObject != null", message: no namespace}
+      auditAnnotations: [{key: a, valueExpression: "request.name == 'noted' ? string(object.missing) : ''"}]
+  - name: conditions
+    policies:
+      matchConditions: [{name: a, expression: "object.data.a == 'a'"}, {name: b, expression: "object.data.b == 'b'"}]
+      validations: [&never {expression: "false"}]
+  - name: named
+    policies: {paramKind: *configmap, validations: [{expression: "false", messageExpression: "'of ' + params.metadata.name"}]}
+    policybindings: {paramRef: {name: limit, namespace: plain, parameterNotFoundAction: Deny}}
+  - name: optional
+    policies: {paramKind: *configmap, validations: [*never]}
+    policybindings: {paramRef: {name: absent, parameterNotFoundAction: Allow}}
+  - name: global
+    policies: {paramKind: {apiVersion: v1, kind: Namespace}, validations: [*never]}
+    policybindings: {paramRef: {name: plain, parameterNotFoundAction: Allow}}
+  - name: scoped
+    policies:
+      matchConstraints:
+        resourceRules:
+        - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: ["*"], scope: Cluster}
+        - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [events]}
+        - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE], resources: [secrets]}
+        - {apiGroups: [""], apiVersions: [v2], operations: [CREATE], resources: [secrets]}
+        - {apiGroups: [""], apiVersions: [v1], operations: [UPDATE], resources: [secrets]}
+      validations: [{expression: "false", messageExpression: "'as ' + string(object.apiVersion)"}]
+  - name: tokens
+    policies:
+      validations:
+      - expression: >-
+          authorizer.serviceAccount('plain', 'default').group('apps').resource('deployments').subresource('scale')
+          .namespace('plain').name('a').check('get').allowed()
+      - expression: "authorizer.serviceAccount('plain', 'default').path('/a').check('get').allowed()"
+      - expression: "authorizer.requestResource.check('get').allowed()"
 
 setup:
+- do: POST /apis/rbac.authorization.k8s.io/v1/clusterroles
+  body:
+    metadata: {name: narrow}
+    rules:
+    - {apiGroups: [apps], resources: [deployments/scale], resourceNames: [a], verbs: [get]}
+    - {apiGroups: [""], resources: [configmaps], resourceNames: [a], verbs: [get]}
+    - {apiGroups: [storage.k8s.io], resources: [storageclasses], verbs: [get]}
+    - {nonResourceURLs: [/a], verbs: [get]}
+- do: POST /apis/rbac.authorization.k8s.io/v1/clusterrolebindings
+  body:
+    metadata: {name: narrow}
+    roleRef: {kind: ClusterRole, name: narrow}
+    subjects: [{kind: Group, name: "system:serviceaccounts:plain"}, {kind: User, name: al}]
+- do: POST /apis/rbac.authorization.k8s.io/v1/clusterrolebindings
+  body: {metadata: {name: al}, roleRef: {kind: ClusterRole, name: create}, subjects: [{kind: User, name: al}]}
 - do: POST /api/v1/namespaces
   body: {metadata: {name: hooked, labels: {hooks: here}}}
 - do: POST /api/v1/namespaces
@@ -153,6 +213,89 @@ steps:
 - do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
   body: {metadata: {name: a, labels: {policy: lenient}}}
   expect: "code=201"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: broken}}, data: {a: run}}
+  expect: "code=403"
+  ignore: message
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: broken}}}
+  expect: "no such key"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: broken}}, data: {a: b}}
+  expect: "code=201"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: forgiven}}}
+  expect: "code=201"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: who, labels: {policy: reasons}}}
+  expect: "code=403"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: large, labels: {policy: reasons}}}
+  expect: "request: fallback"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: lines, labels: {policy: reasons}}}
+  expect: "failed expression"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: noted, labels: {policy: reasons}}}
+  expect: "no such key"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: scope, labels: {policy: reasons}}}
+  expect: "code=201"
+- do: POST /api/v1/nodes?dryRun=All
+  body: {metadata: {name: scope, labels: {policy: reasons}}}
+  expect: "no namespace"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: conditions}}}
+  expect: "[expression"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: conditions}}, data: {a: a}}
+  expect: "no such key: b"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: conditions}}, data: {b: c}}
+  expect: "code=201"
+- do: POST /api/v1/nodes?dryRun=All
+  body: {metadata: {name: a, labels: {policy: named}}}
+  expect: "of limit"
+- do: POST /api/v1/nodes?dryRun=All
+  body: {metadata: {name: a, labels: {policy: optional}}}
+  expect: "cannot use namespaced"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: optional}}}
+  expect: "code=201"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: global}}}
+  expect: "failed expression"
+- do: POST /api/v1/nodes?dryRun=All
+  body: {metadata: {name: a, labels: {policy: scoped}}}
+  expect: "as v1"
+- do: POST /api/v1/namespaces/plain/secrets?dryRun=All
+  body: {metadata: {name: a, labels: {policy: scoped}}}
+  expect: "code=201"
+- do: POST /apis/events.k8s.io/v1/namespaces/plain/events?dryRun=All
+  body: {metadata: {name: a, labels: {policy: scoped}},
+    eventTime: "2020-01-01T00:00:00.000000Z", type: Normal, action: a, reason: a, reportingController: a/b,
+    reportingInstance: a, regarding: {namespace: plain}}
+  expect: "as v1"
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: a, labels: {policy: tokens}}}
+  expect: "code=201"
+  as: al
+- do: POST /api/v1/namespaces/plain/configmaps?dryRun=All
+  body: {metadata: {name: b, labels: {policy: tokens}}}
+  expect: "requestResource"
+  as: al
+- do: POST /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies?dryRun=All
+  body:
+    metadata: {name: reader}
+    spec: {matchConstraints: *everything, paramKind: {apiVersion: storage.k8s.io/v1, kind: StorageClass}, validations: [*never]}
+  expect: "code=201"
+  as: al
+- do: POST /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings?dryRun=All
+  body:
+    metadata: {name: reader}
+    spec: {policyName: limit, validationActions: [Deny], paramRef: {name: a, parameterNotFoundAction: Deny}}
+  expect: "code=201"
+  as: al
 - do: POST /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies
   body:
     metadata: {name: bad}
@@ -190,6 +333,26 @@ steps:
   ignore: message
 
 # Answers of webhooks
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {check: "{allowed: false, status: {code: 200, message: m, details: {name: d}}}"}}}
+  expect: "request: m"
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {check: "{patchType: JSONPatch}"}}}
+  expect: "may not return response.patchType"
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {first: "{patch: W10=}"}}}
+  expect: "but not response.patchType"
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {first: "{patch: W10=, patchType: JSONPatch}"}}}
+  expect: "code=201"
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {first: "{patch: W3t9XQ==, patchType: Other}"}}}
+  expect: "code=500"
+  ignore: message
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {second: "{patch: WzFd}"}}}
+  expect: "code=500"
+  ignore: message
 - do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
   body: {metadata: {name: a, annotations: {check: "{allowed: false}"}}}
   expect: "without explanation"
@@ -265,6 +428,15 @@ steps:
 - do: PATCH /api/v1/namespaces/hooked
   body: {metadata: {labels: {a: b}}}
   expect: "request.namespace=hooked"
+- do: POST /api/v1/namespaces?dryRun=All
+  body: {metadata: {name: a, labels: {hooks: here}}}
+  expect: "reviews.check"
+- do: DELETE /api/v1/namespaces/hooked?dryRun=All
+  expect: "reviews.check"
+  ignore: .body
+- do: PATCH /api/v1/namespaces/hooked/pods/p?dryRun=All
+  body: {metadata: {annotations: {first: "{add: {/spec/containers/0/terminationMessagePath: ''}}"}}}
+  expect: "body.spec.containers.0.terminationMessagePath=/dev"
 - do: PATCH /api/v1/namespaces/hooked/pods/p/status
   body: {status: {message: a}}
   expect: "subResource=status"
@@ -345,6 +517,24 @@ steps:
       affinity:
         podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: zone, labelSelector: {}}]}
   expect: "has TopologyKey zone"
+- do: POST /api/v1/namespaces/plain/pods?dryRun=All
+  body:
+    metadata: {name: a}
+    spec:
+      nodeSelector: {pool: a, disk: b}
+      containers: [{name: c, image: "a:1", resources: {limits: {cpu: 1, a.b/gpu: 1, kubernetes.io/a: 1}}}]
+      tolerations: [{key: a.b/gpu, operator: Exists, effect: NoSchedule}]
+      volumes: [{name: v, image: {reference: "a:1", pullPolicy: Never}}]
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: kubernetes.io/hostname, labelSelector: {}}]
+  expect: "image.pullPolicy=Always"
+- do: POST /api/v1/namespaces/hooked/pods?dryRun=All
+  body: {metadata: {name: a, annotations: {second: "{add: {/spec/containers/0/imagePullPolicy: Never}}"}}, spec: *pod}
+  expect: "body.spec.containers.0.imagePullPolicy=Always"
+- do: POST /api/v1/namespaces/dry/configmaps?dryRun=All
+  body: {metadata: {name: a}}
+  expect: "code=404"
 - do: POST /api/v1/namespaces/new/configmaps
   body: {metadata: {name: a}}
   expect: "code=201"
