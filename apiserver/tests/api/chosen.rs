@@ -100,7 +100,7 @@ async fn an_update_moves_nothing_that_is_the_servers() {
     );
     let mut nameless = made.clone();
     nameless["metadata"]["name"] = "".into();
-    assert_eq!(admin.put(&path, nameless).await.code, 422);
+    assert_eq!(admin.put(&path, nameless).await.code, 400);
     let mut new = made.clone();
     new["data"]["k"] = "2".into();
     new["metadata"]["creationTimestamp"] = "2001-01-01T00:00:00Z".into();
