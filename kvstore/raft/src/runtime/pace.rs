@@ -80,4 +80,16 @@ mod tests {
         );
         assert_eq!(worked(&mut pace, Duration::from_secs(1), false), REST_MAX);
     }
+
+    #[tokio::test]
+    async fn a_rest_is_taken() {
+        let mut pace = Pace::resting(1);
+        let began = Instant::now();
+        pace.since = began - REST_MAX;
+        pace.rest(false);
+        assert!(began.elapsed() >= REST_MAX);
+        pace.since = began;
+        pace.rest_async().await;
+        assert!(began.elapsed() >= REST_MAX * 2);
+    }
 }

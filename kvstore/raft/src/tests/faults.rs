@@ -30,22 +30,18 @@ async fn a_leader_that_is_cut_off_loses_nothing_that_it_acknowledged() {
         .await;
     assert!(!cluster.node(old).is_leader());
     cluster.links.heal();
-    let mut unknown = BTreeSet::new();
-    for (i, s) in stranded.into_iter().enumerate() {
+    for s in stranded {
         match s.await.unwrap() {
             Ok(command) => {
                 acked.insert(command);
             }
-            Err(Error::LeaderChanged | Error::LeaderLost | Error::TimedOut) => {
-                unknown.insert(i);
-            }
+            Err(Error::LeaderChanged | Error::LeaderLost | Error::TimedOut) => {}
             Err(e) => panic!("{e}"),
         }
     }
     cluster.leader().await;
+    // What failed may be there or not, but not twice.
     cluster.agree(&acked).await;
-    // What failed may be there or not; `agree` has checked that nothing is there twice.
-    assert!(unknown.len() <= 20);
 }
 
 #[tokio::test]
@@ -106,6 +102,26 @@ async fn without_a_quorum_proposals_time_out() {
     assert_eq!(read, Err(Error::TimedOut));
     assert_eq!(cluster.node(leader).leader(), None);
     assert!(cluster.node(leader).stats().proposals_failed > 0);
+}
+
+#[tokio::test]
+async fn a_proposal_that_outlives_its_leader_says_so() {
+    let cluster = Cluster::form(3).await;
+    let leader = cluster.leader().await;
+    cluster.links.isolate(leader, 1..=3);
+    tokio::time::pause();
+    assert_eq!(put(cluster.node(leader), "stranded").await, Err(Error::LeaderLost));
+    assert_eq!(put(cluster.node(leader), "never led").await, Err(Error::TimedOut));
+}
+
+#[tokio::test]
+async fn a_leader_that_is_heard_and_hears_nobody_is_replaced() {
+    let cluster = Cluster::form(3).await;
+    let deaf = cluster.leader().await;
+    let others: Vec<u64> = (1..=3).filter(|id| *id != deaf).collect();
+    cluster.links.deafen(deaf, others.clone());
+    let next = cluster.leader_among(&others).await;
+    put(cluster.node(next), "goes on").await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

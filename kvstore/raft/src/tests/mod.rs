@@ -5,11 +5,14 @@ mod changes;
 mod cluster;
 mod crash;
 mod faults;
+mod forwarding;
 mod group;
 mod holes;
 mod network;
 mod replication;
 mod scribe;
+mod scripted;
+mod snapshots;
 mod store;
 mod suite;
 

@@ -69,6 +69,15 @@ impl Links {
         self.ring();
     }
 
+    /// What `id` sends arrives, and nothing reaches it.
+    pub fn deafen(&self, id: u64, others: impl IntoIterator<Item = u64>) {
+        self.state
+            .lock()
+            .cut
+            .extend(others.into_iter().map(|other| (other, id)));
+        self.ring();
+    }
+
     pub fn isolate(&self, id: u64, others: impl IntoIterator<Item = u64>) {
         for other in others {
             if other != id {

@@ -1,18 +1,15 @@
 //! A call that replicates, its transport in the tests' hands.
-use super::network::{PATIENCE, member};
+use super::{
+    network::{PATIENCE, member},
+    scripted::{Answer, Scripted, streamed},
+};
 use crate::{
-    NoTransport, Options, Requests, Responses, Transport, TransportError,
-    context::Context,
+    Timers,
     network::{Client, Network},
     runtime,
     types::{Types, Vote},
-    watcher::Published,
 };
-use async_trait::async_trait;
-use futures::{
-    StreamExt,
-    stream::{self, BoxStream},
-};
+use futures::{StreamExt, stream::BoxStream};
 use keelson_proto::peer as pb;
 use openraft::{
     RaftNetworkFactory, RaftNetworkV2,
@@ -21,76 +18,7 @@ use openraft::{
     raft::{AppendEntriesRequest, StreamAppendResult},
 };
 use parking_lot::Mutex;
-use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-
-type Answer = Result<pb::AppendResponse, TransportError>;
-
-fn streamed<T: Send + 'static>(mut channel: UnboundedReceiver<T>) -> BoxStream<'static, T> {
-    stream::poll_fn(move |context| channel.poll_recv(context)).boxed()
-}
-
-/// Reads the requests of a call to their end, whoever still wants the answers, as HTTP/2 may.
-struct Greedy {
-    /// Taken by the one call.
-    answers: Mutex<Option<UnboundedReceiver<Answer>>>,
-    /// Told of each request; closed when they end.
-    read: Mutex<Option<UnboundedSender<pb::AppendRequest>>>,
-}
-
-#[async_trait]
-impl Transport for Greedy {
-    fn set_members(&self, _: &BTreeMap<u64, Vec<String>>) {}
-
-    async fn append(
-        &self,
-        _: u64,
-        mut requests: Requests<pb::AppendRequest>,
-    ) -> Result<Responses<pb::AppendResponse>, TransportError> {
-        let read = self.read.lock().take().unwrap();
-        runtime::spawn(async move {
-            while let Some(request) = requests.next().await {
-                read.send(request).unwrap();
-            }
-        });
-        let answers = self.answers.lock().take().unwrap();
-        Ok(streamed(answers))
-    }
-
-    async fn beat(&self, to: u64, request: pb::AppendRequest) -> Result<pb::AppendResponse, TransportError> {
-        NoTransport.beat(to, request).await
-    }
-    async fn vote(&self, to: u64, request: pb::VoteRequest) -> Result<pb::VoteResponse, TransportError> {
-        NoTransport.vote(to, request).await
-    }
-    async fn pre_vote(&self, to: u64, request: pb::VoteRequest) -> Result<pb::VoteResponse, TransportError> {
-        NoTransport.pre_vote(to, request).await
-    }
-    async fn snapshot(&self, to: u64, request: pb::SnapshotRequest) -> Result<pb::SnapshotResponse, TransportError> {
-        NoTransport.snapshot(to, request).await
-    }
-    async fn transfer_leader(
-        &self,
-        to: u64,
-        request: pb::TransferLeaderRequest,
-    ) -> Result<pb::TransferLeaderResponse, TransportError> {
-        NoTransport.transfer_leader(to, request).await
-    }
-    async fn forward(
-        &self,
-        to: u64,
-        requests: Requests<pb::ForwardRequest>,
-    ) -> Result<Responses<pb::ForwardResponse>, TransportError> {
-        NoTransport.forward(to, requests).await
-    }
-    async fn read_index(
-        &self,
-        to: u64,
-        request: pb::ReadIndexRequest,
-    ) -> Result<pb::ReadIndexResponse, TransportError> {
-        NoTransport.read_index(to, request).await
-    }
-}
 
 /// What openraft and the peer do in such a call.
 struct Ends {
@@ -106,12 +34,12 @@ async fn client() -> (Client, Ends, Input) {
     let (answers, answered) = unbounded_channel();
     let (reading, read) = unbounded_channel();
     let (requests, requested) = unbounded_channel();
-    let transport = Arc::new(Greedy {
+    let transport = Scripted {
         answers: Mutex::new(Some(answered)),
         read: Mutex::new(Some(reading)),
-    });
-    let context = Context::new(&Options::new(1, 0xc1, "unused"), transport, Published::new());
-    let client = Network(context).new_client(2, &member(2)).await;
+        snapshots: None,
+    };
+    let client = Network(transport.context()).new_client(2, &member(2)).await;
     let ends = Ends {
         requests,
         read,
@@ -196,4 +124,15 @@ async fn answers_that_end_when_all_are_given_end_the_call() {
     assert!(matches!(answers.next().await, Some(Ok(Ok(None)))));
     ends.answers = unbounded_channel().0;
     assert!(answers.next().await.is_none());
+}
+
+#[tokio::test]
+async fn the_pauses_between_tries_double_up_to_half_an_election() {
+    let (client, ..) = client().await;
+    let Timers {
+        heartbeat, election, ..
+    } = Timers::default();
+    let pauses: Vec<_> = client.backoff().unwrap().take(20).collect();
+    assert_eq!(pauses[..3], [heartbeat / 2, heartbeat, heartbeat * 2]);
+    assert_eq!(pauses[19], election / 2);
 }
