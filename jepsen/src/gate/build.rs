@@ -65,15 +65,7 @@ fn build(program: Program, with_bugs: bool) -> Result<PathBuf, GateError> {
     }
     let said = arguments.join(" ");
     eprintln!("cargo {said}");
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let built = Command::new(cargo)
-        .args(&arguments)
-        .args(["--message-format", "json-render-diagnostics"])
-        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
-        .stdin(Stdio::null())
-        .stderr(Stdio::inherit())
-        .output()
-        .map_err(GateError::io("run cargo"))?;
+    let built = cargo(&arguments).output().map_err(GateError::io("run cargo"))?;
     if !built.status.success() {
         return Err(GateError::Build(said));
     }
@@ -82,8 +74,28 @@ fn build(program: Program, with_bugs: bool) -> Result<PathBuf, GateError> {
     program.ok_or(GateError::NoProgram(said))
 }
 
+/// A cargo command in this workspace, whose output [`executable`] reads.
+pub fn cargo(arguments: &[&str]) -> Command {
+    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    command
+        .args(arguments)
+        .args(["--message-format", "json-render-diagnostics"])
+        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
+        .stdin(Stdio::null())
+        .stderr(Stdio::inherit());
+    // `cargo run` and `cargo test` set these for this process, and ring's build script watches them. Passed on, they make
+    // this build and the next one compile everything that depends on ring again.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") || text == "OUT_DIR" {
+            command.env_remove(&name);
+        }
+    }
+    command
+}
+
 /// The path of a binary in cargo's messages, one JSON value a line.
-fn executable(messages: &str, name: &str) -> Option<PathBuf> {
+pub fn executable(messages: &str, name: &str) -> Option<PathBuf> {
     let mut paths = messages.lines().filter_map(|line| {
         let message: serde_json::Value = serde_json::from_str(line).ok()?;
         let path = message["executable"].as_str()?;
@@ -95,6 +107,14 @@ fn executable(messages: &str, name: &str) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_build_does_not_inherit_what_cargo_set_for_this_process() {
+        let command = cargo(&["build"]);
+        for name in ["CARGO_MANIFEST_DIR", "CARGO_PKG_NAME"] {
+            assert!(command.get_envs().any(|set| set == (name.as_ref(), None)), "{name}");
+        }
+    }
 
     #[test]
     fn the_program_is_where_cargo_says() {

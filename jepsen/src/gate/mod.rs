@@ -16,6 +16,7 @@ mod error;
 mod report;
 mod table;
 
+pub use build::{cargo, executable};
 pub use error::GateError;
 pub use report::{Clean, Hunt, Outcome};
 pub use table::{Program, Row, rows};

@@ -1,6 +1,7 @@
 //! The program under test, and the programs that it tests.
 #![allow(clippy::unwrap_used)]
 
+use keelson_jepsen::gate;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -15,19 +16,29 @@ const LOOK: Duration = Duration::from_millis(50);
 /// Our datastore: `KEELSON_KVSTORE_BIN`, else cargo builds it.
 pub fn kvstore() -> &'static Path {
     static PATH: OnceLock<PathBuf> = OnceLock::new();
-    PATH.get_or_init(|| std::env::var_os("KEELSON_KVSTORE_BIN").map_or_else(|| build(KVSTORE, &[]), PathBuf::from))
+    PATH.get_or_init(|| {
+        std::env::var_os("KEELSON_KVSTORE_BIN").map_or_else(|| build(KVSTORE, "clean", &[]), PathBuf::from)
+    })
 }
 
 /// Our API server and scheduler: `KEELSON_BIN`, else cargo builds them.
 pub fn keelson() -> &'static Path {
     static PATH: OnceLock<PathBuf> = OnceLock::new();
-    PATH.get_or_init(|| std::env::var_os("KEELSON_BIN").map_or_else(|| build(KEELSON, &[]), PathBuf::from))
+    PATH.get_or_init(|| std::env::var_os("KEELSON_BIN").map_or_else(|| build(KEELSON, "clean", &[]), PathBuf::from))
 }
 
 /// The same with seeded bugs.
 pub fn kvstore_with_bugs() -> &'static Path {
     static PATH: OnceLock<PathBuf> = OnceLock::new();
-    PATH.get_or_init(|| build(KVSTORE, &["--features", "keelson-kvstore-cli/seeded-bugs"]))
+    // Optimizing it would take longer than the runs that use it.
+    let quickly = "--config=profile.dev.package.keelson-raft.opt-level=0";
+    PATH.get_or_init(|| {
+        build(
+            KVSTORE,
+            "seeded",
+            &["--features=keelson-kvstore-cli/seeded-bugs", quickly],
+        )
+    })
 }
 
 const KVSTORE: &str = "keelson-kvstore";
@@ -35,32 +46,23 @@ const KEELSON: &str = "keelson";
 
 /// Has cargo build it, and puts it into a folder of its own below the target folder, so that builds with and without
 /// bugs do not take each other's place.
-fn build(program: &str, more: &[&str]) -> PathBuf {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let built = Command::new(cargo)
-        // With the workspace and its examples selected, the dependencies have the features that `cargo test --workspace`
-        // gave them, and are not compiled again.
-        .args(["build", "--locked", "--offline", "--workspace", "--examples"])
-        .args(["--bin", program, "--message-format", "json-render-diagnostics"])
-        .args(more)
-        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
-        .stdin(Stdio::null())
-        .stderr(Stdio::inherit())
-        .output()
-        .unwrap();
+fn build(program: &str, variant: &str, more: &[&str]) -> PathBuf {
+    // With the workspace and its examples selected, the dependencies have the features that `cargo test --workspace` gave
+    // them, and are not compiled again.
+    let arguments = [
+        "build",
+        "--locked",
+        "--offline",
+        "--workspace",
+        "--examples",
+        "--bin",
+        program,
+    ];
+    let built = gate::cargo(&arguments).args(more).output().unwrap();
     assert!(built.status.success(), "cargo build {more:?} failed");
-    let messages = String::from_utf8_lossy(&built.stdout);
-    let path = messages
-        .lines()
-        .filter_map(|line| {
-            let message: serde_json::Value = serde_json::from_str(line).ok()?;
-            let path = message["executable"].as_str()?;
-            (message["target"]["name"] == program).then(|| PathBuf::from(path))
-        })
-        .next_back()
-        .unwrap();
+    let path = gate::executable(&String::from_utf8_lossy(&built.stdout), program).unwrap();
     // The next build writes to the same place.
-    let folder = path.with_file_name(format!("jepsen-{program}{}", more.concat().replace('/', "-")));
+    let folder = path.with_file_name(format!("jepsen-{variant}"));
     std::fs::create_dir_all(&folder).unwrap();
     let own = folder.join(program);
     let part = own.with_extension("part");

@@ -15,8 +15,15 @@ async fn three_members_elect_one_and_hold_the_same() {
     cluster.agree(&acked).await;
     for (_, node) in cluster.running() {
         assert_eq!(node.members().voters().collect::<Vec<_>>(), [1, 2, 3]);
+        assert_eq!(node.voters(), [1, 2, 3]);
         assert!(!node.is_learner());
     }
+    let follower = cluster.follower(leader);
+    let received = || cluster.node(follower).stats().peers[&leader].received_bytes;
+    let before = received();
+    acked.insert(put(cluster.node(leader), "x".repeat(100_000)).await.unwrap());
+    cluster.agree(&acked).await;
+    assert!(received() > before + 100_000);
     let progress = cluster.node(leader).progress().unwrap();
     assert_eq!(progress.len(), 3);
     assert!(progress.values().all(|p| p.since_contact.is_some()));

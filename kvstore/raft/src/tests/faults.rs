@@ -109,9 +109,13 @@ async fn a_proposal_that_outlives_its_leader_says_so() {
     let cluster = Cluster::form(3).await;
     let leader = cluster.leader().await;
     cluster.links.isolate(leader, 1..=3);
-    tokio::time::pause();
-    assert_eq!(put(cluster.node(leader), "stranded").await, Err(Error::LeaderLost));
-    assert_eq!(put(cluster.node(leader), "never led").await, Err(Error::TimedOut));
+    let node = cluster.node(leader);
+    let later = async {
+        cluster.wait("it still leads", || node.leader().is_none()).await;
+        put(node, "never had a leader").await
+    };
+    let answers = futures::join!(put(node, "stranded"), later);
+    assert_eq!(answers, (Err(Error::LeaderLost), Err(Error::TimedOut)));
 }
 
 #[tokio::test]
@@ -163,32 +167,4 @@ async fn lossy_links_and_dying_leaders_lose_nothing() {
     cluster.leader().await;
     cluster.agree(&acked).await;
     assert!(acked.len() > 100, "only {} of 360 were acknowledged", acked.len());
-}
-
-#[tokio::test]
-async fn another_groups_messages_are_refused() {
-    let cluster = Cluster::form(1).await;
-    let handler = cluster.node(1).peer_handler();
-    let head = |cluster_id, to| {
-        Some(keelson_proto::peer::Head {
-            cluster_id,
-            from: 2,
-            to,
-        })
-    };
-    for head in [head(0xbad, 1), head(0xc1, 3), None] {
-        let request = keelson_proto::peer::VoteRequest {
-            head,
-            ..Default::default()
-        };
-        let answer = handler.vote(request).await;
-        assert!(matches!(answer, Err(crate::TransportError::Refused(_))), "{answer:?}");
-    }
-    // The right group, and nothing that makes sense.
-    let garbage = keelson_proto::peer::VoteRequest {
-        head: head(0xc1, 1),
-        ..Default::default()
-    };
-    assert!(handler.vote(garbage).await.is_err());
-    put(cluster.node(1), "unmoved").await.unwrap();
 }

@@ -58,9 +58,11 @@ async fn a_message_that_no_follower_would_send_is_not_logged() {
     let good = framed(2, 1, b"good");
     let in_anothers_name = vec![good.clone(), framed(3, 2, b"forged")];
     let without_an_origin = vec![good.clone(), Bytes::from("short")];
-    for commands in [in_anothers_name, without_an_origin, vec![good; 5000]] {
+    for commands in [in_anothers_name, without_an_origin, vec![good.clone(); 4097]] {
         assert_eq!(refusals(cluster.node(1), 2, commands).await, []);
     }
     put(cluster.node(1), "own").await.unwrap();
     assert_eq!(cluster.node(1).machine().commands().len(), 1);
+    assert_eq!(refusals(cluster.node(1), 2, vec![good; 4096]).await, []);
+    assert_eq!(cluster.node(1).machine().commands().len(), 4097);
 }

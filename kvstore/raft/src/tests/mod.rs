@@ -8,6 +8,7 @@ mod faults;
 mod forwarding;
 mod group;
 mod holes;
+mod malformed;
 mod network;
 mod replication;
 mod scribe;

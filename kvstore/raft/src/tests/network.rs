@@ -33,6 +33,8 @@ struct State {
     /// Pieces of snapshots that arrived, and after how many of them the link of the sender breaks.
     pub pieces: u64,
     pub break_after_pieces: Option<u64>,
+    /// While only the log's beginning passes: whether it has.
+    beginning_has_passed: Option<bool>,
 }
 
 /// The links between all members of a test.
@@ -88,7 +90,21 @@ impl Links {
 
     pub fn heal(&self) {
         self.state.lock().cut.clear();
+        self.state.lock().beginning_has_passed = None;
         self.ring();
+    }
+
+    /// After the message with the log's first entry, only heartbeats pass, until the links are healed.
+    pub fn pass_only_the_logs_beginning(&self) {
+        self.state.lock().beginning_has_passed = Some(false);
+    }
+
+    fn passes(&self, request: &pb::AppendRequest) -> bool {
+        let begins = request.previous.is_none() && !request.entries.is_empty();
+        match &mut self.state.lock().beginning_has_passed {
+            Some(has) => !std::mem::replace(has, *has || begins),
+            None => true,
+        }
     }
 
     pub fn slow(&self, delay: Duration) {
@@ -219,7 +235,9 @@ impl Transport for Wire {
         requests: Requests<pb::AppendRequest>,
     ) -> Result<Responses<pb::AppendResponse>, TransportError> {
         let handler = self.pass(to).await?;
-        let responses = handler.append(self.sending(to, requests)).await?;
+        let links = self.links.clone();
+        let requests = requests.take_while(move |request| std::future::ready(links.passes(request)));
+        let responses = handler.append(self.sending(to, requests.boxed())).await?;
         Ok(self.receiving(to, responses))
     }
 

@@ -172,13 +172,20 @@ async fn the_senders_term_is_checked() {
 
 #[tokio::test]
 async fn a_session_expires_only_when_its_sender_stays_away() {
+    // The clock runs between the leaps: a member that waits for less than a timer can tell would spin on one that stands.
+    let pass = async |time: Duration| {
+        for _ in 0..10 {
+            tokio::time::pause();
+            tokio::time::advance(time / 10).await;
+            tokio::time::resume();
+        }
+    };
     let receiver = Receiver::start().await;
-    tokio::time::pause();
     for sequence in 0..3 {
         assert_eq!(receiver.has(piece(sequence)).await, sequence + 1);
-        tokio::time::sleep(SESSION_IDLE_MAX * 3 / 4).await;
+        pass(SESSION_IDLE_MAX * 3 / 4).await;
     }
-    tokio::time::sleep(SESSION_IDLE_MAX * 2).await;
+    pass(SESSION_IDLE_MAX * 3).await;
     assert_eq!(receiver.has(piece(3)).await, 0);
 }
 
@@ -265,4 +272,21 @@ async fn a_sender_outlasts_cuts_and_a_slow_installation_while_it_gets_further() 
     let all: Vec<_> = (0..PIECES).filter_map(|sequence| piece(sequence).piece).collect();
     assert_eq!(*taken.lock(), all);
     assert!(began.elapsed() > SEND_IDLE_MAX * 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sender_starts_over_when_the_receiver_has_lost_its_pieces() {
+    let (pieces, has_forgotten) = (Mutex::new(0), Mutex::new(false));
+    let vote = sent(move |request| {
+        let mut has = pieces.lock();
+        if request.piece.is_some() {
+            assert_eq!(request.piece, piece(*has).piece);
+            *has += 1;
+        }
+        if *has == 2 && !std::mem::replace(&mut *has_forgotten.lock(), true) {
+            *has = 0;
+        }
+        having(*has, LAST.term, *has == PIECES)
+    });
+    vote.await.unwrap();
 }
