@@ -198,3 +198,38 @@ async fn validate(plugins: &[Box<dyn Plugin>], request: &Request<'_>, object: &V
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::objects::memory::Memory;
+
+    fn running(access: &Access) -> Vec<&'static str> {
+        let rbac = Rbac::default();
+        let chain = Chain::standard(Arc::new(Memory::default()), rbac.clone(), Arc::new(rbac), access);
+        chain
+            .first
+            .iter()
+            .chain(&chain.last)
+            .map(|plugin| plugin.name())
+            .collect()
+    }
+
+    #[tokio::test]
+    async fn each_flag_switches_the_one_plugin_of_its_name() {
+        let usual = running(&Access::default());
+        // Webhooks and policies are not in these lists.
+        for name in PLUGINS.iter().filter(|name| !name.contains("Admission")) {
+            let access = Access {
+                disabled_plugins: vec![(*name).to_owned()],
+                ..Access::default()
+            };
+            assert_eq!(running(&access).len(), usual.len() - 1, "{name}");
+        }
+        for name in OPTIONAL_PLUGINS {
+            let mut access = Access::default();
+            access.admission.enabled_plugins.push((*name).to_owned());
+            assert_eq!(running(&access).len(), usual.len() + 1, "{name}");
+        }
+    }
+}

@@ -224,3 +224,48 @@ async fn plugins_can_be_switched_off() {
     let answer = c.admin().send(Method::POST, PODS, &typed, b"{".to_vec()).await;
     assert_eq!(answer.code, 400);
 }
+
+#[tokio::test]
+async fn limits_and_quotas_bind_only_their_own_namespace_also_after_a_restart() {
+    let c = Cluster::start().await;
+    let at = pod_security::namespace(&c.admin(), "bound", &[]).await;
+    let limits = json!({"limits": [{"type": "Container", "default": {"cpu": "1"}}]});
+    let hard = json!({"hard": {"pods": "0"}});
+    for (plural, spec) in [("limitranges", limits), ("resourcequotas", hard)] {
+        let object = json!({"metadata": {"name": "a"}, "spec": spec});
+        c.admin().post(&format!("{at}/{plural}"), object).await.ok();
+    }
+    let spent = json!({"status": {"hard": {"pods": "0"}, "used": {"pods": "0"}}});
+    let status = format!("{at}/resourcequotas/a/status");
+    c.admin().patch(&status, "merge", spent).await.ok();
+    // A server that has not seen them written reads them from its cache.
+    let c = Cluster::start_in(c.stop().await).await;
+    let free = c.admin().post(PODS, pod("a", json!({}))).await.ok();
+    assert_eq!(free["spec"]["containers"][0]["resources"], json!({}));
+    let (_, message) = c.admin().post(&format!("{at}/pods"), pod("a", json!({}))).await.err();
+    assert!(message.contains("exceeded quota"), "{message}");
+}
+
+#[tokio::test]
+async fn the_configuration_gives_pods_a_node_selector() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = |name: &str, selectors: Value| {
+        let plugin = json!({"name": "PodNodeSelector", "configuration": {"podNodeSelectorPluginConfig": selectors}});
+        let file =
+            json!({"apiVersion": "apiserver.config.k8s.io/v1", "kind": "AdmissionConfiguration", "plugins": [plugin]});
+        harness::write(dir.path(), name, &file.to_string())
+    };
+    let bad = [file("list", json!(["a=b"])), file("number", json!({"default": 1}))];
+    let good = file("good", json!({"clusterDefaultNodeSelector": "pool=a", "other": null}));
+    let c = Cluster::start_with(dir, harness::Store::Embedded, |o| {
+        for file in bad {
+            let error = o.access.admission.read_file(&file).unwrap_err();
+            assert!(error.ends_with("must be a map of strings"), "{error}");
+        }
+        o.access.admission.read_file(&good).unwrap();
+        o.access.admission.enabled_plugins.push("PodNodeSelector".into());
+    })
+    .await;
+    let made = c.admin().post(PODS, pod("p", json!({}))).await.ok();
+    assert_eq!(made["spec"]["nodeSelector"], json!({"pool": "a"}));
+}

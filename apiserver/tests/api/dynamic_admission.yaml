@@ -22,7 +22,7 @@ mutating:
           expression: "Object{spec: Object.spec{containers: [Object.spec.containers{name: 'c', args: ['a']}]}}"
   - name: sidecar
     policies:
-      variables: [{name: image, expression: "'proxy-' + namespaceObject.metadata.name"}]
+      variables: [{name: image, expression: "'proxy:' + namespaceObject.metadata.name"}]
       mutations:
       - patchType: ApplyConfiguration
         applyConfiguration:
@@ -130,6 +130,7 @@ setup:
     - {apiGroups: [""], resources: [configmaps], resourceNames: [a], verbs: [get]}
     - {apiGroups: [storage.k8s.io], resources: [storageclasses], verbs: [get]}
     - {nonResourceURLs: [/a], verbs: [get]}
+    - {apiGroups: [admissionregistration.k8s.io], resources: ["*"], verbs: [patch]}
 - do: POST /apis/rbac.authorization.k8s.io/v1/clusterrolebindings
   body:
     metadata: {name: narrow}
@@ -284,6 +285,30 @@ steps:
   body: {metadata: {name: b, labels: {policy: tokens}}}
   expect: "requestResource"
   as: al
+- do: POST /apis/storage.k8s.io/v1/storageclasses?dryRun=All
+  body: {metadata: {name: b, labels: {policy: tokens}}, provisioner: a}
+  expect: "code=201"
+  as: al
+- do: POST /apis/authentication.k8s.io/v1/tokenreviews
+  body: {metadata: {labels: {policy: conditions}}, spec: {token: a}}
+  expect: "code=201"
+  settle: true
+# Only who changes which parameters are read must be allowed to read them.
+- do: PATCH /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies/limit?dryRun=All
+  body: {spec: {failurePolicy: Ignore}}
+  expect: "code=200"
+  as: al
+  ignore: .body
+- do: PATCH /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings/limit?dryRun=All
+  body: {spec: {policyName: named}}
+  expect: "field=spec.paramRef"
+  as: al
+  ignore: message
+- do: PATCH /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings/limit?dryRun=All
+  body: {spec: {paramRef: {namespace: kube-system}}}
+  expect: "field=spec.paramRef"
+  as: al
+  ignore: message
 - do: POST /apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies?dryRun=All
   body:
     metadata: {name: reader}

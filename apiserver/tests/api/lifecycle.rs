@@ -81,8 +81,44 @@ async fn pods_end_gracefully_once_they_run() {
     assert_eq!(going["metadata"]["deletionGracePeriodSeconds"], 30);
     let sooner = admin.delete(&format!("{PODS}/run?gracePeriodSeconds=5")).await.ok();
     assert_eq!(sooner["metadata"]["deletionGracePeriodSeconds"], 5);
+    let due =
+        |pod: &Value| keelson_machinery::time::parse(pod["metadata"]["deletionTimestamp"].as_str().unwrap()).unwrap();
+    assert_eq!(due(&going).duration_since(due(&sooner)).as_secs(), 25);
     admin.delete(&format!("{PODS}/run?gracePeriodSeconds=0")).await.ok();
     assert_eq!(admin.get(&format!("{PODS}/run")).await.err().0, 404);
+}
+
+#[tokio::test]
+async fn a_condition_keeps_its_time_unless_its_status_changes() {
+    const LONG_AGO: &str = "2020-01-01T00:00:00Z";
+    let c = Cluster::start().await;
+    let admin = c.admin();
+    for (name, status) in [("a", "True"), ("b", "False")] {
+        let path = format!("{PODS}/{name}");
+        admin.post(PODS, pod(name, json!({}))).await.ok();
+        let condition = json!({"type": "PodScheduled", "status": status, "lastTransitionTime": LONG_AGO});
+        let patch = json!({"status": {"conditions": [condition]}});
+        admin.patch(&format!("{path}/status"), "merge", patch).await.ok();
+        let binding = json!({"metadata": {"name": name}, "target": {"name": "n1"}});
+        admin.post(&format!("{path}/binding"), binding).await.ok();
+        let since = &admin.get(&path).await.ok()["status"]["conditions"][0]["lastTransitionTime"];
+        assert_eq!(since == LONG_AGO, status == "True", "{status}");
+    }
+}
+
+#[tokio::test]
+async fn a_collection_of_several_pages_is_deleted_whole() {
+    let c = Cluster::start().await;
+    let admin = c.admin();
+    for round in 0..11 {
+        let names = (0..50).map(|i| format!("m{round}-{i}"));
+        for answer in futures::future::join_all(names.map(|n| admin.post(CONFIG_MAPS, config_map(&n, json!({}))))).await
+        {
+            answer.ok();
+        }
+    }
+    admin.delete(CONFIG_MAPS).await.ok();
+    assert_eq!(admin.get(CONFIG_MAPS).await.ok()["items"], json!([]));
 }
 
 #[tokio::test]

@@ -35,6 +35,7 @@ mod nodes;
 mod owners;
 mod peer;
 mod pod_security;
+mod policies;
 mod quotas;
 mod raw;
 mod resource_metrics;

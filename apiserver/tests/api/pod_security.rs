@@ -115,7 +115,8 @@ async fn the_configuration_sets_defaults_and_exemptions() {
     });
     let dir = tempfile::tempdir().unwrap();
     let file = json!({"apiVersion": "apiserver.config.k8s.io/v1", "kind": "AdmissionConfiguration",
-        "plugins": [{"name": "PodSecurity", "configuration": configuration}]});
+        "plugins": [{"name": "PodSecurity", "path": "first.json"}, {"name": "PodSecurity", "path": "never-read.json"}]});
+    harness::write(dir.path(), "first.json", &configuration.to_string());
     let file = harness::write(dir.path(), "admission.json", &file.to_string());
     let c = Cluster::start_with(dir, Store::Embedded, |o| o.access.admission.read_file(&file).unwrap()).await;
     let (admin, mut pod) = (c.admin(), pod("a", json!({})));
@@ -140,6 +141,14 @@ async fn the_configuration_sets_defaults_and_exemptions() {
     let pinned = labelled("free", &[("enforce-version", "latest")]);
     let ignored = warnings(&admin.patch(&format!("{NAMESPACES}/free"), "merge", pinned).await);
     assert!(ignored[0].ends_with("the policy (enforce=restricted:latest) will be ignored"));
+    // Labels that ask for nothing, or for the defaults, lose nothing by the exemption.
+    for level in ["privileged", "restricted"] {
+        let labels = [("enforce", level), ("enforce-version", "v1.30"), ("warn", "privileged")];
+        let answer = admin
+            .patch(&format!("{NAMESPACES}/free"), "merge", labelled("free", &labels))
+            .await;
+        assert_eq!((answer.code, warnings(&answer)), (200, vec![]), "{level}");
+    }
     admin
         .post(
             "/apis/node.k8s.io/v1/runtimeclasses",

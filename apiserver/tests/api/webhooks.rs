@@ -4,8 +4,8 @@ use super::webhook_server::WebhookServer;
 use super::*;
 
 const CONFIGURATIONS: &str = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
-const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-const BOXES_V1: &str = "/apis/example.com/v1/namespaces/default/boxes";
+pub const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+pub const BOXES_V1: &str = "/apis/example.com/v1/namespaces/default/boxes";
 const BOXES_V2: &str = "/apis/example.com/v2/namespaces/default/boxes";
 
 async fn register(admin: &User, webhook: Value) {
@@ -190,4 +190,24 @@ async fn nothing_enters_a_namespace_that_was_deleted_during_a_call() {
     };
     let (_, message) = tokio::join!(create, delete).0.err();
     assert!(message.ends_with("because it is being terminated"), "{message}");
+}
+
+#[tokio::test]
+async fn a_generated_name_that_is_taken_during_a_call_is_replaced() {
+    let (cluster, hook) = (Cluster::start().await, WebhookServer::start().await);
+    let admin = cluster.admin();
+    let mut webhook = hook.webhook("check", &["configmaps"]);
+    (webhook["timeoutSeconds"], webhook["failurePolicy"]) = (5.into(), "Ignore".into());
+    register(&admin, webhook).await;
+    let create = admin.post(CONFIG_MAPS, answered("{hang: true}"));
+    let take = async {
+        let first = || hook.log.lock().unwrap().reviews.first().cloned();
+        until("the review has arrived", async || first().is_some()).await;
+        let name = &first().unwrap().1["request"]["object"]["metadata"]["name"];
+        let taken = admin.post(CONFIG_MAPS, json!({"metadata": {"name": name}})).await.ok();
+        admin.delete(CONFIGURATIONS).await.ok();
+        taken
+    };
+    let (created, taken) = tokio::join!(create, take);
+    assert_ne!(created.ok()["metadata"]["name"], taken["metadata"]["name"]);
 }

@@ -50,6 +50,13 @@ async fn names_are_generated_and_checked() {
         .unwrap()
         .to_owned();
     assert!(name.starts_with("made-") && name.len() == 10, "{name}");
+    // A long base is cut between two characters, and only a role's name may hold these.
+    let role = json!({"metadata": {"generateName": format!("x{}", "é".repeat(40))}});
+    let role = admin
+        .post("/apis/rbac.authorization.k8s.io/v1/clusterroles", role)
+        .await
+        .ok();
+    assert_eq!(role["metadata"]["name"].as_str().unwrap().len(), 57 + 5);
     object["metadata"] = json!({});
     let (code, message) = admin.post(CONFIG_MAPS, object).await.err();
     assert_eq!(code, 422);
@@ -469,4 +476,24 @@ async fn a_scale_is_shown_as_a_table() {
             .1
             .contains("must be 'Metadata', 'Object', 'None', or empty")
     );
+}
+
+#[tokio::test]
+async fn a_write_that_changes_nothing_leaves_the_times_of_its_manager() {
+    let c = Cluster::start().await;
+    let (admin, path) = (c.admin(), format!("{DEPLOYMENTS}/a?fieldManager=m"));
+    let mut wanted = deployment("a", 1);
+    // The default takes its place, so each apply looks like a change at first.
+    wanted["spec"]["template"]["spec"]["dnsPolicy"] = "".into();
+    let apply = async || {
+        let typed = [("content-type", "application/apply-patch+yaml")];
+        let answer = admin.send(http::Method::PATCH, &path, &typed, wanted.to_string().into());
+        answer.await.ok()
+    };
+    let mut object = apply().await;
+    object["metadata"]["managedFields"][0]["time"] = "2020-01-01T00:00:00Z".into();
+    object["metadata"]["labels"] = json!({"a": "b"});
+    let before = admin.put(&path, object).await.ok();
+    assert_eq!(before["metadata"]["managedFields"][0]["time"], "2020-01-01T00:00:00Z");
+    assert_eq!(apply().await, before);
 }

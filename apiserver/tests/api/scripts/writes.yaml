@@ -78,7 +78,9 @@ evictions:
   body: {status: {phase: Running, conditions: [{type: Ready, status: "False"}, {type: Initialized, status: "True"}]}}
 - {do: POST /apis/policy/v1/~/poddisruptionbudgets, body: {metadata: {name: a}, spec: {selector: {matchLabels: {app: a}}}}}
 - &evict {do: POST /api/v1/~/pods/a/eviction, body: {metadata: {name: a}}, code: 429}
-- {do: POST /api/v1/~/pods/pending/eviction, body: {metadata: {name: pending}}}
+- do: POST /api/v1/~/pods/pending/eviction
+  body: {metadata: {name: pending}}
+  cases: [[409, {deleteOptions: {preconditions: {resourceVersion: "1"}}}, message|details], [201, {}]]
 - {do: GET /api/v1/~/pods/pending}
 - &status {do: PATCH /apis/policy/v1/~/poddisruptionbudgets/a/status, body: {status: {observedGeneration: 1}}}
 - &sick {do: "POST /api/v1/~/pods/sick/eviction?dryRun=All", body: {metadata: {name: sick}}, code: 429}
@@ -87,6 +89,11 @@ evictions:
 - {<<: *status, body: {status: {currentHealthy: 2}}}
 - *evict
 - {<<: *sick, code: 201}
+- do: POST /api/v1/~/pods/sick/eviction
+  body: {metadata: {name: sick}}
+  cases:
+  - [429, {deleteOptions: {preconditions: {uid: other}}}]
+  - [409, {deleteOptions: {preconditions: {uid: other, resourceVersion: "1"}}}]
 - {<<: *status, body: {status: {currentHealthy: 3}}}
 - *evict
 - <<: *status
@@ -120,6 +127,7 @@ scales:
   cases: [[422, {spec: {replicas: -1}}], [409, {metadata: {resourceVersion: "1"}}], [400, {metadata: {name: b}}], [200, {}]]
 - {do: "STRATEGIC-PATCH /apis/apps/v1/~/deployments/a/scale?dryRun=All", body: {spec: {replicas: 5}}}
 - {do: "PATCH /apis/apps/v1/~/deployments/a/scale?dryRun=All", body: {spec: {replicas: 4}}}
+- {do: PATCH /apis/apps/v1/~/deployments/a/scale, body: {spec: {replicas: -1}}, code: 422}
 - {do: GET /apis/apps/v1/~/deployments/a}
 - do: APPLY /apis/apps/v1/~/deployments/a/scale?fieldManager=scaler
   body: &scale {apiVersion: autoscaling/v1, kind: Scale, metadata: {name: a}, spec: {replicas: 3}}

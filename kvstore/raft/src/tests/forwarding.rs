@@ -33,6 +33,9 @@ async fn proposals_follow_the_leadership() {
     cluster.node(leader).transfer_leader(third).await.unwrap();
     cluster.leader().await;
     put(cluster.node(follower), "to the second").await.unwrap();
+    put(cluster.node(follower), "larger than a batch".repeat(50_000))
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
