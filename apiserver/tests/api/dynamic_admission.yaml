@@ -408,6 +408,10 @@ steps:
   body: {metadata: {name: a, annotations: {first: "{add: {/metadata/namespace: plain}}"}}}
   expect: "does not match the namespace"
 - do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
+  body: {metadata: {name: a, annotations: {second: "{add: {/metadata/managedFields: [{manager: a, operation: Other}]}}"}}}
+  expect: "invalid state after admission"
+  settle: true
+- do: POST /api/v1/namespaces/hooked/configmaps?dryRun=All
   body: {metadata: {name: a, annotations: {first: "{add: {/metadata: 1}}"}}}
   expect: "code=500"
   ignore: message
