@@ -1,7 +1,6 @@
 //! What validating policies do beside their answers: failed conversions, metrics, and the audit log.
 use super::harness::{Cluster, User, until, write};
-use super::webhook_server::WebhookServer;
-use super::webhooks::{BOXES_V1, DEFINITIONS};
+use super::webhooks::{BOXES_V1, with_boxes};
 use super::*;
 
 /// Creates a validating policy of this name, and a binding that denies.
@@ -22,10 +21,8 @@ fn on_create(group: &str, version: &str, plural: &str) -> Value {
 
 #[tokio::test]
 async fn a_conversion_that_fails_falls_under_the_failure_policy() {
-    let (cluster, hook) = (Cluster::start().await, WebhookServer::start().await);
+    let (cluster, hook) = with_boxes().await;
     let admin = cluster.admin();
-    admin.post(DEFINITIONS, hook.definition()).await.ok();
-    until("boxes are served", async || admin.get(BOXES_V1).await.code == 200).await;
     hook.log.lock().unwrap().fails_conversions = true;
     let create = async |failure_policy: &str| {
         let spec = json!({"failurePolicy": failure_policy, "matchConstraints": on_create("example.com", "v2", "boxes"),

@@ -4,7 +4,7 @@ use super::webhook_server::WebhookServer;
 use super::*;
 
 const CONFIGURATIONS: &str = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
-pub const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 pub const BOXES_V1: &str = "/apis/example.com/v1/namespaces/default/boxes";
 const BOXES_V2: &str = "/apis/example.com/v2/namespaces/default/boxes";
 
@@ -17,6 +17,15 @@ async fn register(admin: &User, webhook: Value) {
         )
         .await
         .ok();
+}
+
+/// A cluster that serves boxes, and the webhook that converts them.
+pub async fn with_boxes() -> (Cluster, WebhookServer) {
+    let (cluster, hook) = (Cluster::start().await, WebhookServer::start().await);
+    let admin = cluster.admin();
+    admin.post(DEFINITIONS, hook.definition()).await.ok();
+    until("the kind is served", async || admin.get(BOXES_V1).await.code == 200).await;
+    (cluster, hook)
 }
 
 /// An object for which the webhook `check` gives this answer.
@@ -113,10 +122,8 @@ async fn both_sides_show_a_certificate_and_webhooks_survive_a_restart() {
 
 #[tokio::test]
 async fn lists_and_watches_share_conversions_and_recover_from_a_failure() {
-    let (cluster, hook) = (Cluster::start().await, WebhookServer::start().await);
+    let (cluster, hook) = with_boxes().await;
     let admin = cluster.admin();
-    admin.post(DEFINITIONS, hook.definition()).await.ok();
-    until("the kind is served", async || admin.get(BOXES_V1).await.code == 200).await;
     let create = async |size: i64| {
         let object = json!({"apiVersion": "example.com/v1", "kind": "Box",
             "metadata": {"name": format!("b{size}")}, "spec": {"size": size}});
