@@ -5,6 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+/// The crate that only turns on features. No line of code names it or its dependencies.
+const TEST_FEATURES: &str = "keelson-test-features";
+
 /// Crate, and the crates of ours that it may use, with optional ones. What is not here may use none. `keelson-bugs` is
 /// used under the feature `seeded-bugs` alone: see `seeded_bugs_are_asked_for`.
 const ARROWS: &[(&str, &[&str])] = &[
@@ -149,6 +152,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("keelson-bugs", &[]),
     ("keelson-jepsen", &["keelson-print", "keelson-proto", "keelson-bugs"]),
     ("keelson-jepsen-clock", &[]),
+    (TEST_FEATURES, &[]),
     ("keelson", &["*"]),
 ];
 
@@ -289,10 +293,37 @@ fn every_dependency_is_used() {
             let known = dependency["rename"].as_str().unwrap_or(published);
             // Only code that is generated at build names these.
             let is_for_generated = name.starts_with("keelson-proto") && matches!(published, "prost" | "tonic-prost");
-            if !words.contains(known.replace('-', "_").as_str()) && !is_for_generated {
+            let is_for_features = [name, published].contains(&TEST_FEATURES);
+            if !words.contains(known.replace('-', "_").as_str()) && !is_for_generated && !is_for_features {
                 unused.push(format!("{name}: {published}"));
             }
         }
     }
     assert!(unused.is_empty(), "{}", unused.join("\n"));
+}
+
+/// Each dependency that the tests of the selected packages need, with its features.
+fn features(selection: &[&str]) -> BTreeSet<String> {
+    let out = Command::new(env!("CARGO"))
+        .args(["tree", "--locked", "--offline", "--prefix=none", "--format={p} [{f}]"])
+        .args(selection)
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .output()
+        .unwrap();
+    assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+    let text = String::from_utf8(out.stdout).unwrap();
+    text.lines().map(|l| l.trim_end_matches(" (*)").to_owned()).collect()
+}
+
+#[test]
+fn one_crate_is_tested_with_the_features_of_the_workspace() {
+    let workspace = features(&["--workspace"]);
+    for package in ["keelson", "keelson-apiserver", "keelson-kvstore", "keelson-machinery"] {
+        let alone = features(&["-p", package]);
+        let fewer: Vec<_> = alone.difference(&workspace).collect();
+        assert!(
+            fewer.is_empty(),
+            "{package} alone compiles {fewer:#?} again: give them the workspace's features in cluster/tests/features"
+        );
+    }
 }
