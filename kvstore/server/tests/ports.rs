@@ -1,7 +1,11 @@
 //! What clients may do to a port, good and bad: sockets of both kinds, TLS, too much, too slow, nonsense.
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
+#[path = "server/beside/mod.rs"]
 mod beside;
+#[path = "server/free/mod.rs"]
+mod free;
+#[path = "server/plain/mod.rs"]
 mod plain;
 
 use keelson_kvstore::{ClientListener, ListenAddr, Options, Server, Serves};

@@ -1,7 +1,7 @@
 //! Handshakes between this crate's own two sides, with certificates made for the occasion.
 #![allow(clippy::unwrap_used)]
 
-#[path = "../../tests/program/certificates.rs"]
+#[path = "../../tests/cli/program/certificates.rs"]
 mod certificates;
 
 use super::{Identity, Side, client_config, identity, san, server_config};

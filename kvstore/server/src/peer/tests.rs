@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-#[path = "../../tests/free/mod.rs"]
+#[path = "../../tests/server/free/mod.rs"]
 mod free;
 
 fn free_ports(count: usize) -> Vec<SocketAddr> {

@@ -1,6 +1,6 @@
 //! Starting, stopping and asking members.
 
-#[path = "../free/mod.rs"]
+#[path = "../server/free/mod.rs"]
 mod free;
 
 use keelson_kvstore::{Bootstrap, ListenAddr, Options, Server};

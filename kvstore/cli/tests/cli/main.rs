@@ -1,0 +1,8 @@
+//! The datastore as a program: its flags, its start, TLS files and tools.
+#![allow(clippy::unwrap_used)]
+
+mod program;
+mod refusals;
+mod start;
+mod tls;
+mod tools;

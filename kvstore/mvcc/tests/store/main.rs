@@ -1,0 +1,12 @@
+//! The store through its public functions, over RocksDB and in memory.
+#![allow(clippy::unwrap_used)]
+
+mod auth;
+mod behaviour;
+mod c_header;
+mod cluster;
+mod common;
+mod dump;
+mod listing;
+mod model;
+mod snapshot;
