@@ -49,6 +49,7 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     #[cfg(feature = "seeded-bugs")]
     keelson_bugs::planted();
+    keelson_net::raise_open_files();
     let code = cli::datastore().unwrap_or_else(|| match cli::run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {

@@ -43,6 +43,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "keelson-mvcc",
             "keelson-bolt",
             "keelson-kvstore",
+            "keelson-net",
             "keelson-print",
         ],
     ),
@@ -117,6 +118,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "keelson-machinery",
             "keelson-client",
             "keelson-metrics",
+            "keelson-net",
             "keelson-pods",
             "keelson-proto",
             "keelson-proto-node",
@@ -127,15 +129,18 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("keelson-netns", &["keelson-client"]),
     (
         "keelson-proxy",
-        &["keelson-client", "keelson-metrics", "keelson-nftables"],
+        &["keelson-client", "keelson-metrics", "keelson-net", "keelson-nftables"],
     ),
-    ("keelson-dns", &["keelson-client", "keelson-metrics"]),
+    ("keelson-dns", &["keelson-client", "keelson-metrics", "keelson-net"]),
     (
         "keelson-network-policy",
         &["keelson-machinery", "keelson-client", "keelson-nftables"],
     ),
     ("keelson-bench-load", &[]),
-    ("keelson-ingress", &["keelson-machinery", "keelson-client"]),
+    (
+        "keelson-ingress",
+        &["keelson-machinery", "keelson-client", "keelson-net"],
+    ),
     (
         "keelson-bench-kv",
         &["keelson-bench-load", "keelson-print", "keelson-proto"],

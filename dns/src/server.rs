@@ -33,9 +33,10 @@ pub fn bind(options: &Options, address: SocketAddr) -> std::io::Result<(UdpSocke
 /// Serves until `stop`, and finishes the queries in flight.
 pub async fn serve(udp: UdpSocket, tcp: TcpListener, resolver: &Arc<Resolver>, stop: &CancellationToken) {
     let (mut queries, mut connections) = (Tasks::new(), Tasks::new());
+    let shared = resolver.clone();
     tokio::select! {
         () = serve_udp(udp, &mut queries, resolver) => {}
-        () = accept(tcp, &mut connections, |stream, client| Box::pin(converse(stream, client, resolver.clone()))) => {}
+        () = accept(tcp, &mut connections, move |stream, client| Box::pin(converse(stream, client, shared.clone()))) => {}
         () = stop.cancelled() => {}
     }
     let drain = async { while queries.join_next().await.is_some() || connections.join_next().await.is_some() {} };
@@ -64,24 +65,18 @@ async fn serve_udp(socket: UdpSocket, queries: &mut Tasks, resolver: &Arc<Resolv
     }
 }
 
-/// Runs `handle` for a bounded number of connections at a time.
+/// Runs `handle` for a bounded number of connections at a time. The address that holds the most makes room.
 pub async fn accept(
     listener: TcpListener,
-    connections: &mut Tasks,
-    handle: impl Fn(TcpStream, SocketAddr) -> BoxFuture<'static, std::io::Result<()>>,
+    tasks: &mut Tasks,
+    handle: impl Fn(TcpStream, SocketAddr) -> BoxFuture<'static, std::io::Result<()>> + Send + Sync + 'static,
 ) {
+    let (connections, handle) = (keelson_net::Connections::new(TCP_CONNECTIONS_MAX), Arc::new(handle));
     loop {
-        tokio::select! {
-            Some(_) = connections.join_next() => {}
-            accepted = listener.accept(), if connections.len() < TCP_CONNECTIONS_MAX => match accepted {
-                Ok((stream, client)) => drop(connections.spawn(handle(stream, client))),
-                Err(error) => {
-                    // Out of descriptors, most likely: others must end first.
-                    tracing::warn!(%error, "accept a connection to the DNS server");
-                    tokio::time::sleep(Duration::from_millis(100)).await;
-                }
-            }
-        }
+        let (accepted, handle) = (connections.accept(&listener).await, handle.clone());
+        while tasks.try_join_next().is_some() {}
+        let served = accepted.run(move |stream, connection| handle(stream, connection.remote()));
+        tasks.spawn(async move { served.await.unwrap_or(Ok(())) });
     }
 }
 

@@ -12,16 +12,15 @@ use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-/// Connections to one port at once; more wait.
+/// Connections to one port at once. A further one takes the place of one from the address that holds the most.
 const CONNECTIONS_MAX: usize = 64;
 /// A connection carries one request, and may take this long.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a port that another program holds is tried.
 const BIND_RETRY: Duration = Duration::from_secs(2);
-const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 pub const JSON: &str = "application/json";
 pub const TEXT: &str = "text/plain; charset=utf-8";
@@ -82,33 +81,27 @@ pub async fn bind_later(listen: Listen, address: SocketAddr) -> TcpListener {
 
 /// Dropping the future closes the port and its connections.
 pub async fn serve(listener: TcpListener, pages: Arc<dyn Pages>) -> Infallible {
-    let mut connections = JoinSet::new();
+    let (connections, mut tasks) = (keelson_net::Connections::new(CONNECTIONS_MAX), JoinSet::new());
     loop {
-        if connections.len() >= CONNECTIONS_MAX {
-            connections.join_next().await;
-        }
-        let stream = match listener.accept().await {
-            Ok((stream, _)) => stream,
-            Err(error) => {
-                tracing::warn!(%error, "accept a connection");
-                tokio::time::sleep(ACCEPT_RETRY).await;
-                continue;
-            }
-        };
-        if !stream
-            .local_addr()
-            .is_ok_and(|a| pages.answers_on(a.ip().to_canonical()))
-        {
-            continue;
-        }
-        let pages = pages.clone();
-        let service = service_fn(move |request: Request<Incoming>| {
-            std::future::ready(Ok::<_, Infallible>(pages.get(request.uri().path())))
-        });
-        let connection = hyper::server::conn::http1::Builder::new()
-            .keep_alive(false)
-            .serve_connection(TokioIo::new(stream), service);
-        // An error is the client's: it went away or sent no HTTP.
-        connections.spawn(tokio::time::timeout(CONNECTION_TIMEOUT, connection));
+        let (accepted, pages) = (connections.accept(&listener).await, pages.clone());
+        while tasks.try_join_next().is_some() {}
+        tasks.spawn(accepted.run(|stream, _| tokio::time::timeout(CONNECTION_TIMEOUT, exchange(stream, pages))));
     }
+}
+
+/// An error is the client's: it went away or sent no HTTP.
+async fn exchange(stream: TcpStream, pages: Arc<dyn Pages>) -> hyper::Result<()> {
+    if !stream
+        .local_addr()
+        .is_ok_and(|a| pages.answers_on(a.ip().to_canonical()))
+    {
+        return Ok(());
+    }
+    let service = service_fn(move |request: Request<Incoming>| {
+        std::future::ready(Ok::<_, Infallible>(pages.get(request.uri().path())))
+    });
+    hyper::server::conn::http1::Builder::new()
+        .keep_alive(false)
+        .serve_connection(TokioIo::new(stream), service)
+        .await
 }

@@ -115,7 +115,7 @@ impl Metrics {
 
 /// Serves the pages that the current configuration puts on `port`, until the future is dropped.
 pub async fn serve(listener: TcpListener, port: u16, resolver: Arc<Resolver>) {
-    server::accept(listener, &mut server::Tasks::new(), |stream, _| {
+    server::accept(listener, &mut server::Tasks::new(), move |stream, _| {
         Box::pin(exchange(stream, port, resolver.clone()))
     })
     .await;

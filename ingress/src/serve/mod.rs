@@ -15,6 +15,7 @@ use arc_swap::ArcSwap;
 use http::HeaderValue;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
+use keelson_net::Connections;
 use rustix::net::sockopt;
 use std::convert::Infallible;
 use std::io;
@@ -29,7 +30,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-const CONNECTIONS_MAX: u64 = 16_384;
+const CONNECTIONS_MAX: usize = 16_384;
 const STREAMS_MAX: u32 = 128;
 const HEAD_BYTES_MAX: u32 = 64 * 1024;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,7 +38,6 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const IDLE_PERIOD: Duration = Duration::from_secs(75);
 /// How long a client may leave data unread.
 const UNREAD_MS_MAX: u32 = 120_000;
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long a new connection may take to send its first request once the port is closing.
 const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(500);
 
@@ -57,7 +57,7 @@ pub struct Proxy {
     pub secrets: Arc<Secrets>,
     /// The listeners and connections.
     pub tasks: TaskTracker,
-    connections: Arc<Semaphore>,
+    connections: Connections,
     requests: Arc<Semaphore>,
     tls: tls::Acceptor,
 }
@@ -82,15 +82,14 @@ impl Peer {
 impl Proxy {
     /// A proxy without routes or ports.
     pub fn new(secrets: Arc<Secrets>) -> Arc<Proxy> {
-        // Clients must not use up the file descriptors that the rest of the process needs.
-        let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-        let limit = files.map_or(CONNECTIONS_MAX, |files| (files / 4).min(CONNECTIONS_MAX)) as usize;
+        let connections = Connections::new(CONNECTIONS_MAX);
+        let limit = connections.capacity();
         Arc::new(Proxy {
             table: ArcSwap::default(),
             backends: Backends::default(),
             secrets,
             tasks: TaskTracker::new(),
-            connections: Arc::new(Semaphore::new(limit)),
+            connections,
             requests: Arc::new(Semaphore::new(limit)),
             tls: tls::Acceptor::default(),
         })
@@ -117,33 +116,25 @@ impl Proxy {
     }
 
     async fn accept(self: Arc<Self>, listener: TcpListener, port: u16, stop: CancellationToken) {
-        while let Ok(permit) = self.connections.clone().acquire_owned().await {
-            match listener.accept().await {
-                Ok((stream, remote)) => {
-                    let (proxy, stop) = (self.clone(), stop.child_token());
-                    self.tasks.spawn(async move {
-                        if let Err(error) = proxy.connection(stream, remote, port, stop).await {
-                            tracing::debug!(%remote, %error, "ingress connection failed");
-                        }
-                        drop(permit);
-                    });
+        loop {
+            let accepted = self.connections.accept(&listener).await;
+            let (proxy, stop) = (self.clone(), stop.child_token());
+            self.tasks.spawn(accepted.run(move |stream, connection| async move {
+                let remote = connection.remote();
+                if let Err(error) = proxy.connection(stream, remote, port, stop).await {
+                    tracing::debug!(%remote, %error, "ingress connection failed");
                 }
-                Err(error) => {
-                    tracing::warn!(port, %error, "ingress cannot accept a connection");
-                    sleep(ACCEPT_PAUSE).await;
-                }
-            }
+            }));
         }
     }
 
     async fn connection(
         self: Arc<Self>,
         stream: TcpStream,
-        mut remote: SocketAddr,
+        remote: SocketAddr,
         port: u16,
         stop: CancellationToken,
     ) -> Result<(), BoxError> {
-        remote.set_ip(remote.ip().to_canonical());
         let local = SocketAddr::new(stream.local_addr()?.ip().to_canonical(), port);
         let tls = self.table.load().site(local).ok_or("no listener has this address")?.tls;
         let stream: Box<dyn Stream> = if tls {

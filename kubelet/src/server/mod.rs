@@ -24,32 +24,28 @@ pub use settings::Serving;
 use crate::agent::Agent;
 use crate::pods::Pods;
 use crate::{Error, Options, Result};
-use auth::{Auth, User};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use hyper_util::server::conn::auto::Builder;
+use auth::Auth;
 use keelson_client::transport::BoxError;
-use std::convert::Infallible;
+use keelson_net::{Connection, Connections, EverySecond};
+use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
-use tokio_rustls::TlsAcceptor;
 use tokio_util::task::TaskTracker;
 
-/// How long a client may take to say who it is, and what it wants.
+/// How long a client may take to say who it is.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long requests under way have to end after a stop.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
-/// Connections at once; more wait in the kernel's queue.
-const CONNECTIONS_MAX: usize = 2000;
-/// Upgraded streams at once.
-const SESSIONS_MAX: usize = 1000;
+/// Connections at once. A further one takes the place of one of whoever holds the most.
+const CONNECTIONS_MAX: usize = 8192;
+/// Upgraded streams at once. An API server has as many, and shares them out among namespaces.
+const SESSIONS_MAX: usize = 4096;
 /// Streams of one HTTP/2 connection.
 const H2_STREAMS_MAX: u32 = 250;
 const STREAM_WINDOW_BYTES: u32 = 256 << 10;
-const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 
 /// The port, taken before the node is registered with it.
 pub struct Listener {
@@ -93,7 +89,7 @@ impl Listener {
     }
 
     /// Serves until the agent's stop.
-    pub async fn run(mut self, agent: Arc<Agent>, pods: Pods) {
+    pub async fn run(self, agent: Arc<Agent>, pods: Pods) {
         let stop = agent.stop.clone();
         let state = Arc::new(State {
             auth: Auth::new(agent.client.clone(), &agent.options.node_name, &agent.options.serving),
@@ -102,25 +98,11 @@ impl Listener {
             agent,
             pods,
         });
-        let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        loop {
-            let accepted = tokio::select! {
-                () = stop.cancelled() => break,
-                a = async { (slots.clone().acquire_owned().await, self.socket.accept().await) } => a,
-            };
-            let (Ok(slot), Ok((stream, _))) = accepted else {
-                // Out of descriptors, most likely: others must end first.
-                tokio::time::sleep(ACCEPT_RETRY).await;
-                continue;
-            };
-            let Some(tls) = self.tls.current(&state.agent.options) else {
-                tracing::warn!("no serving certificate available for the kubelet: approve its signing request");
-                continue;
-            };
-            let served = state.clone();
+        let (connections, tls) = (Connections::new(CONNECTIONS_MAX), Arc::new(Mutex::new(self.tls)));
+        while let Some(accepted) = stop.run_until_cancelled(connections.accept(&self.socket)).await {
+            let (tls, shared) = (tls.clone(), state.clone());
             state.tasks.spawn(async move {
-                let _slot = slot;
-                if let Err(error) = connection(stream, tls, served).await {
+                if let Some(Err(error)) = accepted.run(|stream, c| serve(stream, c, tls, shared)).await {
                     tracing::debug!(%error, "connection ended");
                 }
             });
@@ -132,35 +114,42 @@ impl Listener {
     }
 }
 
-async fn connection(stream: TcpStream, tls: TlsAcceptor, state: Arc<State>) -> Result<(), BoxError> {
+async fn serve(
+    stream: TcpStream,
+    connection: Arc<Connection>,
+    tls: Arc<Mutex<tls::Tls>>,
+    state: Arc<State>,
+) -> Result<(), BoxError> {
+    let Some(settings) = tls.lock().current(&state.agent.options) else {
+        tracing::warn!("no serving certificate available for the kubelet: approve its signing request");
+        return Ok(());
+    };
     stream.set_nodelay(true)?;
     // A peer that vanished without a word is noticed, however long its streams are silent.
     rustix::net::sockopt::set_socket_keepalive(&stream, true)?;
-    let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await??;
-    let certificate = stream.get_ref().1.peer_certificates().and_then(|c| c.first());
-    let user: Option<Arc<User>> = certificate.and_then(|c| auth::user_of_certificate(c)).map(Arc::new);
-    let stop = state.agent.stop.clone();
-    let service = hyper::service::service_fn(move |request| {
-        let (state, user) = (state.clone(), user.clone());
-        async move { Ok::<_, Infallible>(routes::handle(&state, user.as_deref(), request).await) }
-    });
-    let mut builder = Builder::new(TokioExecutor::new());
-    builder
-        .http1()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEADER_TIMEOUT);
+    let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, settings.acceptor.accept(stream)).await??;
+    let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+    let (stop, verdict, shared) = (state.agent.stop.clone(), EverySecond::default(), connection.clone());
+    let handle = move |request| {
+        let certificate = verdict.get(|| {
+            let current = tls.lock().current(&state.agent.options);
+            Arc::new(current.as_ref().unwrap_or(&settings).judge(&chain))
+        });
+        let (state, connection) = (state.clone(), shared.clone());
+        async move { routes::handle(&state, &connection, &certificate, request).await }
+    };
+    let mut builder = keelson_net::http::builder();
     builder
         .http2()
-        .timer(TokioTimer::new())
         .max_concurrent_streams(H2_STREAMS_MAX)
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .keep_alive_interval(Duration::from_secs(30));
-    let connection = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
-    tokio::pin!(connection);
-    tokio::select! {
-        r = connection.as_mut() => return r,
-        () = stop.cancelled() => connection.as_mut().graceful_shutdown(),
-    }
+        .initial_stream_window_size(STREAM_WINDOW_BYTES);
     // Followed logs do not end by themselves: the drain is bounded.
-    tokio::time::timeout(DRAIN_TIMEOUT / 2, connection).await?
+    let drained = async {
+        stop.cancelled().await;
+        tokio::time::sleep(DRAIN_TIMEOUT / 2).await;
+    };
+    tokio::select! {
+        ended = keelson_net::http::serve(&builder, stream, connection, handle, stop.cancelled()) => ended,
+        () = drained => Ok(()),
+    }
 }

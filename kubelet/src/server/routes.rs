@@ -1,6 +1,6 @@
 //! Which path is what (upstream: pkg/kubelet/server/server.go).
 use super::answer::{self, Refusal};
-use super::auth::{self, User};
+use super::auth::{self, Certificate};
 use super::query::{Query, segments};
 use super::streams::{self, Verb};
 use super::{State, container_logs, metrics, stats, summary, target};
@@ -10,6 +10,7 @@ use hyper::body::Incoming;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;
 use keelson_client::Body;
+use keelson_net::Connection;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,20 +27,31 @@ const DEBUGGING: [&str; 7] = [
     "configz",
 ];
 
-pub async fn handle(state: &Arc<State>, user: Option<&User>, request: Request<Incoming>) -> Response<Body> {
+pub async fn handle(
+    state: &Arc<State>,
+    connection: &Connection,
+    certificate: &Certificate,
+    request: Request<Incoming>,
+) -> Response<Body> {
     let (method, path) = (request.method().clone(), request.uri().path().to_owned());
-    let answer = authorized(state, user, request).await.unwrap_or_else(|r| r.response());
+    let answer = authorized(state, connection, certificate, request)
+        .await
+        .unwrap_or_else(|r| r.response());
     tracing::debug!(%method, path, status = answer.status().as_u16(), "request");
     answer
 }
 
 async fn authorized(
     state: &Arc<State>,
-    user: Option<&User>,
+    connection: &Connection,
+    certificate: &Certificate,
     request: Request<Incoming>,
 ) -> Result<Response<Body>, Refusal> {
     let asked = auth::attributes(request.method(), request.uri().path());
-    state.auth.check(user, request.headers(), &asked).await?;
+    let user = state.auth.check(certificate, request.headers(), &asked).await?;
+    if user.name != auth::ANONYMOUS {
+        connection.identify(&user.name, false);
+    }
     dispatch(state, request).await
 }
 

@@ -1,9 +1,11 @@
 //! TLS of the server: its own certificate, and client certificates where a client has one. Each handshake uses the
 //! files as they are then, so rotation needs no restart.
+use super::auth::{Certificate, user_of_certificate};
 use crate::{Error, Options, Result};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{WantsServerCert, WebPkiClientVerifier};
 use rustls::{ConfigBuilder, RootCertStore, ServerConfig, SupportedCipherSuite};
 use std::os::unix::fs::MetadataExt;
@@ -13,32 +15,57 @@ use tokio_rustls::TlsAcceptor;
 
 /// Inode, size and time of change of each file.
 type Stamps = [Option<(u64, u64, i64, i64)>; 3];
+type Verifier = Arc<dyn ClientCertVerifier>;
+/// A configuration that lacks the server's certificate, and its verifier of clients.
+type Builder = (ConfigBuilder<ServerConfig, WantsServerCert>, Verifier);
 
 pub struct Tls {
     stamps: Stamps,
-    acceptor: Option<TlsAcceptor>,
+    settings: Option<Settings>,
+}
+
+/// One state of the files.
+#[derive(Clone)]
+pub struct Settings {
+    pub acceptor: TlsAcceptor,
+    clients: Verifier,
+}
+
+impl Settings {
+    /// What the chain from a handshake is worth at this moment.
+    pub fn judge(&self, chain: &[CertificateDer<'_>]) -> Certificate {
+        match chain.split_first() {
+            None => Certificate::None,
+            // Without an authority, rustls' verifier must not be called.
+            Some(_) if !self.clients.offer_client_auth() => Certificate::Rejected,
+            Some((end, rest)) if self.clients.verify_client_cert(end, rest, UnixTime::now()).is_ok() => {
+                user_of_certificate(end).map_or(Certificate::None, Certificate::Valid)
+            }
+            Some(_) => Certificate::Rejected,
+        }
+    }
 }
 
 impl Tls {
     pub fn new(options: &Options) -> Result<Tls> {
         let stamps = stamps(options);
-        let acceptor = match with_certificate(builder(options)?, options) {
+        let settings = match with_certificate(builder(options)?, options) {
             Err(_) if options.serving.certificate_pending => None,
             loaded => Some(loaded?),
         };
-        Ok(Tls { stamps, acceptor })
+        Ok(Tls { stamps, settings })
     }
 
     /// The last usable state of the files: certificate and key may be replaced one after the other.
-    pub fn current(&mut self, options: &Options) -> Option<TlsAcceptor> {
+    pub fn current(&mut self, options: &Options) -> Option<Settings> {
         let stamps = stamps(options);
         if std::mem::replace(&mut self.stamps, stamps) != stamps {
             match builder(options).and_then(|builder| with_certificate(builder, options)) {
-                Ok(acceptor) => self.acceptor = Some(acceptor),
+                Ok(settings) => self.settings = Some(settings),
                 Err(error) => tracing::warn!(%error, "reload the server's certificates"),
             }
         }
-        self.acceptor.clone()
+        self.settings.clone()
     }
 }
 
@@ -75,7 +102,7 @@ fn provider(names: &[String]) -> CryptoProvider {
     provider
 }
 
-fn builder(options: &Options) -> Result<ConfigBuilder<ServerConfig, WantsServerCert>> {
+fn builder(options: &Options) -> Result<Builder> {
     let provider = Arc::new(provider(&options.serving.cipher_suites));
     let mut versions = vec![&rustls::version::TLS13];
     versions.extend(options.serving.tls12.then_some(&rustls::version::TLS12));
@@ -83,7 +110,7 @@ fn builder(options: &Options) -> Result<ConfigBuilder<ServerConfig, WantsServerC
         .with_protocol_versions(&versions)
         .map_err(|e| failed("choose TLS versions", e))?;
     if options.client_ca.as_os_str().is_empty() {
-        return Ok(builder.with_no_client_auth());
+        return Ok((builder.with_no_client_auth(), WebPkiClientVerifier::no_client_auth()));
     }
     let mut roots = RootCertStore::empty();
     for c in certificates(&options.client_ca)? {
@@ -96,17 +123,18 @@ fn builder(options: &Options) -> Result<ConfigBuilder<ServerConfig, WantsServerC
         .allow_unauthenticated()
         .build()
         .map_err(|e| failed("verify client certificates", e))?;
-    Ok(builder.with_client_cert_verifier(verifier))
+    Ok((builder.with_client_cert_verifier(verifier.clone()), verifier))
 }
 
-fn with_certificate(builder: ConfigBuilder<ServerConfig, WantsServerCert>, options: &Options) -> Result<TlsAcceptor> {
+fn with_certificate((builder, clients): Builder, options: &Options) -> Result<Settings> {
     let key = PrivateKeyDer::from_pem_file(&options.tls_key)
         .map_err(|e| failed(format_args!("read {}", options.tls_key.display()), e))?;
     let mut config = builder
         .with_single_cert(certificates(&options.tls_cert)?, key)
         .map_err(|e| failed(format_args!("use {}", options.tls_cert.display()), e))?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    Ok(TlsAcceptor::from(Arc::new(config)))
+    let acceptor = TlsAcceptor::from(Arc::new(config));
+    Ok(Settings { acceptor, clients })
 }
 
 #[cfg(test)]

@@ -134,12 +134,7 @@ fn warn_of_permissions(data_dir: &Path) {
 
 /// Takes as many descriptors as it is allowed to, as programs in Go do, and refuses too few.
 fn check_descriptors() -> Result<(), String> {
-    use nix::sys::resource::{Resource, getrlimit, setrlimit};
-    let limits = getrlimit(Resource::RLIMIT_NOFILE);
-    let (mut limit, allowed) = limits.map_err(|e| format!("read the limit of file descriptors: {e}"))?;
-    if limit < allowed && setrlimit(Resource::RLIMIT_NOFILE, allowed, allowed).is_ok() {
-        limit = allowed;
-    }
+    let limit = keelson_net::raise_open_files();
     match limit > DESCRIPTORS_MIN {
         true => Ok(()),
         false => Err(format!(

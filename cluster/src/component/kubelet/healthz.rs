@@ -7,14 +7,11 @@ use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
 
 const CONNECTIONS_MAX: usize = 64;
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
-const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 
 /// Listens at once, and answers until the process ends. Port 0 serves nothing.
 pub async fn serve(address: SocketAddr) -> Result<()> {
@@ -25,16 +22,10 @@ pub async fn serve(address: SocketAddr) -> Result<()> {
         .await
         .context(|| format!("listen on {address}"))?;
     tokio::spawn(async move {
-        let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        while let Ok(place) = places.clone().acquire_owned().await {
-            let Ok((stream, _)) = listener.accept().await else {
-                tokio::time::sleep(ACCEPT_RETRY).await;
-                continue;
-            };
-            tokio::spawn(tokio::time::timeout(CONNECTION_TIMEOUT, async move {
-                let _place = place;
-                answer(stream).await;
-            }));
+        let connections = keelson_net::Connections::new(CONNECTIONS_MAX);
+        loop {
+            let accepted = connections.accept(&listener).await;
+            tokio::spawn(accepted.run(|stream, _| tokio::time::timeout(CONNECTION_TIMEOUT, answer(stream))));
         }
     });
     Ok(())

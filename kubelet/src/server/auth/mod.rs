@@ -12,6 +12,18 @@ use keelson_client::Client;
 use keelson_client::review::{AccessReviews, TokenReviews, bearer};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
+/// The user of a request without credentials.
+pub const ANONYMOUS: &str = "system:anonymous";
+
+/// What a connection's client certificate is worth.
+pub enum Certificate {
+    /// There is none, or it names nobody.
+    None,
+    Valid(User),
+    /// It has expired, or its authority is no longer trusted. Its holder is not anonymous.
+    Rejected,
+}
+
 /// The subject of a certificate that the TLS layer has verified; `None` when it names nobody.
 pub fn user_of_certificate(der: &[u8]) -> Option<User> {
     let (_, certificate) = X509Certificate::from_der(der).ok()?;
@@ -55,18 +67,18 @@ impl Auth {
         }
     }
 
-    /// Passes, or says 401, 403 or 500.
+    /// Returns the user, or says 401, 403 or 500.
     pub async fn check(
         &self,
-        certificate: Option<&User>,
+        certificate: &Certificate,
         headers: &HeaderMap,
         asked: &Attributes,
-    ) -> Result<(), Refusal> {
+    ) -> Result<User, Refusal> {
         let user = self.authenticate(certificate, headers).await;
         let user = user.ok_or_else(|| Refusal::new(StatusCode::UNAUTHORIZED, "Unauthorized"))?;
         for subresource in &asked.subresources {
             if self.may(&user, asked.verb, subresource).await? {
-                return Ok(());
+                return Ok(user);
             }
         }
         Err(Refusal::new(
@@ -81,13 +93,14 @@ impl Auth {
     }
 
     /// A token that is not valid makes nobody anonymous.
-    async fn authenticate(&self, certificate: Option<&User>, headers: &HeaderMap) -> Option<User> {
-        if certificate.is_some() {
-            return certificate.cloned();
+    async fn authenticate(&self, certificate: &Certificate, headers: &HeaderMap) -> Option<User> {
+        if let Certificate::Valid(user) = certificate {
+            return Some(user.clone());
         }
         let Some((reviews, token)) = self.tokens.as_ref().zip(bearer(headers)) else {
-            return self.anonymous.then(|| User {
-                name: "system:anonymous".to_owned(),
+            let is_anonymous = self.anonymous && matches!(certificate, Certificate::None);
+            return is_anonymous.then(|| User {
+                name: ANONYMOUS.to_owned(),
                 groups: vec!["system:unauthenticated".to_owned()],
                 ..User::default()
             });

@@ -60,16 +60,25 @@ async fn tokens_and_decisions() {
     let auth = Auth::new(Client::new(reviews.clone(), "test"), "n1", &Serving::default());
     let get = attributes(&Method::GET, "/pods");
     let post = attributes(&Method::POST, "/run/a/b/c");
-    let code = |r: Result<(), Refusal>| r.err().map(|e| e.status.as_u16());
-    assert_eq!(code(auth.check(None, &headers(""), &get).await), Some(401));
+    let code = |r: Result<User, Refusal>| r.err().map(|e| e.status.as_u16());
+    assert_eq!(
+        code(auth.check(&Certificate::None, &headers(""), &get).await),
+        Some(401)
+    );
     assert_eq!(reviews.asked.load(Ordering::Relaxed), 0, "nothing to review");
-    assert_eq!(code(auth.check(None, &headers("bad"), &get).await), Some(401));
-    assert_eq!(code(auth.check(None, &headers("good"), &get).await), None);
+    assert_eq!(
+        code(auth.check(&Certificate::None, &headers("bad"), &get).await),
+        Some(401)
+    );
+    assert_eq!(code(auth.check(&Certificate::None, &headers("good"), &get).await), None);
     let asked = reviews.asked.load(Ordering::Relaxed);
     assert_eq!(asked, 4, "two tokens; pods, then proxy");
-    assert_eq!(code(auth.check(None, &headers("good"), &get).await), None);
+    assert_eq!(code(auth.check(&Certificate::None, &headers("good"), &get).await), None);
     assert_eq!(reviews.asked.load(Ordering::Relaxed), asked, "remembered");
-    let refused = auth.check(None, &headers("good"), &post).await.unwrap_err();
+    let refused = auth
+        .check(&Certificate::None, &headers("good"), &post)
+        .await
+        .unwrap_err();
     assert_eq!(
         (refused.status.as_u16(), refused.message.as_str()),
         (
@@ -82,7 +91,13 @@ async fn tokens_and_decisions() {
         groups: vec!["g".into()],
         ..User::default()
     };
-    assert_eq!(code(auth.check(Some(&by_certificate), &headers(""), &get).await), None);
+    assert_eq!(
+        code(
+            auth.check(&Certificate::Valid(by_certificate), &headers(""), &get)
+                .await
+        ),
+        None
+    );
 }
 
 #[test]

@@ -215,7 +215,8 @@ impl Connection {
         builder
             .timer(TokioTimer::new())
             .header_read_timeout(self.limits.patience.header)
-            .max_buf_size(HEADER_BYTES_MAX);
+            .max_buf_size(HEADER_BYTES_MAX)
+            .max_headers(keelson_net::http::HEADERS_MAX);
         let drain = self.drain();
         let remote = self.remote.clone();
         let secure = self.acceptor.is_some();

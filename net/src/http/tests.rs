@@ -1,0 +1,91 @@
+//! The clock is paused, and the streams are in memory.
+#![allow(clippy::unwrap_used)]
+
+use super::*;
+use crate::Connections;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio::time::{Instant, sleep};
+
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+const SLOW: Duration = Duration::from_secs(1000);
+
+/// A client of a server that responds with the number of headers, at once or at `/slow` after a long time.
+fn connect() -> DuplexStream {
+    let (client, server) = tokio::io::duplex(4 << 20);
+    let connection = Connections::new(1).admit(([127, 0, 0, 1], 1).into());
+    let handle = |request: Request<Incoming>| async move {
+        if request.uri() == "/slow" {
+            sleep(SLOW).await;
+        }
+        Response::new(format!("<{}>", request.headers().len()))
+    };
+    tokio::spawn(async move { serve(&builder(), server, connection, handle, std::future::pending()).await });
+    client
+}
+
+/// What the server sends until it closes, and after how many seconds it does.
+async fn rest(mut client: DuplexStream) -> (String, u64) {
+    let (began, mut bytes) = (Instant::now(), Vec::new());
+    client.read_to_end(&mut bytes).await.unwrap();
+    (String::from_utf8_lossy(&bytes).into(), began.elapsed().as_secs())
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_kind_of_silence_ends() {
+    let (head, idle, closing) = (
+        HEAD_TIMEOUT.as_secs(),
+        IDLE_TIMEOUT.as_secs(),
+        CLOSING_IDLE_MAX.as_secs(),
+    );
+    for (sent, seconds) in [
+        (&b""[..], head),
+        (b"PRI * ", head),
+        (b"GET / HTTP/1.1\r\nHost:", head),
+        (PREFACE, head),
+        (b"GET / HTTP/1.1\r\n\r\n", idle),
+        (b"GET /slow HTTP/1.1\r\n\r\n", SLOW.as_secs() + idle),
+    ] {
+        let mut client = connect();
+        client.write_all(sent).await.unwrap();
+        let (_, closed_after) = rest(client).await;
+        let sent = String::from_utf8_lossy(sent);
+        assert!(
+            (seconds..=seconds + closing).contains(&closed_after),
+            "{sent:?}: {closed_after}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_head_has_its_own_time_however_slowly_it_comes() {
+    let mut client = connect();
+    client.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
+    sleep(Duration::from_secs(5)).await;
+    for part in ["GET / ", "HTTP/1.1\r\n", "a: b\r\n"] {
+        client.write_all(part.as_bytes()).await.unwrap();
+        sleep(Duration::from_secs(10)).await;
+    }
+    let (_, closed_after) = rest(client).await;
+    assert!(
+        (2..=2 + CLOSING_IDLE_MAX.as_secs()).contains(&closed_after),
+        "{closed_after}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn heads_are_served_up_to_their_limits() {
+    let long = |bytes: usize| format!("a: {}\r\n", "x".repeat(bytes));
+    let many = |count: usize| (0..count).map(|n| format!("h{n}: x\r\n")).collect::<String>();
+    for (headers, expected) in [
+        (long(1 << 20), "<1>".to_owned()),
+        (many(HEADERS_MAX), format!("<{HEADERS_MAX}>")),
+        (long(3 << 20), " 431 ".to_owned()),
+        (many(HEADERS_MAX + 1), " 431 ".to_owned()),
+    ] {
+        let mut client = connect();
+        let head = format!("GET / HTTP/1.1\r\n{headers}\r\n");
+        client.write_all(head.as_bytes()).await.unwrap();
+        let (response, _) = rest(client).await;
+        assert!(response.contains(&expected), "{expected}: {response}");
+    }
+}
