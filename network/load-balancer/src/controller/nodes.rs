@@ -2,8 +2,9 @@
 
 use super::claims::{Claim, family, requested};
 use crate::objects::NodeView;
+use crate::ports::Port;
 use k8s_openapi::api::core::v1::ServiceSpec;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 
 /// Every proxy holds every listed address, so a large cluster lists only some of its nodes.
@@ -19,7 +20,8 @@ pub struct Nodes {
 }
 
 fn uses(node: &NodeView) -> impl Iterator<Item = Claim> {
-    let ports = node.reserved.iter().cloned().map(Claim::Port);
+    let ports: HashSet<&Port> = node.reserved.iter().collect();
+    let ports = ports.into_iter().cloned().map(Claim::Port);
     ports.chain(node.addresses.iter().copied().map(Claim::Address))
 }
 
@@ -54,9 +56,13 @@ impl Nodes {
         }
     }
 
-    /// Whether a machine needs this address or port.
+    /// Whether a machine has this address, or all machines need this port. A node says itself which ports it needs, so
+    /// its word withdraws only its own addresses.
     pub fn need(&self, claim: &Claim) -> bool {
-        self.uses.contains_key(claim)
+        self.uses.get(claim).is_some_and(|count| match claim {
+            Claim::Address(_) => true,
+            Claim::Port(_) => *count == self.views.len(),
+        })
     }
 
     /// The addresses for a Service's status, its first family first. `only` limits them to the named nodes.
@@ -67,6 +73,11 @@ impl Nodes {
                 "loadBalancerIP {ip} is no node's address, and the cluster has no --load-balancer-range"
             ));
         }
+        let ports: HashSet<Port> = spec.ports.iter().flatten().map(Port::of).collect();
+        let needs_a_port = |name: &String| {
+            let mut reserved = self.views.get(name).into_iter().flat_map(|view| &view.reserved);
+            reserved.any(|port| ports.contains(port))
+        };
         let mut addresses = Vec::new();
         for name in spec.ip_families.iter().flatten() {
             let requested = requested.filter(|ip| family(*ip) == name);
@@ -74,9 +85,40 @@ impl Nodes {
                 family(**ip) == name
                     && requested.is_none_or(|wanted| wanted == **ip)
                     && only.is_none_or(|only| !only.is_disjoint(nodes))
+                    && !nodes.iter().any(needs_a_port)
             });
             addresses.extend(fitting.map(|(ip, _)| *ip).take(ADDRESSES_MAX));
         }
         Ok(addresses)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use k8s_openapi::api::core::v1::ServicePort;
+
+    #[test]
+    fn a_port_that_one_node_needs_costs_only_its_address() {
+        let mut nodes = Nodes::default();
+        for (name, host, ports) in [("a", 1, &[22][..]), ("b", 2, &[22, 80, 80])] {
+            let view = NodeView {
+                serves: true,
+                addresses: vec![[192, 0, 2, host].into()],
+                reserved: ports.iter().map(|port| Port::new(*port, "TCP")).collect(),
+            };
+            nodes.insert(name, view);
+        }
+        let needed = [22, 80].map(|port| nodes.need(&Claim::Port(Port::new(port, "TCP"))));
+        assert_eq!(needed, [true, false]);
+        let spec = ServiceSpec {
+            ip_families: Some(vec!["IPv4".into()]),
+            ports: Some(vec![ServicePort {
+                port: 80,
+                ..Default::default()
+            }]),
+            ..Default::default()
+        };
+        assert_eq!(nodes.addresses(&spec, None), Ok(vec![[192, 0, 2, 1].into()]));
     }
 }
