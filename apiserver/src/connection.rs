@@ -4,17 +4,18 @@
 //! what a connection has to say leaves in one write: one TLS record instead of one for each frame.
 
 use crate::endpoints::{Api, Peer};
-use crate::tls::Tls;
+use crate::tls::{Caller, Tls};
 use http::{HeaderValue, Request, Response, StatusCode, Version, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::rt::Executor;
 use hyper::server::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use keelson_client::Body;
 use keelson_client::transport::BoxError;
-use keelson_net::{Gathered, gather};
-use std::convert::Infallible;
+use keelson_net::http::{HEAD_BYTES_MAX, Metered, PING_INTERVAL};
+use keelson_net::{Connection, EverySecond, Gathered, gather};
+use rustls_pki_types::CertificateDer;
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
@@ -27,8 +28,6 @@ use tokio_util::sync::CancellationToken;
 
 /// How long a client may take to say who it is.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
 /// Streams of one HTTP/2 connection (upstream: http2-max-streams-per-connection).
 const STREAMS_MAX: u32 = 1000;
 const STREAM_WINDOW_BYTES: u32 = 256 << 10;
@@ -60,29 +59,67 @@ impl Drain {
     }
 }
 
-/// Serves until the client leaves, or until the server drains and the requests in flight are answered.
-pub(crate) async fn connection(stream: TcpStream, tls: &Tls, api: Arc<Api>) -> Result<(), BoxError> {
+/// The certificates that a client showed in its handshake.
+struct Certificates {
+    tls: Arc<Tls>,
+    chain: Vec<CertificateDer<'static>>,
+    connection: Arc<Connection>,
+    verdict: EverySecond<Arc<Peer>>,
+}
+
+impl Certificates {
+    /// Who sends this request. A certificate counts only while it is valid and its authority is trusted.
+    fn peer(&self, headers: &mut http::HeaderMap) -> Arc<Peer> {
+        let peer = |caller| {
+            let connection = Some(self.connection.clone());
+            Arc::new(Peer { caller, connection })
+        };
+        let certified = self.verdict.get(|| match self.chain.is_empty() {
+            true => peer(Caller::default()),
+            false => peer(self.tls.serving().caller(self.tls.front_proxy.as_ref(), &self.chain)),
+        });
+        match certified
+            .caller
+            .proxy
+            .as_ref()
+            .and_then(|proxy| proxy.take_user(headers))
+        {
+            Some(user) => peer(Caller::from_user(user)),
+            None => certified,
+        }
+    }
+}
+
+/// Serves until the client leaves or stays silent, or until the server drains and the requests in flight are answered.
+pub(crate) async fn serve(
+    stream: TcpStream,
+    connection: Arc<Connection>,
+    tls: Arc<Tls>,
+    api: Arc<Api>,
+) -> Result<(), BoxError> {
     stream.set_nodelay(true)?;
-    let address = stream.peer_addr()?.ip().to_canonical();
-    let serving = tls.serving();
-    let acceptor = tokio_rustls::TlsAcceptor::from(serving.config.clone());
+    let address = connection.remote().ip();
+    let acceptor = tokio_rustls::TlsAcceptor::from(tls.serving().config.clone());
     let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
-    let chain = stream.get_ref().1.peer_certificates();
-    if let Some(left) = chain.and_then(|c| crate::auth::x509::seconds_left(c.first()?)) {
+    let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+    if let Some(left) = chain.first().and_then(|c| crate::auth::x509::seconds_left(c)) {
         api.metrics.certificate_seconds.observe(left);
     }
-    let caller = serving.caller(tls.front_proxy.as_ref(), chain);
-    let (peer, proxy) = (Arc::new(Peer(caller.user)), caller.proxy);
+    let certificates = Certificates {
+        tls,
+        chain,
+        connection: connection.clone(),
+        verdict: EverySecond::default(),
+    };
     let drain = Arc::new(Drain {
         begun: api.registry.draining.child_token(),
         used: Notify::new(),
     });
     let shared = drain.clone();
-    let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
+    let handle = move |mut request: Request<Incoming>| {
         shared.used.notify_one();
         let http1 = (request.version() < Version::HTTP_2).then(|| shared.clone());
-        let named = proxy.as_ref().and_then(|p| p.take_user(request.headers_mut()));
-        let peer = named.map_or_else(|| peer.clone(), |user| Arc::new(Peer(Some(user))));
+        let peer = certificates.peer(request.headers_mut());
         let request = request.map(|b| b.map_err(|e| -> BoxError { Box::new(e) }).boxed());
         let answer = api.clone().handle(peer, address, request);
         async move {
@@ -90,12 +127,12 @@ pub(crate) async fn connection(stream: TcpStream, tls: &Tls, api: Arc<Api>) -> R
             if let Some(drain) = http1 {
                 drain.announce(&mut response);
             }
-            Ok::<_, Infallible>(response)
+            response
         }
-    });
+    };
     match stream.get_ref().1.alpn_protocol() {
-        Some(b"h2") => serve_http2(stream, service, &drain).await,
-        _ => serve_any(stream, service, &drain).await,
+        Some(b"h2") => serve_http2(stream, connection, handle, &drain).await,
+        _ => serve_any(stream, connection, handle, &drain).await,
     }
 }
 
@@ -116,7 +153,7 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for HereOrTask {
 /// Polls a connection; whatever it has to say then goes out.
 async fn pushed<F>(
     connection: &mut std::pin::Pin<&mut F>,
-    gathered: &Gathered<TlsStream<TcpStream>>,
+    gathered: &Gathered<Metered<TlsStream<TcpStream>>>,
 ) -> Result<(), BoxError>
 where
     F: Future<Output = hyper::Result<()>>,
@@ -132,53 +169,52 @@ where
     .await
 }
 
-async fn serve_http2<S, F>(stream: TlsStream<TcpStream>, service: S, drain: &Drain) -> Result<(), BoxError>
-where
-    S: hyper::service::Service<Request<Incoming>, Response = Response<Body>, Error = Infallible, Future = F>,
-    F: Future<Output = Result<Response<Body>, Infallible>> + Send + 'static,
-{
-    let (io, gathered) = gather(stream);
+async fn serve_http2<F: Future<Output = Response<Body>> + Send + 'static>(
+    stream: TlsStream<TcpStream>,
+    connection: Arc<Connection>,
+    handle: impl Fn(Request<Incoming>) -> F + 'static,
+    drain: &Drain,
+) -> Result<(), BoxError> {
+    let (io, gathered) = gather(Metered::new(stream, connection.clone()));
     let mut builder = http2::Builder::new(HereOrTask);
     builder
         .timer(TokioTimer::new())
         .max_concurrent_streams(STREAMS_MAX)
+        .max_header_list_size(HEAD_BYTES_MAX)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .keep_alive_interval(KEEPALIVE_INTERVAL);
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(io), service));
+        .keep_alive_interval(PING_INTERVAL);
+    let shared = connection.clone();
+    let service = hyper::service::service_fn(move |request| shared.respond(request, &handle));
+    let mut served = pin!(builder.serve_connection(TokioIo::new(io), service));
     tokio::select! {
-        ended = pushed(&mut connection, &gathered) => return ended,
-        () = drain.due() => connection.as_mut().graceful_shutdown(),
+        ended = pushed(&mut served, &gathered) => return ended,
+        () = connection.silent() => {}
+        () = drain.due() => {}
     }
-    pushed(&mut connection, &gathered).await
+    served.as_mut().graceful_shutdown();
+    tokio::select! {
+        ended = pushed(&mut served, &gathered) => ended,
+        () = connection.abandoned() => Ok(()),
+    }
 }
 
 /// HTTP/1.1, which may leave HTTP, and HTTP/2 of those who do not announce it.
-async fn serve_any<S, F>(stream: TlsStream<TcpStream>, service: S, drain: &Drain) -> Result<(), BoxError>
-where
-    S: hyper::service::Service<Request<Incoming>, Response = Response<Body>, Error = Infallible, Future = F>,
-    F: Future<Output = Result<Response<Body>, Infallible>> + Send + 'static,
-{
-    let mut builder = hyper_util::server::conn::auto::Builder::new(TokioExecutor::new());
-    builder
-        .http1()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEADER_TIMEOUT);
+async fn serve_any<F: Future<Output = Response<Body>> + Send + 'static>(
+    stream: TlsStream<TcpStream>,
+    connection: Arc<Connection>,
+    handle: impl Fn(Request<Incoming>) -> F + 'static,
+    drain: &Drain,
+) -> Result<(), BoxError> {
+    let mut builder = keelson_net::http::builder();
     builder
         .http2()
-        .timer(TokioTimer::new())
         .max_concurrent_streams(STREAMS_MAX)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .keep_alive_interval(KEEPALIVE_INTERVAL);
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
     let lingered = async {
         drain.due().await;
         tokio::time::sleep(KEEPALIVE_LINGER).await;
     };
-    let mut connection = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
-    tokio::select! {
-        ended = connection.as_mut() => return ended,
-        () = lingered => connection.as_mut().graceful_shutdown(),
-    }
-    connection.await
+    keelson_net::http::serve(&builder, stream, connection, handle, lingered).await
 }

@@ -62,6 +62,10 @@ pub struct Access {
     pub admission: crate::admission::Settings,
     /// How long pods stay on a node that is not ready, and on one that is not reachable, unless they say otherwise.
     pub toleration_seconds: [i64; 2],
+    /// A group that gets the rights of `system:masters` by objects, which can be deleted.
+    pub administrators: Option<String>,
+    /// Restricts nodes further than upstream does.
+    pub workers: Option<crate::admission::workers::Workers>,
 }
 
 impl Default for Access {
@@ -79,6 +83,8 @@ impl Default for Access {
             disabled_plugins: Vec::new(),
             admission: Default::default(),
             toleration_seconds: [300, 300],
+            administrators: None,
+            workers: None,
         }
     }
 }

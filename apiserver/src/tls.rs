@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 type Verifier = Arc<dyn ClientCertVerifier>;
 
-/// What holds for new connections; files that have changed are in force from the next one on.
+/// The files in force. A changed certificate is shown from the next connection on.
 pub(crate) struct Tls {
     files: Watched<Arc<Serving>>,
     pub front_proxy: Option<Arc<FrontProxy>>,
@@ -21,9 +21,9 @@ pub(crate) struct Tls {
 /// One state of the files.
 pub struct Serving {
     pub config: Arc<ServerConfig>,
-    /// Where proxies have an authority of their own: one verifier for users, one for proxies. Else the connection's
-    /// verifier has said all.
-    verifiers: Option<(Option<Verifier>, Verifier)>,
+    /// The handshake accepts the authorities of both. These say which one a certificate is of.
+    users: Option<Verifier>,
+    proxies: Option<Verifier>,
 }
 
 /// Who is at the other end of a connection.
@@ -32,6 +32,17 @@ pub struct Caller {
     pub user: Option<UserInfo>,
     /// The caller may name users in headers.
     pub proxy: Option<Arc<FrontProxy>>,
+    /// The caller's certificate has expired, or its authority is no longer trusted. Such a caller is not anonymous.
+    pub is_rejected: bool,
+}
+
+impl Caller {
+    pub(crate) fn from_user(user: UserInfo) -> Caller {
+        Caller {
+            user: Some(user),
+            ..Caller::default()
+        }
+    }
 }
 
 impl Tls {
@@ -110,13 +121,10 @@ impl Serving {
         users: Option<&File<'_>>,
         proxies: Option<&File<'_>>,
     ) -> Result<Self, String> {
-        let of_users = users.map(|users| verifier(&[users])).transpose()?;
-        let (all, verifiers) = match proxies {
-            None => (of_users.unwrap_or_else(WebPkiClientVerifier::no_client_auth), None),
-            Some(proxies) => {
-                let both: Vec<_> = users.into_iter().chain([proxies]).collect();
-                (verifier(&both)?, Some((of_users, verifier(&[proxies])?)))
-            }
+        let alone = |authority: Option<&File<'_>>| authority.map(|file| verifier(&[file])).transpose();
+        let all = match Vec::from_iter(users.into_iter().chain(proxies)).as_slice() {
+            [] => WebPkiClientVerifier::no_client_auth(),
+            authorities => verifier(authorities)?,
         };
         let secret = PrivateKeyDer::from_pem_slice(key.pem).map_err(|e| format!("read {}: {e}", key.name))?;
         let mut config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
@@ -128,27 +136,24 @@ impl Serving {
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(Serving {
             config: Arc::new(config),
-            verifiers,
+            users: alone(users)?,
+            proxies: alone(proxies)?,
         })
     }
 
-    /// Who showed this chain, which a handshake under this configuration has accepted.
-    pub fn caller(&self, front_proxy: Option<&Arc<FrontProxy>>, chain: Option<&[CertificateDer<'_>]>) -> Caller {
-        let Some((end, rest)) = chain.and_then(<[_]>::split_first) else {
+    /// Who a chain from a handshake stands for at this moment.
+    pub fn caller(&self, front_proxy: Option<&Arc<FrontProxy>>, chain: &[CertificateDer<'_>]) -> Caller {
+        let Some((end, rest)) = chain.split_first() else {
             return Caller::default();
         };
-        let Some((users, proxies)) = &self.verifiers else {
-            return Caller {
-                user: x509::user_of(end),
-                proxy: None,
-            };
-        };
-        let signed_for = |v: &Verifier| v.verify_client_cert(end, rest, UnixTime::now()).is_ok();
+        let verifies = |v: &Verifier| v.verify_client_cert(end, rest, UnixTime::now()).is_ok();
+        let [is_user, is_proxy] = [&self.users, &self.proxies].map(|v| v.as_ref().is_some_and(verifies));
         let named = x509::user_of(end);
-        let trusted = |p: &&Arc<FrontProxy>| named.as_ref().is_some_and(|n| p.trusts(&n.name));
+        let trusted = |p: &&Arc<FrontProxy>| named.as_ref().is_some_and(|n| is_proxy && p.trusts(&n.name));
         Caller {
-            proxy: front_proxy.filter(trusted).filter(|_| signed_for(proxies)).cloned(),
-            user: named.clone().filter(|_| users.as_ref().is_some_and(signed_for)),
+            proxy: front_proxy.filter(trusted).cloned(),
+            user: named.filter(|_| is_user),
+            is_rejected: !is_user && !is_proxy,
         }
     }
 }

@@ -79,7 +79,7 @@ fn apply(config: &mut Value, e: &Entry<'_>) -> Result<()> {
         "clusters",
         "cluster",
         e.name,
-        json!({"server": e.server, "certificate-authority-data": b64(e.ca)}),
+        crate::join::api::cluster_entry(e.server, e.ca),
     );
     let user = json!({"client-certificate-data": b64(e.cert), "client-key-data": b64(e.key)});
     upsert(config, "users", "user", e.name, user);

@@ -90,6 +90,10 @@ impl Layout {
     pub fn admin_kubeconfig(&self) -> PathBuf {
         self.data.join("admin.kubeconfig")
     }
+    /// A master's credentials whose rights cannot be withdrawn.
+    pub fn super_admin_kubeconfig(&self) -> PathBuf {
+        self.data.join("super-admin.kubeconfig")
+    }
     /// A worker's credentials.
     pub fn node_kubeconfig(&self) -> PathBuf {
         self.data.join("node.kubeconfig")

@@ -5,7 +5,7 @@ use crate::fail::{Context, Result};
 use crate::layout::Layout;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use keelson_client::{Api, Client};
-use keelson_controllers::{LOCAL_PROVISIONER, VolumeDirectories, provision_local_volumes};
+use keelson_controllers::{Claims, LOCAL_PROVISIONER, VolumeDirectories, provision_local_volumes};
 use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
@@ -36,13 +36,13 @@ pub async fn run(layout: Layout, node: String, admin: Client, own: Client) -> Re
             _ => break,
         }
     }
-    provision(layout.volumes(), node, own).await
+    provision(layout.volumes(), node, Claims::AlsoUnplaced, own).await
 }
 
 /// Provisions the node's volumes in `folder` until the future is dropped.
-pub async fn provision(folder: PathBuf, node: String, own: Client) -> Result<()> {
+pub async fn provision(folder: PathBuf, node: String, claims: Claims, own: Client) -> Result<()> {
     let directories = Arc::new(Directories(folder));
-    provision_local_volumes(node, directories, own)
+    provision_local_volumes(node, claims, directories, own)
         .await
         .context(|| "provision local volumes")
 }

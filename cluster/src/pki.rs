@@ -21,6 +21,11 @@ const LEAF_VALIDITY_DAYS: i64 = 365;
 /// File and common name of the API server's certificate toward other API servers.
 pub const FRONT_PROXY_CLIENT: &str = "front-proxy-client";
 
+/// The group of the administrator's kubeconfig. It has its rights by a binding, so they can be withdrawn.
+pub const ADMINISTRATORS: &str = "keelson:cluster-admins";
+/// The file of a certificate in `system:masters`. Keelson's own commands use it, and it never leaves the master.
+pub const SUPER_ADMIN: &str = "super-admin";
+
 /// Paths of everything that components are handed.
 #[derive(Clone, Debug)]
 pub struct Pki {
@@ -202,6 +207,13 @@ pub fn prepare(layout: &Layout, names: &Names<'_>) -> Result<Pki> {
         Leaf {
             file: "admin",
             common_name: "kubernetes-admin",
+            organization: Some(ADMINISTRATORS),
+            dns: &[],
+            ips: &[],
+        },
+        Leaf {
+            file: SUPER_ADMIN,
+            common_name: "kubernetes-super-admin",
             organization: Some("system:masters"),
             dns: &[],
             ips: &[],

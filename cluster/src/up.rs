@@ -468,16 +468,20 @@ fn write_kubeconfigs(
         return Ok(());
     }
     let read = |p: &Path| fs::read(p).context(|| format!("read {}", p.display()));
-    let admin = keys.pair("admin");
-    let (ca, cert, key) = (read(&keys.ca())?, read(&admin.cert)?, read(&admin.key)?);
-    let server = state.server();
-    let entry = kubeconfig::Entry {
-        name: &layout.name,
-        server: &server,
-        ca: &ca,
-        cert: &cert,
-        key: &key,
+    let (ca, server) = (read(&keys.ca())?, state.server());
+    let with = |pair: &str, write: &dyn Fn(&kubeconfig::Entry<'_>) -> Result<()>| {
+        let pair = keys.pair(pair);
+        write(&kubeconfig::Entry {
+            name: &layout.name,
+            server: &server,
+            ca: &ca,
+            cert: &read(&pair.cert)?,
+            key: &read(&pair.key)?,
+        })
     };
-    kubeconfig::write(&layout.admin_kubeconfig(), &entry)?;
-    merge(user, &entry)
+    with(pki::SUPER_ADMIN, &|entry| {
+        kubeconfig::write(&layout.super_admin_kubeconfig(), entry)
+    })?;
+    with("admin", &|entry| kubeconfig::write(&layout.admin_kubeconfig(), entry))?;
+    with("admin", &|entry| merge(user, entry))
 }

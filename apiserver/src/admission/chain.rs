@@ -2,7 +2,7 @@
 use super::dynamic::{Dynamic, Invocations};
 use super::{
     Operation, Plugin, Request, certificates, device_access, escalation, ingress, limit_ranger, namespace, node,
-    optional, pod, pod_security, quota, runtime_class, service_account, signers, storage, topology,
+    optional, pod, pod_security, quota, runtime_class, service_account, signers, storage, topology, workers,
 };
 use crate::auth::rbac::Rbac;
 use crate::auth::{Attributes, Authorizer};
@@ -106,8 +106,12 @@ impl Chain {
             // After the webhooks, so that none of them can forge the requester.
             Box::new(certificates::Requester),
             // It charges only what all others have admitted.
-            Box::new(quota::ResourceQuota::new(objects)),
+            Box::new(quota::ResourceQuota::new(objects.clone())),
         ];
+        if let Some(cluster) = access.workers.clone() {
+            // NodeRestriction must not see the labels that this one restores, also not in its second run.
+            last.insert(0, Box::new(workers::Restriction { objects, cluster }));
+        }
         for plugins in [&mut first, &mut last] {
             plugins.retain(|plugin| is_enabled(access, plugin.name()));
         }

@@ -35,6 +35,7 @@ mod settings;
 mod signers;
 mod storage;
 mod topology;
+pub mod workers;
 
 pub use chain::{Chain, OPTIONAL_PLUGINS, PLUGINS};
 pub(crate) use dynamic::{GROUP, await_in_force};

@@ -27,6 +27,14 @@ pub struct Documents {
 }
 
 impl Documents {
+    /// The scope of a resource, if the server lists it.
+    pub fn is_namespaced(&self, plural: &str) -> Option<bool> {
+        let resource = items(self.resources.as_ref()?)
+            .iter()
+            .find(|r| r["resource"] == plural)?;
+        Some(resource["scope"] != "Cluster")
+    }
+
     /// The version's entry in aggregated discovery.
     pub fn discovery(&self, version: &str) -> Value {
         match &self.resources {

@@ -41,7 +41,7 @@ pub(super) async fn serve(
         }
         Err(Unreachable::Unusable(why)) => return Ok(refusal(500, &why)),
     };
-    let lease = all.places.take()?;
+    let lease = all.places.take(&user.name)?;
     let path = request.uri().path_and_query().map_or("/", |p| p.as_str()).to_owned();
     if headers::is_upgrade(request.headers()) {
         let answer = upgrade::pass(&route, &path, request, lease).await;

@@ -13,6 +13,7 @@ use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+pub(crate) mod administrators;
 mod endpoints;
 pub mod keep;
 pub(crate) mod masters;

@@ -145,11 +145,7 @@ impl Passage<'_> {
 
     async fn filtered(&mut self, peer: &Peer, request: Request<Body>) -> Result<Response<Body>, ApiError> {
         let (api, info) = (self.api, self.info);
-        let user = api
-            .access
-            .authenticator
-            .authenticate(peer.0.as_ref(), request.headers(), &info.path)
-            .await;
+        let user = peer.authenticate(&api.access, request.headers(), info).await;
         if let Some(trail) = self.trail {
             trail.receive(user.as_ref().ok(), info).await?;
         }

@@ -2,15 +2,23 @@
 
 use super::{Api, Info, Query, resources, respond, unescape};
 use crate::auth::UserInfo;
+use crate::kinds::Kind;
 use crate::kinds::tree::{entries, text};
 use crate::registry::{Ask, Registry};
 use http::{Request, Response};
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 /// Admits a streaming request, then serves it. Reading logs needs no admission.
-pub async fn serve(api: &Api, info: &Info, user: UserInfo, request: Request<Body>) -> Result<Response<Body>, ApiError> {
+pub async fn serve(
+    api: &Api,
+    kind: &Arc<Kind>,
+    info: &Info,
+    user: UserInfo,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
     if info.subresource == "log" {
         return api.streaming.serve(info, request).await;
     }
@@ -18,7 +26,7 @@ pub async fn serve(api: &Api, info: &Info, user: UserInfo, request: Request<Body
         subresource: info.subresource.clone(),
         user,
         internal: false,
-        ..Registry::internal(&resources::kind(api, info).await?, &info.namespace, &info.name)
+        ..Registry::internal(kind, &info.namespace, &info.name)
     };
     let encoding = resources::error_encoding(request.headers());
     let answer = match admit(api, &ask, info).await {

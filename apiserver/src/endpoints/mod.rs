@@ -15,18 +15,21 @@ mod metrics;
 mod negotiate;
 mod openapi;
 mod pacing;
+mod peer;
 mod pieces;
 mod quantities;
 mod request;
 mod resource_metrics;
 mod resources;
 mod respond;
+mod route;
 mod watch;
 pub(crate) mod websocket;
 pub(crate) mod yaml;
 
 pub use health::GIT_VERSION;
 pub use metrics::component_registry;
+pub use peer::Peer;
 pub use request::{Info, Query, unescape};
 
 use crate::aggregation::Aggregation;
@@ -43,6 +46,7 @@ use http::{Request, Response};
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
 use negotiate::{Form, Include};
+use route::Route;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -52,6 +56,10 @@ pub struct Access {
     pub authenticator: Arc<dyn Authenticator>,
     pub authorizer: Arc<dyn Authorizer>,
     pub tokens: Arc<Tokens>,
+    /// See [`crate::options::Access::administrators`].
+    pub administrators: Option<String>,
+    /// See [`crate::options::Access::workers`].
+    pub restricts_workers: bool,
 }
 
 /// Everything that a request may need.
@@ -75,10 +83,6 @@ pub struct Api {
     writes: Semaphore,
     request_timeout: Duration,
 }
-
-/// Who a connection's certificate, or the process itself, says is asking.
-#[derive(Clone, Debug, Default)]
-pub struct Peer(pub Option<UserInfo>);
 
 impl Api {
     /// Fails if audit cannot be set up.
@@ -126,26 +130,18 @@ impl Api {
     }
 
     async fn dispatch(&self, info: &Info, user: UserInfo, request: Request<Body>) -> Result<Response<Body>, ApiError> {
-        if let Some(remote) = Aggregation::target(&self.registry.catalogue(), &info.path) {
-            return self.aggregation.serve(&remote, &user, request).await;
-        }
-        if !info.is_resource || info.is_deeper {
-            return self.other(info, &request).await;
-        }
-        if self.streaming.handles(info) {
-            return connect::serve(self, info, user, request).await;
-        }
+        let resource = match Route::find(self, info, request.method()).await? {
+            Route::Remote(remote) => return self.aggregation.serve(&remote, &user, request).await,
+            Route::NonResource => return self.other(info, &request).await,
+            Route::Stream(kind) => return connect::serve(self, &kind, info, user, request).await,
+            Route::Metrics(resource) => {
+                let headers = request.into_parts().0.headers;
+                return resource_metrics::serve(&self.resource_metrics, resource, info, &headers).await;
+            }
+            Route::Objects(kind) => kind,
+        };
         let (mut head, body) = request.into_parts();
-        if info.group == crate::resource_metrics::GROUP
-            && self
-                .registry
-                .catalogue()
-                .is_resource_metrics(&info.group, &info.version)
-        {
-            return resource_metrics::serve(&self.resource_metrics, info, &head.headers).await;
-        }
         let upgrade = head.extensions.remove();
-        let resource = resources::kind(self, info).await?;
         let mut wanted = negotiate::accept_of(&head.headers, resource.custom().is_none())?;
         if wanted.form == Form::Table {
             wanted.include = Include::parse(info.query.text("includeObject"))?;
@@ -173,11 +169,7 @@ impl Api {
     async fn other(&self, info: &Info, request: &Request<Body>) -> Result<Response<Body>, ApiError> {
         let read_only = matches!(info.verb.as_str(), "get" | "head");
         if !read_only {
-            return Err(ApiError::new(
-                405,
-                "MethodNotAllowed",
-                "the server does not allow this method on the requested resource",
-            ));
+            return Err(route::wrong_method());
         }
         if let Some(r) = health::respond(self, info).await {
             return Ok(r);
@@ -232,10 +224,6 @@ impl Api {
             ];
             return Ok(respond::json_value(200, &serde_json::json!({"paths": paths})));
         }
-        Err(ApiError::new(
-            404,
-            "NotFound",
-            "the server could not find the requested resource",
-        ))
+        Err(route::no_route())
     }
 }

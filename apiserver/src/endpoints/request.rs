@@ -77,7 +77,13 @@ pub struct Info {
     pub resource: String,
     pub subresource: String,
     pub namespace: String,
+    /// Of a list or watch, it may come from the field selector.
     pub name: String,
+    pub has_name_in_path: bool,
+    /// The resource stands after `namespaces/NAME` in the path.
+    pub is_below_namespace: bool,
+    /// The path has the old form `/api/v1/watch/…`.
+    pub is_below_watch: bool,
     /// get, list, watch, create, update, patch, delete, deletecollection, or the method in lower case.
     pub verb: String,
 }
@@ -124,12 +130,14 @@ impl Info {
             let own = parts.len() == 2 || (parts.len() == 3 && matches!(parts[2].as_ref(), "status" | "finalize"));
             if !own {
                 parts.drain(..2);
+                info.is_below_namespace = true;
             }
         }
         let mut rest = parts.into_iter().map(Cow::into_owned);
         info.resource = rest.next().unwrap_or_default();
         info.name = rest.next().unwrap_or_default();
         info.subresource = rest.next().unwrap_or_default();
+        (info.has_name_in_path, info.is_below_watch) = (!info.name.is_empty(), watch);
         info.is_deeper = !WITH_PATH.contains(&info.subresource.as_str()) && rest.next().is_some();
         info.verb = match *method {
             Method::GET | Method::HEAD => {
@@ -161,7 +169,7 @@ impl Info {
 
     /// Whether the path's namespace is the object itself and not where it is.
     pub fn is_of_namespace(&self) -> bool {
-        self.resource == "namespaces"
+        self.group.is_empty() && self.resource == "namespaces" && !self.is_below_namespace
     }
 
     pub fn attributes(&self, user: UserInfo) -> Attributes {

@@ -34,8 +34,15 @@ pub fn resource_list() -> Value {
 }
 
 /// Answers an authorized request for a resource of the group.
-pub async fn serve(metrics: &ResourceMetrics, info: &Info, headers: &HeaderMap) -> Result<Response<Body>, ApiError> {
-    let resource = resource(info)?;
+pub async fn serve(
+    metrics: &ResourceMetrics,
+    resource: &'static Resource,
+    info: &Info,
+    headers: &HeaderMap,
+) -> Result<Response<Body>, ApiError> {
+    if !VERBS.contains(&info.verb.as_str()) {
+        return Err(ApiError::method_not_allowed(GROUP, resource.plural, &info.verb));
+    }
     let wanted = negotiate::accept_of(headers, false)?;
     let include = Include::parse(info.query.text("includeObject"))?;
     let found = metrics.list(resource, selection(info)?).await?;
@@ -64,25 +71,6 @@ pub async fn serve(metrics: &ResourceMetrics, info: &Info, headers: &HeaderMap) 
         }
     };
     respond::value(200, &answer, wanted.encoding)
-}
-
-fn resource(info: &Info) -> Result<&'static Resource, ApiError> {
-    let is_in_scope = |r: &Resource| match r.namespaced {
-        true => info.verb != "get" || !info.namespace.is_empty(),
-        false => info.namespace.is_empty(),
-    };
-    let found = RESOURCES
-        .iter()
-        .find(|r| r.plural == info.resource && info.subresource.is_empty() && is_in_scope(r));
-    match found {
-        None => Err(ApiError::new(
-            404,
-            "NotFound",
-            "the server could not find the requested resource",
-        )),
-        Some(r) if VERBS.contains(&info.verb.as_str()) => Ok(r),
-        Some(r) => Err(ApiError::method_not_allowed(GROUP, r.plural, &info.verb)),
-    }
 }
 
 fn selection(info: &Info) -> Result<ListOptions, ApiError> {

@@ -4,6 +4,7 @@ use super::body::{self, Fields, Validation};
 use super::negotiate::{self, Encoding, Form, Wanted};
 use super::request::Info;
 use super::respond;
+use super::route::no_route;
 use super::{Api, component_status, list, watch, yaml};
 use crate::admission;
 use crate::audit;
@@ -32,10 +33,6 @@ pub struct Call<'a> {
     pub resource: Arc<Kind>,
     pub wanted: Wanted,
     pub warnings: Warnings,
-}
-
-fn no_route() -> ApiError {
-    ApiError::new(404, "NotFound", "the server could not find the requested resource")
 }
 
 fn dry_run(info: &Info, body: Option<&Value>) -> Result<bool, ApiError> {
@@ -95,21 +92,6 @@ impl Call<'_> {
         }
     }
 
-    fn check_scope(&self) -> Result<(), ApiError> {
-        let one = matches!(self.info.verb.as_str(), "get" | "update" | "patch" | "delete")
-            || !self.info.subresource.is_empty();
-        let needs =
-            self.resource.namespaced && (one || matches!(self.info.verb.as_str(), "create" | "deletecollection"));
-        let virtual_kind = !self.resource.is_stored();
-        if needs && self.info.namespace.is_empty() && !virtual_kind {
-            return Err(no_route());
-        }
-        if !self.resource.namespaced && !self.info.namespace.is_empty() && !self.info.is_of_namespace() {
-            return Err(no_route());
-        }
-        Ok(())
-    }
-
     /// Answers, with all warnings, also when it failed; `body` was read whole.
     pub async fn run(&self, body: Bytes) -> Response<Body> {
         self.warnings
@@ -127,7 +109,6 @@ impl Call<'_> {
     }
 
     async fn answer(&self, body: Bytes) -> Result<Response<Body>, ApiError> {
-        self.check_scope()?;
         let verb = self.info.verb.as_str();
         let sub = self.subresource()?;
         let verbs = sub.map_or(self.resource.verbs, |s| s.verbs);
@@ -486,22 +467,6 @@ fn created() -> Value {
 
 fn success() -> Value {
     json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success"})
-}
-
-/// The kind that a path names.
-pub async fn kind(api: &Api, info: &Info) -> Result<Arc<Kind>, ApiError> {
-    let find = || {
-        let catalogue = api.registry.catalogue();
-        catalogue.find(&info.group, &info.version, &info.resource).cloned()
-    };
-    if let Some(kind) = find() {
-        return Ok(kind);
-    }
-    if !info.group.is_empty() {
-        // A definition may be established a moment ago, by this server or by another.
-        api.definitions.caught_up().await?;
-    }
-    find().ok_or_else(no_route)
 }
 
 /// The encoding for an error when negotiation itself may have failed.

@@ -30,8 +30,8 @@ const TIMEOUT_MIN: Duration = Duration::from_secs(1800);
 pub fn options(r: &Kind, info: &Info) -> Result<WatchOptions, ApiError> {
     let (labels, mut fields) = selectors(info)?;
     check_fields(r, &fields)?;
-    // `/watch/…/name`, the old form, names one object.
-    if !info.name.is_empty() && !fields.terms.iter().any(|(p, _, _)| p == "metadata.name") {
+    // `/watch/…/name`, the old form, names one object. The route has made sure that a selector names the same.
+    if info.has_name_in_path && fields.is_empty() {
         fields.terms.push(("metadata.name".into(), true, info.name.clone()));
     }
     let timeout = match info.query.text("timeoutSeconds") {

@@ -84,6 +84,8 @@ pub(super) async fn compose(
             authenticator: Arc::new(authentication),
             authorizer,
             tokens,
+            administrators: access.administrators.clone(),
+            restricts_workers: access.workers.is_some(),
         },
         Arc::new(streaming),
         options,

@@ -5,14 +5,14 @@ mod compose;
 use crate::auth::UserInfo;
 use crate::bootstrap;
 use crate::bootstrap::masters::MasterLease;
-use crate::connection::connection;
+use crate::connection;
 use crate::endpoints::{Api, Peer};
 use crate::fairness;
 use crate::objects::Objects;
 use crate::options::Options;
 use crate::registry::Registry;
 use crate::storage::{Storage, compactor};
-use crate::tls::Tls;
+use crate::tls::{Caller, Tls};
 use async_trait::async_trait;
 use compose::compose;
 use futures::future::BoxFuture;
@@ -30,7 +30,7 @@ use tokio_util::task::TaskTracker;
 const STOP_WAIT: Duration = Duration::from_secs(2);
 /// A stop waits this many times as long while requests are in flight.
 const DRAIN_WAITS_MAX: usize = 15;
-/// Connections at once; more wait in the kernel's queue.
+/// Connections at once. A further one takes the place of one of whoever holds the most.
 const CONNECTIONS_MAX: usize = 10_000;
 
 /// The master lease, and the task that keeps it.
@@ -162,7 +162,10 @@ impl Server {
         };
         Arc::new(InMemory {
             api: self.api.clone(),
-            peer: Arc::new(Peer(Some(user))),
+            peer: Arc::new(Peer {
+                caller: Caller::from_user(user),
+                connection: None,
+            }),
             stop: self.api.registry.draining.clone(),
         })
     }
@@ -235,9 +238,15 @@ async fn bootstrap_objects(options: &Options, registry: &Arc<Registry>) -> start
         front_proxy,
     };
     let objects: Arc<dyn Objects> = Arc::new(registry.clone());
-    bootstrap::run(objects, &wanted)
+    bootstrap::run(objects.clone(), &wanted)
         .await
         .map_err(|e| store_failed("write the bootstrap objects")(&e))?;
+    // A full store takes no write, but the server must start so that users can make room. The next start tries again.
+    if let Some(group) = &options.access.administrators
+        && let Err(error) = bootstrap::administrators::grant(&objects, group).await
+    {
+        tracing::warn!(%error, group, "grant the administrators their rights");
+    }
     Ok(wanted)
 }
 
@@ -267,25 +276,13 @@ async fn start_fairness(api: &Api, tasks: &TaskTracker, stop: &CancellationToken
 }
 
 async fn serve(listener: TcpListener, tls: Arc<Tls>, api: Arc<Api>, tasks: TaskTracker, stop: CancellationToken) {
-    let slots = Arc::new(tokio::sync::Semaphore::new(CONNECTIONS_MAX));
-    loop {
-        let accepted = tokio::select! {
-            biased;
-            () = api.registry.draining.cancelled() => return,
-            a = async {
-                let slot = slots.clone().acquire_owned().await;
-                (slot, listener.accept().await)
-            } => a,
-        };
-        let (Ok(slot), Ok((stream, _))) = accepted else {
-            // Out of descriptors, most likely: others must end first.
-            tokio::time::sleep(Duration::from_millis(50)).await;
-            continue;
-        };
+    let connections = keelson_net::Connections::new(CONNECTIONS_MAX);
+    let draining = &api.registry.draining;
+    while let Some(accepted) = draining.run_until_cancelled(connections.accept(&listener)).await {
         let (tls, api, stop) = (tls.clone(), api.clone(), stop.child_token());
+        let served = accepted.run(|stream, connection| Box::pin(connection::serve(stream, connection, tls, api)));
         tasks.spawn(async move {
-            let _slot = slot;
-            if let Some(Err(error)) = stop.run_until_cancelled(Box::pin(connection(stream, &tls, api))).await {
+            if let Some(Some(Err(error))) = stop.run_until_cancelled(served).await {
                 tracing::debug!(%error, "connection ended");
             }
         });

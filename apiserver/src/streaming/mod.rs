@@ -21,6 +21,7 @@ pub(crate) mod headers;
 mod links;
 mod logs;
 mod node;
+mod places;
 pub(crate) mod proxy;
 mod remote;
 pub(crate) mod target;
@@ -30,6 +31,7 @@ pub(crate) mod upgrade;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use places::{Lease, Places};
 pub use tls::Error;
 
 use crate::endpoints::Info;
@@ -42,11 +44,7 @@ use serde_json::Value;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
-
-/// Requests of this kind under way at once; each holds two sockets and a few tens of KiB.
-const STREAMS_MAX: usize = 4096;
 
 /// How kubelets are called. The PEM files are read again when they change, so that rotated certificates need no restart.
 #[derive(Clone, Debug)]
@@ -82,36 +80,6 @@ pub struct Streaming {
     may_dial: fn(IpAddr) -> bool,
 }
 
-/// What a request holds as long as it lasts.
-pub(crate) struct Lease {
-    _place: OwnedSemaphorePermit,
-    stop: CancellationToken,
-}
-
-/// How many such requests there may be at once, and what ends them all.
-pub(crate) struct Places {
-    free: Arc<Semaphore>,
-    stop: CancellationToken,
-}
-
-impl Places {
-    pub(crate) fn new(stop: CancellationToken) -> Self {
-        Places {
-            free: Arc::new(Semaphore::new(STREAMS_MAX)),
-            stop,
-        }
-    }
-
-    pub(crate) fn take(&self) -> Result<Lease, ApiError> {
-        let place = self.free.clone().try_acquire_owned();
-        let place = place.map_err(|_| ApiError::too_many_requests("too many requests, please try again later", 1))?;
-        Ok(Lease {
-            _place: place,
-            stop: self.stop.clone(),
-        })
-    }
-}
-
 impl Streaming {
     /// `stop` cuts what is under way.
     pub fn new(options: &Options, objects: Arc<dyn Objects>, stop: CancellationToken) -> Result<Self, Error> {
@@ -137,7 +105,7 @@ impl Streaming {
 
     /// Answers one authorized request. An upgrade is answered 101 and goes on in the background.
     pub async fn serve(&self, info: &Info, request: Request<Body>) -> Result<Response<Body>, ApiError> {
-        let lease = self.places.take()?;
+        let lease = self.places.take(&info.namespace)?;
         let call = Call { streaming: self, info };
         match (info.resource.as_str(), info.subresource.as_str()) {
             (_, "proxy") => proxy::serve(&call, request, lease).await,

@@ -10,12 +10,12 @@ use keelson_apiserver::auth::front_proxy::FrontProxy;
 use keelson_apiserver::{Options, aggregation};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-const SERVICES: &str = "/apis/apiregistration.k8s.io/v1/apiservices";
+pub const SERVICES: &str = "/apis/apiregistration.k8s.io/v1/apiservices";
 const ROSES: &str = "/apis/flowers.example.com/v1/namespaces/default/roses";
 const AGGREGATED: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
 
 /// A cluster whose server shows a certificate of the authority `front` to others, and the authority of the other server.
-async fn start() -> (Cluster, rcgen::Issuer<'static, rcgen::KeyPair>) {
+pub async fn start() -> (Cluster, rcgen::Issuer<'static, rcgen::KeyPair>) {
     let dir = tempfile::tempdir().unwrap();
     let front = authority(dir.path(), "front");
     client(dir.path(), &front, "proxy", "x");
@@ -37,7 +37,7 @@ async fn start() -> (Cluster, rcgen::Issuer<'static, rcgen::KeyPair>) {
     (Cluster::start_with(dir, Store::Embedded, change).await, flowers)
 }
 
-fn api_service(c: &Cluster, port: u16) -> Value {
+pub fn api_service(c: &Cluster, port: u16) -> Value {
     let ca = std::fs::read(c.dir.path().join("flowers.pem")).unwrap();
     json!({"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService",
         "metadata": {"name": format!("v1.{GROUP}")},
@@ -47,7 +47,7 @@ fn api_service(c: &Cluster, port: u16) -> Value {
 }
 
 /// Waits for a reason of the condition `Available`; returns its status and message.
-async fn available(admin: &User, reason: &str) -> String {
+pub async fn available(admin: &User, reason: &str) -> String {
     let mut watch = watch(admin, &format!("v1.{GROUP}")).await;
     loop {
         let event = watch.next().await;

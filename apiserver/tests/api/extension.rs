@@ -22,7 +22,7 @@ pub const GROUP: &str = "flowers.example.com";
 /// What was asked: method, address and headers.
 type Asked = (String, HeaderMap);
 
-/// Serves `roses` to whom shows a certificate of the proxies' authority.
+/// Serves `roses` and the cluster-wide `gardens` to whom shows a certificate of the proxies' authority.
 pub struct Extension {
     pub port: u16,
     asked: Arc<Mutex<Vec<Asked>>>,
@@ -139,7 +139,9 @@ fn answer(mut request: Request<Incoming>, watches: &Mutex<Vec<mpsc::Sender<Strin
         "/apis" => {
             let kind = json!({"group": GROUP, "version": "v1", "kind": "Rose"});
             let rose = json!({"resource": "roses", "responseKind": kind, "scope": "Namespaced", "verbs": ["get"]});
-            let versions = json!([{"version": "v1", "resources": [rose], "freshness": "Current"}]);
+            let kind = json!({"group": GROUP, "version": "v1", "kind": "Garden"});
+            let garden = json!({"resource": "gardens", "responseKind": kind, "scope": "Cluster", "verbs": ["get"]});
+            let versions = json!([{"version": "v1", "resources": [rose, garden], "freshness": "Current"}]);
             let list = json!({"kind": "APIGroupDiscoveryList", "apiVersion": "apidiscovery.k8s.io/v2",
                 "items": [{"metadata": {"name": GROUP}, "versions": versions}]});
             with(
@@ -157,6 +159,10 @@ fn answer(mut request: Request<Incoming>, watches: &Mutex<Vec<mpsc::Sender<Strin
                 "application/json",
                 json!({"swagger": "2.0", "paths": {roses: {"get": {}}, "/version": {}}}),
             )
+        }
+        path if path.contains("/namespaces/") && path.contains("/gardens") => {
+            let answer = Response::builder().status(StatusCode::NOT_FOUND);
+            answer.body(empty()).unwrap()
         }
         path => with("application/json", json!({"kind": "Answer", "path": path})),
     }

@@ -3,8 +3,10 @@
 //!
 //! Other requests are left to other approvers. Every master runs this, and the first decision stands.
 
+mod address;
 mod rules;
 
+pub use address::greeting;
 pub use rules::is_reserved;
 
 use crate::fail::{Context, Failure, Result};
@@ -13,29 +15,32 @@ use crate::join::api::{self, NODES, items, text};
 use crate::state::State;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use k8s_openapi::api::core::v1::{Node, NodeStatus};
-use keelson_client::{Api, Client, DynamicApi, GroupVersionResource, Informer, ListParams, Store, WorkQueue};
+use keelson_apiserver::admission::workers::{REMOVED_NAMESPACE, SOURCE_ADDRESS, removed_node_record};
+use keelson_client::config::Source;
+use keelson_client::{Api, Client, Config, DynamicApi, GroupVersionResource, Informer, ListParams, Store, WorkQueue};
 use rules::Request;
 use serde_json::{Value, json};
 use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
 const BY_ADDRESS: &str = "address";
 const WORKERS: usize = 4;
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 struct Approver {
     requests: DynamicApi,
     state: Arc<State>,
+    /// The cluster's CA, and no credentials.
+    trust: Config,
     /// Filled at the first request of a machine.
     nodes: OnceCell<Store<Node>>,
     stop: CancellationToken,
 }
 
 /// Runs until `stop`.
-pub async fn run(admin: Client, state: Arc<State>, stop: CancellationToken) -> Result<()> {
+pub async fn run(admin: Client, state: Arc<State>, ca: PathBuf, stop: CancellationToken) -> Result<()> {
     let resource = GroupVersionResource {
         group: "certificates.k8s.io".into(),
         version: "v1".into(),
@@ -46,8 +51,11 @@ pub async fn run(admin: Client, state: Arc<State>, stop: CancellationToken) -> R
     let informer = Informer::dynamic(requests.clone().metadata_only(), ListParams::default()).run(stop.clone());
     let added = queue.clone();
     informer.on_event(move |event| added.add(event.object().metadata.name.clone().unwrap_or_default()));
+    let mut trust = Config::new("");
+    trust.ca = Some(Source::File(ca));
     let approver = Arc::new(Approver {
         requests,
+        trust,
         state,
         nodes: OnceCell::new(),
         stop: stop.clone(),
@@ -144,7 +152,13 @@ impl Approver {
         }
         let node = api::get(&self.requests.client, &format!("{NODES}/{name}")).await?;
         if !serving {
-            return Ok((!node.is_null()).then(|| format!("node {name} exists: delete it, or choose another name")));
+            if !node.is_null() {
+                return Ok(Some(format!("node {name} exists: delete it, or choose another name")));
+            }
+            // A token makes a new node, which inherits nothing from an earlier one of its name.
+            let record = removed_node_record(name);
+            let record = format!("/api/v1/namespaces/{REMOVED_NAMESPACE}/configmaps/{record}");
+            return api::delete(&self.requests.client, &record).await.map(|_| None);
         }
         if spec["username"] != format!("system:node:{name}") {
             return Ok(Some(format!("only node {name} may ask for its certificate")));
@@ -154,15 +168,13 @@ impl Approver {
                 "node {name} does not list the requested addresses yet"
             )));
         };
-        let why = match tokio::time::timeout(CONNECT_TIMEOUT, tokio::net::TcpStream::connect(endpoint)).await {
-            Ok(Ok(_)) => return Ok(None),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => "no answer".into(),
+        let claim = address::Claim {
+            node: name,
+            ips: &request.ips,
+            endpoint,
+            source: text(&spec["extra"][SOURCE_ADDRESS][0]).parse().ok(),
         };
-        Ok(Some(format!(
-            "master {} cannot reach the kubelet at {endpoint} ({why}): open this TCP port in the node's firewall, or pass another --node-ip",
-            self.state.node_name
-        )))
+        Ok(claim.objection(&self.state.node_name, &self.trust).await)
     }
 }
 

@@ -104,6 +104,17 @@ pub fn objection(request: &Request, master: &State, owners: &dyn Fn(&str) -> Vec
     {
         return Some("a node gets one address of each family".into());
     }
+    let is_used = |ip: &IpAddr| {
+        master
+            .cluster
+            .ranges()
+            .any(|range| range.addr().is_ipv4() == ip.is_ipv4())
+    };
+    if let Some(ip) = ips.iter().find(|ip| ips.len() > 1 && !is_used(ip)) {
+        return Some(format!(
+            "the cluster does not use the family of {ip}: pass one address with --node-ip"
+        ));
+    }
     ips.iter()
         .map(ToString::to_string)
         .chain(hosts.clone())
@@ -142,7 +153,8 @@ mod tests {
             _ => vec!["w".into()],
         };
         for (node, names, expected) in [
-            ("w", "w 192.0.2.2 2001:db8::2", "approved"),
+            ("w", "w 192.0.2.2", "approved"),
+            ("w", "w 192.0.2.2 2001:db8::2", "does not use the family"),
             ("w", "", "approved"),
             ("w", "w kubernetes", "not the node's name"),
             ("w", "192.0.2.3", "belongs to node other"),

@@ -43,9 +43,14 @@ pub struct Options {
 
 /// A client of the API server at `HOST:PORT`.
 pub fn client_of(server: &str, credentials: &Config) -> Result<Client> {
+    client_named(server, SERVER_NAME, credentials)
+}
+
+/// A client of the server at `HOST:PORT`, which must have a certificate for `name`.
+pub fn client_named(server: &str, name: &str, credentials: &Config) -> Result<Client> {
     let mut config = credentials.clone();
     config.server = format!("https://{server}");
-    config.tls_server_name = Some(SERVER_NAME.into());
+    config.tls_server_name = Some(name.into());
     Client::from_config(config, "keelson").context(|| format!("set up a client of {server}"))
 }
 

@@ -3,8 +3,13 @@
 use super::{Context, Master};
 
 pub fn start(ctx: &Context, master: &Master) {
-    let (admin, state) = (master.admin.clone(), ctx.state.clone());
+    let (admin, state, ca) = (master.admin.clone(), ctx.state.clone(), ctx.keys.ca());
     ctx.keep_on_one_master("approver", "keelson-approver", move |leading| {
-        crate::approver::run(leading.guard(admin.clone()), state.clone(), leading.lost().clone())
+        crate::approver::run(
+            leading.guard(admin.clone()),
+            state.clone(),
+            ca.clone(),
+            leading.lost().clone(),
+        )
     });
 }

@@ -8,11 +8,12 @@ use keelson_client::Client;
 pub fn start(ctx: &Context) {
     let Some(master) = ctx.master.clone() else {
         let (ctx, supervisor) = (ctx.clone(), &ctx.supervisor);
-        // As the node, which an admission policy limits to its own volumes.
+        // As the node, which admission limits to its own volumes.
         return supervisor.run_until_stop("storage", move || {
             local_volumes::provision(
                 ctx.layout.volumes(),
                 ctx.state.node_name.clone(),
+                keelson_controllers::Claims::Placed,
                 ctx.node_client(local_volumes::ACCOUNT),
             )
         });

@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 /// The group of the tokens that `keelson token create` makes.
 pub const JOINING: &str = "system:bootstrappers:keelson";
 const NODES: &str = "system:nodes";
-const ADMISSION: &str = "/apis/admissionregistration.k8s.io/v1";
 
 fn rule(group: &str, resource: &str, verbs: &[&str]) -> Value {
     json!({"apiGroups": [group], "resources": [resource], "verbs": verbs})
@@ -22,11 +21,11 @@ fn read_one(group: &str, resource: &str, name: &str, verbs: &[&str]) -> Value {
 
 /// Creates or updates them.
 pub async fn install(admin: &Client) -> Result<()> {
-    restrict_volumes(admin).await?;
     let follow = ["get", "list", "watch"];
     let of_workers = json!([
         // For `keelson leave`. NodeRestriction allows only the node's own.
         rule("", "nodes", &["delete"]),
+        // A worker provisions its own volumes. `keelson_apiserver::admission::workers` keeps it to those.
         rule(
             "",
             "persistentvolumes",
@@ -94,36 +93,4 @@ pub async fn install(admin: &Client) -> Result<()> {
         set(admin, &format!("{prefix}rolebindings"), binding).await?;
     }
     Ok(())
-}
-
-/// A worker provisions its own volumes. If it could write any PersistentVolume, it could name any Secret in one, and
-/// the Node authorizer would let it read that.
-async fn restrict_volumes(admin: &Client) -> Result<()> {
-    let name = "keelson-local-volumes";
-    let is_own = |volume: &str| {
-        let expression = format!(
-            "{volume} == null || (has({volume}.spec.local) \
-             && {volume}.metadata.annotations['keelson.io/local-node'] == variables.node \
-             && {volume}.spec.nodeAffinity.required.nodeSelectorTerms.all(t, t.matchExpressions.exists(e, \
-             e.key == 'kubernetes.io/hostname' && e.operator == 'In' && e.values == [variables.node])))"
-        );
-        json!({"expression": expression, "reason": "Forbidden", "message": "a node may only write its own local volumes"})
-    };
-    let policy = json!({"metadata": {"name": name}, "spec": {
-        "matchConstraints": {"resourceRules": [{
-            "apiGroups": [""], "apiVersions": ["v1"], "resources": ["persistentvolumes"],
-            "operations": ["CREATE", "UPDATE", "DELETE"],
-        }]},
-        "matchConditions": [{"name": "nodes", "expression": format!("'{NODES}' in request.userInfo.groups")}],
-        "variables": [{"name": "node", "expression": "request.userInfo.username.substring(size('system:node:'))"}],
-        "validations": [is_own("object"), is_own("oldObject")],
-    }});
-    set(admin, &format!("{ADMISSION}/validatingadmissionpolicies"), policy).await?;
-    let binding = json!({"metadata": {"name": name}, "spec": {"policyName": name, "validationActions": ["Deny"]}});
-    set(
-        admin,
-        &format!("{ADMISSION}/validatingadmissionpolicybindings"),
-        binding,
-    )
-    .await
 }

@@ -35,7 +35,9 @@ pub fn local_client(layout: &Layout, state: &State) -> Result<Client> {
             layout.name
         )));
     }
-    let path = state.own_kubeconfig(layout);
+    // A master that still runs an earlier release has only the administrator's.
+    let path = Some(layout.super_admin_kubeconfig()).filter(|path| path.exists());
+    let path = path.unwrap_or_else(|| state.own_kubeconfig(layout));
     let client = Config::from_kubeconfig_file(&path).and_then(|config| Client::from_config(config, "keelson"));
     client.context(|| format!("use {}", path.display()))
 }
@@ -105,9 +107,11 @@ pub fn items(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// The `cluster` of a kubeconfig.
+/// The `cluster` of a kubeconfig. It asks for a name that no node's certificate can have: the CA also signs the
+/// addresses of workers, and one of those may later be a master's.
 pub fn cluster_entry(server: &str, ca: &[u8]) -> Value {
-    json!({"server": server, "certificate-authority-data": BASE64_STANDARD.encode(ca)})
+    let (ca, name) = (BASE64_STANDARD.encode(ca), crate::balancer::SERVER_NAME);
+    json!({"server": server, "certificate-authority-data": ca, "tls-server-name": name})
 }
 
 /// A kubeconfig with one context.

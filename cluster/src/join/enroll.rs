@@ -9,8 +9,10 @@ use crate::node_credentials::{ClientCredentials, ClientSettings};
 use crate::pki::Pki;
 use crate::state::State;
 use keelson_client::Client;
+use keelson_net::Connections;
 use serde_json::{Value, json};
 use std::time::Duration;
+use tokio::io::AsyncWriteExt;
 
 const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -24,8 +26,7 @@ async fn in_time(request: impl Future<Output = Result<()>>) -> Result<()> {
 /// Exchanges the token for the node's certificate. Returns a client that uses it.
 pub async fn authenticate(layout: &Layout, state: &State, address: &str, ca: &[u8], token: &Token) -> Result<Client> {
     write_private(&Pki::of(layout).ca(), ca)?;
-    let mut cluster = api::cluster_entry(&format!("https://{address}"), ca);
-    cluster["tls-server-name"] = crate::balancer::SERVER_NAME.into();
+    let cluster = api::cluster_entry(&format!("https://{address}"), ca);
     let bootstrap = layout.run.join("bootstrap.kubeconfig");
     crate::kubeconfig::save(
         &bootstrap,
@@ -62,9 +63,24 @@ pub async fn create_node(node: &Client, state: &State) -> Result<()> {
 /// Gets the certificate of the kubelet's port. A master approves it only after it has connected to that port.
 pub async fn serving_certificate(node: &Client, layout: &Layout, state: &State) -> Result<()> {
     let port = state.kubelet_port;
-    let _listening =
-        std::net::TcpListener::bind((state.node_ip(), port)).context(|| format!("listen on port {port}"))?;
-    let issued = in_time(credentials::serving(layout, state).renew(node)).await;
+    let listener = tokio::net::TcpListener::bind((state.node_ip(), port)).await;
+    let listener = listener.context(|| format!("listen on port {port}"))?;
+    let (connections, greeting) = (Connections::new(1), crate::approver::greeting(&state.node_name));
+    let greet = async {
+        loop {
+            let greeting = greeting.as_bytes();
+            let accepted = connections.accept(&listener).await;
+            // A master that misses the greeting says so in its decision.
+            let _ = accepted
+                .run(|mut stream, _| async move { stream.write_all(greeting).await })
+                .await;
+        }
+    };
+    let serving = credentials::serving(layout, state);
+    let issued = tokio::select! {
+        issued = in_time(serving.renew(node)) => issued,
+        never = greet => never,
+    };
     issued.map_err(|error| {
         Failure::new(
             [vec![error.to_string()], crate::network::firewall_advice(layout, state)]

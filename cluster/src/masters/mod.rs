@@ -53,5 +53,5 @@ fn credentials(ca: PathBuf, pair: crate::pki::Pair) -> Config {
 
 /// An administrator's client of the API server at `HOST:PORT`.
 fn admin_at(server: &str, keys: &Pki) -> Result<Client> {
-    crate::balancer::client_of(server, &credentials(keys.ca(), keys.pair("admin")))
+    crate::balancer::client_of(server, &credentials(keys.ca(), keys.pair(crate::pki::SUPER_ADMIN)))
 }

@@ -184,7 +184,7 @@ impl State {
     pub fn server(&self) -> String {
         format!("https://127.0.0.1:{}", self.api_port)
     }
-    /// The kubeconfig that commands on this machine use: the administrator's on a master, the node's on a worker.
+    /// This machine's kubeconfig: the administrator's on a master, the node's on a worker.
     pub fn own_kubeconfig(&self, layout: &Layout) -> std::path::PathBuf {
         if self.is_master() {
             layout.admin_kubeconfig()

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 /// Annotations of the Nodes that Keelson runs.
 const VERSION: &str = "keelson.io/version";
 const ROLE: &str = "keelson.io/role";
+const MASTER_LABEL: &str = "node-role.kubernetes.io/control-plane";
 /// Held by the master that is being upgraded.
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/keelson-upgrade";
 const LEASE_SECONDS: i64 = 600;
@@ -61,7 +62,8 @@ fn check_node(node: &Value, state: &State, new: Version) -> Result<()> {
     let Some(other) = annotations[VERSION].as_str().filter(|_| name != state.node_name) else {
         return Ok(());
     };
-    let role = if annotations[ROLE] == json!(Role::Master) {
+    // A node writes its own annotations, but not this label.
+    let role = if annotations[ROLE] == json!(Role::Master) && node["metadata"]["labels"][MASTER_LABEL].is_string() {
         Role::Master
     } else {
         Role::Worker
@@ -70,11 +72,14 @@ fn check_node(node: &Value, state: &State, new: Version) -> Result<()> {
     if state.is_master() && role == Role::Master && !conditions.any(|c| c["type"] == "Ready" && c["status"] == "True") {
         return Err(not_ready(name));
     }
-    version::check_skew(
-        (state.role, new),
-        name,
-        (role, other.parse().context(|| format!("node {name:?}"))?),
-    )
+    match other.parse::<Version>() {
+        Err(_) if role == Role::Worker => Ok(()),
+        other => version::check_skew(
+            (state.role, new),
+            name,
+            (role, other.context(|| format!("node {name:?}"))?),
+        ),
+    }
 }
 
 /// The refusal for a master that is away.

@@ -1,5 +1,5 @@
 //! Credentials that the cluster issues are accepted by it.
-use crate::harness::{Cluster, Flow, flow};
+use crate::harness::{Cluster, Flow, WAIT, eventually, flow};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rcgen::{CertificateParams, DnType, KeyPair};
@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 pub fn flows() -> Vec<Flow> {
     vec![
         flow("credentials: an approved certificate logs in", certificate),
+        flow("credentials: the administrator's rights can be withdrawn", withdrawal),
         flow("credentials: a token from a Secret logs in", token),
     ]
 }
@@ -67,4 +68,24 @@ fn token(c: &Cluster) {
     let user = whoami(c, json!({"token": String::from_utf8(token).unwrap()}));
     assert_eq!(user["username"], "system:serviceaccount:default:long-lived");
     c.kubectl(&["delete", "secret,serviceaccount", "long-lived"]);
+}
+
+fn withdrawal(c: &Cluster) {
+    const GROUP: &str = "keelson:cluster-admins";
+    let who = c.kubectl(&["auth", "whoami"]);
+    assert!(who.contains(GROUP) && !who.contains("system:masters"), "{who}");
+    let may = |wanted: bool| {
+        eventually("the authorizer follows", WAIT, || {
+            let printed = c.try_kubectl(&["auth", "can-i", "list", "secrets"]);
+            if printed.ok == wanted { Ok(()) } else { Err(printed.out) }
+        });
+    };
+    c.kubectl(&["delete", "clusterrolebinding", GROUP]);
+    may(false);
+    let own_command = c.keelson(&["token", "list"]);
+    let kubeconfig = format!("--kubeconfig=/var/lib/keelson/{}/super-admin.kubeconfig", c.name);
+    let (role, group) = ("--clusterrole=cluster-admin", format!("--group={GROUP}"));
+    c.kubectl(&[&kubeconfig, "create", "clusterrolebinding", GROUP, role, &group]);
+    may(true);
+    assert!(own_command.ok, "{}", own_command.err);
 }

@@ -12,6 +12,10 @@ pub fn cases() -> Vec<Case> {
     vec![
         shared("join: a refusal names the remedy and leaves nothing", refusals),
         shared("join: a worker has only its own rights", rights),
+        alone(
+            "join: a worker shows that it has an address from which it does not send",
+            second_address,
+        ),
         alone("join: a worker runs pods, restarts, moves and leaves", life),
         alone(
             "join: an old cluster is converted, and a deleted node removes itself",
@@ -135,6 +139,7 @@ fn rights(cluster: &Cluster) {
 
     assert_eq!(decision(cluster, AS_NODE, &[&worker.ip.to_string()]), "Approved\n");
     assert_eq!(decision(cluster, AS_NODE, &[&master.ip.to_string()]), "Denied\n");
+    foreign_address(cluster);
     std::fs::write(
         worker.path("/run/bootstrap"),
         master.sh("keelson token create --bootstrap-kubeconfig"),
@@ -143,6 +148,53 @@ fn rights(cluster: &Cluster) {
     assert_eq!(
         decision(cluster, "kubectl --kubeconfig /run/bootstrap", &[]),
         "Denied\n"
+    );
+}
+
+/// A worker that lists the address of a machine outside the cluster gets no certificate for it.
+fn foreign_address(cluster: &Cluster) {
+    let Cluster {
+        master, worker, client, ..
+    } = cluster;
+    let _open = client.in_network(|| std::net::TcpListener::bind((client.ip, 10250)).unwrap());
+    let list = |ips: &[std::net::IpAddr]| {
+        let addresses: Value = ips
+            .iter()
+            .map(|ip| json!({"type": "InternalIP", "address": ip}))
+            .collect();
+        let mut node = master.get(&["node", "worker"]);
+        node["status"]["addresses"] = addresses;
+        node["metadata"]["resourceVersion"] = "".into();
+        std::fs::write(worker.path("/run/node.json"), node.to_string()).unwrap();
+        format!("{AS_NODE} replace --validate=false --raw /api/v1/nodes/worker/status -f /run/node.json")
+    };
+    refused(worker, &list(&[master.ip.into()]), "of node \"master\"");
+    // The kubelet would put its own addresses back. Its API balancer stops with it.
+    let pid = &status(worker)["pids"]["kubelet"];
+    let direct = |line: &str| line.replace(AS_NODE, &format!("{AS_NODE} --server https://{}:6443", master.ip));
+    worker.sh(&format!("kill -STOP {pid}"));
+    let decided = std::panic::catch_unwind(|| {
+        worker.sh(&direct(&list(&[client.ip.into()])));
+        let decided = decision(cluster, &direct(AS_NODE), &[&client.ip.to_string()]);
+        worker.sh(&direct(&list(&worker.ips())));
+        decided
+    });
+    worker.sh(&format!("kill -CONT {pid}"));
+    assert_eq!(decided.unwrap(), "Denied\n");
+}
+
+/// The worker reaches the master from another address than its node's.
+fn second_address() {
+    let lab = Lab::new();
+    let [master, worker] = ["master", "worker"].map(|name| lab.add(name));
+    master.sh("keelson up");
+    worker.sh("ip address add 192.0.2.77/24 dev eth0; ip address add 192.0.2.78/24 dev eth0");
+    let line = master.keelson(&["token", "create"]);
+    worker.sh(&format!("{} --node-ip 192.0.2.77", line.trim()));
+    // Now its kubelet shows the certificate that it has.
+    worker.sh("keelson down; keelson up --node-ip 192.0.2.78");
+    master.sh_eventually(
+        "kubectl get node worker -o wide | grep -F 192.0.2.78; kubectl get --raw /api/v1/nodes/worker/proxy/healthz",
     );
 }
 

@@ -6,6 +6,7 @@
 mod backup;
 #[path = "../e2e/commands.rs"]
 mod commands;
+mod crowds;
 mod dual_stack;
 mod harness;
 mod ingress;
@@ -22,6 +23,7 @@ fn main() -> std::process::ExitCode {
     let mut cases = Vec::new();
     cases.extend(backup::cases());
     cases.extend(upgrade::cases());
+    cases.extend(crowds::cases());
     cases.extend(ingress::cases());
     cases.extend(dual_stack::cases());
     cases.extend(lab_script::cases());

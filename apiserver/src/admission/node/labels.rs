@@ -35,7 +35,8 @@ pub fn forbidden(new: &Value, old: &Value) -> Option<String> {
     (!refused.is_empty()).then(|| refused.join(", "))
 }
 
-fn is_kubelets(label: &str) -> bool {
+/// Whether a node may set the label itself.
+pub fn is_kubelets(label: &str) -> bool {
     let prefix = label.split_once('/').map_or("", |(prefix, _)| prefix);
     let within = |known: &[&str]| {
         known.iter().any(|k| {

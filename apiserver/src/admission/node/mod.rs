@@ -1,6 +1,6 @@
 //! NodeRestriction and TaintNodesByCondition: what a kubelet may write, where only the object tells
 //! (upstream: plugin/pkg/admission/noderestriction, nodetaint). What the request alone tells is the Node authorizer's.
-mod labels;
+pub(super) mod labels;
 mod pods;
 mod token;
 

@@ -116,6 +116,7 @@ impl AccessArgs {
                 self.default_not_ready_toleration_seconds,
                 self.default_unreachable_toleration_seconds,
             ],
+            ..Access::default()
         })
     }
 

@@ -9,6 +9,7 @@ use crate::pki::{FRONT_PROXY_CLIENT, Pki};
 use crate::state::State;
 use clap::{Args, Command, FromArgMatches, ValueHint};
 use keelson_apiserver::Options;
+use keelson_apiserver::admission::workers::Workers;
 use keelson_apiserver::auth::modes::Mode;
 use std::path::PathBuf;
 
@@ -128,6 +129,13 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
         ));
     }
     options.kubelet.serves_resource_metrics = true;
+    options.access.administrators = Some(crate::pki::ADMINISTRATORS.into());
+    let cluster = &state.cluster;
+    options.access.workers = Some(Workers {
+        own_node: state.node_name.clone(),
+        pod_ranges: cluster.pod_cidrs.clone(),
+        service_ranges: [&cluster.service_cidrs[..], &cluster.load_balancer_ranges].concat(),
+    });
     Ok((options, warnings))
 }
 

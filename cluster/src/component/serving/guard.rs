@@ -112,7 +112,7 @@ impl Guard {
         }
     }
 
-    /// `None` for a token that is not valid.
+    /// `None` for a token or certificate that is not valid.
     async fn authenticate(&self, caller: &Caller, head: &mut Parts) -> Option<User> {
         let proxied = caller.proxy.as_ref().and_then(|p| p.take_user(&mut head.headers));
         let certified = proxied.or_else(|| caller.user.clone());
@@ -121,6 +121,9 @@ impl Guard {
             return reviewed
                 .inspect_err(|error| tracing::warn!(%error, "review a caller's token"))
                 .ok()?;
+        }
+        if caller.is_rejected {
+            return None;
         }
         let UserInfo {
             name,

@@ -9,27 +9,23 @@ use clap::Args;
 use guard::{Guard, GuardArgs};
 use http::{HeaderValue, Request, Response, StatusCode, header, request::Parts};
 use http_body_util::Full;
-use hyper_util::rt::{TokioExecutor, TokioIo};
 use keelson_apiserver::tls::Caller;
 use keelson_client::transport::BoxError;
 use keelson_metrics::Registry;
+use keelson_net::{Connection, Connections, EverySecond};
 use serde_json::Value;
-use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use trust::{Trust, TrustArgs};
 
-/// Connections at once; more wait in the kernel's queue.
+/// Connections at once. A further one takes the place of one of whoever holds the most.
 const CONNECTIONS_MAX: usize = 256;
 const STREAMS_MAX: u32 = 16;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A connection takes requests for this long, and has as long again to finish them.
-const CONNECTION_LIFETIME: Duration = Duration::from_secs(20);
 const TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
 
@@ -77,40 +73,33 @@ impl ServingArgs {
 
 impl Server {
     async fn accept(self: Arc<Self>, listener: TcpListener) {
-        let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        while let Ok(place) = places.clone().acquire_owned().await {
-            let Ok((stream, _)) = listener.accept().await else {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-                continue;
-            };
-            let server = self.clone();
+        let connections = Connections::new(CONNECTIONS_MAX);
+        loop {
+            let (accepted, server) = (connections.accept(&listener).await, self.clone());
             tokio::spawn(async move {
-                let _place = place;
-                if let Err(error) = server.connection(stream).await {
+                if let Some(Err(error)) = accepted.run(|stream, c| server.connection(stream, c)).await {
                     tracing::debug!(%error, "serve a connection");
                 }
             });
         }
     }
 
-    async fn connection(self: Arc<Self>, stream: TcpStream) -> Result<(), BoxError> {
-        let (tls, proxy) = self.trust.current();
-        let handshake = tokio_rustls::TlsAcceptor::from(tls.config.clone()).accept(stream);
+    async fn connection(self: Arc<Self>, stream: TcpStream, connection: Arc<Connection>) -> Result<(), BoxError> {
+        let handshake = tokio_rustls::TlsAcceptor::from(self.trust.current().0.config.clone()).accept(stream);
         let stream = timeout(HANDSHAKE_TIMEOUT, handshake).await??;
-        let caller = Arc::new(tls.caller(Some(&proxy), stream.get_ref().1.peer_certificates()));
-        let service = tower::service_fn(move |request: Request<_>| {
-            let (server, caller, (head, _)) = (self.clone(), caller.clone(), request.into_parts());
-            async move { Ok::<_, Infallible>(server.answer(&caller, head).await) }
-        });
-        let mut builder = hyper_util::server::conn::auto::Builder::new(TokioExecutor::new());
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+        let verdict = EverySecond::default();
+        let handle = move |request: Request<_>| {
+            let caller = verdict.get(|| {
+                let (tls, proxy) = self.trust.current();
+                Arc::new(tls.caller(Some(&proxy), &chain))
+            });
+            let (server, (head, _)) = (self.clone(), request.into_parts());
+            async move { server.answer(&caller, head).await }
+        };
+        let mut builder = keelson_net::http::builder();
         builder.http2().max_concurrent_streams(STREAMS_MAX);
-        let service = hyper_util::service::TowerToHyperService::new(service);
-        let mut connection = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
-        if let Ok(ended) = timeout(CONNECTION_LIFETIME, connection.as_mut()).await {
-            return ended;
-        }
-        connection.as_mut().graceful_shutdown();
-        timeout(CONNECTION_LIFETIME, connection).await?
+        keelson_net::http::serve(&builder, stream, connection, handle, std::future::pending()).await
     }
 
     async fn answer(&self, caller: &Caller, mut head: Parts) -> Response<Full<Bytes>> {

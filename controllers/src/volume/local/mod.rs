@@ -4,7 +4,7 @@
 //! then. So a crash leaves at most an empty directory, which the next run removes.
 mod plan;
 
-pub use plan::LOCAL_PROVISIONER;
+pub use plan::{Claims, LOCAL_PROVISIONER};
 
 use super::objects::{Claim, ClaimExt, Volume};
 use crate::common::metadata::Meta;
@@ -44,6 +44,7 @@ pub trait VolumeDirectories: Send + Sync {
 struct Provisioner {
     ctx: Context,
     node: String,
+    served: Claims,
     directories: Arc<dyn VolumeDirectories>,
     claims: Store<Claim>,
     volumes: Store<Volume>,
@@ -53,6 +54,7 @@ struct Provisioner {
 #[inline(never)]
 pub fn provision_local_volumes(
     node: String,
+    served: Claims,
     directories: Arc<dyn VolumeDirectories>,
     client: Client,
 ) -> BoxFuture<'static, io::Result<()>> {
@@ -76,7 +78,7 @@ pub fn provision_local_volumes(
         directories.list()?.into_iter().for_each(|name| queue.add(name));
         let (of_claims, of_volumes, here) = (queue.clone(), queue.clone(), node.clone());
         claims.on_event(move |event| {
-            if plan::waits_for(event.object(), &here) {
+            if plan::waits_for(event.object(), &here, served) {
                 of_claims.add(plan::volume_name(event.object()));
             }
         });
@@ -88,6 +90,7 @@ pub fn provision_local_volumes(
         let this = Arc::new(Provisioner {
             ctx: ctx.clone(),
             node,
+            served,
             directories,
             claims: claims.store(),
             volumes: volumes.store(),
@@ -131,7 +134,7 @@ impl Provisioner {
                 .await
                 .map(|()| None);
         };
-        if !plan::waits_for(&claim, &self.node) || claim.is_deleting() {
+        if !plan::waits_for(&claim, &self.node, self.served) || claim.is_deleting() {
             return Ok(None);
         }
         let Err(error) = self.provision(&claim, &name).await else {

@@ -13,15 +13,26 @@ pub const FINALIZER: &str = "keelson.io/local-volume";
 const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 const STORAGE_PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 
+/// Which claims a node provisions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Claims {
+    /// Those for which the scheduler has selected the node. A worker must not choose whose pods come to it.
+    Placed,
+    /// Also those of a class that binds at once.
+    AlsoUnplaced,
+}
+
 pub fn volume_name(claim: &Claim) -> String {
     format!("pvc-{}", claim.uid())
 }
 
 /// Whether the binder has asked for a local volume, and the scheduler has not chosen another node.
-pub fn waits_for(claim: &Claim, node: &str) -> bool {
+pub fn waits_for(claim: &Claim, node: &str, claims: Claims) -> bool {
     claim.volume_name().is_none()
         && claim.annotation(STORAGE_PROVISIONER) == Some(LOCAL_PROVISIONER)
-        && claim.annotation(SELECTED_NODE).is_none_or(|selected| selected == node)
+        && claim
+            .annotation(SELECTED_NODE)
+            .map_or(claims == Claims::AlsoUnplaced, |selected| selected == node)
 }
 
 /// The volume for `claim`, `None` while the scheduler has to choose a node, or why there can be none.
