@@ -158,6 +158,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("keelson-jepsen", &["keelson-print", "keelson-proto", "keelson-bugs"]),
     ("keelson-jepsen-clock", &[]),
     (TEST_FEATURES, &[]),
+    ("keelson-fuzz", &["*"]),
     ("keelson", &["*"]),
 ];
 
@@ -299,7 +300,13 @@ fn every_dependency_is_used() {
             // Only code that is generated at build names these.
             let is_for_generated = name.starts_with("keelson-proto") && matches!(published, "prost" | "tonic-prost");
             let is_for_features = [name, published].contains(&TEST_FEATURES);
-            if !words.contains(known.replace('-', "_").as_str()) && !is_for_generated && !is_for_features {
+            // It compiles a few private files of other crates as its own.
+            let is_for_included = name == "keelson-fuzz" && matches!(published, "bytes" | "serde-saphyr" | "thiserror");
+            if !words.contains(known.replace('-', "_").as_str())
+                && !is_for_generated
+                && !is_for_features
+                && !is_for_included
+            {
                 unused.push(format!("{name}: {published}"));
             }
         }

@@ -13,6 +13,7 @@ mod answer;
 mod corefile;
 mod index;
 mod names;
+pub mod offline;
 mod options;
 mod plugins;
 mod reload;
