@@ -1,8 +1,17 @@
 #!/usr/bin/env bash
-# Runs every test: units and properties, then the end-to-end flows with real clients against real containers.
-# The last line names how many passed and failed.
+# Runs the tests: units and properties, then the end-to-end flows with real clients against real containers.
+# Usage: cluster/test.sh [--all]
+# --all adds the tests in cluster/tests/long.txt, and runs generated tests in full. The last line names how many passed
+# and failed.
 set -uo pipefail
+# shellcheck source=/dev/null
 . "$(dirname "$0")/lib.sh"
+mapfile -t long < <(grep -v '^\(#\|$\)' "$KEELSON_ROOT/cluster/tests/long.txt")
+case $* in
+  '') chosen=(--exact "${long[@]/#/--skip=}") ;;
+  --all) chosen=() && export KEELSON_TEST_ALL=1 ;;
+  *) die "usage: $0 [--all]" ;;
+esac
 need_root
 node_packages
 build_packages
@@ -10,7 +19,7 @@ packages curl jq openssl strace e2fsprogs dpkg-dev
 need_cargo
 say "building the real peers (once)"
 need_peers
-cd "$KEELSON_ROOT"
+cd "$KEELSON_ROOT" || exit
 logs=$(mktemp -d)
 trap 'rm -rf "$logs"' EXIT
 
@@ -20,17 +29,25 @@ suites() {
     jq -er ".packages[] | select($1) | .targets[] | select(.kind == [\"test\"]) | \"--test=\" + .name"
 }
 
-# Always the whole workspace: with fewer packages, dependencies get other features and are compiled again.
 run() {
   # A shell's background job ignores SIGINT, and so would everything it starts; the tests end programs by it.
   env --default-signal=INT,QUIT cargo test --workspace --locked --no-fail-fast "$@" 2>&1
 }
 
+run_timed() {
+  run --config "target.'cfg(all())'.runner = ['$KEELSON_ROOT/cluster/tests/timed']" "$@" -- "${chosen[@]}"
+}
+
+# Prints "SECONDS NAME" for each test of a log.
+durations() {
+  sed -nE 's/^test (.*) \.\.\. (ok|FAILED) [<(]([0-9.]+) ?s[>)]$/\3 \1/p' "$1"
+}
+
 run_all() {
   local built cluster consistency others beside status=0
-  cluster=$(suites '.name == "keelson"') &&
-    consistency=$(suites '.name == "keelson-jepsen"') &&
-    others=$(suites '.name != "keelson" and .name != "keelson-jepsen"') || return
+  mapfile -t cluster < <(suites '.name == "keelson"')
+  mapfile -t consistency < <(suites '.name == "keelson-jepsen"')
+  mapfile -t others < <(suites '.name != "keelson" and .name != "keelson-jepsen"')
   say "building the tests"
   cargo test --workspace --locked --no-run || return
   # The programs that the consistency tests run: copies, since one of those tests builds a variant in the same place.
@@ -40,15 +57,15 @@ run_all() {
 
   # Most suites wait for half of their time, so two run at once.
   say "running the tests; the output of the cluster's suites follows the others'"
-  run $cluster >"$logs/cluster" &
+  run_timed "${cluster[@]}" >"$logs/cluster" &
   beside=$!
-  run --lib --bins $others | tee "$logs/others" || status=1
+  run_timed --lib --bins "${others[@]}" | tee "$logs/others" || status=1
   run --doc | tee "$logs/doc" || status=1
   wait "$beside" || status=1
   cat "$logs/cluster"
   # These run alone: on a busy machine too little happens to be judged.
   say "running the consistency tests"
-  run $consistency | tee "$logs/consistency" || status=1
+  run_timed "${consistency[@]}" | tee "$logs/consistency" || status=1
   return "$status"
 }
 
@@ -56,6 +73,12 @@ run_all
 status=$?
 out=$logs/.all
 cat "$logs"/* >"$out" 2>/dev/null
+say "the 20 slowest tests, in seconds"
+durations "$out" | sort -rn | awk 'NR <= 20 { seconds = $1; $1 = ""; printf "%6.1f%s\n", seconds, $0 }'
+if [ ${#chosen[@]} = 0 ] && printf '%s\n' "${long[@]}" | grep -vxFf <(durations "$out" | cut -d ' ' -f 2-); then
+  say "cluster/tests/long.txt has the names above, but no such test ran"
+  status=1
+fi
 # Why each test failed stands again at the end, where the tail of a log shows it.
 [ "$status" = 0 ] || grep -a -A 14 "^thread '.* panicked at " "$out" | grep -av '^ *\([0-9]*: \|at \)' | cut -c 1-700
 passed=$(awk '/^test result:/{p+=$4} END{print p+0}' "$out")

@@ -134,7 +134,7 @@ pub fn run_tool(program: &Path, args: &[&str]) -> Printed {
 pub fn run(cluster: Cluster, flows: Vec<Flow>, filter: Option<&str>) -> ExitCode {
     let chosen: Vec<Flow> = flows
         .into_iter()
-        .filter(|f| f.always || filter.is_none_or(|x| f.name.contains(x)))
+        .filter(|f| f.always || (filter.is_none_or(|x| f.name.contains(x)) && !crate::commands::is_skipped(f.name)))
         .collect();
     println!("\nrunning {} tests", chosen.len());
     let (mut passed, mut failed) = (0, Vec::new());

@@ -81,7 +81,8 @@ pub fn run(mut cases: Vec<Case>) -> ExitCode {
     let filters: Vec<String> = std::env::args().skip(1).filter(|arg| !arg.starts_with('-')).collect();
     let total = cases.len();
     cases.retain(|(Case::Shared(name, _) | Case::Alone(name, _))| {
-        filters.is_empty() || filters.iter().any(|filter| name.contains(filter))
+        let is_named = filters.is_empty() || filters.iter().any(|filter| name.contains(filter));
+        is_named && !crate::commands::is_skipped(name)
     });
     println!("\nrunning {} tests", cases.len());
     let began = Instant::now();

@@ -83,11 +83,14 @@ pub fn cargo(arguments: &[&str]) -> Command {
         .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
         .stdin(Stdio::null())
         .stderr(Stdio::inherit());
-    // `cargo run` and `cargo test` set these for this process, and ring's build script watches them. Passed on, they make
-    // this build and the next one compile everything that depends on ring again.
+    // `cargo run` and the test command set these for this process, and build scripts watch them. Passed on, they make
+    // this build and the next one compile most crates again.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
-        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") || text == "OUT_DIR" {
+        if text.starts_with("CARGO_PKG_")
+            || text.starts_with("CARGO_MANIFEST_")
+            || ["OUT_DIR", "RUSTC_BOOTSTRAP"].contains(&&*text)
+        {
             command.env_remove(&name);
         }
     }
