@@ -33,6 +33,7 @@ mod eviction;
 #[cfg(test)]
 mod fixture;
 mod images;
+mod limits;
 mod logs;
 mod metrics;
 mod node;

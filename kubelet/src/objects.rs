@@ -20,6 +20,15 @@ pub enum ObjectKey {
     Secret { namespace: String, name: String },
 }
 
+impl ObjectKey {
+    /// Whether such an object can exist. The API server does not validate the names by which volumes and pull secrets
+    /// refer to objects, and they become part of a selector and of a path.
+    fn is_valid(&self) -> bool {
+        let (ObjectKey::ConfigMap { name, .. } | ObjectKey::Secret { name, .. }) = self;
+        keelson_machinery::labels::dns1123_subdomain(name).is_empty()
+    }
+}
+
 enum Watched {
     ConfigMap(InformerHandle<ConfigMap>),
     Secret(InformerHandle<Secret>),
@@ -56,7 +65,7 @@ impl Objects {
     /// Says that the pod refers to exactly these objects; an empty set forgets the pod.
     pub fn set(&self, uid: &str, keys: &BTreeSet<ObjectKey>) {
         let mut entries = self.entries.lock();
-        for key in keys {
+        for key in keys.iter().filter(|key| key.is_valid()) {
             match entries.get(key) {
                 Some(e) => {
                     e.users.lock().insert(uid.to_owned());
@@ -132,6 +141,7 @@ impl Objects {
         };
         match self.watched(&key).as_deref() {
             Some(Watched::ConfigMap(h)) => stored(h, namespace, name).await,
+            _ if !key.is_valid() => Ok(None),
             _ => {
                 let api = Api::<ConfigMap>::namespaced(self.client.clone(), namespace);
                 Ok(api.get_opt(name).await?.map(Arc::new))
@@ -147,6 +157,7 @@ impl Objects {
         };
         match self.watched(&key).as_deref() {
             Some(Watched::Secret(h)) => stored(h, namespace, name).await,
+            _ if !key.is_valid() => Ok(None),
             _ => {
                 let api = Api::<Secret>::namespaced(self.client.clone(), namespace);
                 Ok(api.get_opt(name).await?.map(Arc::new))

@@ -3,7 +3,7 @@ use super::Refusal;
 use crate::pod::PodExt;
 use k8s_openapi::api::core::v1::Pod;
 use keelson_pods::Qos;
-use keelson_pods::ports::{HostPort, host_ports};
+use keelson_pods::ports::{HostPorts, host_ports};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ pub struct Held {
     pub pod: Arc<Pod>,
     pub qos: Qos,
     requests: Amounts,
-    ports: Vec<HostPort>,
+    ports: HostPorts,
 }
 
 impl Held {
@@ -77,8 +77,7 @@ impl Ledger {
     }
 
     pub fn check_ports(&self, wants: &Held) -> Result<(), Refusal> {
-        let mut taken = self.others(wants).flat_map(|other| &other.ports);
-        match taken.any(|port| wants.ports.iter().any(|wanted| wanted.conflicts_with(port))) {
+        match self.others(wants).any(|other| other.ports.conflicts_with(&wants.ports)) {
             true => Err(Refusal::predicate(
                 "NodePorts",
                 "node(s) didn't have free ports for the requested pod ports",

@@ -162,6 +162,7 @@ impl Admission {
                 "Pod was rejected as the node is shutting down.",
             ));
         }
+        crate::limits::check_pod(pod).map_err(|why| Refusal::new("PodTooLarge", why))?;
         checks::pressure(pod, &self.pressures())?;
         sysctls::check(pod, &self.allowed_sysctls, &self.kernel).map_err(|why| Refusal::new("SysctlForbidden", why))?;
         checks::operating_system(pod)?;

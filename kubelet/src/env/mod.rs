@@ -1,12 +1,16 @@
 //! The environment of one container (upstream: pkg/kubelet/kubelet_pods.go, makeEnvironmentVariables).
 mod file;
+mod variables;
+
+pub use variables::Variables;
 
 use crate::agent::Agent;
+use crate::limits::Budget;
 use crate::pod::fields::{self, Facts};
-use crate::pod::{PodExt, expand, services};
+use crate::pod::{PodExt, services};
 use crate::volumes::{Ready, inside};
 use k8s_openapi::api::core::v1::{Container, EnvVarSource, FileKeySelector, Pod, Service};
-use std::collections::BTreeMap;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,9 +23,10 @@ pub async fn variables(
     c: &Container,
     facts: &Facts,
     ready: &Ready,
-) -> Result<BTreeMap<String, String>, String> {
-    let services = service_variables(agent, pod).await?;
-    let mut own: BTreeMap<String, String> = BTreeMap::new();
+    budget: &mut Budget,
+) -> Result<Variables, String> {
+    let services = service_variables(agent, pod, budget).await?;
+    let (mut own, mut reads) = (Variables::default(), Budget::for_env_files());
     for from in c.env_from.iter().flatten() {
         let prefix = from.prefix.as_deref().unwrap_or_default();
         if let Some(r) = &from.config_map_ref {
@@ -32,8 +37,9 @@ pub async fn variables(
                 .map_err(|e| e.to_string())?
             {
                 Some(map) => {
-                    let data = map.data.iter().flatten();
-                    own.extend(data.map(|(k, v)| (format!("{prefix}{k}"), v.clone())));
+                    for (k, v) in map.data.iter().flatten() {
+                        own.set(format!("{prefix}{k}"), v, budget)?;
+                    }
                 }
                 None if r.optional == Some(true) => {}
                 None => return Err(format!("configmap {:?} not found", r.name)),
@@ -47,7 +53,7 @@ pub async fn variables(
             {
                 Some(secret) => {
                     for (k, v) in secret.data.iter().flatten() {
-                        own.insert(format!("{prefix}{k}"), String::from_utf8_lossy(&v.0).into_owned());
+                        own.set(format!("{prefix}{k}"), &String::from_utf8_lossy(&v.0), budget)?;
                     }
                 }
                 None if r.optional == Some(true) => {}
@@ -56,22 +62,18 @@ pub async fn variables(
         }
     }
     for e in c.env.iter().flatten() {
-        let value = match (&e.value, &e.value_from) {
-            (Some(v), _) if !v.is_empty() => {
-                let get = |n: &str| own.get(n).or_else(|| services.get(n)).map(String::as_str);
-                Some(expand::expand(v, get))
+        match (&e.value, &e.value_from) {
+            (Some(v), _) if !v.is_empty() => own.set_expanded(&e.name, v, &services, budget)?,
+            (_, Some(source)) => {
+                // An optional reference without a target leaves the variable unset.
+                if let Some(value) = referenced(agent, pod, c, source, facts, ready, &mut reads).await? {
+                    own.set(e.name.clone(), &value, budget)?;
+                }
             }
-            (_, Some(source)) => referenced(agent, pod, c, source, facts, ready).await?,
-            _ => Some(String::new()),
-        };
-        // An optional reference without a target leaves the variable unset.
-        if let Some(value) = value {
-            own.insert(e.name.clone(), value);
+            _ => own.set(e.name.clone(), "", budget)?,
         }
     }
-    for (k, v) in services {
-        own.entry(k).or_insert(v);
-    }
+    own.add_missing(services);
     Ok(own)
 }
 
@@ -82,6 +84,7 @@ async fn referenced(
     source: &EnvVarSource,
     facts: &Facts,
     ready: &Ready,
+    reads: &mut Budget,
 ) -> Result<Option<String>, String> {
     let namespace = pod.namespace();
     if let Some(f) = &source.field_ref {
@@ -134,12 +137,12 @@ async fn referenced(
         };
     }
     if let Some(r) = &source.file_key_ref {
-        return from_file(r, ready);
+        return from_file(r, ready, reads);
     }
     Err("unsupported source of an environment variable".into())
 }
 
-fn from_file(r: &FileKeySelector, ready: &Ready) -> Result<Option<String>, String> {
+fn from_file(r: &FileKeySelector, ready: &Ready, reads: &mut Budget) -> Result<Option<String>, String> {
     let optional = r.optional == Some(true);
     let Some(volume) = ready.paths.get(&r.volume_name) else {
         return Err(format!(
@@ -147,14 +150,15 @@ fn from_file(r: &FileKeySelector, ready: &Ready) -> Result<Option<String>, Strin
             r.volume_name
         ));
     };
-    let found = match inside::read_inside(volume, &r.path) {
+    let text = inside::read_inside(volume, &r.path).map_err(|e| e.to_string())?;
+    reads.spend(text.as_ref().map_or(0, String::len))?;
+    let found = match text {
         // What the file says may be secret: neither it nor its faults are told in an event.
-        Ok(Some(text)) => file::value(&text, &r.key).map_err(|why| {
+        Some(text) => file::value(&text, &r.key).map_err(|why| {
             tracing::info!(volume = r.volume_name, file = r.path, why, "read variables from a file");
             "couldn't parse env file".to_owned()
         })?,
-        Ok(None) => None,
-        Err(e) => return Err(e.to_string()),
+        None => None,
     };
     match found {
         None if !optional => Err(format!(
@@ -166,7 +170,7 @@ fn from_file(r: &FileKeySelector, ready: &Ready) -> Result<Option<String>, Strin
 }
 
 /// `kubernetes` of the default namespace always; the pod's own namespace unless enableServiceLinks is off.
-async fn service_variables(agent: &Agent, pod: &Pod) -> Result<BTreeMap<String, String>, String> {
+async fn service_variables(agent: &Agent, pod: &Pod, budget: &mut Budget) -> Result<Variables, String> {
     // A static pod may be the API server itself.
     if !crate::pod::is_static(pod)
         && tokio::time::timeout(SERVICES_SYNC_TIMEOUT, agent.services.wait_synced())
@@ -180,5 +184,9 @@ async fn service_variables(agent: &Agent, pod: &Pod) -> Result<BTreeMap<String, 
     if pod.spec().enable_service_links != Some(false) {
         all.extend(store.list_namespace(pod.namespace()));
     }
-    Ok(services::environment(all.iter().map(Arc::as_ref)))
+    let mut variables = Variables::default();
+    for (name, value) in all.iter().flat_map(|service| services::environment([&**service])) {
+        variables.set(name, &value, budget)?;
+    }
+    Ok(variables)
 }

@@ -7,6 +7,7 @@ mod tail;
 pub mod watch;
 
 use crate::cri::ContainerView;
+use rustix::fs::{Mode, OFlags};
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
@@ -40,8 +41,11 @@ fn last_lines(log: &[u8]) -> String {
     String::from_utf8_lossy(&text).into_owned()
 }
 
+/// The path may be a `subPath` that a container has made, such as a FIFO, which must not hold the thread.
 fn head(path: &Path) -> String {
-    let Ok(file) = File::open(path) else {
+    let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+    let is_file = path.metadata().is_ok_and(|found| found.is_file());
+    let Some(Ok(file)) = is_file.then(|| rustix::fs::open(path, flags, Mode::empty()).map(File::from)) else {
         return String::new();
     };
     let mut bytes = Vec::new();

@@ -2,6 +2,7 @@
 use super::PodExt;
 use k8s_openapi::api::core::v1::Pod;
 use keelson_proto::cri as pb;
+use std::collections::HashSet;
 use std::net::IpAddr;
 
 const HOSTNAME_BYTES_MAX: usize = 63;
@@ -64,19 +65,59 @@ pub fn config(pod: &Pod, node: &Resolver, cluster_dns: &[IpAddr], cluster_domain
     with_custom(pod, base)
 }
 
+/// The pod's options as resolv.conf writes them. The API server validates neither their names nor their values.
+fn options(pod: &Pod) -> impl Iterator<Item = String> {
+    let all = pod.spec().dns_config.iter().flat_map(|c| c.options.iter().flatten());
+    all.filter_map(|o| match o.value.as_deref() {
+        Some(value) if !value.is_empty() => Some(format!("{}:{value}", o.name.as_ref()?)),
+        _ => o.name.clone(),
+    })
+}
+
+/// Whether `text` stays on its line of resolv.conf or of the hosts file.
+pub fn stays_on_its_line(text: &str) -> bool {
+    !text.contains(char::is_control)
+}
+
+/// The first option that [`config`] leaves out.
+pub fn unwritable_option(pod: &Pod) -> Option<String> {
+    options(pod).find(|option| !stays_on_its_line(option))
+}
+
+/// The text of resolv.conf, in the order in which containerd writes it.
+pub fn resolv_conf(config: &pb::DnsConfig) -> String {
+    let line = |keyword: &str, words: &[String]| match words {
+        [] => String::new(),
+        _ => format!("{keyword} {}\n", words.join(" ")),
+    };
+    let servers: String = config
+        .servers
+        .chunks(1)
+        .map(|server| line("nameserver", server))
+        .collect();
+    [
+        line("search", &config.searches),
+        servers,
+        line("options", &config.options),
+    ]
+    .concat()
+}
+
 fn with_custom(pod: &Pod, mut r: Resolver) -> pb::DnsConfig {
     if let Some(custom) = &pod.spec().dns_config {
         r.servers.extend(custom.nameservers.iter().flatten().cloned());
         r.searches.extend(custom.searches.iter().flatten().cloned());
-        for o in custom.options.iter().flatten() {
-            let Some(name) = &o.name else { continue };
-            r.options.retain(|have| have.split(':').next() != Some(name));
-            r.options.push(match o.value.as_deref() {
-                Some(v) if !v.is_empty() => format!("{name}:{v}"),
-                _ => name.clone(),
-            });
-        }
     }
+    r.options.extend(options(pod));
+    for list in [&mut r.servers, &mut r.searches, &mut r.options] {
+        list.retain(|item| stays_on_its_line(item));
+    }
+    // Of the options with one name the last counts.
+    let mut names = HashSet::new();
+    r.options.reverse();
+    r.options
+        .retain(|option| names.insert(option.split(':').next().map(str::to_owned)));
+    r.options.reverse();
     let unique = |list: Vec<String>, max: usize| {
         let mut seen = Vec::<String>::new();
         for item in list {

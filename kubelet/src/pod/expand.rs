@@ -1,33 +1,51 @@
 //! `$(NAME)` in environment values, commands and arguments (upstream: third_party/forked/golang/expansion).
 
-/// Replaces `$(NAME)` by what `get` knows; an unknown reference stays as written, `$$` is a dollar.
-pub fn expand<'a>(text: &str, get: impl Fn(&str) -> Option<&'a str>) -> String {
-    let mut out = String::with_capacity(text.len());
+use crate::limits::{Budget, Exceeded};
+
+/// Replaces `$(NAME)` by what `get` knows; an unknown reference stays as written, `$$` is a dollar. The result is
+/// measured and taken from `budget` before it is built.
+pub fn expand<'a>(text: &str, get: impl Fn(&str) -> Option<&'a str>, budget: &mut Budget) -> Result<String, Exceeded> {
+    let mut bytes = 0usize;
+    pieces(text, &get, |piece| bytes = bytes.saturating_add(piece.len()));
+    budget.spend_word(bytes)?;
+    let mut out = String::with_capacity(bytes);
+    pieces(text, &get, |piece| out.push_str(piece));
+    Ok(out)
+}
+
+/// Expands a command or its arguments.
+pub fn expand_all<'a>(
+    words: Option<&[String]>,
+    get: impl Fn(&str) -> Option<&'a str>,
+    budget: &mut Budget,
+) -> Result<Vec<String>, Exceeded> {
+    words
+        .unwrap_or_default()
+        .iter()
+        .map(|word| expand(word, &get, budget))
+        .collect()
+}
+
+/// Hands the pieces of the expansion to `put`, in order.
+fn pieces<'a>(text: &str, get: &impl Fn(&str) -> Option<&'a str>, mut put: impl FnMut(&str)) {
+    // No reference begins behind the last parenthesis. Without this each `$(` there would search to the end.
+    let unclosed = text.len() - text.rfind(')').map_or(0, |at| at + 1);
     let mut rest = text;
-    while let Some(at) = rest.find('$') {
-        let (before, after) = rest.split_at(at);
-        out.push_str(before);
-        let after = after.strip_prefix('$').unwrap_or(after);
-        if let Some(tail) = after.strip_prefix('$') {
-            out.push('$');
-            rest = tail;
-        } else if let Some((name, tail)) = after.strip_prefix('(').and_then(|t| t.split_once(')')) {
+    while let Some((before, after)) = rest.split_once('$') {
+        put(before);
+        let reference = after.strip_prefix('(').filter(|inner| inner.len() > unclosed);
+        if let Some((name, tail)) = reference.and_then(|inner| inner.split_once(')')) {
             match get(name) {
-                Some(value) => out.push_str(value),
-                None => {
-                    out.push_str("$(");
-                    out.push_str(name);
-                    out.push(')');
-                }
+                Some(value) => put(value),
+                None => ["$(", name, ")"].into_iter().for_each(&mut put),
             }
             rest = tail;
         } else {
-            out.push('$');
-            rest = after;
+            put("$");
+            rest = after.strip_prefix('$').unwrap_or(after);
         }
     }
-    out.push_str(rest);
-    out
+    put(rest);
 }
 
 #[cfg(test)]
@@ -50,9 +68,12 @@ mod tests {
             ("$(A", "$(A"),
             ("$A$", "$A$"),
             ("$(EMPTY)", ""),
+            ("$(A)$($$", "one$($"),
+            ("$()", "$()"),
             ("", ""),
         ] {
-            assert_eq!(expand(text, get), want, "{text}");
+            let budget = &mut Budget::for_container(&Default::default());
+            assert_eq!(expand(text, get, budget).as_deref(), Ok(want), "{text}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The downward API: fields and resources of a pod as text (upstream: pkg/fieldpath, pkg/api/v1/resource).
-use super::{PodExt, ephemeral_as_container, resources};
-use k8s_openapi::api::core::v1::{Container, Pod, ResourceFieldSelector};
+use super::{PodExt, resources};
+use k8s_openapi::api::core::v1::{Container, Pod, ResourceFieldSelector, ResourceRequirements};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -44,8 +44,11 @@ fn quoted(text: &str) -> String {
             '\n' => out.push_str("\\n"),
             '\r' => out.push_str("\\r"),
             '\t' => out.push_str("\\t"),
-            c if c.is_control() => {
-                let _ = write!(out, "\\x{:02x}", c as u32);
+            c if c.is_ascii_control() => {
+                let _ = write!(out, "\\x{:02x}", u32::from(c));
+            }
+            c if c.is_control() || (c.is_whitespace() && c != ' ') => {
+                let _ = write!(out, "\\u{:04x}", u32::from(c));
             }
             c => out.push(c),
         }
@@ -88,11 +91,11 @@ pub fn resource(pod: &Pod, own: &Container, selector: &ResourceFieldSelector, fa
         .as_deref()
         .filter(|n| !n.is_empty() && *n != own.name);
     let found = named
-        .map(|n| container(pod, n).ok_or_else(|| format!("container {n} not found")))
+        .map(|n| resources_of(pod, n).ok_or_else(|| format!("container {n} not found")))
         .transpose()?;
-    let c = found.as_ref().unwrap_or(own);
+    let stated = found.unwrap_or(&own.resources);
     let list = |limits: bool| {
-        let r = c.resources.as_ref()?;
+        let r = stated.as_ref()?;
         if limits { r.limits.as_ref() } else { r.requests.as_ref() }
     };
     let (limits, name) = match selector.resource.split_once('.') {
@@ -120,16 +123,14 @@ pub fn resource(pod: &Pod, own: &Container, selector: &ResourceFieldSelector, fa
     Ok(whole.to_string())
 }
 
-fn container(pod: &Pod, name: &str) -> Option<Container> {
+fn resources_of<'a>(pod: &'a Pod, name: &str) -> Option<&'a Option<ResourceRequirements>> {
     let spec = pod.spec();
-    let main = spec
-        .containers
-        .iter()
-        .chain(pod.init_containers())
-        .find(|c| c.name == name)
-        .cloned();
+    let main = spec.containers.iter().chain(pod.init_containers());
     let ephemeral = spec.ephemeral_containers.iter().flatten();
-    main.or_else(|| ephemeral.filter(|e| e.name == name).map(ephemeral_as_container).next())
+    let mut all = main
+        .map(|c| (&c.name, &c.resources))
+        .chain(ephemeral.map(|e| (&e.name, &e.resources)));
+    all.find(|(found, _)| *found == name).map(|(_, resources)| resources)
 }
 
 #[cfg(test)]

@@ -34,7 +34,10 @@ pub fn content(pod: &Pod, ips: &[String], cluster_domain: &str, node_hosts: &str
         out.push_str("\n# Entries added by HostAliases.\n");
         for a in aliases {
             let names = a.hostnames.as_deref().unwrap_or_default();
-            let _ = writeln!(out, "{}\t{}", a.ip, names.join("\t"));
+            // No API server has validated those of a static pod.
+            if names.iter().chain([&a.ip]).all(|word| dns::stays_on_its_line(word)) {
+                let _ = writeln!(out, "{}\t{}", a.ip, names.join("\t"));
+            }
         }
     }
     out

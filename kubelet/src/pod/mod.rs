@@ -3,6 +3,7 @@ pub mod agreed;
 pub mod dns;
 pub mod expand;
 pub mod fields;
+pub mod files;
 pub mod hosts;
 pub mod memory;
 pub mod resources;

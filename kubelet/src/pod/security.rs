@@ -4,6 +4,8 @@ use k8s_openapi::api::core::v1::{AppArmorProfile, Container, Pod, SeccompProfile
 use keelson_proto::cri as pb;
 use std::path::Path;
 
+/// The largest user id of the API. A runtime that cuts a larger one to 32 bits may get 0.
+const USER_ID_MAX: i64 = i32::MAX as i64;
 const MASKED_PATHS: &[&str] = &[
     "/proc/asound",
     "/proc/acpi",
@@ -127,7 +129,11 @@ pub fn check_non_root(pod: &Pod, c: &Container, image_uid: Option<i64>, image_us
         (Some(0), _) => Err(format!("container's runAsUser breaks non-root policy {about}")),
         (Some(_), _) => Ok(()),
         (None, Some(0)) => Err(format!("container has runAsNonRoot and image will run as root {about}")),
-        (None, Some(_)) => Ok(()),
+        (None, Some(uid)) if (1..=USER_ID_MAX).contains(&uid) => Ok(()),
+        (None, Some(uid)) => Err(format!(
+            "container has runAsNonRoot and image has an invalid user id ({uid}). (Must be 1-({USER_ID_MAX})): \
+             must be between 0 and {USER_ID_MAX}, inclusive {about}"
+        )),
         (None, None) if !image_user.is_empty() => Err(format!(
             "container has runAsNonRoot and image has non-numeric user ({image_user}), cannot verify user is non-root {about}"
         )),
@@ -218,7 +224,13 @@ mod tests {
         )
         .unwrap();
         let c = &pod.spec().containers[0];
-        assert!(check_non_root(&pod, c, Some(1000), "").is_ok());
+        for uid in [1, 1000, USER_ID_MAX] {
+            assert_eq!(check_non_root(&pod, c, Some(uid), ""), Ok(()));
+        }
+        for uid in [USER_ID_MAX + 1, 1 << 32, -(1 << 32), -1, i64::MAX, i64::MIN] {
+            let why = check_non_root(&pod, c, Some(uid), "").unwrap_err();
+            assert!(why.contains(&format!("invalid user id ({uid})")), "{why}");
+        }
         assert!(
             check_non_root(&pod, c, Some(0), "")
                 .unwrap_err()

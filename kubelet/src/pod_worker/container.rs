@@ -57,6 +57,7 @@ impl Worker {
             image_volumes: &image_volumes,
             facts: &facts,
             handler: &sandbox.handler,
+            sandbox: &sandbox_config,
         };
         let config = match making.config().await {
             Ok(config) => config,

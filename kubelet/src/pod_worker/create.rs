@@ -2,7 +2,9 @@
 use super::mounts;
 use crate::agent::Agent;
 use crate::cri::labels;
+use crate::env::Variables;
 use crate::images::Present;
+use crate::limits::Budget;
 use crate::pod::fields::Facts;
 use crate::pod::{PodExt, container_hash, expand, resources, security};
 use crate::volumes::Ready;
@@ -25,6 +27,8 @@ pub struct Making<'a> {
     pub facts: &'a Facts,
     /// RuntimeClass handler of the pod's sandbox.
     pub handler: &'a str,
+    /// What the pod's sandbox was told about names.
+    pub sandbox: &'a pb::PodSandboxConfig,
 }
 
 impl Making<'_> {
@@ -32,22 +36,25 @@ impl Making<'_> {
         let (agent, pod, c, image) = (self.agent, self.pod, self.container, self.image);
         let root = &agent.options.root_dir;
         security::check_non_root(pod, c, image.uid, &image.user)?;
-        let mut env = crate::env::variables(agent, pod, c, self.facts, self.ready).await?;
+        let budget = &mut Budget::for_container(pod);
+        let mut env = crate::env::variables(agent, pod, c, self.facts, self.ready, budget).await?;
         let mut edits = Box::pin(crate::devices::edits(agent, pod, c)).await?;
         for variable in edits.envs.drain(..) {
-            env.entry(variable.key).or_insert(variable.value);
+            if env.get(&variable.key).is_none() {
+                env.set(variable.key, &variable.value, budget)?;
+            }
         }
+        let command = expand::expand_all(c.command.as_deref(), |name| env.get(name), budget)?;
+        let args = expand::expand_all(c.args.as_deref(), |name| env.get(name), budget)?;
         let users = super::sandbox::users(agent, pod)?;
         let able = self.recursive_read_only().await?;
-        let mut mounts = self.mounts(&env, able).map_err(|e| e.to_string())?;
+        let mut mounts = self.mounts(&env, budget, able).map_err(|e| e.to_string())?;
         if let Some(users) = &users {
             for m in &mut mounts {
                 m.uid_mappings.clone_from(&users.uids);
                 m.gid_mappings.clone_from(&users.gids);
             }
         }
-        let get = |n: &str| env.get(n).map(String::as_str);
-        let expanded = |list: &Option<Vec<String>>| list.iter().flatten().map(|s| expand::expand(s, get)).collect();
         let log_dir = super::log_dir(&agent.options.pod_logs_dir, pod.namespace(), pod.name(), pod.uid());
         let logs = log_dir.join(&c.name);
         std::fs::create_dir_all(&logs).map_err(|e| format!("make {}: {e}", logs.display()))?;
@@ -72,10 +79,10 @@ impl Making<'_> {
                 user_specified_image: c.image.clone().unwrap_or_default(),
                 ..Default::default()
             }),
-            command: expanded(&c.command),
-            args: expanded(&c.args),
+            command,
+            args,
             working_dir: c.working_dir.clone().unwrap_or_default(),
-            envs: pairs(&env),
+            envs: pairs(env),
             mounts,
             devices,
             labels: container_labels(pod, c),
@@ -105,12 +112,10 @@ impl Making<'_> {
     }
 }
 
-fn pairs(env: &BTreeMap<String, String>) -> Vec<pb::KeyValue> {
-    let each = env.iter().map(|(k, v)| pb::KeyValue {
-        key: k.clone(),
-        value: v.clone(),
-    });
-    each.collect()
+fn pairs(env: Variables) -> Vec<pb::KeyValue> {
+    env.into_pairs()
+        .map(|(key, value)| pb::KeyValue { key, value })
+        .collect()
 }
 
 fn container_labels(pod: &Pod, c: &Container) -> HashMap<String, String> {

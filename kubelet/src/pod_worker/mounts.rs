@@ -1,29 +1,41 @@
 //! What a container sees mounted, beside its image.
 use super::create::Making;
 use crate::agent::Agent;
+use crate::env::Variables;
+use crate::limits::Budget;
 use crate::pod::fields::Facts;
-use crate::pod::{PodExt, expand, hosts};
+use crate::pod::files::Writable;
+use crate::pod::{PodExt, dns, expand, hosts};
 use crate::volumes::{self, Ready};
 use crate::{Error, Result};
 use k8s_openapi::api::core::v1::{Container, Pod, VolumeMount};
 use keelson_proto::cri as pb;
 use rand::Rng;
-use std::collections::BTreeMap;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 
 const HOSTS: &str = "/etc/hosts";
+const HOSTNAME: &str = "/etc/hostname";
+const RESOLV_CONF: &str = "/etc/resolv.conf";
 const TERMINATION_LOG: &str = "/dev/termination-log";
 
 impl Making<'_> {
     /// `recursive_read_only`: whether the runtime can mount that way.
-    pub(super) fn mounts(&self, env: &BTreeMap<String, String>, recursive_read_only: bool) -> Result<Vec<pb::Mount>> {
+    pub(super) fn mounts(
+        &self,
+        env: &Variables,
+        budget: &mut Budget,
+        recursive_read_only: bool,
+    ) -> Result<Vec<pb::Mount>> {
         let (agent, pod, c) = (self.agent, self.pod, self.container);
         let mut out = Vec::new();
         for (i, m) in c.volume_mounts.iter().flatten().enumerate() {
+            let sub = sub_path(m, env, budget).map_err(Error::Config)?;
             let mut mount = match self.image_volumes.get(&m.name) {
-                Some(image) => image_volume(m, env, image),
-                None => volume(agent, pod, c, i, m, env, self.ready)?,
+                Some(image) => image_volume(m, sub, image),
+                None => volume(agent, pod, c, i, m, &sub, self.ready)?,
             };
             mount.recursive_read_only = recursive(m, recursive_read_only)?;
             out.push(mount);
@@ -32,16 +44,44 @@ impl Making<'_> {
             c.volume_mounts
                 .iter()
                 .flatten()
-                .any(|m| m.mount_path.trim_end_matches('/') == path)
+                .any(|m| Path::new(&container_path(m)) == Path::new(path))
         };
         if !has(HOSTS) {
             out.push(etc_hosts(agent, pod, self.facts)?);
+        }
+        // The runtime would mount files of its own here, whose size nobody counts.
+        if !has(HOSTNAME) {
+            out.push(self.shared_file(HOSTNAME, Writable::Hostname, || hostname(self.sandbox))?);
+        }
+        if !has(RESOLV_CONF) {
+            let text = || {
+                self.sandbox
+                    .dns_config
+                    .as_ref()
+                    .map(dns::resolv_conf)
+                    .unwrap_or_default()
+            };
+            out.push(self.shared_file(RESOLV_CONF, Writable::ResolvConf, text)?);
         }
         let path = termination_path(c);
         if !has(&path) {
             out.push(termination_log(agent, pod, c, path)?);
         }
         Ok(out)
+    }
+
+    /// A file that the containers of one sandbox share. The first of them gets `text`, and what they change stays.
+    fn shared_file(&self, container_path: &str, file: Writable, text: impl FnOnce() -> String) -> Result<pb::Mount> {
+        let path = file.path(&self.agent.options.root_dir, self.pod.uid());
+        // A crash may have left it empty.
+        if !fs::metadata(&path).is_ok_and(|file| file.len() > 0) {
+            write(&path, &text(), 0o644)?;
+        }
+        let context = self.container.security_context.as_ref();
+        Ok(pb::Mount {
+            readonly: context.and_then(|c| c.read_only_root_filesystem) == Some(true),
+            ..mount(container_path, &path)
+        })
     }
 
     /// The container's `volumeDevices`.
@@ -81,7 +121,7 @@ fn volume(
     c: &Container,
     index: usize,
     m: &VolumeMount,
-    env: &BTreeMap<String, String>,
+    sub: &str,
     ready: &Ready,
 ) -> Result<pb::Mount> {
     let base = ready.paths.get(&m.name).ok_or_else(|| {
@@ -90,10 +130,10 @@ fn volume(
             m.name, c.name
         ))
     })?;
-    let sub = sub_path(m, env);
+
     let host_path = match sub.is_empty() {
         true => base.clone(),
-        false => volumes::subpath(agent, pod, c, index, &m.name, base, &sub)?,
+        false => volumes::subpath(agent, pod, c, index, &m.name, base, sub)?,
     };
     Ok(pb::Mount {
         container_path: container_path(m),
@@ -108,12 +148,20 @@ fn volume(
     })
 }
 
-fn sub_path(m: &VolumeMount, env: &BTreeMap<String, String>) -> String {
-    match (m.sub_path.as_deref(), m.sub_path_expr.as_deref()) {
+fn sub_path(m: &VolumeMount, env: &Variables, budget: &mut Budget) -> Result<String, String> {
+    let sub = match (m.sub_path.as_deref(), m.sub_path_expr.as_deref()) {
         (Some(s), _) if !s.is_empty() => s.to_owned(),
-        (_, Some(e)) => expand::expand(e, |n| env.get(n).map(String::as_str)),
+        (_, Some(e)) => expand::expand(e, |name| env.get(name), budget)?,
         _ => String::new(),
+    };
+    // The API server has not seen what the variables hold, and the subPath of an image goes to the runtime as it is.
+    if sub.starts_with('/') || sub.split('/').any(|part| part == "..") {
+        return Err(format!(
+            "the subPath of volume {:?} must be relative and may not contain \"..\"",
+            m.name
+        ));
     }
+    Ok(sub)
 }
 
 fn container_path(m: &VolumeMount) -> String {
@@ -123,7 +171,7 @@ fn container_path(m: &VolumeMount) -> String {
     }
 }
 
-fn image_volume(m: &VolumeMount, env: &BTreeMap<String, String>, image: &str) -> pb::Mount {
+fn image_volume(m: &VolumeMount, image_sub_path: String, image: &str) -> pb::Mount {
     pb::Mount {
         container_path: container_path(m),
         readonly: true,
@@ -131,7 +179,7 @@ fn image_volume(m: &VolumeMount, env: &BTreeMap<String, String>, image: &str) ->
             image: image.to_owned(),
             ..Default::default()
         }),
-        image_sub_path: sub_path(m, env),
+        image_sub_path,
         ..Default::default()
     }
 }
@@ -162,7 +210,7 @@ fn recursive(m: &VolumeMount, possible: bool) -> Result<bool> {
     }
 }
 
-fn mount(container_path: &str, host_path: &std::path::Path) -> pb::Mount {
+fn mount(container_path: &str, host_path: &Path) -> pb::Mount {
     pb::Mount {
         container_path: container_path.to_owned(),
         host_path: host_path.to_string_lossy().into_owned(),
@@ -170,26 +218,36 @@ fn mount(container_path: &str, host_path: &std::path::Path) -> pb::Mount {
     }
 }
 
+fn write(path: &Path, text: &str, mode: u32) -> Result<()> {
+    fs::write(path, text)
+        .and_then(|()| fs::set_permissions(path, fs::Permissions::from_mode(mode)))
+        .map_err(Error::io(format!("write {}", path.display())))
+}
+
+/// A sandbox without a name of its own has the node's.
+fn hostname(sandbox: &pb::PodSandboxConfig) -> String {
+    match sandbox.hostname.as_str() {
+        "" => fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default(),
+        name => format!("{name}\n"),
+    }
+}
+
 fn etc_hosts(agent: &Agent, pod: &Pod, facts: &Facts) -> Result<pb::Mount> {
-    let path = volumes::pod_dir(&agent.options.root_dir, pod.uid()).join("etc-hosts");
+    let path = Writable::Hosts.path(&agent.options.root_dir, pod.uid());
     let node = fs::read_to_string(HOSTS).unwrap_or_default();
     let text = hosts::content(pod, &facts.pod_ips, &agent.options.cluster_domain, &node);
-    let what = || format!("write {}", path.display());
-    fs::write(&path, text).map_err(Error::io(what()))?;
-    fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).map_err(Error::io(what()))?;
+    write(&path, &text, 0o644)?;
     Ok(mount(HOSTS, &path))
 }
 
 /// A file of its own for each start: an old message is never taken for a new one.
 fn termination_log(agent: &Agent, pod: &Pod, c: &Container, container_path: String) -> Result<pb::Mount> {
-    let dir = volumes::pod_dir(&agent.options.root_dir, pod.uid())
-        .join("containers")
+    let dir = Writable::TerminationLogs
+        .path(&agent.options.root_dir, pod.uid())
         .join(&c.name);
     fs::create_dir_all(&dir).map_err(Error::io(format!("make {}", dir.display())))?;
     let path = dir.join(format!("{:08x}", rand::rng().random::<u32>()));
-    let what = || format!("write {}", path.display());
-    fs::write(&path, "").map_err(Error::io(what()))?;
     // Whatever user the container has may write it.
-    fs::set_permissions(&path, fs::Permissions::from_mode(0o666)).map_err(Error::io(what()))?;
+    write(&path, "", 0o666)?;
     Ok(mount(&container_path, &path))
 }

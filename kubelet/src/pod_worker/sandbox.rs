@@ -2,6 +2,7 @@
 use super::Worker;
 use crate::agent::Agent;
 use crate::cri::{PodView, labels};
+use crate::pod::files::Writable;
 use crate::pod::{PodExt, dns, resources, security};
 use crate::{admission, userns};
 use k8s_openapi::api::core::v1::Pod;
@@ -131,6 +132,10 @@ impl Worker {
         let handler = self.runtime_handler(pod).await.map_err(failed)?;
         self.own_users(pod, &handler).await.map_err(failed)?;
         let config = config(&self.agent, pod, attempt).map_err(failed)?;
+        if let Some(option) = dns::unwritable_option(pod) {
+            let message = format!("A DNS option has a control character and is left out of resolv.conf: {option:?}");
+            self.agent.warning(pod, None, "DNSConfigForming", message);
+        }
         self.agent.metrics.started_pods.with(&[]).inc();
         let id = self.agent.cri.run_sandbox(config, &handler).await;
         let id = id.map_err(|e| failed(e.to_string()))?;
@@ -178,6 +183,12 @@ impl Worker {
             log_dir(&options.pod_logs_dir, pod.namespace(), pod.name(), pod.uid()),
         ] {
             std::fs::create_dir_all(&dir).map_err(crate::Error::io(format!("make {}", dir.display())))?;
+        }
+        // A new sandbox starts with the node's resolver as it is now.
+        for file in [Writable::Hostname, Writable::ResolvConf] {
+            let path = file.path(&options.root_dir, pod.uid());
+            crate::volumes::mounts::remove_mount_point(&path)
+                .map_err(crate::Error::io(format!("remove {}", path.display())))?;
         }
         Ok(())
     }

@@ -4,11 +4,13 @@ use super::plan::{Kill, KillReason, Knowledge, Plan, Start};
 use super::{Hold, Next, RETRY, Worker, earlier, instant_of, plan};
 use crate::cri::{ContainerView, PodView};
 use crate::images::now_nanos;
+use crate::pod::files::Writable;
 use crate::pod::{PodExt, RestartPolicy, container_hash, container_policy};
 use crate::probes::results::Health;
 use crate::status::Waiting;
 use crate::volumes;
 use k8s_openapi::api::core::v1::{Container, Pod};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -123,7 +125,7 @@ impl Worker {
         };
         let renew = ready.renew_at.map(instant_of);
         if nothing_to_start || ready.pending {
-            self.collect_dead(view).await;
+            self.collect_dead(pod, view).await;
             return Next::Wait(earlier(held, earlier(deadline, renew)));
         }
         if let Some(attempt) = plan.sandbox {
@@ -302,7 +304,7 @@ impl Worker {
     }
 
     /// Keeps one dead predecessor of each container, for `logs --previous` and the last state.
-    async fn collect_dead(&self, view: &PodView) {
+    async fn collect_dead(&self, pod: &Pod, view: &PodView) {
         const KEPT: usize = 2;
         let mut seen: std::collections::HashMap<&str, usize> = std::collections::HashMap::new();
         for c in &view.containers {
@@ -314,6 +316,16 @@ impl Worker {
                 }
                 crate::logs::links::remove(&self.agent.options, c.log_path.as_ref());
                 crate::logs::remove(&c.log_path);
+                // They count as the pod's storage. A message in a volume is the pod's own to remove.
+                let ours = Writable::TerminationLogs.path(&self.agent.options.root_dir, pod.uid());
+                if let Some(file) = c
+                    .termination_message_file
+                    .as_ref()
+                    .filter(|file| Path::new(file).starts_with(&ours))
+                    && let Err(e) = std::fs::remove_file(file)
+                {
+                    tracing::debug!(file, error = %e, "remove a termination log");
+                }
                 self.agent.probes.forget(&c.id);
             }
         }

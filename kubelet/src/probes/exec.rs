@@ -2,22 +2,24 @@
 use super::{Outcome, clipped};
 use crate::Error;
 use crate::cri::Cri;
-use crate::pod::expand::expand;
-use k8s_openapi::api::core::v1::{Container, ExecAction};
+use crate::limits::{Budget, Exceeded};
+use crate::pod::expand::expand_all;
+use k8s_openapi::api::core::v1::{Container, ExecAction, Pod};
 use std::collections::HashMap;
 use std::time::Duration;
 
 /// The command with `$(NAME)` replaced by what the specification itself gives the container; variables that refer to
 /// other objects are empty here.
-pub fn expanded(action: &ExecAction, c: &Container) -> Vec<String> {
+pub fn expanded(action: &ExecAction, pod: &Pod, c: &Container) -> Result<Vec<String>, Exceeded> {
     let env = c.env.iter().flatten();
     let env: HashMap<&str, &str> = env
         .map(|e| (e.name.as_str(), e.value.as_deref().unwrap_or_default()))
         .collect();
-    let command = action.command.iter().flatten();
-    command
-        .map(|word| expand(word, |name| env.get(name).copied()))
-        .collect()
+    expand_all(
+        action.command.as_deref(),
+        |name| env.get(name).copied(),
+        &mut Budget::for_container(pod),
+    )
 }
 
 pub async fn run(cri: &Cri, container_id: &str, command: Vec<String>, timeout: Duration) -> Outcome {

@@ -207,8 +207,10 @@ fn tell(target: &Target, kind: Kind, outcome: &Outcome) {
 
 async fn attempt(target: &Target, probe: &Probe, timeout: Duration) -> Outcome {
     if let Some(exec) = &probe.exec {
-        let command = exec::expanded(exec, &target.container);
-        return exec::run(&target.agent.cri, &target.container_id, command, timeout).await;
+        return match exec::expanded(exec, &target.pod, &target.container) {
+            Ok(command) => exec::run(&target.agent.cri, &target.container_id, command, timeout).await,
+            Err(why) => Outcome::Error(why.to_string()),
+        };
     }
     if let Some(action) = &probe.http_get {
         return match http_target(&target.container, action, &target.pod_ip) {

@@ -1,5 +1,6 @@
-//! What a pod's logs and local volumes occupy.
+//! What a pod's logs, local volumes and other writable files occupy.
 use crate::pod::PodExt;
+use crate::pod::files::Writable;
 use crate::{Options, pod_worker, volumes};
 use k8s_openapi::api::core::v1::{Pod, Volume};
 use std::collections::{BTreeMap, HashSet};
@@ -39,6 +40,8 @@ pub struct PodFiles {
     pub volumes: Vec<LocalVolume>,
     /// By container name.
     pub logs: BTreeMap<String, Used>,
+    /// All that is [`Writable`].
+    others: Used,
 }
 
 impl PodFiles {
@@ -58,6 +61,10 @@ impl PodFiles {
         let logs = pod_worker::log_dir(&options.pod_logs_dir, pod.namespace(), pod.name(), pod.uid());
         let logs = fs::read_dir(logs).into_iter().flatten().flatten();
         PodFiles {
+            others: Writable::ALL
+                .iter()
+                .filter_map(|file| walk(&file.path(&options.root_dir, pod.uid())))
+                .fold(Used::default(), Used::plus),
             volumes: pod.spec().volumes.iter().flatten().filter_map(volume).collect(),
             logs: logs
                 .filter_map(|entry| entry.file_name().into_string().ok().zip(walk(&entry.path())))
@@ -71,9 +78,7 @@ impl PodFiles {
             .iter()
             .filter(|volume| volume.on_disk)
             .map(|volume| volume.used);
-        volumes
-            .chain(self.logs.values().copied())
-            .fold(Used::default(), Used::plus)
+        volumes.chain(self.logs.values().copied()).fold(self.others, Used::plus)
     }
 
     pub fn logs_of(&self, container: &str) -> Used {

@@ -10,11 +10,13 @@ mod eviction;
 mod images;
 mod isolation;
 mod lifecycle;
+mod limits;
 mod resources;
 mod restarts;
 mod settings;
 mod shutdown;
 mod static_pods;
+mod text;
 
 use crate::fixture::{Node, path};
 use serde_json::Value;

@@ -5,6 +5,7 @@
 //! Renaming a new `..data` over the old one is the one step that readers see. A crash before it leaves a directory
 //! that the next write removes.
 use crate::{Error, Result};
+use bytes::Bytes;
 use rand::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -20,7 +21,8 @@ const NAME_BYTES_MAX: usize = 255;
 /// One file, by its path below the volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileEntry {
-    pub data: Vec<u8>,
+    /// Shared with the object that it comes from.
+    pub data: Bytes,
     pub mode: u32,
     /// Owner, where it is not root.
     pub uid: Option<u32>,
@@ -194,7 +196,7 @@ mod tests {
 
     fn payload(files: &[(&str, &str)]) -> Payload {
         let entry = |text: &str| FileEntry {
-            data: text.as_bytes().to_vec(),
+            data: text.to_owned().into(),
             mode: 0o644,
             uid: None,
         };

@@ -61,12 +61,21 @@ fn volume_dir(root: &Path, uid: &str, kind: &str, name: &str) -> PathBuf {
 /// One volume that fails does not hold up the others.
 pub async fn setup(agent: &Arc<Agent>, pod: &Arc<Pod>, facts: &Facts) -> Result<Ready, Failed> {
     let (mut ready, mut failed) = (Ready::default(), None);
+    // All files are gathered before any is written, so a pod that is over its budget takes no room.
+    let (mut gatherer, mut own) = (payload::Gatherer::new(agent, pod, facts), Vec::new());
     for volume in pod.spec().volumes.iter().flatten().filter(|v| v.image.is_none()) {
         if external::handles(volume) {
             external::request(agent, pod, volume, &mut ready);
             continue;
         }
-        match one(agent, pod, volume, facts, &mut ready).await {
+        match gatherer.gather(volume).await {
+            Ok(files) => own.push((volume, files)),
+            Err(e) if gatherer.is_over_budget() => return Err((volume.name.clone(), e)),
+            Err(e) => failed = failed.or(Some((volume.name.clone(), e))),
+        }
+    }
+    for (volume, files) in own {
+        match one(agent, pod, volume, files, &mut ready).await {
             Ok(path) => ready.paths.extend([(volume.name.clone(), path)]),
             Err(e) => failed = failed.or(Some((volume.name.clone(), e))),
         }
@@ -74,7 +83,13 @@ pub async fn setup(agent: &Arc<Agent>, pod: &Arc<Pod>, facts: &Facts) -> Result<
     failed.map_or(Ok(ready), Err)
 }
 
-async fn one(agent: &Agent, pod: &Pod, volume: &Volume, facts: &Facts, ready: &mut Ready) -> Result<PathBuf> {
+async fn one(
+    agent: &Agent,
+    pod: &Pod,
+    volume: &Volume,
+    files: Option<payload::Gathered>,
+    ready: &mut Ready,
+) -> Result<PathBuf> {
     let root = &agent.options.root_dir;
     let group = fs_group(pod);
     if let Some(source) = &volume.host_path {
@@ -86,7 +101,7 @@ async fn one(agent: &Agent, pod: &Pod, volume: &Volume, facts: &Facts, ready: &m
         empty_dir(&dir, source, pod, group)?;
         return Ok(dir);
     }
-    if let Some(got) = payload::gather(agent, pod, volume, facts).await? {
+    if let Some(got) = files {
         ready.read_only.insert(volume.name.clone());
         let (kind, in_memory) = if volume.config_map.is_some() {
             ("configmap", false)

@@ -1,16 +1,19 @@
 //! The files of configMap, secret, downwardAPI and projected volumes.
 use super::atomic::{FileEntry, Payload};
 use crate::agent::Agent;
+use crate::limits::Budget;
 use crate::objects::ObjectKey;
 use crate::pod::fields::{self, Facts};
 use crate::pod::{PodExt, security};
 use crate::{Error, Result};
+use bytes::Bytes;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{
     ConfigMap, Container, DownwardAPIVolumeFile, KeyToPath, Pod, ProjectedVolumeSource, Secret,
     ServiceAccountTokenProjection, Volume,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
 const MODE_DEFAULT: i32 = 0o644;
 
@@ -21,83 +24,211 @@ pub struct Gathered {
     pub renew_at: Option<Timestamp>,
 }
 
-/// `None` for volumes of other kinds.
-pub async fn gather(agent: &Agent, pod: &Pod, volume: &Volume, facts: &Facts) -> Result<Option<Gathered>> {
-    let mut out = Gathered::default();
-    if let Some(s) = &volume.config_map {
-        let object = agent.objects.config_map(pod.namespace(), &s.name).await?;
-        let mode = s.default_mode.unwrap_or(MODE_DEFAULT);
-        let object = present(object, s.optional, || format!("configmap {:?} not found", s.name))?;
-        let data = object.as_deref().map(config_map_data).unwrap_or_default();
-        put(&mut out.files, data, s.items.as_deref(), mode, s.optional)?;
-    } else if let Some(s) = &volume.secret {
-        let name = s.secret_name.as_deref().unwrap_or_default();
-        let object = agent.objects.secret(pod.namespace(), name).await?;
-        let mode = s.default_mode.unwrap_or(MODE_DEFAULT);
-        let object = present(object, s.optional, || format!("secret {name:?} not found"))?;
-        let data = object.as_deref().map(secret_data).unwrap_or_default();
-        put(&mut out.files, data, s.items.as_deref(), mode, s.optional)?;
-    } else if let Some(s) = &volume.downward_api {
-        let mode = s.default_mode.unwrap_or(MODE_DEFAULT);
-        downward(&mut out.files, pod, s.items.as_deref(), mode, facts)?;
-    } else if let Some(s) = &volume.projected {
-        projected(agent, pod, s, facts, &mut out).await?;
-    } else {
-        return Ok(None);
-    }
-    Ok(Some(out))
+/// Gathers the files of one pod's volumes. It copies no value, and takes each file from the pod's budget.
+pub struct Gatherer<'a> {
+    agent: &'a Agent,
+    pod: &'a Pod,
+    facts: &'a Facts,
+    budget: Budget,
+    /// The texts of the downward API, by field path.
+    fields: HashMap<&'a str, Bytes>,
+    /// The volume in hand.
+    out: Gathered,
 }
 
-async fn projected(
-    agent: &Agent,
-    pod: &Pod,
-    volume: &ProjectedVolumeSource,
-    facts: &Facts,
-    out: &mut Gathered,
-) -> Result<()> {
-    let mode = volume.default_mode.unwrap_or(MODE_DEFAULT);
-    for source in volume.sources.iter().flatten() {
-        if let Some(s) = &source.config_map {
-            let object = agent.objects.config_map(pod.namespace(), &s.name).await?;
-            let object = present(object, s.optional, || format!("configmap {:?} not found", s.name))?;
-            let data = object.as_deref().map(config_map_data).unwrap_or_default();
-            put(&mut out.files, data, s.items.as_deref(), mode, s.optional)?;
-        } else if let Some(s) = &source.secret {
-            let object = agent.objects.secret(pod.namespace(), &s.name).await?;
-            let object = present(object, s.optional, || format!("secret {:?} not found", s.name))?;
-            let data = object.as_deref().map(secret_data).unwrap_or_default();
-            put(&mut out.files, data, s.items.as_deref(), mode, s.optional)?;
-        } else if let Some(s) = &source.downward_api {
-            downward(&mut out.files, pod, s.items.as_deref(), mode, facts)?;
-        } else if let Some(s) = &source.service_account_token {
-            token(agent, pod, s, mode, out).await?;
-        } else {
-            return Err(Error::Config("unsupported source of a projected volume".into()));
+impl<'a> Gatherer<'a> {
+    pub fn new(agent: &'a Agent, pod: &'a Pod, facts: &'a Facts) -> Self {
+        Gatherer {
+            agent,
+            pod,
+            facts,
+            budget: Budget::for_volumes(),
+            fields: HashMap::new(),
+            out: Gathered::default(),
         }
     }
-    Ok(())
+
+    /// Whether the volumes so far are more than a pod may have.
+    pub fn is_over_budget(&self) -> bool {
+        self.budget.is_exceeded()
+    }
+
+    /// `None` for volumes of other kinds.
+    pub async fn gather(&mut self, volume: &'a Volume) -> Result<Option<Gathered>> {
+        self.out = Gathered::default();
+        if let Some(s) = &volume.config_map {
+            let object = self.config_map(&s.name, s.optional).await?;
+            self.keys(
+                object,
+                s.items.as_deref(),
+                s.default_mode.unwrap_or(MODE_DEFAULT),
+                s.optional,
+            )?;
+        } else if let Some(s) = &volume.secret {
+            let object = self
+                .secret(s.secret_name.as_deref().unwrap_or_default(), s.optional)
+                .await?;
+            self.keys(
+                object,
+                s.items.as_deref(),
+                s.default_mode.unwrap_or(MODE_DEFAULT),
+                s.optional,
+            )?;
+        } else if let Some(s) = &volume.downward_api {
+            self.downward(s.items.as_deref(), s.default_mode.unwrap_or(MODE_DEFAULT))?;
+        } else if let Some(s) = &volume.projected {
+            self.projected(s).await?;
+        } else {
+            return Ok(None);
+        }
+        Ok(Some(std::mem::take(&mut self.out)))
+    }
+
+    async fn config_map(&self, name: &str, optional: Option<bool>) -> Result<Option<Object>> {
+        let object = self.agent.objects.config_map(self.pod.namespace(), name).await?;
+        present(object.map(Object::ConfigMap), optional, || {
+            format!("configmap {name:?} not found")
+        })
+    }
+
+    async fn secret(&self, name: &str, optional: Option<bool>) -> Result<Option<Object>> {
+        let object = self.agent.objects.secret(self.pod.namespace(), name).await?;
+        present(object.map(Object::Secret), optional, || {
+            format!("secret {name:?} not found")
+        })
+    }
+
+    async fn projected(&mut self, volume: &'a ProjectedVolumeSource) -> Result<()> {
+        let mode = volume.default_mode.unwrap_or(MODE_DEFAULT);
+        for source in volume.sources.iter().flatten() {
+            if let Some(s) = &source.config_map {
+                let object = self.config_map(&s.name, s.optional).await?;
+                self.keys(object, s.items.as_deref(), mode, s.optional)?;
+            } else if let Some(s) = &source.secret {
+                let object = self.secret(&s.name, s.optional).await?;
+                self.keys(object, s.items.as_deref(), mode, s.optional)?;
+            } else if let Some(s) = &source.downward_api {
+                self.downward(s.items.as_deref(), mode)?;
+            } else if let Some(s) = &source.service_account_token {
+                self.token(s, mode).await?;
+            } else {
+                return Err(Error::Config("unsupported source of a projected volume".into()));
+            }
+        }
+        Ok(())
+    }
+
+    async fn token(&mut self, projection: &ServiceAccountTokenProjection, mode: i32) -> Result<()> {
+        let token = self.agent.tokens.get(self.pod, projection).await?;
+        self.out.renew_at = Some(self.out.renew_at.map_or(token.renew_at, |t| t.min(token.renew_at)));
+        // A token is for the pod's user alone where that user is known (upstream: projected.go, collectData).
+        let group = self.pod.spec().security_context.as_ref().and_then(|s| s.fs_group);
+        let user = sole_user(self.pod);
+        let mode = if group.is_some() || user.is_some() { 0o600 } else { mode };
+        let uid = user.and_then(|u| u32::try_from(u).ok());
+        self.file(&projection.path, token.text.into(), mode, uid)
+    }
+
+    fn keys(
+        &mut self,
+        object: Option<Object>,
+        items: Option<&[KeyToPath]>,
+        mode: i32,
+        optional: Option<bool>,
+    ) -> Result<()> {
+        let Some(object) = object else { return Ok(()) };
+        let Some(items) = items.filter(|items| !items.is_empty()) else {
+            let mut keys = object.keys().into_iter();
+            return keys.try_for_each(|key| self.file(key, object.share(key), mode, None));
+        };
+        for item in items {
+            if object.get(&item.key).is_some() {
+                self.file(&item.path, object.share(&item.key), item.mode.unwrap_or(mode), None)?;
+            } else if optional != Some(true) {
+                return Err(Error::Config(format!(
+                    "references non-existent config key: {}",
+                    item.key
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn downward(&mut self, items: Option<&'a [DownwardAPIVolumeFile]>, mode: i32) -> Result<()> {
+        for item in items.unwrap_or_default() {
+            let text = match (&item.field_ref, &item.resource_field_ref) {
+                (Some(f), _) => self.field(&f.field_path),
+                // A volume's selector always names its container.
+                (None, Some(r)) => fields::resource(self.pod, &Container::default(), r, self.facts).map(Bytes::from),
+                (None, None) => Ok(Bytes::new()),
+            };
+            self.file(
+                &item.path,
+                text.map_err(Error::Config)?,
+                item.mode.unwrap_or(mode),
+                None,
+            )?;
+        }
+        Ok(())
+    }
+
+    fn field(&mut self, path: &'a str) -> Result<Bytes, String> {
+        if let Some(known) = self.fields.get(path) {
+            return Ok(known.clone());
+        }
+        let text = Bytes::from(fields::field(self.pod, path, self.facts)?);
+        self.fields.insert(path, text.clone());
+        Ok(text)
+    }
+
+    fn file(&mut self, path: &str, data: Bytes, mode: i32, uid: Option<u32>) -> Result<()> {
+        self.budget
+            .spend_file(path, data.len())
+            .map_err(|why| Error::Config(why.into()))?;
+        let mode = u32::try_from(mode).unwrap_or(0o644) & 0o7777;
+        self.out.files.insert(path.to_owned(), FileEntry { data, mode, uid });
+        Ok(())
+    }
 }
 
-async fn token(
-    agent: &Agent,
-    pod: &Pod,
-    projection: &ServiceAccountTokenProjection,
-    mode: i32,
-    out: &mut Gathered,
-) -> Result<()> {
-    let token = agent.tokens.get(pod, projection).await?;
-    out.renew_at = Some(out.renew_at.map_or(token.renew_at, |t| t.min(token.renew_at)));
-    // A token is for the pod's user alone where that user is known (upstream: projected.go, collectData).
-    let group = pod.spec().security_context.as_ref().and_then(|s| s.fs_group);
-    let user = sole_user(pod);
-    let mode = if group.is_some() || user.is_some() { 0o600 } else { mode };
-    let entry = FileEntry {
-        data: token.text.into_bytes(),
-        mode: file_mode(mode),
-        uid: user.and_then(|u| u32::try_from(u).ok()),
-    };
-    out.files.insert(projection.path.clone(), entry);
-    Ok(())
+/// An object whose values become files.
+#[derive(Clone)]
+enum Object {
+    ConfigMap(Arc<ConfigMap>),
+    Secret(Arc<Secret>),
+}
+
+impl Object {
+    fn keys(&self) -> Vec<&String> {
+        let (text, binary) = match self {
+            Object::ConfigMap(map) => (map.data.as_ref(), &map.binary_data),
+            Object::Secret(secret) => (None, &secret.data),
+        };
+        let text = text.into_iter().flat_map(|data| data.keys());
+        text.chain(binary.iter().flat_map(|data| data.keys())).collect()
+    }
+
+    fn get(&self, key: &str) -> Option<&[u8]> {
+        let (text, binary) = match self {
+            Object::ConfigMap(map) => (map.data.as_ref(), &map.binary_data),
+            Object::Secret(secret) => (None, &secret.data),
+        };
+        let binary = binary.as_ref().and_then(|data| data.get(key));
+        binary
+            .map(|value| &*value.0)
+            .or_else(|| Some(text?.get(key)?.as_bytes()))
+    }
+
+    /// The value of `key`, without a copy.
+    fn share(&self, key: &str) -> Bytes {
+        struct Value(Object, String);
+        impl AsRef<[u8]> for Value {
+            fn as_ref(&self) -> &[u8] {
+                self.0.get(&self.1).unwrap_or_default()
+            }
+        }
+        Bytes::from_owner(Value(self.clone(), key.to_owned()))
+    }
 }
 
 /// The user of all containers, when it is one and the same.
@@ -116,82 +247,6 @@ fn present<T>(object: Option<T>, optional: Option<bool>, missing: impl FnOnce() 
         (None, _) => Err(Error::Config(missing())),
         (found, _) => Ok(found),
     }
-}
-
-fn config_map_data(c: &ConfigMap) -> BTreeMap<String, Vec<u8>> {
-    let text = c
-        .data
-        .iter()
-        .flatten()
-        .map(|(k, v)| (k.clone(), v.clone().into_bytes()));
-    let binary = c.binary_data.iter().flatten().map(|(k, v)| (k.clone(), v.0.clone()));
-    text.chain(binary).collect()
-}
-
-fn secret_data(s: &Secret) -> BTreeMap<String, Vec<u8>> {
-    s.data.iter().flatten().map(|(k, v)| (k.clone(), v.0.clone())).collect()
-}
-
-fn file_mode(mode: i32) -> u32 {
-    u32::try_from(mode).unwrap_or(0o644) & 0o7777
-}
-
-fn put(
-    files: &mut Payload,
-    mut data: BTreeMap<String, Vec<u8>>,
-    items: Option<&[KeyToPath]>,
-    mode: i32,
-    optional: Option<bool>,
-) -> Result<()> {
-    let entry = |data, mode| FileEntry {
-        data,
-        mode: file_mode(mode),
-        uid: None,
-    };
-    match items.filter(|i| !i.is_empty()) {
-        None => files.extend(data.into_iter().map(|(k, v)| (k, entry(v, mode)))),
-        Some(items) => {
-            for item in items {
-                match data.get_mut(&item.key) {
-                    Some(v) => {
-                        files.insert(item.path.clone(), entry(v.clone(), item.mode.unwrap_or(mode)));
-                    }
-                    None if optional == Some(true) => {}
-                    None => {
-                        return Err(Error::Config(format!(
-                            "references non-existent config key: {}",
-                            item.key
-                        )));
-                    }
-                }
-            }
-        }
-    }
-    Ok(())
-}
-
-fn downward(
-    files: &mut Payload,
-    pod: &Pod,
-    items: Option<&[DownwardAPIVolumeFile]>,
-    mode: i32,
-    facts: &Facts,
-) -> Result<()> {
-    for item in items.unwrap_or_default() {
-        let text = match (&item.field_ref, &item.resource_field_ref) {
-            (Some(f), _) => fields::field(pod, &f.field_path, facts),
-            // A volume's selector always names its container.
-            (None, Some(r)) => fields::resource(pod, &Container::default(), r, facts),
-            (None, None) => Ok(String::new()),
-        };
-        let entry = FileEntry {
-            data: text.map_err(Error::Config)?.into_bytes(),
-            mode: file_mode(item.mode.unwrap_or(mode)),
-            uid: None,
-        };
-        files.insert(item.path.clone(), entry);
-    }
-    Ok(())
 }
 
 /// Every object that a pod's volumes, environment and pull secrets refer to.

@@ -56,9 +56,14 @@ fn total<'a>(pod: &'a impl PodView, side: Side, options: Options<'a>) -> Resourc
         match container.role {
             Role::Main => add(&mut sum, &own),
             Role::Sidecar => add(&mut sidecars, &own),
-            // An init container runs beside the sidecars that started before it.
+            // An init container runs beside the sidecars that started before it. What only they need is in the sum
+            // below, and copying it for each init container would take quadratic time.
             Role::Init => {
-                add(&mut own, &sidecars);
+                let beside = own
+                    .keys()
+                    .filter_map(|name| Some((*name, *sidecars.get(name)?)))
+                    .collect();
+                add(&mut own, &beside);
                 raise(&mut init_peak, own);
             }
         }

@@ -11,10 +11,20 @@ pub fn node_path(agent: &Agent) -> String {
     format!("/api/v1/nodes/{}", agent.options.node_name)
 }
 
+/// The API does not validate the names by which a pod refers to a claim, and a claim to a volume.
+fn segment(name: &str) -> String {
+    url::form_urlencoded::byte_serialize(name.as_bytes()).collect()
+}
+
 pub fn claim_path(namespace: &str, name: &str) -> String {
-    // The API does not validate the name by which a pod refers to a claim.
-    let name: String = url::form_urlencoded::byte_serialize(name.as_bytes()).collect();
-    format!("/api/v1/namespaces/{namespace}/persistentvolumeclaims/{name}")
+    format!(
+        "/api/v1/namespaces/{namespace}/persistentvolumeclaims/{}",
+        segment(name)
+    )
+}
+
+pub fn volume_path(name: &str) -> String {
+    format!("/api/v1/persistentvolumes/{}", segment(name))
 }
 
 pub async fn get(agent: &Agent, path: &str) -> Result<Value> {

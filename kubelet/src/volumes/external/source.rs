@@ -157,7 +157,7 @@ async fn bound_pair(
     if claim["status"]["phase"] != "Bound" || name.is_empty() {
         return Err("PVC is not bound".into());
     }
-    let bound = api::get(agent, &format!("/api/v1/persistentvolumes/{name}")).await;
+    let bound = api::get(agent, &api::volume_path(name)).await;
     let bound = bound.map_err(|e| format!("failed to fetch PV {name} from API server: {e}"))?;
     let (actual, expected) = (text(&bound["spec"]["claimRef"]["uid"]), text(&meta["uid"]));
     if actual != expected {
