@@ -17,6 +17,7 @@ mod control;
 mod htpasswd;
 mod json;
 mod kinds;
+mod limits;
 mod node;
 mod routing;
 mod secrets;

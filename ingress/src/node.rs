@@ -110,7 +110,7 @@ struct Ports {
 impl Ports {
     fn update(&mut self, proxy: &Arc<Proxy>, plan: &Plan) {
         self.open.retain(|port, _| plan.ports.contains_key(port));
-        let mut problems = Vec::new();
+        let mut problems = proxy.backends.problems(&plan.services);
         for (&port, users) in &plan.ports {
             let Entry::Vacant(entry) = self.open.entry(port) else {
                 continue;

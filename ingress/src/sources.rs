@@ -13,6 +13,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -152,7 +153,7 @@ impl Sources {
         let gateways_read = timeout(SYNC_TIMEOUT, self.follow_gateway_api()).await.is_ok();
         loop {
             let secrets_read = timeout(SYNC_TIMEOUT, self.secrets.wait_synced()).await.is_ok();
-            let mut plan = self.translate(node_addresses, gateways_read);
+            let mut plan = off_the_workers(|| self.translate(node_addresses, gateways_read));
             self.regexes = std::mem::take(&mut plan.regexes);
             if plan.in_use && self.services.is_none() {
                 self.follow_services().await;
@@ -256,5 +257,13 @@ impl Sources {
             regexes: &self.regexes,
             now: &format!("{:.0}", jiff::Timestamp::now()),
         })
+    }
+}
+
+/// Lets the runtime move its other tasks to another thread meanwhile. A translation grows with all routes together.
+fn off_the_workers<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::current().runtime_flavor() {
+        RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
+        _ => work(),
     }
 }

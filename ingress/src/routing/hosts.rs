@@ -32,6 +32,12 @@ impl<T: Default> Hosts<T> {
         map.entry(key.to_owned()).or_default()
     }
 
+    /// All values, in no order.
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        let maps = [&mut self.exact, &mut self.one_label, &mut self.many_labels];
+        maps.into_iter().flat_map(HashMap::values_mut).chain(&mut self.any)
+    }
+
     /// The values that match a lower-case name, most specific first, each with the number of literal characters.
     pub fn matching<'a>(&'a self, host: &str) -> impl Iterator<Item = (usize, &'a T)> {
         let suffixes = host

@@ -8,7 +8,7 @@ use hosts::Hosts;
 use http::request::Parts;
 use http::{HeaderName, Method};
 use percent_encoding::percent_decode_str;
-use regex::Regex;
+use regex::bytes::Regex;
 use rule::Rule;
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -50,32 +50,36 @@ impl Site {
                     Some((rank, routes.iter().find(|route| route.when.matches(path, request))?))
                 })
             });
-        found.max_by_key(|(rank, _)| *rank).map(|(_, route)| route)
+        found.max_by_key(|(rank, _)| *rank).map(|(_, route)| &**route)
     }
 }
 
-/// Routes by host, each list in the order of precedence.
+/// Routes by host. After [`Routes::sort`] each list is in the order of precedence.
 #[derive(Default)]
-pub struct Routes(Hosts<Vec<Route>>);
+pub struct Routes(Hosts<Vec<Arc<Route>>>);
 
 impl Routes {
-    /// Adds a route. Among routes of equal precedence, the one added first wins.
-    pub fn add(&mut self, host: &str, wildcard: hosts::Wildcard, route: Route) {
-        let routes = self.0.entry(host, wildcard);
-        let place = routes.partition_point(|other| other.when.order() <= route.when.order());
-        routes.insert(place, route);
+    /// Adds a route.
+    pub fn add(&mut self, host: &str, wildcard: hosts::Wildcard, route: Arc<Route>) {
+        self.0.entry(host, wildcard).push(route);
+    }
+
+    /// Orders the routes. Among routes of equal precedence, the one added first wins.
+    pub fn sort(&mut self) {
+        for routes in self.0.values_mut() {
+            routes.sort_by_key(|route| route.when.order());
+        }
     }
 }
 
-/// A condition, and what happens to the requests that meet it.
-#[derive(Clone)]
+/// A condition, and what happens to the requests that meet it. Hosts and listeners share it.
 pub struct Route {
     pub when: Match,
     pub rule: Arc<Rule>,
 }
 
 /// Conditions that a request must all meet.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub struct Match {
     pub path: PathMatch,
     pub method: Option<Method>,
@@ -84,7 +88,7 @@ pub struct Match {
 }
 
 /// A condition on the normalised path.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub enum PathMatch {
     Exact(String),
     /// Whole segments. It has no trailing slash.
@@ -92,7 +96,9 @@ pub enum PathMatch {
     /// Characters, as in a `location` of nginx.
     StartsWith(String),
     /// The expression, and its length as the user wrote it.
-    Regex(Regex, usize),
+    Regex(Arc<Regex>, usize),
+    /// Stands in for an expression that has no program: its literal start in any case, and its length.
+    StartsLike(String, usize),
     /// Every path, after all other routes of the host.
     #[default]
     Fallback,
@@ -106,10 +112,9 @@ impl PathMatch {
 }
 
 /// A condition on a header or a query parameter.
-#[derive(Clone)]
 pub enum TextMatch {
     Exact(String),
-    Regex(Regex),
+    Regex(Arc<Regex>),
 }
 
 impl TextMatch {
@@ -117,17 +122,17 @@ impl TextMatch {
     pub fn matches(&self, text: &str) -> bool {
         match self {
             TextMatch::Exact(wanted) => wanted == text,
-            TextMatch::Regex(regex) => regex.is_match(text),
+            TextMatch::Regex(regex) => regex.is_match(text.as_bytes()),
         }
     }
 }
 
 impl Match {
-    fn order(&self) -> impl Ord {
+    fn order(&self) -> impl Ord + use<> {
         let path = match &self.path {
             PathMatch::Exact(_) => (2, 0),
             PathMatch::Prefix(path) | PathMatch::StartsWith(path) => (1, path.len().max(1)),
-            PathMatch::Regex(_, length) => (1, *length),
+            PathMatch::Regex(_, length) | PathMatch::StartsLike(_, length) => (1, *length),
             PathMatch::Fallback => (0, 0),
         };
         Reverse((path, self.method.is_some(), self.headers.len(), self.query.len()))
@@ -140,7 +145,10 @@ impl Match {
                 .strip_prefix(prefix)
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('/')),
             PathMatch::StartsWith(start) => path.starts_with(start),
-            PathMatch::Regex(regex, _) => regex.is_match(path),
+            PathMatch::Regex(regex, _) => regex.is_match(path.as_bytes()),
+            PathMatch::StartsLike(start, _) => path
+                .get(..start.len())
+                .is_some_and(|own| own.eq_ignore_ascii_case(start)),
             PathMatch::Fallback => true,
         };
         let has_header = |(name, wanted): &(HeaderName, TextMatch)| {

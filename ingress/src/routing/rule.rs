@@ -3,22 +3,31 @@
 use super::{PathMatch, TextMatch};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use ipnet::IpNet;
+use std::sync::Arc;
 use std::time::Duration;
 
-/// The filters of a route, in the order in which they apply, and its backends.
-#[derive(Clone, Default)]
+/// The filters of a route and its backends. What the paths of an Ingress have in common is shared, and has no `Clone`:
+/// copies would cost the product of its size and their number.
+#[derive(Default)]
 pub struct Rule {
+    pub filters: Arc<Filters>,
+    /// It applies after the access checks.
+    pub redirect: Option<Arc<(StatusCode, Location)>>,
+    pub rewrite: Option<Arc<Rewrite>>,
+    /// Backends and their weights. The share of an invalid one is answered with its status.
+    pub backends: Vec<(u32, Result<Backend, StatusCode>)>,
+    pub canary: Option<(Arc<Canary>, Backend)>,
+}
+
+/// The filters that do not depend on the path, in the order in which they apply.
+#[derive(Default)]
+pub struct Filters {
     pub https_redirect: HttpsRedirect,
     pub access: Access,
     pub cors: Option<Cors>,
-    pub redirect: Option<(StatusCode, Location)>,
     pub body_bytes_max: Option<u64>,
-    pub rewrite: Option<Rewrite>,
     pub request_headers: HeaderEdits,
     pub response_headers: HeaderEdits,
-    /// Backends and their weights. The share of an invalid one is answered with its status.
-    pub backends: Vec<(u32, Result<Backend, StatusCode>)>,
-    pub canary: Option<(Canary, Backend)>,
     pub affinity: Option<Affinity>,
     /// Overrides the `appProtocol` of the Service.
     pub protocol: Option<Protocol>,
@@ -35,7 +44,7 @@ pub enum HttpsRedirect {
 }
 
 /// Who may use a route.
-#[derive(Clone, Default, PartialEq)]
+#[derive(Default, PartialEq)]
 pub struct Access {
     /// The route asks for a check that cannot be made, so nobody may.
     pub closed: bool,
@@ -53,7 +62,6 @@ impl Access {
 }
 
 /// Cross-origin resource sharing.
-#[derive(Clone)]
 pub struct Cors {
     /// `*`, origins, or origins with a star for one label.
     pub origins: Vec<String>,
@@ -62,7 +70,6 @@ pub struct Cors {
 }
 
 /// The target of a redirect.
-#[derive(Clone)]
 pub enum Location {
     /// A URL, in which `$request_uri` stands for the path and query of the request.
     Url(String),
@@ -76,7 +83,6 @@ pub enum Location {
 }
 
 /// A change of the path.
-#[derive(Clone)]
 pub enum Rewrite {
     Full(String),
     Prefix(String),
@@ -93,8 +99,10 @@ impl Rewrite {
                 new.extend([to.trim_end_matches('/'), path.strip_prefix(from).unwrap_or_default()]);
             }
             (Rewrite::Template(template), PathMatch::Regex(regex, _)) => {
-                if let Some(groups) = regex.captures(path) {
-                    groups.expand(template, &mut new);
+                if let Some(groups) = regex.captures(path.as_bytes()) {
+                    let mut bytes = Vec::new();
+                    groups.expand(template.as_bytes(), &mut bytes);
+                    new.push_str(&String::from_utf8_lossy(&bytes));
                 }
             }
             (Rewrite::Full(to), _) => new.push_str(to),
@@ -108,7 +116,7 @@ impl Rewrite {
 }
 
 /// Changes of headers.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub struct HeaderEdits {
     pub remove: Vec<HeaderName>,
     pub set: Vec<(HeaderName, HeaderValue)>,
@@ -148,7 +156,6 @@ pub struct Protocol {
 }
 
 /// Which requests go to a second backend: by header, else by cookie, else by weight.
-#[derive(Clone)]
 pub struct Canary {
     pub header: Option<HeaderName>,
     pub header_value: Option<TextMatch>,
@@ -158,10 +165,27 @@ pub struct Canary {
 }
 
 /// The cookie that keeps a client on one endpoint.
-#[derive(Clone)]
 pub struct Affinity {
     pub cookie: String,
     pub attributes: String,
+}
+
+impl Affinity {
+    /// The `Set-Cookie` header for the endpoint `id`, on a route that has `matched`.
+    pub fn header(&self, id: &str, matched: &PathMatch) -> String {
+        let Affinity { cookie, attributes } = self;
+        // Two Services on one host must not overwrite each other's cookie.
+        let scope = match matched {
+            _ if attributes.contains("; Path=") => return format!("{cookie}={id}{attributes}"),
+            PathMatch::Exact(path) | PathMatch::Prefix(path) | PathMatch::StartsWith(path)
+                if !path.is_empty() && !path.contains(';') =>
+            {
+                path
+            }
+            _ => "/",
+        };
+        format!("{cookie}={id}{attributes}; Path={scope}")
+    }
 }
 
 /// How long an exchange with a backend may take.

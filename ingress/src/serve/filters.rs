@@ -17,18 +17,18 @@ pub(super) async fn intercept(request: &Routed<'_>, table: &Table, head: &Parts)
         let url = format!("https://{}{}", request.host, request.with_query(request.path));
         return Some(redirect(StatusCode::PERMANENT_REDIRECT, url));
     }
-    if rule.access.closed {
+    if rule.filters.access.closed {
         return Some(Err(StatusCode::SERVICE_UNAVAILABLE));
     }
     let is_in = |ranges: &[ipnet::IpNet]| ranges.iter().any(|range| range.contains(&request.peer.remote.ip()));
-    if is_in(&rule.access.deny) || !rule.access.allow.as_deref().is_none_or(is_in) {
+    if is_in(&rule.filters.access.deny) || !rule.filters.access.allow.as_deref().is_none_or(is_in) {
         return Some(Err(StatusCode::FORBIDDEN));
     }
     // A preflight request carries no password.
-    if rule.cors.is_some() && head.method == Method::OPTIONS {
+    if rule.filters.cors.is_some() && head.method == Method::OPTIONS {
         return Some(Ok(page(StatusCode::NO_CONTENT)));
     }
-    if let Some((secret, challenge)) = &rule.access.basic_auth {
+    if let Some((secret, challenge)) = &rule.filters.access.basic_auth {
         let Some(users) = request.peer.proxy.secrets.users(secret) else {
             return Some(Err(StatusCode::SERVICE_UNAVAILABLE));
         };
@@ -43,7 +43,7 @@ pub(super) async fn intercept(request: &Routed<'_>, table: &Table, head: &Parts)
             return Some(Ok(response));
         }
     }
-    let (status, target) = rule.redirect.as_ref()?;
+    let (status, target) = rule.redirect.as_deref()?;
     Some(redirect(*status, location(request, target)))
 }
 
@@ -51,7 +51,7 @@ fn needs_https(request: &Routed, table: &Table) -> bool {
     if request.peer.tls || request.path.starts_with(ACME_CHALLENGES) {
         return false;
     }
-    match request.route.rule.https_redirect {
+    match request.route.rule.filters.https_redirect {
         HttpsRedirect::Never => false,
         HttpsRedirect::Always => true,
         // A certificate for all hosts (no literal characters) does not count.

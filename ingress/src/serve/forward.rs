@@ -21,18 +21,19 @@ const ENDPOINTS_TRIED_MAX: usize = 5;
 /// Relays a request and returns the backend's response.
 pub(super) async fn forward(request: &Routed<'_>, mut head: Parts, body: Incoming) -> Outcome {
     let (rule, backends) = (&*request.route.rule, &request.peer.proxy.backends);
-    let bytes_left = rule.body_bytes_max.unwrap_or(u64::MAX);
+    let bytes_left = rule.filters.body_bytes_max.unwrap_or(u64::MAX);
     if body.size_hint().lower() > bytes_left {
         return Err(StatusCode::PAYLOAD_TOO_LARGE);
     }
     let sticky = rule
+        .filters
         .affinity
         .as_ref()
         .and_then(|affinity| headers::cookie(&head.headers, &affinity.cookie))
         .map(str::to_owned);
     let sticky = sticky.as_deref();
     let backend = choose_backend(rule, backends, &head.headers, sticky)?;
-    let protocol = rule.protocol.unwrap_or(backend.protocol);
+    let protocol = rule.filters.protocol.unwrap_or(backend.protocol);
     let upgrade = head
         .extensions
         .remove::<OnUpgrade>()
@@ -47,7 +48,7 @@ pub(super) async fn forward(request: &Routed<'_>, mut head: Parts, body: Incomin
         head.headers
             .insert(header::TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
     }
-    let exchange = Exchange::begin(request.peer, rule.timeouts).ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
+    let exchange = Exchange::begin(request.peer, rule.filters.timeouts).ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
     let upload = Upload {
         body: Some(body),
         bytes_left,
@@ -61,15 +62,17 @@ pub(super) async fn forward(request: &Routed<'_>, mut head: Parts, body: Incomin
     };
     let (mut response, lease) = target.send(Request::from_parts(head, upload), &exchange).await?;
 
-    exchange.allow(rule.timeouts.read);
+    exchange.allow(rule.filters.timeouts.read);
     headers::remove_hop_by_hop(response.headers_mut());
     *response.version_mut() = Version::HTTP_11;
-    if let Some(affinity) = rule.affinity.as_ref().filter(|_| sticky != Some(&lease.endpoint.id)) {
+    if let Some(affinity) = rule
+        .filters
+        .affinity
+        .as_ref()
+        .filter(|_| sticky != Some(&lease.endpoint.id))
+    {
         let secure = if request.peer.tls { "; Secure" } else { "" };
-        let cookie = format!(
-            "{}={}{}{secure}",
-            affinity.cookie, lease.endpoint.id, affinity.attributes
-        );
+        let cookie = affinity.header(&lease.endpoint.id, &request.route.when.path) + secure;
         response.headers_mut().append(
             header::SET_COOKIE,
             cookie.try_into().map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)?,
@@ -100,7 +103,7 @@ pub(super) async fn forward(request: &Routed<'_>, mut head: Parts, body: Incomin
 fn prepare(request: &Routed, head: &mut Parts, protocol: Protocol) -> Result<(), BoxError> {
     let rule = &request.route.rule;
     headers::prepare_request(&mut head.headers, request.peer, request.authority)?;
-    rule.request_headers.apply(&mut head.headers);
+    rule.filters.request_headers.apply(&mut head.headers);
     let rewritten = rule
         .rewrite
         .as_ref()

@@ -76,6 +76,7 @@ async fn try_answer(peer: &Arc<Peer>, request: Request<Incoming>) -> Outcome {
     };
     let cors = route
         .rule
+        .filters
         .cors
         .as_ref()
         .map(|cors| (cors, head.headers.get(header::ORIGIN).cloned()));
@@ -84,7 +85,7 @@ async fn try_answer(peer: &Arc<Peer>, request: Request<Incoming>) -> Outcome {
         None => forward::forward(&routed, head, body).await,
     };
     let mut response = outcome.unwrap_or_else(page);
-    route.rule.response_headers.apply(response.headers_mut());
+    route.rule.filters.response_headers.apply(response.headers_mut());
     if let Some((cors, origin)) = cors {
         filters::add_cors(cors, origin, response.headers_mut());
     }
@@ -107,7 +108,7 @@ fn find_route<'a>(
     if path::is_ambiguous(path) {
         let other = site.route(host, &path::lenient(path).ok_or(StatusCode::BAD_REQUEST)?, head);
         if other.map_or(path.contains(".."), |other| {
-            other.rule.access.is_restricted() && other.rule.access != route.rule.access
+            other.rule.filters.access.is_restricted() && other.rule.filters.access != route.rule.filters.access
         }) {
             return Err(StatusCode::BAD_REQUEST);
         }

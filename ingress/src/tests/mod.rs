@@ -2,6 +2,7 @@
 
 mod gateways;
 mod ingresses;
+mod limits;
 mod protocols;
 
 use crate::Options;
@@ -78,7 +79,7 @@ impl Fixture {
             now: &jiff::Timestamp::now().to_string(),
         });
         self.proxy.backends.add(&plan.services, &|_| Vec::new());
-        for service in &plan.services {
+        for service in plan.services.keys() {
             self.endpoints(service, &[(if service.ends_with('a') { self.a } else { self.b }, true)]);
         }
         self.proxy.table.store(Arc::new(std::mem::take(&mut plan.table)));

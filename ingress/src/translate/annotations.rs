@@ -4,9 +4,10 @@ use super::values::{flag, parse, protocol, ranges, require, rewrite, seconds, si
 use super::{Object, Problem, Translator};
 use crate::json::Parts;
 use crate::routing::TextMatch;
-use crate::routing::rule::{Access, Affinity, Canary, Cors, HttpsRedirect, Location, Rule, Timeouts};
+use crate::routing::rule::{Access, Affinity, Canary, Cors, Filters, HttpsRedirect, Location, Rewrite, Timeouts};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 const PREFIX: &str = "nginx.ingress.kubernetes.io/";
 /// An annotation with one of these in its name may keep somebody out. If it cannot be honoured, the Ingress is closed.
@@ -36,12 +37,13 @@ const CORS_HEADERS: &str =
 
 /// What the annotations of one Ingress ask for.
 pub struct Settings<'a> {
-    /// Applies to all its paths. It has no backend yet.
-    pub rule: Rule,
+    pub filters: Arc<Filters>,
+    pub redirect: Option<Arc<(StatusCode, Location)>>,
+    pub rewrite: Option<Arc<Rewrite>>,
     pub use_regex: bool,
     pub rewrite_target: Option<&'a str>,
     pub app_root: Option<String>,
-    pub canary: Option<Canary>,
+    pub canary: Option<Arc<Canary>>,
 }
 
 struct Reader<'a> {
@@ -65,11 +67,21 @@ impl Translator<'_> {
             app_root: reader.take("app-root", |root| {
                 url(require(root, root.starts_with('/') && root != "/", "a path below /")?)
             }),
-            canary: self.canary(&mut reader),
-            rule: Rule {
-                access: self.access(ingress.namespace(), &mut reader),
-                ..reader.rule()
-            },
+            canary: self.canary(ingress, &mut reader).map(Arc::new),
+            redirect: reader
+                .redirect("temporal-redirect", "temporal-redirect-code", StatusCode::FOUND)
+                .or(reader.redirect(
+                    "permanent-redirect",
+                    "permanent-redirect-code",
+                    StatusCode::MOVED_PERMANENTLY,
+                ))
+                .map(Arc::new),
+            rewrite: reader.take("rewrite-target", rewrite).map(Arc::new),
+            filters: Arc::default(),
+        };
+        let mut filters = Filters {
+            access: self.access(ingress, &mut reader),
+            ..reader.filters()
         };
         let invalid = reader
             .invalid
@@ -81,7 +93,7 @@ impl Translator<'_> {
             .map(|name| ("UnsupportedAnnotation", name, "not supported".into()));
         for (reason, name, why) in invalid.chain(unsupported) {
             let is_guard = settings.canary.is_none() && GUARDS.iter().any(|guard| name.contains(guard));
-            settings.rule.access.closed |= is_guard;
+            filters.access.closed |= is_guard;
             let effect = if is_guard {
                 "it may restrict access, so all requests get 503"
             } else {
@@ -89,10 +101,12 @@ impl Translator<'_> {
             };
             self.warn(ingress, Problem(reason, format!("{PREFIX}{name}: {why}; {effect}")));
         }
+        settings.filters = Arc::new(filters);
         settings
     }
 
-    fn access(&mut self, namespace: &str, reader: &mut Reader) -> Access {
+    fn access(&mut self, ingress: &Object, reader: &mut Reader) -> Access {
+        let namespace = ingress.namespace();
         let realm = reader
             .take("auth-realm", Ok)
             .unwrap_or_default()
@@ -113,7 +127,7 @@ impl Translator<'_> {
         });
         let secret = reader.take("auth-secret", |name| {
             let name = name.strip_prefix(&format!("{namespace}/")).unwrap_or(name);
-            self.secret(namespace, name, |secrets, key| secrets.users(key).is_some())
+            self.secret(ingress, namespace, name, |secrets, key| secrets.users(key).is_some())
                 .ok_or(format!(
                     "this namespace has no Secret {name:?} with MD5, bcrypt or SHA-1 passwords under the key auth"
                 ))
@@ -128,8 +142,10 @@ impl Translator<'_> {
         }
     }
 
-    fn canary(&mut self, reader: &mut Reader) -> Option<Canary> {
-        let pattern = reader.take("canary-by-header-pattern", |pattern| self.regex(pattern.into()));
+    fn canary(&mut self, ingress: &Object, reader: &mut Reader) -> Option<Canary> {
+        let pattern = reader.take("canary-by-header-pattern", |pattern| {
+            self.regex(ingress, pattern.into())
+        });
         let canary = Canary {
             header: reader.take("canary-by-header", parse),
             header_value: reader
@@ -151,24 +167,17 @@ impl<'a> Reader<'a> {
             .ok()
     }
 
-    fn rule(&mut self) -> Rule {
+    fn filters(&mut self) -> Filters {
         let usual = Timeouts::default();
-        let mut rule = Rule {
+        let mut filters = Filters {
             https_redirect: match (self.take("force-ssl-redirect", flag), self.take("ssl-redirect", flag)) {
                 (Some(true), _) => HttpsRedirect::Always,
                 (_, Some(false)) => HttpsRedirect::Never,
                 _ => HttpsRedirect::IfHostHasTls,
             },
             cors: self.cors(),
-            redirect: self
-                .redirect("temporal-redirect", "temporal-redirect-code", StatusCode::FOUND)
-                .or(self.redirect(
-                    "permanent-redirect",
-                    "permanent-redirect-code",
-                    StatusCode::MOVED_PERMANENTLY,
-                )),
             body_bytes_max: self.take("proxy-body-size", size).filter(|bytes| *bytes > 0),
-            rewrite: self.take("rewrite-target", rewrite),
+
             affinity: self.affinity(),
             protocol: self.take("backend-protocol", protocol),
             timeouts: Timeouts {
@@ -177,17 +186,18 @@ impl<'a> Reader<'a> {
                 read: self.take("proxy-read-timeout", seconds).unwrap_or(usual.read),
                 ..usual
             },
-            ..Rule::default()
+            ..Filters::default()
         };
         for (name, header) in [("upstream-vhost", "host"), ("x-forwarded-prefix", "x-forwarded-prefix")] {
             let value = self.take(name, |value| {
                 parse(require(value, !value.contains('$'), "a value without variables")?)
             });
-            rule.request_headers
+            filters
+                .request_headers
                 .set
                 .extend(value.map(|value| (HeaderName::from_static(header), value)));
         }
-        rule
+        filters
     }
 
     fn redirect(&mut self, name: &'a str, code: &'a str, usual: StatusCode) -> Option<(StatusCode, Location)> {

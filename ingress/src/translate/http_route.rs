@@ -2,14 +2,17 @@
 
 use super::conditions::Condition;
 use super::gateway::Gateway;
+use super::listener::Listener;
 use super::{GATEWAY_GROUP, Object, Problem, Translator};
 use crate::CONTROLLER;
 use crate::json::{Fields, Parts};
+use crate::limits::ATTACHMENT_BYTES;
 use crate::routing::Route;
 use crate::routing::hosts::intersect;
 use keelson_client::informer::key_of;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 impl Translator<'_> {
     /// Translates one HTTPRoute.
@@ -55,11 +58,11 @@ impl Translator<'_> {
     }
 
     fn attach<'a>(
-        &self,
+        &mut self,
         route: &'a Object,
         parent: &Value,
         gateway: &mut Gateway<'a>,
-        routes: &[Route],
+        routes: &[Arc<Route>],
     ) -> Result<(), Problem> {
         let mut listeners: Vec<_> = gateway.listeners.iter_mut().collect();
         listeners.retain(|listener| {
@@ -83,26 +86,30 @@ impl Translator<'_> {
         if hostnames.is_empty() {
             hostnames.push("");
         }
-        let mut outcome = Err(Problem(
-            "NoMatchingListenerHostname",
-            "no listener has one of the route's hostnames".into(),
-        ));
-        for listener in listeners {
-            let hosts: Vec<_> = hostnames
+        let hosts_on = |listener: &Listener<'a>| -> Vec<&'a str> {
+            hostnames
                 .iter()
                 .filter_map(|host| intersect(host, listener.hostname))
-                .collect();
-            if !hosts.is_empty() {
-                outcome = Ok(());
-                if listener.attached.insert(key_of(&**route)) {
-                    listener.routes.extend(
-                        hosts
-                            .iter()
-                            .flat_map(|host| routes.iter().map(|route| (*host, route.clone()))),
-                    );
-                }
+                .collect()
+        };
+        listeners.retain(|listener| !hosts_on(listener).is_empty());
+        if listeners.is_empty() {
+            return Err(Problem(
+                "NoMatchingListenerHostname",
+                "no listener has one of the route's hostnames".into(),
+            ));
+        }
+        let key = key_of(&**route);
+        listeners.retain(|listener| !listener.attached.contains(&key));
+        let hosts: usize = listeners.iter().map(|listener| hosts_on(listener).len()).sum();
+        // A host name that is new to a listener also gets a list of its own, which takes as much as a few matches.
+        self.spend(route, hosts.saturating_mul((routes.len() + 4) * ATTACHMENT_BYTES))?;
+        for listener in listeners {
+            listener.attached.insert(key.clone());
+            for host in hosts_on(listener) {
+                listener.routes.extend(routes.iter().map(|route| (host, route.clone())));
             }
         }
-        outcome
+        Ok(())
     }
 }

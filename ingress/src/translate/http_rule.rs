@@ -3,7 +3,7 @@
 use super::values::parse;
 use super::{Object, Problem, Translator};
 use crate::json::{Fields, Parts};
-use crate::routing::rule::{Backend, HeaderEdits, Location, Rewrite, Rule, Timeouts};
+use crate::routing::rule::{Backend, Filters, HeaderEdits, Location, Rewrite, Rule, Timeouts};
 use crate::routing::{Match, PathMatch, Route, TextMatch, path};
 use crate::serve::headers::is_hop_by_hop;
 use http::{HeaderName, StatusCode};
@@ -17,7 +17,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// The translated rules of one HTTPRoute.
 #[derive(Default)]
 pub struct Rules {
-    pub routes: Vec<Route>,
+    pub routes: Vec<Arc<Route>>,
     pub any_valid: bool,
     pub unsupported: Option<Problem>,
     pub unresolved: Option<Problem>,
@@ -33,11 +33,11 @@ impl Translator<'_> {
             let rule = Arc::new(rule.unwrap_or_default());
             let matches = spec.list("matches");
             for when in matches.iter().chain(matches.is_empty().then_some(&Value::Null)) {
-                match self.http_match(when) {
-                    Ok(when) => rules.routes.push(Route {
+                match self.http_match(route, when) {
+                    Ok(when) => rules.routes.push(Arc::new(Route {
                         when,
                         rule: rule.clone(),
-                    }),
+                    })),
                     Err(why) => error = Some(why),
                 }
             }
@@ -51,12 +51,12 @@ impl Translator<'_> {
         rules
     }
 
-    fn http_match(&mut self, spec: &Value) -> Result<Match, String> {
+    fn http_match(&mut self, route: &Object, spec: &Value) -> Result<Match, String> {
         let value = spec["path"].text_or("value", "/");
         let path = match spec["path"].text_or("type", "PathPrefix") {
             "Exact" => PathMatch::Exact(path::of_rule(value)),
             "PathPrefix" => PathMatch::prefix(value),
-            "RegularExpression" => PathMatch::Regex(self.regex(format!("^(?:{value})$"))?, value.len()),
+            "RegularExpression" => PathMatch::Regex(self.regex(route, format!("^(?:{value})$"))?, value.len()),
             other => return Err(format!("path type {other} is not supported")),
         };
         let mut when = Match {
@@ -67,20 +67,20 @@ impl Translator<'_> {
         for header in spec.list("headers") {
             let name: HeaderName = parse(header.text("name"))?;
             if when.headers.iter().all(|(earlier, _)| *earlier != name) {
-                when.headers.push((name, self.text_match(header)?));
+                when.headers.push((name, self.text_match(route, header)?));
             }
         }
         for parameter in spec.list("queryParams") {
             when.query
-                .push((parameter.text("name").into(), self.text_match(parameter)?));
+                .push((parameter.text("name").into(), self.text_match(route, parameter)?));
         }
         Ok(when)
     }
 
-    fn text_match(&mut self, spec: &Value) -> Result<TextMatch, String> {
+    fn text_match(&mut self, route: &Object, spec: &Value) -> Result<TextMatch, String> {
         match (spec.text_or("type", "Exact"), spec.text("value")) {
             ("Exact", value) => Ok(TextMatch::Exact(value.into())),
-            ("RegularExpression", value) => self.regex(format!("^(?:{value})$")).map(TextMatch::Regex),
+            ("RegularExpression", value) => self.regex(route, format!("^(?:{value})$")).map(TextMatch::Regex),
             (other, _) => Err(format!("match type {other} is not supported")),
         }
     }
@@ -92,13 +92,15 @@ impl Translator<'_> {
         {
             return Err(format!("{field} is not supported"));
         }
-        let mut rule = Rule {
+        let mut rule = Rule::default();
+        let mut filters = Filters {
             timeouts: timeouts(&spec["timeouts"])?,
-            ..Rule::default()
+            ..Filters::default()
         };
         for filter in spec.list("filters") {
-            add_filter(&mut rule, filter)?;
+            add_filter(&mut rule, &mut filters, filter)?;
         }
+        rule.filters = Arc::new(filters);
         for reference in spec.list("backendRefs") {
             if !reference.list("filters").is_empty() {
                 return Err("filters of a backendRef are not supported".into());
@@ -122,6 +124,7 @@ impl Translator<'_> {
         }
         let namespace = self.permitted(route, "Service", reference)?;
         self.backend(
+            route,
             format!("{namespace}/{}", reference.text("name")),
             reference.number("port"),
             "",
@@ -149,10 +152,10 @@ fn timeouts(spec: &Value) -> Result<Timeouts, String> {
     })
 }
 
-fn add_filter(rule: &mut Rule, filter: &Value) -> Result<(), String> {
+fn add_filter(rule: &mut Rule, filters: &mut Filters, filter: &Value) -> Result<(), String> {
     match filter.text("type") {
-        "RequestHeaderModifier" => add_edits(&mut rule.request_headers, &filter["requestHeaderModifier"])?,
-        "ResponseHeaderModifier" => add_edits(&mut rule.response_headers, &filter["responseHeaderModifier"])?,
+        "RequestHeaderModifier" => add_edits(&mut filters.request_headers, &filter["requestHeaderModifier"])?,
+        "ResponseHeaderModifier" => add_edits(&mut filters.response_headers, &filter["responseHeaderModifier"])?,
         "RequestRedirect" => {
             let spec = &filter["requestRedirect"];
             let status =
@@ -163,13 +166,13 @@ fn add_filter(rule: &mut Rule, filter: &Value) -> Result<(), String> {
                 port: spec.number("port"),
                 path: spec.get("path").map(rewrite).transpose()?,
             };
-            rule.redirect = Some((status, location));
+            rule.redirect = Some(Arc::new((status, location)));
         }
         "URLRewrite" => {
             let spec = &filter["urlRewrite"];
-            rule.rewrite = spec.get("path").map(rewrite).transpose()?;
+            rule.rewrite = spec.get("path").map(rewrite).transpose()?.map(Arc::new);
             if let Some(host) = spec["hostname"].as_str() {
-                rule.request_headers.set.push((http::header::HOST, parse(host)?));
+                filters.request_headers.set.push((http::header::HOST, parse(host)?));
             }
         }
         other => return Err(format!("filter {other} is not supported")),

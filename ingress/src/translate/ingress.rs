@@ -3,20 +3,21 @@
 use super::annotations::Settings;
 use super::{Object, Problem, Translator};
 use crate::json::{Fields, Parts};
+use crate::limits::PATH_SHOWN_BYTES_MAX;
 use crate::routing::hosts::Wildcard;
-use crate::routing::rule::{Backend, Canary, Location, Rule};
+use crate::routing::rule::{Access, Backend, Canary, Filters, Location, Rule};
 use crate::routing::{Match, PathMatch, Route, Routes, path};
 use crate::{CLASS, CONTROLLER};
 use http::StatusCode;
 use serde_json::{Value, json};
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 /// A large cluster does not write all its nodes into every Ingress.
 const ADDRESSES_MAX: usize = 32;
 
 /// Canaries by the namespace, host and path of the route whose traffic they share.
-type Canaries<'a> = HashMap<(&'a str, &'a str, &'a str), (Canary, Backend)>;
+type Canaries<'a> = HashMap<(&'a str, &'a str, &'a str), (Arc<Canary>, Backend)>;
 
 impl Translator<'_> {
     /// Translates all Ingresses.
@@ -62,6 +63,7 @@ impl Translator<'_> {
                 }
             }
         }
+        routes.sort();
         let routes = Arc::new(routes);
         for (port, tls) in [(80, false), (443, true)] {
             let site = self.plan.table.0.entry((None, port)).or_default();
@@ -99,18 +101,23 @@ impl Translator<'_> {
     }
 
     fn add_certificates(&mut self, ingress: &Object) {
+        let all_hosts: BTreeSet<_> = hosts(ingress).chain([""]).collect();
+        let (mut for_all_hosts, mut added) = (HashSet::new(), HashSet::new());
         for tls in ingress.spec().list("tls") {
             let key = tls["secretName"].as_str().and_then(|name| {
-                self.certificate(ingress.namespace(), name)
+                self.certificate(ingress, ingress.namespace(), name)
                     .map_err(|problem| self.warn(ingress, problem))
                     .ok()
             });
             let mut names = tls.texts("hosts");
-            if names.is_empty() {
-                names.extend(hosts(ingress).chain([""]));
+            if names.is_empty() && for_all_hosts.insert(key.clone()) {
+                let each = key.as_ref().map_or(0, |key| 2 * (size_of::<String>() + key.len()));
+                if self.spend(ingress, all_hosts.len() * each).is_ok() {
+                    names.extend(&all_hosts);
+                }
             }
             let site = self.plan.table.0.entry((None, 443)).or_default();
-            for name in names {
+            for name in names.into_iter().filter(|name| added.insert((*name, key.clone()))) {
                 site.certificates.entry(name, Wildcard::OneLabel).extend(key.clone());
             }
         }
@@ -118,12 +125,13 @@ impl Translator<'_> {
 
     fn add_paths(&mut self, ingress: &Object, settings: &Settings, canaries: &Canaries, routes: &mut Routes) {
         if let Some(root) = &settings.app_root {
-            let redirect = Some((StatusCode::FOUND, Location::Url(root.clone())));
+            let redirect = Some(Arc::new((StatusCode::FOUND, Location::Url(root.clone()))));
             let to_root = route(
                 PathMatch::Exact("/".into()),
                 Rule {
                     redirect,
-                    ..settings.rule.clone()
+                    filters: settings.filters.clone(),
+                    ..Rule::default()
                 },
             );
             hosts(ingress).for_each(|host| routes.add(host, Wildcard::OneLabel, to_root.clone()));
@@ -139,7 +147,7 @@ impl Translator<'_> {
             let matched = match spec.text("pathType") {
                 "Exact" => Ok(PathMatch::Exact(path::of_rule(text))),
                 _ if settings.use_regex || rule.rewrite.is_some() => self
-                    .regex(format!("(?i)^(?:{text})"))
+                    .regex(ingress, format!("(?i)^(?:{text})"))
                     .map(|regex| PathMatch::Regex(regex, text.len())),
                 "Prefix" => Ok(PathMatch::prefix(text)),
                 _ => Ok(PathMatch::StartsWith(path::of_rule(text))),
@@ -147,21 +155,24 @@ impl Translator<'_> {
             match matched {
                 Ok(matched) => routes.add(host, Wildcard::OneLabel, route(matched, rule)),
                 Err(why) => {
-                    self.warn(ingress, Problem("InvalidPath", format!("path {text}: {why}")));
+                    let shown = &text[..text.floor_char_boundary(PATH_SHOWN_BYTES_MAX)];
+                    self.warn(ingress, Problem("InvalidPath", format!("path {shown}: {why}")));
                     // Without this route, its requests would reach a shorter one that has no access rule.
                     let literal = text
                         .split(|c: char| !c.is_ascii_alphanumeric() && !"/-_".contains(c))
                         .next()
                         .unwrap_or_default();
-                    if rule.access.is_restricted()
-                        && let Ok(regex) = self.regex(format!("(?i)^{literal}"))
-                    {
-                        rule.access.closed = true;
-                        routes.add(
-                            host,
-                            Wildcard::OneLabel,
-                            route(PathMatch::Regex(regex, text.len()), rule),
-                        );
+                    if rule.filters.access.is_restricted() {
+                        let access = Access {
+                            closed: true,
+                            ..Access::default()
+                        };
+                        rule.filters = Arc::new(Filters {
+                            access,
+                            ..Filters::default()
+                        });
+                        let matched = PathMatch::StartsLike(literal.to_owned(), text.len());
+                        routes.add(host, Wildcard::OneLabel, route(matched, rule));
                     }
                 }
             }
@@ -169,7 +180,12 @@ impl Translator<'_> {
     }
 
     fn ingress_rule(&mut self, ingress: &Object, settings: &Settings, backend: &Value) -> Rule {
-        let mut rule = settings.rule.clone();
+        let mut rule = Rule {
+            filters: settings.filters.clone(),
+            redirect: settings.redirect.clone(),
+            rewrite: settings.rewrite.clone(),
+            ..Rule::default()
+        };
         if rule.redirect.is_none() {
             rule.backends.push((
                 1,
@@ -184,7 +200,12 @@ impl Translator<'_> {
         let found = match backend.get("service") {
             Some(service) => {
                 let key = format!("{}/{}", ingress.namespace(), service.text("name"));
-                self.backend(key, service["port"].number("number"), service["port"].text("name"))
+                self.backend(
+                    ingress,
+                    key,
+                    service["port"].number("number"),
+                    service["port"].text("name"),
+                )
             }
             None => Err(Problem("InvalidKind", "a backend must be a Service".into())),
         };
@@ -192,30 +213,14 @@ impl Translator<'_> {
     }
 }
 
-fn route(path: PathMatch, mut rule: Rule) -> Route {
-    // Two Services on one host must not overwrite each other's cookie.
-    if let Some(affinity) = rule
-        .affinity
-        .as_mut()
-        .filter(|affinity| !affinity.attributes.contains("; Path="))
-    {
-        let scope = match &path {
-            PathMatch::Exact(path) | PathMatch::Prefix(path) | PathMatch::StartsWith(path)
-                if !path.is_empty() && !path.contains(';') =>
-            {
-                path
-            }
-            _ => "/",
-        };
-        affinity.attributes.extend(["; Path=", scope]);
-    }
-    Route {
+fn route(path: PathMatch, rule: Rule) -> Arc<Route> {
+    Arc::new(Route {
         when: Match {
             path,
             ..Match::default()
         },
         rule: Arc::new(rule),
-    }
+    })
 }
 
 fn hosts(ingress: &Object) -> impl Iterator<Item = &str> {

@@ -8,6 +8,7 @@ use keelson_client::informer::key_of;
 use keelson_machinery::labels::Selector;
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
 /// A listener and what is attached to it.
 pub struct Listener<'a> {
@@ -18,8 +19,10 @@ pub struct Listener<'a> {
     pub certificates: Vec<String>,
     /// The keys of the attached HTTPRoutes.
     pub attached: BTreeSet<String>,
-    pub routes: Vec<(&'a str, Route)>,
+    pub routes: Vec<(&'a str, Arc<Route>)>,
     namespaces: &'a Value,
+    /// That of `namespaces`, if it has a valid one.
+    selector: Option<Selector>,
     takes_http_routes: bool,
     rejected: Option<Problem>,
     conflict: Option<Problem>,
@@ -107,6 +110,8 @@ impl Translator<'_> {
                 Err(problem) => unresolved = Some(problem),
             }
         }
+        let namespaces = &spec["allowedRoutes"]["namespaces"];
+        let selector = serde_json::from_value(namespaces["selector"].clone()).ok();
         Listener {
             name: spec.text("name"),
             hostname: spec.text("hostname"),
@@ -115,7 +120,8 @@ impl Translator<'_> {
             certificates,
             attached: BTreeSet::new(),
             routes: Vec::new(),
-            namespaces: &spec["allowedRoutes"]["namespaces"],
+            namespaces,
+            selector: selector.and_then(|selector| Selector::from_structured(&selector).ok()),
             takes_http_routes: is_http && (kinds.is_empty() || kinds.iter().any(is_http_route)),
             rejected,
             conflict: None,
@@ -131,17 +137,17 @@ impl Translator<'_> {
             ));
         }
         let namespace = self.permitted(gateway, "Secret", reference)?;
-        self.certificate(namespace, reference.text("name"))
+        self.certificate(gateway, namespace, reference.text("name"))
     }
 
     /// Whether HTTPRoutes of `namespace` may attach to a listener.
     pub(super) fn allows(&self, gateway: &Object, listener: &Listener, namespace: &str) -> bool {
         let is_selected = || {
-            let selector = serde_json::from_value(listener.namespaces["selector"].clone()).ok()?;
             let namespace = (self.input.namespace)(namespace)?;
             Some(
-                Selector::from_structured(&selector)
-                    .ok()?
+                listener
+                    .selector
+                    .as_ref()?
                     .matches_map(namespace.metadata.labels.as_ref()),
             )
         };

@@ -7,17 +7,19 @@ mod http_route;
 mod http_rule;
 mod ingress;
 mod listener;
+mod regexes;
 mod values;
 
 use crate::Options;
 use crate::json::{Fields, Parts};
-use crate::routing::Table;
+use crate::limits::{Budget, LIMIT_EXCEEDED, SECRET_BYTES, WARNINGS_PER_OBJECT_MAX};
 use crate::routing::rule::{Backend, Protocol};
+use crate::routing::{Routes, Table};
 use crate::secrets::Secrets;
 use k8s_openapi::api::core::v1::Service;
 use keelson_client::DynamicObject;
 use keelson_machinery::labels::{dns1123_label, dns1123_subdomain};
-use regex::{Regex, RegexBuilder};
+pub use regexes::Regexes;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -27,12 +29,12 @@ use std::sync::Arc;
 pub const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
 /// Takes a Service away from the Service proxy.
 pub const PROXY_NAME_LABEL: &str = "service.kubernetes.io/service-proxy-name";
-const REGEX_BYTES_MAX: usize = 1 << 20;
 
 /// An object from an informer.
 pub type Object = Arc<DynamicObject>;
-/// Compiled expressions, which one translation hands to the next.
-pub type Regexes = HashMap<String, Result<Regex, String>>;
+/// The ports of Services that are backends, by the key of the Service and the name of the port. Each has the first
+/// object that routes to it.
+pub type RoutedPorts = BTreeMap<String, BTreeMap<String, Object>>;
 
 /// The objects that configure the ingress, the oldest of each kind first.
 #[derive(Default)]
@@ -68,7 +70,7 @@ pub struct Plan {
     /// The ports to open, and the objects that need each.
     pub ports: BTreeMap<u16, Vec<Object>>,
     /// The Services that are backends.
-    pub services: BTreeSet<String>,
+    pub services: RoutedPorts,
     /// The Secrets that are named and may be used.
     pub named_secrets: BTreeSet<String>,
     /// Those of them that hold what they are named for. Nodes may read no others.
@@ -90,94 +92,123 @@ pub fn translate(input: &Input) -> Plan {
     let mut translator = Translator {
         input,
         plan: Plan::default(),
+        budget: Budget::default(),
+        ports: HashMap::new(),
+        warned: HashMap::new(),
     };
     translator.gateways();
     translator.ingresses();
+    for site in translator.plan.table.0.values_mut() {
+        site.listeners.values_mut().for_each(Routes::sort);
+    }
     translator.plan
 }
 
 struct Translator<'a> {
     input: &'a Input<'a>,
     plan: Plan,
+    budget: Budget,
+    /// By the key of their Service. Each is read once, however many routes name it.
+    ports: HashMap<String, Result<Ports, &'static str>>,
+    /// The number of warnings, by the address of their object and by reason.
+    warned: HashMap<(usize, &'static str), usize>,
+}
+
+/// The TCP ports of one Service.
+#[derive(Default)]
+struct Ports {
+    by_name: HashMap<String, Protocol>,
+    names: HashMap<i32, String>,
+}
+
+impl Ports {
+    fn of(service: Option<&Service>) -> Result<Ports, &'static str> {
+        let spec = service
+            .and_then(|service| service.spec.as_ref())
+            .ok_or("does not exist")?;
+        if spec.type_.as_deref() == Some("ExternalName") {
+            return Err("is of type ExternalName, which is not supported");
+        }
+        let mut ports = Ports::default();
+        let all = spec.ports.iter().flatten();
+        for port in all.filter(|port| port.protocol.as_deref().unwrap_or("TCP") == "TCP") {
+            let protocol = Protocol {
+                tls: matches!(port.app_protocol.as_deref(), Some("https" | "kubernetes.io/wss")),
+                http2: matches!(port.app_protocol.as_deref(), Some("grpc" | "kubernetes.io/h2c")),
+            };
+            let name = port.name.clone().unwrap_or_default();
+            ports.by_name.insert(name.clone(), protocol);
+            ports.names.insert(port.port, name);
+        }
+        Ok(ports)
+    }
 }
 
 impl Translator<'_> {
-    fn regex(&mut self, pattern: String) -> Result<Regex, String> {
-        let compiled = self.plan.regexes.entry(pattern).or_insert_with_key(|pattern| {
-            self.input.regexes.get(pattern).cloned().unwrap_or_else(|| {
-                let built = RegexBuilder::new(pattern).size_limit(REGEX_BYTES_MAX).build();
-                built.map_err(|error| {
-                    format!(
-                        "invalid regular expression ({})",
-                        error.to_string().lines().last().unwrap_or_default()
-                    )
-                })
-            })
-        });
-        compiled.clone()
-    }
-
     /// The TCP port of a Service that has this number, or else this name.
-    fn backend(&mut self, key: String, number: Option<u16>, name: &str) -> Result<Backend, Problem> {
+    fn backend(&mut self, object: &Object, key: String, number: Option<u16>, name: &str) -> Result<Backend, Problem> {
         let problem = |what: &str| Problem("BackendNotFound", format!("Service {key} {what}"));
-        let service = (self.input.service)(&key);
-        let spec = service
-            .as_ref()
-            .and_then(|service| service.spec.as_ref())
-            .ok_or_else(|| problem("does not exist"))?;
-        if spec.type_.as_deref() == Some("ExternalName") {
-            return Err(problem("is of type ExternalName, which is not supported"));
-        }
-        let mut ports = spec
-            .ports
-            .iter()
-            .flatten()
-            .filter(|port| port.protocol.as_deref().unwrap_or("TCP") == "TCP");
-        let port = ports
-            .find(|port| {
-                number.map_or(port.name.as_deref() == Some(name), |number| {
-                    port.port == i32::from(number)
-                })
-            })
-            .ok_or_else(|| {
-                problem(&format!(
-                    "has no TCP port {}",
-                    number.map_or(name.to_owned(), |n| n.to_string())
-                ))
-            })?;
-        let protocol = Protocol {
-            tls: matches!(port.app_protocol.as_deref(), Some("https" | "kubernetes.io/wss")),
-            http2: matches!(port.app_protocol.as_deref(), Some("grpc" | "kubernetes.io/h2c")),
+        let read = || Ports::of((self.input.service)(&key).as_deref());
+        let ports = self.ports.entry(key.clone()).or_insert_with(read);
+        let ports = ports.as_ref().map_err(|why| problem(why))?;
+        let found = match number {
+            Some(number) => ports.names.get(&i32::from(number)).map(String::as_str),
+            None => Some(name),
         };
-        self.plan.services.insert(key.clone());
+        let Some((port, protocol)) = found.and_then(|name| ports.by_name.get_key_value(name)) else {
+            let port = number.map_or(name.to_owned(), |n| n.to_string());
+            return Err(problem(&format!("has no TCP port {port}")));
+        };
+        let routed = self.plan.services.entry(key.clone()).or_default();
+        routed.entry(port.clone()).or_insert_with(|| object.clone());
         Ok(Backend {
             service: key,
-            port: port.name.clone().unwrap_or_default(),
-            protocol,
+            port: port.clone(),
+            protocol: *protocol,
         })
     }
 
+    /// Charges `object` with `bytes`. If they are too many, it gets a warning.
+    fn spend(&mut self, object: &Object, bytes: usize) -> Result<(), Problem> {
+        let spent = self
+            .budget
+            .spend(object, bytes)
+            .map_err(|why| Problem(LIMIT_EXCEEDED, why));
+        spent.inspect_err(|problem| self.warn(object, problem.clone()))
+    }
+
     /// Notes that a Secret is needed, and returns its key if `is_valid` accepts it.
-    fn secret(&mut self, namespace: &str, name: &str, is_valid: fn(&Secrets, &str) -> bool) -> Option<String> {
+    fn secret(
+        &mut self,
+        object: &Object,
+        namespace: &str,
+        name: &str,
+        is_valid: fn(&Secrets, &str) -> bool,
+    ) -> Option<String> {
         // The names become part of a URL and of a selector.
         if !dns1123_label(namespace).is_empty() || !dns1123_subdomain(name).is_empty() {
             return None;
         }
         let key = format!("{namespace}/{name}");
-        self.plan.named_secrets.insert(key.clone());
+        if !self.plan.named_secrets.contains(&key) {
+            self.spend(object, SECRET_BYTES).ok()?;
+            self.plan.named_secrets.insert(key.clone());
+        }
         let valid = is_valid(self.input.secrets, &key).then_some(key);
         self.plan.valid_secrets.extend(valid.clone());
         valid
     }
 
-    fn certificate(&mut self, namespace: &str, name: &str) -> Result<String, Problem> {
-        self.secret(namespace, name, |secrets, key| secrets.certificate(key).is_some())
-            .ok_or_else(|| {
-                Problem(
-                    "InvalidCertificateRef",
-                    format!("Secret {namespace}/{name} does not exist or has no valid tls.crt and tls.key"),
-                )
-            })
+    fn certificate(&mut self, object: &Object, namespace: &str, name: &str) -> Result<String, Problem> {
+        self.secret(object, namespace, name, |secrets, key| {
+            secrets.certificate(key).is_some()
+        })
+        .ok_or_else(|| {
+            Problem(
+                "InvalidCertificateRef",
+                format!("Secret {namespace}/{name} does not exist or has no valid tls.crt and tls.key"),
+            )
+        })
     }
 
     /// The namespace of the core object that `reference` names, if `from` may refer to it.
@@ -210,6 +241,12 @@ impl Translator<'_> {
     }
 
     fn warn(&mut self, object: &Object, problem: Problem) {
-        self.plan.warnings.push((object.clone(), problem));
+        // Many warnings must not push other objects' Events out of the queue, nor hide that a limit is their cause.
+        let kind = (Arc::as_ptr(object).addr(), problem.0);
+        let count = self.warned.entry(kind).or_default();
+        if *count < WARNINGS_PER_OBJECT_MAX {
+            *count += 1;
+            self.plan.warnings.push((object.clone(), problem));
+        }
     }
 }
