@@ -4,7 +4,7 @@ use crate::rules::Backends;
 use k8s_openapi::api::core::v1::ServicePort;
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
 use keelson_nftables::{Family, Protocol};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -73,27 +73,57 @@ fn hinted(candidates: &[Candidate<'_>], is_for_us: &dyn Fn(&Endpoint) -> Option<
     select(candidates, &|e| is_ready(e) && is_for_us(e) == Some(true))
 }
 
-impl Endpoints {
-    pub fn new(
-        port: &ServicePort,
-        family: Family,
-        slices: &[Arc<EndpointSlice>],
-        node: &str,
-        zone: Option<&str>,
-    ) -> Endpoints {
-        let wanted = (
+/// The slices of one Service and family by the name and protocol of their ports, each with the port's number.
+pub struct Slices<'a> {
+    family: Family,
+    by_port: HashMap<PortName<'a>, Vec<(&'a EndpointSlice, u16)>>,
+}
+
+type PortName<'a> = (&'a str, Option<Protocol>);
+
+impl<'a> Slices<'a> {
+    pub fn new(slices: &'a [Arc<EndpointSlice>], family: Family) -> Self {
+        let other = if family == Family::V4 { "IPv6" } else { "IPv4" };
+        let mut by_port = HashMap::<_, Vec<_>>::new();
+        for slice in slices
+            .iter()
+            .filter(|s| !s.endpoints.is_empty() && s.address_type != other)
+        {
+            for port in slice.ports.iter().flatten() {
+                let name = (
+                    port.name.as_deref().unwrap_or(""),
+                    Protocol::parse(port.protocol.as_deref()),
+                );
+                let number = port.port.and_then(parse_port);
+                by_port
+                    .entry(name)
+                    .or_default()
+                    .extend(number.map(|number| (&**slice, number)));
+            }
+        }
+        Slices { family, by_port }
+    }
+
+    fn of(&self, port: &'a ServicePort) -> &[(&'a EndpointSlice, u16)] {
+        let name = (
             port.name.as_deref().unwrap_or(""),
             Protocol::parse(port.protocol.as_deref()),
         );
+        self.by_port.get(&name).map_or(&[], Vec::as_slice)
+    }
+
+    /// How many endpoints are listed for `port`, whether they serve or not.
+    pub fn count(&self, port: &'a ServicePort) -> usize {
+        self.of(port).iter().map(|(slice, _)| slice.endpoints.len()).sum()
+    }
+}
+
+impl Endpoints {
+    pub fn new<'a>(port: &'a ServicePort, slices: &Slices<'a>, node: &str, zone: Option<&str>) -> Endpoints {
         let mut all = Vec::new();
-        for slice in slices {
-            let mut ports = slice.ports.iter().flatten();
-            let found =
-                ports.find(|p| (p.name.as_deref().unwrap_or(""), Protocol::parse(p.protocol.as_deref())) == wanted);
-            if let Some(number) = found.and_then(|p| parse_port(p.port?)) {
-                let usable = addressed(slice, family).filter(|(_, e)| is_ready(e) || is_draining(e));
-                all.extend(usable.map(|(ip, e)| (SocketAddr::new(ip, number), e)));
-            }
+        for (slice, number) in slices.of(port) {
+            let usable = addressed(slice, slices.family).filter(|(_, e)| is_ready(e) || is_draining(e));
+            all.extend(usable.map(|(ip, e)| (SocketAddr::new(ip, *number), e)));
         }
         let for_node = |e: &Endpoint| {
             let nodes = e.hints.as_ref()?.for_nodes.as_ref().filter(|n| !n.is_empty())?;

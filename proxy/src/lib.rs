@@ -18,6 +18,7 @@ mod health_checks;
 mod host;
 mod host_ports;
 mod http;
+mod limits;
 mod metrics;
 mod objects;
 mod options;

@@ -1,6 +1,7 @@
 //! The informers, and which objects have changed.
 
 use crate::host::Host;
+use crate::limits::{Budget, Exceeded};
 use crate::metrics::Metrics;
 use crate::rules::Rules;
 use crate::written::Source;
@@ -54,7 +55,7 @@ impl Queue {
 }
 
 pub struct Objects {
-    services: Store<Service>,
+    pub services: Store<Service>,
     slices: Store<EndpointSlice>,
     /// Those of this node; none unless host ports are served.
     pods: Store<Pod>,
@@ -167,14 +168,25 @@ impl Objects {
     }
 
     /// What `source` asks for now; nothing if it is gone.
-    pub fn rules(&self, source: &Source, options: &Options, host: &Host) -> Rules {
-        let rules = match source {
-            Source::Service(key) => self
-                .services
-                .get(key)
-                .map(|s| service::rules(key, &s, &self.slices.by_index(BY_SERVICE, key), options, host)),
-            Source::Pod(key) => self.pods.get(key).map(|pod| host_ports::rules(&pod, &options.families)),
-        };
-        rules.unwrap_or_default()
+    pub fn rules(
+        &self,
+        source: &Source,
+        options: &Options,
+        host: &Host,
+        budget: &mut Budget,
+    ) -> Result<Rules, Exceeded> {
+        match source {
+            Source::Service(key) => match self.services.get(key) {
+                Some(s) => service::rules(key, &s, &self.slices.by_index(BY_SERVICE, key), options, host, budget),
+                None => {
+                    budget.release(key);
+                    Ok(Rules::default())
+                }
+            },
+            Source::Pod(key) => {
+                let rules = self.pods.get(key).map(|pod| host_ports::rules(&pod, &options.families));
+                Ok(rules.unwrap_or_default())
+            }
+        }
     }
 }

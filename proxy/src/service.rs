@@ -1,15 +1,17 @@
 //! The routes of one Service, from it and its EndpointSlices.
 
 use crate::Options;
-use crate::endpoints::{self, Endpoints, parse_ip, parse_port};
+use crate::endpoints::{self, Endpoints, Slices, parse_ip, parse_port};
 use crate::health_checks::HealthCheck;
 use crate::host::Host;
+use crate::limits::{AFFINITY_ELEMENTS, Budget, Exceeded, FRONTEND_ELEMENTS};
 use crate::rules::{Backends, Entrance, Frontend, Policy, Route, Rules, Target};
 use crate::table::range_set;
 use ipnet::IpNet;
-use k8s_openapi::api::core::v1::{LoadBalancerIngress, Service, ServicePort, ServiceSpec};
+use k8s_openapi::api::core::v1::{LoadBalancerIngress, PortStatus, Service, ServicePort, ServiceSpec};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use keelson_nftables::{Family, Name, Protocol};
+use std::collections::HashSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -31,12 +33,13 @@ struct Builder<'a> {
     host: &'a Host,
     /// `namespace/name`
     key: &'a str,
-    service: &'a Service,
     spec: &'a ServiceSpec,
     family: Family,
     cluster_ip: IpAddr,
     external_ips: Vec<IpAddr>,
-    rules: &'a mut Rules,
+    balancers: Vec<Balancer>,
+    slices: Slices<'a>,
+    rules: Rules,
 }
 
 fn addresses<'a>(texts: impl Iterator<Item = &'a String>, family: Family) -> Vec<IpAddr> {
@@ -59,25 +62,48 @@ fn affinity(spec: &ServiceSpec) -> Option<i32> {
     (spec.session_affinity.as_deref() == Some("ClientIP")).then_some(seconds.unwrap_or(AFFINITY_SECONDS))
 }
 
-/// Addresses at which a load balancer hands packets over as they came. Those with `ipMode: Proxy` are the balancer's
-/// own: connections to them must reach it. An entry that lists ports counts only for those, if `port` is given.
-fn balancer_ips(service: &Service, family: Family, port: Option<(Protocol, u16)>) -> Vec<IpAddr> {
-    let has_port = |entry: &LoadBalancerIngress| {
-        let listed = entry.ports.as_deref().unwrap_or_default();
-        port.is_none()
-            || listed.is_empty()
-            || listed
-                .iter()
-                .any(|p| Protocol::parse(Some(&p.protocol)).zip(parse_port(p.port)) == port)
+/// An address at which a load balancer hands packets over as they came.
+struct Balancer {
+    ip: IpAddr,
+    /// If its entry lists ports, it counts only for those.
+    ports: Option<HashSet<(Protocol, u16)>>,
+}
+
+/// Entries with `ipMode: Proxy` are the balancer's own: connections to them must reach it.
+fn balancers(service: &Service, family: Family) -> Vec<Balancer> {
+    let balancer = |entry: &LoadBalancerIngress| {
+        let listed = entry.ports.as_ref().filter(|ports| !ports.is_empty());
+        let port = |p: &PortStatus| Protocol::parse(Some(&p.protocol)).zip(parse_port(p.port));
+        Some(Balancer {
+            ip: addresses(entry.ip.iter(), family).pop()?,
+            ports: listed.map(|ports| ports.iter().filter_map(port).collect()),
+        })
     };
     let status = service.status.as_ref().and_then(|s| s.load_balancer.as_ref());
     let ingress = status.and_then(|l| l.ingress.as_ref()).into_iter().flatten();
-    let served = ingress.filter(|i| i.ip_mode.as_deref() != Some("Proxy") && has_port(i));
-    addresses(served.filter_map(|i| i.ip.as_ref()), family)
+    ingress
+        .filter(|i| i.ip_mode.as_deref() != Some("Proxy"))
+        .filter_map(balancer)
+        .collect()
 }
 
-impl Builder<'_> {
-    fn endpoints(&self, port: &ServicePort, slices: &[Arc<EndpointSlice>]) -> Endpoints {
+impl<'a> Builder<'a> {
+    /// The elements that all ports take at most. It takes linear time, which building them does not.
+    fn cost(&self) -> usize {
+        let port = |port: &'a ServicePort| {
+            let frontends = 1 + usize::from(port.node_port.is_some()) + self.external_ips.len() + self.balancers.len();
+            let (endpoints, sticky) = (self.slices.count(port), affinity(self.spec).is_some());
+            frontends * (FRONTEND_ELEMENTS + endpoints) + usize::from(sticky) * endpoints * AFFINITY_ELEMENTS
+        };
+        self.spec
+            .ports
+            .iter()
+            .flatten()
+            .map(port)
+            .fold(0, usize::saturating_add)
+    }
+
+    fn endpoints(&self, port: &'a ServicePort) -> Endpoints {
         let has_selector = self.spec.selector.as_ref().is_some_and(|s| !s.is_empty());
         let is_dns = self.key == DNS_SERVICE && port.port == i32::from(DNS_PORT) && !has_selector;
         match self
@@ -87,13 +113,7 @@ impl Builder<'_> {
             .find(|ip| is_dns && Family::of(**ip) == self.family)
         {
             Some(ip) => Endpoints::on_host(SocketAddr::new(*ip, DNS_PORT)),
-            None => Endpoints::new(
-                port,
-                self.family,
-                slices,
-                &self.options.node_name,
-                self.host.zone.as_deref(),
-            ),
+            None => Endpoints::new(port, &self.slices, &self.options.node_name, self.host.zone.as_deref()),
         }
     }
 
@@ -135,11 +155,11 @@ impl Builder<'_> {
         Target::Chain(chain)
     }
 
-    fn port(&mut self, port: &ServicePort, slices: &[Arc<EndpointSlice>], guard: Option<Name>) {
+    fn port(&mut self, port: &'a ServicePort, guard: Option<Name>) {
         let Some(id @ (protocol, number)) = Protocol::parse(port.protocol.as_deref()).zip(parse_port(port.port)) else {
             return;
         };
-        let endpoints = self.endpoints(port, slices);
+        let endpoints = self.endpoints(port);
         let deletes_flows = protocol == Protocol::Udp || self.key == API_SERVICE;
         let mut route = Route {
             policy: Policy::Internal,
@@ -157,8 +177,11 @@ impl Builder<'_> {
         self.rules.routes.push((at(&self.cluster_ip), route.clone()));
 
         let node_port = port.node_port.and_then(parse_port);
-        let balancers = balancer_ips(self.service, self.family, Some(id));
-        let mut exposed: Vec<_> = balancers.iter().map(|ip| (at(ip), guard)).collect();
+        let balancers = self
+            .balancers
+            .iter()
+            .filter(|b| b.ports.as_ref().is_none_or(|ports| ports.contains(&id)));
+        let mut exposed: Vec<_> = balancers.map(|b| (at(&b.ip), guard)).collect();
         exposed.extend(self.external_ips.iter().map(|ip| (at(ip), None)));
         exposed.extend(node_port.map(|p| (Frontend::new(Entrance::NodePort, self.cluster_ip, protocol, p), None)));
         if exposed.is_empty() {
@@ -182,8 +205,7 @@ impl Builder<'_> {
             .filter(|r| r.is_none_or(|r| Family::of(r.addr()) == self.family))
             .collect();
         let mut allowed: Vec<IpNet> = named.iter().flatten().copied().collect();
-        let balancers = balancer_ips(self.service, self.family, None);
-        if named.is_empty() || balancers.is_empty() || allowed.iter().any(|r| r.prefix_len() == 0) {
+        if named.is_empty() || self.balancers.is_empty() || allowed.iter().any(|r| r.prefix_len() == 0) {
             return None;
         }
         let mut body = Vec::new();
@@ -197,7 +219,7 @@ impl Builder<'_> {
             .iter()
             .any(|node| allowed.iter().any(|r| r.contains(node)))
         {
-            allowed = balancers.iter().map(|ip| IpNet::from(*ip)).collect();
+            allowed = self.balancers.iter().map(|b| IpNet::from(b.ip)).collect();
             body.extend(accept(&allowed).map(|rule| format!("fib saddr type local {rule}")));
         }
         body.push("drop".to_owned());
@@ -207,8 +229,16 @@ impl Builder<'_> {
     }
 }
 
-/// Everything that `service` asks for; nothing if it has no cluster IP or belongs to another proxy.
-pub fn rules(key: &str, service: &Service, slices: &[Arc<EndpointSlice>], options: &Options, host: &Host) -> Rules {
+/// Everything that `service` asks for; nothing if it has no cluster IP or belongs to another proxy. It is taken
+/// from `budget` before it is built.
+pub fn rules(
+    key: &str,
+    service: &Service,
+    slices: &[Arc<EndpointSlice>],
+    options: &Options,
+    host: &Host,
+    budget: &mut Budget,
+) -> Result<Rules, Exceeded> {
     let mut rules = Rules::default();
     let labels = service.metadata.labels.as_ref();
     let is_ours = !labels.is_some_and(|l| OTHERS_LABELS.iter().any(|o| l.contains_key(*o)));
@@ -217,33 +247,42 @@ pub fn rules(key: &str, service: &Service, slices: &[Arc<EndpointSlice>], option
         .as_ref()
         .filter(|s| is_ours && s.type_.as_deref() != Some("ExternalName"))
     else {
-        return rules;
+        budget.release(key);
+        return Ok(rules);
     };
     rules.created = service
         .metadata
         .creation_timestamp
         .as_ref()
         .map_or(0, |t| t.0.as_second());
+    let mut builders = Vec::new();
     for family in Family::ALL.into_iter().filter(|f| options.families.contains(f)) {
         let cluster_ips = addresses(spec.cluster_ips.iter().flatten().chain(&spec.cluster_ip), family);
         let Some(&cluster_ip) = cluster_ips.first() else {
             continue;
         };
-        let mut builder = Builder {
+        builders.push(Builder {
             options,
             host,
             key,
-            service,
             spec,
             family,
             cluster_ip,
             external_ips: addresses(spec.external_ips.iter().flatten(), family),
-            rules: &mut rules,
-        };
+            balancers: balancers(service, family),
+            slices: Slices::new(slices, family),
+            rules: Rules::default(),
+        });
+    }
+    budget.claim(key, builders.iter().map(Builder::cost).fold(0, usize::saturating_add))?;
+    for mut builder in builders {
         let guard = builder.guard();
         for port in spec.ports.iter().flatten() {
-            builder.port(port, slices, guard);
+            builder.port(port, guard);
         }
+        rules.routes.append(&mut builder.rules.routes);
+        rules.chains.append(&mut builder.rules.chains);
+        rules.client_sets.append(&mut builder.rules.client_sets);
     }
     if spec.type_.as_deref() == Some("LoadBalancer") && is_local(&spec.external_traffic_policy) {
         let endpoints = endpoints::ready_here(slices, &options.node_name);
@@ -252,5 +291,5 @@ pub fn rules(key: &str, service: &Service, slices: &[Arc<EndpointSlice>], option
             .and_then(parse_port)
             .map(|port| HealthCheck { port, endpoints });
     }
-    rules
+    Ok(rules)
 }

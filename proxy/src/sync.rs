@@ -3,12 +3,15 @@
 use crate::flows::Flows;
 use crate::health_checks::HealthChecks;
 use crate::host::{self, Host};
+use crate::limits::Budget;
 use crate::objects::Objects;
+use crate::rules::Rules;
 use crate::status::Status;
 use crate::written::{Change, Source, Written};
 use crate::{Error, Options, affinity, table};
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::EventRecorder;
+use keelson_client::events::object_ref;
 use keelson_nftables::Table;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,6 +29,8 @@ pub struct Proxy<'a> {
     table: Table,
     host: Host,
     written: Written,
+    budget: Budget,
+    recorder: EventRecorder,
     /// Whether the next transaction replaces the table, because `written` may not describe it.
     replace: bool,
 }
@@ -41,12 +46,14 @@ impl<'a> Proxy<'a> {
         Proxy {
             options,
             objects,
-            health: HealthChecks::new(status.clone(), recorder, options.listen),
+            health: HealthChecks::new(status.clone(), recorder.clone(), options.listen),
             status,
             flows,
             table: Table::new(&options.table),
             host: Host::default(),
             written: Written::default(),
+            budget: Budget::default(),
+            recorder,
             replace: true,
         }
     }
@@ -117,10 +124,30 @@ impl<'a> Proxy<'a> {
         self.host = host;
     }
 
-    async fn write(&mut self, sources: BTreeSet<Source>) -> Result<(), keelson_nftables::Error> {
+    /// A Service that is past the limit gets no rules, and an Event.
+    fn rules(&mut self, source: &Source) -> Rules {
+        let rules = self.objects.rules(source, self.options, &self.host, &mut self.budget);
+        if let (Err(why), Source::Service(key)) = (&rules, source)
+            && let Some(service) = self.objects.services.get(key).filter(|_| why.is_new)
+        {
+            self.recorder
+                .event(&object_ref(&*service), "Warning", "LimitExceeded", why.to_string());
+        }
+        rules.unwrap_or_default()
+    }
+
+    async fn write(&mut self, mut sources: BTreeSet<Source>) -> Result<(), keelson_nftables::Error> {
         let (mut changes, mut checks) = (Vec::new(), Vec::new());
-        for source in sources {
-            let rules = self.objects.rules(&source, self.options, &self.host);
+        let mut waiting = BTreeSet::new();
+        for source in &sources {
+            if let Source::Service(key) = source {
+                waiting.extend(self.budget.waiting_for(key).cloned().map(Source::Service));
+            }
+        }
+        sources.retain(|source| !waiting.contains(source));
+        // Those that were refused come last, when the others have given back what they no longer need.
+        for source in sources.into_iter().chain(waiting) {
+            let rules = self.rules(&source);
             if let Source::Service(service) = &source {
                 checks.push((service.clone(), rules.health));
             }

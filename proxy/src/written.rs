@@ -77,14 +77,17 @@ impl Written {
         }
     }
 
-    fn claim(&mut self, frontend: Frontend, claim: Claim) {
+    /// `warned` keeps a source with many frontends from filling the log.
+    fn claim(&mut self, frontend: Frontend, claim: Claim, warned: &mut bool) {
         let claims = self.claims.entry(frontend).or_insert_with(|| Vec::with_capacity(1));
         if claims.iter().any(|c| c.source == claim.source) {
             return;
         }
         let at = claims.partition_point(|c| c.rank() < claim.rank());
         claims.insert(at, claim);
-        if let [owner, .., last] = claims.as_slice() {
+        if let [owner, .., last] = claims.as_slice()
+            && !std::mem::replace(warned, true)
+        {
             tracing::warn!(?frontend, owner = ?owner.source, also = ?last.source, "two objects claim one address and port");
         }
     }
@@ -117,6 +120,7 @@ impl Written {
             for frontend in &old.frontends {
                 self.release(frontend, &source);
             }
+            let mut warned = false;
             for (frontend, route) in routes {
                 self.claim(
                     frontend,
@@ -125,6 +129,7 @@ impl Written {
                         source: source.clone(),
                         route,
                     },
+                    &mut warned,
                 );
             }
             if !new.frontends.is_empty() || !new.chains.is_empty() {

@@ -1,6 +1,7 @@
 //! Routes as they are planned, as the kernel takes them, and as packets meet them. Each test has networks of its own.
 #![allow(clippy::unwrap_used)]
 
+mod limits;
 mod machines;
 mod node;
 mod traffic;
@@ -41,7 +42,9 @@ fn rules_of(service: Value, mut endpoints: Vec<Value>) -> Rules {
         &[Arc::new(from_value(slice).unwrap())],
         &options(),
         &host(),
+        &mut Default::default(),
     )
+    .unwrap()
 }
 
 fn change(written: &mut Written, name: &str, rules: Rules) -> Change {
