@@ -16,6 +16,8 @@ use std::time::Instant;
 /// What is announced and kept to over UDP, bytes (the DNS flag day's figure).
 const UDP_BYTES_MAX: u16 = 1232;
 
+/// A record without a name and without data, in bytes.
+const RECORD_BYTES_MIN: usize = 11;
 /// Aliases of the cluster that are followed for one question, as many as CoreDNS follows.
 const ALIASES_MAX: usize = 10;
 
@@ -58,7 +60,7 @@ fn fit(mut reply: Message, limit: usize) -> Option<Vec<u8>> {
     reply.metadata.truncation = true;
     reply.authorities.clear();
     let answers = std::mem::take(&mut reply.answers);
-    let (mut best, mut fitting, mut too_many) = (encode(&reply), 0, answers.len() + 1);
+    let (mut best, mut fitting, mut too_many) = (encode(&reply), 0, answers.len().min(limit / RECORD_BYTES_MIN) + 1);
     while fitting + 1 < too_many {
         let count = usize::midpoint(fitting, too_many);
         reply.answers = answers[..count].to_vec();

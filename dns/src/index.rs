@@ -6,9 +6,13 @@ use hickory_proto::rr::{Name, RData, Record, RecordType};
 use k8s_openapi::api::core::v1::{Namespace, Service};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
 use keelson_client::Store;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
+
+/// The records of one answer. Each takes 16 bytes or more, so these fill the largest message and it is marked as
+/// truncated. More are never built: ports times endpoints can be billions.
+pub const RECORDS_MAX: usize = 4096;
 
 /// Index names.
 pub const BY_CLUSTER_IP: &str = "clusterIP";
@@ -95,11 +99,44 @@ fn is_headless(s: &Service) -> bool {
     s.spec.as_ref().and_then(|s| s.cluster_ip.as_deref()) == Some("None")
 }
 
-struct Address {
-    label: String,
+/// The addresses in a slice of a headless Service; those not ready too when the Service publishes them.
+fn addresses<'a>(slice: &'a EndpointSlice, service: &Service) -> impl Iterator<Item = Address<'a>> + use<'a> {
+    let all = service.spec.as_ref().and_then(|s| s.publish_not_ready_addresses) == Some(true);
+    let listed = slice.endpoints.iter().filter(|_| slice.address_type != "FQDN");
+    let ready = listed.filter(move |e| all || e.conditions.as_ref().and_then(|c| c.ready).unwrap_or(true));
+    ready.flat_map(|endpoint| {
+        let texts = endpoint.addresses.iter();
+        texts.filter_map(move |text| {
+            Some(Address {
+                endpoint,
+                text,
+                ip: text.parse().ok()?,
+            })
+        })
+    })
+}
+
+struct Address<'a> {
+    endpoint: &'a Endpoint,
+    text: &'a str,
     ip: IpAddr,
-    /// Ports of its slice: name, protocol, number.
-    ports: Arc<[(String, String, u16)]>,
+}
+
+impl Address<'_> {
+    fn label(&self) -> String {
+        endpoint_label(self.endpoint, self.text)
+    }
+}
+
+/// The first [`RECORDS_MAX`] distinct items, sorted.
+fn distinct<T: Ord>(mut items: impl Iterator<Item = T>) -> BTreeSet<T> {
+    let mut found = BTreeSet::new();
+    while found.len() < RECORDS_MAX
+        && let Some(item) = items.next()
+    {
+        found.insert(item);
+    }
+    found
 }
 
 impl Index<'_> {
@@ -120,52 +157,20 @@ impl Index<'_> {
         Name::from_ascii(format!("{text}{service}.{namespace}.svc.{}", self.domain)).ok()
     }
 
-    /// Endpoints of a headless Service; those not ready too when the Service publishes them.
-    fn addresses(&self, key: &str, service: &Service) -> Vec<Address> {
-        let all = service
-            .spec
-            .as_ref()
-            .and_then(|s| s.publish_not_ready_addresses)
-            .unwrap_or(false);
-        let mut found = Vec::new();
-        for slice in self
-            .stores
-            .slices
-            .by_index(BY_SERVICE, key)
-            .iter()
-            .filter(|s| s.address_type != "FQDN")
-        {
-            let ports: Arc<[_]> = slice
-                .ports
-                .iter()
-                .flatten()
-                .filter_map(|p| {
-                    let protocol = p.protocol.as_deref().unwrap_or("TCP").to_lowercase();
-                    Some((
-                        p.name.clone().unwrap_or_default(),
-                        protocol,
-                        u16::try_from(p.port?).ok()?,
-                    ))
-                })
-                .collect();
-            for e in &slice.endpoints {
-                if !all && !e.conditions.as_ref().and_then(|c| c.ready).unwrap_or(true) {
-                    continue;
-                }
-                for address in &e.addresses {
-                    if let Ok(ip) = address.parse() {
-                        found.push(Address {
-                            label: endpoint_label(e, address),
-                            ip,
-                            ports: ports.clone(),
-                        });
-                    }
-                }
-            }
+    /// The address records of a headless Service, or of its endpoints with the `label`.
+    fn headless(&self, name: &Name, kind: RecordType, key: &str, service: &Service, label: Option<&str>) -> Found {
+        let slices = self.stores.slices.by_index(BY_SERVICE, key);
+        let all = slices.iter().flat_map(|slice| addresses(slice, service));
+        let mut ips = all
+            .filter(|a| label.is_none_or(|label| a.label() == label))
+            .map(|a| a.ip)
+            .peekable();
+        // CoreDNS has a headless Service without endpoints not exist.
+        if ips.peek().is_none() {
+            return Found::empty(false);
         }
-        found.sort_by(|a, b| (a.ip, &a.label).cmp(&(b.ip, &b.label)));
-        found.dedup_by(|a, b| a.ip == b.ip && a.label == b.label && a.ports == b.ports);
-        found
+        let ips = distinct(ips.filter(|ip| address_data(*ip, kind).is_some()));
+        Found::with(self.address_records(name, kind, ips))
     }
 
     /// Answers a parsed question about `name`.
@@ -200,17 +205,7 @@ impl Index<'_> {
                 let Some(s) = self.stores.services.get(&key).filter(|s| is_headless(s)) else {
                     return Found::empty(false);
                 };
-                let ips: Vec<IpAddr> = self
-                    .addresses(&key, &s)
-                    .into_iter()
-                    .filter(|a| a.label == *endpoint)
-                    .map(|a| a.ip)
-                    .collect();
-                if ips.is_empty() {
-                    Found::empty(false)
-                } else {
-                    Found::with(self.address_records(name, kind, ips))
-                }
+                self.headless(name, kind, &key, &s, Some(endpoint))
             }
         }
     }
@@ -239,14 +234,7 @@ impl Index<'_> {
             return self.ports(name, kind, namespace, service, None);
         }
         if is_headless(&s) {
-            let addresses = self.addresses(&key, &s);
-            // CoreDNS has a headless Service without endpoints not exist.
-            if addresses.is_empty() {
-                return Found::empty(false);
-            }
-            let mut ips: Vec<IpAddr> = addresses.into_iter().map(|a| a.ip).collect();
-            ips.dedup();
-            return Found::with(self.address_records(name, kind, ips));
+            return self.headless(name, kind, &key, &s, None);
         }
         Found::with(self.address_records(name, kind, cluster_ips(&s)))
     }
@@ -264,49 +252,53 @@ impl Index<'_> {
         let Some(s) = self.stores.services.get(&key) else {
             return Found::empty(false);
         };
-        let mut found = Found::default();
-        let wanted = |port: &str, protocol: &str| only.is_none_or(|(p, q)| p == port && q == protocol);
-        let (mut ports_seen, mut addresses_seen) = (HashSet::new(), HashSet::new());
-        let mut add = |target: Option<Name>, port: u16, ip: IpAddr| {
-            let Some(target) = target else { return };
-            found.exists = true;
-            // A target with an address in each family has one SRV record.
-            if ports_seen.insert((target.clone(), port)) {
-                found
-                    .answers
-                    .push(self.record(name, RData::SRV(SRV::new(0, 100, port, target.clone()))));
+        let wanted = |port: &Option<String>, protocol: &Option<String>| {
+            let (port, protocol) = (port.as_deref().unwrap_or(""), protocol.as_deref().unwrap_or("TCP"));
+            only.is_none_or(|(p, q)| p == port && q.eq_ignore_ascii_case(protocol))
+        };
+        // By the label of the target, which is empty for the Service itself. A target with an address in each family has
+        // one SRV record.
+        let (mut ports, mut ips) = (
+            BTreeSet::<(Arc<str>, u16)>::new(),
+            BTreeSet::<(Arc<str>, IpAddr)>::new(),
+        );
+        let mut add = |numbers: BTreeSet<u16>, targets: &mut dyn Iterator<Item = (String, IpAddr)>| {
+            let mut labels = HashSet::new();
+            while !numbers.is_empty()
+                && ports.len() < RECORDS_MAX
+                && let Some((label, ip)) = targets.next()
+            {
+                let label = Arc::<str>::from(label);
+                if labels.insert(label.clone()) {
+                    ports.extend(numbers.iter().map(|number| (label.clone(), *number)));
+                }
+                ips.extend((ips.len() < RECORDS_MAX).then_some((label, ip)));
             }
-            if addresses_seen.insert((target.clone(), ip)) {
+        };
+        if is_headless(&s) {
+            for slice in self.stores.slices.by_index(BY_SERVICE, &key) {
+                let listed = slice.ports.iter().flatten().filter(|p| wanted(&p.name, &p.protocol));
+                let numbers = distinct(listed.filter_map(|p| u16::try_from(p.port?).ok()));
+                add(numbers, &mut addresses(&slice, &s).map(|a| (a.label(), a.ip)));
+            }
+        } else {
+            let listed = s.spec.iter().flat_map(|s| s.ports.iter().flatten());
+            let listed = listed.filter(|p| wanted(&p.name, &p.protocol));
+            let numbers = distinct(listed.filter_map(|p| u16::try_from(p.port).ok()));
+            add(numbers, &mut cluster_ips(&s).into_iter().map(|ip| (String::new(), ip)));
+        }
+        let mut found = Found::empty(!ports.is_empty());
+        if matches!(kind, RecordType::SRV | RecordType::ANY) {
+            let target = |label: &str| self.below_service(&[label], namespace, service);
+            for (label, port) in ports.into_iter().take(RECORDS_MAX) {
+                let data = target(&label).map(|target| RData::SRV(SRV::new(0, 100, port, target)));
+                found.answers.extend(data.map(|data| self.record(name, data)));
+            }
+            for (target, ip) in ips.into_iter().filter_map(|(label, ip)| Some((target(&label)?, ip))) {
                 found
                     .additionals
                     .extend(self.address_records(&target, RecordType::ANY, [ip]));
             }
-        };
-        if is_headless(&s) {
-            for a in self.addresses(&key, &s) {
-                for (port, protocol, number) in a.ports.iter() {
-                    if wanted(port, protocol) {
-                        add(self.below_service(&[&a.label], namespace, service), *number, a.ip);
-                    }
-                }
-            }
-        } else {
-            for p in s.spec.iter().flat_map(|s| s.ports.iter().flatten()) {
-                let protocol = p.protocol.as_deref().unwrap_or("TCP").to_lowercase();
-                let (true, Ok(number)) = (
-                    wanted(p.name.as_deref().unwrap_or(""), &protocol),
-                    u16::try_from(p.port),
-                ) else {
-                    continue;
-                };
-                for ip in cluster_ips(&s) {
-                    add(self.below_service(&[], namespace, service), number, ip);
-                }
-            }
-        }
-        if !matches!(kind, RecordType::SRV | RecordType::ANY) {
-            found.answers.clear();
-            found.additionals.clear();
         }
         found
     }
@@ -328,7 +320,13 @@ impl Index<'_> {
                 let Some((namespace, service)) = key.split_once('/') else {
                     continue;
                 };
-                for e in slice.endpoints.iter().filter(|e| e.addresses.contains(&text)) {
+                let room = RECORDS_MAX.saturating_sub(targets.len());
+                for e in slice
+                    .endpoints
+                    .iter()
+                    .filter(|e| e.addresses.contains(&text))
+                    .take(room)
+                {
                     targets.extend(self.below_service(&[&endpoint_label(e, &text)], namespace, service));
                 }
             }

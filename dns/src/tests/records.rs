@@ -205,3 +205,40 @@ fn both_families_are_served_on_both_listeners() {
         }
     });
 }
+
+#[test]
+fn an_answer_is_bounded_whatever_ports_times_endpoints_are() {
+    with_server(async |mut s| {
+        let ports: Value = (1..=20_000)
+            .map(|n| json!({"name": format!("p{n}"), "port": n}))
+            .collect();
+        let addresses = |n: usize| {
+            (0..10)
+                .map(|a| format!("10.{a}.{}.{}", n / 250, n % 250))
+                .collect::<Vec<_>>()
+        };
+        let endpoints: Value = (0..1000).map(|n| json!({"addresses": addresses(n)})).collect();
+        let labels = json!({"kubernetes.io/service-name": "big"});
+        let metadata = json!({"name": "big-1", "namespace": "default", "labels": labels});
+        s.put("services", service("big", json!({"clusterIP": "None"})));
+        s.put(
+            "endpointslices",
+            json!({"metadata": metadata, "addressType": "IPv4", "ports": ports, "endpoints": endpoints}),
+        );
+        s.restart().await;
+        for (name, kind) in [
+            ("big", RecordType::SRV),
+            ("_p20000._tcp.big", RecordType::SRV),
+            ("big", RecordType::A),
+        ] {
+            let reply = ask_over_tcp(&s, &format!("{name}.default.svc.cluster.local."), kind).await;
+            let count = reply.answers.len();
+            assert!(
+                reply.metadata.truncation && (500..index::RECORDS_MAX).contains(&count),
+                "{name} {kind}: {count}"
+            );
+        }
+        s.expect(&[("10-9-3-249.big.default.svc.cluster.local. A", "A 10.9.3.249")])
+            .await;
+    });
+}
