@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::{Node, ServicePort};
 use keelson_client::{Api, Client, Patch, PatchParams};
 use serde_json::json;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fmt, fs};
@@ -41,28 +41,27 @@ impl Port {
             ..Port::of(port)
         })
     }
+}
 
-    /// Whether a program on this machine listens on the TCP port, at the wildcard address or another that is not loopback.
-    pub fn has_listener(&self) -> bool {
-        // `tcp6` is absent on a machine without IPv6.
-        let table = |file| fs::read_to_string(format!("/proc/thread-self/net/{file}")).unwrap_or_default();
-        let port = format!(":{:04X}", self.number);
-        let is_listener = |line: &str| {
-            let mut columns = line.split_whitespace();
-            let (address, state) = (
-                columns.nth(1).and_then(|local| local.strip_suffix(&port)),
-                columns.nth(1),
-            );
-            // Each 32-bit word of an address is printed in the machine's byte order.
-            let is_loopback =
-                |hex: &str| (hex.len() == 8 && hex.ends_with("7F")) || hex == "00000000000000000000000001000000";
-            state == Some("0A") && address.is_some_and(|hex| !is_loopback(hex))
-        };
-        self.protocol == "TCP"
-            && ["tcp", "tcp6"]
-                .into_iter()
-                .any(|file| table(file).lines().any(is_listener))
-    }
+/// The TCP ports on which programs of this machine listen, at the wildcard address or another that is not loopback.
+pub(crate) fn listening() -> HashSet<Port> {
+    // `tcp6` is absent on a machine without IPv6.
+    let tables =
+        ["tcp", "tcp6"].map(|file| fs::read_to_string(format!("/proc/thread-self/net/{file}")).unwrap_or_default());
+    let listener = |line: &str| {
+        let mut columns = line.split_whitespace();
+        let ((address, port), state) = (columns.nth(1)?.split_once(':')?, columns.nth(1)?);
+        // Each 32-bit word of an address is printed in the machine's byte order.
+        let is_loopback =
+            (address.len() == 8 && address.ends_with("7F")) || address == "00000000000000000000000001000000";
+        let port = i32::from_str_radix(port, 16).ok()?;
+        (state == "0A" && !is_loopback).then(|| Port::new(port, "TCP"))
+    };
+    tables
+        .iter()
+        .flat_map(|table| table.lines())
+        .filter_map(listener)
+        .collect()
 }
 
 impl fmt::Display for Port {
@@ -174,7 +173,7 @@ mod tests {
     fn a_listener_on_loopback_is_no_conflict() {
         let machine = keelson_netns::Machine::new();
         let _listeners = ["127.0.0.53:53", "[::1]:54", "0.0.0.0:80", "[::]:443"].map(|address| machine.listen(address));
-        let found = machine.run(|| [53, 54, 80, 443, 81].map(|port| Port::new(port, "TCP").has_listener()));
+        let found = machine.run(|| [53, 54, 80, 443, 81].map(|port| listening().contains(&Port::new(port, "TCP"))));
         assert_eq!(found, [false, false, true, true, false]);
     }
 }

@@ -4,7 +4,7 @@ use super::claims::{Claim, Claims};
 use super::nodes::Nodes;
 use super::{BALANCED, BY_NODE_PORT, has_finalizer, is_ours, write};
 use crate::objects::{self, balanced};
-use crate::ports::Port;
+use crate::ports::{self, Port};
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1::{LoadBalancerIngress, PortStatus, Service, ServicePort, ServiceSpec};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -12,6 +12,7 @@ use keelson_client::events::object_ref;
 use keelson_client::informer::key_of;
 use keelson_client::{Client, EventRecorder, Result, Store, WorkQueue};
 use parking_lot::Mutex;
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -22,6 +23,9 @@ use tokio::time::Instant;
 const PENDING_RETRY: Duration = Duration::from_secs(10);
 /// Events expire, so the reason for a pending Service is repeated.
 const REPORT_EVERY: Duration = Duration::from_secs(600);
+
+/// The ports times the addresses in the status of one Service. The API server stores little more.
+const STATUS_PORTS_MAX: usize = 40_000;
 
 pub struct Controller {
     ranges: Vec<IpNet>,
@@ -102,7 +106,9 @@ impl Controller {
             service = write::finalizer(&self.client, &service, true).await?;
             self.event(&service, "Normal", "EnsuringLoadBalancer", "Ensuring load balancer");
         }
-        let decision = self.decide(key, spec);
+        let decision = self
+            .decide(key, spec)
+            .and_then(|(claims, addresses)| check_size(spec, &addresses).map(|()| (claims, addresses)));
         match &decision {
             Ok(_) => drop(self.pending.remove(key)),
             Err(why) => self.refuse(key, &service, why),
@@ -135,28 +141,31 @@ impl Controller {
                 .addresses(key, spec, &self.ranges, &|ip| nodes.need(&Claim::Address(ip)))?;
             return Ok((addresses.iter().copied().map(Claim::Address).collect(), addresses));
         }
+        let listening = LazyCell::new(ports::listening);
         let claims = self.claims.ports(key, spec, &|port, is_new| {
             if nodes.need(&Claim::Port(port.clone())) {
                 return Some("SSH or the cluster itself".into());
             }
-            is_new.then(|| self.earlier_user(key, port)).flatten()
+            let program = || {
+                listening
+                    .contains(port)
+                    .then(|| "the built-in ingress or another program".into())
+            };
+            is_new
+                .then(|| self.node_port_user(key, port).or_else(program))
+                .flatten()
         })?;
         let only = objects::is_local(spec).then(|| objects::endpoint_nodes(&self.slices, key));
         Ok((claims, nodes.addresses(spec, only.as_ref())?))
     }
 
-    fn earlier_user(&self, key: &str, port: &Port) -> Option<String> {
+    fn node_port_user(&self, key: &str, port: &Port) -> Option<String> {
         let services = self.services.by_index(BY_NODE_PORT, &port.to_string());
-        match services
+        let other = services
             .iter()
             .map(|service| key_of(&**service))
-            .find(|other| other != key)
-        {
-            Some(other) => Some(format!("Service {other} as a node port")),
-            None => port
-                .has_listener()
-                .then(|| "the built-in ingress or another program".into()),
-        }
+            .find(|other| other != key)?;
+        Some(format!("Service {other} as a node port"))
     }
 
     fn refuse(&mut self, key: &str, service: &Service, why: &str) {
@@ -186,6 +195,17 @@ impl Controller {
     }
 }
 
+fn check_size(spec: &ServiceSpec, addresses: &[IpAddr]) -> Result<(), String> {
+    let (ports, addresses) = (spec.ports.iter().flatten().count(), addresses.len());
+    if ports * addresses > STATUS_PORTS_MAX {
+        return Err(format!(
+            "{ports} ports times {addresses} addresses exceed the limit of {STATUS_PORTS_MAX}; use fewer ports, or \
+             choose one address with loadBalancerIP"
+        ));
+    }
+    Ok(())
+}
+
 /// The entry lists the ports that were granted: the proxy does not serve a port that is added to the spec before it
 /// stands here too.
 fn ingress_entry(ip: IpAddr, spec: &ServiceSpec) -> LoadBalancerIngress {
@@ -199,5 +219,21 @@ fn ingress_entry(ip: IpAddr, spec: &ServiceSpec) -> LoadBalancerIngress {
         ip_mode: Some("VIP".into()),
         ports: Some(spec.ports.iter().flatten().map(granted).collect()),
         hostname: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_status_has_a_bounded_number_of_ports() {
+        let spec = ServiceSpec {
+            ports: Some(vec![ServicePort::default(); 10_000]),
+            ..ServiceSpec::default()
+        };
+        let addresses = [IpAddr::from([192, 0, 2, 1]); 5];
+        assert_eq!(check_size(&spec, &addresses[..4]), Ok(()));
+        assert!(check_size(&spec, &addresses).is_err_and(|why| why.contains("the limit of 40000")));
     }
 }
