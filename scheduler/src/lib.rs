@@ -17,6 +17,7 @@ mod decide;
 mod decode;
 mod extender;
 pub mod framework;
+mod limits;
 mod metrics;
 pub mod offline;
 mod options;

@@ -52,11 +52,13 @@ pub(crate) struct Summary {
     pub(super) groups: AHashMap<u64, Group>,
     hostnames: Multiset<Arc<str>>,
     duplicate_hostnames: i32,
+    /// Digests of the keys of the nodes' labels.
+    label_keys: Multiset<u64>,
     images: Multiset<Arc<str>, i64>,
     priorities: Multiset<i32>,
     claims: Multiset<u64>,
     terms: Multiset<u64, Arc<AffinityTerm>>,
-    /// Grows when the set of terms changes.
+    /// Grows when the set of terms changes, or that of the keys of nodes' labels.
     pub terms_generation: u64,
 }
 
@@ -67,6 +69,9 @@ impl Summary {
             && !self.hostnames.add(hostname.clone(), || (), delta)
         {
             self.duplicate_hostnames += delta;
+        }
+        for (key, _) in node.labels.iter() {
+            self.terms_generation += u64::from(self.label_keys.add(digest_of(key), || (), delta));
         }
         for (image, size) in &node.images {
             self.images.add(image.clone(), || *size, delta);
@@ -106,6 +111,11 @@ impl Summary {
     /// Whether no two nodes have the same hostname label.
     pub fn hostnames_are_unique(&self) -> bool {
         self.duplicate_hostnames == 0
+    }
+
+    /// Whether any node has a label with this key.
+    pub fn has_label(&self, key: &str) -> bool {
+        self.label_keys.0.contains_key(&digest_of(key))
     }
 
     /// An image's size in bytes, and the number of nodes that have it.

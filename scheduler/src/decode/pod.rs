@@ -5,6 +5,7 @@ use crate::framework::{
 };
 use keelson_client::json::from_slice;
 use serde_json::Result;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The owners whose selectors default spreading reads, as JSON. Pods of other owners can share a class.
@@ -148,13 +149,10 @@ fn claims(pod: &wire::Pod) -> Result<Option<Box<Claims>>> {
             None => continue,
         });
     }
+    let statuses = pod.status.resource_claim_statuses.iter().flatten();
+    let statuses: BTreeMap<_, _> = statuses.map(|status| (&status.name, status)).collect();
     for claim in pod.spec.resource_claims.iter().flatten() {
-        let status = pod
-            .status
-            .resource_claim_statuses
-            .iter()
-            .flatten()
-            .find(|s| s.name == claim.name);
+        let status = statuses.get(&claim.name);
         claims.resources.push(PodClaim {
             name: claim.name.clone(),
             claim_name: claim

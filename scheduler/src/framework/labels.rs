@@ -2,7 +2,10 @@
 use keelson_machinery::labels::Selector;
 use std::sync::Arc;
 
-/// The labels of a pod or node. Equal strings are shared between objects.
+/// Up to this many labels are searched one by one.
+const SCANNED_MAX: usize = 64;
+
+/// The labels of a pod or node, sorted by key. Equal strings are shared between objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Labels(Box<[(Arc<str>, Arc<str>)]>);
 
@@ -12,8 +15,15 @@ impl Labels {
         self.shared(key).map(|value| &**value)
     }
 
-    /// A linear search is the fastest here: most keys differ in length, which is known without reading them.
+    /// A linear search is the fastest for few: most keys differ in length, which is known without reading them.
     pub(crate) fn shared(&self, key: &str) -> Option<&Arc<str>> {
+        if self.0.len() > SCANNED_MAX {
+            return self
+                .0
+                .binary_search_by(|(k, _)| (**k).cmp(key))
+                .ok()
+                .map(|at| &self.0[at].1);
+        }
         self.0.iter().find(|(k, _)| **k == *key).map(|(_, value)| value)
     }
 
@@ -30,11 +40,11 @@ impl Labels {
 
 impl<S: Into<Arc<str>>> FromIterator<(S, S)> for Labels {
     fn from_iter<I: IntoIterator<Item = (S, S)>>(pairs: I) -> Self {
-        Labels(
-            pairs
-                .into_iter()
-                .map(|(key, value)| (key.into(), value.into()))
-                .collect(),
-        )
+        let mut pairs: Box<[(Arc<str>, Arc<str>)]> = pairs
+            .into_iter()
+            .map(|(key, value)| (key.into(), value.into()))
+            .collect();
+        pairs.sort();
+        Labels(pairs)
     }
 }

@@ -2,7 +2,7 @@
 use super::resources::pod_requests;
 use super::{AffinityTerm, Labels, NodeAffinity, Resources, digest_of};
 use k8s_openapi::api::core::v1::{Pod, Taint, Toleration, TopologySpreadConstraint, Volume};
-use keelson_pods::ports::{HostPort, host_ports};
+use keelson_pods::ports::{HostPorts, host_ports};
 use std::sync::Arc;
 
 /// A 128-bit digest of a pod's uid.
@@ -151,7 +151,9 @@ pub struct PodClass {
     pub scored_requests: Resources,
     /// The same without the pod-level requests, if there are any. Upstream's NodeResourcesFit scores a new pod by these.
     pub scored_containers: Option<Box<Resources>>,
-    pub host_ports: Vec<HostPort>,
+    pub host_ports: HostPorts,
+    /// How many affinity terms the pod has. Those beyond the limit are not in `terms`.
+    pub terms_stated: usize,
     pub terms: Vec<Arc<AffinityTerm>>,
     pub scheduler_name: String,
     pub may_preempt: bool,
@@ -183,6 +185,9 @@ impl PodClass {
         let owner = pod.metadata.owner_references.into_iter().flatten().next();
         let node_labels = spec.node_selector.into_iter().flatten().collect();
         let scheduler_name = spec.scheduler_name.filter(|name| !name.is_empty());
+        let mut terms = AffinityTerm::all(&affinity, &pod.metadata.namespace.unwrap_or_default());
+        let terms_stated = terms.len();
+        terms.truncate(crate::limits::AFFINITY_TERMS_MAX);
         PodClass {
             id,
             priority: spec.priority.unwrap_or(0),
@@ -190,7 +195,8 @@ impl PodClass {
             scored_requests,
             scored_containers,
             host_ports,
-            terms: AffinityTerm::all(&affinity, &pod.metadata.namespace.unwrap_or_default()),
+            terms_stated,
+            terms,
             scheduler_name: scheduler_name.unwrap_or_else(|| crate::DEFAULT_SCHEDULER.into()),
             may_preempt: spec.preemption_policy.as_deref() != Some("Never"),
             gates: spec

@@ -83,6 +83,10 @@ impl Profile {
             plugins: self.at(Point::Filter).iter().map(|(p, _)| &**p).collect(),
             ..Filters::default()
         };
+        if let Err(rejection) = crate::limits::check(pod) {
+            filters.rejection = Some(rejection);
+            return Ok(filters);
+        }
         for (plugin, _) in self.at(Point::PreFilter) {
             match plugin.pre_filter(state, pod, cluster) {
                 Ok(Candidates::All) => {}
@@ -104,6 +108,9 @@ impl Profile {
     }
 
     pub(crate) async fn post_filter(&self, attempt: &FailedAttempt<'_>) -> PostFiltered {
+        if crate::limits::check(attempt.pod).is_err() {
+            return PostFiltered::default();
+        }
         let (mut messages, mut nomination) = (Vec::new(), Nomination::Keep);
         for (plugin, _) in self.at(Point::PostFilter) {
             let result = match plugin.post_filter(attempt).await {

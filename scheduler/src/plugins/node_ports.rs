@@ -7,12 +7,7 @@ pub const NAME: &str = "NodePorts";
 pub struct NodePorts;
 
 fn clash(pod: &PodInfo, other: &PodInfo) -> bool {
-    let wanted = &pod.class.host_ports;
-    other
-        .class
-        .host_ports
-        .iter()
-        .any(|used| wanted.iter().any(|port| port.conflicts_with(used)))
+    pod.class.host_ports.conflicts_with(&other.class.host_ports)
 }
 
 impl Plugin for NodePorts {

@@ -279,3 +279,54 @@ fn preemption_takes_the_cheapest_victims() {
         "not eligible due to a terminating pod on the nominated node.",
     );
 }
+
+#[test]
+fn every_list_that_is_multiplied_has_a_limit() {
+    use crate::limits::*;
+    let many = |count: usize, item: &dyn Fn(usize) -> Value| (0..count).map(item).collect::<Value>();
+    let terms = |count| many(count, &|n| term("p", &format!("k{n}")));
+    let weighted = |count| many(count, &|_| json!({"weight": 1, "podAffinityTerm": term("p", ZONE)}));
+    let claim = |n: usize| json!({"name": format!("v{n}"), "persistentVolumeClaim": {"claimName": "c"}});
+    for (path, value, limit) in [
+        (
+            "affinity.podAffinity",
+            json!({REQUIRED: terms(5000)}),
+            AFFINITY_TERMS_MAX,
+        ),
+        (
+            "affinity.podAntiAffinity",
+            json!({PREFERRED: weighted(5000)}),
+            AFFINITY_TERMS_MAX,
+        ),
+        (
+            "topologySpreadConstraints",
+            many(5000, &|n| spread("p", &format!("k{n}"))),
+            SPREAD_CONSTRAINTS_MAX,
+        ),
+        ("volumes", many(5000, &claim), VOLUMES_MAX),
+        (
+            "resourceClaims",
+            many(5000, &|n| json!({"name": format!("c{n}"), "resourceClaimName": "c"})),
+            RESOURCE_CLAIMS_MAX,
+        ),
+    ] {
+        let pod = pod("p", "1").with(&format!("spec.{path}"), value);
+        let claim = json!({"kind": "ResourceClaim", "metadata": {"namespace": "d", "name": "c"}, "spec": {}});
+        check(&zones(&[claim]), &pod, &format!("exceed the limit of {limit};"));
+    }
+    let most = json!({PREFERRED: weighted(AFFINITY_TERMS_MAX)});
+    check(
+        &zones(&[]),
+        &pod("p", "1").with("spec.affinity.podAffinity", most),
+        "n1 n2 n3",
+    );
+}
+
+#[test]
+fn a_pod_on_a_node_repels_by_its_first_terms_and_by_any_of_many_labels() {
+    let mut terms: Vec<_> = (0..5000).map(|n| term("p", &format!("k{n}"))).collect();
+    (terms[1], terms[4999]) = (term("p", HOSTNAME), term("p", ZONE));
+    let big = on("n1", "big", "0").with("spec.affinity.podAntiAffinity", json!({REQUIRED: terms}));
+    let labelled = (0..1000).fold(pod("p", "1"), |pod, n| pod.with(&format!("metadata.labels.a{n}"), "x"));
+    check(&zones(&[big]), &labelled, "n2 n3");
+}

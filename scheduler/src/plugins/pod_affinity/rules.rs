@@ -103,7 +103,12 @@ impl Rules {
             list.push(matcher.matching(&term.topology_key, matched, weight));
         }
         let [mut repelling, mut preferring]: [BTreeMap<&str, BTreeMap<u64, i64>>; 2] = Default::default();
-        for term in cluster.summary.terms().filter(|term| matcher.matches(term, pod)) {
+        // A key that no node has counts nothing. Other users choose the keys, and each would cost this pod a tally.
+        let effective = cluster
+            .summary
+            .terms()
+            .filter(|term| cluster.summary.has_label(&term.topology_key));
+        for term in effective.filter(|term| matcher.matches(term, pod)) {
             let (by_key, weight) = match term.kind {
                 TermKind::AntiAffinity => (&mut repelling, 1),
                 TermKind::Affinity => (&mut preferring, args.hard_pod_affinity_weight),
