@@ -15,6 +15,7 @@ mod garbage;
 mod handover;
 mod hints;
 mod jobs;
+mod limits;
 mod mirrored;
 mod plain;
 mod quotas;

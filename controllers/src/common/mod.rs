@@ -6,6 +6,7 @@ pub mod expectations;
 pub mod hash;
 pub mod history;
 pub mod keyed;
+pub mod limits;
 pub mod mapper;
 pub mod metadata;
 pub mod owned;
@@ -85,6 +86,14 @@ impl<T: Eq + Hash> Behind<T> {
 }
 
 impl Context {
+    /// Reports an object that is past a limit. It is reconciled again when it changes.
+    pub fn refuse<K: keelson_client::api::Object>(&self, object: &K, why: &limits::Exceeded) -> Outcome {
+        let about = keelson_client::events::object_ref(object);
+        self.events
+            .event(&about, "Warning", limits::LIMIT_EXCEEDED, why.to_string());
+        Ok(None)
+    }
+
     /// Works `queue` off until stopped. A conflict is no error: the newer object is on its way, and the reconcile is
     /// made again with it, ever later while the conflicts go on; neither is a namespace that goes away under a controller.
     pub async fn work<T, F, Fut>(&self, queue: &WorkQueue<T>, reconcile: F)

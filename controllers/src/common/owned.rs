@@ -278,6 +278,7 @@ impl<O: Owner> Owned<O> {
             expectations: &self.expectations,
             owner: object_ref(owner),
             owner_key: key(owner.metadata()),
+            controlled: self.controlled_by(owner).len(),
         }
     }
 

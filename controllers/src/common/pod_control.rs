@@ -1,13 +1,14 @@
 //! Creates and deletes pods for an owner, and says so in its events.
 use super::expectations::Expectations;
 use super::key;
+use super::limits::{self, LIMIT_EXCEEDED};
 use crate::common::bounded::join_bounded;
 use k8s_openapi::api::core::v1::{ObjectReference, Pod, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::api::Object;
 use keelson_client::events::controller_ref;
 use keelson_client::{Api, DeleteParams, Error, EventRecorder};
-use std::borrow::Borrow;
+
 use std::future::Future;
 use std::sync::Arc;
 
@@ -73,15 +74,23 @@ pub struct PodControl<'a> {
     pub(super) expectations: &'a Expectations,
     pub(super) owner: ObjectReference,
     pub(super) owner_key: String,
+    /// The pods that the owner has, finished ones too.
+    pub(super) controlled: usize,
 }
 
 impl PodControl<'_> {
-    /// Creates `pods` by [`slow_start`]. Returns how many were created, and a failure. A namespace that is being
-    /// deleted is no failure.
-    pub async fn create(&self, pods: &[impl Borrow<Pod> + Sync]) -> (usize, Option<Error>) {
-        self.expectations.expect_creations(&self.owner_key, pods.len());
-        let (created, failure) = slow_start(pods.len(), |i| self.create_one(pods[i].borrow())).await;
-        for _ in created..pods.len() {
+    /// Creates `count` pods by [`slow_start`], or as many as their size allows. `make` builds each when it is its turn.
+    /// Returns how many were created, and a failure. A namespace that is being deleted is no failure.
+    pub async fn create(&self, mut count: usize, make: impl Fn(usize) -> Pod + Sync) -> (usize, Option<Error>) {
+        let bytes = if count > 0 { limits::json_bytes(&make(0)) } else { 0 };
+        if let Err(why) = limits::check_copies(self.controlled + count, bytes) {
+            self.event("Warning", LIMIT_EXCEEDED, why.to_string());
+            count = limits::copies_max(bytes).unwrap_or(0).saturating_sub(self.controlled);
+        }
+        self.expectations.expect_creations(&self.owner_key, count);
+        let make = &make;
+        let (created, failure) = slow_start(count, |i| async move { self.create_one(&make(i)).await }).await;
+        for _ in created..count {
             self.expectations.creation_observed(&self.owner_key);
         }
         (created, failure.filter(|e| !namespace_terminating(e)))

@@ -1,10 +1,13 @@
 //! Services and the pods behind them, as both endpoint controllers see them.
+use super::limits::{EndpointsBudget, Exceeded, json_bytes};
 use super::pods::{is_ready, is_terminal, node_name};
 use k8s_openapi::api::core::v1::{Pod, Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::net::IpAddr;
 
+/// Endpoints in one slice (upstream `--max-endpoints-per-slice`).
+pub const ENDPOINTS_PER_SLICE_MAX: usize = 100;
 pub const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
 
 /// The selector of a Service whose endpoints are derived from pods; `None` for the others.
@@ -48,28 +51,80 @@ pub fn may_serve(pod: &Pod, with_terminating: bool) -> bool {
     !is_terminal(pod) && !pod_ips(pod).is_empty() && (with_terminating || pod.metadata.deletion_timestamp.is_none())
 }
 
-/// The number behind a Service port in this pod; `None` when the pod has no port of that name.
-pub fn target_port(pod: &Pod, port: &ServicePort) -> Option<i32> {
-    let protocol = port.protocol.as_deref().unwrap_or("TCP");
-    match &port.target_port {
-        None => Some(port.port),
-        Some(IntOrString::Int(0)) => Some(port.port),
-        Some(IntOrString::Int(n)) => Some(*n),
-        Some(IntOrString::String(name)) => {
-            let spec = pod.spec.as_ref()?;
-            let sidecars = spec
-                .init_containers
-                .iter()
-                .flatten()
-                .filter(|c| c.restart_policy.as_deref() == Some("Always"));
-            spec.containers
-                .iter()
-                .chain(sidecars)
-                .flat_map(|c| c.ports.iter().flatten())
-                .find(|p| p.name.as_deref() == Some(name) && p.protocol.as_deref().unwrap_or("TCP") == protocol)
-                .map(|p| p.container_port)
+/// Pods that have the same numbers behind the ports of a Service.
+pub struct PortGroup<'a> {
+    /// The Service's ports that these pods have, each with its number in them.
+    pub ports: Vec<(&'a ServicePort, i32)>,
+    pub pods: Vec<&'a Pod>,
+}
+
+/// The name and protocol of a container's port.
+type PortName<'a> = (&'a str, &'a str);
+
+fn port_name<'a>(name: &'a str, protocol: &'a Option<String>) -> PortName<'a> {
+    (name, protocol.as_deref().unwrap_or("TCP"))
+}
+
+/// The numbers that `pod` gives to the `wanted` names.
+fn named_ports<'a>(pod: &'a Pod, wanted: &HashSet<PortName<'a>>) -> BTreeMap<PortName<'a>, i32> {
+    let mut numbers = BTreeMap::new();
+    let Some(spec) = pod.spec.as_ref().filter(|_| !wanted.is_empty()) else {
+        return numbers;
+    };
+    let sidecars = spec
+        .init_containers
+        .iter()
+        .flatten()
+        .filter(|c| keelson_pods::is_sidecar(c));
+    for port in spec
+        .containers
+        .iter()
+        .chain(sidecars)
+        .flat_map(|c| c.ports.iter().flatten())
+    {
+        let name = port.name.as_deref().map(|name| port_name(name, &port.protocol));
+        if let Some(name) = name.filter(|name| wanted.contains(name)) {
+            numbers.entry(name).or_insert(port.container_port);
         }
     }
+    numbers
+}
+
+/// Groups `pods` by their ports. Each group, and each slice of one, repeats the Service's ports and labels; that is
+/// checked before any port is listed.
+pub fn port_groups<'a>(
+    service: &'a Service,
+    pods: impl IntoIterator<Item = &'a Pod>,
+) -> Result<Vec<PortGroup<'a>>, Exceeded> {
+    let ports = service
+        .spec
+        .as_ref()
+        .and_then(|s| s.ports.as_deref())
+        .unwrap_or_default();
+    let target_name = |port: &'a ServicePort| match &port.target_port {
+        Some(IntOrString::String(name)) => Some(port_name(name, &port.protocol)),
+        _ => None,
+    };
+    let wanted = ports.iter().filter_map(target_name).collect();
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for pod in pods {
+        groups.entry(named_ports(pod, &wanted)).or_default().push(pod);
+    }
+    let slices = groups
+        .values()
+        .map(|pods| pods.len().div_ceil(ENDPOINTS_PER_SLICE_MAX))
+        .sum();
+    EndpointsBudget::default().spend(slices, json_bytes(&ports) + json_bytes(&service.metadata.labels))?;
+    let groups = groups.into_iter().map(|(numbers, pods)| {
+        let number = |port: &'a ServicePort| match &port.target_port {
+            None | Some(IntOrString::Int(0)) => Some(port.port),
+            Some(IntOrString::Int(number)) => Some(*number),
+            Some(IntOrString::String(_)) => numbers.get(&target_name(port)?).copied(),
+        };
+        let ports = ports.iter().filter_map(|port| Some((port, number(port)?))).collect();
+        PortGroup { ports, pods }
+    });
+    Ok(groups.collect())
 }
 
 /// The pod's hostname where the Service is its subdomain, so that DNS gives it a name of its own.

@@ -127,9 +127,9 @@ impl Controller {
         for (kind, reason, message) in plan.events {
             self.event(set, kind, reason, message);
         }
-        let new: Vec<Pod> = plan.create.iter().map(|node| template.pod_for(node, hash)).collect();
+        let new = |i: usize| template.pod_for(plan.create[i], hash);
         let control = self.frame.pods(set);
-        let (_, not_created) = control.create(&new).await;
+        let (_, not_created) = control.create(plan.create.len(), new).await;
         let (_, not_deleted) = control.delete(&plan.delete).await;
         not_created.or(not_deleted).map_or(Ok(plan.wait), |e| Err(e.into()))
     }

@@ -1,6 +1,7 @@
 //! Endpoints from a Service and its pods.
+use crate::common::limits::Exceeded;
 use crate::common::pods::{is_ready, node_name};
-use crate::common::service_pods::{HEADLESS_LABEL, has_cluster_ip, hostname, may_serve, pod_ips, target_port};
+use crate::common::service_pods::{HEADLESS_LABEL, has_cluster_ip, hostname, may_serve, pod_ips, port_groups};
 use k8s_openapi::api::core::v1::{
     EndpointAddress, EndpointPort, EndpointSubset, Endpoints, ObjectReference, Pod, Service,
 };
@@ -40,9 +41,9 @@ fn address(service: &Service, pod: &Pod, ip: String) -> EndpointAddress {
 }
 
 /// Ready and unready addresses by the ports they share; returns whether some were left out.
-fn subsets(service: &Service, pods: &[Arc<Pod>]) -> (Vec<EndpointSubset>, bool) {
+fn subsets(service: &Service, pods: &[Arc<Pod>]) -> Result<(Vec<EndpointSubset>, bool), Exceeded> {
     let Some(spec) = &service.spec else {
-        return (Vec::new(), false);
+        return Ok((Vec::new(), false));
     };
     let publish = spec.publish_not_ready_addresses == Some(true);
     let v6 = spec
@@ -58,32 +59,30 @@ fn subsets(service: &Service, pods: &[Arc<Pod>]) -> (Vec<EndpointSubset>, bool) 
         serving.sort_by_key(|p| !is_ready(p));
         serving.truncate(ADDRESSES_MAX);
     }
-    for pod in serving {
-        let Some(ip) = pod_ips(pod).into_iter().find(|ip| ip.is_ipv6() == v6) else {
-            continue;
-        };
-        let address = address(service, pod, ip.to_string());
-        let ports: Vec<_> = spec
-            .ports
-            .iter()
-            .flatten()
-            .filter_map(|p| {
-                Some((
-                    p.name.clone().unwrap_or_default(),
-                    target_port(pod, p)?,
-                    p.protocol.clone().unwrap_or_else(|| "TCP".into()),
-                    p.app_protocol.clone(),
-                ))
-            })
-            .collect();
-        if ports.is_empty() && !spec.ports.as_deref().unwrap_or_default().is_empty() {
+    let ip_of = |pod: &Pod| pod_ips(pod).into_iter().find(|ip| ip.is_ipv6() == v6);
+    for group in port_groups(
+        service,
+        serving.into_iter().map(|p| &**p).filter(|p| ip_of(p).is_some()),
+    )? {
+        if group.ports.is_empty() && !spec.ports.as_deref().unwrap_or_default().is_empty() {
             continue;
         }
-        let (ready, unready) = groups.entry(ports).or_default();
-        if publish || is_ready(pod) {
-            ready.push(address);
-        } else {
-            unready.push(address);
+        let ports = group.ports.iter().map(|(p, number)| {
+            (
+                p.name.clone().unwrap_or_default(),
+                *number,
+                p.protocol.clone().unwrap_or_else(|| "TCP".into()),
+                p.app_protocol.clone(),
+            )
+        });
+        let (ready, unready) = groups.entry(ports.collect()).or_default();
+        for pod in group.pods {
+            let list = if publish || is_ready(pod) {
+                &mut *ready
+            } else {
+                &mut *unready
+            };
+            list.extend(ip_of(pod).map(|ip| address(service, pod, ip.to_string())));
         }
     }
     let subsets = groups
@@ -98,7 +97,7 @@ fn subsets(service: &Service, pods: &[Arc<Pod>]) -> (Vec<EndpointSubset>, bool) 
             }
         })
         .collect();
-    (subsets, truncated)
+    Ok((subsets, truncated))
 }
 
 fn port((name, port, protocol, app_protocol): (String, i32, String, Option<String>)) -> EndpointPort {
@@ -110,8 +109,8 @@ fn port((name, port, protocol, app_protocol): (String, i32, String, Option<Strin
     }
 }
 
-pub fn endpoints(service: &Service, pods: &[Arc<Pod>], current: Option<&Endpoints>) -> Endpoints {
-    let (subsets, truncated) = subsets(service, pods);
+pub fn endpoints(service: &Service, pods: &[Arc<Pod>], current: Option<&Endpoints>) -> Result<Endpoints, Exceeded> {
+    let (subsets, truncated) = subsets(service, pods)?;
     let mut labels = service.metadata.labels.clone().unwrap_or_default();
     labels.insert(MANAGED_BY.into(), "endpoint-controller".into());
     if service.spec.as_ref().is_some_and(has_cluster_ip) {
@@ -131,10 +130,10 @@ pub fn endpoints(service: &Service, pods: &[Arc<Pod>], current: Option<&Endpoint
         annotations.insert(OVER_CAPACITY.into(), "truncated".into());
     }
     metadata.annotations = (!annotations.is_empty()).then_some(annotations);
-    Endpoints {
+    Ok(Endpoints {
         metadata,
         subsets: (!subsets.is_empty()).then_some(subsets),
-    }
+    })
 }
 
 pub fn differ(current: &Endpoints, wanted: &Endpoints) -> bool {
@@ -161,7 +160,7 @@ mod tests {
             Arc::new(serde_json::from_value(json!({"metadata": {"name": n}, "spec": {"containers": [], "nodeName": "x"},
                 "status": {"phase": "Running", "podIP": format!("10.1.0.{n}"), "conditions": [{"type": "Ready", "status": ready}]}})).unwrap())
         };
-        let e = endpoints(&s, &[pod("2", "True"), pod("1", "True"), pod("3", "False")], None);
+        let e = endpoints(&s, &[pod("2", "True"), pod("1", "True"), pod("3", "False")], None).unwrap();
         expect![[r#"[{"addresses":[{"ip":"10.1.0.1","nodeName":"x","targetRef":{"kind":"Pod","name":"1"}},{"ip":"10.1.0.2","nodeName":"x","targetRef":{"kind":"Pod","name":"2"}}],"notReadyAddresses":[{"ip":"10.1.0.3","nodeName":"x","targetRef":{"kind":"Pod","name":"3"}}],"ports":[{"port":8080,"protocol":"TCP"}]}]"#]]
         .assert_eq(&serde_json::to_string(&e.subsets).unwrap());
         assert!(is_ours(&e));

@@ -90,7 +90,10 @@ impl Controller {
             .into_iter()
             .filter(|p| selects(&service, p.metadata.labels.as_ref()))
             .collect();
-        let wanted = build::endpoints(&service, &pods, current.as_deref());
+        let wanted = match build::endpoints(&service, &pods, current.as_deref()) {
+            Ok(wanted) => wanted,
+            Err(why) => return self.ctx.refuse(&*service, &why),
+        };
         match current {
             None => match api.create(&wanted).await {
                 Err(e) if e.is_already_exists() => return Err(Error::Behind),

@@ -1,6 +1,7 @@
 //! The endpoints that a Service should have, by address type and ports.
+use crate::common::limits::Exceeded;
 use crate::common::pods::{is_ready, node_name};
-use crate::common::service_pods::{has_cluster_ip, hostname, may_serve, pod_ips, target_port};
+use crate::common::service_pods::{has_cluster_ip, hostname, may_serve, pod_ips, port_groups};
 use k8s_openapi::api::core::v1::{ObjectReference, Pod, Service, ServiceSpec};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointPort};
 use std::collections::BTreeMap;
@@ -88,38 +89,36 @@ pub fn desired(
     service: &Service,
     pods: &[Arc<Pod>],
     zone: impl Fn(&str) -> Option<String>,
-) -> BTreeMap<&'static str, Groups> {
+) -> Result<BTreeMap<&'static str, Groups>, Exceeded> {
     let Some(spec) = &service.spec else {
-        return BTreeMap::new();
+        return Ok(BTreeMap::new());
     };
     let mut out: BTreeMap<&'static str, Groups> = address_types(spec).into_iter().map(|t| (t, Groups::new())).collect();
-    for pod in pods.iter().filter(|p| may_serve(p, true)) {
-        let ports: Vec<EndpointPort> = spec
+    for group in port_groups(service, pods.iter().map(|p| &**p).filter(|p| may_serve(p, true)))? {
+        let ports: Vec<EndpointPort> = group
             .ports
             .iter()
-            .flatten()
-            .filter_map(|p| {
-                Some(EndpointPort {
-                    name: Some(p.name.clone().unwrap_or_default()),
-                    port: Some(target_port(pod, p)?),
-                    protocol: Some(p.protocol.clone().unwrap_or_else(|| "TCP".into())),
-                    app_protocol: p.app_protocol.clone(),
-                })
+            .map(|(p, number)| EndpointPort {
+                name: p.name.clone(),
+                port: Some(*number),
+                protocol: p.protocol.clone(),
+                app_protocol: p.app_protocol.clone(),
             })
             .collect();
         for (kind, groups) in &mut out {
-            let addresses: Vec<String> = pod_ips(pod)
-                .into_iter()
-                .filter(|ip| matches!((ip, *kind), (IpAddr::V4(_), "IPv4") | (IpAddr::V6(_), "IPv6")))
-                .map(|ip| ip.to_string())
-                .collect();
-            if !addresses.is_empty() {
-                groups
-                    .entry(port_key(&ports))
-                    .or_default()
-                    .push(endpoint(service, pod, addresses, &zone));
+            let endpoints = group.pods.iter().filter_map(|pod| {
+                let addresses: Vec<String> = pod_ips(pod)
+                    .into_iter()
+                    .filter(|ip| matches!((ip, *kind), (IpAddr::V4(_), "IPv4") | (IpAddr::V6(_), "IPv6")))
+                    .map(|ip| ip.to_string())
+                    .collect();
+                (!addresses.is_empty()).then(|| endpoint(service, pod, addresses, &zone))
+            });
+            let endpoints: Vec<_> = endpoints.collect();
+            if !endpoints.is_empty() {
+                groups.entry(port_key(&ports)).or_default().extend(endpoints);
             }
         }
     }
-    out
+    Ok(out)
 }

@@ -126,7 +126,10 @@ impl Controller {
             .filter(|p| selects(&service, p.metadata.labels.as_ref()))
             .collect();
         let zone = |node: &str| self.nodes.get(node)?.metadata.labels.as_ref()?.get(ZONE_LABEL).cloned();
-        let mut wanted = desired::desired(&service, &pods, zone);
+        let mut wanted = match desired::desired(&service, &pods, zone) {
+            Ok(wanted) => wanted,
+            Err(why) => return self.ctx.refuse(&*service, &why),
+        };
         self.topology.add_hints(&self.ctx, &self.nodes, &service, &mut wanted);
         let existing = self.slices.of(k);
         let plan = plan::plan(&service, wanted, &existing);

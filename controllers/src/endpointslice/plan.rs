@@ -2,7 +2,7 @@
 //! where they are, changed slices are filled up first, and slices that nothing changed are left alone.
 use super::MANAGED_BY;
 use super::desired::{Groups, PortKey, port_key, ports_of};
-use crate::common::service_pods::{HEADLESS_LABEL, has_cluster_ip};
+use crate::common::service_pods::{ENDPOINTS_PER_SLICE_MAX, HEADLESS_LABEL, has_cluster_ip};
 use crate::common::slices::{MANAGED_BY_LABEL, Plan, SERVICE_LABEL};
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
@@ -10,9 +10,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::events::controller_ref;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// Endpoints in one slice (upstream `--max-endpoints-per-slice`).
-pub const ENDPOINTS_PER_SLICE_MAX: usize = 100;
 
 fn labels(service: &Service) -> BTreeMap<String, String> {
     let reserved = |k: &str| matches!(k, SERVICE_LABEL | MANAGED_BY_LABEL | HEADLESS_LABEL);

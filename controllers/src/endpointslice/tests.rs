@@ -1,12 +1,18 @@
 #![allow(clippy::unwrap_used)]
-use super::desired::desired;
-use super::plan::{ENDPOINTS_PER_SLICE_MAX, plan};
+use super::desired::Groups;
+use super::plan::plan;
+use crate::common::service_pods::ENDPOINTS_PER_SLICE_MAX;
 use crate::common::slices::Plan;
 use expect_test::expect;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+fn desired(service: &Service, pods: &[Arc<Pod>], zone: fn(&str) -> Option<String>) -> BTreeMap<&'static str, Groups> {
+    super::desired::desired(service, pods, zone).unwrap()
+}
 
 fn service(extra: Value) -> Service {
     let mut spec = json!({"clusterIP": "10.0.0.1", "ipFamilies": ["IPv4"], "selector": {"app": "x"},
@@ -137,4 +143,24 @@ fn many_endpoints_fill_slices_and_one_change_writes_one_slice() {
     assert_eq!((have.len(), total(&have)), (1, 0), "a placeholder stays");
     let p = plan(&s, desired(&s, &[], |_| None), &have);
     assert!(p.create.is_empty() && p.update.is_empty() && p.delete.is_empty());
+}
+
+#[test]
+fn ports_and_labels_are_repeated_only_up_to_a_limit() {
+    let ports: Value = (1..=5000)
+        .map(|n| json!({"name": format!("p{n}"), "port": n, "targetPort": "web"}))
+        .collect();
+    let with_ports = service(json!({"ports": ports}));
+    let mut with_labels = service(json!({}));
+    with_labels.metadata.labels = Some((0..5000).map(|n| (format!("l{n}"), "x".repeat(60))).collect());
+    let pods = |port: fn(u16) -> u16| {
+        (0..200)
+            .map(|n| pod(n.into(), port(n), true, json!({})))
+            .collect::<Vec<_>>()
+    };
+    for s in [with_ports, with_labels] {
+        assert_eq!(plan(&s, desired(&s, &pods(|_| 80), |_| None), &[]).create.len(), 2);
+        let why = super::desired::desired(&s, &pods(|n| 80 + n), |_| None).unwrap_err();
+        assert!(why.to_string().contains("exceed the limit of 8388608 bytes"), "{why}");
+    }
 }

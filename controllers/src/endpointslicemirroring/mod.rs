@@ -104,7 +104,10 @@ impl Controller {
             // The garbage collector takes the slices.
             return Ok(None);
         }
-        let (plan, skipped) = plan::plan(&endpoints, &existing);
+        let (plan, skipped) = match plan::plan(&endpoints, &existing) {
+            Ok(planned) => planned,
+            Err(why) => return self.ctx.refuse(&*endpoints, &why),
+        };
         let about = object_ref(&*endpoints);
         if skipped.invalid > 0 {
             let n = skipped.invalid;

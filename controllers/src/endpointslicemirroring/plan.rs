@@ -1,5 +1,6 @@
 //! The slices that mirror an Endpoints object. Pure.
 use super::MANAGED_BY;
+use crate::common::limits::{EndpointsBudget, Exceeded, json_bytes};
 use crate::common::slices::{MANAGED_BY_LABEL, Plan, SERVICE_LABEL};
 use crate::endpointslice::desired::{PortKey, port_key, ports_of};
 use k8s_openapi::api::core::v1::{EndpointAddress, EndpointSubset, Endpoints};
@@ -12,6 +13,9 @@ use std::sync::Arc;
 
 /// Addresses mirrored of one subset (upstream `--mirroring-max-endpoints-per-subset`).
 pub const ADDRESSES_PER_SUBSET_MAX: usize = 1000;
+/// What a slice, or an endpoint in one, has beyond the fields that are copied into it, in bytes of JSON.
+const SLICE_BYTES: usize = 4096;
+const ENDPOINT_BYTES: usize = 64;
 /// Annotations that say something of the Endpoints object itself.
 const OWN_ANNOTATIONS: [&str; 2] = [
     "endpoints.kubernetes.io/last-change-trigger-time",
@@ -28,9 +32,9 @@ pub struct Skipped {
 }
 
 /// An address as it is told apart: by IP, and by whom it leads to.
-type Identity = (String, String);
+type Identity<'a> = (&'a str, &'a str);
 /// Addresses with whether they are ready.
-type Addresses<'a> = BTreeMap<Identity, (&'a EndpointAddress, bool)>;
+type Addresses<'a> = BTreeMap<Identity<'a>, (&'a EndpointAddress, bool)>;
 
 /// Old objects have addresses like `010.0.0.1`, which mean decimals.
 fn parse(ip: &str) -> Option<IpAddr> {
@@ -43,51 +47,69 @@ fn parse(ip: &str) -> Option<IpAddr> {
 }
 
 /// Subsets with each port once, and with all ports together that have the same addresses (upstream `RepackSubsets`).
-fn repack(subsets: &[EndpointSubset]) -> Vec<(PortKey, Addresses<'_>)> {
-    let mut by_port: BTreeMap<PortKey, Addresses> = BTreeMap::new();
-    for s in subsets {
-        let ports: Vec<PortKey> = s
-            .ports
+/// `metadata_bytes` is what each slice repeats.
+fn repack(subsets: &[EndpointSubset], metadata_bytes: usize) -> Result<Vec<(PortKey, Addresses<'_>)>, Exceeded> {
+    // Ports that are in the same subsets have the same addresses, so these are listed once for all of them.
+    let mut subsets_of: BTreeMap<PortKey, BTreeSet<usize>> = BTreeMap::new();
+    for (at, s) in subsets.iter().enumerate() {
+        let ports = s.ports.iter().flatten().map(|p| {
+            port_key(&[EndpointPort {
+                name: p.name.clone(),
+                port: Some(p.port),
+                protocol: p.protocol.clone(),
+                app_protocol: p.app_protocol.clone(),
+            }])
+        });
+        for port in ports.chain(s.ports.as_ref().is_none_or(Vec::is_empty).then(PortKey::new)) {
+            subsets_of.entry(port).or_default().insert(at);
+        }
+    }
+    // Addresses without a port are never joined with others.
+    let mut ports_in: BTreeMap<(bool, BTreeSet<usize>), PortKey> = BTreeMap::new();
+    for (port, members) in subsets_of {
+        ports_in.entry((port.is_empty(), members)).or_default().extend(port);
+    }
+    let bytes_of = |s| listed(s).map(|(a, _)| json_bytes(a) + ENDPOINT_BYTES).sum();
+    let bytes: Vec<usize> = subsets.iter().map(bytes_of).collect();
+    let mut budget = EndpointsBudget::default();
+    budget.spend(ports_in.len(), metadata_bytes + SLICE_BYTES)?;
+    budget.spend(
+        1,
+        ports_in
+            .keys()
+            .flat_map(|(_, members)| members)
+            .map(|at| bytes[*at])
+            .sum(),
+    )?;
+
+    let mut out: BTreeMap<_, (PortKey, Addresses)> = BTreeMap::new();
+    for ((portless, members), ports) in ports_in {
+        let mut addresses = Addresses::new();
+        for (a, ready) in members.into_iter().flat_map(|at| listed(&subsets[at])) {
+            let uid = a.target_ref.as_ref().and_then(|t| t.uid.as_deref()).unwrap_or_default();
+            // An address that is listed twice is ready only if it is so both times.
+            addresses.entry((&a.ip, uid)).or_insert((a, ready)).1 &= ready;
+        }
+        let same: Vec<_> = addresses
             .iter()
-            .flatten()
-            .map(|p| {
-                port_key(&[EndpointPort {
-                    name: p.name.clone(),
-                    port: Some(p.port),
-                    protocol: p.protocol.clone(),
-                    app_protocol: p.app_protocol.clone(),
-                }])
-            })
+            .map(|(identity, (_, ready))| (*identity, *ready))
             .collect();
-        let ports = if ports.is_empty() { vec![PortKey::new()] } else { ports };
-        for port in ports {
-            let known = by_port.entry(port).or_default();
-            let ready = s.addresses.iter().flatten().map(|a| (a, true));
-            for (a, ready) in ready.chain(s.not_ready_addresses.iter().flatten().map(|a| (a, false))) {
-                let uid = a.target_ref.as_ref().and_then(|t| t.uid.clone()).unwrap_or_default();
-                // An address that is listed twice is ready only if it is so both times.
-                let entry = known.entry((a.ip.clone(), uid)).or_insert((a, ready));
-                entry.1 &= ready;
-            }
-        }
+        out.entry((portless, same))
+            .or_insert((PortKey::new(), addresses))
+            .0
+            .extend(ports);
     }
-    let mut out: Vec<(PortKey, Addresses)> = Vec::new();
-    let same = |a: &Addresses, b: &Addresses| {
-        a.len() == b.len() && a.iter().zip(b).all(|((i, (_, r)), (j, (_, s)))| i == j && r == s)
-    };
-    for (port, addresses) in by_port {
-        match out
-            .iter_mut()
-            .find(|(ports, known)| !ports.is_empty() && same(known, &addresses))
-        {
-            Some((ports, _)) => ports.extend(port),
-            None => out.push((port, addresses)),
-        }
-    }
+    let mut out: Vec<_> = out.into_values().collect();
     for (ports, _) in &mut out {
         ports.sort();
     }
-    out
+    Ok(out)
+}
+
+/// The addresses of a subset, with whether they are ready.
+fn listed(s: &EndpointSubset) -> impl Iterator<Item = (&EndpointAddress, bool)> {
+    let ready = s.addresses.iter().flatten().map(|a| (a, true));
+    ready.chain(s.not_ready_addresses.iter().flatten().map(|a| (a, false)))
 }
 
 fn endpoint(a: &EndpointAddress, ip: IpAddr, ready: bool) -> Endpoint {
@@ -107,9 +129,11 @@ fn endpoint(a: &EndpointAddress, ip: IpAddr, ready: bool) -> Endpoint {
 /// Endpoints by address type and ports.
 type Wanted = BTreeMap<(&'static str, PortKey), Vec<Endpoint>>;
 
-fn wanted(subsets: &[EndpointSubset]) -> (Wanted, Skipped) {
+fn wanted(of: &Endpoints) -> Result<(Wanted, Skipped), Exceeded> {
+    let metadata_bytes = json_bytes(&new_slice(of, "", &PortKey::new(), Vec::new()).metadata);
     let (mut out, mut skipped) = (Wanted::new(), Skipped::default());
-    for (ports, addresses) in repack(subsets) {
+    for (ports, addresses) in repack(of.subsets.as_deref().unwrap_or_default(), metadata_bytes)? {
+        let mut by_kind = BTreeMap::<_, Vec<_>>::new();
         let mut taken = 0;
         // Ready ones first: they are worth more where there are too many.
         let (ready, unready): (Vec<_>, Vec<_>) = addresses.values().partition(|(_, ready)| *ready);
@@ -124,11 +148,15 @@ fn wanted(subsets: &[EndpointSubset]) -> (Wanted, Skipped) {
             }
             taken += 1;
             let kind = if ip.is_ipv4() { "IPv4" } else { "IPv6" };
-            let group = out.entry((kind, ports.clone())).or_default();
-            group.push(endpoint(a, ip, ready));
+            by_kind.entry(kind).or_default().push(endpoint(a, ip, ready));
         }
+        out.extend(
+            by_kind
+                .into_iter()
+                .map(|(kind, endpoints)| ((kind, ports.clone()), endpoints)),
+        );
     }
-    (out, skipped)
+    Ok((out, skipped))
 }
 
 fn new_slice(of: &Endpoints, kind: &str, ports: &PortKey, endpoints: Vec<Endpoint>) -> EndpointSlice {
@@ -176,22 +204,27 @@ fn over(have: &EndpointSlice, mut want: EndpointSlice) -> EndpointSlice {
     want
 }
 
-pub fn plan(of: &Endpoints, existing: &[Arc<EndpointSlice>]) -> (Plan, Skipped) {
-    let (wanted, skipped) = wanted(of.subsets.as_deref().unwrap_or_default());
+pub fn plan(of: &Endpoints, existing: &[Arc<EndpointSlice>]) -> Result<(Plan, Skipped), Exceeded> {
+    let (wanted, skipped) = wanted(of)?;
     let mut plan = Plan::default();
-    let mut left: Vec<Arc<EndpointSlice>> = existing.to_vec();
+    let mut by_ports = BTreeMap::<_, Vec<_>>::new();
+    for s in existing {
+        let ports = port_key(s.ports.as_deref().unwrap_or_default());
+        by_ports
+            .entry((s.address_type.as_str(), ports))
+            .or_default()
+            .push(s.clone());
+    }
     let mut new = Vec::new();
     for ((kind, ports), endpoints) in wanted {
         let want = new_slice(of, kind, &ports, endpoints);
-        let fits = |s: &Arc<EndpointSlice>| {
-            s.address_type == kind && port_key(s.ports.as_deref().unwrap_or_default()) == ports
-        };
-        match left.iter().position(fits).map(|at| left.swap_remove(at)) {
+        match by_ports.get_mut(&(kind, ports)).and_then(Vec::pop) {
             Some(have) if says(&have, &want) => {}
             Some(have) => plan.update.push(over(&have, want)),
             None => new.push(want),
         }
     }
+    let mut left: Vec<_> = by_ports.into_values().flatten().collect();
     for want in new {
         // A slice that is not wanted any more serves again, so that no address is missing in between.
         match left.iter().position(|s| s.address_type == want.address_type) {
@@ -200,7 +233,7 @@ pub fn plan(of: &Endpoints, existing: &[Arc<EndpointSlice>]) -> (Plan, Skipped) 
         }
     }
     plan.delete = left;
-    (plan, skipped)
+    Ok((plan, skipped))
 }
 
 #[cfg(test)]
@@ -259,7 +292,7 @@ mod tests {
             {"addresses": [ip("10.0.0.1"), ip("fd00::1")], "notReadyAddresses": [ip("010.0.0.2")], "ports": [{"port": 5432}]},
             {"addresses": [ip("10.0.0.1"), ip("fd00::1")], "notReadyAddresses": [ip("010.0.0.2")], "ports": [{"port": 9187, "name": "m"}]},
             {"addresses": [ip("10.0.0.9"), ip("nonsense")], "ports": [{"port": 80}]}]));
-        let (p, skipped) = plan(&first, &[]);
+        let (p, skipped) = plan(&first, &[]).unwrap();
         assert_eq!(skipped, Skipped { invalid: 1, surplus: 0 });
         let meta = serde_json::to_value(&p.create[0].metadata).unwrap();
         expect![[r#"{"annotations":{"note":"n"},"generateName":"db-","labels":{"endpointslice.kubernetes.io/managed-by":"endpointslicemirroring-controller.k8s.io","kubernetes.io/service-name":"db","team":"x"},"namespace":"d","ownerReferences":[{"apiVersion":"v1","blockOwnerDeletion":true,"controller":true,"kind":"Endpoints","name":"db","uid":"u"}]}"#]]
@@ -270,11 +303,11 @@ mod tests {
             db-1 IPv4 [5432 9187] 10.0.0.1 10.0.0.2!
             db-2 IPv6 [5432 9187] fd00::1"#]]
         .assert_eq(&brief(&have));
-        let (p, _) = plan(&first, &have);
+        let (p, _) = plan(&first, &have).unwrap();
         assert!(p.create.is_empty() && p.update.is_empty() && p.delete.is_empty());
 
         let second = endpoints(json!([{"addresses": [ip("10.0.0.3")], "ports": [{"port": 5433}]}]));
-        let (p, _) = plan(&second, &have);
+        let (p, _) = plan(&second, &have).unwrap();
         assert_eq!(
             (p.create.len(), p.update.len(), p.delete.len()),
             (0, 1, 2),
@@ -282,7 +315,7 @@ mod tests {
         );
         let have = apply(&have, p);
         assert!(brief(&have).ends_with("IPv4 [5433] 10.0.0.3"), "{}", brief(&have));
-        let (p, _) = plan(&endpoints(json!([])), &have);
+        let (p, _) = plan(&endpoints(json!([])), &have).unwrap();
         assert_eq!((p.create.len(), p.update.len(), p.delete.len()), (0, 0, 1));
     }
 
@@ -291,7 +324,7 @@ mod tests {
         let of = |n: usize| json!({"ip": format!("10.0.{}.{}", n / 250, n % 250)});
         let all: Vec<Value> = (0..1100).map(of).collect();
         let e = endpoints(json!([{"notReadyAddresses": all[..200], "addresses": all[200..], "ports": []}]));
-        let (p, skipped) = plan(&e, &[]);
+        let (p, skipped) = plan(&e, &[]).unwrap();
         assert_eq!(
             skipped,
             Skipped {
@@ -302,5 +335,35 @@ mod tests {
         let ready = |e: &&Endpoint| e.conditions.as_ref().unwrap().ready == Some(true);
         assert_eq!(p.create[0].endpoints.iter().filter(ready).count(), 900);
         assert_eq!(p.create[0].ports.as_ref().unwrap().len(), 0);
+    }
+
+    #[test]
+    fn ports_times_addresses_are_not_built_and_other_products_are_bounded() {
+        let addresses = |count: usize| {
+            (0..count)
+                .map(|n| json!({"ip": format!("10.0.{}.{}", n / 250, n % 250)}))
+                .collect::<Value>()
+        };
+        let port = |n: usize| json!({"name": format!("p{n}"), "port": n + 1});
+        let wide = json!({"addresses": addresses(10_000), "ports": (0..10_000).map(port).collect::<Value>()});
+        let (p, skipped) = plan(&endpoints(json!([wide])), &[]).unwrap();
+        let sizes: Vec<_> = p
+            .create
+            .iter()
+            .map(|s| (s.endpoints.len(), s.ports.as_ref().unwrap().len()))
+            .collect();
+        assert_eq!(
+            (sizes, skipped.surplus),
+            (vec![(ADDRESSES_PER_SUBSET_MAX, 10_000)], 9000)
+        );
+
+        let narrow = || (0..100).map(|n| json!({"addresses": [{"ip": format!("10.1.0.{n}")}], "ports": [port(n)]}));
+        assert_eq!(plan(&endpoints(narrow().collect()), &[]).unwrap().0.create.len(), 100);
+        let mut annotated = endpoints(narrow().collect());
+        annotated.metadata.annotations = Some([("a".into(), "x".repeat(200_000))].into());
+        for costly in [annotated, endpoints(narrow().chain([wide]).collect())] {
+            let why = plan(&costly, &[]).unwrap_err().to_string();
+            assert!(why.contains("exceed the limit of 8388608 bytes"), "{why}");
+        }
     }
 }

@@ -5,7 +5,7 @@
 //! the server says that it does not exist.
 use crate::common::discovery::Kind;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 pub const FOREGROUND: &str = "foregroundDeletion";
@@ -66,6 +66,11 @@ pub fn has(meta: &ObjectMeta, finalizer: &str) -> bool {
 
 fn blocks(r: &OwnerReference) -> bool {
     r.block_owner_deletion == Some(true)
+}
+
+/// The first reference to each owner. A user chooses how many there are.
+fn by_uid(owners: &[OwnerReference]) -> BTreeMap<&str, &OwnerReference> {
+    owners.iter().rev().map(|r| (r.uid.as_str(), r)).collect()
 }
 
 impl Graph {
@@ -132,8 +137,9 @@ impl Graph {
         let mut work = Vec::new();
         let old = self.nodes.get(&uid).cloned();
         let old_owners: &[OwnerReference] = old.as_ref().map_or(&[], |o| &o.owners);
+        let (before, after) = (by_uid(old_owners), by_uid(&node.owners));
         for r in old_owners {
-            let now = node.owners.iter().find(|n| n.uid == r.uid);
+            let now = after.get(r.uid.as_str()).copied();
             if now.is_none() {
                 self.unlink(&r.uid, &uid);
             }
@@ -148,7 +154,7 @@ impl Graph {
                 .entry(r.uid.as_str().into())
                 .or_default()
                 .insert(uid.clone());
-            if !old_owners.contains(r) {
+            if before.get(r.uid.as_str()) != Some(&r) {
                 doubtful |= !self.is_solid(r, &node.namespace);
             }
         }

@@ -9,6 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference}
 use keelson_client::{DeleteParams, DynamicApi, Patch, PatchParams, Propagation};
 use parking_lot::MutexGuard;
 use serde_json::{Value, json};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 pub struct Collector {
@@ -217,6 +218,7 @@ impl Collector {
 
     async fn drop_owners(&self, api: &DynamicApi, latest: &ObjectMeta, uids: &[String]) -> Result<(), Error> {
         let all = latest.owner_references.as_deref().unwrap_or_default();
+        let uids: HashSet<_> = uids.iter().collect();
         let kept: Vec<&OwnerReference> = all.iter().filter(|r| !uids.contains(&r.uid)).collect();
         if kept.len() == all.len() {
             return Ok(());

@@ -122,25 +122,20 @@ impl Controller {
                 return (active, None, wait);
             }
         }
-        let missing = missing.min(PODS_PER_SYNC_MAX);
-        let mut new: Vec<Pod> = Vec::with_capacity(missing);
+        let mut count = missing.min(PODS_PER_SYNC_MAX);
+        let mut indexes = Vec::new();
         if is_indexed(job) {
-            let mut indexes = tally.pending_indexes(job, pods, missing);
+            indexes = tally.pending_indexes(job, pods, count);
             if let Some(per_index) = &tally.per_index {
                 (indexes, wait) = per_index.due(indexes, now);
             }
-            new.extend(
-                indexes
-                    .into_iter()
-                    .filter_map(|i| pods::build_indexed(job, i, tally.per_index.as_ref())),
-            );
-        } else {
-            new.extend(pods::build(job).into_iter().cycle().take(missing));
+            count = indexes.len();
         }
-        if new.is_empty() {
-            return (active, None, wait);
-        }
-        let (created, e) = self.frame.pods(job).create(&new).await;
+        let new = |i: usize| match indexes.get(i) {
+            Some(index) => pods::build_indexed(job, *index, tally.per_index.as_ref()),
+            None => pods::build(job),
+        };
+        let (created, e) = self.frame.pods(job).create(count, new).await;
         (active + created as i32, e, wait)
     }
 

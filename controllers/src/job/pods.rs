@@ -40,19 +40,18 @@ fn add_index_env(c: &mut Container) {
 }
 
 /// A pod of the Job.
-pub fn build(job: &Job) -> Option<Pod> {
-    let spec = job.spec.as_ref()?;
-    let mut pod = pod_from_template(job, &spec.template);
+pub fn build(job: &Job) -> Pod {
+    let mut pod = pod_from_template(job, &super::tally::spec(job).template);
     let finalizers = pod.metadata.finalizers.get_or_insert_default();
     if finalizers.iter().all(|f| f != FINALIZER) {
         finalizers.push(FINALIZER.into());
     }
-    Some(pod)
+    pod
 }
 
 /// The pod for one index of an indexed Job.
-pub fn build_indexed(job: &Job, index: i32, per_index: Option<&PerIndex>) -> Option<Pod> {
-    let mut pod = build(job)?;
+pub fn build_indexed(job: &Job, index: i32, per_index: Option<&PerIndex>) -> Pod {
+    let mut pod = build(job);
     let name = job.metadata.name.as_deref().unwrap_or_default();
     let suffix = format!("-{index}-");
     let prefix = name.get(..GENERATE_NAME_BYTES_MAX - suffix.len()).unwrap_or(name);
@@ -74,7 +73,7 @@ pub fn build_indexed(job: &Job, index: i32, per_index: Option<&PerIndex>) -> Opt
         s.containers.iter_mut().for_each(add_index_env);
         s.init_containers.iter_mut().flatten().for_each(add_index_env);
     }
-    Some(pod)
+    pod
 }
 
 /// Least worth keeping first.
@@ -108,7 +107,8 @@ pub fn to_delete(active: &[Arc<Pod>], completions: Option<i32>, count: usize) ->
                 doubles.push(p.clone());
             }
         }
-        pods.retain(|p| !doubles.iter().any(|d| Arc::ptr_eq(d, p)));
+        let gone: HashSet<_> = doubles.iter().map(Arc::as_ptr).collect();
+        pods.retain(|p| !gone.contains(&Arc::as_ptr(p)));
     }
     let more = count.saturating_sub(doubles.len());
     doubles.extend(pods.into_iter().take(more));
@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn a_long_name_gives_way_to_the_index() {
         let job = from_value(json!({"metadata": {"name": "j".repeat(60)}, "spec": {}})).unwrap();
-        let pod = build_indexed(&job, 12, None).unwrap();
+        let pod = build_indexed(&job, 12, None);
         assert_eq!(pod.metadata.generate_name.unwrap(), "j".repeat(54) + "-12-");
     }
 

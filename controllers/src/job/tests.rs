@@ -136,7 +136,7 @@ fn indexes_get_one_pod_each() {
     let s = track::step(&j, j.status.clone().unwrap(), &pods, &HashSet::new(), None, None, now());
     assert_eq!(s.status.completed_indexes.as_deref(), Some("0,1"));
     assert_eq!(s.status.succeeded, Some(2));
-    let p = build_indexed(&j, 3, None).unwrap();
+    let p = build_indexed(&j, 3, None);
     assert_eq!(p.metadata.generate_name.as_deref(), Some("j-3-"));
     assert_eq!(p.spec.as_ref().unwrap().hostname.as_deref(), Some("j-3"));
     assert_eq!(
@@ -197,10 +197,7 @@ impl Indexed {
         if end.is_none() {
             (new, _) = p.due(t.pending_indexes(&self.job, &self.pods, missing), at);
         }
-        let made: Vec<Pod> = new
-            .iter()
-            .map(|i| build_indexed(&self.job, *i, Some(p)).unwrap())
-            .collect();
+        let made: Vec<Pod> = new.iter().map(|i| build_indexed(&self.job, *i, Some(p))).collect();
         let status = self.job.status.clone().unwrap();
         let reason = end.as_ref().map(|c| c.reason.clone().unwrap());
         let s = track::step(&self.job, status, &self.pods, &HashSet::new(), Some(p), end, at);

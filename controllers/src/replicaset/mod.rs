@@ -100,8 +100,12 @@ impl<R: Replicated> Controller<R> {
         if count == 0 {
             None
         } else if active.len() < wanted {
-            let pod = pod_from_template(owner, spec.template.as_ref()?);
-            self.frame.pods(owner).create(&vec![&pod; count]).await.1
+            let template = spec.template.as_ref()?;
+            self.frame
+                .pods(owner)
+                .create(count, |_| pod_from_template(owner, template))
+                .await
+                .1
         } else {
             let victims = pods_to_delete(active.to_vec(), &self.related(owner), count, Timestamp::now());
             self.frame.pods(owner).delete(&victims).await.1

@@ -1,6 +1,7 @@
 //! Gives each pod its claims.
 use super::{BY_POD, CLAIMS, consumers, is_allocated, is_done};
 use crate::common::keyed::{Reconcile, done};
+use crate::common::limits::{self, Exceeded, RESOURCE_CLAIMS_MAX};
 use crate::common::metadata::Meta;
 use crate::common::untyped::field;
 use crate::common::{Context, Error, Outcome, key, pods};
@@ -9,7 +10,7 @@ use keelson_client::events::object_ref;
 use keelson_client::{Api, DynamicObject, Patch, PatchParams, Store};
 use parking_lot::Mutex;
 use serde_json::json;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 /// Names the entry of the pod's `resourceClaims` that a claim was created for.
 const REQUEST_ANNOTATION: &str = "resource.kubernetes.io/pod-claim-name";
@@ -40,6 +41,7 @@ fn claim_name<'a>(pod: &'a Pod, request: &'a PodResourceClaim) -> Option<&'a str
 pub fn references(pod: &Pod) -> Vec<String> {
     let names = requests(pod)
         .iter()
+        .take(RESOURCE_CLAIMS_MAX)
         .flat_map(|r| [claim_name(pod, r), r.resource_claim_template_name.as_deref()]);
     names.flatten().map(|name| pod.sibling(name)).collect()
 }
@@ -84,6 +86,9 @@ impl Reconcile for Pods {
             self.created.lock().remove(key);
             return Ok(None);
         };
+        if let Err(why) = self.check_size(&pod) {
+            return self.ctx.refuse(&*pod, &why);
+        }
         let mut statuses = Vec::new();
         for request in requests(&pod) {
             let name = self.ensure_claim(&pod, request).await.inspect_err(|why| {
@@ -109,6 +114,22 @@ impl Reconcile for Pods {
 }
 
 impl Pods {
+    /// Each request copies its template.
+    fn check_size(&self, pod: &Pod) -> Result<(), Exceeded> {
+        limits::check_count(requests(pod).len(), RESOURCE_CLAIMS_MAX, "the pod's resourceClaims")?;
+        let names: Vec<_> = requests(pod)
+            .iter()
+            .filter_map(|r| r.resource_claim_template_name.as_ref())
+            .collect();
+        let templates = BTreeSet::from_iter(&names)
+            .into_iter()
+            .filter_map(|name| self.templates.get(&pod.sibling(name)));
+        let largest = templates
+            .map(|template| limits::json_bytes(field(&template, "spec")))
+            .max();
+        limits::check_copies(names.len(), largest.unwrap_or(0))
+    }
+
     /// The name of the claim for a request that has a template.
     async fn ensure_claim(&self, pod: &Pod, request: &PodResourceClaim) -> Result<Option<String>, Error> {
         // A status without a name says that no claim is needed.

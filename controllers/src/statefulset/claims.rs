@@ -2,10 +2,12 @@
 //! collector deletes a claim with the set or the pod that owns it.
 use super::identity::{Ordinal, ordinals, pod_name};
 use super::spec;
+use crate::common::limits::json_bytes;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use keelson_client::events::controller_ref;
+use std::collections::HashMap;
 
 /// When the retention policy deletes claims.
 struct Deletes {
@@ -24,13 +26,15 @@ fn deletes(set: &StatefulSet) -> Deletes {
 /// The claim templates of `set`. Of several with one name the last one counts.
 pub fn templates(set: &StatefulSet) -> impl Iterator<Item = &PersistentVolumeClaim> {
     let all = spec(set).volume_claim_templates.as_deref().unwrap_or_default();
-    all.iter().enumerate().filter_map(move |(at, template)| {
-        let overridden = all
-            .iter()
-            .skip(at + 1)
-            .any(|t| t.metadata.name == template.metadata.name);
-        (!overridden).then_some(template)
-    })
+    let last: HashMap<_, _> = all.iter().enumerate().map(|(at, t)| (&t.metadata.name, at)).collect();
+    let counts = move |(at, template): &(usize, &PersistentVolumeClaim)| last.get(&template.metadata.name) == Some(at);
+    all.iter().enumerate().filter(counts).map(|(_, template)| template)
+}
+
+/// The size of the claims of one pod, in bytes of JSON. Each has the labels of the selector.
+pub fn bytes_per_pod(set: &StatefulSet) -> usize {
+    let labels = json_bytes(&spec(set).selector.match_labels);
+    templates(set).map(|template| json_bytes(template) + labels).sum()
 }
 
 /// What the names of all claims from `template` have before their ordinal.

@@ -1,10 +1,11 @@
 //! Makes the writes of a plan, and records them as events of the set.
-use super::identity::{Ordinal, new_pod, pod_name};
+use super::identity::{Ordinal, new_pod, ordinals, pod_name};
 use super::plan::{Plan, Source, Step, Task};
 use super::revisions::Revisions;
-use super::spec;
+use super::{claims, spec};
 use crate::common::Error;
 use crate::common::history::{name_of, template_of};
+use crate::common::limits::{self, LIMIT_EXCEEDED};
 use crate::common::owned::Owned;
 use crate::common::pod_control::{delete_pod, namespace_terminating, slow_start};
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -37,9 +38,16 @@ impl Executor<'_> {
 
     async fn run(&self, (ordinal, steps): &Task) -> Result<(), Error> {
         let (pods, name) = (self.frame.api::<Pod>(self.set), pod_name(self.set, *ordinal));
+        self.check_size(*ordinal, steps)?;
         for step in steps {
             match step {
-                Step::CreateClaim(claim) => self.create_claim(&name, claim).await?,
+                Step::CreateClaim(position) => {
+                    let template = claims::templates(self.set).nth(*position);
+                    if let Some(template) = template {
+                        self.create_claim(&name, &claims::new_claim(self.set, template, *ordinal))
+                            .await?;
+                    }
+                }
                 Step::UpdateClaim(claim) => {
                     let claim_name = claim.metadata.name.as_deref().unwrap_or_default();
                     let answer = self.frame.api(self.set).replace(claim_name, &**claim).await;
@@ -62,6 +70,19 @@ impl Executor<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Refuses a new pod, before its claims are made, if the ordinals up to its own are too large together.
+    fn check_size(&self, ordinal: Ordinal, steps: &[Step]) -> Result<(), Error> {
+        let Some(Step::CreatePod(source)) = steps.last() else {
+            return Ok(());
+        };
+        let bytes = limits::json_bytes(&self.pod(ordinal, *source)?) + claims::bytes_per_pod(self.set);
+        let count = usize::try_from(ordinal - ordinals(self.set).start + 1).unwrap_or(usize::MAX);
+        limits::check_copies(count, bytes).map_err(|why| {
+            self.event("Warning", LIMIT_EXCEEDED, why.to_string());
+            Error::Other(why.to_string())
+        })
     }
 
     fn pod(&self, ordinal: Ordinal, source: Source) -> Result<Pod, Error> {

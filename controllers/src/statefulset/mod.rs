@@ -12,6 +12,7 @@ mod status;
 mod tests;
 
 use crate::common::history::{History, name_of};
+use crate::common::limits::{self, CLAIM_TEMPLATES_MAX};
 use crate::common::owned::{Look, Owned, Owner, Reconcile};
 use crate::common::pods::next_available;
 use crate::common::{Context, Outcome, key};
@@ -116,6 +117,10 @@ impl Reconcile<StatefulSet> for Controller {
                 .write_status(set, |s| &mut s.status, status::calculate(set, status, &pods, None, now))
                 .await?;
             return Ok(None);
+        }
+        let templates = claims::templates(set).count();
+        if let Err(why) = limits::check_count(templates, CLAIM_TEMPLATES_MAX, "the volumeClaimTemplates") {
+            return frame.ctx.refuse(set, &why);
         }
         let revisions = &self.revisions(look).await?;
         let claims = |name: &str| self.claims.get(&key_beside(set, name));

@@ -25,7 +25,8 @@ pub enum Source {
 
 /// One write.
 pub enum Step {
-    CreateClaim(Box<PersistentVolumeClaim>),
+    /// From the claim template at this position. A plan holds no copy of a template.
+    CreateClaim(usize),
     UpdateClaim(Box<PersistentVolumeClaim>),
     CreatePod(Source),
     PatchPod(Value),
@@ -228,8 +229,9 @@ impl Planner<'_> {
 
     fn create_claims(&self, ordinal: Ordinal) -> Vec<Step> {
         claims::templates(self.set)
-            .filter(|template| (self.claims)(&claims::name(self.set, template, ordinal)).is_none())
-            .map(|template| Step::CreateClaim(Box::new(claims::new_claim(self.set, template, ordinal))))
+            .enumerate()
+            .filter(|(_, template)| (self.claims)(&claims::name(self.set, template, ordinal)).is_none())
+            .map(|(position, _)| Step::CreateClaim(position))
             .collect()
     }
 

@@ -56,7 +56,13 @@ fn planned(set: &StatefulSet, have: &str, claim: Option<Value>) -> String {
     let mut words: Vec<String> = plan.warnings.iter().map(|(reason, _)| (*reason).into()).collect();
     for (ordinal, steps) in plan.stages.iter().flatten() {
         words.extend(steps.iter().map(|step| match step {
-            Step::CreateClaim(claim) => format!("claim {ordinal} [{}]", owners(claim)),
+            Step::CreateClaim(position) => {
+                let template = claims::templates(set).nth(*position).unwrap();
+                format!(
+                    "claim {ordinal} [{}]",
+                    owners(&claims::new_claim(set, template, *ordinal))
+                )
+            }
             Step::UpdateClaim(claim) => format!("owners {ordinal} [{}]", owners(claim)),
             Step::CreatePod(source) => format!("create {ordinal} {source:?}"),
             Step::PatchPod(_) => format!("patch {ordinal}"),

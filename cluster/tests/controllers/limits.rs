@@ -1,0 +1,74 @@
+//! An owner whose template times its replicas is too large gets the pods that fit, and an Event.
+use crate::world::{World, from, until};
+use k8s_openapi::api::apps::v1::{ReplicaSet, StatefulSet};
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::{Event, Pod};
+use keelson_client::ListParams;
+use serde_json::{Value, json};
+
+/// Its pods have a little more than 1 MiB beyond the ordinary size, so 15 of them fit.
+fn large(name: &str, mut spec: Value) -> Value {
+    let container = json!({"name": "c", "image": "i", "args": ["x".repeat((1 << 20) + (64 << 10))]});
+    spec["selector"] = json!({"matchLabels": {"app": name}});
+    spec["template"] = json!({"metadata": {"labels": {"app": name}},
+        "spec": {"containers": [container], "schedulerName": "none"}});
+    json!({"metadata": {"name": name}, "spec": spec})
+}
+
+async fn warned(w: &World, name: &str, text: &str) {
+    let about = ListParams::fields(format!("reason=LimitExceeded,involvedObject.name={name}"));
+    until(name, || async {
+        let events = w.api::<Event>("default").list(&about).await.unwrap().items;
+        events
+            .iter()
+            .any(|e| e.message.as_ref().unwrap().contains(text))
+            .then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_large_template_is_copied_only_up_to_a_limit() {
+    let w = World::start().await;
+    let set = large("replicas", json!({"replicas": 100}));
+    w.api::<ReplicaSet>("default").create(&from(set)).await.unwrap();
+    let set = large("stateful", json!({"replicas": 100, "podManagementPolicy": "Parallel"}));
+    w.api::<StatefulSet>("default").create(&from(set)).await.unwrap();
+    let mut job = large("job", json!({"parallelism": 100, "manualSelector": true}));
+    job["spec"]["template"]["spec"]["restartPolicy"] = "Never".into();
+    w.api::<Job>("default").create(&from(job)).await.unwrap();
+    for name in ["replicas", "stateful", "job"] {
+        warned(&w, name, "exceed the limit of 16777216 bytes").await;
+        let own = ListParams::labels(format!("app={name}"));
+        let count = until(name, || async {
+            let pods = w.api::<Pod>("default").list(&own).await.unwrap().items.len();
+            (pods >= 15).then_some(pods)
+        });
+        assert_eq!(count.await, 15, "{name}");
+    }
+    w.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn too_many_claims_for_one_pod_are_not_made() {
+    let w = World::start().await;
+    let spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1"}}});
+    let templates: Value = (0..257)
+        .map(|n| json!({"metadata": {"name": format!("v{n}")}, "spec": spec}))
+        .collect();
+    let set = large("claims", json!({"volumeClaimTemplates": templates}));
+    w.api::<StatefulSet>("default").create(&from(set)).await.unwrap();
+    warned(&w, "claims", "the volumeClaimTemplates exceed the limit of 256").await;
+
+    let claims: Value = (0..513)
+        .map(|n| json!({"name": format!("c{n}"), "resourceClaimTemplateName": "t"}))
+        .collect();
+    let pod = json!({"metadata": {"name": "devices"},
+        "spec": {"containers": [{"name": "c", "image": "i"}], "resourceClaims": claims}});
+    until("the pod", || async {
+        w.api::<Pod>("default").create(&from(pod.clone())).await.ok()
+    })
+    .await;
+    warned(&w, "devices", "the pod's resourceClaims exceed the limit of 512").await;
+    w.stop().await;
+}
