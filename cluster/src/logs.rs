@@ -7,11 +7,15 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
+use tracing::Subscriber;
 use tracing_subscriber::EnvFilter;
-use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::util::SubscriberInitExt;
 
 /// Size at which the log file is set aside, bytes; one older file is kept.
 const LOG_BYTES_MAX: u64 = 10 << 20;
+
+/// The length at which a line is cut, bytes. One user's text must not rotate everything else away.
+const LINE_BYTES_MAX: usize = 16 << 10;
 
 static LOG_FILE: OnceLock<Sink> = OnceLock::new();
 
@@ -62,11 +66,38 @@ impl Write for Sink {
     }
 }
 
-impl<'a> MakeWriter<'a> for Sink {
-    type Writer = Sink;
-    fn make_writer(&'a self) -> Sink {
-        self.clone()
+/// Keeps each event on one line, whatever text of users is in its message and fields. The formatter hands over a whole
+/// event in one write.
+struct OneLine<W>(W);
+
+impl<W: Write> Write for OneLine<W> {
+    fn write(&mut self, event: &[u8]) -> std::io::Result<usize> {
+        let text = String::from_utf8_lossy(event.strip_suffix(b"\n").unwrap_or(event));
+        let mut line = String::new();
+        for c in text.chars() {
+            if line.len() >= LINE_BYTES_MAX {
+                line.push_str("...");
+                break;
+            } else if c.is_control() || matches!(c, '\u{2028}' | '\u{2029}') {
+                line.extend(c.escape_default());
+            } else {
+                line.push(c);
+            }
+        }
+        line.push('\n');
+        self.0.write_all(line.as_bytes()).map(|()| event.len())
     }
+    fn flush(&mut self) -> std::io::Result<()> {
+        self.0.flush()
+    }
+}
+
+fn subscriber<W: Write + 'static>(
+    filter: EnvFilter,
+    writer: impl Fn() -> W + Send + Sync + 'static,
+) -> impl Subscriber + Send + Sync {
+    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false);
+    builder.with_writer(move || OneLine(writer())).finish()
 }
 
 fn filter(level: &str) -> EnvFilter {
@@ -85,23 +116,17 @@ pub fn init_verbose(verbosity: u8) {
         4 | 5 => "debug",
         _ => "trace",
     };
-    let builder = tracing_subscriber::fmt()
-        .with_env_filter(filter(level))
-        .with_ansi(false);
-    builder.with_writer(std::io::stderr).init();
+    subscriber(filter(level), std::io::stderr).init();
 }
 
 /// `None`: standard error. The level comes from `KEELSON_LOG` (default `info`).
 pub fn init(file: Option<&Path>) -> Result<()> {
-    let builder = tracing_subscriber::fmt()
-        .with_env_filter(filter("info"))
-        .with_ansi(false);
     match file {
-        None => builder.with_writer(std::io::stderr).init(),
+        None => subscriber(filter("info"), std::io::stderr).init(),
         Some(path) => {
             let r = Rotating::open(path).context(|| format!("open {}", path.display()))?;
             let sink = LOG_FILE.get_or_init(|| Sink(Arc::new(Mutex::new(r))));
-            builder.with_writer(sink.clone()).init();
+            subscriber(filter("info"), move || sink.clone()).init();
         }
     }
     Ok(())
@@ -111,5 +136,43 @@ pub fn init(file: Option<&Path>) -> Result<()> {
 pub fn capture_stderr() {
     if let Some(sink) = LOG_FILE.get() {
         sink.0.lock().become_stderr();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn an_event_is_one_line_whatever_its_text() {
+        let long = "x".repeat(1 << 20);
+        let texts = [
+            "a\nINFO forged",
+            "a\r\nb",
+            "a\rb",
+            "a\0b",
+            "\x1b[2J",
+            "a\u{85}b",
+            "a\u{2028}b",
+            "a\n",
+            &long,
+        ];
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log");
+        let sink = Sink(Arc::new(Mutex::new(Rotating::open(&path).unwrap())));
+        tracing::subscriber::with_default(subscriber(EnvFilter::new("info"), move || sink.clone()), || {
+            for text in texts {
+                tracing::info!("{text}");
+                tracing::info!(error = %text);
+                tracing::info_span!("span", name = %text).in_scope(|| tracing::info!("inside"));
+            }
+        });
+        let log = std::fs::read_to_string(path).unwrap();
+        assert_eq!(log.split_terminator('\n').count(), 3 * texts.len());
+        for line in log.split_terminator('\n') {
+            assert!(line.len() < 2 * LINE_BYTES_MAX && !line.contains(|c: char| c.is_control() || c == '\u{2028}'));
+        }
+        assert!(log.contains(r"error=a\nINFO forged"));
     }
 }
