@@ -16,6 +16,7 @@ mod installers;
 mod kubectl;
 mod kubelet_config;
 mod lifecycle;
+mod limits;
 mod node;
 mod store;
 mod volumes;
@@ -27,6 +28,7 @@ fn flows() -> Vec<Flow> {
     let mut all = lifecycle::first();
     // Early, while a restart of the cluster has few pods to bring back.
     all.extend(volumes::flows());
+    all.extend(limits::flows());
     all.extend(store::flows());
     all.extend(kubectl::flows());
     all.extend(apply::flows());
