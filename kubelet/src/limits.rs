@@ -10,6 +10,10 @@ pub const VOLUMES_MAX: usize = 1024;
 pub const MOUNTS_MAX: usize = 4096;
 /// The ConfigMaps and Secrets that one pod refers to. Each takes a watch.
 pub const OBJECTS_MAX: usize = 1024;
+/// The `resourceClaims` of one pod.
+pub const CLAIMS_MAX: usize = 512;
+/// The supplemental groups of a pod times its containers, each of which has them in its status.
+pub const GROUPS_MAX: usize = 65_536;
 /// One argument, or one `NAME=value`, with its NUL, in bytes. The kernel starts no program with a longer one.
 pub const WORD_BYTES_MAX: usize = 128 << 10;
 /// The variables, command, arguments and subpaths of one container, or the command of one probe, in bytes.
@@ -135,6 +139,10 @@ pub fn check_pod(pod: &Pod) -> Result<(), Exceeded> {
     let sources = volumes.iter().filter_map(|v| v.projected.as_ref()?.sources.as_ref());
     let mounts = spec.containers.iter().chain(pod.init_containers());
     let mounts = mounts.filter_map(|c| c.volume_mounts.as_ref());
+    let groups = spec
+        .security_context
+        .iter()
+        .flat_map(|s| s.supplemental_groups.iter().flatten());
     let objects = crate::volumes::payload::references(pod);
     [
         (containers(pod), CONTAINERS_MAX, "the pod's containers"),
@@ -145,6 +153,16 @@ pub fn check_pod(pod: &Pod) -> Result<(), Exceeded> {
         ),
         (mounts.flatten().count(), MOUNTS_MAX, "the pod's volume mounts"),
         (objects.len(), OBJECTS_MAX, "the pod's ConfigMaps and Secrets"),
+        (
+            spec.resource_claims.iter().flatten().count(),
+            CLAIMS_MAX,
+            "the pod's resourceClaims",
+        ),
+        (
+            groups.count() * containers(pod),
+            GROUPS_MAX,
+            "the pod's supplemental groups times its containers",
+        ),
     ]
     .into_iter()
     .try_for_each(|(count, limit, what)| {

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{Pod, Secret};
 use keelson_proto::cri as pb;
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Both names of the registry that images without one come from; a login for one is a login for the other.
 const DOCKER_HUB: [&str; 2] = ["docker.io", "index.docker.io"];
@@ -54,14 +54,20 @@ struct DockerConfig {
 
 /// The pod's logins that fit the image, in the order in which to try them.
 pub async fn logins(agent: &Agent, pod: &Pod, image: &str) -> Vec<Login> {
-    let mut found = Vec::new();
+    let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
     for reference in pod.spec().image_pull_secrets.iter().flatten() {
+        if !seen.insert(&reference.name) {
+            continue;
+        }
         match agent.objects.secret(pod.namespace(), &reference.name).await {
             Ok(Some(secret)) => {
                 let fitting = entries(&secret)
                     .into_iter()
                     .filter(|(registry, _)| fits(registry, image));
                 found.extend(fitting.map(|(registry, entry)| (registry, login(&secret, entry))));
+                // The most specific path first.
+                found.sort_by_key(|(registry, _)| std::cmp::Reverse(registry.len()));
+                found.truncate(LOGINS_MAX);
             }
             Ok(None) => agent.warning(
                 pod,
@@ -75,9 +81,7 @@ pub async fn logins(agent: &Agent, pod: &Pod, image: &str) -> Vec<Login> {
             Err(e) => tracing::warn!(secret = reference.name, error = %e, "read an image pull secret"),
         }
     }
-    // The most specific path first.
-    found.sort_by_key(|(registry, _)| std::cmp::Reverse(registry.len()));
-    found.into_iter().take(LOGINS_MAX).map(|(_, l)| l).collect()
+    found.into_iter().map(|(_, l)| l).collect()
 }
 
 fn entries(secret: &Secret) -> BTreeMap<String, Entry> {

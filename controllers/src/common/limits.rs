@@ -14,6 +14,9 @@ pub const CLAIM_TEMPLATES_MAX: usize = 256;
 /// The `resourceClaims` of one pod.
 pub const RESOURCE_CLAIMS_MAX: usize = 512;
 
+/// The metrics of one HorizontalPodAutoscaler. Each is read for all its pods, while other autoscalers wait.
+pub const METRICS_MAX: usize = 100;
+
 /// The reason of the Event of an object that is past a limit.
 pub const LIMIT_EXCEEDED: &str = "LimitExceeded";
 

@@ -5,6 +5,7 @@ use super::behavior::{History, WITHIN_RANGE};
 use super::calculator::Calculator;
 use super::metrics::Metrics;
 use super::sources::{Proposal, Sources};
+use crate::common::limits::{self, LIMIT_EXCEEDED, METRICS_MAX};
 use crate::common::scale::Scale;
 use crate::common::time::now;
 use k8s_openapi::api::core::v1::{ObjectReference, Pod};
@@ -126,6 +127,10 @@ impl Evaluation<'_> {
                 now: Timestamp::now(),
             },
         };
+        if let Err(why) = limits::check_count(self.spec.metrics.len(), METRICS_MAX, "the autoscaler's metrics") {
+            self.status.set(SCALING_ACTIVE, false, LIMIT_EXCEEDED, why.to_string());
+            return Err(why.to_string());
+        }
         let (mut proposals, mut failures, mut statuses) = (Vec::new(), Vec::new(), Vec::new());
         for metric in &self.spec.metrics {
             match sources.propose(metric).await {

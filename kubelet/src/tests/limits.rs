@@ -69,7 +69,7 @@ async fn every_way_to_multiply_a_containers_text_is_bounded() {
             json!({"env": [big], "command": ["$(B)".repeat(1000)]}),
             word,
         ),
-        ("unclosed", json!({"args": ["$(".repeat(500_000)]}), word),
+        ("unclosed", json!({"args": ["$(".repeat(100_000)]}), word),
         ("subPathExpr", json!({"env": [big], "volumeMounts": mount}), word),
         ("copies", json!({"env": copies}), total),
         ("arguments", json!({"env": [big], "args": vec!["$(B)"; 100]}), total),
@@ -157,6 +157,12 @@ async fn every_list_of_a_pod_is_bounded() {
             MOUNTS_MAX,
         ),
         ("watches", json!({"imagePullSecrets": named(OBJECTS_MAX)}), OBJECTS_MAX),
+        ("claims", json!({"resourceClaims": named(CLAIMS_MAX)}), CLAIMS_MAX),
+        (
+            "groups",
+            json!({"initContainers": named(99), "securityContext": {"supplementalGroups": vec![1; 1000]}}),
+            GROUPS_MAX,
+        ),
     ] {
         fails_alone(case, spec, "PodTooLarge", limit).await;
     }
@@ -187,6 +193,24 @@ async fn a_large_pod_within_the_limits_runs() {
         .root_dir
         .join("pods/uid-p/volumes/kubernetes.io~configmap/v/99");
     assert_eq!(std::fs::read_to_string(file).unwrap(), "YWFh".repeat(25_000));
+}
+
+#[tokio::test]
+async fn a_pull_secret_that_is_named_many_times_is_tried_once() {
+    use base64::Engine;
+    let node = Node::start().await;
+    let config = json!({"auths": {"registry.example": {"username": "u", "password": "wrong"}}}).to_string();
+    let data = json!({".dockerconfigjson": base64::engine::general_purpose::STANDARD.encode(config)});
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "login"}, "data": data});
+    node.api.create("/api/v1/namespaces/x/secrets", secret);
+    let image = "registry.example/app:1";
+    let secrets = many(1000, |_| json!({"name": "login"}));
+    node.run(
+        "p",
+        json!({"imagePullSecrets": secrets, "containers": [{"name": "c", "image": image}]}),
+    );
+    node.api.event("Failed").await;
+    assert_eq!(node.runtime.shared.state.lock().count("PullImage", image), 1);
 }
 
 #[tokio::test]

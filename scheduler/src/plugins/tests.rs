@@ -282,7 +282,7 @@ fn preemption_takes_the_cheapest_victims() {
 
 #[test]
 fn every_list_that_is_multiplied_has_a_limit() {
-    use crate::limits::*;
+    use crate::limits::{AFFINITY_TERMS_MAX, RESOURCE_CLAIMS_MAX, SPREAD_CONSTRAINTS_MAX, VOLUMES_MAX};
     let many = |count: usize, item: &dyn Fn(usize) -> Value| (0..count).map(item).collect::<Value>();
     let terms = |count| many(count, &|n| term("p", &format!("k{n}")));
     let weighted = |count| many(count, &|_| json!({"weight": 1, "podAffinityTerm": term("p", ZONE)}));
