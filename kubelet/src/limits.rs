@@ -14,6 +14,8 @@ pub const OBJECTS_MAX: usize = 1024;
 pub const CLAIMS_MAX: usize = 512;
 /// The supplemental groups of a pod times its containers, each of which has them in its status.
 pub const GROUPS_MAX: usize = 65_536;
+/// The name of an image, in bytes. It is compared with each pattern in the pod's pull secrets.
+pub const IMAGE_BYTES_MAX: usize = 1024;
 /// One argument, or one `NAME=value`, with its NUL, in bytes. The kernel starts no program with a longer one.
 pub const WORD_BYTES_MAX: usize = 128 << 10;
 /// The variables, command, arguments and subpaths of one container, or the command of one probe, in bytes.

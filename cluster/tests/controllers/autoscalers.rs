@@ -266,3 +266,13 @@ async fn conditions_say_why_the_target_is_left_alone() {
     assert!(message.contains("no matches for kind"), "{message}");
     w.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn too_many_metrics_are_not_read() {
+    let (w, _, _running) = start().await;
+    let metric = json!({"type": "Pods", "pods": {"metric": {"name": "hits"}, "target": average("1")}});
+    create(&w, "web", vec![metric; 101].into()).await;
+    let message = condition(&w, "LimitExceeded").await;
+    assert_eq!(message, "the autoscaler's metrics exceed the limit of 100; use fewer");
+    w.stop().await;
+}

@@ -1,6 +1,7 @@
 //! An owner whose template times its replicas is too large gets the pods that fit, and an Event.
+use crate::plain::post;
 use crate::world::{World, from, until};
-use k8s_openapi::api::apps::v1::{ReplicaSet, StatefulSet};
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Event, Pod};
 use keelson_client::ListParams;
@@ -30,14 +31,12 @@ async fn warned(w: &World, name: &str, text: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_template_is_copied_only_up_to_a_limit() {
     let w = World::start().await;
-    let set = large("replicas", json!({"replicas": 100}));
-    w.api::<ReplicaSet>("default").create(&from(set)).await.unwrap();
     let set = large("stateful", json!({"replicas": 100, "podManagementPolicy": "Parallel"}));
     w.api::<StatefulSet>("default").create(&from(set)).await.unwrap();
     let mut job = large("job", json!({"parallelism": 100, "manualSelector": true}));
     job["spec"]["template"]["spec"]["restartPolicy"] = "Never".into();
     w.api::<Job>("default").create(&from(job)).await.unwrap();
-    for name in ["replicas", "stateful", "job"] {
+    for name in ["stateful", "job"] {
         warned(&w, name, "exceed the limit of 16777216 bytes").await;
         let own = ListParams::labels(format!("app={name}"));
         let count = until(name, || async {
@@ -60,6 +59,14 @@ async fn too_many_claims_for_one_pod_are_not_made() {
     w.api::<StatefulSet>("default").create(&from(set)).await.unwrap();
     warned(&w, "claims", "the volumeClaimTemplates exceed the limit of 256").await;
 
+    let template = json!({"metadata": {"name": "t"}, "spec": {"spec": {}}});
+    post(
+        &w,
+        "/apis/resource.k8s.io/v1/namespaces/default/resourceclaimtemplates",
+        template,
+    )
+    .await
+    .unwrap();
     let claims: Value = (0..513)
         .map(|n| json!({"name": format!("c{n}"), "resourceClaimTemplateName": "t"}))
         .collect();

@@ -3,6 +3,7 @@ mod access;
 pub mod collect;
 
 use crate::agent::Agent;
+use crate::limits::IMAGE_BYTES_MAX;
 use crate::pod::PodExt;
 use crate::registry_auth::{self, Login};
 use access::Access;
@@ -124,8 +125,11 @@ impl Images {
             message: format!("Failed to inspect image {image:?}: {e}"),
             retry_after: BACKOFF_FIRST,
         };
-        if image.is_empty() {
-            let message = "Failed to apply default image tag \"\": couldn't parse image name".to_owned();
+        if image.is_empty() || image.len() > IMAGE_BYTES_MAX {
+            let message = match image {
+                "" => "Failed to apply default image tag \"\": couldn't parse image name".to_owned(),
+                _ => format!("The characters of the image's name exceed the limit of {IMAGE_BYTES_MAX}; correct it"),
+            };
             agent.warning(pod, name, "InspectFailed", message.clone());
             return Err(PullFailure {
                 reason: "InvalidImageName",

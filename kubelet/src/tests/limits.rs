@@ -166,6 +166,8 @@ async fn every_list_of_a_pod_is_bounded() {
     ] {
         fails_alone(case, spec, "PodTooLarge", limit).await;
     }
+    let image = json!({"containers": [{"name": "c", "image": "a".repeat(IMAGE_BYTES_MAX + 1)}]});
+    fails_alone("image", image, "InspectFailed", IMAGE_BYTES_MAX).await;
 }
 
 #[tokio::test]
