@@ -91,6 +91,7 @@ fn walk(id: TypeId, o: &mut Object) {
     if !plan.any {
         return;
     }
+    crate::work::step(schema::get(id).fields.len());
     if let Some(own) = plan.own {
         own(o);
     }

@@ -70,6 +70,7 @@ impl JsonPath {
 
 fn walk<'a>(mut found: Found<'a>, steps: &[Step], budget: &mut usize) -> Result<Found<'a>, String> {
     for step in steps {
+        crate::work::step(found.len());
         found = take(found, step, budget)?;
         *budget = budget
             .checked_sub(found.len())

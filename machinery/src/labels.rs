@@ -2,11 +2,13 @@
 //! (upstream: apimachinery/pkg/labels/selector.go, pkg/fields/selector.go, with their messages).
 mod fields;
 mod lexer;
+mod matcher;
 mod parse;
 mod validate;
 
 pub use fields::FieldSelector;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+pub use matcher::Matcher;
 use std::collections::BTreeMap;
 use std::fmt;
 pub use validate::{dns1035_label, dns1123_label, dns1123_subdomain, label_key, label_value};
@@ -67,8 +69,9 @@ impl Requirement {
             }
             _ => {}
         }
+        let shown_key = crate::status::shorten(key, crate::limits::PATH_BYTES_MAX);
         for (i, v) in values.iter().enumerate() {
-            errors.add_value(&format!("values[{i}][{key}]"), v);
+            errors.add_value(&format!("values[{i}][{shown_key}]"), v);
         }
         errors.into_result()?;
         Ok(Requirement {
@@ -80,6 +83,7 @@ impl Requirement {
 
     /// `value` is the label's, or `None` where there is no such label.
     pub fn matches(&self, value: Option<&str>) -> bool {
+        crate::work::step(1 + self.values.len());
         let number = |text: &str| text.parse::<i64>().ok();
         match self.operator {
             Operator::In => value.is_some_and(|v| self.values.iter().any(|w| w == v)),

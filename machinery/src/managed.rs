@@ -38,6 +38,7 @@ use validate::{Duplicates, validate};
 
 pub use apply::apply;
 pub use times::keep_times;
+pub(crate) use update::maps_in_sets;
 pub use update::{check, update};
 
 /// Merges `body` over `live` as server-side apply does, but records no owner and removes no field.

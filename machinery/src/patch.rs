@@ -3,6 +3,9 @@
 //! JSON patch follows the library that upstream's server uses (evanphx/json-patch v4): negative indices count
 //! from the end, `replace` of an absent member adds it, `test` takes absent for null. After an error the
 //! object is in between: work on a copy.
+use crate::limits::{DEPTH_MAX, MAPS_MAX, PATCH_STEPS_MAX};
+use crate::size::{self, Size};
+use crate::work;
 use serde_json::Value;
 
 /// Operations in one JSON patch (upstream: `maxJSONPatchOperations`).
@@ -23,6 +26,35 @@ pub enum Error {
     TooLarge(String),
 }
 
+/// Items of a list that an insertion or a removal moves in one step.
+const STEP_ITEMS: usize = 32;
+
+/// The steps that one patch has taken. A short patch can make the same long list be walked many times.
+#[derive(Default)]
+pub(crate) struct Budget(usize);
+
+impl Budget {
+    pub fn spend(&mut self, steps: usize) -> Result<(), Error> {
+        work::step(steps);
+        self.0 += steps;
+        if self.0 > PATCH_STEPS_MAX {
+            return Err(Error::TooLarge(format!(
+                "Request entity too large: limit is {PATCH_STEPS_MAX} steps for one patch; change each long list once, or replace it as a whole"
+            )));
+        }
+        Ok(())
+    }
+}
+
+/// What the operations of one JSON patch have cost.
+#[derive(Default)]
+struct Spent {
+    budget: Budget,
+    copied_bytes: usize,
+    copied: Size,
+}
+
+/// Applies a JSON patch. No operation makes the object deeper than [`DEPTH_MAX`].
 pub fn json_patch(object: &mut Value, patch: &[u8]) -> Result<(), Error> {
     let operations: Vec<serde_json::Map<String, Value>> =
         serde_json::from_slice(patch).map_err(|e| Error::BadRequest(format!("invalid JSON patch: {e}")))?;
@@ -33,9 +65,14 @@ pub fn json_patch(object: &mut Value, patch: &[u8]) -> Result<(), Error> {
         )));
     }
     if operations.iter().any(looks_into_entries) {
+        if crate::managed::maps_in_sets(object) > MAPS_MAX {
+            return Err(Error::TooLarge(format!(
+                "Request entity too large: limit is {MAPS_MAX} JSON objects in the managedFields that a JSON patch reads; use a merge patch"
+            )));
+        }
         crate::codec::raw_json::expand_fields(object);
     }
-    let mut copied = 0;
+    let mut spent = Spent::default();
     for mut op in operations {
         let value = op.remove("value");
         let text = |key: &str| op.get(key).and_then(Value::as_str);
@@ -44,12 +81,14 @@ pub fn json_patch(object: &mut Value, patch: &[u8]) -> Result<(), Error> {
             from: text("from"),
             value,
         };
-        match text("op").unwrap_or("unknown") {
+        let kind = text("op").unwrap_or("unknown");
+        operation.afford(kind, object, &mut spent)?;
+        match kind {
             "add" => operation.add(object),
             "remove" => operation.remove(object),
             "replace" => operation.replace(object),
             "move" => operation.relocate(object),
-            "copy" => operation.copy(object, &mut copied),
+            "copy" => operation.copy(object, &mut spent.copied_bytes),
             "test" => operation.test(object),
             other => Err(format!("Unexpected kind: {other}")),
         }
@@ -171,7 +210,46 @@ fn take(container: &mut Value, key: &str) -> Result<Value, String> {
     }
 }
 
+/// How many maps and lists hold the value at a path.
+fn levels(path: &str) -> usize {
+    path.bytes().filter(|byte| *byte == b'/').count()
+}
+
+/// How many items move when the one at a path comes or goes.
+fn items_behind(root: &mut Value, path: Option<&str>) -> usize {
+    match path.and_then(|path| find(root, path)) {
+        Some((Value::Array(items), key)) => position(&key, items.len()).map_or(0, |at| items.len() - at),
+        _ => 0,
+    }
+}
+
 impl Operation<'_> {
+    /// Refuses an operation that would nest too deeply or cost too much. Its other faults show when it runs.
+    fn afford(&self, kind: &str, root: &mut Value, spent: &mut Spent) -> Result<(), Error> {
+        let shifted = match kind {
+            "add" | "remove" | "copy" => items_behind(root, self.path),
+            "move" => items_behind(root, self.from) + items_behind(root, self.path),
+            _ => 0,
+        };
+        let above = self.path.map_or(0, levels);
+        let placed = match (kind, self.from) {
+            ("add" | "replace", _) => self.value.as_ref().map(Size::of),
+            ("move", Some(from)) if above <= levels(from) => None,
+            ("move" | "copy", Some(from)) => find(root, from).and_then(|(at, key)| get(at, &key).ok()?.map(Size::of)),
+            _ => None,
+        };
+        let size = placed.unwrap_or_default();
+        spent.budget.spend(1 + shifted / STEP_ITEMS + size.values)?;
+        if placed.is_some() && above + size.depth > DEPTH_MAX {
+            return Err(Error::Unprocessable(size::too_deep()));
+        }
+        if kind == "copy" {
+            spent.copied.include(size);
+            spent.copied.check().map_err(|e| Error::TooLarge(e.message))?;
+        }
+        Ok(())
+    }
+
     fn path(&self, what: &str) -> Result<&str, String> {
         self.path
             .ok_or_else(|| format!("{what} operation failed to decode path: {MISSING}"))

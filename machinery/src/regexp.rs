@@ -12,6 +12,9 @@ use std::sync::OnceLock;
 /// Bytes that one compiled expression may take.
 const COMPILED_BYTES_MAX: usize = 32 << 20;
 
+/// Steps of work that a compilation counts as. A short expression can take milliseconds.
+const COMPILE_STEPS: usize = 4096;
+
 /// An expression that is compiled when it is first needed, and once.
 #[derive(Clone, Debug, Default)]
 pub struct Pattern {
@@ -48,6 +51,7 @@ impl Pattern {
 /// Groups do not capture.
 pub fn compile(text: &str) -> Result<Regex, String> {
     let ours = translate::translate(text).map_err(|e| format!("error parsing regexp: {}: `{}`", e.what, e.part))?;
+    crate::work::step(COMPILE_STEPS);
     let mut builder = regex::RegexBuilder::new(&ours);
     builder
         .size_limit(COMPILED_BYTES_MAX)

@@ -1,5 +1,10 @@
 //! `metav1.Status` errors, with upstream's reasons, codes and wording
 //! (upstream: apimachinery/pkg/api/errors).
+mod causes;
+
+pub use causes::{FieldErrors, shorten};
+
+use crate::limits::CAUSES_BYTES_MAX;
 use serde_json::{Value, json};
 
 /// An API error: what the server answers, and the `retryAfterSeconds` it may carry.
@@ -185,6 +190,7 @@ impl ApiError {
     }
     /// `kind` is the Kind, not the plural, as upstream's `NewInvalid`.
     pub fn invalid(group: &str, kind: &str, name: &str, errors: &[FieldError]) -> Self {
+        let errors: FieldErrors = errors.iter().cloned().collect();
         // Upstream says each thing once, though it may have more causes.
         let mut seen = std::collections::HashSet::new();
         let distinct = errors.iter().filter(|e| seen.insert((&e.field, &e.message)));
@@ -218,7 +224,7 @@ impl ApiError {
     pub fn to_status(&self) -> Value {
         let mut v = json!({
             "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
-            "message": self.message, "reason": self.reason, "code": self.code,
+            "message": shorten(&self.message, 2 * CAUSES_BYTES_MAX), "reason": self.reason, "code": self.code,
         });
         if let Some(d) = &self.details {
             v["details"] = d.clone();

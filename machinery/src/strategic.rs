@@ -4,12 +4,14 @@
 //! are merged by the field's merge key, and lists of scalars as sets. Directives within the patch change that:
 //! `$patch` (`replace`, `delete`, `merge`), `$retainKeys`, `$deleteFromPrimitiveList/<field>` and
 //! `$setElementOrder/<field>`. After an error the object is in between: work on a copy.
+mod index;
 mod list;
 mod order;
 
-use crate::patch::Error;
+use crate::patch::{Budget, Error};
 use crate::schema::{self, Field, Shape, TypeId};
 use serde_json::{Map, Value};
+use std::collections::HashSet;
 
 const PATCH: &str = "$patch";
 const RETAIN_KEYS: &str = "$retainKeys";
@@ -63,7 +65,7 @@ pub fn apply(id: TypeId, object: &mut Value, patch: &Value) -> Result<(), Error>
         Value::Null => Object::new(),
         _ => return Err(bad("invalid JSON document")),
     };
-    *object = Value::Object(merge(original, patch.clone(), Place::Type(id))?);
+    *object = Value::Object(merge(original, patch.clone(), Place::Type(id), &mut Budget::default())?);
     Ok(())
 }
 
@@ -71,7 +73,7 @@ fn bad(message: impl Into<String>) -> Error {
     Error::BadRequest(message.into())
 }
 
-fn merge(mut original: Object, mut patch: Object, place: Place) -> Result<Object, Error> {
+fn merge(mut original: Object, mut patch: Object, place: Place, budget: &mut Budget) -> Result<Object, Error> {
     if let Some(directive) = patch.remove(PATCH) {
         return match directive.as_str() {
             Some("replace") => Ok(patch),
@@ -84,14 +86,14 @@ fn merge(mut original: Object, mut patch: Object, place: Place) -> Result<Object
         };
     }
     retain_keys(&mut original, &mut patch)?;
-    order::merge_ordered_lists(&mut original, &mut patch, place)?;
+    order::merge_ordered_lists(&mut original, &mut patch, place, budget)?;
     for (key, change) in patch {
         let deletes = key.starts_with(DELETE_FROM);
         let key = match deletes {
             true => directive_field(&key, "invalid patch format of primitive list")?,
             false => key,
         };
-        merge_field(&mut original, key, change, deletes, place)?;
+        merge_field(&mut original, key, change, deletes, place, budget)?;
     }
     Ok(original)
 }
@@ -102,7 +104,14 @@ fn directive_field(key: &str, wrong: &str) -> Result<String, Error> {
     field.map(str::to_owned).ok_or_else(|| bad(wrong))
 }
 
-fn merge_field(original: &mut Object, key: String, change: Value, deletes: bool, place: Place) -> Result<(), Error> {
+fn merge_field(
+    original: &mut Object,
+    key: String,
+    change: Value,
+    deletes: bool,
+    place: Place,
+    budget: &mut Budget,
+) -> Result<(), Error> {
     if change.is_null() {
         original.remove(&key);
         return Ok(());
@@ -118,13 +127,13 @@ fn merge_field(original: &mut Object, key: String, change: Value, deletes: bool,
             let old = std::mem::take(old);
             let merged = match place.strategy(&key) {
                 "replace" => new,
-                _ => merge(old, new, place.below(&key))?,
+                _ => merge(old, new, place.below(&key), budget)?,
             };
             original.insert(key, Value::Object(merged));
         }
         (Value::Array(old), Value::Array(new)) => {
             let old = std::mem::take(old);
-            let merged = list::merge_or_replace(old, new, &key, deletes, place)?;
+            let merged = list::merge_or_replace(old, new, &key, deletes, place, budget)?;
             original.insert(key, Value::Array(merged));
         }
         (_, change) if !deletes => take_as_is(original, key, change),
@@ -170,7 +179,8 @@ fn retain_keys(original: &mut Object, patch: &mut Object) -> Result<(), Error> {
     let Value::Array(keys) = keys else {
         return Err(bad(WRONG));
     };
-    let kept = |k: &str| keys.iter().any(|v| v.as_str() == Some(k));
+    let keys: HashSet<&str> = keys.iter().filter_map(Value::as_str).collect();
+    let kept = |k: &str| keys.contains(k);
     let ordered = |k: &str| k.starts_with(DELETE_FROM) || k.starts_with(ELEMENT_ORDER);
     if patch.iter().any(|(k, v)| !v.is_null() && !ordered(k) && !kept(k)) {
         return Err(bad(WRONG));

@@ -33,7 +33,11 @@ pub fn check_json_patch(bytes: &[u8]) -> Result<Vec<String>, serde_json::Error> 
     for (i, operation) in operations {
         let keys = operation.as_object().into_iter().flat_map(|o| o.keys());
         let unknown = keys.filter(|k| !matches!(k.as_str(), "op" | "path" | "from" | "value"));
-        problems.extend(unknown.map(|k| format!("unknown field {}", quote(&format!("[{i}].{k}")))));
+        problems.extend(
+            unknown
+                .take(STRICT_ERRORS_MAX.saturating_sub(problems.len()))
+                .map(|k| format!("unknown field {}", quote(&format!("[{i}].{k}")))),
+        );
     }
     problems.truncate(STRICT_ERRORS_MAX);
     Ok(problems.into_iter().map(|p| format!("json patch {p}")).collect())

@@ -28,6 +28,7 @@ pub fn take_bytes(bytes: usize) -> Result<(), Error> {
 
 /// To be asked before the work is done.
 pub fn take(amount: usize) -> Result<(), Error> {
+    keelson_machinery::work::step(amount.min(WORK_MAX as usize));
     let left = LEFT.get().saturating_sub(amount as u64);
     LEFT.set(left);
     if left == 0 { Err(Error::Limit) } else { Ok(()) }

@@ -180,7 +180,9 @@ fn annotate(object: &mut Object, name: &str, value: &Value) {
     }
 }
 fn annotated(annotations: &Object, name: &str) -> Option<Value> {
-    serde_json::from_str(annotations.get(name)?.as_str()?).ok()
+    let text = annotations.get(name)?.as_str()?;
+    crate::size::Size::of_json(text.as_bytes()).check().ok()?;
+    serde_json::from_str(text).ok()
 }
 
 /// Upstream writes the behavior as its internal type, whose fields have Go's names.

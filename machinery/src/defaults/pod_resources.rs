@@ -38,17 +38,17 @@ pub fn aggregate(spec: &Object, what: &str) -> Amounts {
     }
     let (mut sidecars, mut initial) = (Amounts::new(), Amounts::new());
     for c in items(spec, "initContainers") {
-        let own = read(c, what);
-        let at_once = if text(c, "restartPolicy") == "Always" {
+        let mut own = read(c, what);
+        if text(c, "restartPolicy") == "Always" {
             add(&mut sum, &own);
             add(&mut sidecars, &own);
-            sidecars.clone()
-        } else {
-            let mut beside = own;
-            add(&mut beside, &sidecars);
-            beside
-        };
-        raise(&mut initial, at_once);
+            continue;
+        }
+        // What only sidecars name is in the sum already.
+        for (name, (amount, _)) in &mut own {
+            *amount = *amount + sidecars.get(name).map_or(Quantity::ZERO, |beside| beside.0);
+        }
+        raise(&mut initial, own);
     }
     raise(&mut sum, initial);
     sum

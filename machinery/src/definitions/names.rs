@@ -39,11 +39,12 @@ pub fn settle_names<'a>(definition: &mut Value, others: impl IntoIterator<Item =
         ("listKind", &kinds, "ListKindConflict"),
     ] {
         let taken = if key == "shortNames" {
-            let own = texts(&before, key);
+            let own: std::collections::HashSet<_> = texts(&before, key).into_iter().collect();
             let new = items(&wanted[key]).iter().filter_map(Value::as_str);
             let mut taken: Vec<String> = Vec::new();
-            for name in new.filter(|name| !own.iter().any(|o| o == name)) {
-                taken.extend(in_use(name, "", pool).filter(|why| !taken.contains(why)));
+            let mut seen = std::collections::HashSet::new();
+            for name in new.filter(|name| !own.contains(*name) && seen.insert(*name)) {
+                taken.extend(in_use(name, "", pool));
             }
             match taken.as_slice() {
                 [] => None,

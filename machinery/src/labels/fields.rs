@@ -28,9 +28,12 @@ impl FieldSelector {
         self.terms.is_empty()
     }
     pub fn matches(&self, get: impl Fn(&str) -> String) -> bool {
-        self.terms
-            .iter()
-            .all(|(path, equal, value)| (get(path) == *value) == *equal)
+        crate::work::step(self.terms.len());
+        // Terms of one path stand together, and reading a field may decode the object.
+        self.terms.chunk_by(|a, b| a.0 == b.0).all(|terms| {
+            let found = get(&terms[0].0);
+            terms.iter().all(|(_, equal, value)| (found == *value) == *equal)
+        })
     }
     /// The one value that a field must have, where the selector asks for exactly one.
     pub fn requires(&self, path: &str) -> Option<&str> {

@@ -142,7 +142,7 @@ pub(super) struct Errors(Vec<String>);
 impl Errors {
     pub fn add(&mut self, path: &str, value: &str, why: &str) {
         let e = format!("{path}: Invalid value: {value}: {why}");
-        if !self.0.contains(&e) {
+        if self.0.len() < crate::strict::STRICT_ERRORS_MAX && !self.0.contains(&e) {
             self.0.push(e);
         }
     }

@@ -60,6 +60,7 @@ struct Out<'a> {
 
 impl<'a> Out<'a> {
     fn put(&mut self, element: impl Fn() -> Element<'a>, below: Out<'a>) {
+        crate::work::step(1);
         for (set, part) in [
             (&mut self.added.below, below.added),
             (&mut self.modified.below, below.modified),

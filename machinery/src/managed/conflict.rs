@@ -2,6 +2,7 @@
 //! `managedfields/internal/conflict.go`).
 use super::entries::{Entry, Operation};
 use super::set::Set;
+use crate::limits::{CAUSES_BYTES_MAX, CAUSES_MAX};
 use crate::status::ApiError;
 use crate::strict::quote;
 use serde_json::{Value, json};
@@ -35,10 +36,16 @@ impl<'a> Conflict<'a> {
 pub(super) fn error(mut conflicts: Vec<Conflict>) -> ApiError {
     conflicts.sort_by(|a, b| a.identity.cmp(&b.identity));
     let mut causes: Vec<Value> = Vec::new();
-    let mut lines = Vec::new();
+    let (mut lines, mut count, mut bytes) = (Vec::new(), 0, 0);
     for c in &conflicts {
-        lines.push(format!("conflicts with {}:", c.owner));
+        let mut heading = Some(format!("conflicts with {}:", c.owner));
         c.fields.each_path(&mut |path| {
+            count += 1;
+            if causes.len() >= CAUSES_MAX || bytes >= CAUSES_BYTES_MAX {
+                return;
+            }
+            bytes += path.len() + c.owner.len();
+            lines.extend(heading.take());
             lines.push(format!("- {path}"));
             causes.push(json!({
                 "reason": "FieldManagerConflict",
@@ -48,11 +55,11 @@ pub(super) fn error(mut conflicts: Vec<Conflict>) -> ApiError {
         });
     }
     let text = match (causes.as_slice(), conflicts.as_slice()) {
-        ([cause], [c]) => {
+        ([cause], [c]) if count == 1 => {
             let path = cause["field"].as_str().unwrap_or_default();
             format!("Apply failed with 1 conflict: conflict with {}: {path}", c.owner)
         }
-        _ => format!("Apply failed with {} conflicts: {}", causes.len(), lines.join("\n")),
+        _ => format!("Apply failed with {count} conflicts: {}", lines.join("\n")),
     };
     let mut error = ApiError::new(409, "Conflict", text);
     error.details = Some(json!({ "causes": causes }));

@@ -39,24 +39,21 @@ fn below<'a>(node: Option<Node<'a>>, value: &'a Value) -> (bool, Set<'a>) {
 
 /// Items with the same key are one member without anything below.
 fn of_items<'a>(list: List<'a>, node: Option<Node<'a>>, values: &'a [Value]) -> Set<'a> {
-    let mut out = Set::default();
-    let mut twice = Vec::new();
-    for value in values {
-        let Ok(element) = items::element(list, node, value) else {
-            continue;
-        };
-        if out.find(&element).is_some() {
-            twice.push(element);
-            continue;
-        }
-        out.insert(Entry {
-            element,
+    let entry = |value| {
+        Some(Entry {
+            element: items::element(list, node, value).ok()?,
             member: true,
             below: below(node, value).1,
-        });
-    }
-    for entry in out.entries.iter_mut().filter(|e| twice.contains(&e.element)) {
-        entry.below = Set::default();
-    }
-    out
+        })
+    };
+    let mut entries: Vec<Entry> = values.iter().filter_map(entry).collect();
+    entries.sort_by(|a, b| a.element.cmp(&b.element));
+    entries.dedup_by(|later, first| {
+        let is_same = later.element == first.element;
+        if is_same {
+            first.below = Set::default();
+        }
+        is_same
+    });
+    Set { entries }
 }

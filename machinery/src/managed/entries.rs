@@ -2,9 +2,12 @@
 use super::fields_v1;
 use super::set::Set;
 use crate::codec::{raw_json, text, time};
+use crate::limits::MAPS_MAX;
 use crate::node::Node;
 use serde_json::{Map, Value};
 use std::borrow::Cow;
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, HashSet};
 
 /// How a manager came to own fields. `Apply` sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,7 +38,14 @@ impl<'a> Entry<'a> {
 
     /// Whether both are entries of one owner. An applier has one entry, whichever version it applied last.
     pub fn is_same_owner(&self, other: &Entry) -> bool {
-        self.owner() == other.owner() && (self.operation == Operation::Apply || self.api_version == other.api_version)
+        self.key() == other.key()
+    }
+
+    fn key(&self) -> ((&'a str, Operation, &'a str), Option<&'a str>) {
+        (
+            self.owner(),
+            (self.operation == Operation::Update).then_some(self.api_version),
+        )
     }
 
     /// What upstream calls the owner, by which it sorts conflicts: JSON of the entry without what changes.
@@ -92,6 +102,12 @@ pub(super) fn texts(list: &[Value]) -> Vec<Cow<'_, str>> {
     list.iter().map(raw_json::fields_text).collect()
 }
 
+/// At least the number of maps with members in the text of a set. Its keys hold JSON too.
+pub(super) fn maps_in(text: &str) -> usize {
+    let opened = text.as_bytes().windows(2);
+    opened.filter(|pair| pair[0] == b'{' && pair[1] != b'}').count()
+}
+
 /// The entries of a list that is known to be good, or an error in upstream's words. What `stored` has too was checked
 /// when it was stored, and so is not read again.
 pub(super) fn read<'a>(
@@ -100,6 +116,7 @@ pub(super) fn read<'a>(
     stored: Option<&[Value]>,
 ) -> Result<Vec<Entry<'a>>, String> {
     let mut entries: Vec<Entry> = Vec::with_capacity(list.len() + 1);
+    let (mut positions, all_stored, mut maps) = (BTreeMap::new(), OnceCell::new(), 0);
     for (i, (value, text)) in list.iter().zip(texts).enumerate() {
         let string = |name: &str| value.get(name).and_then(Value::as_str).unwrap_or("");
         let operation = match string("operation") {
@@ -115,7 +132,16 @@ pub(super) fn read<'a>(
             "" => return Err(format!("missing fieldsType in managed fields entry {i}")),
             other => return Err(format!("invalid fieldsType {other:?} in managed fields entry {i}")),
         }
-        let is_stored = stored.is_some_and(|s| s.get(i) == Some(value) || s.contains(value));
+        let is_stored = stored.is_some_and(|s| {
+            s.get(i) == Some(value)
+                || all_stored
+                    .get_or_init(|| s.iter().collect::<HashSet<_>>())
+                    .contains(value)
+        });
+        maps += if is_stored { 0 } else { maps_in(text) };
+        if maps > MAPS_MAX {
+            return Err(format!("error decoding set: more than {MAPS_MAX} JSON objects"));
+        }
         let set = match is_stored {
             true => None,
             false => Some(fields_v1::read(text).map_err(|e| format!("error decoding set: {e}"))?),
@@ -129,7 +155,8 @@ pub(super) fn read<'a>(
             text,
             set,
         };
-        match entries.iter_mut().find(|e| e.is_same_owner(&entry)) {
+        let at = *positions.entry(entry.key()).or_insert(entries.len());
+        match entries.get_mut(at) {
             Some(before) => *before = entry,
             None => entries.push(entry),
         }

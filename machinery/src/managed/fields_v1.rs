@@ -54,11 +54,11 @@ impl<'a> Reader<'a> {
         if depth > DEPTH_MAX {
             return Err(format!("fieldsV1 is nested deeper than {DEPTH_MAX} levels"));
         }
-        let (mut set, mut member) = (Set::default(), false);
+        let (mut entries, mut member) = (Vec::new(), false);
         if !self.take(b'{') {
             // `null` is as good as `{}`.
             self.parse::<()>().map_err(|_| self.unexpected("an object"))?;
-            return Ok((set, true));
+            return Ok((Set::default(), true));
         }
         let mut first = true;
         while !self.take(b'}') {
@@ -78,15 +78,15 @@ impl<'a> Reader<'a> {
             match element(key)? {
                 Some(element) => {
                     let (below, member) = self.object(depth + 1)?;
-                    set.insert(Entry { element, member, below });
+                    entries.push(Entry { element, member, below });
                 }
                 None => {
                     self.parse::<IgnoredAny>()?;
                 }
             }
         }
-        member |= set.is_empty();
-        Ok((set, member))
+        member |= entries.is_empty();
+        Ok((Set::of_entries(entries), member))
     }
 
     /// The inside of a string, with its escapes as they are.

@@ -23,7 +23,7 @@ pub(super) fn prune(write: &Write, merged: Value, last: &mut Entry, entries: &mu
     // First in this version, because a conversion may need what the manager still holds.
     let mut versions = vec![version];
     for e in entries.iter() {
-        if !versions.contains(&e.api_version) {
+        if write.node_in(e.api_version).is_some() && !versions.contains(&e.api_version) {
             versions.push(e.api_version);
         }
     }
@@ -36,9 +36,8 @@ pub(super) fn prune(write: &Write, merged: Value, last: &mut Entry, entries: &mu
         if holders.peek().is_none() {
             continue;
         }
-        for e in holders {
-            owned.add(e.set(Some(node))?.clone());
-        }
+        let sets = holders.map(|e| e.set(Some(node)).cloned());
+        owned.add_all(sets.collect::<Result<_, _>>()?);
         whole = Cow::Owned(in_version(write, &whole, at, next)?.into_owned());
         pruned = in_version(write, &pruned, at, next)?.into_owned();
         at = next;

@@ -46,6 +46,7 @@ pub fn to_object(object: &Value, scale: &Value, api_version: &str, paths: Paths)
             continue;
         };
         if has(&mut entry, path)? {
+            crate::work::step(scalers.len());
             // Their versions differ, one being that of the Scale.
             match scalers.iter().position(|s| s.owner() == entry.owner()) {
                 // Nobody took them.

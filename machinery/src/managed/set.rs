@@ -1,6 +1,7 @@
 //! Sets of fields, as tries (upstream: structured-merge-diff, `fieldpath/set.go`).
 use super::element::Element;
 use crate::node::Node;
+use crate::work;
 use std::cmp::Ordering;
 
 /// A set of paths. Nothing in it is empty: an entry is a member, or has members below.
@@ -39,6 +40,35 @@ impl<'a> Set<'a> {
         set
     }
 
+    /// A set of entries in any order. Entries of one element become one.
+    pub(super) fn of_entries(mut entries: Vec<Entry<'a>>) -> Set<'a> {
+        work::step(entries.len());
+        if entries.is_sorted_by(|a, b| a.element < b.element) {
+            return Set { entries };
+        }
+        entries.sort_by(|a, b| a.element.cmp(&b.element));
+        let (mut set, mut rest) = (Set::default(), entries.into_iter().peekable());
+        while let Some(mut entry) = rest.next() {
+            let mut more = Vec::new();
+            while let Some(same) = rest.next_if(|next| next.element == entry.element) {
+                entry.member |= same.member;
+                more.push(same.below);
+            }
+            entry.below.add_all(more);
+            set.entries.push(entry);
+        }
+        set
+    }
+
+    /// The union with many sets. Adding them one by one would copy this set for each.
+    pub(super) fn add_all(&mut self, others: Vec<Set<'a>>) {
+        if !others.is_empty() {
+            self.add(Set::of_entries(
+                others.into_iter().flat_map(|set| set.entries).collect(),
+            ));
+        }
+    }
+
     /// Adds what is known to come after all entries, unless it is empty.
     pub(super) fn push(&mut self, element: Element<'a>, member: bool, below: Set<'a>) {
         if member || !below.is_empty() {
@@ -61,7 +91,10 @@ impl<'a> Set<'a> {
                     there.below.add(entry.below);
                 }
             }
-            Err(i) => self.entries.insert(i, entry),
+            Err(i) => {
+                work::step(self.entries.len() - i);
+                self.entries.insert(i, entry);
+            }
         }
     }
 
@@ -88,6 +121,7 @@ impl<'a> Set<'a> {
         if other.is_empty() {
             return;
         }
+        work::step(self.entries.len() + other.entries.len());
         let mut out = Vec::with_capacity(self.entries.len() + other.entries.len());
         let mut mine = std::mem::take(&mut self.entries).into_iter().peekable();
         let mut theirs = other.entries.into_iter().peekable();
@@ -111,13 +145,16 @@ impl<'a> Set<'a> {
 
     /// Keeps the entries for which `keep`, given the one of `other` at the same path, leaves anything.
     fn filter(&mut self, other: &Set, keep: impl Fn(&mut Entry<'a>, Option<&Entry>)) {
+        work::step(self.entries.len());
         let mut rest = other.entries.as_slice();
         self.entries.retain_mut(|e| {
-            while let [first, after @ ..] = rest
-                && first.element < e.element
-            {
-                rest = after;
+            // Doubling finds a near entry at once, and a far one without passing all before it.
+            let mut reach = 1;
+            while rest.get(reach - 1).is_some_and(|o| o.element < e.element) {
+                reach *= 2;
             }
+            let (from, to) = (reach / 2, (reach - 1).min(rest.len()));
+            rest = &rest[from + rest[from..to].partition_point(|o| o.element < e.element)..];
             keep(e, rest.first().filter(|o| o.element == e.element));
             e.member || !e.below.is_empty()
         });

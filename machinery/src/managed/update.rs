@@ -7,10 +7,13 @@ use super::set::Set;
 use super::{Write, remove_system_fields};
 use crate::meta;
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 /// How many entries of updates an object keeps.
 const UPDATERS_MAX: usize = 10;
+/// Names that are looked for in the text of an entry. With more, reading its set costs less.
+const SEARCHES_MAX: usize = 64;
 /// Who owns what the oldest updates did, once there are more.
 const ANCIENT: &str = "ancient-changes";
 
@@ -32,6 +35,12 @@ pub fn update(write: &Write, live: Option<&Value>, new: &mut Value) {
 pub fn check(object: &Value) -> Result<(), String> {
     let list = list_of(object);
     entries::read(list, &entries::texts(list), None).map(|_| ())
+}
+
+/// At least the number of maps with members that the sets of an object have as trees.
+pub(crate) fn maps_in_sets(object: &Value) -> usize {
+    let texts = entries::texts(list_of(object));
+    texts.iter().map(|text| entries::maps_in(text)).sum()
 }
 
 /// The entries of an object.
@@ -154,7 +163,7 @@ pub(super) fn release<'a>(
             .find(|(v, _)| *v == e.api_version)
             .map_or(changes, |o| &o.1);
         let touched = [&changes.modified, &changes.added, &changes.removed];
-        if own.is_some_and(|o| o.is_same_owner(e)) || !touched.iter().any(|c| may_hold(e, c)) {
+        if own.is_some_and(|o| o.is_same_owner(e)) || !touched.iter().any(|c| may_hold(e, c, &mut 0)) {
             continue;
         }
         let node = write.node_in(e.api_version);
@@ -180,7 +189,7 @@ pub(super) fn release<'a>(
 }
 
 /// Whether the entry can have a path of the set, as far as its text shows without being read.
-fn may_hold(entry: &Entry, set: &Set) -> bool {
+fn may_hold(entry: &Entry, set: &Set, searches: &mut usize) -> bool {
     let names = |name: &str| {
         let found = entry.text.match_indices(name);
         let before = |at: usize| entry.text.get(..at).is_some_and(|t| t.ends_with("\"f:"));
@@ -188,11 +197,15 @@ fn may_hold(entry: &Entry, set: &Set) -> bool {
         found.into_iter().any(|(at, _)| before(at) && after(at))
     };
     entry.set.is_some()
-        || set.entries.iter().any(|e| match &e.element {
-            // Names with escapes are rare enough to be looked for properly.
-            Element::Field(name) if name.contains(['"', '\\']) || !name.is_ascii() => true,
-            Element::Field(name) => names(name) && (e.member || may_hold(entry, &e.below)),
-            _ => e.member || may_hold(entry, &e.below),
+        || set.entries.iter().any(|e| {
+            *searches += 1;
+            match &e.element {
+                _ if *searches > SEARCHES_MAX => true,
+                // Names with escapes are rare enough to be looked for properly.
+                Element::Field(name) if name.contains(['"', '\\']) || !name.is_ascii() => true,
+                Element::Field(name) => names(name) && (e.member || may_hold(entry, &e.below, searches)),
+                _ => e.member || may_hold(entry, &e.below, searches),
+            }
         })
 }
 
@@ -204,25 +217,24 @@ fn cap(entries: &mut Vec<Entry>) -> Result<(), String> {
         return Ok(());
     }
     entries.sort_by_cached_key(|e| (e.operation, e.seconds(), e.identity()));
-    let mut i = entries
-        .iter()
-        .position(|e| e.operation == Operation::Update)
-        .unwrap_or(0);
-    while surplus > 0 && i < entries.len() {
-        let (before, rest) = entries.split_at_mut(i);
-        let Some(current) = rest.first_mut() else { break };
-        let older = |e: &&mut Entry| e.operation == Operation::Update && e.api_version == current.api_version;
-        let Some(bucket) = before.iter_mut().find(older) else {
-            i += 1;
-            continue;
-        };
-        bucket.manager = ANCIENT;
-        bucket.subresource = "";
-        bucket.time = current.time;
-        let set = std::mem::take(current.set(None)?);
-        bucket.set(None)?.add(set);
-        entries.remove(i);
-        surplus -= 1;
+    // For each version: the position of its oldest update, and the sets that go into it.
+    let mut buckets: BTreeMap<&str, (usize, Vec<Set>)> = BTreeMap::new();
+    for mut entry in std::mem::take(entries) {
+        if entry.operation == Operation::Update && surplus > 0 {
+            let (at, sets) = buckets.entry(entry.api_version).or_insert((entries.len(), Vec::new()));
+            if let Some(bucket) = entries.get_mut(*at) {
+                (bucket.manager, bucket.subresource, bucket.time) = (ANCIENT, "", entry.time);
+                sets.push(std::mem::take(entry.set(None)?));
+                surplus -= 1;
+                continue;
+            }
+        }
+        entries.push(entry);
+    }
+    for (at, sets) in buckets.into_values().filter(|(_, sets)| !sets.is_empty()) {
+        if let Some(bucket) = entries.get_mut(at) {
+            bucket.set(None)?.add_all(sets);
+        }
     }
     Ok(())
 }

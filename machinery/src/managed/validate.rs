@@ -4,8 +4,12 @@ use super::compare::Form;
 use super::element::{Element, go_float};
 use super::items;
 use crate::codec::is_original;
+use crate::limits::PATH_BYTES_MAX;
 use crate::node::{List, Node, Scalar};
+use crate::status::shorten;
+use crate::strict::STRICT_ERRORS_MAX;
 use crate::strict::quote;
+use crate::work;
 use serde_json::Value;
 
 /// Whether two items of a list may have one key: stored objects may, applied bodies may not.
@@ -36,6 +40,10 @@ pub fn validate(node: Node, value: &Value, duplicates: Duplicates) -> Result<(),
 }
 
 fn check(node: Node, value: &Value, duplicates: Duplicates, errors: &mut Errors) {
+    work::step(1);
+    if errors.len() >= STRICT_ERRORS_MAX {
+        return;
+    }
     let mut fail = |message: String| errors.push((String::new(), message));
     match (Form::of(Some(node), Some(value)), value) {
         (_, Value::Null) => {}
@@ -69,7 +77,7 @@ fn within<'a>(errors: &mut Errors, element: impl Fn() -> Element<'a>, f: impl Fn
     let before = errors.len();
     f(errors);
     for (path, _) in errors.iter_mut().skip(before) {
-        path.insert_str(0, &element().to_string());
+        path.insert_str(0, &shorten(&element().to_string(), PATH_BYTES_MAX));
     }
 }
 
@@ -96,7 +104,7 @@ fn lists(node: Node, values: &[Value], duplicates: Duplicates, errors: &mut Erro
         }
         if list != List::Atomic && duplicates == Duplicates::Refused {
             let text = element.to_string();
-            if !seen.insert(element) {
+            if !seen.insert(element) && errors.len() < STRICT_ERRORS_MAX {
                 errors.push((String::new(), format!("duplicate entries for key {text}")));
             }
         }

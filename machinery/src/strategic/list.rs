@@ -1,5 +1,6 @@
 //! Lists: of objects by merge key, of scalars as sets.
-use super::{Error, PATCH, Place, bad, merge, order, plain, without_directives};
+use super::index::{self, Index};
+use super::{Budget, Error, PATCH, Place, bad, merge, order, plain, without_directives};
 use serde_json::Value;
 
 /// What the items of some lists are; all must be of one kind.
@@ -36,50 +37,85 @@ pub(super) fn merge_or_replace(
     field: &str,
     deletes: bool,
     place: Place,
+    budget: &mut Budget,
 ) -> Result<Vec<Value>, Error> {
     if deletes || place.strategy(field) == "merge" {
-        return merge_lists(original, patch, field, deletes, place);
+        return merge_lists(original, patch, field, deletes, place, budget);
     }
     patch.retain_mut(without_directives);
     Ok(patch)
 }
 
 fn merge_lists(
-    original: Vec<Value>,
+    mut original: Vec<Value>,
     patch: Vec<Value>,
     field: &str,
     deletes: bool,
     place: Place,
+    budget: &mut Budget,
 ) -> Result<Vec<Value>, Error> {
     let key = place.merge_key(field);
     match kind_of(&[&original, &patch])? {
         Items::None => Ok(original),
-        Items::Scalars if deletes => Ok(original.into_iter().filter(|v| !patch.contains(v)).collect()),
+        Items::Scalars if deletes => {
+            budget.spend(original.len())?;
+            remove(&mut original, &patch, "", budget)?;
+            Ok(original)
+        }
         Items::Scalars => {
-            let mut merged = original.clone();
-            for v in &patch {
-                if !merged.contains(v) {
-                    merged.push(v.clone());
+            let (live, first) = (Index::new(&original, "", budget)?, Index::new(&patch, "", budget)?);
+            for (i, item) in patch.into_iter().enumerate() {
+                if live.position(&item).is_none() && first.position(&item) == Some(i) {
+                    original.push(item);
                 }
             }
-            order::arrange(merged, &patch, &original, "")
+            order::arrange(original, &first, &live, "")
         }
         Items::Objects if key.is_empty() => Err(bad(format!("cannot merge lists without merge key for {field}"))),
         Items::Objects => {
-            let (kept, additions) = special_items(original, patch, key)?;
-            let place = place.below(field);
-            let mut merged = kept.clone();
-            for item in &additions {
-                merge_item(&mut merged, item, key, place)?;
+            let (mut merged, additions) = special_items(original, patch, key, budget)?;
+            let (live, first) = (Index::new(&merged, key, budget)?, Index::new(&additions, key, budget)?);
+            let (mut added, place) = (Index::new(&[], key, budget)?, place.below(field));
+            for mut item in additions {
+                if item.get(key).is_none() {
+                    return Err(no_merge_key(&item, key));
+                }
+                let at = live.position(&item).or_else(|| added.position(&item));
+                match (at.and_then(|at| merged.get_mut(at)), &mut item) {
+                    (Some(Value::Object(old)), Value::Object(change)) => {
+                        *old = merge(std::mem::take(old), std::mem::take(change), place, budget)?;
+                    }
+                    _ => {
+                        without_directives(&mut item);
+                        added.insert(&item, merged.len());
+                        merged.push(item);
+                    }
+                }
             }
-            order::arrange(merged, &additions, &kept, key)
+            order::arrange(merged, &first, &live, key)
         }
     }
 }
 
+/// Removes the items that have the identity of one in `gone`.
+fn remove(list: &mut Vec<Value>, gone: &[Value], key: &'static str, budget: &mut Budget) -> Result<(), Error> {
+    if gone.is_empty() {
+        return Ok(());
+    }
+    budget.spend(index::steps(list, key))?;
+    let gone = Index::new(gone, key, budget)?;
+    list.retain(|item| gone.position(item).is_none());
+    Ok(())
+}
+
 /// Carries out the items with `$patch`; gives what remains of the original and of the patch.
-fn special_items(mut original: Vec<Value>, patch: Vec<Value>, key: &str) -> Result<(Vec<Value>, Vec<Value>), Error> {
-    let mut plain_items = Vec::new();
+fn special_items(
+    mut original: Vec<Value>,
+    patch: Vec<Value>,
+    key: &'static str,
+    budget: &mut Budget,
+) -> Result<(Vec<Value>, Vec<Value>), Error> {
+    let (mut plain_items, mut gone) = (Vec::new(), Vec::new());
     let mut replace = false;
     for item in patch {
         let Some(directive) = item.get(PATCH) else {
@@ -87,10 +123,8 @@ fn special_items(mut original: Vec<Value>, patch: Vec<Value>, key: &str) -> Resu
             continue;
         };
         match directive.as_str() {
-            Some("delete") => {
-                let value = item.get(key).ok_or_else(|| no_merge_key(&item, key))?;
-                original.retain(|o| o.get(key) != Some(value));
-            }
+            Some("delete") if item.get(key).is_none() => return Err(no_merge_key(&item, key)),
+            Some("delete") => gone.push(item),
             Some("replace") => replace = true,
             Some("merge") => return Err(bad("merging lists cannot yet be specified in the patch")),
             _ => {
@@ -98,26 +132,11 @@ fn special_items(mut original: Vec<Value>, patch: Vec<Value>, key: &str) -> Resu
             }
         }
     }
-    Ok(match replace {
-        true => (plain_items, Vec::new()),
-        false => (original, plain_items),
-    })
-}
-
-fn merge_item(merged: &mut Vec<Value>, item: &Value, key: &str, place: Place) -> Result<(), Error> {
-    let value = item.get(key).ok_or_else(|| no_merge_key(item, key))?;
-    match merged.iter_mut().find(|o| o.get(key) == Some(value)) {
-        Some(Value::Object(old)) => {
-            let change = item.as_object().cloned().unwrap_or_default();
-            *old = merge(std::mem::take(old), change, place)?;
-        }
-        _ => {
-            let mut fresh = item.clone();
-            without_directives(&mut fresh);
-            merged.push(fresh);
-        }
+    if replace {
+        return Ok((plain_items, Vec::new()));
     }
-    Ok(())
+    remove(&mut original, &gone, key, budget)?;
+    Ok((original, plain_items))
 }
 
 pub(super) fn no_merge_key(item: &Value, key: &str) -> Error {

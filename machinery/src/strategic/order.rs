@@ -1,50 +1,51 @@
 //! The order of merged lists: that of `$setElementOrder`, then that of the patch, then that of the live list
 //! (design: preserve-order-in-strategic-merge-patch).
+use super::index::{Index, identity};
 use super::list::{Items, kind_of, merge_or_replace, no_merge_key};
-use super::{ELEMENT_ORDER, Error, Object, PATCH, Place, bad, directive_field, without_directives};
+use super::{Budget, ELEMENT_ORDER, Error, Object, PATCH, Place, bad, directive_field, without_directives};
 use serde_json::Value;
-
-/// What is compared: the merge key's value of an object, a scalar itself.
-fn identity<'a>(item: &'a Value, key: &str) -> Option<&'a Value> {
-    if key.is_empty() { Some(item) } else { item.get(key) }
-}
-
-fn index(list: &[Value], item: &Value, key: &str) -> Option<usize> {
-    let id = identity(item, key)?;
-    list.iter().position(|v| identity(v, key) == Some(id))
-}
 
 /// Puts `merged` in order: items named in `first` keep the order they have there, the others that of `live`,
 /// and both are interleaved by their places in `live` as far as that goes.
-pub(super) fn arrange(merged: Vec<Value>, first: &[Value], live: &[Value], key: &str) -> Result<Vec<Value>, Error> {
-    if !key.is_empty() {
-        for item in merged.iter().chain(first) {
-            if item.get(key).is_none() {
-                return Err(no_merge_key(item, key));
-            }
+pub(super) fn arrange(merged: Vec<Value>, first: &Index, live: &Index, key: &str) -> Result<Vec<Value>, Error> {
+    require_keys(&merged, key)?;
+    let mut out = Vec::with_capacity(merged.len());
+    let (mut named, mut others) = (Vec::new(), Vec::new());
+    for item in merged {
+        let was = live.position(&item);
+        match first.position(&item) {
+            Some(rank) => named.push((rank, was, item)),
+            None => others.push((was.unwrap_or(usize::MAX), item)),
         }
     }
-    let (mut named, mut others): (Vec<Value>, Vec<Value>) =
-        merged.into_iter().partition(|v| index(first, v, key).is_some());
-    named.sort_by_key(|v| index(first, v, key));
-    others.sort_by_key(|v| index(live, v, key).unwrap_or(usize::MAX));
-    let mut out = Vec::with_capacity(named.len() + others.len());
-    let (mut named, mut others) = (named.into_iter().peekable(), others.into_iter().peekable());
-    while let (Some(n), Some(o)) = (named.peek(), others.peek()) {
-        let before = match (index(live, o, key), index(live, n, key)) {
-            (Some(o), Some(n)) => o < n,
-            _ => false,
-        };
-        out.extend(if before { others.next() } else { named.next() });
+    named.sort_by_key(|(rank, ..)| *rank);
+    others.sort_by_key(|(was, _)| *was);
+    let mut others = others.into_iter().peekable();
+    for (_, was, item) in named {
+        while let Some((_, other)) = others.next_if(|(other, _)| was.is_some_and(|was| *other < was)) {
+            out.push(other);
+        }
+        out.push(item);
     }
-    out.extend(named);
-    out.extend(others);
+    out.extend(others.map(|(_, item)| item));
     Ok(out)
+}
+
+fn require_keys(list: &[Value], key: &str) -> Result<(), Error> {
+    match list.iter().find(|item| identity(item, key).is_none()) {
+        Some(item) => Err(no_merge_key(item, key)),
+        None => Ok(()),
+    }
 }
 
 /// Carries out each `$setElementOrder/<field>` together with the patch's list of that field, and removes both
 /// from the patch.
-pub(super) fn merge_ordered_lists(original: &mut Object, patch: &mut Object, place: Place) -> Result<(), Error> {
+pub(super) fn merge_ordered_lists(
+    original: &mut Object,
+    patch: &mut Object,
+    place: Place,
+    budget: &mut Budget,
+) -> Result<(), Error> {
     const WRONG: &str = "invalid patch format of setElementOrder list";
     let directives: Vec<String> = patch.keys().filter(|k| k.starts_with(ELEMENT_ORDER)).cloned().collect();
     for directive in directives {
@@ -53,31 +54,36 @@ pub(super) fn merge_ordered_lists(original: &mut Object, patch: &mut Object, pla
         };
         let field = directive_field(&directive, WRONG)?;
         let key = place.merge_key(&field);
-        let list = |v: Option<&Value>| match v {
-            None => Ok(None),
-            Some(Value::Array(a)) => Ok(Some(a.clone())),
-            // A null removes the list; it is left for the merge of the field.
-            Some(Value::Null) => Ok(None),
-            Some(_) => Err(bad(WRONG)),
-        };
-        let removed = patch.get(&field).is_some_and(Value::is_null);
-        let live = list(original.get(&field))?;
-        let change = list(patch.get(&field))?;
+        let (live, change) = (original.get(&field), patch.get(&field));
+        if [live, change]
+            .into_iter()
+            .flatten()
+            .any(|v| !v.is_array() && !v.is_null())
+        {
+            return Err(bad(WRONG));
+        }
+        // A null removes the list; it is left for the merge of the field.
+        if change.is_some_and(Value::is_null) {
+            continue;
+        }
+        let take = |list: Option<&mut Value>| list.and_then(Value::as_array_mut).map(std::mem::take);
+        let (live, change) = (take(original.get_mut(&field)), take(patch.get_mut(&field)));
         check(change.as_deref().unwrap_or_default(), &order, key)?;
-        let merged = match (&live, change) {
-            _ if removed => continue,
+        let before = Index::new(live.as_deref().unwrap_or_default(), key, budget)?;
+        let merged = match (live, change) {
             (None, None) => continue,
-            (Some(live), None) => live.clone(),
+            (Some(live), None) => live,
             (None, Some(mut change)) => {
                 change.retain_mut(without_directives);
                 change
             }
-            (Some(live), Some(change)) => merge_or_replace(live.clone(), change, &field, false, place)?,
+            (Some(live), Some(change)) => merge_or_replace(live, change, &field, false, place, budget)?,
         };
         kind_of(&[&merged])?;
-        let merged = arrange(merged, &order, live.as_deref().unwrap_or_default(), key)?;
-        original.insert(field.clone(), Value::Array(merged));
+        let merged = arrange(merged, &Index::new(&order, key, budget)?, &before, key)?;
+        require_keys(&order, key)?;
         patch.remove(&field);
+        original.insert(field, Value::Array(merged));
     }
     Ok(())
 }

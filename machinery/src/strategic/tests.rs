@@ -268,3 +268,39 @@ fn malformed_patches() {
         "merging lists cannot yet be specified in the patch"
     );
 }
+
+/// The steps of a patch, as the server counts them.
+fn steps(object: Value, patch: Value) -> (Value, usize) {
+    thread_local!(static STEPS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) });
+    let (merged, rest) = crate::work::watched(|steps| STEPS.set(STEPS.get() + steps), || pod(object, patch));
+    (merged, STEPS.take() + rest)
+}
+
+#[test]
+fn long_lists_merge_in_steps_that_grow_with_their_length() {
+    const COUNT: usize = 20_000;
+    let named = |i: usize| json!({"name": format!("v{i}")});
+    let live: Vec<Value> = (0..COUNT).map(named).collect();
+    let mut change: Vec<Value> = (COUNT / 2..2 * COUNT).rev().map(named).collect();
+    let order = change.clone();
+    change.extend((0..100).map(|i| json!({"name": format!("v{i}"), "$patch": "delete"})));
+    let (merged, steps) = steps(
+        json!({"volumes": live}),
+        json!({"volumes": change, "$setElementOrder/volumes": order}),
+    );
+    let expected = (COUNT / 2..2 * COUNT).rev().chain(100..COUNT / 2);
+    let mut found = names(&merged, "volumes", "name");
+    // Items that the order does not name stand before the first named one that came after them.
+    let unnamed: Vec<String> = found.drain(COUNT..COUNT + COUNT / 2 - 100).collect();
+    found.extend(unnamed);
+    assert!(found.into_iter().eq(expected.map(|i| format!("v{i}"))));
+    assert!((COUNT..50 * COUNT).contains(&steps), "{steps}");
+}
+
+#[test]
+fn a_patch_that_merges_one_long_list_many_times_is_refused() {
+    let live = json!({"containers": [{"name": "c", "env": [{"name": "n".repeat(1 << 20)}]}]});
+    let patch = json!({"containers": vec![json!({"name": "c", "env": [{"name": "a"}]}); 5000]});
+    let refusal = apply_to("io.k8s.api.core.v1.PodSpec", &live, &patch).unwrap_err();
+    assert!(refusal.contains("steps for one patch"), "{refusal}");
+}

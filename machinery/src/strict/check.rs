@@ -3,7 +3,9 @@ use super::STRICT_ERRORS_MAX;
 use super::parse::push_index;
 use crate::codec::{DEPTH_MAX, go_type, json_type, raw_json, text, time};
 use crate::go_text::quote;
+use crate::limits::PATH_BYTES_MAX;
 use crate::schema::{self, Field, JSON_SCHEMA_PROPS, Kind, Shape, Type, TypeId};
+use crate::status::shorten;
 use serde_json::{Map, Value};
 
 pub(super) fn check(id: TypeId, value: &mut Value) -> Result<Vec<String>, String> {
@@ -67,6 +69,7 @@ impl State {
         if depth > DEPTH_MAX {
             return Err(format!("exceeded max depth of {DEPTH_MAX}"));
         }
+        crate::work::step(1 + map.len());
         let (mut unknown, mut forgotten) = (Vec::new(), Vec::new());
         for (name, value) in map.iter_mut() {
             let mut via = Vec::new();
@@ -103,8 +106,10 @@ impl State {
         for name in unknown {
             map.remove(&name);
             if self.unknown.len() < STRICT_ERRORS_MAX {
-                self.unknown
-                    .push(format!("unknown field {}", quote(&join(&self.path, &name))));
+                self.unknown.push(format!(
+                    "unknown field {}",
+                    quote(&join(&shorten(&self.path, PATH_BYTES_MAX), &name))
+                ));
             }
         }
         Ok(())

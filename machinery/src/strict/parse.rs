@@ -3,7 +3,9 @@
 use super::STRICT_ERRORS_MAX;
 use crate::codec::raw_json;
 use crate::go_text::quote;
+use crate::limits::PATH_BYTES_MAX;
 use crate::schema::{self, Field, JSON_SCHEMA_PROPS, Kind, Shape, Type, TypeId};
+use crate::status::shorten;
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use serde_json::{Map, Number, Value};
@@ -40,6 +42,8 @@ struct State {
     /// `spec.containers[0]`
     path: String,
     duplicates: Vec<String>,
+    /// Keys that were there before. One key may repeat any number of times, and each report writes its path.
+    repeats: usize,
 }
 impl State {
     fn key(&mut self, key: &str) -> usize {
@@ -51,7 +55,11 @@ impl State {
         before
     }
     fn report(&mut self) {
-        let message = format!("duplicate field {}", quote(&self.path));
+        self.repeats += 1;
+        if self.repeats > STRICT_ERRORS_MAX * STRICT_ERRORS_MAX {
+            return;
+        }
+        let message = format!("duplicate field {}", quote(&shorten(&self.path, PATH_BYTES_MAX)));
         if self.duplicates.len() < STRICT_ERRORS_MAX && !self.duplicates.contains(&message) {
             self.duplicates.push(message);
         }

@@ -4,7 +4,7 @@ use super::{Additional, Schema};
 use std::fmt;
 
 /// A path that leads to a field of a schema.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct FieldPath {
     /// Names, each with whether it is the key of a map.
     pub steps: Vec<(String, bool)>,

@@ -3,19 +3,20 @@ use super::path::Path;
 use super::{Additional, Schema};
 use crate::go_text::shown;
 use crate::schema::ListType;
-use crate::status::FieldError;
+use crate::status::{FieldError, FieldErrors};
+use crate::work;
 use serde_json::{Map, Value};
 use std::collections::HashMap;
 
 /// Items of set and map lists that are there twice; of each thing the second one is told. On an update upstream asks
 /// this only where the old object had none.
 pub fn duplicates(schema: &Schema, object: &Value) -> Vec<FieldError> {
-    let mut errors = Vec::new();
+    let mut errors = FieldErrors::new();
     within(schema, object, &Path::Root, &mut errors);
-    errors
+    errors.into_iter().collect()
 }
 
-fn within(schema: &Schema, value: &Value, path: &Path, errors: &mut Vec<FieldError>) {
+fn within(schema: &Schema, value: &Value, path: &Path, errors: &mut FieldErrors) {
     if schema.lacks.unique_lists {
         return;
     }
@@ -46,7 +47,7 @@ fn within(schema: &Schema, value: &Value, path: &Path, errors: &mut Vec<FieldErr
 }
 
 /// `what` is the part of an item by which it counts as the same.
-fn twice(items: &[Value], what: impl Fn(&Value) -> Value, path: &Path, errors: &mut Vec<FieldError>) {
+fn twice(items: &[Value], what: impl Fn(&Value) -> Value, path: &Path, errors: &mut FieldErrors) {
     if items.len() < 2 {
         return;
     }
@@ -56,7 +57,7 @@ fn twice(items: &[Value], what: impl Fn(&Value) -> Value, path: &Path, errors: &
         let count = seen.entry(what.to_string()).or_default();
         *count += 1;
         if *count == 2 {
-            errors.push(FieldError {
+            errors.push_with(|| FieldError {
                 field: Path::Index(path, i).to_string(),
                 reason: "FieldValueDuplicate",
                 message: format!("Duplicate value: {}", shown(&what)),
@@ -65,10 +66,10 @@ fn twice(items: &[Value], what: impl Fn(&Value) -> Value, path: &Path, errors: &
     }
 }
 
-fn by_keys(schema: &Schema, items: &[Value], path: &Path, errors: &mut Vec<FieldError>) {
+fn by_keys(schema: &Schema, items: &[Value], path: &Path, errors: &mut FieldErrors) {
     let mut others = items.iter().enumerate();
     if let Some((i, item)) = others.find(|(_, item)| !(item.is_object() || item.is_null())) {
-        errors.push(FieldError {
+        errors.push_with(|| FieldError {
             field: Path::Index(path, i).to_string(),
             reason: "FieldValueInvalid",
             message: format!(
@@ -80,6 +81,7 @@ fn by_keys(schema: &Schema, items: &[Value], path: &Path, errors: &mut Vec<Field
     }
     // Items without a key are the same in that.
     let keys = |item: &Value| {
+        work::step(schema.list_keys.len());
         let keys = schema.list_keys.iter();
         let found = keys.filter_map(|key| item.get(key).map(|value| (key.clone(), value.clone())));
         Value::Object(Map::from_iter(found))

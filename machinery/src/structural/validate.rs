@@ -95,6 +95,7 @@ impl Validator {
 
     /// A value with all that it holds; `old` is what it was before, where that can be told.
     fn node(&mut self, schema: &Schema, value: &Value, old: Option<&Old>, path: &Path) -> Outcome {
+        crate::work::step(1);
         let start = self.errors.len();
         let mut outcome = self.checks(schema, value, old, path);
         if outcome.failed && old.is_some_and(|old| old.is_unchanged(value)) {

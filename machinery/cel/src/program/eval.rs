@@ -59,6 +59,7 @@ pub(super) fn run<'a>(
 
 impl<'a> Machine<'a, '_> {
     pub fn charge(&mut self, cost: u64) -> Result<(), Error> {
+        keelson_machinery::work::step(usize::try_from(cost.min(self.cost_max)).unwrap_or(usize::MAX));
         self.cost = self.cost.saturating_add(cost);
         if self.cost > self.cost_max {
             Err(Error::Limit)

@@ -5,6 +5,7 @@ use super::{CALL_COST_MAX, MESSAGE_BYTES_MAX};
 use crate::program::Program;
 use crate::value::{Error, Value, from_json};
 use keelson_machinery::go_text::{quote, shown};
+use keelson_machinery::limits::CAUSES_MAX;
 use keelson_machinery::status::FieldError;
 use keelson_machinery::structural::{Old, Path, Rule};
 use serde_json::Value as Json;
@@ -52,6 +53,11 @@ impl Run {
     ) -> Result<(), Exhausted> {
         if value.is_null() {
             return Ok(());
+        }
+        keelson_machinery::work::step(1 + validator.rules.len());
+        // A rule that costs nothing can fail for each item of a long list.
+        if self.outcome.errors.len() > CAUSES_MAX {
+            return Err(Exhausted);
         }
         if !validator.rules.is_empty() {
             self.rules(validator, value, path, old, old.or(above))?;

@@ -6,6 +6,7 @@ use super::super::ratchet::Old;
 use super::super::{Additional, Schema, Type, Values};
 use super::{Formats, Outcome, Validator};
 use crate::go_text::quote;
+use crate::work;
 use serde_json::{Map, Value};
 use std::sync::LazyLock;
 
@@ -141,6 +142,7 @@ impl Validator {
 
     /// Of several complaints about a text only the first is made.
     fn text(&mut self, values: &Values, text: &str, path: &Path, outcome: &mut Outcome) {
+        work::step(text.len() / 16);
         let length = match (values.max_length, values.min_length) {
             (None, None) => 0,
             _ => i64::try_from(text.chars().count()).unwrap_or(i64::MAX),
@@ -242,6 +244,7 @@ impl Validator {
     /// The values that a schema lists. One that is null is never found, as upstream has it.
     fn listed(&mut self, values: &Values, value: &Value, path: &Path, outcome: &mut Outcome) {
         let listed = &values.one_of_these;
+        work::step(listed.len());
         if !listed.is_empty() && check(outcome, listed.iter().any(|one| is_same(value, one))) {
             self.errors.not_supported(path, value, listed);
         }
@@ -269,6 +272,7 @@ impl Validator {
             outcome.failed = true;
             self.errors.too_many(path, map.len(), most);
         }
+        work::step(map.len() + values.required.len());
         for (name, value) in map {
             if let Some(below) = schema.properties.get(name) {
                 outcome.merge(self.member(below, name, value, old, &Path::Key(path, name)));
