@@ -8,6 +8,7 @@
 //! other servers), `bootstrap/` (the objects every cluster starts with), `endpoints/` (request parsing, content
 //! negotiation, discovery, OpenAPI), `streaming/` (logs, exec, attach, port-forward, proxy), `resource_metrics/` (usage of
 //! nodes and pods), `fairness/` (priority and fairness), `audit/`, `allocation/` (cluster IPs and node ports).
+//! `heavy/` keeps costly requests off the shared threads, within the bounds of `limits`.
 //! `objects` is how the server's own parts read and write stored objects.
 
 // Proving that compiled CEL inside a persistent map is `Send` takes more steps than the default allows.
@@ -37,6 +38,8 @@ mod allocation;
 mod connection;
 mod expiring;
 mod fairness;
+mod heavy;
+mod limits;
 mod opaque;
 mod options;
 mod reload;

@@ -366,7 +366,8 @@ fn bring_up(
 
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(std::thread::available_parallelism().map_or(2, |n| n.get().min(4)))
-        .max_blocking_threads(16)
+        // Up to half of these compute for the API server's heavy requests.
+        .max_blocking_threads(32)
         .enable_all()
         .build()
         .context(|| "start the runtime")

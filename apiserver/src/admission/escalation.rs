@@ -1,6 +1,7 @@
 //! Nobody grants by RBAC what they do not hold, unless they may `escalate` or `bind`
 //! (upstream: pkg/registry/rbac, escalation_check.go and policybased storages).
 use super::{Operation, Plugin, Request};
+use crate::auth::coverage::Coverage;
 use crate::auth::rbac::{MASTERS, Rbac};
 use crate::auth::rule::Rule;
 use crate::auth::{Attributes, Authorizer};
@@ -37,26 +38,21 @@ impl Escalation {
     }
 
     /// The rules among `wanted` that the user does not hold, each with the verbs that are lacking.
-    fn missing(&self, r: &Request<'_>, wanted: &[Rule]) -> Vec<Rule> {
-        let held = self.rbac.rules(r.user, r.namespace);
-        let lacking = |rule: &Rule| {
-            let mut rule = rule.clone();
-            let mut verbs = std::mem::take(&mut rule.verbs);
-            verbs.retain(|verb| {
-                rule.verbs = vec![verb.clone()];
-                !rule.covered_by(&held)
-            });
-            Rule { verbs, ..rule }
-        };
-        wanted
-            .iter()
-            .map(lacking)
-            .filter(|rule| !rule.verbs.is_empty())
-            .collect()
+    fn missing(&self, r: &Request<'_>, wanted: &[Rule]) -> Result<Vec<Rule>, ApiError> {
+        let roles = self.rbac.roles_of(r.user, r.namespace);
+        let mut held = Coverage::new(roles.iter().flat_map(|rules| rules.iter()))?;
+        let mut missing = Vec::new();
+        for rule in wanted {
+            let verbs = held.missing_verbs(rule)?;
+            if !verbs.is_empty() {
+                missing.push(Rule { verbs, ..rule.clone() });
+            }
+        }
+        Ok(missing)
     }
 
     fn confirm(&self, r: &Request<'_>, object: &Value, wanted: &[Rule]) -> Result<(), ApiError> {
-        let missing = self.missing(r, wanted);
+        let missing = self.missing(r, wanted)?;
         if missing.is_empty() {
             return Ok(());
         }
@@ -128,7 +124,7 @@ impl Plugin for Escalation {
             self.confirm(r, object, &wanted)?;
             let aggregates = |role: &Value| role["aggregationRule"].is_object();
             if (aggregates(object) || r.old.is_some_and(aggregates))
-                && !self.missing(r, &[Rule::everything(), Rule::every_path()]).is_empty()
+                && !self.missing(r, &[Rule::everything(), Rule::every_path()])?.is_empty()
             {
                 return Err(r.forbidden(object, "must have cluster-admin privileges to use the aggregationRule"));
             }

@@ -6,7 +6,7 @@ use crate::objects::Objects;
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
 use serde_json::{Map, Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 const CONTAINER_LISTS: [&str; 3] = ["initContainers", "containers", "ephemeralContainers"];
@@ -80,8 +80,10 @@ pub struct AlwaysPullImages;
 
 fn has_new_image(r: &Request<'_>, pod: &Value) -> bool {
     writes_pod(r)
-        && r.old
-            .is_none_or(|old| containers(pod).any(|new| containers(old).all(|c| c["image"] != new["image"])))
+        && r.old.is_none_or(|old| {
+            let before: HashSet<&Value> = containers(old).map(|c| &c["image"]).collect();
+            containers(pod).any(|new| !before.contains(&new["image"]))
+        })
 }
 
 /// Every place that has a pull policy: its JSON pointer, its path in messages, and the field.
@@ -238,9 +240,10 @@ impl Plugin for ExtendedResourceToleration {
             .filter(|name| name.contains('/') && !name.contains("kubernetes.io/"))
             .collect();
         let mut tolerations = items(&pod["spec"]["tolerations"]).to_vec();
+        let before: HashSet<&Value> = items(&pod["spec"]["tolerations"]).iter().collect();
         for name in extended {
             let toleration = json!({"key": name, "operator": "Exists", "effect": "NoSchedule"});
-            if !tolerations.contains(&toleration) {
+            if !before.contains(&toleration) {
                 tolerations.push(toleration);
             }
         }
@@ -261,7 +264,11 @@ impl Plugin for DenyServiceExternalIps {
     }
 
     async fn validate(&self, r: &Request<'_>, service: &Value) -> Result<(), ApiError> {
-        let before = r.old.map_or(&[][..], |old| items(&old["spec"]["externalIPs"]));
+        let before: HashSet<&Value> = r
+            .old
+            .into_iter()
+            .flat_map(|old| items(&old["spec"]["externalIPs"]))
+            .collect();
         if r.is("", "services", "")
             && items(&service["spec"]["externalIPs"])
                 .iter()

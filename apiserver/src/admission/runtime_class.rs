@@ -5,7 +5,11 @@ use crate::kinds::tree::{entries, is_empty, items, same, set, text};
 use crate::objects::Objects;
 use keelson_machinery::status::ApiError;
 use serde_json::Value;
+use std::collections::HashMap;
 use std::sync::Arc;
+
+/// Tolerations of one key and value that others are compared with. One that only a further one covers stays, to no effect.
+const COMPARED_MAX: usize = 16;
 
 pub struct RuntimeClass {
     objects: Arc<dyn Objects>,
@@ -75,14 +79,26 @@ fn covers(wide: &Value, t: &Value) -> bool {
 /// Both lists without what another of their items covers.
 fn merged(own: &[Value], of_class: &[Value]) -> Vec<Value> {
     let all: Vec<&Value> = own.iter().chain(of_class).collect();
-    let mut kept: Vec<Value> = Vec::new();
+    // The tolerations that can cover one: those of its key and value, of its key and any value, and of any key.
+    let mut groups: HashMap<(&str, Option<&str>), Vec<usize>> = HashMap::new();
     for (i, t) in all.iter().enumerate() {
-        let later = all.iter().skip(i + 1).any(|other| !same(other, t) && covers(other, t));
-        if !later && !kept.iter().any(|other| covers(other, t)) {
-            kept.push((*t).clone());
+        let value = (t["operator"] != "Exists").then(|| text(&t["value"]));
+        let group = groups.entry((text(&t["key"]), value)).or_default();
+        if group.len() < COMPARED_MAX {
+            group.push(i);
         }
     }
-    kept
+    let mut is_kept = vec![false; all.len()];
+    for (i, t) in all.iter().enumerate() {
+        let key = text(&t["key"]);
+        let near = [(key, Some(text(&t["value"]))), (key, None), ("", None)];
+        let mut others = near.iter().filter_map(|group| groups.get(group)).flatten();
+        let counts = |j: usize| if j > i { !same(all[j], t) } else { is_kept[j] };
+        let is_covered = others.any(|j| counts(*j) && covers(all[*j], t));
+        is_kept[i] = !is_covered;
+    }
+    let kept = all.into_iter().zip(is_kept).filter(|(_, is_kept)| *is_kept);
+    kept.map(|(t, _)| t.clone()).collect()
 }
 
 #[async_trait::async_trait]

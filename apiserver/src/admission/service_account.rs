@@ -165,11 +165,14 @@ pub fn random_suffix() -> String {
     (0..5).map(one).collect()
 }
 
+const VOLUME_NAME_BYTES_MAX: usize = 63;
+
 fn mount_token(pod: &mut Value) {
     let existing = items(&pod["spec"]["volumes"])
         .iter()
         .map(|v| text(&v["name"]))
-        .find(|n| n.starts_with(VOLUME_PREFIX))
+        // A longer name is refused later, and would be copied for each container.
+        .find(|n| n.starts_with(VOLUME_PREFIX) && n.len() <= VOLUME_NAME_BYTES_MAX)
         .map(str::to_owned);
     let has_volume = existing.is_some();
     let name = existing.unwrap_or_else(|| format!("{VOLUME_PREFIX}{}", random_suffix()));

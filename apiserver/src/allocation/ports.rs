@@ -46,7 +46,7 @@ impl Pool<'_> {
     /// Named ports are taken first, so that a random choice never takes one of them.
     fn assign(&mut self, service: &mut Value, old: Option<&Value>) -> Result<(), ApiError> {
         let old_spec = old.map_or(&Value::Null, |old| &old["spec"]);
-        let mut kept: Vec<i64> = items(&old_spec["ports"])
+        let mut kept: std::collections::HashSet<i64> = items(&old_spec["ports"])
             .iter()
             .filter_map(|port| number(&port["nodePort"]))
             .collect();

@@ -81,3 +81,14 @@ pub fn extend<F: Future>(connection: F) -> impl Future<Output = F::Output> {
         connection.await
     }
 }
+
+/// Lets `serve` add to the current request's event from whichever thread polls it.
+pub fn carry<F: Future>(serve: F) -> impl Future<Output = F::Output> {
+    let trail = TRAIL.try_with(Arc::clone).ok();
+    async move {
+        match trail {
+            Some(trail) => trail.scope(serve).await,
+            None => serve.await,
+        }
+    }
+}

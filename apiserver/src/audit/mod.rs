@@ -12,7 +12,7 @@ mod options;
 mod policy;
 mod trail;
 
-pub use context::{annotate, annotate_with_body, is_enabled};
+pub use context::{annotate, annotate_with_body, carry, is_enabled};
 pub(crate) use context::{extend, record_body, record_impersonation, record_request, record_status};
 pub use options::{Batching, Delivery, LogOptions, Mode, Options, Truncation, WebhookOptions};
 pub(crate) use trail::{Ending, Trail};

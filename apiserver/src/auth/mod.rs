@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 pub mod authenticate;
 pub mod bootstrap_tokens;
+pub(crate) mod coverage;
 mod expression;
 pub mod front_proxy;
 pub mod jwt;

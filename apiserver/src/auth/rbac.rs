@@ -3,10 +3,12 @@
 use super::{Answer, Attributes, Authorizer, Decision, UserInfo, rule::Rule};
 use crate::kinds;
 use crate::objects::{Change, Objects};
+use keelson_machinery::limits::MAPS_MAX;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::work;
 use parking_lot::RwLock;
 use serde_json::{Value, json};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -14,6 +16,12 @@ use tokio_util::sync::CancellationToken;
 const GROUP: &str = "rbac.authorization.k8s.io";
 /// Bypasses every rule, so that a broken policy can be mended.
 pub const MASTERS: &str = "system:masters";
+/// Entries of rules that one request reads under the lock of the index. A writer that waits stops all other readers.
+const LOCKED_ENTRIES_MAX: usize = 20_000;
+/// Missing roles that one answer names.
+const MISSING_ROLES_MAX: usize = 100;
+/// Groups of one user among which duplicates are not looked for.
+const FEW_GROUPS: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Kind {
@@ -46,10 +54,16 @@ struct Binding {
     subjects: Vec<Subject>,
 }
 
+struct Role {
+    rules: Arc<[Rule]>,
+    /// Of all lists in the rules.
+    entry_count: usize,
+}
+
 #[derive(Default)]
 struct Index {
     /// By namespace (empty: ClusterRole) and name.
-    roles: HashMap<(String, String), Arc<[Rule]>>,
+    roles: HashMap<(String, String), Role>,
     bindings: HashMap<(String, String), Arc<Binding>>,
     /// By the namespace in which they hold (empty: everywhere) and subject.
     by_subject: HashMap<(String, Subject), Vec<Arc<Binding>>>,
@@ -104,55 +118,76 @@ impl Rbac {
         }
     }
 
-    /// Calls `visit` with each rule that applies to the user in the namespace, until it returns false. Answers
-    /// with the roles that bindings name but that do not exist.
+    /// Calls `visit` with the rules of each role that applies to the user in the namespace, until it returns false.
+    /// Answers with the roles that bindings name but that do not exist.
     fn visit(
         &self,
         user: &UserInfo,
         namespace: &str,
-        mut visit: impl FnMut(&Rule, &Binding, &Subject) -> bool,
+        mut visit: impl FnMut(&Arc<[Rule]>, &Binding, &Subject) -> bool,
     ) -> Vec<String> {
-        let index = self.index.read();
-        let mut missing = Vec::new();
         let mut subjects = Vec::with_capacity(user.groups.len() + 1);
         subjects.push(Subject::User(user.name.clone()));
         subjects.extend(user.groups.iter().cloned().map(Subject::Group));
+        if user.groups.len() > FEW_GROUPS {
+            subjects = distinct(subjects);
+        }
         let scopes: &[&str] = if namespace.is_empty() { &[""] } else { &["", namespace] };
+        let (mut missing, mut unlocked, mut entries) = (Vec::new(), Vec::new(), 0);
+        let index = self.index.read();
         for scope in scopes {
             for s in &subjects {
                 let bindings = index.by_subject.get(&((*scope).to_owned(), s.clone()));
                 for b in bindings.into_iter().flatten() {
-                    let Some(rules) = index.roles.get(&b.role) else {
-                        let kind = if b.role.0.is_empty() { "clusterrole" } else { "role" };
-                        missing.push(format!("{kind}.{GROUP} {:?} not found", b.role.1));
+                    let Some(role) = index.roles.get(&b.role) else {
+                        if missing.len() < MISSING_ROLES_MAX {
+                            let kind = if b.role.0.is_empty() { "clusterrole" } else { "role" };
+                            missing.push(format!("{kind}.{GROUP} {:?} not found", b.role.1));
+                        }
                         continue;
                     };
-                    for r in rules.iter() {
-                        if !visit(r, b, s) {
-                            return missing;
-                        }
+                    entries += role.entry_count;
+                    if entries > LOCKED_ENTRIES_MAX {
+                        unlocked.push((role.rules.clone(), role.entry_count, b.clone(), s));
+                    } else if !visit(&role.rules, b, s) {
+                        return missing;
                     }
                 }
+            }
+        }
+        drop(index);
+        // Many bindings can name the same large role.
+        let mut seen = HashSet::new();
+        for (rules, entries, b, s) in unlocked.iter().filter(|(_, _, b, _)| seen.insert(&b.role)) {
+            work::step(*entries);
+            if !visit(rules, b, s) {
+                break;
             }
         }
         missing
     }
 
-    /// Every rule that the user holds in the namespace, for escalation checks.
-    pub fn rules(&self, user: &UserInfo, namespace: &str) -> Vec<Rule> {
-        let mut rules = Vec::new();
-        self.visit(user, namespace, |r, _, _| {
-            rules.push(r.clone());
+    /// The rules of each role that the user holds in the namespace, for escalation checks.
+    pub fn roles_of(&self, user: &UserInfo, namespace: &str) -> Vec<Arc<[Rule]>> {
+        let mut roles = Vec::new();
+        self.visit(user, namespace, |rules, _, _| {
+            roles.push(rules.clone());
             true
         });
-        rules
+        roles
     }
 
     /// The rules of a role; `namespace` is empty for a ClusterRole.
     pub fn role(&self, namespace: &str, name: &str) -> Option<Arc<[Rule]>> {
         let key = (namespace.to_owned(), name.to_owned());
-        self.index.read().roles.get(&key).cloned()
+        self.index.read().roles.get(&key).map(|role| role.rules.clone())
     }
+}
+
+fn distinct(mut subjects: Vec<Subject>) -> Vec<Subject> {
+    let mut seen = HashSet::new();
+    subjects.retain(|subject| seen.insert(subject.clone()));
+    subjects
 }
 
 fn text(v: &Value) -> String {
@@ -186,7 +221,8 @@ impl Index {
                     .flatten()
                     .map(Rule::from_json)
                     .collect();
-                self.roles.insert(k, rules);
+                let entry_count = rules.iter().map(Rule::entry_count).sum();
+                self.roles.insert(k, Role { rules, entry_count });
             }
             Kind::ClusterRoleBinding | Kind::RoleBinding => {
                 self.remove(kind, &k);
@@ -248,7 +284,7 @@ fn binding(o: &Value) -> Binding {
         role: (role_namespace, text(&o["roleRef"]["name"])),
         namespace,
         name,
-        subjects,
+        subjects: distinct(subjects),
     }
 }
 
@@ -294,8 +330,8 @@ impl Rbac {
             return Answer::new(Decision::Allow, "");
         }
         let mut allowed = None;
-        let missing = self.visit(&a.user, &a.namespace, |rule, binding, subject| {
-            allowed = rule.allows(a).then(|| binding.reason(subject));
+        let missing = self.visit(&a.user, &a.namespace, |rules, binding, subject| {
+            allowed = rules.iter().any(|rule| rule.allows(a)).then(|| binding.reason(subject));
             allowed.is_none()
         });
         match (allowed, missing.as_slice()) {
@@ -315,7 +351,12 @@ impl Authorizer for Rbac {
 
     fn rules_for(&self, user: &UserInfo, namespace: &str) -> Value {
         let (mut resource, mut other) = (Vec::new(), Vec::new());
+        let mut entries = 0;
         let mut add = |r: &Rule| {
+            entries += r.entry_count();
+            if entries > MAPS_MAX {
+                return false;
+            }
             let list = if r.urls.is_empty() { &mut resource } else { &mut other };
             list.push(r.review());
             true
@@ -324,7 +365,10 @@ impl Authorizer for Rbac {
             add(&Rule::everything());
             add(&Rule::every_path());
         }
-        let missing = self.visit(user, namespace, |r, _, _| add(r));
+        let mut missing = self.visit(user, namespace, |rules, _, _| rules.iter().all(&mut add));
+        if entries > MAPS_MAX {
+            missing.push(format!("too many rules: limit is {MAPS_MAX} entries in one review"));
+        }
         let mut status =
             json!({"resourceRules": resource, "nonResourceRules": other, "incomplete": !missing.is_empty()});
         if !missing.is_empty() {

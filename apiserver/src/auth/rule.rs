@@ -87,56 +87,20 @@ impl Rule {
         })
     }
 
-    /// Whether these rules together hold everything that `wanted` grants (upstream: component-helpers
-    /// auth/rbac/validation.Covers): the check that nobody grants more than they have.
-    pub fn covered_by(&self, held: &[Rule]) -> bool {
-        let names: Vec<&str> = if self.names.is_empty() {
-            vec![""]
-        } else {
-            self.names.iter().map(String::as_str).collect()
-        };
-        let one = |verb: &String| {
-            self.urls.iter().all(|u| {
-                held.iter()
-                    .any(|h| has(&h.verbs, verb) && h.urls.iter().any(|x| url_covers(x, u)))
-            }) && self.groups.iter().all(|g| {
-                self.resources.iter().all(|r| {
-                    names.iter().all(|n| {
-                        held.iter().any(|h| {
-                            has(&h.verbs, verb)
-                                && has(&h.groups, g)
-                                && resource_covers(&h.resources, r)
-                                && (h.names.is_empty() || (!n.is_empty() && h.names.iter().any(|x| x == n)))
-                        })
-                    })
-                })
-            })
-        };
-        self.verbs.iter().all(one)
+    /// The entries of all its lists, and one for itself.
+    pub fn entry_count(&self) -> usize {
+        1 + self.verbs.len() + self.groups.len() + self.resources.len() + self.names.len() + self.urls.len()
     }
-}
-
-fn resource_covers(held: &[String], wanted: &str) -> bool {
-    held.iter().any(|h| {
-        h == "*"
-            || h == wanted
-            || wanted
-                .split_once('/')
-                .is_some_and(|(_, sub)| h.strip_prefix("*/") == Some(sub))
-    })
 }
 
 fn url_matches(rule: &str, path: &str) -> bool {
     rule == "*" || rule == path || rule.strip_suffix('*').is_some_and(|prefix| path.starts_with(prefix))
 }
 
-fn url_covers(held: &str, wanted: &str) -> bool {
-    held == wanted || held.strip_suffix('*').is_some_and(|prefix| wanted.starts_with(prefix))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::auth::coverage::Coverage;
     use serde_json::json;
 
     #[test]
@@ -149,7 +113,11 @@ mod tests {
             ),
             rule(json!({"verbs": ["get"], "nonResourceURLs": ["/api/*"]})),
         ];
-        let covered = |v| rule(v).covered_by(&held);
+        let covers = |held: &[Rule], wanted: &Rule| {
+            let missing = Coverage::new(held).and_then(|mut held| held.missing_verbs(wanted));
+            missing.is_ok_and(|verbs| verbs.is_empty())
+        };
+        let covered = |v| covers(&held, &rule(v));
         assert!(covered(
             json!({"verbs": ["get"], "apiGroups": [""], "resources": ["pods"]})
         ));
@@ -169,6 +137,6 @@ mod tests {
         assert!(!covered(
             json!({"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]})
         ));
-        assert!(Rule::everything().covered_by(&[Rule::everything()]));
+        assert!(covers(&[Rule::everything()], &Rule::everything()));
     }
 }

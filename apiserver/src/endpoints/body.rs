@@ -2,7 +2,9 @@
 
 use super::negotiate::{self, Encoding};
 use super::{quantities, yaml};
+use crate::heavy;
 use crate::kinds::custom::Custom;
+use crate::limits::LIGHT_BYTES_MAX;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use keelson_client::Body;
@@ -23,6 +25,10 @@ pub async fn read(mut body: Body) -> Result<Bytes, ApiError> {
         if out.len() + data.len() > BODY_BYTES_MAX {
             let why = format!("Request entity too large: limit is {BODY_BYTES_MAX}");
             return Err(ApiError::new(413, "RequestEntityTooLarge", why));
+        }
+        if out.len() + data.len() > LIGHT_BYTES_MAX {
+            heavy::hold(out.len() + data.len())?;
+            heavy::move_off().await;
         }
         out.extend_from_slice(&data);
     }

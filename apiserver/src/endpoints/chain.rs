@@ -1,11 +1,13 @@
 //! The filters before dispatch, in upstream's order: audit id, panic guard, authentication, audit, impersonation,
-//! priority and fairness, deadline, authorization.
+//! priority and fairness, deadline, authorization. From authorization on, a request may be heavy (`crate::heavy`).
 
 use super::{Api, Info, Peer, impersonate, metrics, resources, respond};
 use crate::aggregation::Aggregation;
 use crate::audit::{self, Ending, Trail};
 use crate::auth::UserInfo;
+use crate::auth::rbac::MASTERS;
 use crate::fairness::{Fairness, Schema, Seats, estimate};
+use crate::heavy;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Response};
@@ -25,7 +27,7 @@ const UNPACED_BYTES_MAX: usize = 16 << 10;
 
 /// One request on its way through the filters.
 struct Passage<'a> {
-    api: &'a Api,
+    api: &'a Arc<Api>,
     info: &'a Arc<Info>,
     trail: Option<&'a Trail>,
     schema: Option<Arc<Schema>>,
@@ -46,7 +48,7 @@ impl Api {
     }
 
     /// Surrounds the filters with audit and metrics.
-    async fn observed(&self, peer: &Peer, address: IpAddr, mut request: Request<Body>) -> Response<Body> {
+    async fn observed(self: &Arc<Self>, peer: &Peer, address: IpAddr, mut request: Request<Body>) -> Response<Body> {
         let info = Arc::new(Info::parse(request.method(), request.uri()));
         let (verb, began) = (metrics::verb(&info, request.headers()), Instant::now());
         let id = audit::identify(&mut request);
@@ -156,7 +158,7 @@ impl Passage<'_> {
             true => (&api.reads, &api.metrics.reads_in_flight),
             false => (&api.writes, &api.metrics.writes_in_flight),
         };
-        let (seats, _permit) = match &api.fairness {
+        let (mut seats, _permit) = match &api.fairness {
             Some(fairness) if is_bounded || info.verb == "watch" => {
                 (Some(self.queue(fairness, &user, listed_bytes, timeout).await?), None)
             }
@@ -166,18 +168,24 @@ impl Passage<'_> {
             }
             _ => (None, None),
         };
-        let authorized = pin!(self.authorized(user, listed_bytes, request));
+        let left = timeout.saturating_sub(self.queued);
+        let terms = heavy::Terms {
+            tenant: heavy::tenant(&user.name).to_owned(),
+            is_exempt: match &self.schema {
+                Some(schema) => schema.is_exempt(),
+                None => user.groups.iter().any(|group| group == MASTERS),
+            },
+            follows_tenant: info.is_resource,
+            deadline: Instant::now().checked_add(left).filter(|_| is_bounded),
+        };
+        let serve = Box::pin(api.clone().authorized(info.clone(), user, listed_bytes, request));
+        // Its tenant's lane bounds a heavy request. With its seats it would make the other users of its level wait.
+        let free_seats = || drop(seats.take_if(|_| listed_bytes <= UNPACED_BYTES_MAX));
+        let authorized = api.lanes.run(terms, serve, free_seats);
         let response = if is_bounded {
             let _in_flight = gauge.enter();
-            let late = |_| {
-                ApiError::timeout(
-                    "request did not complete within requested timeout - context deadline exceeded",
-                    0,
-                )
-            };
-            tokio::time::timeout(timeout.saturating_sub(self.queued), authorized)
-                .await
-                .map_err(late)??
+            let answered = tokio::time::timeout(left, authorized).await;
+            answered.map_err(|_| heavy::timed_out())??
         } else {
             authorized.await?
         };
@@ -206,14 +214,17 @@ impl Passage<'_> {
         }
         Ok(seats)
     }
+}
 
+impl Api {
     async fn authorized(
-        &self,
+        self: Arc<Self>,
+        info: Arc<Info>,
         user: UserInfo,
         listed_bytes: usize,
         request: Request<Body>,
     ) -> Result<Response<Body>, ApiError> {
-        let (api, info) = (self.api, self.info);
+        let (api, info) = (&*self, &*info);
         api.authorize(info.attributes(user.clone())).await?;
         // A WebSocket opens with GET: whoever may only read pods must not get a shell by it
         // (upstream: AuthorizePodWebsocketUpgradeCreatePermission).

@@ -29,5 +29,5 @@ pub async fn respond(api: &Api, kind: &Kind, info: &Info, wanted: Wanted) -> Res
             let own = if field == "metadata.name" { NAME } else { "" };
             (value == own) == *is_equal
         });
-    list::of_trees(kind, Vec::from_iter(is_chosen.then_some(status)), json!({}), wanted)
+    list::of_trees(kind, is_chosen.then_some(Ok(status)), json!({}), wanted)
 }

@@ -1,11 +1,12 @@
 //! Lists: from cached bytes to an answer, item by item, without trees where the form allows.
 
 use super::negotiate::{Encoding, Form, Wanted};
-use super::pacing::Pacer;
 use super::pieces::{self, Pieces};
 use super::request::Info;
-use super::respond;
+use super::{respond, tree_list};
+use crate::heavy;
 use crate::kinds::Kind;
+use crate::limits::{LIGHT_BYTES_MAX, SELECTOR_TERMS_MAX};
 use crate::storage::cacher::{ListOptions, Object, Page};
 use http::Response;
 use keelson_client::Body;
@@ -13,19 +14,21 @@ use keelson_machinery::codec::{self, ListMeta};
 use keelson_machinery::labels::{FieldSelector, Selector};
 use keelson_machinery::schema::TypeId;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::work;
 use serde_json::{Value, json};
 use std::sync::Arc;
-
-/// A list that needs trees is built outside the runtime's threads if it has more stored bytes.
-const INLINE_TREE_BYTES_MAX: usize = 64 << 10;
 
 pub fn selectors(info: &Info) -> Result<(Selector, FieldSelector), ApiError> {
     let bad = |what: &str, text: &str, e: String| ApiError::bad_request(format!("invalid {what} {text:?}: {e}"));
     let (l, f) = (info.query.text("labelSelector"), info.query.text("fieldSelector"));
-    Ok((
-        Selector::parse(l).map_err(|e| bad("label selector", l, e))?,
-        FieldSelector::parse(f).map_err(|e| bad("field selector", f, e))?,
-    ))
+    let labels = Selector::parse(l).map_err(|e| bad("label selector", l, e))?;
+    let fields = FieldSelector::parse(f).map_err(|e| bad("field selector", f, e))?;
+    if labels.requirements.len().max(fields.terms.len()) > SELECTOR_TERMS_MAX {
+        return Err(ApiError::bad_request(format!(
+            "invalid selector: limit is {SELECTOR_TERMS_MAX} terms; put the values of one label into one term, as in \"key notin (a,b)\""
+        )));
+    }
+    Ok((labels, fields))
 }
 
 /// Refuses selectors on fields that the kind does not offer, in upstream's words.
@@ -75,8 +78,12 @@ pub fn options(r: &Kind, info: &Info) -> Result<ListOptions, ApiError> {
     })
 }
 
-fn trees(r: &Kind, items: &[Arc<Object>]) -> Result<Vec<Value>, ApiError> {
-    items.iter().map(|o| o.tree(r)).collect()
+/// Decodes each object only when it is needed: a tree can be a hundred times as large as its bytes.
+fn trees(r: &Kind, items: &[Arc<Object>]) -> impl Iterator<Item = Result<Value, ApiError>> {
+    items.iter().map(move |o| {
+        work::step(o.value.len());
+        o.tree(r)
+    })
 }
 
 fn meta(page: &Page) -> ListMeta {
@@ -98,46 +105,61 @@ fn meta_json(page: &Page) -> Value {
     m
 }
 
-pub async fn respond(pacer: &Pacer, r: &Arc<Kind>, page: Page, wanted: Wanted) -> Result<Response<Body>, ApiError> {
+pub async fn respond(r: &Arc<Kind>, page: Page, wanted: Wanted) -> Result<Response<Body>, ApiError> {
     let is_streamed = wanted.form == Form::Object
         && wanted.encoding != Encoding::Yaml
         && (r.served_as_stored().is_some() || r.custom().is_some());
-    if is_streamed || page.items.iter().map(|o| o.value.len()).sum::<usize>() <= INLINE_TREE_BYTES_MAX {
-        return encode(r, page, wanted);
+    if !is_streamed && page.items.iter().map(|o| o.value.len()).sum::<usize>() > LIGHT_BYTES_MAX {
+        heavy::move_off().await;
+        // Fails while the tenant leaves earlier responses unread.
+        heavy::hold(LIGHT_BYTES_MAX + 1)?;
     }
-    let r = r.clone();
-    pacer.offload(move || encode(&r, page, wanted)).await
+    encode(r, page, wanted)
 }
 
 fn encode(r: &Kind, page: Page, wanted: Wanted) -> Result<Response<Body>, ApiError> {
     match (wanted.form, wanted.encoding, r.served_as_stored(), r.custom()) {
         (Form::Object, Encoding::Protobuf, Some(_), _) => proto(r, page)?.respond(wanted.encoding),
         (Form::Object, Encoding::Json, Some(id), _) => plain(r, id, page).respond(wanted.encoding),
-        (Form::Object, Encoding::Yaml, None, Some(_)) => respond::text(200, custom(r, page).whole()?, wanted.encoding),
+        (Form::Object, Encoding::Yaml, None, Some(_)) => of_trees(r, trees(r, &page.items), custom_meta(&page), wanted),
         (Form::Object, _, None, Some(_)) => custom(r, page).respond(Encoding::Json),
-        _ => of_trees(r, trees(r, &page.items)?, meta_json(&page), wanted),
+        _ => of_trees(r, trees(r, &page.items), meta_json(&page), wanted),
     }
 }
 
-/// A list of objects that are decoded already, in any form.
-pub fn of_trees(r: &Kind, mut items: Vec<Value>, metadata: Value, wanted: Wanted) -> Result<Response<Body>, ApiError> {
-    let list = match wanted.form {
-        Form::Table => respond::table(r, &items, &metadata, wanted.include, true),
-        Form::PartialMetadata => json!({
-            "kind": "PartialObjectMetadataList", "apiVersion": "meta.k8s.io/v1",
-            "metadata": metadata, "items": items.iter().map(respond::partial).collect::<Value>(),
-        }),
-        Form::Object => {
-            for item in items.iter_mut().filter_map(Value::as_object_mut) {
-                item.remove("apiVersion");
-                item.remove("kind");
-            }
-            let mut list = json!({"kind": &r.list_kind, "apiVersion": r.api_version(), "metadata": metadata});
-            list["items"] = items.into();
-            list
+/// A list of decoded objects, in any form.
+pub fn of_trees(
+    r: &Kind,
+    items: impl IntoIterator<Item = Result<Value, ApiError>>,
+    metadata: Value,
+    wanted: Wanted,
+) -> Result<Response<Body>, ApiError> {
+    let items = items.into_iter();
+    match wanted.form {
+        Form::Table => {
+            let head = respond::table(r, &[], &metadata, wanted.include, true);
+            let rows = items.map(|item| item.map(|item| respond::row(r, &item, wanted.include)));
+            tree_list::respond(head, "rows", rows, wanted.encoding)
         }
-    };
-    respond::value(200, &list, wanted.encoding)
+        Form::PartialMetadata => {
+            let head =
+                json!({"kind": "PartialObjectMetadataList", "apiVersion": "meta.k8s.io/v1", "metadata": metadata});
+            let partial = items.map(|item| item.map(|item| respond::partial(&item)));
+            tree_list::respond(head, "items", partial, wanted.encoding)
+        }
+        Form::Object => {
+            let bare = |mut item: Value| {
+                // Custom objects say their kind within a list too.
+                if let Some(members) = item.as_object_mut().filter(|_| r.custom().is_none()) {
+                    members.remove("apiVersion");
+                    members.remove("kind");
+                }
+                item
+            };
+            let head = json!({"kind": &r.list_kind, "apiVersion": r.api_version(), "metadata": metadata});
+            tree_list::respond(head, "items", items.map(|item| item.map(bare)), wanted.encoding)
+        }
+    }
 }
 
 fn proto(r: &Kind, page: Page) -> Result<Pieces, ApiError> {
@@ -156,13 +178,18 @@ fn plain(r: &Kind, type_id: TypeId, page: Page) -> Pieces {
     Pieces::new(pieces::Form::Json(type_id), head, page.items)
 }
 
-/// Custom objects go out as they are held. Their list is a map too, with its keys in order.
-fn custom(r: &Kind, page: Page) -> Pieces {
-    let head = format!("{{\"apiVersion\":{},\"items\":[", json!(r.api_version()));
-    let mut metadata = meta_json(&page);
+fn custom_meta(page: &Page) -> Value {
+    let mut metadata = meta_json(page);
     if page.continue_token.is_empty() {
         metadata["continue"] = "".into();
     }
+    metadata
+}
+
+/// Custom objects go out as they are held. Their list is a map too, with its keys in order.
+fn custom(r: &Kind, page: Page) -> Pieces {
+    let head = format!("{{\"apiVersion\":{},\"items\":[", json!(r.api_version()));
+    let metadata = custom_meta(&page);
     let end = format!("],\"kind\":{},\"metadata\":{metadata}}}", json!(r.list_kind));
     Pieces::new(pieces::Form::Custom(end), head.into(), page.items)
 }

@@ -14,7 +14,7 @@ mod list;
 mod metrics;
 mod negotiate;
 mod openapi;
-mod pacing;
+pub(crate) mod pacing;
 mod peer;
 mod pieces;
 mod quantities;
@@ -23,6 +23,7 @@ mod resource_metrics;
 mod resources;
 mod respond;
 mod route;
+mod tree_list;
 mod watch;
 pub(crate) mod websocket;
 pub(crate) mod yaml;
@@ -79,6 +80,7 @@ pub struct Api {
     /// Without it, `reads` and `writes` limit the requests in flight.
     pub(crate) fairness: Option<Arc<Fairness>>,
     pacer: pacing::Pacer,
+    lanes: Arc<crate::heavy::Lanes>,
     reads: Semaphore,
     writes: Semaphore,
     request_timeout: Duration,
@@ -109,6 +111,7 @@ impl Api {
             audit: Audit::start(&options.audit, &metrics.registry)?,
             fairness: is_fair.then(|| Arc::new(Fairness::new(seats, limits.request_timeout, &metrics.registry))),
             pacer: pacing::Pacer::start(),
+            lanes: crate::heavy::Lanes::new(&metrics.registry),
             metrics,
             health: health::Results::new(),
             documents: openapi::Documents::default(),

@@ -11,11 +11,9 @@ use http_body::Frame;
 use http_body_util::BodyExt;
 use keelson_client::Body;
 use keelson_client::transport::BoxError;
-use keelson_machinery::status::ApiError;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 
 /// How much of a response is encoded in one turn.
 const TURN_BYTES: usize = 64 << 10;
@@ -37,7 +35,6 @@ fn ask(turns: &Turns) -> oneshot::Receiver<()> {
 
 pub struct Pacer {
     turns: Turns,
-    offloaded: Arc<Semaphore>,
 }
 
 impl Pacer {
@@ -54,28 +51,17 @@ impl Pacer {
                 tokio::task::yield_now().await;
             }
         });
-        Pacer {
-            turns,
-            offloaded: Arc::new(Semaphore::new(threads)),
-        }
+        Pacer { turns }
+    }
+
+    /// Joins the queue for a turn.
+    pub fn ask(&self) -> oneshot::Receiver<()> {
+        ask(&self.turns)
     }
 
     /// Waits for a turn.
     pub async fn turn(&self) {
-        let _ = ask(&self.turns).await;
-    }
-
-    /// Builds a response that cannot be encoded in pieces on a thread outside the runtime.
-    pub async fn offload(
-        &self,
-        build: impl FnOnce() -> Result<Response<Body>, ApiError> + Send + 'static,
-    ) -> Result<Response<Body>, ApiError> {
-        let permit = self.offloaded.clone().acquire_owned().await;
-        let built = tokio::task::spawn_blocking(move || {
-            let _permit = permit;
-            build()
-        });
-        built.await.map_err(ApiError::internal)?
+        let _ = self.ask().await;
     }
 
     /// Sends the [`Backlog`] of a response in turns, and frees the seats after it.

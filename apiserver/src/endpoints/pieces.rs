@@ -90,6 +90,7 @@ impl Pieces {
     }
 
     /// The text of everything.
+    #[cfg(test)]
     pub fn whole(mut self) -> Result<Vec<u8>, ApiError> {
         self.fill(usize::MAX).map_err(damaged)?;
         Ok(self.text)

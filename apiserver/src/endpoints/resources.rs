@@ -10,9 +10,11 @@ use crate::admission;
 use crate::audit;
 use crate::auth::UserInfo;
 use crate::auth::reviews::Reviews;
+use crate::heavy;
 use crate::kinds::{self, Kind, Subresource};
+use crate::limits::LIGHT_BYTES_MAX;
 use crate::registry::delete::{DeleteOptions, Deleted};
-use crate::registry::{Ask, Patch, PatchType, Updated, Warnings, Written, storage_error};
+use crate::registry::{Ask, Patch, PatchType, Updated, Warnings, Written, size, storage_error};
 use crate::storage::keys;
 use bytes::Bytes;
 use http::{HeaderMap, Response};
@@ -119,6 +121,9 @@ impl Call<'_> {
                 verb,
             ));
         }
+        if !body.is_empty() {
+            self.afford(sub, &body).await?;
+        }
         match verb {
             "get" | "list" if self.resource.is("", "componentstatuses") => {
                 component_status::respond(self.api, &self.resource, self.info, self.wanted).await
@@ -147,7 +152,7 @@ impl Call<'_> {
                     .cacher(&self.resource)?
                     .list(&list::options(&self.resource, self.info)?)
                     .await?;
-                list::respond(&self.api.pacer, &self.resource, page, self.wanted).await
+                list::respond(&self.resource, page, self.wanted).await
             }
             "watch" => watch::respond(&self.api.registry, &self.resource, self.info, self.wanted).await,
             "create" => self.create(sub, &body).await,
@@ -163,6 +168,22 @@ impl Call<'_> {
         }
     }
 
+    /// Refuses a body that is too large as a tree, and else waits until it may be decoded.
+    async fn afford(&self, sub: Option<&Subresource>, body: &[u8]) -> Result<(), ApiError> {
+        let (group, version, kind) = match self.info.verb.as_str() {
+            "delete" | "deletecollection" => ("meta.k8s.io", "v1", "DeleteOptions"),
+            _ => self.body_kind(sub),
+        };
+        let is_protobuf = body.starts_with(&keelson_machinery::codec::MAGIC);
+        let expected = is_protobuf.then(|| resources::type_of(group, version, kind)).flatten();
+        let mut size = size::measure(body, expected).await?;
+        match yaml::size_max(self.headers, body) {
+            Some(most) => size = most,
+            None => size.check()?,
+        }
+        heavy::make_room(size).await
+    }
+
     /// GET of a stored object, or of a subresource that shows all of it.
     async fn read(&self, ask: &Ask) -> Result<Response<Body>, ApiError> {
         let r = &*self.resource;
@@ -176,6 +197,9 @@ impl Call<'_> {
             .map_err(storage_error)?;
         let found = found.ok_or_else(|| ApiError::not_found(&r.group, &r.plural, &ask.name))?;
         crate::storage::encryption::require_plain(&found)?;
+        if found.value.len() > LIGHT_BYTES_MAX {
+            size::before_decoding(&found.value).await?;
+        }
         respond::written(
             200,
             r,
@@ -452,10 +476,11 @@ impl Call<'_> {
         let (options, ask) = self.delete_options(body)?;
         let chosen = list::options(&self.resource, self.info)?;
         let gone = self.api.registry.delete_collection(&ask, &options, chosen).await?;
-        let mut list =
-            json!({"kind": self.resource.list_kind, "apiVersion": self.resource.api_version(), "metadata": {}});
-        list["items"] = Value::Array(gone);
-        respond::value(200, &list, self.wanted.encoding)
+        let head = json!({"kind": self.resource.list_kind, "apiVersion": self.resource.api_version(), "metadata": {}});
+        let items = gone
+            .into_iter()
+            .map(|text| serde_json::from_str(&text).map_err(ApiError::internal));
+        super::tree_list::respond(head, "items", items, self.wanted.encoding)
     }
 }
 

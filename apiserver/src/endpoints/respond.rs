@@ -15,7 +15,7 @@ use keelson_machinery::status::ApiError;
 use serde_json::{Value, json};
 
 pub fn bytes(code: u16, content_type: &str, body: impl Into<Bytes>) -> Response<Body> {
-    let mut r = Response::new(full(body));
+    let mut r = Response::new(full(crate::heavy::until_sent(body.into())));
     *r.status_mut() = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     if let Ok(v) = HeaderValue::from_str(content_type) {
         r.headers_mut().insert(http::header::CONTENT_TYPE, v);
@@ -184,6 +184,14 @@ pub fn table(r: &Kind, items: &[Value], meta: &Value, include: Include, columns:
     let t = printers::table(r, items);
     let definitions = if columns { t.column_definitions(r) } else { Value::Null };
     table_of(definitions, meta, rows(t.rows, items, include))
+}
+
+/// The row of one object in a Table.
+pub fn row(r: &Kind, item: &Value, include: Include) -> Value {
+    let items = std::slice::from_ref(item);
+    rows(printers::table(r, items).rows, items, include)
+        .pop()
+        .unwrap_or_default()
 }
 
 fn rows(rows: Vec<printers::Row>, items: &[Value], include: Include) -> Vec<Value> {

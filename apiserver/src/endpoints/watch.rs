@@ -4,10 +4,13 @@ use super::list::{check_fields, selectors};
 use super::negotiate::{Encoding, Form, Wanted};
 use super::request::Info;
 use super::respond;
+use crate::heavy::{self, Tenant};
 use crate::kinds::Kind;
 use crate::registry::Registry;
+use crate::registry::size;
 use crate::storage::cacher::{EventType, Object, WatchEvent, WatchOptions};
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::Response;
 use http_body::Frame;
 use http_body_util::BodyExt;
@@ -15,6 +18,7 @@ use keelson_client::Body;
 use keelson_client::transport::BoxError;
 use keelson_machinery::codec;
 use keelson_machinery::status::ApiError;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -63,6 +67,7 @@ pub fn options(r: &Kind, info: &Info) -> Result<WatchOptions, ApiError> {
 }
 
 /// Writes one watch's events.
+#[derive(Clone)]
 struct Framer {
     resource: Arc<Kind>,
     wanted: Wanted,
@@ -206,6 +211,8 @@ pub async fn respond(
         events: Some(events),
         ended: Box::pin(registry.watch_token().cancelled_owned()),
         framer,
+        tenant: (wanted.form == Form::Table).then(Tenant::current).flatten(),
+        table: Mutex::default(),
     }));
     response.extensions_mut().insert(backlog);
     let content_type = match wanted.encoding {
@@ -227,6 +234,41 @@ struct Events {
     events: Option<mpsc::Receiver<WatchEvent>>,
     ended: Pin<Box<WaitForCancellationFutureOwned>>,
     framer: Framer,
+    /// Set for tables. Each watcher decodes the object for its own, which counts against its tenant.
+    tenant: Option<Tenant>,
+    /// The table that is being written. The lock only makes the body `Sync`.
+    table: Mutex<Option<BoxFuture<'static, Result<Bytes, ApiError>>>>,
+}
+
+impl Events {
+    fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, ApiError>>> {
+        if let Some(table) = self.table.get_mut() {
+            let written = std::task::ready!(table.as_mut().poll(cx));
+            *self.table.get_mut() = None;
+            return Poll::Ready(Some(written));
+        }
+        let Some(events) = &mut self.events else {
+            return Poll::Ready(None);
+        };
+        let next = match events.poll_recv(cx) {
+            Poll::Pending => self.ended.as_mut().poll(cx).map(|()| None),
+            ready => ready,
+        };
+        let Some(event) = std::task::ready!(next) else {
+            return Poll::Ready(None);
+        };
+        let (Some(tenant), WatchEvent::Object { object, .. }) = (&self.tenant, &event) else {
+            return Poll::Ready(Some(self.framer.frame(&event)));
+        };
+        let (stored, mut framer) = (object.value.clone(), self.framer.clone());
+        self.framer.columns_told = true;
+        let write = async move {
+            size::before_decoding(&stored).await?;
+            framer.frame(&event).map(heavy::until_sent)
+        };
+        *self.table.get_mut() = Some(Box::pin(tenant.clone().run(Box::pin(write))));
+        self.poll_event(cx)
+    }
 }
 
 impl http_body::Body for Events {
@@ -235,18 +277,11 @@ impl http_body::Body for Events {
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         let this = &mut *self;
-        let Some(events) = &mut this.events else {
-            return Poll::Ready(None);
-        };
-        let next = match events.poll_recv(cx) {
-            Poll::Pending => this.ended.as_mut().poll(cx).map(|()| None),
-            ready => ready,
-        };
-        let Some(event) = std::task::ready!(next) else {
+        let Some(written) = std::task::ready!(this.poll_event(cx)) else {
             this.events = None;
             return Poll::Ready(None);
         };
-        let bytes = this.framer.frame(&event).unwrap_or_else(|e| {
+        let bytes = written.unwrap_or_else(|e| {
             tracing::error!(resource = ?this.framer.resource, error = %e, "encode a watch event");
             this.events = None;
             this.framer.tree("ERROR", &e.to_status()).unwrap_or_default()

@@ -1,5 +1,8 @@
 //! Request bodies of a YAML type. Most of them are JSON: kubectl applies objects like that.
 
+use crate::limits::UNMEASURED_BYTES_MAX;
+use keelson_machinery::limits::{MAPS_MAX, TEXT_BYTES_MAX, VALUES_MAX};
+use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::strict;
 use serde_json::Value;
@@ -14,15 +17,39 @@ fn failed(e: &dyn std::fmt::Display) -> ApiError {
     ApiError::bad_request(format!("error converting YAML to JSON: {e}"))
 }
 
+/// The largest tree that a body of YAML can become. `None` if it is JSON, which can be measured, or if it is small.
+pub fn size_max(headers: &http::HeaderMap, body: &[u8]) -> Option<Size> {
+    let content = headers.get(http::header::CONTENT_TYPE)?.as_bytes();
+    let media_type = content.split(|byte| *byte == b';').next()?;
+    if !media_type.windows(4).any(|part| part.eq_ignore_ascii_case(b"yaml")) {
+        return None;
+    }
+    let may_have_aliases = body.contains(&b'*') && body.contains(&b'&');
+    let is_json = || serde_json::from_slice::<serde::de::IgnoredAny>(body).is_ok();
+    if (body.len() <= UNMEASURED_BYTES_MAX && !may_have_aliases) || is_json() {
+        return None;
+    }
+    // A map with a member takes at least four bytes.
+    let bytes = if may_have_aliases { usize::MAX } else { body.len() };
+    Some(Size {
+        maps: MAPS_MAX.min(bytes / 4),
+        values: VALUES_MAX.min(bytes / 2),
+        text_bytes: TEXT_BYTES_MAX.min(bytes),
+        depth: 0,
+    })
+}
+
 /// Parses a body; returns the tree, and an error for strict validation if a key is there twice. Its last value wins.
 pub fn parse(bytes: &[u8]) -> Result<(Value, Vec<String>), ApiError> {
-    if let Ok((value, doubled)) = strict::parse_any_json(bytes)
+    // YAML can begin like JSON, and was not measured as JSON then.
+    if (bytes.len() < MAPS_MAX || !Size::of_json(bytes).is_excessive())
+        && let Ok((value, doubled)) = strict::parse_any_json(bytes)
         && doubled.is_empty()
     {
         return Ok((value, doubled));
     }
     let text = std::str::from_utf8(bytes).map_err(|e| failed(&e))?;
-    std::thread::scope(|scope| {
+    let parsed = std::thread::scope(|scope| {
         let parser = std::thread::Builder::new()
             .name("yaml".into())
             .stack_size(STACK_BYTES)
@@ -31,7 +58,12 @@ pub fn parse(bytes: &[u8]) -> Result<(Value, Vec<String>), ApiError> {
         parser
             .join()
             .unwrap_or_else(|_| Err(ApiError::internal("the YAML parser panicked")))
-    })
+    })?;
+    let mut size = Size::of(&parsed.0);
+    // The parser has bounded it.
+    size.depth = 0;
+    size.check()?;
+    Ok(parsed)
 }
 
 fn parse_yaml(text: &str) -> Result<(Value, Vec<String>), ApiError> {

@@ -42,6 +42,11 @@ impl Schema {
         }
     }
 
+    /// Whether its requests go to the level `exempt`.
+    pub fn is_exempt(&self) -> bool {
+        self.level.name == "exempt"
+    }
+
     /// Adds the UIDs of the schema and its level to a response.
     pub fn add_headers(&self, headers: &mut HeaderMap) {
         for (name, uid) in UID_HEADERS.iter().zip(&self.uids) {

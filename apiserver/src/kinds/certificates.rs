@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use std::cmp::Ordering;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use x509_parser::certification_request::X509CertificationRequest;
 use x509_parser::error::X509Error;
 use x509_parser::prelude::{FromDer, Pem, X509Certificate};
@@ -243,8 +243,14 @@ fn keep_other_part(object: &mut Value, old: &Value, approval: bool) {
             }
         }
     }
+    let earlier = before
+        .iter()
+        .rev()
+        .map(|c| ([&c["type"], &c["status"]], &c["lastTransitionTime"]));
+    let since: HashMap<_, _> = earlier.collect();
     for c in &mut conditions {
-        set_times(c, before);
+        let since = since.get(&[&c["type"], &c["status"]]).map(|time| (*time).clone());
+        set_times(c, since);
     }
     if conditions.is_empty() {
         tree::remove(object, "status", "conditions");
@@ -253,9 +259,7 @@ fn keep_other_part(object: &mut Value, old: &Value, approval: bool) {
     }
 }
 
-fn set_times(condition: &mut Value, before: &[Value]) {
-    let same = |c: &&Value| c["type"] == condition["type"] && c["status"] == condition["status"];
-    let since = before.iter().find(same).map(|c| c["lastTransitionTime"].clone());
+fn set_times(condition: &mut Value, since: Option<Value>) {
     let since = since.filter(|time| !time.is_null()).unwrap_or_else(standard::now);
     let Some(condition) = condition.as_object_mut() else {
         return;

@@ -284,7 +284,9 @@ fn taints(list: &Field, errors: &mut Errors) {
         pod::spec::effect(&effect, errors);
         if !seen.insert((key.text(), effect.text())) {
             taint.duplicate_type("core.v1.Taint", errors);
-            if let Some(duplicate) = errors.last_mut() {
+            if !errors.is_full()
+                && let Some(duplicate) = errors.last_mut()
+            {
                 duplicate.message += ": taints must be unique by key and effect pair";
             }
         }

@@ -6,7 +6,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
-use serde_json::{Map, Value};
+use serde::de::IgnoredAny;
+use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// All values of a ConfigMap or a Secret together.
 pub const DATA_BYTES_MAX: usize = 1024 * 1024;
@@ -170,7 +172,7 @@ fn is_json(content: &Field, errors: &mut Errors) {
     let Ok(bytes) = STANDARD.decode(content.text()) else {
         return;
     };
-    if let Err(why) = serde_json::from_slice::<Map<String, Value>>(&bytes) {
+    if let Err(why) = serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(&bytes) {
         let shown = "<secret contents redacted>".into();
         let why = match why.classify() {
             serde_json::error::Category::Data => why.to_string(),

@@ -1,5 +1,6 @@
 //! Kinds that a CustomResourceDefinition makes (upstream: apiextensions-apiserver, pkg/registry/customresource).
 
+use super::field::Errors;
 use super::kind::{Form, Kind, Name, Subresource, next_id};
 use super::standard::custom as rules;
 use super::tree::{items, text};
@@ -197,13 +198,7 @@ impl Custom {
     }
 
     /// Adds what the rules in CEL of this version say.
-    fn with_rules(
-        &self,
-        c: &Context<'_>,
-        mut errors: Vec<FieldError>,
-        object: &Value,
-        old: Option<&Value>,
-    ) -> Vec<FieldError> {
+    fn with_rules(&self, c: &Context<'_>, mut errors: Errors, object: &Value, old: Option<&Value>) -> Errors {
         let Ok(version) = self.schemas.get(&self.definition.version) else {
             return errors;
         };
@@ -258,8 +253,8 @@ impl Custom {
 
 impl Strategy for Custom {
     /// Metadata is among the kind's own rules, which are in an order of their own.
-    fn validate_metadata(&self, _c: &Context<'_>, _object: &Value, _old: Option<&Value>) -> Vec<FieldError> {
-        Vec::new()
+    fn validate_metadata(&self, _c: &Context<'_>, _object: &Value, _old: Option<&Value>) -> Errors {
+        Errors::new()
     }
 
     fn prepare_for_create(&self, _c: &Context<'_>, object: &mut Value) {
@@ -273,14 +268,14 @@ impl Strategy for Custom {
         }
     }
 
-    fn validate(&self, c: &Context<'_>, object: &Value) -> Vec<FieldError> {
+    fn validate(&self, c: &Context<'_>, object: &Value) -> Errors {
         match self.schema() {
             Ok(schema) => self.with_rules(c, rules::validate(&self.definition, schema, object), object, None),
             Err(e) => unusable(&e),
         }
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Vec<FieldError> {
+    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
         let errors = match (self.schema(), c.subresource) {
             (Ok(schema), "status") => rules::validate_status_update(&self.definition, schema, object, old),
             (Ok(schema), _) => rules::validate_update(&self.definition, schema, object, old),
@@ -303,6 +298,6 @@ impl Strategy for Custom {
 }
 
 /// Nothing can be checked without a schema, so that nothing passes.
-fn unusable(e: &ApiError) -> Vec<FieldError> {
-    vec![FieldError::invalid("", &Value::Null, &e.message)]
+fn unusable(e: &ApiError) -> Errors {
+    vec![FieldError::invalid("", &Value::Null, &e.message)].into()
 }

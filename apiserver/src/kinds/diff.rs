@@ -2,6 +2,9 @@
 //!
 //! Which lines count as kept is decided as upstream's messages have it (Ratcliff and Obershelp): the longest run that
 //! both texts have, then the same in what is before it and in what is after it.
+use crate::limits::DIFF_STEPS_MAX;
+use keelson_machinery::work;
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::fmt::Write;
 use std::ops::Range;
@@ -24,6 +27,7 @@ struct Texts<'a> {
     new: Vec<&'a str>,
     /// Where a line is in `new`.
     places: HashMap<&'a str, Vec<usize>>,
+    steps: Cell<usize>,
 }
 
 impl Texts<'_> {
@@ -38,8 +42,13 @@ impl Texts<'_> {
         let mut ending: HashMap<usize, usize> = HashMap::new();
         for i in old.clone() {
             let mut now = HashMap::new();
-            let places = self.places.get(self.old[i]).into_iter().flatten();
-            for &j in places.filter(|j| new.contains(j)) {
+            let places = self.places.get(self.old[i]).map_or(&[][..], Vec::as_slice);
+            work::step(1 + places.len());
+            self.steps.update(|steps| steps + 1 + places.len());
+            if self.steps.get() > DIFF_STEPS_MAX {
+                break;
+            }
+            for &j in places.iter().filter(|j| new.contains(j)) {
                 let before = j.checked_sub(1).and_then(|j| ending.get(&j));
                 let count = before.map_or(1, |n| n + 1);
                 now.insert(j, count);
@@ -120,6 +129,7 @@ pub fn unified(old: &str, new: &str) -> String {
         old: old.lines().collect(),
         new: new.lines().collect(),
         places: HashMap::new(),
+        steps: Cell::new(0),
     };
     for (i, line) in texts.new.iter().enumerate() {
         texts.places.entry(line).or_default().push(i);

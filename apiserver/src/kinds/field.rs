@@ -6,7 +6,8 @@ use keelson_machinery::status::FieldError;
 use serde_json::Value;
 use std::fmt;
 
-pub type Errors = Vec<FieldError>;
+/// What is wrong with an object, within bounds.
+pub type Errors = keelson_machinery::status::FieldErrors;
 
 #[derive(Clone, Copy)]
 enum Step<'p> {
@@ -52,6 +53,7 @@ impl<'p, 'v> Field<'p, 'v> {
         }
     }
     fn below<'s>(&'s self, value: &'v Value, step: Step<'s>) -> Field<'s, 'v> {
+        keelson_machinery::work::step(1);
         Field {
             value,
             parent: Some(self),
@@ -67,7 +69,7 @@ impl<'p, 'v> Field<'p, 'v> {
         Field { value, ..*self }
     }
     pub fn items<'s>(&'s self) -> impl DoubleEndedIterator<Item = Field<'s, 'v>> + ExactSizeIterator {
-        let items = tree::items(self.value).iter().enumerate();
+        let items = self.value.as_array().map_or(&[][..], Vec::as_slice).iter().enumerate();
         items.map(|(i, v)| self.below(v, Step::Index(i)))
     }
     /// One item of a list; null where the list is shorter.
@@ -129,21 +131,21 @@ impl<'p, 'v> Field<'p, 'v> {
     }
 
     pub fn required(&self, why: &str, errors: &mut Errors) {
-        errors.push(FieldError::required(self.to_string(), why));
+        errors.push_with(|| FieldError::required(self.to_string(), why));
     }
     pub fn forbidden(&self, why: &str, errors: &mut Errors) {
-        errors.push(FieldError::forbidden(self.to_string(), why));
+        errors.push_with(|| FieldError::forbidden(self.to_string(), why));
     }
     pub fn invalid(&self, why: &str, errors: &mut Errors) {
         self.invalid_as(self.value, why, errors);
     }
     /// Invalid, with another value shown than the field's.
     pub fn invalid_as(&self, shown: &Value, why: &str, errors: &mut Errors) {
-        errors.push(FieldError::invalid(self.to_string(), shown, why));
+        errors.push_with(|| FieldError::invalid(self.to_string(), shown, why));
     }
     /// Invalid, with a text that is shown as it is (see [`internal`](super::internal)).
     pub fn invalid_shown(&self, shown: &str, why: &str, errors: &mut Errors) {
-        errors.push(FieldError {
+        errors.push_with(|| FieldError {
             field: self.to_string(),
             reason: "FieldValueInvalid",
             message: format!("Invalid value: {shown}: {why}"),
@@ -151,7 +153,12 @@ impl<'p, 'v> Field<'p, 'v> {
     }
     /// Invalid, shown as upstream's type of that name.
     pub fn invalid_type(&self, kind: &str, why: &str, errors: &mut Errors) {
-        self.invalid_shown(&internal::text(kind, self.value), why, errors);
+        let shown = if errors.is_full() {
+            String::new()
+        } else {
+            internal::text(kind, self.value)
+        };
+        self.invalid_shown(&shown, why, errors);
     }
     /// As it was; else it is shown as upstream's type of that name. One that says nothing is not one that is absent.
     pub fn immutable_type(&self, kind: &str, old: &Value, errors: &mut Errors) {
@@ -168,13 +175,15 @@ impl<'p, 'v> Field<'p, 'v> {
         }
     }
     pub fn not_supported_type(&self, kind: &str, supported: &[&str], errors: &mut Errors) {
-        let mut error = FieldError::not_supported(self.to_string(), &Value::Null, supported);
-        let shown = format!("Unsupported value: {}", internal::text(kind, self.value));
-        error.message = error.message.replacen("Unsupported value: null", &shown, 1);
-        errors.push(error);
+        errors.push_with(|| {
+            let mut error = FieldError::not_supported(self.to_string(), &Value::Null, supported);
+            let shown = format!("Unsupported value: {}", internal::text(kind, self.value));
+            error.message = error.message.replacen("Unsupported value: null", &shown, 1);
+            error
+        });
     }
     pub fn duplicate_type(&self, kind: &str, errors: &mut Errors) {
-        errors.push(FieldError {
+        errors.push_with(|| FieldError {
             field: self.to_string(),
             reason: "FieldValueDuplicate",
             message: format!("Duplicate value: {}", internal::text(kind, self.value)),
@@ -182,7 +191,7 @@ impl<'p, 'v> Field<'p, 'v> {
     }
     /// Invalid, where upstream shows no value.
     pub fn wrong(&self, why: &str, errors: &mut Errors) {
-        errors.push(FieldError {
+        errors.push_with(|| FieldError {
             field: self.to_string(),
             reason: "FieldValueInvalid",
             message: format!("Invalid value: {why}"),
@@ -195,10 +204,10 @@ impl<'p, 'v> Field<'p, 'v> {
         }
     }
     pub fn duplicate(&self, errors: &mut Errors) {
-        errors.push(FieldError::duplicate(self.to_string(), self.value));
+        errors.push_with(|| FieldError::duplicate(self.to_string(), self.value));
     }
     pub fn not_found(&self, errors: &mut Errors) {
-        errors.push(FieldError {
+        errors.push_with(|| FieldError {
             field: self.to_string(),
             reason: "FieldValueNotFound",
             message: format!("Not found: {:?}", self.text()),
@@ -207,17 +216,17 @@ impl<'p, 'v> Field<'p, 'v> {
     pub fn not_supported(&self, supported: &[&str], errors: &mut Errors) {
         let empty = Value::from("");
         let shown = if self.is_set() { self.value } else { &empty };
-        errors.push(FieldError::not_supported(self.to_string(), shown, supported));
+        errors.push_with(|| FieldError::not_supported(self.to_string(), shown, supported));
     }
     pub fn too_long(&self, bytes_max: usize, errors: &mut Errors) {
-        errors.push(FieldError {
+        errors.push_with(|| FieldError {
             field: self.to_string(),
             reason: "FieldValueTooLong",
             message: format!("Too long: may not be more than {bytes_max} bytes"),
         });
     }
     pub fn too_many(&self, items_max: usize, errors: &mut Errors) {
-        errors.push(FieldError {
+        errors.push_with(|| FieldError {
             field: self.to_string(),
             reason: "FieldValueTooMany",
             message: format!("Too many: {}: must have at most {items_max} items", self.len()),

@@ -198,6 +198,7 @@ fn ordered(kind: &str, mut fields: Fields) -> Fields {
 }
 
 fn part(f: &Field, value: &Value) -> Part {
+    keelson_machinery::work::step(1);
     match (f.shape, value) {
         (_, Value::Null) => zero(f),
         (Shape::List, Value::Array(items)) => Part::List(items.iter().map(|v| one(f, v)).collect()),

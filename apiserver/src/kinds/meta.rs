@@ -2,15 +2,14 @@
 use super::Kind;
 use super::field::{Errors, Field};
 use super::names::{self, Rule};
-use super::tree::{items, same, text};
-use keelson_machinery::status::FieldError;
+use super::tree::{items, same, text, text_set};
 use serde_json::Value;
 
 /// All annotations of an object, keys and values.
 pub const ANNOTATIONS_BYTES_MAX: usize = 256 * 1024;
 
-pub fn validate(resource: &Kind, rule: Rule, object: &Value) -> Vec<FieldError> {
-    let mut errors = Vec::new();
+pub fn validate(resource: &Kind, rule: Rule, object: &Value) -> Errors {
+    let mut errors = Errors::new();
     let (root, e) = (Field::root(object), &mut errors);
     let m = root.at("metadata");
     of_new(resource.namespaced, rule, &m, e);
@@ -41,8 +40,8 @@ pub fn of_new(namespaced: bool, rule: Rule, m: &Field, e: &mut Errors) {
     finalizers(&m.at("finalizers"), e);
 }
 
-pub fn validate_update(resource: &Kind, _rule: Rule, object: &Value, old: &Value) -> Vec<FieldError> {
-    let mut errors = Vec::new();
+pub fn validate_update(resource: &Kind, _rule: Rule, object: &Value, old: &Value) -> Errors {
+    let mut errors = Errors::new();
     let (root, e) = (Field::root(object), &mut errors);
     let (m, o) = (root.at("metadata"), &old["metadata"]);
     of_changed(&m, o, e);
@@ -56,7 +55,8 @@ pub fn validate_update(resource: &Kind, _rule: Rule, object: &Value, old: &Value
 pub fn of_changed(m: &Field, o: &Value, e: &mut Errors) {
     if !o["deletionTimestamp"].is_null() {
         let new = items(&m.value["finalizers"]).iter();
-        let mut extra: Vec<&str> = new.filter(|f| !items(&o["finalizers"]).contains(f)).map(text).collect();
+        let before = text_set(&o["finalizers"]);
+        let mut extra: Vec<&str> = new.map(text).filter(|f| !before.contains(f)).collect();
         extra.sort_unstable();
         if !extra.is_empty() {
             let list = extra.iter().map(|f| format!("{f:?}")).collect::<Vec<_>>().join(", ");
@@ -178,6 +178,7 @@ fn owners(list: &Field, errors: &mut Errors) {
             let this = format!("{kind}/{}", r.at("name").text());
             match &controller {
                 None => controller = Some(this),
+                Some(_) if errors.is_full() => {}
                 Some(first) => list.invalid(
                     &format!("Only one reference can have Controller set to true. Found \"true\" in references for {first} and {this}"),
                     errors,

@@ -4,8 +4,9 @@
 //! A write runs, in order: prepare, admission (mutating), allocation for Services, [`validate_create`] or
 //! [`validate_update`], then storage.
 use crate::registry::Warnings;
+use field::Errors;
 use keelson_machinery::managed::Reset;
-use keelson_machinery::status::{ApiError, FieldError};
+use keelson_machinery::status::ApiError;
 use serde_json::Value;
 use std::borrow::Cow;
 
@@ -89,22 +90,22 @@ pub trait Strategy: Send + Sync {
         standard::reset_fields(c)
     }
     /// Of a new object, or of one that changes `old`.
-    fn validate_metadata(&self, c: &Context<'_>, object: &Value, old: Option<&Value>) -> Vec<FieldError> {
+    fn validate_metadata(&self, c: &Context<'_>, object: &Value, old: Option<&Value>) -> Errors {
         match old {
             Some(old) => meta::validate_update(c.resource, self.name_rule(), object, old),
             None => meta::validate(c.resource, self.name_rule(), object),
         }
     }
     /// Beyond metadata; see [`validate_create`].
-    fn validate(&self, _c: &Context<'_>, _object: &Value) -> Vec<FieldError> {
-        Vec::new()
+    fn validate(&self, _c: &Context<'_>, _object: &Value) -> Errors {
+        Errors::new()
     }
     /// Beyond metadata; see [`validate_update`].
-    fn validate_update(&self, c: &Context<'_>, object: &Value, _old: &Value) -> Vec<FieldError> {
+    fn validate_update(&self, c: &Context<'_>, object: &Value, _old: &Value) -> Errors {
         if c.subresource.is_empty() {
             self.validate(c, object)
         } else {
-            Vec::new()
+            Errors::new()
         }
     }
     /// Warnings for the client (`Warning: 299`) about an object that is valid; `old` is what an update changes.
@@ -185,7 +186,7 @@ pub fn prepare_for_update(c: &Context<'_>, object: &mut Value, old: &Value) {
 }
 
 /// Every rule for a new object: metadata, then the kind's own.
-pub fn validate_create(c: &Context<'_>, object: &Value) -> Vec<FieldError> {
+pub fn validate_create(c: &Context<'_>, object: &Value) -> Errors {
     let s = c.resource.strategy();
     let mut errors = s.validate_metadata(c, object, None);
     errors.extend(s.validate(c, object));
@@ -193,7 +194,7 @@ pub fn validate_create(c: &Context<'_>, object: &Value) -> Vec<FieldError> {
 }
 
 /// Every rule for a changed object, the main resource or `status`.
-pub fn validate_update(c: &Context<'_>, object: &Value, old: &Value) -> Vec<FieldError> {
+pub fn validate_update(c: &Context<'_>, object: &Value, old: &Value) -> Errors {
     let s = c.resource.strategy();
     let mut errors = s.validate_metadata(c, object, Some(old));
     errors.extend(s.validate_update(c, object, old));

@@ -4,7 +4,8 @@ use super::tree::{self, items, text};
 use super::{Context, Strategy, names, resource_names};
 use keelson_machinery::quantity::Quantity;
 use serde_json::Value;
-use std::collections::{BTreeSet, HashSet};
+use std::cell::LazyCell;
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 const SCOPES: [&str; 7] = [
     "Terminating",
@@ -44,11 +45,15 @@ fn counts(scope: &str, resource: &str) -> bool {
     }
 }
 
-fn misapplied(scope: &str, hard: &Field) -> usize {
-    let listed = hard.entries().map(|(name, _)| name);
-    listed
-        .filter(|name| resource_names::is_of_quotas(name) && !counts(scope, name))
-        .count()
+/// For each scope, how many of the limited resources it does not apply to.
+fn misapplied(hard: &Field) -> HashMap<&'static str, usize> {
+    let count = |scope: &str| {
+        let listed = hard.entries().map(|(name, _)| name);
+        listed
+            .filter(|name| resource_names::is_of_quotas(name) && !counts(scope, name))
+            .count()
+    };
+    SCOPES.iter().map(|scope| (*scope, count(scope))).collect()
 }
 
 fn conflicts(scopes: &HashSet<&str>) -> usize {
@@ -57,12 +62,17 @@ fn conflicts(scopes: &HashSet<&str>) -> usize {
 }
 
 fn scopes(spec: &Field, errors: &mut Errors) {
-    let (list, hard) = (spec.at("scopes"), spec.at("hard"));
+    let (list, misapplied) = (spec.at("scopes"), LazyCell::new(|| misapplied(&spec.at("hard"))));
     for scope in list.items() {
         if !SCOPES.contains(&scope.text()) {
             list.invalid("unsupported scope", errors);
         }
-        for _ in 0..misapplied(scope.text(), &hard) {
+        for _ in 0..misapplied
+            .get(scope.text())
+            .copied()
+            .filter(|_| !errors.is_full())
+            .unwrap_or(0)
+        {
             list.invalid("unsupported scope applied to resource", errors);
         }
     }
@@ -73,7 +83,7 @@ fn scopes(spec: &Field, errors: &mut Errors) {
 }
 
 fn scope_selector(spec: &Field, errors: &mut Errors) {
-    let (selector, hard) = (spec.at("scopeSelector"), spec.at("hard"));
+    let (selector, misapplied) = (spec.at("scopeSelector"), LazyCell::new(|| misapplied(&spec.at("hard"))));
     let list = selector.at("matchExpressions");
     let mut named = HashSet::new();
     for r in list.items() {
@@ -83,7 +93,12 @@ fn scope_selector(spec: &Field, errors: &mut Errors) {
         if !SCOPES.contains(&scope.text()) {
             scope.invalid_as(&scope.text().into(), "unsupported scope", errors);
         }
-        for _ in 0..misapplied(scope.text(), &hard) {
+        for _ in 0..misapplied
+            .get(scope.text())
+            .copied()
+            .filter(|_| !errors.is_full())
+            .unwrap_or(0)
+        {
             list.invalid_as(selector.value, "unsupported scope applied to resource", errors);
         }
         let has_values = matches!(scope.text(), "PriorityClass" | "VolumeAttributesClass");

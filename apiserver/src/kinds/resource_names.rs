@@ -147,7 +147,7 @@ mod tests {
         let object = json!({"l": {
             "cpu": "1.5", "hugepages-2Mi": "3Mi", "example.com/gpu": "1.5", "gpu": 1, "pods": "1", "kubernetes.io/x": "0.5",
         }});
-        let (root, mut errors) = (Field::root(&object), Vec::new());
+        let (root, mut errors) = (Field::root(&object), Errors::new());
         for (name, amount_of) in root.at("l").entries() {
             of_container(name, &amount_of, &mut errors);
             amount(name, &amount_of, &mut errors);

@@ -88,7 +88,7 @@ impl Strategy for StorageClass {
 }
 
 fn topologies(list: &Field, errors: &mut Errors) {
-    let mut terms: Vec<&Value> = Vec::new();
+    let mut terms = HashSet::new();
     for term in list.items() {
         let expressions = term.at("matchLabelExpressions");
         let mut keys = HashSet::new();
@@ -107,10 +107,13 @@ fn topologies(list: &Field, errors: &mut Errors) {
             }
         }
         // Upstream takes a term that says nothing for one that was there.
-        if expressions.len() == 0 || terms.iter().any(|t| same(t, expressions.value)) {
+        let said = tree::items(expressions.value).iter();
+        let said: Vec<_> = said
+            .map(|r| (tree::text(&r["key"]), tree::items(&r["values"])))
+            .collect();
+        if said.is_empty() || !terms.insert(said) {
             expressions.with(&"".into()).duplicate(errors);
         }
-        terms.push(expressions.value);
     }
 }
 
@@ -263,9 +266,9 @@ impl Strategy for CsiNode {
         let root = Field::root(object);
         let spec = root.at("spec");
         let drivers = spec.at("drivers");
+        let before = tree::by_key(&old["spec"]["drivers"], "name");
         for driver in drivers.items() {
-            let before = tree::items(&old["spec"]["drivers"]).iter();
-            for was in before.filter(|was| was["name"] == driver.value["name"]) {
+            if let Some(was) = before.get(driver.at("name").text()) {
                 let mut compared = driver.value.clone();
                 tree::keep(&mut compared, was, "allocatable");
                 drivers

@@ -1,6 +1,7 @@
 //! Writes of the kinds as the registry does them: prepare, then validate.
 #![allow(clippy::unwrap_used)]
 use super::*;
+use keelson_machinery::status::FieldError;
 use serde_json::json;
 
 fn context(group: &str, version: &str, plural: &str, subresource: &'static str) -> Context<'static> {

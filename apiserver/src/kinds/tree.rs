@@ -1,18 +1,33 @@
 //! Reading JSON trees without ceremony: absent and mistyped read as empty.
 use keelson_machinery::codec::is_original;
 use keelson_machinery::schema::{self, Shape, TypeId};
+use keelson_machinery::work;
 use serde_json::{Map, Value};
+use std::collections::{HashMap, HashSet};
 
 pub fn text(v: &Value) -> &str {
+    work::count(1);
     v.as_str().unwrap_or_default()
 }
 
 pub fn items(v: &Value) -> &[Value] {
-    v.as_array().map(Vec::as_slice).unwrap_or_default()
+    let items = v.as_array().map(Vec::as_slice).unwrap_or_default();
+    work::count(items.len());
+    items
 }
 
 pub fn entries(v: &Value) -> impl Iterator<Item = (&String, &Value)> {
-    v.as_object().into_iter().flatten()
+    v.as_object().into_iter().flatten().inspect(|_| work::count(1))
+}
+
+/// The texts of a list, for looking up many.
+pub fn text_set(list: &Value) -> HashSet<&str> {
+    items(list).iter().map(text).collect()
+}
+
+/// The first item of a list for each text that items have under `key`.
+pub fn by_key<'a>(list: &'a Value, key: &str) -> HashMap<&'a str, &'a Value> {
+    items(list).iter().rev().map(|item| (text(&item[key]), item)).collect()
 }
 
 /// The object at `key`, made when absent. `None` when `v` or what is there is no object.
@@ -57,6 +72,7 @@ pub fn keep_in(to: &mut Value, from: &Value, parent: &str, key: &str) {
 
 /// Upstream's semantic equality on trees: absent, null, empty lists and empty maps are the same.
 pub fn same(a: &Value, b: &Value) -> bool {
+    work::count(1);
     match (a, b) {
         (Value::Object(x), Value::Object(y)) => {
             let fields = |(k, _): &(&String, &Value)| !is_original(k);

@@ -1,6 +1,6 @@
 //! POST.
 
-use super::{Ask, Registry, Written, owners, put_bytes, stored};
+use super::{Ask, Registry, Written, owners, put_bytes, size, stored};
 use crate::admission::Operation;
 use crate::allocation::Reservation;
 use crate::kinds;
@@ -50,6 +50,7 @@ impl Registry {
         let mut ask = ask.clone();
         ask.name = meta::name(&object).to_owned();
         kinds::default(&ask.resource, &mut object);
+        size::check(&object, None).await?;
         if !applied {
             owners::record(&ask, None, &mut object).await?;
         }
@@ -101,6 +102,7 @@ impl Registry {
         let context = ask.context();
         // Only now: a Job's selector is made of its uid and its name.
         kinds::prepare_for_create(&context, &mut object);
+        size::check(&object, None).await?;
         if let Some(allocation) = self.allocate(ask, &mut object, None, reservation) {
             allocation.await?;
         }

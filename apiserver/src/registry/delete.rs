@@ -185,20 +185,28 @@ impl Registry {
         Ok(self.remove(ask, current).await?.map(|()| last))
     }
 
-    /// Deletes what the selectors choose; returns the last states.
+    /// Deletes what the selectors choose; returns the last states, as text: all trees together could be too large.
     pub async fn delete_collection(
         &self,
         ask: &Ask,
         options: &DeleteOptions,
         mut list: ListOptions,
-    ) -> Result<Vec<Value>, ApiError> {
+    ) -> Result<Vec<String>, ApiError> {
         list.limit = COLLECTION_PAGE;
         list.resource_version.clear();
         let mut gone = Vec::new();
         loop {
             let page = self.cacher(&ask.resource)?.list(&list).await?;
             // A handful of objects go one by one, in the order of their names.
-            let at_once = (page.items.len() / 8).clamp(1, COLLECTION_DELETES_MAX);
+            // So do large ones, since each becomes a tree.
+            let at_once = match page
+                .items
+                .iter()
+                .any(|o| o.value.len() > crate::limits::LIGHT_BYTES_MAX)
+            {
+                true => 1,
+                false => (page.items.len() / 8).clamp(1, COLLECTION_DELETES_MAX),
+            };
             for batch in page.items.chunks(at_once) {
                 let mut deletions = Vec::with_capacity(batch.len());
                 for o in batch {
@@ -212,7 +220,7 @@ impl Registry {
                 // Each runs to its end even if another fails: a deletion also releases addresses and ports.
                 for outcome in futures::future::join_all(deletions).await {
                     match outcome {
-                        Ok(Deleted::Gone(v) | Deleted::Marked(v)) => gone.push(v),
+                        Ok(Deleted::Gone(v) | Deleted::Marked(v)) => gone.push(v.to_string()),
                         Err(e) if e.reason == "NotFound" => {}
                         Err(e) => return Err(e),
                     }

@@ -12,6 +12,7 @@ use crate::kinds::{
     self,
     tree::{entries, items},
 };
+use crate::storage::cacher::ListOptions;
 use keelson_machinery::labels::Selector;
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
@@ -119,17 +120,29 @@ impl Registry {
         let labels = entries(&pod["metadata"]["labels"]);
         let labels = labels.map(|(k, v)| (k.clone(), v.as_str().unwrap_or_default().to_owned()));
         let labels = labels.collect();
-        let budgets: Vec<Value> = self.all(kind, &ask.namespace).await?;
-        let mut covering = budgets.into_iter().filter(|b| {
+        let options = ListOptions {
+            namespace: ask.namespace.clone(),
+            ..ListOptions::default()
+        };
+        let covers = |b: &Value| {
             serde_json::from_value(b["spec"]["selector"].clone())
                 .ok()
                 .and_then(|s| Selector::from_structured(&s).ok())
                 .is_some_and(|s| s.matches_map(Some(&labels)))
-        });
-        let Some(budget) = covering.next() else {
+        };
+        // One at a time: together they could take any amount of memory.
+        let mut covering = Vec::new();
+        for object in self.cacher(kind)?.list(&options).await?.items {
+            super::size::before_decoding(&object.value).await?;
+            covering.extend(Some(object.tree(kind)?).filter(covers));
+            if covering.len() > 1 {
+                break;
+            }
+        }
+        let Some(budget) = covering.pop() else {
             return Ok(Verdict::Free);
         };
-        if covering.next().is_some() {
+        if !covering.is_empty() {
             return Err(ApiError::new(
                 500,
                 "",

@@ -42,7 +42,7 @@ impl Registry {
         }
     }
 
-    pub(super) async fn all(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError> {
+    async fn all(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError> {
         let o = ListOptions {
             namespace: namespace.to_owned(),
             ..ListOptions::default()
@@ -52,6 +52,9 @@ impl Registry {
 
     pub(crate) async fn list_trees(&self, resource: &Arc<Kind>, o: ListOptions) -> Result<Vec<Value>, ApiError> {
         let page = self.cacher(resource)?.list(&o).await?;
+        if !o.namespace.is_empty() && (resource.is("", "limitranges") || resource.is("", "resourcequotas")) {
+            super::size::before_listing(resource, &page.items).await?;
+        }
         page.items.iter().map(|i| i.tree(resource)).collect()
     }
 }

@@ -13,9 +13,11 @@ mod owners;
 mod patch;
 mod pods;
 mod scale;
+pub(crate) mod size;
 pub mod stored;
 mod update;
 
+use crate::limits::WARNINGS_MAX;
 use caches::CustomCaches;
 pub use owners::SERVER;
 pub use patch::{Patch, PatchType};
@@ -61,7 +63,7 @@ pub struct Ask {
     pub options: admission::Options,
 }
 
-/// Warnings for a client, from wherever something notices them; each text once.
+/// Warnings for a client, from wherever something notices them; each text once, and at most [`WARNINGS_MAX`].
 #[derive(Clone, Debug, Default)]
 pub struct Warnings(Arc<Mutex<Vec<String>>>);
 
@@ -69,6 +71,9 @@ impl Warnings {
     pub fn add(&self, texts: impl IntoIterator<Item = String>) {
         let mut all = self.0.lock();
         for text in texts {
+            if all.len() >= WARNINGS_MAX {
+                break;
+            }
             if !text.is_empty() && !all.contains(&text) {
                 all.push(text);
             }
@@ -229,6 +234,7 @@ impl Registry {
         let (kv, _) = self.storage.get(&ask.key()).await.map_err(storage_error)?;
         let Some(kv) = kv else { return Ok(None) };
         storage::encryption::require_plain(&kv)?;
+        size::before_decoding(&kv.value).await?;
         let served = Written::read(&ask.resource, kv.value.clone(), kv.mod_revision).await?;
         Ok(Some(Current {
             value: served.into_tree(&ask.resource)?,

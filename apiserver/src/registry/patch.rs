@@ -2,7 +2,7 @@
 
 use super::create::check_namespace;
 use super::update::{Updated, check_name};
-use super::{Ask, MODIFIED, RACE_RETRIES_MAX, Registry, Written, owners};
+use super::{Ask, MODIFIED, RACE_RETRIES_MAX, Registry, Written, owners, size};
 use bytes::Bytes;
 use keelson_machinery::patch::{Error, json_patch, merge_patch};
 use keelson_machinery::status::{ApiError, FieldError};
@@ -107,6 +107,7 @@ impl Registry {
             let scale = scale.transpose()?;
             let before = scale.as_ref().unwrap_or(&current.value);
             let mut after = patch.on(ask, before).await?;
+            size::check(&after, Some(before)).await?;
             if let Err(why) = check(&mut after) {
                 return Err(patch.unfit_outcome(ask, before, &why).await);
             }

@@ -1,7 +1,7 @@
 //! PUT, and the part of PATCH that writes.
 
 use super::create::check_namespace;
-use super::{Ask, Current, MODIFIED, RACE_RETRIES_MAX, Registry, Written, owners, put_bytes, stored};
+use super::{Ask, Current, MODIFIED, RACE_RETRIES_MAX, Registry, Written, owners, put_bytes, size, stored};
 use crate::admission::Operation;
 use crate::allocation::Reservation;
 use crate::kinds::{self, Kind};
@@ -97,6 +97,7 @@ impl Registry {
         meta::set(&mut new, "resourceVersion", current.revision.to_string());
         keep_system_fields(ask, &mut new, old)?;
         kinds::default(r, &mut new);
+        size::check(&new, Some(old)).await?;
         if !owned {
             owners::record(ask, Some(old), &mut new).await?;
         }
@@ -109,6 +110,7 @@ impl Registry {
         owners::after_admission(ask, entries, &mut new);
         kinds::default(r, &mut new);
         kinds::prepare_for_update(&ask.context(), &mut new, old);
+        size::check(&new, Some(old)).await?;
         let context = ask.context();
         if let Some(allocation) = self.allocate(ask, &mut new, Some(old), reservation) {
             allocation.await?;

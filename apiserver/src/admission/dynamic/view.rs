@@ -4,6 +4,7 @@ use crate::conversion;
 use crate::endpoints::body::{self, Fields, Validation};
 use crate::kinds::{self, Kind};
 use keelson_machinery::node::Node;
+use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::{codec, defaults, meta, resources};
 use serde_json::{Value, json};
@@ -121,6 +122,12 @@ impl<'a> View<'a> {
         match self.fields {
             Fields::Table(id) if !is_own(self.kind, self.subresource) => defaults::apply_type(id, &mut object),
             _ => kinds::default(self.kind, &mut object),
+        }
+        // Each of many mutations could add as much as one may.
+        if let Err(refusal) = Size::of(&object).check()
+            && Size::of(&self.object).check().is_ok()
+        {
+            return Err(refusal.message);
         }
         self.normalize(Cow::Owned(object))
     }

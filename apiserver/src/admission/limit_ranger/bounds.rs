@@ -1,5 +1,7 @@
 //! Checks requests and limits against `min`, `max` and `maxLimitRequestRatio` of one item of a LimitRange.
 use crate::kinds::tree::{items, text};
+use keelson_machinery::limits::CAUSES_MAX;
+use keelson_machinery::work;
 use keelson_quota::Amounts;
 use serde_json::Value;
 use std::cmp::Ordering;
@@ -14,8 +16,10 @@ pub fn pod_violations(item: &Value, pod: &Value) -> Vec<String> {
                 .iter()
                 .chain(items(&pod["spec"]["initContainers"]));
             let resources = containers.map(|container| &container["resources"]);
+            // Each bound that a container does not state is a violation, so that the work ends with the list of them.
             resources
                 .flat_map(|r| violations(item, &Amounts::read(&r["requests"]), &Amounts::read(&r["limits"])))
+                .take(CAUSES_MAX)
                 .collect()
         }
         "Pod" => {
@@ -44,6 +48,7 @@ pub fn claim_violations(item: &Value, claim: &Value) -> Vec<String> {
 }
 
 fn violations(item: &Value, requests: &Amounts, limits: &Amounts) -> Vec<String> {
+    work::step(1 + requests.names().count() + limits.names().count());
     let (request, limit) = (("request", requests), ("limit", limits));
     [
         MIN.violations(item, request, Some(limit)),

@@ -5,8 +5,11 @@ use super::policies::Policies;
 use super::{Operation, Plugin, Request};
 use crate::kinds::tree::{child, entries, items, text};
 use crate::objects::Objects;
+use keelson_machinery::limits::CAUSES_MAX;
 use keelson_machinery::meta;
+use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::work;
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -34,13 +37,13 @@ fn sets_pod_resources(r: &Request<'_>) -> bool {
     (r.operation == Operation::Create && r.is("", "pods", "")) || r.is("", "pods", "resize")
 }
 
-/// Fills in what the containers do not state, and records it in an annotation.
-fn apply_defaults(range: &Value, pod: &mut Value) {
+/// Fills in what the containers do not state, and records it in an annotation. `added` counts over all ranges.
+fn apply_defaults(range: &Value, pod: &mut Value, added: &mut Size) -> Result<(), ApiError> {
     let Some(item) = items(&range["spec"]["limits"])
         .iter()
         .find(|item| item["type"] == "Container")
     else {
-        return;
+        return Ok(());
     };
     let mut notes = Vec::new();
     for (list, role) in [
@@ -59,6 +62,9 @@ fn apply_defaults(range: &Value, pod: &mut Value) {
             ] {
                 let filled = fill(container, side, &item[defaults]).join(", ");
                 if !filled.is_empty() {
+                    added.include(Size::of(&item[defaults]));
+                    added.text_bytes += text(&container["name"]).len();
+                    added.check()?;
                     notes.push(format!("{filled} {word} for {role} {}", text(&container["name"])));
                 }
             }
@@ -68,11 +74,13 @@ fn apply_defaults(range: &Value, pod: &mut Value) {
         let note = format!("LimitRanger plugin set: {}", notes.join("; "));
         meta::set_annotation(pod, "kubernetes.io/limit-ranger", &note);
     }
+    Ok(())
 }
 
 /// Returns the sorted names of the resources that were missing.
 fn fill<'a>(container: &mut Value, side: &str, defaults: &'a Value) -> Vec<&'a str> {
     let mut filled = Vec::new();
+    work::step(1);
     for (name, amount) in entries(defaults) {
         let list = child(container, "resources").and_then(|resources| meta::child_mut(resources, side));
         if let Some(list) = list.filter(|list| !list.contains_key(name)) {
@@ -92,8 +100,9 @@ impl Plugin for LimitRanger {
 
     async fn mutate(&self, r: &Request<'_>, object: &mut Value) -> Result<(), ApiError> {
         if sets_pod_resources(r) {
+            let mut added = Size::default();
             for range in self.ranges(r, object).await? {
-                apply_defaults(&range, object);
+                apply_defaults(&range, object, &mut added)?;
             }
         }
         Ok(())
@@ -112,6 +121,7 @@ impl Plugin for LimitRanger {
             let mut found: Vec<String> = items(&range["spec"]["limits"])
                 .iter()
                 .flat_map(|item| violations(item, object))
+                .take(CAUSES_MAX)
                 .collect();
             let mut seen = std::collections::HashSet::new();
             found.retain(|violation| seen.insert(violation.clone()));

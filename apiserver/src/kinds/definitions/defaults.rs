@@ -74,7 +74,8 @@ fn within<'s>(
         } else {
             alone(schema, default, &at, is_resource, asked, errors)
         };
-        let wrong = wrong.unwrap_or_else(|| structural::validate(schema, default, &at.to_string(), Formats::All));
+        let wrong =
+            wrong.unwrap_or_else(|| structural::validate(schema, default, &at.to_string(), Formats::All).into());
         errors.extend(wrong);
     }
     if let Some(items) = schema.items.as_deref() {
@@ -113,7 +114,7 @@ fn alone(
     }
     let mut read = default.clone();
     let wrong = match structural::read_embedded(schema, &mut read, is_resource) {
-        Err(wrong) => vec![wrong],
+        Err(wrong) => vec![wrong].into(),
         Ok(_) => validate_embedded(schema, &read, "", is_resource),
     };
     (!wrong.is_empty()).then(|| wrong.into_iter().map(|e| placed(e, at)).collect())
@@ -133,7 +134,7 @@ fn in_metadata(default: &Value, at: &Field, schema: &Schema, steps: &[Step]) -> 
     let told = |e: &FieldError| format!("{}: {}", e.field, e.message);
     let why = match structural::read_embedded(schema, &mut object, true) {
         Err(wrong) => told(&wrong),
-        Ok(_) => match validate_embedded(schema, &object, "", true).as_slice() {
+        Ok(_) => match &validate_embedded(schema, &object, "", true)[..] {
             [] => return None,
             [one] => told(one),
             many => format!("[{}]", many.iter().map(told).collect::<Vec<_>>().join(", ")),

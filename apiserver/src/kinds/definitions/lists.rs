@@ -1,8 +1,10 @@
 //! Extensions that say how lists and maps merge, and what that asks of their schemas.
 use super::super::field::{Errors, Field};
+use super::super::tree::text_set;
 use super::asked::Asked;
 use super::schema::{LIST_KEYS, LIST_TYPE, MAP_TYPE};
 use super::shown;
+use std::collections::HashSet;
 
 /// An extension that is for one type only.
 fn only_for(schema: &Field, extension: &str, expected: &str, errors: &mut Errors) {
@@ -70,7 +72,7 @@ fn set_of_what(schema: &Field, errors: &mut Errors) {
 }
 
 fn keys_of_map(item: &Field, keys: &Field, errors: &mut Errors) {
-    let mut seen = Vec::new();
+    let mut seen = HashSet::new();
     for key in keys.items() {
         let properties = item.at("properties");
         let property = properties.key(key.text());
@@ -81,10 +83,9 @@ fn keys_of_map(item: &Field, keys: &Field, errors: &mut Errors) {
             let why = "must be a scalar type if parent array's x-kubernetes-list-type is map";
             property.at("type").invalid_as(item.at("type").value, why, errors);
         }
-        if seen.contains(&key.text()) {
+        if !seen.insert(key.text()) {
             keys.invalid("must not contain duplicate entries", errors);
         }
-        seen.push(key.text());
     }
 }
 
@@ -101,13 +102,13 @@ pub fn keys_and_items(schema: &Field, errors: &mut Errors) {
     if list.text() != "map" {
         return;
     }
-    let (properties, required) = (item.at("properties"), item.at("required"));
+    let (properties, required) = (item.at("properties"), text_set(&item.value["required"]));
     for key in schema.at(LIST_KEYS).items() {
         let property = properties.key(key.text());
         if !property.is_set() {
             continue;
         }
-        let is_required = required.items().any(|r| r.text() == key.text());
+        let is_required = required.contains(key.text());
         if !is_required && !property.at("default").is_set() {
             let why =
                 "this property is in x-kubernetes-list-map-keys, so it must have a default or be a required property";

@@ -3,7 +3,7 @@
 //! Upstream keeps what all versions have alike once, beside the versions, and names its fields there in its messages:
 //! of a definition with one version that is everything but its name.
 use super::field::{Errors, Field};
-use super::tree::{items, text};
+use super::tree::{by_key, items, text, text_set};
 use super::{Context, Strategy, names as rules_of_names, standard};
 use asked::Asked;
 use keelson_machinery::definitions::{self, is_true, remember_stored};
@@ -91,7 +91,7 @@ impl Strategy for CustomResourceDefinition {
         if !c.subresource.is_empty() {
             return Vec::new();
         }
-        let before = old.map(unknown_formats).unwrap_or_default();
+        let before: std::collections::HashSet<String> = old.into_iter().flat_map(unknown_formats).collect();
         let new = unknown_formats(object).into_iter().filter(|f| !before.contains(f));
         new.map(|format| format!("unrecognized format {format:?}")).collect()
     }
@@ -193,15 +193,16 @@ fn stored_versions(stored: &Field, versions: &Field, errors: &mut Errors) {
     if stored.len() == 0 {
         return stored.invalid_as(&json!(null), "must have at least one stored version", errors);
     }
+    let (listed, declared) = (text_set(stored.value), by_key(versions.value, "name"));
     for version in items(versions.value).iter().filter(|v| v["storage"] == true) {
-        if !items(stored.value).contains(&version["name"]) {
+        if !listed.contains(text(&version["name"])) {
             let why = format!("must have the storage version {}", text(&version["name"]));
             stored.invalid(&why, errors);
         }
     }
     for gone in stored.items() {
         let name = gone.text();
-        if !items(versions.value).iter().any(|v| v["name"] == *gone.value) {
+        if !declared.contains_key(name) {
             let why = format!(
                 "missing from spec.versions; {name} was previously a storage version, and must remain in spec.versions until a storage migration ensures no data remains persisted in {name} and removes {name} from status.storedVersions"
             );

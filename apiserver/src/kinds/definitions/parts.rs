@@ -67,7 +67,7 @@ pub fn column(column: &Field, errors: &mut Errors) {
 
 /// `may_be_many`: there were too many before, and they are the same.
 pub fn selectable_fields(fields: &Field, schema: &Schema, may_be_many: bool, errors: &mut Errors) {
-    let mut seen = Vec::new();
+    let mut seen = std::collections::HashSet::new();
     for field in fields.items() {
         let path = field.at("jsonPath");
         if path.text().is_empty() {
@@ -88,10 +88,8 @@ pub fn selectable_fields(fields: &Field, schema: &Schema, may_be_many: bool, err
             let why = "must point to a field of type string, boolean or integer. Enum string fields and strings with formats are allowed.";
             path.invalid(why, errors);
         }
-        if seen.contains(&found_path) {
+        if !seen.insert(found_path) {
             path.duplicate(errors);
-        } else {
-            seen.push(found_path);
         }
     }
     if seen.len() > SELECTABLE_MAX && !may_be_many {

@@ -61,7 +61,7 @@ impl Rules {
             let path = path.map_or_else(|| schema.to_string(), str::to_owned);
             self.errors.push(FieldError::forbidden(path, &why));
         }
-        errors.append(&mut self.errors);
+        errors.extend(self.errors);
     }
 }
 

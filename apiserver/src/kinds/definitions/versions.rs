@@ -1,6 +1,6 @@
 //! The versions of a definition, each with its schema and what is served beside its objects.
 use super::super::field::{Errors, Field};
-use super::super::tree::{items, same};
+use super::super::tree::{by_key, items, same};
 use super::super::{internal, names};
 use super::asked::Asked;
 use super::names::joined;
@@ -24,7 +24,10 @@ pub fn validate(spec: &Field, old: &Value, asked: &Asked, errors: &mut Errors) {
     let versions = spec.at("versions");
     let all = items(versions.value);
     let first = all.first().unwrap_or(&Value::Null);
-    let is_shared = |key: &str| !all.is_empty() && all.iter().all(|v| is_alike(&v[key], &first[key]));
+    let is_everywhere = |key: &&str| !all.is_empty() && all.iter().all(|v| is_alike(&v[*key], &first[*key]));
+    let shared: Vec<&str> = SHARED.iter().map(|(key, _)| *key).filter(is_everywhere).collect();
+    let is_shared = |key: &str| shared.contains(&key);
+    let before = by_key(&old["spec"]["versions"], "name");
     let has_status = |v: &Value| v["subresources"]["status"].is_object();
     let mut seen = HashSet::new();
     let mut is_unique = true;
@@ -47,10 +50,7 @@ pub fn validate(spec: &Field, old: &Value, asked: &Asked, errors: &mut Errors) {
             version: version.value,
             has_status: has_status(version.value),
             has_schema: !is_shared("schema"),
-            before: items(&old["spec"]["versions"])
-                .iter()
-                .find(|v| v["name"] == *name.value)
-                .unwrap_or(&Value::Null),
+            before: before.get(name.text()).copied().unwrap_or(&Value::Null),
             asked,
         };
         for (key, _) in SHARED.iter().filter(|(key, _)| !is_shared(key)) {

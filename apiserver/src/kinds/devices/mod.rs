@@ -71,6 +71,7 @@ fn selectors(selectors: &Field, errors: &mut Errors) {
         } else if expression.text().len() > TEXT_BYTES_MAX {
             expression.too_long(TEXT_BYTES_MAX, errors);
         } else {
+            keelson_machinery::work::step(expression.text().len());
             match Selector::compile(expression.text()) {
                 Err(why) => expression.invalid_as(&expression.text().into(), &why, errors),
                 Ok(selector) if selector.cost_max > COST_MAX => {

@@ -23,12 +23,19 @@ pub fn count(intervals: &[(i64, i64)]) -> i64 {
     intervals.iter().map(|(first, last)| last - first + 1).sum()
 }
 
-/// The first index that is in both lists.
+/// The first index that is in both lists, which are in increasing order.
 pub fn overlap(a: &[(i64, i64)], b: &[(i64, i64)]) -> Option<i64> {
-    let mut common = a
-        .iter()
-        .flat_map(|x| b.iter().map(move |y| (x.0.max(y.0), x.1.min(y.1))));
-    common.find(|(first, last)| first <= last).map(|(first, _)| first)
+    let (mut a, mut b) = (a, b);
+    while let ([x, rest_of_a @ ..], [y, rest_of_b @ ..]) = (a, b) {
+        if x.1 < y.0 {
+            a = rest_of_a;
+        } else if y.1 < x.0 {
+            b = rest_of_b;
+        } else {
+            return Some(x.0.max(y.0));
+        }
+    }
+    None
 }
 
 fn interval(text: &str, completions: i64) -> Result<(i64, i64), String> {

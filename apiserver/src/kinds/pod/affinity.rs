@@ -2,8 +2,9 @@
 use super::super::field::{Errors, Field};
 use super::super::meta::{label_key, label_selector};
 use super::super::names;
+use super::super::tree::{items, text, text_set};
 use keelson_machinery::status::FieldError;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
@@ -122,25 +123,34 @@ fn label_keys(term: &Field, errors: &mut Errors) {
             list.items().for_each(|key| label_key(&key, errors));
         }
     }
-    let position = |key: &str| matching.items().position(|k| k.text() == key);
+    if matching.len() == 0 {
+        return;
+    }
+    let keys = items(matching.value).iter().enumerate().rev();
+    let positions: HashMap<&str, usize> = keys.map(|(i, key)| (text(key), i)).collect();
     let mut selected: HashSet<&str> = HashSet::new();
     let labels = selector.at("matchLabels");
     selected.extend(labels.value.as_object().into_iter().flatten().map(|(k, _)| k.as_str()));
     for r in selector.at("matchExpressions").items() {
         let key = r.value["key"].as_str().unwrap_or_default();
-        if let (Some(i), false) = (position(key), selected.insert(key)) {
+        if let (Some(i), false) = (positions.get(key), selected.insert(key)) {
             let why = "exists in both matchLabelKeys and labelSelector";
             errors.push(FieldError::invalid(format!("{term}[{i}]"), &key.into(), why));
         }
     }
+    let mismatching = text_set(mismatching.value);
     for key in matching.items() {
-        if mismatching.items().any(|m| m.text() == key.text()) {
+        if mismatching.contains(key.text()) {
             key.invalid("exists in both matchLabelKeys and mismatchLabelKeys", errors);
         }
     }
 }
 
 pub fn spread(list: &Field, errors: &mut Errors) {
+    let pairs = items(list.value)
+        .iter()
+        .map(|c| (text(&c["topologyKey"]), text(&c["whenUnsatisfiable"])));
+    let last: HashMap<(&str, &str), usize> = pairs.zip(0..).collect();
     for (i, c) in list.items().enumerate() {
         let (skew, topology, action) = (c.at("maxSkew"), c.at("topologyKey"), c.at("whenUnsatisfiable"));
         if skew.int().unwrap_or(0) <= 0 {
@@ -153,10 +163,7 @@ pub fn spread(list: &Field, errors: &mut Errors) {
         if !matches!(action.text(), "DoNotSchedule" | "ScheduleAnyway") {
             action.not_supported(&["DoNotSchedule", "ScheduleAnyway"], errors);
         }
-        let same = |o: &Field| {
-            o.at("topologyKey").text() == topology.text() && o.at("whenUnsatisfiable").text() == action.text()
-        };
-        if list.items().skip(i + 1).any(|other| same(&other)) {
+        if last.get(&(topology.text(), action.text())) != Some(&i) {
             let shown = format!("{{{}, {}}}", topology.text(), action.text());
             let at = format!("{c}.{{topologyKey, whenUnsatisfiable}}");
             errors.push(FieldError::duplicate(at, &shown.into()));

@@ -1,8 +1,12 @@
 //! Annotations of pods that mean something (upstream: ValidatePodSpecificAnnotations).
 use super::super::field::{Errors, Field};
+use super::super::meta::ANNOTATIONS_BYTES_MAX;
+use super::super::tree::text;
 use super::spec::tolerations;
 use keelson_machinery::status::FieldError;
 use serde_json::Value;
+use std::cell::LazyCell;
+use std::collections::HashSet;
 
 pub const MIRROR: &str = "kubernetes.io/config.mirror";
 const TOLERATIONS: &str = "scheduler.alpha.kubernetes.io/tolerations";
@@ -18,7 +22,8 @@ pub fn check(annotations: &Field, spec: &Field, containers: &[Field], errors: &m
         annotations.key(MIRROR).invalid(why, errors);
     }
     let old_tolerations = annotations.key(TOLERATIONS).text();
-    if !old_tolerations.is_empty() {
+    // A longer one is refused with all annotations.
+    if (1..=ANNOTATIONS_BYTES_MAX).contains(&old_tolerations.len()) {
         match serde_json::from_str::<Value>(old_tolerations) {
             Ok(list) => tolerations(&Field::root(&list), errors),
             Err(why) => annotations.invalid_as(&TOLERATIONS.into(), &why.to_string(), errors),
@@ -32,12 +37,14 @@ pub fn check(annotations: &Field, spec: &Field, containers: &[Field], errors: &m
     if cost.is_set() && !is_cost(cost.text()) {
         cost.invalid("must be a 32bit integer", errors);
     }
+    let names: LazyCell<HashSet<&str>, _> =
+        LazyCell::new(|| containers.iter().map(|c| text(&c.value["name"])).collect());
     for (key, value) in annotations.entries() {
         if key == SECCOMP || key.starts_with(SECCOMP_OF_CONTAINER) {
             seccomp(annotations, key, value.text(), errors);
         }
         if let Some(name) = key.strip_prefix(APP_ARMOR) {
-            if !containers.iter().any(|c| c.at("name").text() == name) {
+            if !names.contains(name) {
                 value.invalid_as(&name.into(), "container not found", errors);
             }
             let profile = value.text();

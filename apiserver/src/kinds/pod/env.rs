@@ -1,8 +1,10 @@
 //! Variables of containers, and what they can tell of their pod (upstream: ValidateEnv, ValidateEnvFrom).
 use super::super::field::{Errors, Field};
 use super::super::names;
+use super::super::tree::by_key;
 use super::volumes::no_backsteps;
 use keelson_machinery::quantity::Quantity;
+use std::cell::LazyCell;
 
 /// What a variable can tell of its pod.
 const OF_VARIABLES: [&str; 9] = [
@@ -213,6 +215,7 @@ fn env_from(source: &Field, list: &Field, errors: &mut Errors) {
 
 /// Files of variables lie in an emptyDir of the pod.
 pub fn file_volumes(containers: &[Field], volumes: &Field, errors: &mut Errors) {
+    let named = LazyCell::new(|| by_key(volumes.value, "name"));
     for container in containers {
         for variable in container.at("env").items() {
             let from = variable.at("valueFrom");
@@ -221,10 +224,9 @@ pub fn file_volumes(containers: &[Field], volumes: &Field, errors: &mut Errors) 
                 continue;
             }
             let name = reference.at("volumeName");
-            let found = volumes.items().find(|v| v.at("name").text() == name.text());
-            match found {
+            match named.get(name.text()) {
                 None => name.not_found(errors),
-                Some(v) if !v.at("emptyDir").is_set() => {
+                Some(v) if v["emptyDir"].is_null() => {
                     name.invalid("referenced volume must be of type emptyDir", errors);
                 }
                 Some(_) => {}

@@ -1,10 +1,12 @@
 //! Where containers see volumes (upstream: ValidateVolumeMounts, ValidateVolumeDevices).
 use super::super::field::{Errors, Field};
+use super::super::tree::by_key;
 use super::volumes::{Volumes, descending_path};
 use std::collections::HashSet;
 
 pub fn mounts(container: &Field, volumes: &Volumes, errors: &mut Errors) {
     let (list, devices) = (container.at("volumeMounts"), container.at("volumeDevices"));
+    let (device_names, device_paths) = (by_key(devices.value, "name"), by_key(devices.value, "devicePath"));
     let mut seen = HashSet::new();
     for mount in list.items() {
         let (name, at) = (mount.at("name"), mount.at("mountPath"));
@@ -20,10 +22,10 @@ pub fn mounts(container: &Field, volumes: &Volumes, errors: &mut Errors) {
         if !seen.insert(at.text()) {
             at.invalid_as(&at.text().into(), "must be unique", errors);
         }
-        if devices.items().any(|d| d.at("name").text() == name.text()) {
+        if device_names.contains_key(name.text()) {
             name.invalid("must not already exist in volumeDevices", errors);
         }
-        if devices.items().any(|d| d.at("devicePath").text() == at.text()) {
+        if device_paths.contains_key(at.text()) {
             at.invalid("must not already exist as a path in volumeDevices", errors);
         }
         // These paths upstream says of the list, not of the mount.
@@ -68,7 +70,11 @@ fn recursive_read_only(mount: &Field, errors: &mut Errors) {
 
 /// Volumes that a container uses as block devices.
 pub fn devices(container: &Field, volumes: &Volumes, errors: &mut Errors) {
-    let mounts = container.at("volumeMounts");
+    if container.at("volumeDevices").len() == 0 {
+        return;
+    }
+    let mounts = &container.value["volumeMounts"];
+    let (mount_names, mount_paths) = (by_key(mounts, "name"), by_key(mounts, "mountPath"));
     let (mut names, mut paths) = (HashSet::new(), HashSet::new());
     for device in container.at("volumeDevices").items() {
         let (name, path) = (device.at("name"), device.at("devicePath"));
@@ -97,10 +103,10 @@ pub fn devices(container: &Field, volumes: &Volumes, errors: &mut Errors) {
         } else {
             paths.insert(path.text());
         }
-        if mounts.items().any(|m| m.at("name").text() == name.text()) {
+        if mount_names.contains_key(name.text()) {
             name.invalid("must not already exist in volumeMounts", errors);
         }
-        if mounts.items().any(|m| m.at("mountPath").text() == path.text()) {
+        if mount_paths.contains_key(path.text()) {
             path.invalid("must not already exist as a path in volumeMounts", errors);
         }
         if !name.text().is_empty() {

@@ -3,8 +3,10 @@ use super::super::disabled;
 use super::super::tree::{self, items, text};
 use super::annotations::APP_ARMOR;
 use super::names;
+use keelson_machinery::limits::MAPS_MAX;
 use keelson_pods::Qos;
 use serde_json::{Value, json};
+use std::collections::HashMap;
 
 /// Fields of pods' specs that belong to features which this version ships disabled; `*` is every item of a list.
 const DISABLED: [&str; 6] = [
@@ -15,6 +17,8 @@ const DISABLED: [&str; 6] = [
     "volumes.*.projected.sources.*.clusterTrustBundle",
     "volumes.*.projected.sources.*.podCertificate",
 ];
+
+const LABEL_VALUE_BYTES_MAX: usize = 63;
 
 pub fn create(object: &mut Value) {
     grace_period(object);
@@ -75,17 +79,19 @@ pub fn drop_disabled(object: &mut Value, old: Option<&Value>, at: &[&str]) {
 fn merge_label_keys(pod: &mut Value) {
     let labels = pod["metadata"]["labels"].clone();
     let Some(spec) = pod.get_mut("spec") else { return };
+    // Each key becomes a map. With more of them the pod is too large, and the registry refuses it.
+    let left = &mut { MAPS_MAX };
     for constraint in list_mut(spec, &["topologySpreadConstraints"]) {
-        select(constraint, &labels);
+        select(constraint, &labels, left);
     }
     for kind in ["podAffinity", "podAntiAffinity"] {
         let at = |when| ["affinity", kind, when];
         for term in list_mut(spec, &at("requiredDuringSchedulingIgnoredDuringExecution")) {
-            select(term, &labels);
+            select(term, &labels, left);
         }
         for weighted in list_mut(spec, &at("preferredDuringSchedulingIgnoredDuringExecution")) {
             if let Some(term) = weighted.get_mut("podAffinityTerm") {
-                select(term, &labels);
+                select(term, &labels, left);
             }
         }
     }
@@ -99,11 +105,18 @@ fn list_mut<'a>(v: &'a mut Value, path: &[&str]) -> impl Iterator<Item = &'a mut
     at.and_then(Value::as_array_mut).into_iter().flatten()
 }
 
-fn select(term: &mut Value, labels: &Value) {
+fn select(term: &mut Value, labels: &Value, left: &mut usize) {
     let mut added = Vec::new();
     for (keys, operator) in [("matchLabelKeys", "In"), ("mismatchLabelKeys", "NotIn")] {
         for key in items(&term[keys]) {
-            if let Some(value) = labels.get(text(key)) {
+            if added.len() == *left {
+                break;
+            }
+            // A longer value is refused with the labels, and would be copied for each key.
+            if let Some(value) = labels
+                .get(text(key))
+                .filter(|value| text(value).len() <= LABEL_VALUE_BYTES_MAX)
+            {
                 added.push(json!({"key": key, "operator": operator, "values": [value]}));
             }
         }
@@ -111,6 +124,7 @@ fn select(term: &mut Value, labels: &Value) {
     if added.is_empty() || !term["labelSelector"].is_object() {
         return;
     }
+    *left -= added.len();
     if let Some(selector) = tree::child(term, "labelSelector") {
         let expressions = selector.entry("matchExpressions").or_insert(Value::Null);
         match expressions.as_array_mut() {
@@ -135,7 +149,7 @@ pub fn app_armor_profile(annotation: &str) -> Option<Value> {
 
 fn app_armor(pod: &mut Value) {
     let annotations = &pod["metadata"]["annotations"];
-    let profiles: Vec<(String, Value)> = tree::entries(annotations)
+    let profiles: HashMap<String, Value> = tree::entries(annotations)
         .filter_map(|(key, value)| {
             let container = key.strip_prefix(APP_ARMOR)?;
             Some((container.to_owned(), app_armor_profile(text(value))?))
@@ -147,8 +161,8 @@ fn app_armor(pod: &mut Value) {
     let of_pod = pod["spec"]["securityContext"]["appArmorProfile"].clone();
     for list in ["initContainers", "containers", "ephemeralContainers"] {
         for container in list_mut(pod, &["spec", list]) {
-            let named = profiles.iter().find(|(name, _)| container["name"] == **name);
-            let Some((_, profile)) = named.filter(|(_, profile)| *profile != of_pod) else {
+            let named = container["name"].as_str().and_then(|name| profiles.get(name));
+            let Some(profile) = named.filter(|profile| **profile != of_pod) else {
                 continue;
             };
             if container["securityContext"]["appArmorProfile"].is_null() {

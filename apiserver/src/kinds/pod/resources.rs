@@ -66,7 +66,7 @@ fn used_claims(list: &Field, known: &Claims, errors: &mut Errors) {
         }
         // A claim that is used whole is not used in part as well.
         let whole = |(n, r): &(&str, &str)| *n == name && (r.is_empty() || request.text().is_empty());
-        if seen.iter().any(whole) || !seen.insert((name, request.text())) {
+        if seen.range((name, "")..).next().is_some_and(whole) || !seen.insert((name, request.text())) {
             let shown = if request.text().is_empty() || seen.contains(&(name, "")) {
                 name.to_owned()
             } else {
@@ -74,7 +74,7 @@ fn used_claims(list: &Field, known: &Claims, errors: &mut Errors) {
             };
             errors.push(FieldError::duplicate(claim.to_string(), &shown.into()));
         }
-        if !known.contains(name) {
+        if !known.contains(name) && !errors.is_full() {
             let all: Vec<&str> = known.iter().copied().collect();
             let known = match all.as_slice() {
                 [] => " which is empty".to_owned(),

@@ -4,6 +4,7 @@ use super::super::tree::{self, items, text};
 use super::super::{ip, meta, names};
 use super::annotations;
 use serde_json::{Value, json};
+use std::cell::LazyCell;
 use std::collections::{HashMap, HashSet, VecDeque};
 
 /// Conditions that the system sets; others have qualified names.
@@ -118,20 +119,20 @@ fn nominated(name: &Field, old: &Value, errors: &mut Errors) {
 /// A container that ended and is not to run again does not come back.
 fn transitions(now: &Field, list: &str, old: &Value, errors: &mut Errors) {
     let spec = match list {
-        "containerStatuses" => Some("containers"),
-        "initContainerStatuses" => Some("initContainers"),
-        _ => None,
+        "containerStatuses" => &old["spec"]["containers"],
+        "initContainerStatuses" => &old["spec"]["initContainers"],
+        _ => &Value::Null,
     };
+    let named = LazyCell::new(|| (tree::by_key(now.value, "name"), tree::by_key(spec, "name")));
     let policy = text(&old["spec"]["restartPolicy"]);
     let before = old["status"][list].as_array().into_iter().flatten();
     for (i, was) in before.enumerate().filter(|(_, s)| s["state"]["terminated"].is_object()) {
-        let is = now.items().find(|n| n.value["name"] == was["name"]);
-        if is.is_none_or(|n| n.value["state"]["terminated"].is_object()) {
+        let ((statuses, containers), name) = (&*named, text(&was["name"]));
+        if statuses.get(name).is_none_or(|n| n["state"]["terminated"].is_object()) {
             continue;
         }
-        let container = spec.and_then(|list| items(&old["spec"][list]).iter().find(|c| c["name"] == was["name"]));
         let exit_code = was["state"]["terminated"]["exitCode"].as_i64().unwrap_or(0);
-        if !container.is_some_and(|c| restarts(c, policy, exit_code)) {
+        if !containers.get(name).is_some_and(|c| restarts(c, policy, exit_code)) {
             let why = "may not be transitioned to non-terminated state";
             now.index(i).at("state").forbidden(why, errors);
         }
@@ -161,10 +162,10 @@ fn restarts(container: &Value, of_pod: &str, exit_code: i64) -> bool {
 }
 
 fn claims(list: &Field, of_spec: &Value, errors: &mut Errors) {
-    let mut seen = HashSet::new();
+    let (declared, mut seen) = (tree::by_key(of_spec, "name"), HashSet::new());
     for claim in list.items() {
         let name = claim.at("name");
-        if !items(of_spec).iter().any(|c| text(&c["name"]) == name.text()) {
+        if !declared.contains_key(name.text()) {
             let why = "must match the name of an entry in `spec.resourceClaims`";
             name.invalid_as(&name.text().into(), why, errors);
         }

@@ -4,6 +4,7 @@ use super::super::tree::{self, items, same, text};
 use super::super::{diff, internal};
 use super::annotations::{self, MIRROR};
 use serde_json::Value;
+use std::collections::{HashMap, HashSet};
 
 const UPDATABLE: &str = "`spec.containers[*].image`,`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)";
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
@@ -83,28 +84,25 @@ fn differences(kind: &str, old: &Value, new: &Value) -> String {
 }
 
 fn only_added_tolerations(list: &Field, old: &Value, errors: &mut Errors) {
-    for t in items(old) {
-        // The seconds of a toleration may change.
-        let same = |n: Field| {
-            let keys = ["key", "operator", "value", "effect"];
-            keys.iter().all(|k| n.at(k).text() == text(&t[*k]))
-        };
-        if !list.items().any(same) {
-            let why = "existing toleration can not be modified except its tolerationSeconds";
-            return list.forbidden(why, errors);
-        }
+    // The seconds of a toleration may change.
+    fn fixed(toleration: &Value) -> [&str; 4] {
+        ["key", "operator", "value", "effect"].map(|key| text(&toleration[key]))
+    }
+    let kept: HashSet<_> = items(list.value).iter().map(fixed).collect();
+    if !items(old).iter().all(|t| kept.contains(&fixed(t))) {
+        let why = "existing toleration can not be modified except its tolerationSeconds";
+        list.forbidden(why, errors);
     }
 }
 
 fn only_removed_gates(list: &Field, old: &Value, errors: &mut Errors) {
+    let before = tree::by_key(old, "name");
+    // Of one that is there twice, upstream names the last.
+    let names = items(list.value).iter().map(|gate| text(&gate["name"]));
+    let last: HashMap<&str, usize> = names.zip(0..).collect();
     for (i, gate) in list.items().enumerate() {
         let name = gate.at("name");
-        // Of one that is there twice, upstream names the last.
-        let is_last = !list
-            .items()
-            .skip(i + 1)
-            .any(|later| later.at("name").text() == name.text());
-        if is_last && !items(old).iter().any(|o| text(&o["name"]) == name.text()) {
+        if last.get(name.text()) == Some(&i) && !before.contains_key(name.text()) {
             let name_text = name.text();
             let why = format!("only deletion is allowed, but found new scheduling gate '{name_text}'");
             name.forbidden(&why, errors);
@@ -147,15 +145,19 @@ pub fn ephemeral(mut errors: Errors, object: &Value, old: &Value) -> Errors {
     }
     let (e, spec) = (&mut errors, root.at("spec"));
     let list = spec.at("ephemeralContainers");
+    let named = tree::by_key(list.value, "name");
     for before in items(&old["spec"]["ephemeralContainers"]) {
+        if e.is_full() {
+            break;
+        }
         let name = text(&before["name"]);
-        match list.items().find(|c| c.value["name"] == before["name"]) {
+        match named.get(name) {
             None => {
                 let why = format!("existing ephemeral containers {name:?} may not be removed\n");
                 list.forbidden(&why, e);
             }
-            Some(now) if !same(now.value, before) => {
-                let diff = differences("core.v1.EphemeralContainer", before, now.value);
+            Some(now) if !same(now, before) => {
+                let diff = differences("core.v1.EphemeralContainer", before, now);
                 let why = format!("existing ephemeral containers {name:?} may not be changed\n{diff}");
                 list.forbidden(&why, e);
             }

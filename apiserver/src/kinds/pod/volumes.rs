@@ -85,7 +85,11 @@ pub struct Owner<'v> {
     pub is_pod: bool,
 }
 
-pub fn volumes<'v>(list: &Field<'_, 'v>, owner: Owner, errors: &mut Errors) -> Volumes<'v> {
+pub fn volumes<'v>(list: &Field<'_, 'v>, mut owner: Owner, errors: &mut Errors) -> Volumes<'v> {
+    // Such a name is refused with the metadata, and would be copied for each ephemeral volume.
+    if owner.pod_name.len() > 2 * names::DNS_SUBDOMAIN_LENGTH_MAX {
+        owner.pod_name = "";
+    }
     let mut known = Volumes::new();
     let created: HashSet<String> = list
         .items()

@@ -4,7 +4,11 @@ use super::super::ip;
 use super::super::warnings::{fractions, node_label_key, node_selector_term, of_claim_spec, of_node_label};
 use super::annotations::{APP_ARMOR, SECCOMP, SECCOMP_OF_CONTAINER};
 use super::{env, prepare, spec};
+use crate::limits::WARNINGS_MAX;
+use keelson_machinery::limits::MESSAGE_BYTES_MAX;
+use keelson_machinery::status::shorten;
 use std::collections::{HashMap, HashSet};
+use std::rc::Rc;
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
@@ -33,6 +37,8 @@ const VOLUMES: [(&str, &str); 9] = [
     ("cephfs", "deprecated in v1.28, non-functional in v1.31+"),
     ("rbd", "deprecated in v1.28, non-functional in v1.31+"),
 ];
+/// Earlier ports of the same number and protocol that a port is compared with.
+const COMPARED_PORTS_MAX: usize = 16;
 const SECCOMP_MOVED: &str = "non-functional in v1.27+; use the \"seccompProfile\" field instead";
 const APP_ARMOR_MOVED: &str = "deprecated since v1.30; use the \"appArmorProfile\" field instead";
 
@@ -156,7 +162,11 @@ fn ports(containers: &[Field], found: &mut Vec<String>) {
     let lists: Vec<Field> = containers.iter().map(|c| c.at("ports")).collect();
     let all: Vec<Field> = lists.iter().flat_map(Field::items).collect();
     let number = |port: &Field, key: &str| port.value[key].as_i64().unwrap_or(0);
-    for (i, port) in all.iter().enumerate() {
+    let mut earlier: HashMap<(i64, &str), Vec<&Field>> = HashMap::new();
+    for port in &all {
+        if found.len() >= WARNINGS_MAX {
+            return;
+        }
         let (host_ip, host_port) = (port.at("hostIP").text(), number(port, "hostPort"));
         let (own, protocol) = (number(port, "containerPort"), port.at("protocol").text());
         if !host_ip.is_empty() && host_port == 0 {
@@ -165,8 +175,8 @@ fn ports(containers: &[Field], found: &mut Vec<String>) {
                 "{port}: hostIP set without hostPort: {{Name:{name} HostPort:0 ContainerPort:{own} Protocol:{protocol} HostIP:{host_ip}}}"
             ));
         }
-        let same = |o: &&Field| number(o, "containerPort") == own && o.at("protocol").text() == protocol;
-        for other in all.iter().take(i).filter(same) {
+        let same = earlier.entry((own, protocol)).or_default();
+        for other in same.iter() {
             let (other_ip, other_port) = (other.at("hostIP").text(), number(other, "hostPort"));
             let how = if host_ip == other_ip && host_port == other_port {
                 "duplicate"
@@ -178,6 +188,9 @@ fn ports(containers: &[Field], found: &mut Vec<String>) {
                 continue;
             };
             found.push(format!("{port}: {how} port definition with {other}"));
+        }
+        if same.len() < COMPARED_PORTS_MAX {
+            same.push(port);
         }
     }
     let mut names: HashMap<&str, &Field> = HashMap::new();
@@ -212,7 +225,7 @@ fn volumes(list: &Field, found: &mut Vec<String>) {
 #[derive(PartialEq, Eq)]
 struct Placed {
     path: String,
-    by: String,
+    by: Rc<str>,
 }
 
 impl std::fmt::Display for Placed {
@@ -230,7 +243,8 @@ fn overlaps(volume: &Field, found: &mut Vec<String>) {
     let name = volume.at("name").text();
     let placed = |items: &Field, by: &str| -> Vec<Placed> {
         let paths = items.items().map(|item| item.at("path").text());
-        paths.map(|path| place(path, by)).collect()
+        let by = Rc::from(by);
+        paths.map(|path| place(path, &by)).collect()
     };
     for (kind, shown, key) in [
         ("configMap", "ConfigMap ", "name"),
@@ -262,26 +276,37 @@ fn overlaps(volume: &Field, found: &mut Vec<String>) {
         all.extend(placed(&source.at("downwardAPI").at("items"), "DownwardAPI"));
         let token = source.at("serviceAccountToken");
         if token.is_set() {
-            all.push(place(token.at("path").text(), "ServiceAccountToken"));
+            all.push(place(token.at("path").text(), &"ServiceAccountToken".into()));
         }
     }
     compare(all, &format!("volume {name:?} (Projected)"), found);
 }
 
-fn place(path: &str, by: &str) -> Placed {
+fn place(path: &str, by: &Rc<str>) -> Placed {
     Placed {
         path: path.trim_end_matches('/').to_owned(),
-        by: by.to_owned(),
+        by: by.clone(),
     }
 }
 
 fn compare(all: Vec<Placed>, volume: &str, found: &mut Vec<String>) {
     let within = |a: &str, b: &str| a == b || a.strip_prefix(b).is_some_and(|rest| rest.starts_with('/'));
-    for (i, placed) in all.iter().enumerate().filter(|(_, p)| !p.path.is_empty()) {
-        for other in all.iter().take(i).filter(|o| !o.path.is_empty()) {
-            if within(&placed.path, &other.path) || within(&other.path, &placed.path) {
-                found.push(format!("{volume}: overlapping paths: {placed} with {other}"));
-            }
-        }
+    // In this order a path comes right before the paths within it.
+    let mut order: Vec<usize> = (0..all.len()).filter(|i| !all[*i].path.is_empty()).collect();
+    order.sort_by(|a, b| all[*a].path.split('/').cmp(all[*b].path.split('/')));
+    let (mut around, mut pairs): (Vec<usize>, Vec<(usize, usize)>) = (Vec::new(), Vec::new());
+    for i in order {
+        while around
+            .pop_if(|outer| !within(&all[i].path, &all[*outer].path))
+            .is_some()
+        {}
+        let left = WARNINGS_MAX.saturating_sub(found.len() + pairs.len());
+        pairs.extend(around.iter().take(left).map(|outer| (i.max(*outer), i.min(*outer))));
+        around.push(i);
+    }
+    pairs.sort_unstable();
+    for (later, earlier) in pairs {
+        let warning = format!("{volume}: overlapping paths: {} with {}", all[later], all[earlier]);
+        found.push(shorten(&warning, MESSAGE_BYTES_MAX).into_owned());
     }
 }

@@ -2,6 +2,7 @@
 use super::{Row, age, created_since, items, name, or, text};
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use std::collections::HashSet;
 
 /// Restarts, and when the last one was.
 #[derive(Clone, Copy, Default)]
@@ -37,14 +38,11 @@ fn ended(t: &Value) -> String {
 /// What the init containers say; `Some` while they are not done.
 fn initializing(pod: &Value, ready: &mut i64, all: &mut Restarts, sidecars: &mut Restarts) -> Option<String> {
     let declared = items(&pod["spec"]["initContainers"]);
-    let is_sidecar = |n: &Value| {
-        declared
-            .iter()
-            .any(|c| c["name"] == *n && text(&c["restartPolicy"]) == "Always")
-    };
+    let restarting = declared.iter().filter(|c| text(&c["restartPolicy"]) == "Always");
+    let restarting: HashSet<&Value> = restarting.map(|c| &c["name"]).collect();
     for (i, s) in items(&pod["status"]["initContainerStatuses"]).iter().enumerate() {
         all.add(s);
-        let sidecar = is_sidecar(&s["name"]);
+        let sidecar = restarting.contains(&s["name"]);
         if sidecar {
             sidecars.add(s);
         }
@@ -110,7 +108,11 @@ pub(super) fn pod(p: &Value, now: Timestamp) -> Row {
         r => r.count.to_string(),
     };
     let gates = items(&p["spec"]["readinessGates"]);
-    let passed = gates.iter().filter(|g| is_true(p, text(&g["conditionType"]))).count();
+    let conditions = items(&p["status"]["conditions"])
+        .iter()
+        .filter(|c| !gates.is_empty() && c["status"] == "True");
+    let met: HashSet<&str> = conditions.map(|c| text(&c["type"])).collect();
+    let passed = gates.iter().filter(|g| met.contains(text(&g["conditionType"]))).count();
     let gates = if gates.is_empty() {
         "<none>".into()
     } else {

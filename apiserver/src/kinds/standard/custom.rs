@@ -10,11 +10,13 @@ pub use embedded::validate as validate_embedded;
 use super::super::field::{Errors, Field};
 use super::super::names::{self, Rule};
 use super::super::{meta, tree};
+use crate::limits::WARNINGS_MAX;
 use keelson_cel::rules::Outcome;
 use keelson_machinery::definitions::CustomKind;
 use keelson_machinery::status::FieldError;
 use keelson_machinery::structural::{self, Formats, Schema};
 use serde_json::Value;
+use std::collections::HashSet;
 
 /// Status is not for creators where it is a subresource. The first generation is 1.
 pub fn prepare_for_create(kind: &CustomKind, object: &mut Value) {
@@ -125,7 +127,7 @@ fn new_duplicates(schema: &Schema, object: &Value, old: &Value) -> Errors {
     if errors.is_empty() || !structural::duplicates(schema, old).is_empty() {
         return Errors::new();
     }
-    errors
+    errors.into()
 }
 
 fn type_of(kind: &CustomKind, object: &Value) -> Errors {
@@ -146,12 +148,15 @@ pub fn warnings(object: &Value, old: Option<&Value>) -> Vec<String> {
         let all = tree::items(&o["metadata"]["finalizers"]).iter();
         all.map(|f| tree::text(f).to_owned()).collect()
     };
-    let before = old.map(of).unwrap_or_default();
+    let before: HashSet<String> = old.into_iter().flat_map(of).collect();
     let mut new: Vec<String> = of(object).into_iter().filter(|f| !before.contains(f)).collect();
     new.sort_unstable();
     new.dedup();
     let mut out = Vec::new();
     for name in new {
+        if out.len() >= WARNINGS_MAX {
+            break;
+        }
         let mut say = |why: &str| out.push(format!("metadata.finalizers: {name:?}: {why}"));
         names::qualified_name(&name).iter().for_each(|why| say(why));
         let is_standard = matches!(name.as_str(), "orphan" | "foregroundDeletion" | "kubernetes");

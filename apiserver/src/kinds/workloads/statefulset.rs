@@ -190,7 +190,8 @@ fn with_claims(spec: &Field) -> Option<Value> {
     let volume = |name: &&Value| json!({"name": name, "persistentVolumeClaim": {"claimName": name}});
     let mut volumes: Vec<Value> = names.iter().map(volume).collect();
     if let Some(Value::Array(others)) = pod.remove("volumes") {
-        volumes.extend(others.into_iter().filter(|v| !names.contains(&&v["name"])));
+        let claimed: std::collections::HashSet<&Value> = names.iter().copied().collect();
+        volumes.extend(others.into_iter().filter(|v| !claimed.contains(&v["name"])));
     }
     pod.insert("volumes".into(), volumes.into());
     Some(template)

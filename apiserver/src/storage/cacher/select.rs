@@ -3,7 +3,7 @@ use super::object::{self, Object};
 use crate::kinds::Kind;
 use crate::storage::keys;
 use bytes::Bytes;
-use keelson_machinery::labels::{FieldSelector, Selector};
+use keelson_machinery::labels::{FieldSelector, Matcher, Selector};
 use std::sync::Arc;
 
 pub(super) struct Selection {
@@ -11,7 +11,7 @@ pub(super) struct Selection {
     /// Keys below; the whole key when `exact`.
     pub prefix: Bytes,
     pub exact: bool,
-    labels: Selector,
+    labels: Matcher,
     /// Terms that the range does not already say.
     fields: FieldSelector,
     /// Whether everything in the namespace is wanted: then counts are known without looking.
@@ -41,7 +41,7 @@ impl Selection {
             kind,
             prefix: prefix.into(),
             exact,
-            labels,
+            labels: labels.into(),
             fields,
             everything,
         }

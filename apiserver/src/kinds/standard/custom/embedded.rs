@@ -12,7 +12,7 @@ pub fn validate(schema: &Schema, value: &Value, at: &str, is_resource: bool) -> 
     let mut errors = Errors::new();
     within(schema, &Field::root(value), is_resource, &mut errors);
     if !at.is_empty() {
-        for error in &mut errors {
+        for error in errors.iter_mut() {
             let dot = if error.field.starts_with('[') { "" } else { "." };
             error.field = format!("{at}{dot}{}", error.field);
         }

@@ -1,0 +1,170 @@
+#![allow(clippy::unwrap_used)]
+use super::*;
+use crate::limits::{TENANT_BYTES_MAX, TENANT_TREE_BYTES_MAX};
+use keelson_machinery::size::Size;
+use keelson_metrics::Registry;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+fn start<T: Send + 'static>(
+    lanes: &Arc<Lanes>,
+    tenant: &str,
+    deadline: Option<Instant>,
+    serve: impl Future<Output = Result<T, ApiError>> + Send + 'static,
+) -> JoinHandle<Result<T, ApiError>> {
+    let terms = Terms {
+        tenant: tenant.into(),
+        is_exempt: false,
+        follows_tenant: true,
+        deadline,
+    };
+    let lanes = lanes.clone();
+    tokio::spawn(async move { lanes.run(terms, Box::pin(serve), || {}).await })
+}
+
+async fn finish<T>(task: JoinHandle<T>) -> T {
+    tokio::time::timeout(WAIT_MAX, task).await.unwrap().unwrap()
+}
+
+async fn until(holds: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed() < WAIT_MAX);
+        tokio::task::yield_now().await;
+    }
+}
+
+/// Computes until `stop` is set.
+fn compute(stop: &AtomicBool) {
+    let began = Instant::now();
+    while !stop.load(Ordering::Relaxed) {
+        assert!(began.elapsed() < WAIT_MAX);
+        work::step(100);
+    }
+}
+
+fn is_shared() -> bool {
+    STRETCH.with(|stretch| stretch.is_shared)
+}
+
+#[test]
+fn the_service_accounts_of_a_namespace_are_one_tenant() {
+    assert_eq!(tenant("system:serviceaccount:a:x"), tenant("system:serviceaccount:a:y"));
+    assert_ne!(tenant("system:serviceaccount:a:x"), tenant("system:serviceaccount:b:x"));
+    assert_ne!(tenant("system:node:a"), tenant("system:node:b"));
+    let controller = "system:serviceaccount:kube-system:job-controller";
+    assert_eq!(tenant(controller), controller);
+}
+
+#[tokio::test]
+async fn heavy_work_leaves_threads_for_others_and_ends_with_its_client() {
+    let lanes = Lanes::new(&Registry::default());
+    let endless = || async {
+        move_off().await;
+        compute(&AtomicBool::new(false));
+        Ok(())
+    };
+    let flood: Vec<_> = (0..50).map(|_| start(&lanes, "a", None, endless())).collect();
+    until(|| lanes.metrics.requests.get() == 50 && lanes.metrics.threads.get() > 0).await;
+    let light = start(&lanes, "b", None, async { Ok(is_shared()) });
+    let heavy = start(&lanes, "b", None, async {
+        move_off().await;
+        Ok(is_shared())
+    });
+    assert_eq!((finish(light).await, finish(heavy).await), (Ok(true), Ok(false)));
+    flood.iter().for_each(JoinHandle::abort);
+    until(|| lanes.metrics.ended.get() > 0 && lanes.metrics.threads.get() == 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_small_request_that_computes_gives_up_the_shared_thread() {
+    let (lanes, stop) = (Lanes::new(&Registry::default()), Arc::new(AtomicBool::new(false)));
+    let flag = stop.clone();
+    let slow = start(&lanes, "a", None, async move {
+        compute(&flag);
+        Ok(())
+    });
+    until(|| lanes.is_slow("a")).await;
+    for (tenant, stays) in [("a", false), ("b", true)] {
+        let next = start(&lanes, tenant, None, async { Ok(is_shared()) });
+        assert_eq!(finish(next).await, Ok(stays));
+    }
+    stop.store(true, Ordering::Relaxed);
+    assert_eq!(finish(slow).await, Ok(()));
+}
+
+#[tokio::test]
+async fn work_ends_at_the_deadline() {
+    let lanes = Lanes::new(&Registry::default());
+    let late = start(&lanes, "a", Some(Instant::now()), async {
+        compute(&AtomicBool::new(false));
+        Ok(())
+    });
+    assert_eq!(finish(late).await, Err(timed_out()));
+}
+
+#[tokio::test]
+async fn a_tenant_s_memory_is_bounded_and_comes_back() {
+    let lanes = Lanes::new(&Registry::default());
+    let large = Size {
+        text_bytes: 3 * TENANT_TREE_BYTES_MAX,
+        ..Size::default()
+    };
+    let ((entered, inside), (release, released)) = (oneshot::channel(), oneshot::channel());
+    let first = start(&lanes, "a", None, async move {
+        hold(TENANT_BYTES_MAX)?;
+        make_room(large).await?;
+        entered.send(()).unwrap();
+        released.await.map_err(ApiError::internal)
+    });
+    inside.await.unwrap();
+    let waiting = start(&lanes, "a", None, make_room(large));
+    let body = start(&lanes, "a", None, async { hold(1 << 20) });
+    assert_eq!(finish(body).await, Err(overloaded()));
+    assert_eq!(finish(start(&lanes, "a", None, resize(large))).await, Err(overloaded()));
+    assert_eq!(finish(start(&lanes, "b", None, make_room(large))).await, Ok(()));
+    assert!(!waiting.is_finished());
+    release.send(()).unwrap();
+    assert_eq!((finish(first).await, finish(waiting).await), (Ok(()), Ok(())));
+    let held = || lanes.common.bytes.load(Ordering::Relaxed) + lanes.common.tree_bytes.load(Ordering::Relaxed);
+    until(|| held() == 0).await;
+}
+
+#[tokio::test]
+async fn a_response_counts_until_it_is_sent() {
+    let lanes = Lanes::new(&Registry::default());
+    let unread = start(&lanes, "a", None, async {
+        move_off().await;
+        Ok(until_sent(vec![0; TENANT_BYTES_MAX].into()))
+    });
+    let unread = finish(unread).await;
+    let next = |tenant| finish(start(&lanes, tenant, None, async { hold(1 << 20) }));
+    assert_eq!((next("a").await, next("b").await), (Err(overloaded()), Ok(())));
+    drop(unread);
+    assert_eq!(next("a").await, Ok(()));
+}
+
+#[tokio::test]
+async fn another_tenant_passes_a_flood_of_light_requests() {
+    const FLOOD: usize = 200;
+    let (lanes, served) = (Lanes::new(&Registry::default()), Arc::new(Mutex::new(0)));
+    let other = (0..)
+        .map(|i| format!("b{i}"))
+        .find(|name| lanes.busy.slot(name) != lanes.busy.slot("a"));
+    let light = |served: Arc<Mutex<usize>>| async move {
+        let began = Instant::now();
+        while began.elapsed() <= crate::limits::SHORT_POLL_MAX {
+            std::hint::spin_loop();
+        }
+        *served.lock() += 1;
+        Ok(*served.lock())
+    };
+    let flood: Vec<_> = (0..FLOOD)
+        .map(|_| start(&lanes, "a", None, light(served.clone())))
+        .collect();
+    let place = finish(start(&lanes, &other.unwrap(), None, light(served.clone()))).await;
+    assert!(place.clone().is_ok_and(|place| place < FLOOD / 2), "{place:?}");
+    flood.iter().for_each(JoinHandle::abort);
+}

@@ -1,0 +1,43 @@
+//! Bounds on what requests may cost the server. Those of one object or patch are in `keelson_machinery::limits`.
+use std::time::Duration;
+
+/// Terms of a label selector or a field selector in a request. A watch checks each of them for each event.
+pub const SELECTOR_TERMS_MAX: usize = 1000;
+/// Steps to find out whether a user holds the permissions that they grant. A step compares 64 held rules.
+pub const COVERAGE_STEPS_MAX: usize = 20_000_000;
+/// Warnings that one check of an object writes. Fewer than these fit into a response.
+pub const WARNINGS_MAX: usize = 256;
+/// Steps to find the lines in which two specs differ, for an error message. After them, the rest counts as changed.
+pub const DIFF_STEPS_MAX: usize = 300_000;
+
+/// A body or a stored object of up to so many bytes is decoded without measuring it first.
+pub const UNMEASURED_BYTES_MAX: usize = 8 << 10;
+/// A request is heavy if its body or its stored object has more bytes.
+pub const LIGHT_BYTES_MAX: usize = 64 << 10;
+/// A request is heavy if its object takes more bytes as a tree.
+pub const LIGHT_TREE_BYTES_MAX: usize = 1 << 20;
+/// Code that is not optimized takes so many times as long for the same work.
+const SLOWDOWN: u64 = if cfg!(debug_assertions) { 10 } else { 1 };
+/// Time that a request may take at a stretch without counting against its tenant.
+pub const SHORT_POLL_MAX: Duration = Duration::from_micros(250 * SLOWDOWN);
+/// Longer stretches of one tenant get one part in so many of a shared thread. Beyond that, its requests take turns.
+pub const UNPACED_TIME_DIVISOR: u32 = 2;
+/// Processor time that a light request may take at a stretch.
+pub const LIGHT_POLL_MAX: Duration = Duration::from_millis(2 * SLOWDOWN);
+/// Longer stretches of one tenant get one part in so many of a shared thread. Beyond that, all its requests are heavy.
+pub const SHARED_TIME_DIVISOR: u32 = 20;
+/// A tenant's requests stay heavy for at most this long after its last long stretch.
+pub const SLOW_TIME_MAX: Duration = Duration::from_secs(60);
+
+/// Heavy requests of one tenant that run or wait. Further ones get 429.
+pub const TENANT_REQUESTS_MAX: usize = 256;
+/// Threads for the heavy requests of one tenant. It also gets no more than half of the processors.
+pub const TENANT_THREADS_MAX: usize = 2;
+/// Bytes of large bodies and stored objects that the requests of one tenant hold. Further ones get 429.
+pub const TENANT_BYTES_MAX: usize = 48 << 20;
+/// Bytes of trees that the heavy requests of one tenant work on. Further ones wait; a larger one runs alone.
+pub const TENANT_TREE_BYTES_MAX: usize = 16 << 20;
+/// All tenants together get so many times the threads and bytes of one.
+pub const TENANTS_AT_ONCE: usize = 4;
+/// Bytes, as trees, of all LimitRanges or all ResourceQuotas of one namespace. Admission reads them for each write.
+pub const POLICIES_TREE_BYTES_MAX: usize = 16 << 20;
