@@ -13,6 +13,7 @@ mod beside_stock;
 mod cel;
 mod chosen;
 mod connections;
+mod costs;
 mod custom;
 mod definitions;
 mod dynamic_admission;
