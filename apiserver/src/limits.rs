@@ -39,5 +39,9 @@ pub const TENANT_BYTES_MAX: usize = 48 << 20;
 pub const TENANT_TREE_BYTES_MAX: usize = 16 << 20;
 /// All tenants together get so many times the threads and bytes of one.
 pub const TENANTS_AT_ONCE: usize = 4;
+/// Open watches of one tenant on one server. Further ones get 429.
+pub const TENANT_WATCHES_MAX: usize = 10_000;
+/// So many more for each node of the cluster.
+pub const TENANT_WATCHES_PER_NODE: usize = 32;
 /// Bytes, as trees, of all LimitRanges or all ResourceQuotas of one namespace. Admission reads them for each write.
 pub const POLICIES_TREE_BYTES_MAX: usize = 16 << 20;

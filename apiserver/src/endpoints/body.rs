@@ -4,18 +4,42 @@ use super::negotiate::{self, Encoding};
 use super::{quantities, yaml};
 use crate::heavy;
 use crate::kinds::custom::Custom;
-use crate::limits::LIGHT_BYTES_MAX;
+use crate::limits::{LIGHT_BYTES_MAX, UNMEASURED_BYTES_MAX};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use keelson_client::Body;
+use keelson_machinery::limits::{MAPS_MAX, TEXT_BYTES_MAX, VALUES_MAX};
 use keelson_machinery::resources;
 use keelson_machinery::schema::TypeId;
+use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::{codec, strict};
 use serde_json::Value;
 
 /// Largest request body, bytes (upstream: MaxRequestBodyBytes).
 pub const BODY_BYTES_MAX: usize = 3 << 20;
+
+/// The largest tree that a body of YAML can become. `None` if it is JSON, which can be measured, or if it is small.
+pub fn yaml_size_max(headers: &http::HeaderMap, body: &[u8]) -> Option<Size> {
+    let content = headers.get(http::header::CONTENT_TYPE)?.as_bytes();
+    let media_type = content.split(|byte| *byte == b';').next()?;
+    if !media_type.windows(4).any(|part| part.eq_ignore_ascii_case(b"yaml")) {
+        return None;
+    }
+    let may_have_aliases = body.contains(&b'*') && body.contains(&b'&');
+    let is_json = || serde_json::from_slice::<serde::de::IgnoredAny>(body).is_ok();
+    if (body.len() <= UNMEASURED_BYTES_MAX && !may_have_aliases) || is_json() {
+        return None;
+    }
+    // A map with a member takes at least four bytes.
+    let bytes = if may_have_aliases { usize::MAX } else { body.len() };
+    Some(Size {
+        maps: MAPS_MAX.min(bytes / 4),
+        values: VALUES_MAX.min(bytes / 2),
+        text_bytes: TEXT_BYTES_MAX.min(bytes),
+        depth: 0,
+    })
+}
 
 pub async fn read(mut body: Body) -> Result<Bytes, ApiError> {
     let mut out = bytes::BytesMut::new();

@@ -13,6 +13,7 @@ mod kept;
 mod list;
 mod metrics;
 mod negotiate;
+mod open_watches;
 mod openapi;
 pub(crate) mod pacing;
 mod peer;
@@ -81,6 +82,7 @@ pub struct Api {
     pub(crate) fairness: Option<Arc<Fairness>>,
     pacer: pacing::Pacer,
     lanes: Arc<crate::heavy::Lanes>,
+    watches: open_watches::OpenWatches,
     reads: Semaphore,
     writes: Semaphore,
     request_timeout: Duration,
@@ -112,6 +114,7 @@ impl Api {
             fairness: is_fair.then(|| Arc::new(Fairness::new(seats, limits.request_timeout, &metrics.registry))),
             pacer: pacing::Pacer::start(),
             lanes: crate::heavy::Lanes::new(&metrics.registry),
+            watches: open_watches::OpenWatches::default(),
             metrics,
             health: health::Results::new(),
             documents: openapi::Documents::default(),
@@ -149,6 +152,8 @@ impl Api {
         if wanted.form == Form::Table {
             wanted.include = Include::parse(info.query.text("includeObject"))?;
         }
+        let place = (info.verb == "watch").then(|| self.watches.open(&self.registry, &user));
+        let place = place.transpose()?;
         let call = resources::Call {
             api: self,
             info,
@@ -163,10 +168,13 @@ impl Api {
             _ => body::read(body).await?,
         };
         let answer = call.run(body).await;
-        if info.verb == "watch" && websocket::is_asked(&head.headers) {
-            return websocket::carry(&head.headers, upgrade, answer);
+        match place {
+            Some(place) if websocket::is_asked(&head.headers) => {
+                websocket::carry(&head.headers, upgrade, place.hold(answer))
+            }
+            Some(place) => Ok(place.hold(answer)),
+            None => Ok(answer),
         }
-        Ok(answer)
     }
 
     async fn other(&self, info: &Info, request: &Request<Body>) -> Result<Response<Body>, ApiError> {

@@ -177,7 +177,7 @@ impl Call<'_> {
         let is_protobuf = body.starts_with(&keelson_machinery::codec::MAGIC);
         let expected = is_protobuf.then(|| resources::type_of(group, version, kind)).flatten();
         let mut size = size::measure(body, expected).await?;
-        match yaml::size_max(self.headers, body) {
+        match body::yaml_size_max(self.headers, body) {
             Some(most) => size = most,
             None => size.check()?,
         }

@@ -1,6 +1,5 @@
 //! Request bodies of a YAML type. Most of them are JSON: kubectl applies objects like that.
 
-use crate::limits::UNMEASURED_BYTES_MAX;
 use keelson_machinery::limits::{MAPS_MAX, TEXT_BYTES_MAX, VALUES_MAX};
 use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
@@ -15,28 +14,6 @@ const STACK_BYTES: usize = DEPTH_MAX * (96 << 10);
 
 fn failed(e: &dyn std::fmt::Display) -> ApiError {
     ApiError::bad_request(format!("error converting YAML to JSON: {e}"))
-}
-
-/// The largest tree that a body of YAML can become. `None` if it is JSON, which can be measured, or if it is small.
-pub fn size_max(headers: &http::HeaderMap, body: &[u8]) -> Option<Size> {
-    let content = headers.get(http::header::CONTENT_TYPE)?.as_bytes();
-    let media_type = content.split(|byte| *byte == b';').next()?;
-    if !media_type.windows(4).any(|part| part.eq_ignore_ascii_case(b"yaml")) {
-        return None;
-    }
-    let may_have_aliases = body.contains(&b'*') && body.contains(&b'&');
-    let is_json = || serde_json::from_slice::<serde::de::IgnoredAny>(body).is_ok();
-    if (body.len() <= UNMEASURED_BYTES_MAX && !may_have_aliases) || is_json() {
-        return None;
-    }
-    // A map with a member takes at least four bytes.
-    let bytes = if may_have_aliases { usize::MAX } else { body.len() };
-    Some(Size {
-        maps: MAPS_MAX.min(bytes / 4),
-        values: VALUES_MAX.min(bytes / 2),
-        text_bytes: TEXT_BYTES_MAX.min(bytes),
-        depth: 0,
-    })
 }
 
 /// Parses a body; returns the tree, and an error for strict validation if a key is there twice. Its last value wins.

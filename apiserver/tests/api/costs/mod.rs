@@ -310,3 +310,41 @@ async fn costly_requests_end_with_their_client_and_keep_nobody_else_waiting() {
     flood.abort();
     harness::until("the work ends", async || threads().await == 0).await;
 }
+
+#[tokio::test]
+async fn the_accounts_of_a_namespace_share_a_limit_on_watches() {
+    const WATCHES_MAX: usize = 10_000;
+    const PER_NODE: usize = 32;
+    let cluster = Cluster::start().await;
+    let admin = cluster.admin();
+    let rules = json!([{"verbs": ["watch"], "apiGroups": [""], "resources": ["configmaps"]}]);
+    admin.post(ROLES, role("r", rules)).await.ok();
+    let everybody = json!({"kind": "Group", "name": "watchers"});
+    admin.post(BINDINGS, binding("r", "r", vec![everybody])).await.ok();
+    let [first, second, other] = ["a:first", "a:second", "b:first"]
+        .map(|name| cluster.user(&format!("system:serviceaccount:{name}"), &["watchers"]));
+    let (path, brief) = (
+        format!("{CONFIG_MAPS}?watch=1"),
+        format!("{CONFIG_MAPS}?watch=1&timeoutSeconds=1"),
+    );
+    harness::until("the binding applies", async || other.get(&brief).await.code == 200).await;
+
+    let mut open = Vec::new();
+    for _ in 0..WATCHES_MAX {
+        open.push(first.watch(&path).await);
+    }
+    assert_refused(second.get(&brief).await, 429, "too many watches: limit is 10000");
+    assert_eq!(other.get(&brief).await.code, 200);
+    open.pop();
+    open.push(second.watch(&path).await);
+
+    admin
+        .post("/api/v1/nodes", json!({"metadata": {"name": "n"}}))
+        .await
+        .ok();
+    harness::until("the node counts", async || first.get(&brief).await.code == 200).await;
+    for _ in 0..PER_NODE {
+        open.push(first.watch(&path).await);
+    }
+    assert_refused(first.get(&brief).await, 429, "limit is 10032");
+}
