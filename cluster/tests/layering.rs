@@ -339,3 +339,24 @@ fn one_crate_is_tested_with_the_features_of_the_workspace() {
         );
     }
 }
+
+#[test]
+fn the_manual_names_every_bound() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let manual = std::fs::read_to_string(root.join("docs/bounds.md")).unwrap();
+    let (metadata, mut count) = (metadata(), 0);
+    for package in metadata["packages"].as_array().unwrap() {
+        let folder = Path::new(package["manifest_path"].as_str().unwrap()).with_file_name("src");
+        for file in ["limits.rs", "common/limits.rs"] {
+            let source = std::fs::read_to_string(folder.join(file)).unwrap_or_default();
+            let constants = source
+                .lines()
+                .filter_map(|line| line.strip_prefix("pub const ")?.split(':').next());
+            for name in constants.filter(|name| name.ends_with("_MAX")) {
+                assert!(manual.contains(&format!("`{name}`")), "{name} of {}", package["name"]);
+                count += 1;
+            }
+        }
+    }
+    assert!(count > 40, "only {count} bounds were found");
+}
