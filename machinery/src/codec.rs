@@ -11,6 +11,7 @@ mod encode;
 mod envelope;
 mod json;
 mod list;
+mod parse;
 pub(crate) mod raw_json;
 mod slim;
 pub(crate) mod text;
@@ -31,8 +32,9 @@ pub use list::{
     ListMeta, list_json_begin, list_json_end, list_json_next, list_proto_begin, list_proto_end, list_proto_item_len,
     list_proto_next,
 };
+pub use parse::{TREE_DEPTH_MAX, check_json, parse_tree};
 pub use raw_json::is_original;
-pub use slim::{SlimMeta, field_at, slim_meta, splice_resource_version};
+pub use slim::{SlimMeta, field_at, metadata_to_value, slim_meta, splice_resource_version};
 pub use time::parse_duration;
 
 /// How deep messages may nest, which bounds the stack. Upstream's deepest kinds (CRD schemas aside)
@@ -63,10 +65,20 @@ pub fn value_to_proto(id: TypeId, value: &Value, out: &mut Vec<u8>) -> Result<()
 pub fn proto_to_value(id: TypeId, raw: &[u8]) -> Result<Value, Error> {
     let mut text = Vec::with_capacity(raw.len() * 2);
     // These bytes come from clients: embedded JSON is checked before it is spliced into the text.
-    let sets = json::write(id, raw, None, None, json::Embedded::Checked, &mut text)?;
-    let mut value = serde_json::from_slice(&text).map_err(|e| Error::Decode(e.to_string()))?;
-    raw_json::place_sets(&mut value, sets);
+    let written = json::write(id, raw, None, None, json::Embedded::Checked, &mut text)?;
+    let mut value = parse_tree(&text).map_err(|e| Error::Decode(e.to_string()))?;
+    raw_json::place_sets(&mut value, written.sets);
     Ok(value)
+}
+
+/// Fails unless [`proto_to_value`] reads the message and [`proto_to_json`] makes valid JSON of it. It builds no tree
+/// where the table alone decides what the text holds.
+pub fn check_readable(id: TypeId, raw: &[u8]) -> Result<(), Error> {
+    let mut text = Vec::with_capacity(raw.len() * 2);
+    if json::write(id, raw, None, None, json::Embedded::Checked, &mut text)?.is_open_ended {
+        parse_tree(&text).map_err(|e| Error::Decode(e.to_string()))?;
+    }
+    Ok(())
 }
 
 /// Appends JSON text of a message. At the root `kind` and `apiVersion` are written first when given

@@ -2,6 +2,12 @@
 //! absent or of the wrong type; writers make what lacks.
 use serde_json::{Map, Value};
 
+/// On what an API server sends in place of a stored object that is damaged: why it cannot be read. Such a placeholder has
+/// only metadata, and no `creationTimestamp`.
+pub const DAMAGED_ANNOTATION: &str = "keelson.io/damaged";
+/// The query parameter by which a list or watch asks for those placeholders.
+pub const INCLUDE_DAMAGED_PARAMETER: &str = "includeDamaged";
+
 fn text<'a>(o: &'a Value, field: &str) -> &'a str {
     o.get("metadata")
         .and_then(|m| m.get(field))

@@ -6,6 +6,8 @@
 use std::cmp::Ordering;
 
 const NANOS_PER_UNIT: i128 = 1_000_000_000;
+/// What any quantity is capped at, in nanos. It is a whole number of units, as those are that lie beyond it.
+const NANOS_MAX: i128 = i128::MAX / NANOS_PER_UNIT * NANOS_PER_UNIT;
 /// What a binary quantity is capped at, in units (upstream: `maxAllowed`).
 const BINARY_UNITS_MAX: i128 = i64::MAX as i128;
 /// Digits after the point that are read; of more only whether they are all zero.
@@ -157,7 +159,7 @@ impl Parts<'_> {
         }
         match self.format {
             Format::BinarySi => scaled.min(BINARY_UNITS_MAX * NANOS_PER_UNIT),
-            _ => scaled,
+            _ => scaled.min(NANOS_MAX),
         }
     }
 
@@ -313,7 +315,7 @@ pub fn canonicalize(text: &str) -> Result<String, String> {
     }
     let (q, format) = Quantity::parse_with_format(text)?;
     // Beyond what is held here upstream still has the value, so the text stays as it is.
-    if q.nanos == i128::MAX || q.nanos == -i128::MAX {
+    if q.nanos.abs() == NANOS_MAX {
         return Ok(text.to_owned());
     }
     Ok(q.to_text(format))
@@ -406,6 +408,7 @@ mod tests {
         assert_eq!(q("250m").milli_value(), 250);
         assert_eq!(q("1Gi").value(), 1 << 30);
         assert_eq!(q("1e30").value(), i64::MAX);
+        assert_eq!(q("1e99").nanos % NANOS_PER_UNIT, 0);
         assert_eq!(q("3.01e-2").nanos, 30_100_000);
         assert_eq!(q("1e-40").nanos, 1);
         assert_eq!(q("0.00000000000000000000000000000000001Ki").nanos, 1);

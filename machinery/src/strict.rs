@@ -44,7 +44,8 @@ pub fn check_json_patch(bytes: &[u8]) -> Result<Vec<String>, serde_json::Error> 
 }
 /// Checks `value` against the table: unknown fields are removed from the tree and reported; a value of
 /// the wrong JSON type is an error in Go's wording (`json: cannot unmarshal string into Go struct field …`). What
-/// Go's types take for absent (null, and zero in fields that are left out when zero) is removed as well.
+/// Go's types take for absent (null, and zero in fields that are left out when zero) is removed as well. A null in
+/// a list or map becomes the zero value.
 pub fn prune_unknown(id: TypeId, value: &mut Value) -> Result<Vec<String>, String> {
     check::check(id, value)
 }

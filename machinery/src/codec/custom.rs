@@ -1,28 +1,28 @@
 //! Custom resources as text: upstream holds them in maps, so that their keys are sorted, and not in the order of types.
-use super::raw_json::{self, put_canonical, put_string};
+use super::raw_json::{self, FIELDS_V1, FIELDS_V1_TEXT, put_canonical, put_string};
 use serde_json::{Map, Value};
 
 const VERSION: &str = "resourceVersion";
 
 /// Appends the JSON of a custom resource.
 pub fn custom_to_json(object: &Value, out: &mut Vec<u8>) {
-    members(object, None, out, &mut |_, value, out| plain(value, out));
+    members(object, "", None, out, &mut plain);
 }
 
 /// As [`custom_to_json`] with an empty resourceVersion; returns the place of its digits in `out`. Copies of an object
 /// that differ in their version alone are made by putting it there.
 pub fn custom_to_json_with_gap(object: &Value, out: &mut Vec<u8>) -> usize {
     let mut gap = None;
-    members(object, None, out, &mut |key, value, out| {
+    members(object, "", None, out, &mut |key, value, out| {
         if key != "metadata" {
-            return plain(value, out);
+            return plain(key, value, out);
         }
-        members(value, Some(VERSION), out, &mut |key, value, out| {
+        members(value, key, Some(VERSION), out, &mut |key, value, out| {
             if key == VERSION {
                 out.extend_from_slice(b"\"\"");
                 gap = Some(out.len() - 1);
             } else {
-                plain(value, out);
+                plain(key, value, out);
             }
         });
     });
@@ -30,7 +30,8 @@ pub fn custom_to_json_with_gap(object: &Value, out: &mut Vec<u8>) -> usize {
     gap.unwrap_or(out.len())
 }
 
-fn plain(value: &Value, out: &mut Vec<u8>) {
+/// A value that stands under `key`, alone or in a list.
+fn plain(key: &str, value: &Value, out: &mut Vec<u8>) {
     match value {
         Value::Array(items) => {
             out.push(b'[');
@@ -38,26 +39,32 @@ fn plain(value: &Value, out: &mut Vec<u8>) {
                 if i > 0 {
                     out.push(b',');
                 }
-                plain(item, out);
+                plain(key, item, out);
             }
             out.push(b']');
         }
-        Value::Object(_) => members(value, None, out, &mut |_, value, out| plain(value, out)),
+        Value::Object(_) => members(value, key, None, out, &mut plain),
         _ => put_canonical(value, out),
     }
 }
 
-/// The members of an object, by name; `extra` is one that is there in any case. An original without a value beside it
-/// is the field (see [`raw_json`]).
-fn members(object: &Value, extra: Option<&str>, out: &mut Vec<u8>, member: &mut dyn FnMut(&str, &Value, &mut Vec<u8>)) {
+/// The members of an object that stands under `key`, by name; `extra` is one that is there in any case. Only an entry of
+/// `managedFields` has an original (see [`raw_json`]): elsewhere every name is the user's.
+fn members(
+    object: &Value,
+    key: &str,
+    extra: Option<&str>,
+    out: &mut Vec<u8>,
+    member: &mut dyn FnMut(&str, &Value, &mut Vec<u8>),
+) {
     let nothing = Map::new();
     let map = object.as_object().unwrap_or(&nothing);
     let mut all: Vec<(&str, &Value, Option<&str>)> = Vec::with_capacity(map.len() + 1);
     for (name, value) in map {
-        match raw_json::original_of(name) {
-            None => all.push((name, value, None)),
-            Some(field) if !map.contains_key(field) => all.push((field, value, value.as_str())),
-            Some(_) => {}
+        if key != "managedFields" || name != FIELDS_V1_TEXT {
+            all.push((name, value, None));
+        } else if !map.contains_key(FIELDS_V1) {
+            all.push((FIELDS_V1, value, value.as_str()));
         }
     }
     if let Some(extra) = extra.filter(|e| !map.contains_key(*e)) {
@@ -72,7 +79,7 @@ fn members(object: &Value, extra: Option<&str>, out: &mut Vec<u8>, member: &mut 
         put_string(name, out);
         out.push(b':');
         match text {
-            Some(text) => raw_json::put_compact(text.as_bytes(), out),
+            Some(text) => raw_json::put_original(text, out),
             None => member(name, value, out),
         }
     }
@@ -83,6 +90,14 @@ fn members(object: &Value, extra: Option<&str>, out: &mut Vec<u8>, member: &mut 
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_name_that_begins_with_nul_is_a_name() {
+        let object = json!({"spec": {"\0a": "}", "\0b": 1, "b": 2, "\0fieldsV1": "1"}});
+        let mut text = Vec::new();
+        custom_to_json(&object, &mut text);
+        assert_eq!(serde_json::from_slice::<Value>(&text).ok(), Some(object));
+    }
 
     #[test]
     fn the_version_fits_into_its_place() {

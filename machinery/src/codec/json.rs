@@ -1,6 +1,6 @@
 //! From protobuf to JSON text, in one pass over the table.
 use super::wire::{self, Payload, Records};
-use super::{DEPTH_MAX, Error, MAGIC, raw_json, text, time, too_deep, unwrap_envelope};
+use super::{DEPTH_MAX, Error, MAGIC, TREE_DEPTH_MAX, raw_json, text, time, too_deep, unwrap_envelope};
 use crate::resources;
 use crate::schema::{self, Field, JSON_SCHEMA_PROPS, Kind, Shape, Type, TypeId};
 
@@ -13,7 +13,19 @@ pub(super) enum Embedded {
     Checked,
 }
 
-/// Returns the sets of the object's own `managedFields` where the text becomes a tree: the text has their numbers.
+/// What is known of a text that becomes a tree.
+#[derive(Default)]
+pub(super) struct Written {
+    /// The sets of the object's own `managedFields`: the text has their numbers.
+    pub sets: Vec<String>,
+    /// It holds a writer's own JSON, or so many nested messages that it may be too deep for a tree.
+    pub is_open_ended: bool,
+}
+
+/// How deep JSON text inside a message may nest, in levels. Go's decoder ends at 10,000, and counts the object and the
+/// list around it.
+const EMBEDDED_DEPTH_MAX: usize = 9_000;
+
 pub(super) fn write(
     id: TypeId,
     raw: &[u8],
@@ -21,11 +33,11 @@ pub(super) fn write(
     resource_version: Option<u64>,
     embedded: Embedded,
     out: &mut Vec<u8>,
-) -> Result<Vec<String>, Error> {
+) -> Result<Written, Error> {
     let mut writer = Writer {
         out,
         embedded,
-        sets: Vec::new(),
+        written: Written::default(),
     };
     writer.out.push(b'{');
     let mut empty = true;
@@ -42,14 +54,17 @@ pub(super) fn write(
     };
     writer.fields(schema::get(id), raw, &mut empty, place, 0)?;
     writer.out.push(b'}');
-    Ok(writer.sets)
+    Ok(writer.written)
 }
 
 fn check(json: &[u8]) -> Result<(), Error> {
-    let checked = serde_json::from_slice::<serde::de::IgnoredAny>(json);
-    checked
-        .map(drop)
-        .map_err(|e| Error::Decode(format!("embedded JSON: {e}")))
+    serde_json::from_slice::<serde::de::IgnoredAny>(json).map_err(|e| Error::Decode(format!("embedded JSON: {e}")))?;
+    if json.len() > 2 * EMBEDDED_DEPTH_MAX && raw_json::depth(json) > EMBEDDED_DEPTH_MAX {
+        return Err(Error::Decode(format!(
+            "embedded JSON: exceeded max depth of {EMBEDDED_DEPTH_MAX}"
+        )));
+    }
+    Ok(())
 }
 
 /// Where the message stands, for the resourceVersion that is put into `metadata`.
@@ -71,7 +86,7 @@ struct Slot {
 struct Writer<'o> {
     out: &'o mut Vec<u8>,
     embedded: Embedded,
-    sets: Vec<String>,
+    written: Written,
 }
 
 impl Writer<'_> {
@@ -112,6 +127,8 @@ impl Writer<'_> {
         if depth > DEPTH_MAX {
             return Err(too_deep());
         }
+        // A message is an object, perhaps in a list, and its fields may be lists too.
+        self.written.is_open_ended |= 2 * (depth + 2) > TREE_DEPTH_MAX;
         if u32::try_from(raw.len()).is_err() {
             return Err(Error::Decode("message is larger than 4 GiB".to_owned()));
         }
@@ -402,11 +419,8 @@ impl Writer<'_> {
         }
         let micros = (kind == Kind::MicroTime).then_some((nanos % 1_000_000_000 / 1_000) as u32);
         self.out.push(b'"');
-        if !time::format(seconds, micros, self.out) {
-            return Err(Error::Decode(format!(
-                "time of {seconds} seconds is outside of years 1 to 9999"
-            )));
-        }
+        // Protobuf has room for years that no text has.
+        time::format(time::nearest_with_text(seconds), micros, self.out);
         self.out.push(b'"');
         Ok(())
     }
@@ -439,6 +453,7 @@ impl Writer<'_> {
             Embedded::Trusted => raw_json::put_compact(json, self.out),
             Embedded::Checked => {
                 check(json)?;
+                self.written.is_open_ended = true;
                 self.out.extend_from_slice(json);
             }
         }
@@ -469,8 +484,8 @@ impl Writer<'_> {
         self.out.push(b':');
         if depth == OWN {
             // They are large and full of quotes, which would be escaped here and unescaped right after.
-            text::put_int(self.sets.len() as i64, self.out);
-            self.sets.push(String::from_utf8_lossy(json).into_owned());
+            text::put_int(self.written.sets.len() as i64, self.out);
+            self.written.sets.push(String::from_utf8_lossy(json).into_owned());
         } else {
             text::put_string(json, self.out);
         }

@@ -10,15 +10,15 @@
 //!
 //! The sets of `managedFields` are large, and nobody but [`crate::managed`] looks into them. A tree has only their
 //! original, and no value beside it. A value that a client's patch puts there counts, until it is stored.
-use super::text;
+use super::{check_json, parse_tree, text};
 use crate::schema::{Field, Kind, Shape};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 use std::borrow::Cow;
 
 /// The field that holds the set of an entry of `managedFields`, and where its original is.
-const FIELDS_V1: &str = "fieldsV1";
-const FIELDS_V1_TEXT: &str = "\0fieldsV1";
+pub(super) const FIELDS_V1: &str = "fieldsV1";
+pub(super) const FIELDS_V1_TEXT: &str = "\0fieldsV1";
 
 /// Whether values of this kind are JSON text in the message.
 pub(crate) fn is_raw(kind: Kind) -> bool {
@@ -47,7 +47,9 @@ pub(crate) fn insert(map: &mut Map<String, Value>, field: &Field, json: &str) ->
         set_fields_text(map, json.to_owned());
         return Ok(());
     }
-    let value: Value = serde_json::from_str(json)?;
+    // A request may not nest as deep as a tree, since this text will stand inside one.
+    check_json(json.as_bytes())?;
+    let value = parse_tree(json.as_bytes())?;
     let original = match (field.shape, &value) {
         (_, Value::Null) => None,
         (Shape::List, Value::Array(_)) => {
@@ -114,7 +116,7 @@ pub(super) fn place_sets(object: &mut Value, mut sets: Vec<String>) {
 pub(crate) fn expand_fields(object: &mut Value) {
     for entry in own_entries(object) {
         if let Some(Value::String(text)) = entry.remove(FIELDS_V1_TEXT) {
-            let value = serde_json::from_str(&text).unwrap_or_default();
+            let value = parse_tree(text.as_bytes()).unwrap_or_default();
             entry.entry(FIELDS_V1).or_insert(value);
         }
     }
@@ -128,7 +130,7 @@ pub(super) fn text_of(map: &Map<String, Value>, field: &Field, item: Option<usiz
         None => original,
     };
     if let Some(original) = original.and_then(Value::as_str)
-        && serde_json::from_str::<Value>(original).is_ok_and(|parsed| parsed == *value)
+        && parse_tree(original.as_bytes()).is_ok_and(|parsed| parsed == *value)
     {
         return original.as_bytes().to_vec();
     }
@@ -227,6 +229,30 @@ pub(super) fn put_compact(json: &[u8], out: &mut Vec<u8>) {
         in_string ^= byte == b'"' && !escaped;
         escaped = in_string && byte == b'\\' && !escaped;
     }
+}
+
+/// Appends an original. A client can put any string under such a key: what is no JSON stays a string.
+pub(super) fn put_original(text: &str, out: &mut Vec<u8>) {
+    match serde_json::from_str::<serde::de::IgnoredAny>(text) {
+        Ok(_) => put_compact(text.as_bytes(), out),
+        Err(_) => put_string(text, out),
+    }
+}
+
+/// How many levels valid JSON has.
+pub(super) fn depth(json: &[u8]) -> usize {
+    let (mut depth, mut deepest, mut in_string, mut escaped) = (0_usize, 0, false, false);
+    for &byte in json {
+        match byte {
+            b'{' | b'[' if !in_string => depth += 1,
+            b'}' | b']' if !in_string => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        deepest = deepest.max(depth);
+        in_string ^= byte == b'"' && !escaped;
+        escaped = in_string && byte == b'\\' && !escaped;
+    }
+    deepest
 }
 
 /// An object or a list that is open, for the former with the key before.

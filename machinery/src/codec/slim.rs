@@ -130,6 +130,12 @@ pub fn slim_meta(raw: &[u8]) -> Result<SlimMeta, Error> {
     Ok(meta)
 }
 
+/// The tree of an object's `metadata`, whatever follows it in the message.
+pub fn metadata_to_value(raw: &[u8]) -> Option<serde_json::Value> {
+    let metadata = first(raw, METADATA).ok()??.bytes().ok()?;
+    super::proto_to_value(schema::object_meta()?, metadata).ok()
+}
+
 /// The first record of `tag`: enough for `metadata`, which every writer puts first and once.
 fn first(raw: &[u8], tag: u32) -> Result<Option<Payload<'_>>, Error> {
     let mut records = Records::new(raw);

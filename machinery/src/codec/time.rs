@@ -2,8 +2,27 @@
 
 /// Go's zero time, which is JSON `null` and an empty message.
 pub(crate) const ZERO_SECONDS: i64 = -62_135_596_800;
-/// 9999-12-31T23:59:59Z, beyond which RFC 3339 has no text.
+/// 0000-01-01T00:00:00Z and 9999-12-31T23:59:59Z. Beyond them RFC 3339 has a text only with an offset.
+const FIRST_SECONDS: i64 = -62_167_219_200;
 const LAST_SECONDS: i64 = 253_402_300_799;
+/// The largest offset of RFC 3339, 23:59.
+const OFFSET_SECONDS_MAX: i64 = 86_340;
+/// The Gregorian calendar repeats after 400 years.
+const ERA_SECONDS: i64 = 146_097 * 86_400;
+
+/// The nearest time that [`format`] can write.
+pub(crate) fn nearest_with_text(seconds: i64) -> i64 {
+    seconds.clamp(FIRST_SECONDS - OFFSET_SECONDS_MAX, LAST_SECONDS + OFFSET_SECONDS_MAX)
+}
+
+/// As [`parse`], for a year of any length and sign. Go and `jiff` write such years, though neither reads them.
+pub(crate) fn parse_any_year(text: &str) -> Option<(i64, u32)> {
+    let (year, rest) = text.split_at_checked(text.get(1..)?.find('-')? + 1)?;
+    let year: i64 = year.parse().ok()?;
+    let (seconds, nanos) = parse(&format!("{:04}{rest}", year.rem_euclid(400)))?;
+    let eras = year.div_euclid(400).saturating_mul(ERA_SECONDS);
+    Some((seconds.saturating_add(eras), nanos))
+}
 
 /// Seconds and nanoseconds of RFC 3339 text, with any offset and fraction.
 pub(crate) fn parse(text: &str) -> Option<(i64, u32)> {
@@ -52,7 +71,8 @@ pub(crate) fn parse(text: &str) -> Option<(i64, u32)> {
             return None;
         };
         let (hours, minutes) = (digits(at + 1..at + 3)?, digits(at + 4..at + 6)?);
-        if !is(at + 3, b":") || hours > 23 || minutes > 59 {
+        // Go allows an hour and a minute more than RFC 3339.
+        if !is(at + 3, b":") || hours > 24 || minutes > 60 {
             return None;
         }
         at += 6;
@@ -65,12 +85,21 @@ pub(crate) fn parse(text: &str) -> Option<(i64, u32)> {
     Some((seconds, nanos))
 }
 
-/// Appends RFC 3339 text in UTC, with six digits of fraction when `micros` is given.
-/// False (and nothing is written) where the time has no such text.
+/// Appends RFC 3339 text, with six digits of fraction when `micros` is given. It is in UTC, unless the year would then
+/// not have four digits: upstream writes such a year, and no client can read the list that holds it.
+/// False (and nothing is written) where the time has no text at all.
 pub(crate) fn format(seconds: i64, micros: Option<u32>, out: &mut Vec<u8>) -> bool {
-    if !(ZERO_SECONDS..=LAST_SECONDS).contains(&seconds) {
+    if seconds != nearest_with_text(seconds) {
         return false;
     }
+    let beyond = seconds - seconds.clamp(FIRST_SECONDS, LAST_SECONDS);
+    let offset_minutes = (beyond.abs() + 59) / 60;
+    let seconds = seconds - beyond.signum() * offset_minutes * 60;
+    let zone = match beyond.signum() {
+        0 => b'Z',
+        1 => b'-',
+        _ => b'+',
+    };
     let (year, month, day) = civil_from_days(seconds.div_euclid(86_400));
     let rest = seconds.rem_euclid(86_400);
     let mut put = |value: i64, width: u32, after: u8| {
@@ -87,9 +116,12 @@ pub(crate) fn format(seconds: i64, micros: Option<u32>, out: &mut Vec<u8>) -> bo
     match micros {
         Some(micros) => {
             put(rest % 60, 2, b'.');
-            put(i64::from(micros), 6, b'Z');
+            put(i64::from(micros), 6, zone);
         }
-        None => put(rest % 60, 2, b'Z'),
+        None => put(rest % 60, 2, zone),
+    }
+    if beyond != 0 {
+        out.extend_from_slice(format!("{:02}:{:02}", offset_minutes / 60, offset_minutes % 60).as_bytes());
     }
     true
 }
@@ -224,7 +256,6 @@ mod tests {
         assert_eq!(text(1_709_202_896, None), "2024-02-29T10:34:56Z");
         assert_eq!(text(1_709_202_896, Some(42)), "2024-02-29T10:34:56.000042Z");
         assert_eq!(text(LAST_SECONDS, None), "9999-12-31T23:59:59Z");
-        assert!(!format(LAST_SECONDS + 1, None, &mut Vec::new()));
         for day in (-700_000..2_900_000).step_by(97) {
             let seconds = day * 86_400 + 3_723;
             assert_eq!(parse(&text(seconds, None)), Some((seconds, 0)));
@@ -239,6 +270,31 @@ mod tests {
         ] {
             assert_eq!(parse(bad), None, "{bad}");
         }
+    }
+
+    #[test]
+    fn every_time_around_the_ends_is_written_and_read() {
+        for end in [FIRST_SECONDS, LAST_SECONDS] {
+            for seconds in end - OFFSET_SECONDS_MAX..=end + OFFSET_SECONDS_MAX {
+                assert_eq!(parse(&text(seconds, None)), Some((seconds, 0)));
+            }
+        }
+        for same in [
+            "0000-01-01T00:00:00Z",
+            "0000-01-01T00:00:00+23:59",
+            "9999-12-31T23:59:59-23:00",
+        ] {
+            assert_eq!(text(parse(same).unwrap().0, None), same);
+        }
+        assert!(!format(LAST_SECONDS + OFFSET_SECONDS_MAX + 1, None, &mut Vec::new()));
+        assert_eq!(
+            parse_any_year("10000-01-01T22:59:59Z"),
+            parse("9999-12-31T23:59:59-23:00")
+        );
+        assert_eq!(
+            parse_any_year("-0001-12-31T01:00:00Z"),
+            parse("0000-01-01T00:00:00+23:00")
+        );
     }
 
     #[test]

@@ -43,16 +43,16 @@ fn untyped(map: &Map<String, Value>, out: &mut Vec<u8>) {
     let entries = map
         .iter()
         .filter_map(|(name, value)| match raw_json::original_of(name) {
-            None => Some((name.as_str(), value, None)),
-            Some(field) if !map.contains_key(field) => Some((field, value, value.as_str())),
-            Some(_) => None,
+            Some(field) if map.contains_key(field) => None,
+            Some(field @ raw_json::FIELDS_V1) => Some((field, value, value.as_str())),
+            _ => Some((name.as_str(), value, None)),
         });
     let mut entries: Vec<(&str, &Value, Option<&str>)> = entries.collect();
     entries.sort_by_key(|(name, ..)| (rank(name), *name));
     let mut members = Members::begin(out);
     for (name, value, text) in entries {
         match text {
-            Some(text) => raw_json::put_compact(text.as_bytes(), members.next(name)),
+            Some(text) => raw_json::put_original(text, members.next(name)),
             None => write(value, members.next(name)),
         }
     }
@@ -119,7 +119,7 @@ fn fields(t: &'static Type, map: &Map<String, Value>, members: &mut Members) {
         if let (true, Some(id)) = (field.is_inlined(), field.message()) {
             fields(schema::get(id), map, members);
         } else if let Some(text) = raw_json::lone_text(map, field) {
-            raw_json::put_compact(text.as_bytes(), members.next(field.json));
+            raw_json::put_original(text, members.next(field.json));
         } else if let Some(value) = map.get(field.json) {
             field_value(field, map, value, members.next(field.json));
         }

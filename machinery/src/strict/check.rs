@@ -48,6 +48,18 @@ pub(crate) fn is_forgotten(field: &Field, value: &Value) -> bool {
     }
 }
 
+/// Go reads a null in a list or map as the zero value, and so it is stored. Defaults and validation must see that value.
+fn zero_if_null(kind: Kind, member: &mut Value) {
+    *member = match kind {
+        _ if !member.is_null() => return,
+        Kind::String | Kind::Bytes => "".into(),
+        Kind::Int32 | Kind::Int64 => 0.into(),
+        Kind::Quantity => "0".into(),
+        Kind::Message(_) => Value::Object(Map::new()),
+        _ => return,
+    };
+}
+
 /// A field of a type or of one inlined into it; `via` are the inlined types on the way.
 fn find(t: &'static Type, name: &str, via: &mut Vec<&'static str>) -> Option<&'static Field> {
     if let Some(field) = t.own_index(name).and_then(|i| t.fields.get(i)) {
@@ -122,6 +134,7 @@ impl State {
             (Shape::Single, value) => self.value(t, field, value, depth),
             (Shape::List, Value::Array(items)) => {
                 for (i, item) in items.iter_mut().enumerate() {
+                    zero_if_null(field.kind, item);
                     push_index(&mut self.path, i);
                     self.value(t, field, item, depth)?;
                     self.path.truncate(path_len);
@@ -130,6 +143,7 @@ impl State {
             }
             (Shape::Map, Value::Object(map)) => {
                 for (key, item) in map.iter_mut() {
+                    zero_if_null(field.kind, item);
                     step(&mut self.path, key);
                     self.value(t, field, item, depth)?;
                     self.path.truncate(path_len);
@@ -176,7 +190,10 @@ impl State {
             (Kind::FieldsV1 | Kind::RawExtension | Kind::AnyJson, _) => Ok(()),
             (Kind::Strings, Value::Array(items)) => match items.iter().find(|i| !(i.is_string() || i.is_null())) {
                 Some(item) => Err(self.wrong(t, json_type(item), "string")),
-                None => Ok(()),
+                None => {
+                    items.iter_mut().for_each(|item| zero_if_null(Kind::String, item));
+                    Ok(())
+                }
             },
             (Kind::SchemaOrArray | Kind::SchemaOrBool | Kind::SchemaOrStrings, value) => {
                 self.union(field.kind, value, depth)

@@ -135,7 +135,7 @@ fn times(metadata: &mut Value) {
         let Some(Value::String(text)) = v else { return };
         let mut out = Vec::new();
         if let Some((seconds, _)) = time::parse(text)
-            && time::format(seconds, None, &mut out)
+            && time::format(time::nearest_with_text(seconds), None, &mut out)
             && out != text.as_bytes()
         {
             *text = String::from_utf8_lossy(&out).into_owned();
