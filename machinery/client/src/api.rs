@@ -1,11 +1,13 @@
 //! Typed access to the built-in kinds.
 use crate::endpoint::Endpoint;
-use crate::{Client, Result};
+use crate::informer::sink::Decoder;
+use crate::{Client, Result, json};
 use futures::stream::BoxStream;
 use k8s_openapi::Metadata;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ListMeta, ObjectMeta};
 use serde::{Serialize, de::DeserializeOwned};
 use std::marker::PhantomData;
+use std::sync::Arc;
 
 /// Any built-in kind that `k8s-openapi` has.
 pub trait Object:
@@ -135,7 +137,7 @@ impl<K: Object> Api<K> {
             _kind: PhantomData,
         }
     }
-    fn endpoint(&self) -> Endpoint<'_> {
+    pub(crate) fn endpoint(&self) -> Endpoint<'_> {
         self.endpoint_in(self.namespace.as_deref())
     }
     fn endpoint_in<'a>(&'a self, namespace: Option<&'a str>) -> Endpoint<'a> {
@@ -164,8 +166,16 @@ impl<K: Object> Api<K> {
     pub async fn get_opt(&self, name: &str) -> Result<Option<K>> {
         found(self.get(name).await)
     }
+    /// Fails if an object does not decode, for a caller that draws conclusions from what is absent.
     pub async fn list(&self, params: &ListParams) -> Result<ObjectList<K>> {
         self.endpoint().list(params).await
+    }
+    /// All pages of a list, ordered by key. An object that cannot be read is logged, counted and left out.
+    pub async fn list_readable(&self, params: &ListParams) -> Result<Vec<K>> {
+        let objects = Arc::new(parking_lot::Mutex::new(Vec::<K>::new()));
+        let mut sink = Decoder::new(json::from_slice::<K>, objects.clone());
+        self.endpoint().reflector(params.clone()).list_once(&mut sink).await?;
+        Ok(std::mem::take(&mut *objects.lock()))
     }
     pub async fn create(&self, object: &K) -> Result<K> {
         self.endpoint_of(object).create(None, None, object).await

@@ -2,7 +2,7 @@
 use crate::config::Config;
 use crate::net::NetTransport;
 use crate::transport::{empty, full};
-use crate::{Body, Error, Result, Transport};
+use crate::{Body, Error, Health, Result, Transport};
 use bytes::Bytes;
 use http::{HeaderValue, Method, StatusCode, header};
 use http_body_util::BodyExt;
@@ -24,6 +24,7 @@ const RETRY_AFTER_SECONDS_MAX: u64 = 30;
 pub struct Client {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) user_agent: Arc<str>,
+    pub(crate) health: Health,
 }
 
 impl std::fmt::Debug for Client {
@@ -40,6 +41,7 @@ impl Client {
         Client {
             transport,
             user_agent: user_agent.into(),
+            health: Health::default(),
         }
     }
     /// Over HTTP/2 and TLS, from a kubeconfig's bytes (current context). Relative file paths in it are
@@ -58,9 +60,19 @@ impl Client {
     #[must_use]
     pub fn with_user_agent(&self, user_agent: &str) -> Self {
         Client {
-            transport: self.transport.clone(),
             user_agent: user_agent.into(),
+            ..self.clone()
         }
+    }
+    /// What the informers of this client and its clones cannot list or read.
+    pub fn health(&self) -> &Health {
+        &self.health
+    }
+    /// The same client, whose informers report to `health`.
+    #[must_use]
+    pub fn with_health(mut self, health: Health) -> Self {
+        self.health = health;
+        self
     }
 
     /// One raw exchange; a status outside 2xx becomes `Error::Api` with the decoded Status.

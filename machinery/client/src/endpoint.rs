@@ -2,6 +2,7 @@
 use crate::api::ObjectList;
 use crate::json::{decode, encode};
 use crate::query::{Query, segment_into};
+use crate::reflector::Reflector;
 use crate::{Body, Client, DeleteParams, ListParams, Patch, PatchParams, Propagation, Result, WatchEvent};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -11,8 +12,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;
 use rand::Rng;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::json;
+use serde_json::value::RawValue;
 
-const JSON: &str = "application/json";
+pub(crate) const JSON: &str = "application/json";
 /// Watches end by themselves after 5 to 10 minutes, so that their load spreads over servers (client-go's minimum, times 1 to 2).
 const WATCH_TIMEOUT_SECONDS_MIN: u32 = 300;
 
@@ -30,12 +32,12 @@ pub(crate) struct Endpoint<'a> {
 }
 
 #[derive(Deserialize)]
-struct RawList<K> {
+struct RawList<'a> {
     #[serde(default)]
     metadata: ListMeta,
     // An empty list may arrive as null: Go writes a nil slice so.
-    #[serde(default = "Option::default")]
-    items: Option<Vec<K>>,
+    #[serde(borrow)]
+    items: Option<Vec<&'a RawValue>>,
 }
 
 impl<'a> Endpoint<'a> {
@@ -106,11 +108,20 @@ impl<'a> Endpoint<'a> {
     pub async fn list<R: DeserializeOwned>(&self, p: &ListParams) -> Result<ObjectList<R>> {
         let path = Query::default().list(p).on(&self.path(None, None));
         let bytes = self.send(Method::GET, path, self.accept_list, JSON, None).await?;
-        let raw: RawList<R> = decode(self.plural, &bytes)?;
+        let text = crate::json::lossy(&bytes);
+        let raw: RawList = crate::watch::parse(self.plural, &text)?;
+        // One by one: a list adds levels, and only an item that needs stand-ins gets them.
+        let items = raw.items.into_iter().flatten();
         Ok(ObjectList {
             metadata: raw.metadata,
-            items: raw.items.unwrap_or_default(),
+            items: items
+                .map(|item| decode(self.plural, item.get().as_bytes()))
+                .collect::<Result<_>>()?,
         })
+    }
+
+    pub fn reflector(&self, p: ListParams) -> Reflector {
+        Reflector::new(self.client.clone(), &self.path(None, None), p).accepting(self.accept, self.accept_list)
     }
 
     pub async fn create<B: Serialize, R: DeserializeOwned>(
@@ -200,20 +211,29 @@ impl<'a> Endpoint<'a> {
     }
 
     fn watch_path(&self, p: &ListParams, resource_version: &str, initial_events: bool) -> String {
-        let mut p = p.clone();
-        p.limit = None;
-        p.continue_token = None;
-        p.resource_version = (!resource_version.is_empty()).then(|| resource_version.to_owned());
-        p.resource_version_match = initial_events.then(|| "NotOlderThan".to_owned());
-        p.timeout_seconds =
-            Some(p.timeout_seconds.unwrap_or_else(|| {
-                rand::rng().random_range(WATCH_TIMEOUT_SECONDS_MIN..=2 * WATCH_TIMEOUT_SECONDS_MIN)
-            }));
-        let mut q = Query::default();
-        q.add("watch", "true").add("allowWatchBookmarks", "true");
-        q.add("sendInitialEvents", if initial_events { "true" } else { "" });
-        q.list(&p).on(&self.path(None, None))
+        watch_query(p, resource_version, initial_events, watch_seconds(p)).on(&self.path(None, None))
     }
+}
+
+/// How long the next watch is to last.
+pub(crate) fn watch_seconds(p: &ListParams) -> u32 {
+    p.timeout_seconds
+        .unwrap_or_else(|| rand::rng().random_range(WATCH_TIMEOUT_SECONDS_MIN..=2 * WATCH_TIMEOUT_SECONDS_MIN))
+}
+
+pub(crate) fn watch_query(p: &ListParams, resource_version: &str, initial_events: bool, seconds: u32) -> Query {
+    let mut q = Query::default();
+    q.add("watch", "true").add("allowWatchBookmarks", "true");
+    q.add("sendInitialEvents", if initial_events { "true" } else { "" });
+    q.list(&ListParams {
+        limit: None,
+        continue_token: None,
+        resource_version: Some(resource_version.to_owned()),
+        resource_version_match: initial_events.then(|| "NotOlderThan".to_owned()),
+        timeout_seconds: Some(seconds),
+        ..p.clone()
+    });
+    q
 }
 
 fn delete_options(p: &DeleteParams) -> serde_json::Value {

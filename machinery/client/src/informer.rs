@@ -2,25 +2,25 @@
 //!
 //! Invariants: a handler sees an object only after the store holds it (or no longer holds it, on delete);
 //! handlers are called one event at a time, in the order of the watch; what disappears between two watches
-//! is told as deleted. The bound of the store is what the server holds.
-mod backoff;
+//! is told as deleted; an object that cannot be read keeps its last readable version. The bound of the store is what the server holds.
+mod meta;
 mod metadata;
-mod reflector;
 mod shared;
-mod source;
+pub(crate) mod sink;
 mod store;
 
 use crate::api::Object;
-use crate::{Api, Client, DynamicApi, DynamicObject, ListParams};
+use crate::reflector::Reflector;
+use crate::{Api, Client, DynamicApi, DynamicObject, ListParams, json};
+pub use meta::HasMeta;
 pub use metadata::{Change, follow_metadata};
 use parking_lot::Mutex;
-use reflector::Reflector;
 use shared::Shared;
-pub use source::HasMeta;
-use source::Source;
+use sink::Decoder;
 use std::any::{Any, TypeId};
 use std::collections::HashMap;
 use std::sync::Arc;
+pub(crate) use store::key_of_metadata;
 pub use store::{Store, key_of, split_key};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -50,30 +50,30 @@ impl<K> Event<K> {
 
 /// One list-and-watch. Build it, add indexes and handlers, then [`Informer::run`].
 pub struct Informer<K> {
-    source: Box<dyn Source<K>>,
-    params: ListParams,
+    reflector: Reflector,
+    decode: fn(&[u8]) -> serde_json::Result<K>,
     shared: Arc<Shared<K>>,
 }
 
 impl<K: Object> Informer<K> {
     #[inline(never)]
     pub fn new(api: Api<K>, params: ListParams) -> Self {
-        Informer::from_source(Box::new(api), params)
+        Informer::from_reflector(api.endpoint().reflector(params), json::from_slice)
     }
 }
 
 impl Informer<DynamicObject> {
     /// Of a kind known only at run time.
     pub fn dynamic(api: DynamicApi, params: ListParams) -> Self {
-        Informer::from_source(Box::new(api), params)
+        Informer::from_reflector(api.endpoint().reflector(params), json::from_slice)
     }
 }
 
 impl<K: HasMeta> Informer<K> {
-    fn from_source(source: Box<dyn Source<K>>, params: ListParams) -> Self {
+    fn from_reflector(reflector: Reflector, decode: fn(&[u8]) -> serde_json::Result<K>) -> Self {
         Informer {
-            source,
-            params,
+            reflector,
+            decode,
             shared: Arc::new(Shared::new()),
         }
     }
@@ -94,6 +94,11 @@ impl<K: HasMeta> Informer<K> {
     pub fn on_event(&self, f: impl Fn(&Event<K>) + Send + Sync + 'static) {
         self.shared.add_handler(Arc::new(f), None);
     }
+    /// Calls `f` with the key of an object that has become unreadable, or has ceased to be (see [`Store::unreadable`]).
+    /// It replaces the `f` of an earlier call, and must not block.
+    pub fn on_unreadable(&self, f: impl Fn(&str) + Send + Sync + 'static) {
+        *self.shared.on_unreadable.lock() = Some(Box::new(f));
+    }
     pub fn store(&self) -> Store<K> {
         self.shared.store.clone()
     }
@@ -104,8 +109,8 @@ impl<K: HasMeta> Informer<K> {
             shared: self.shared.clone(),
             scope: None,
         };
-        let reflector = Reflector::new(self.source, self.params, self.shared);
-        tokio::spawn(async move { stop.run_until_cancelled_owned(reflector.run()).await });
+        let run = self.reflector.run(Box::new(Decoder::new(self.decode, self.shared)));
+        tokio::spawn(stop.run_until_cancelled_owned(run));
         handle
     }
 }

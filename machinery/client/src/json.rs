@@ -4,9 +4,12 @@
 //! each crate that uses it. A function that is never inlined is the exception: where a crate below has compiled it for
 //! the same type, that copy is called. So this crate compiles these functions for the kinds of [`crate::kinds`], and
 //! other crates call them instead of `serde_json`'s own.
+mod stand_ins;
+
 use crate::{Error, Result};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
+use std::borrow::Cow;
 
 /// Reads an object; `what` names it in the error.
 pub fn decode<T: DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<T> {
@@ -25,28 +28,32 @@ fn error(what: &str, source: serde_json::Error) -> Error {
     }
 }
 
-/// As [`serde_json::from_slice`], but it also reads a condition without a time.
+/// As [`serde_json::from_slice`], but values that a server accepts and `T` cannot hold, such as the time
+/// `9999-12-31T23:59:59Z`, are read as stand-ins. [`to_vec`] writes the values again.
 #[inline(never)]
 pub fn from_slice<T: DeserializeOwned>(bytes: &[u8]) -> serde_json::Result<T> {
-    serde_json::from_slice(bytes).or_else(|error| serde_json::from_slice(&with_zero_times(bytes).ok_or(error)?))
+    serde_json::from_slice(bytes)
+        .or_else(|error| serde_json::from_slice(with_stand_ins(&lossy(bytes)).ok_or(error)?.as_bytes()))
 }
 
-/// API servers write Go's zero time as `null`, and accept it in a Service's conditions. The type `Condition` requires a
-/// time, so one such object would stop every informer of its kind.
-fn with_zero_times(bytes: &[u8]) -> Option<Vec<u8>> {
-    // No string contains this: its quotes would be escaped.
-    const UNSET: &str = r#""lastTransitionTime":null"#;
-    let text = std::str::from_utf8(bytes).ok().filter(|text| text.contains(UNSET))?;
-    Some(
-        text.replace(UNSET, r#""lastTransitionTime":"0001-01-01T00:00:00Z""#)
-            .into_bytes(),
-    )
+/// JSON with the stand-ins that [`from_slice`] would read; `None` if it needs none.
+pub fn with_stand_ins(json: &str) -> Option<String> {
+    stand_ins::insert(json)
 }
 
-/// As [`serde_json::to_vec`].
+/// The same as [`String::from_utf8_lossy`], which is much slower for valid text.
+pub(crate) fn lossy(bytes: &[u8]) -> Cow<'_, str> {
+    str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
+}
+
+/// As [`serde_json::to_vec`], with the values that stand-ins are for.
 #[inline(never)]
 pub fn to_vec<T: Serialize>(object: &T) -> serde_json::Result<Vec<u8>> {
-    serde_json::to_vec(object)
+    serde_json::to_string(object).map(without_stand_ins)
+}
+
+fn without_stand_ins(json: String) -> Vec<u8> {
+    stand_ins::remove(&json).unwrap_or(json).into_bytes()
 }
 
 /// As [`serde_json::from_value`].
@@ -57,5 +64,5 @@ pub fn from_value<T: DeserializeOwned>(value: Value) -> serde_json::Result<T> {
 
 /// As [`serde_json::to_value`].
 pub fn to_value<T: Serialize>(object: &T) -> serde_json::Result<Value> {
-    serde_json::from_slice(&to_vec(object)?)
+    from_slice(&to_vec(object)?)
 }

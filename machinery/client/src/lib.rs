@@ -5,11 +5,13 @@
 //! `k8s-openapi`'s), or a way round the API: every byte goes through a [`Transport`].
 //!
 //! Invariants: an informer's handlers see a change only after its store holds it, in the order of the watch;
+//! an object that cannot be read costs only itself, and is never taken for deleted;
 //! a workqueue hands an item to one worker at a time; a leader's work runs only while its Lease is renewed;
 //! no answer and no file of the user's makes the crate panic; what repeats has a bound and a backoff.
 //!
 //! Entry points: [`Client`], [`Api`], [`DynamicApi`], [`Informer`], [`InformerFactory`], [`WorkQueue`],
-//! [`leader::LeaderElection`], [`EventRecorder`], [`Config`].
+//! [`leader::LeaderElection`], [`EventRecorder`], [`Config`], [`Health`], and [`reflector::Reflector`] for a store of
+//! one's own.
 //!
 //! A crash or a cancel leaves nothing but what the server has: copies and queues are rebuilt from a list, a
 //! Lease that was not released expires, events that were not yet written are lost.
@@ -23,6 +25,7 @@ pub mod error;
 pub mod events;
 #[cfg(test)]
 mod fake;
+pub mod health;
 pub mod informer;
 pub mod json;
 #[cfg_attr(
@@ -35,6 +38,7 @@ mod lines;
 mod metrics;
 pub mod net;
 mod query;
+pub mod reflector;
 pub mod review;
 pub mod transport;
 mod watch;
@@ -46,6 +50,7 @@ pub use config::Config;
 pub use dynamic::{DynamicApi, DynamicObject, GroupVersionResource};
 pub use error::{Error, Result};
 pub use events::EventRecorder;
+pub use health::Health;
 pub use informer::{Event, Informer, InformerFactory, Store};
 pub use transport::{Body, Transport};
 pub use workqueue::WorkQueue;

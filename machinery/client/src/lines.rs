@@ -23,20 +23,30 @@ impl Lines {
         }
     }
 
+    /// The next line that is not blank, if it has arrived whole.
+    pub fn buffered(&mut self) -> Option<Bytes> {
+        loop {
+            let mut fresh = self.buffer.get(self.scanned..).unwrap_or_default();
+            // It compares many bytes at once, and a slice cannot fail.
+            let skipped = std::io::BufRead::skip_until(&mut fresh, b'\n').unwrap_or(0);
+            self.scanned += skipped;
+            if skipped == 0 || self.buffer.get(self.scanned - 1) != Some(&b'\n') {
+                return None;
+            }
+            let line = self.buffer.split_to(std::mem::take(&mut self.scanned) - 1).freeze();
+            self.buffer.advance(1);
+            if !line.iter().all(u8::is_ascii_whitespace) {
+                return Some(line);
+            }
+        }
+    }
+
     /// The next line that is not blank; `None` at the end. Safe to cancel: nothing read is lost.
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
         loop {
-            let fresh = self.buffer.get(self.scanned..).unwrap_or_default();
-            if let Some(at) = fresh.iter().position(|&b| b == b'\n') {
-                let line = self.buffer.split_to(self.scanned + at).freeze();
-                self.buffer.advance(1);
-                self.scanned = 0;
-                if line.iter().all(u8::is_ascii_whitespace) {
-                    continue;
-                }
+            if let Some(line) = self.buffered() {
                 return Ok(Some(line));
             }
-            self.scanned = self.buffer.len();
             if self.buffer.len() > LINE_BYTES_MAX {
                 return Err(Error::Transport(format!(
                     "a watch line of more than {LINE_BYTES_MAX} bytes"
@@ -57,6 +67,7 @@ impl Lines {
                 Some(Err(e)) => {
                     self.body = None;
                     self.buffer.clear();
+                    self.scanned = 0;
                     return Err(Error::Transport(format!("read stream: {e}")));
                 }
             }

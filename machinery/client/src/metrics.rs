@@ -18,9 +18,10 @@ struct Measured {
 }
 
 impl Client {
-    /// The same client, which reports `rest_client_*` to `registry` with the label `host`.
+    /// The same client, which reports `rest_client_*` to `registry` with the label `host`, and the metrics of its health.
     #[must_use]
     pub fn measured(mut self, registry: &Registry, host: &str) -> Self {
+        self.health.measure(registry);
         self.transport = Arc::new(Measured {
             inner: self.transport,
             host: host.to_owned(),

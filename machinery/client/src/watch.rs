@@ -6,7 +6,6 @@ use futures::stream::BoxStream;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// Set by the server on the bookmark that ends the initial events of a WatchList (KEP-3157).
@@ -14,8 +13,8 @@ const INITIAL_EVENTS_END: &str = "k8s.io/initial-events-end";
 
 #[derive(Deserialize)]
 struct Line<'a> {
-    #[serde(rename = "type", borrow)]
-    kind: Cow<'a, str>,
+    #[serde(rename = "type")]
+    kind: &'a str,
     #[serde(borrow)]
     object: &'a RawValue,
 }
@@ -34,36 +33,58 @@ struct BookmarkMeta {
     annotations: Option<BTreeMap<String, String>>,
 }
 
-fn parse<'a, T: Deserialize<'a>>(what: &str, text: &'a str) -> Result<T> {
+pub(crate) fn parse<'a, T: Deserialize<'a>>(what: &str, text: &'a str) -> Result<T> {
     serde_json::from_str(text).map_err(|source| Error::Decode {
         what: what.to_owned(),
         source,
     })
 }
 
-pub(crate) fn event<K: DeserializeOwned>(line: &[u8]) -> Result<WatchEvent<K>> {
-    let l: Line<'_> = serde_json::from_slice(line).map_err(|source| Error::Decode {
-        what: "watch event".into(),
-        source,
-    })?;
-    let text = l.object.get();
-    let object = || json::decode("watched object", text.as_bytes());
-    Ok(match &*l.kind {
-        "ADDED" => WatchEvent::Added(object()?),
-        "MODIFIED" => WatchEvent::Modified(object()?),
-        "DELETED" => WatchEvent::Deleted(object()?),
-        "BOOKMARK" => {
-            let b: Bookmark = parse("bookmark", text)?;
-            WatchEvent::Bookmark {
-                resource_version: b.metadata.resource_version,
-                initial_events_end: b
-                    .metadata
-                    .annotations
-                    .is_some_and(|a| a.get(INITIAL_EVENTS_END).is_some_and(|v| v == "true")),
+/// A watch event whose object is still JSON text.
+pub(crate) enum RawEvent<'a> {
+    Added(&'a str),
+    Modified(&'a str),
+    Deleted(&'a str),
+    /// A resourceVersion, and whether it ends the initial events.
+    Bookmark(String, bool),
+}
+
+impl<'a> RawEvent<'a> {
+    /// An ERROR event becomes `Err`. The usual layout is recognized without a pass over the object.
+    pub fn parse(line: &'a str) -> Result<Self> {
+        let usual = line.strip_prefix("{\"type\":\"").and_then(|rest| {
+            let (kind, rest) = rest.strip_suffix('}')?.split_once('"')?;
+            Some((kind, rest.strip_prefix(",\"object\":")?))
+        });
+        let (kind, object) = match usual {
+            Some(parts) => parts,
+            None => parse::<Line>("watch event", line).map(|line| (line.kind, line.object.get()))?,
+        };
+        Ok(match kind {
+            "ADDED" => RawEvent::Added(object),
+            "MODIFIED" => RawEvent::Modified(object),
+            "DELETED" => RawEvent::Deleted(object),
+            "BOOKMARK" => {
+                let Bookmark { metadata } = parse("bookmark", object)?;
+                let end = metadata.annotations.as_ref().and_then(|a| a.get(INITIAL_EVENTS_END));
+                RawEvent::Bookmark(metadata.resource_version, end.is_some_and(|v| v == "true"))
             }
-        }
-        "ERROR" => return Err(Error::Api(Box::new(parse::<Status>("watch error", text)?))),
-        other => return Err(Error::Transport(format!("watch event of unknown type {other:?}"))),
+            "ERROR" => return Err(Error::Api(Box::new(parse::<Status>("watch error", object)?))),
+            other => return Err(Error::Transport(format!("watch event of unknown type {other:?}"))),
+        })
+    }
+}
+
+fn event<K: DeserializeOwned>(line: &[u8]) -> Result<WatchEvent<K>> {
+    let object = |text: &str| json::decode("watched object", text.as_bytes());
+    Ok(match RawEvent::parse(&json::lossy(line))? {
+        RawEvent::Added(text) => WatchEvent::Added(object(text)?),
+        RawEvent::Modified(text) => WatchEvent::Modified(object(text)?),
+        RawEvent::Deleted(text) => WatchEvent::Deleted(object(text)?),
+        RawEvent::Bookmark(resource_version, initial_events_end) => WatchEvent::Bookmark {
+            resource_version,
+            initial_events_end,
+        },
     })
 }
 

@@ -11,6 +11,7 @@ use crate::{DEFAULT_SCHEDULER, Error, watch};
 pub use explain::{Explanation, NodeRejection, NodeReport, Preemption};
 use futures::executor::block_on;
 use keelson_client::Client;
+use keelson_client::reflector::{Sink, Unreadable};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -23,6 +24,22 @@ pub struct Simulator {
     pods: PodDecoder,
     nodes: NodeDecoder,
     decider: Decider,
+}
+
+/// Adds the objects of one kind to a simulator. Like the scheduler, it goes on without those that it cannot read.
+struct Copier<'a>(&'a mut Simulator, &'static str);
+
+impl Sink for Copier<'_> {
+    fn begin_list(&mut self) {}
+
+    fn take(&mut self, json: &str, _: bool) -> serde_json::Result<String> {
+        let added = self.0.add_as(self.1, json);
+        added.map(|()| String::new()).map_err(serde::de::Error::custom)
+    }
+
+    fn take_unreadable(&mut self, _: &Arc<Unreadable>, _: bool) {}
+
+    fn end_list(&mut self) {}
 }
 
 impl Simulator {
@@ -56,11 +73,8 @@ impl Simulator {
         kinds.sort_unstable();
         kinds.dedup();
         for (kind, path) in kinds {
-            let (mut pages, mut invalid) = (watch::Pages::default(), None);
-            let mut take = |json: &str| invalid = invalid.take().or(simulator.add_as(kind, json).err());
-            let absent = |error: keelson_client::Error| if error.code() == 404 { Ok(false) } else { Err(error) };
-            while pages.next(client, path, &mut take).await.or_else(absent)? {}
-            invalid.map_or(Ok(()), Err)?;
+            let mut sink = Copier(&mut simulator, kind);
+            watch::reflector(client.clone(), path).list_once(&mut sink).await?;
         }
         Ok(simulator)
     }

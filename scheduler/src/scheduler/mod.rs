@@ -12,7 +12,7 @@ use crate::framework::{Cluster, Handle, PodId, Profile, Rejection};
 use crate::metrics::Metrics;
 use crate::queue::{Attempt, Queue, Timing};
 use crate::report::{Events, Statuses};
-use crate::watch::{Reflector, Sink};
+use crate::watch::Sink;
 use crate::{Error, Options};
 use ahash::AHashMap;
 use keelson_client::Client;
@@ -82,7 +82,7 @@ pub async fn run(config: &Config, options: &Options, client: Client, leadership:
     let unsynced = sinks.len();
     let mut services = JoinSet::new();
     for sink in sinks {
-        services.spawn(Reflector::new(client.clone(), sink, sender.clone()).run());
+        services.spawn(crate::watch::follow(client.clone(), sink, sender.clone()));
     }
     let (events, writer) = Events::new(options.event_client.as_ref().unwrap_or(&client).clone());
     services.spawn(writer);

@@ -1,19 +1,41 @@
 //! Follows pods, nodes and the plugins' kinds, and hands their changes to the scheduling loop in batches.
 //!
-//! The client's informers are not used, because they keep every object whole, and two copies during a relist.
-mod reflector;
+//! It uses the client's reflector without informers, which keep every object whole, and two copies during a relist.
 #[cfg(test)]
 mod tests;
 
 use crate::decode::{DecodedPod, Header, NodeDecoder, PodDecoder};
 use crate::framework::{ClusterEvent, Feed, Node, PodId};
 use ahash::AHashSet;
-pub use reflector::{Pages, Reflector};
+use futures::future::BoxFuture;
+use keelson_client::reflector::{self, Reflector, Unreadable};
+use keelson_client::{Client, ListParams};
 use std::sync::Arc;
+use tokio::sync::mpsc::Sender;
 
 pub const NODES: &str = "/api/v1/nodes";
+pub const PODS: &str = "/api/v1/pods";
 /// Pods that have ended hold no resources, so the server leaves them out.
-pub const PODS: &str = "/api/v1/pods?fieldSelector=status.phase%21%3DSucceeded%2Cstatus.phase%21%3DFailed";
+const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
+
+/// The reflector of one of the scheduler's kinds. A server need not serve those of plugins.
+pub fn reflector(client: Client, path: &str) -> Reflector {
+    match path {
+        PODS => Reflector::new(client, path, ListParams::fields(UNFINISHED)),
+        NODES => Reflector::new(client, path, ListParams::default()),
+        _ => Reflector::new(client, path, ListParams::default()).optional(),
+    }
+}
+
+/// Sends the changes of the sink's kind until the future is dropped.
+pub fn follow(client: Client, sink: Sink, to: Sender<Vec<Update>>) -> BoxFuture<'static, ()> {
+    reflector(client, sink.path()).run(Box::new(Batches {
+        sink,
+        to,
+        batch: Vec::new(),
+        synced: false,
+    }))
+}
 
 pub enum Update {
     Pod(DecodedPod),
@@ -64,6 +86,19 @@ impl Sink {
         }
     }
 
+    /// What the scheduler knows of the object stays, unless it is deleted.
+    fn take_unreadable(&mut self, object: &Arc<Unreadable>, deleted: bool, out: &mut Vec<Update>) {
+        let (key, id) = (object.key(), object.metadata.uid.as_deref().map(PodId::of));
+        match self {
+            Sink::Pods(..) if deleted => out.extend(id.map(Update::PodGone)),
+            Sink::Pods(_, listed) => listed.iter_mut().for_each(|listed| listed.extend(id)),
+            Sink::Nodes(..) if deleted => out.push(Update::NodeGone(key.into())),
+            Sink::Nodes(_, listed) => listed.iter_mut().for_each(|listed| listed.extend([Arc::from(&*key)])),
+            Sink::Objects(feed, _) if deleted => out.extend(feed.remove(&key).map(Update::Object)),
+            Sink::Objects(_, listed) => listed.iter_mut().for_each(|listed| listed.extend([key.clone()])),
+        }
+    }
+
     /// Takes one object, and returns its resourceVersion.
     fn take(&mut self, json: &str, deleted: bool, out: &mut Vec<Update>) -> serde_json::Result<String> {
         match self {
@@ -101,5 +136,45 @@ impl Sink {
                 Ok(metadata.resource_version)
             }
         }
+    }
+}
+
+/// Gathers the updates of one kind.
+struct Batches {
+    sink: Sink,
+    to: Sender<Vec<Update>>,
+    batch: Vec<Update>,
+    synced: bool,
+}
+
+impl reflector::Sink for Batches {
+    fn begin_list(&mut self) {
+        self.sink.begin_list();
+    }
+
+    fn take(&mut self, json: &str, deleted: bool) -> serde_json::Result<String> {
+        self.sink.take(json, deleted, &mut self.batch)
+    }
+
+    fn take_unreadable(&mut self, object: &Arc<Unreadable>, deleted: bool) {
+        self.sink.take_unreadable(object, deleted, &mut self.batch);
+    }
+
+    fn end_list(&mut self) {
+        self.sink.end_list(&mut self.batch);
+        if !std::mem::replace(&mut self.synced, true) {
+            self.batch.push(Update::Synced);
+        }
+    }
+
+    /// The batch is kept if the future is dropped while it waits.
+    fn flush(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            if !self.batch.is_empty()
+                && let Ok(room) = self.to.reserve().await
+            {
+                room.send(std::mem::take(&mut self.batch));
+            }
+        })
     }
 }

@@ -11,6 +11,9 @@ struct Script(Mutex<std::vec::IntoIter<(&'static str, u16, String)>>);
 #[async_trait::async_trait]
 impl Transport for Script {
     async fn send(&self, request: http::Request<Body>) -> Result<http::Response<Body>, BoxError> {
+        if request.method() != http::Method::GET {
+            return Err("an Event".into());
+        }
         let (expected, code, body) = self.0.lock().next().ok_or("the script has ended")?;
         assert!(request.uri().to_string().contains(expected), "{}", request.uri());
         let mut frames = Vec::new();
@@ -30,7 +33,11 @@ async fn a_watch_resumes_and_falls_back_to_a_paged_list() {
     let end = json!({"metadata": {"resourceVersion": "2", "annotations": {"k8s.io/initial-events-end": "true"}}});
     let first = [
         event("ADDED", node("a", "1")),
-        event("ADDED", json!({"spec": "unreadable"})),
+        event("ADDED", json!({"metadata": {"name": "unreadable"}, "spec": 1})),
+        event(
+            "ADDED",
+            json!({"metadata": {"name": "late"}, "spec": {"taints": [{"timeAdded": "9999-12-31T23:59:59Z"}]}}),
+        ),
         event("BOOKMARK", end),
         format!("{{\"object\": {}, \"type\": \"DELETED\"}}\n", node("a", "3")),
     ];
@@ -45,8 +52,8 @@ async fn a_watch_resumes_and_falls_back_to_a_paged_list() {
     ];
     let client = Client::new(Arc::new(Script(Mutex::new(script.into_iter()))), "test");
     let (sender, mut updates) = tokio::sync::mpsc::channel(1);
-    tokio::spawn(Reflector::new(client, Sink::Nodes(NodeDecoder::default(), None), sender).run());
-    let wanted = ["a", "all 1", "synced", "a gone", "b", "c", "all 2", "c"];
+    tokio::spawn(follow(client, Sink::Nodes(NodeDecoder::default(), None), sender));
+    let wanted = ["a", "late", "all 3", "synced", "a gone", "b", "c", "all 2", "c"];
     let mut seen = Vec::new();
     while seen.len() < wanted.len() {
         let batch = tokio::time::timeout(std::time::Duration::from_secs(60), updates.recv()).await;

@@ -1,9 +1,7 @@
 //! An informer without a store, for a user that keeps what it needs in a structure of its own.
-use super::reflector::{Reflector, Sink};
-use super::source::{Events, HasMeta, Source};
-use crate::api::ObjectList;
-use crate::{DynamicApi, ListParams, Result};
-use async_trait::async_trait;
+use super::meta::HasMeta;
+use super::sink::{Consumer, Decoded, Decoder};
+use crate::{DynamicApi, ListParams, Result, json};
 use futures::future::BoxFuture;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference, Time};
 use serde::{Deserialize, Deserializer};
@@ -11,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// What [`follow_metadata`] reports. The metadata has only name, namespace, uid, resourceVersion, ownerReferences,
-/// finalizers and deletionTimestamp.
+/// finalizers and deletionTimestamp. Of an unreadable object it has those that decode; one without a uid is left out.
 #[derive(Clone, Debug)]
 pub enum Change {
     /// All objects that exist: the first report, and again after a gap in the watch. What it lacks was deleted.
@@ -34,7 +32,8 @@ pub fn follow_metadata(
 
 #[inline(never)]
 fn follow(api: DynamicApi, params: ListParams, handler: Handler) -> BoxFuture<'static, ()> {
-    Box::pin(Reflector::<Slim>::new(Box::new(api.metadata_only()), params, Arc::new(handler)).run())
+    let sink = Decoder::new(json::from_slice::<Slim>, Arc::new(handler));
+    api.metadata_only().endpoint().reflector(params).run(Box::new(sink))
 }
 
 #[derive(Debug, Deserialize)]
@@ -78,33 +77,31 @@ impl HasMeta for Slim {
     }
 }
 
-#[async_trait]
-impl Source<Slim> for DynamicApi {
-    fn name(&self) -> String {
-        self.path(None, None)
-    }
-    async fn list(&self, p: &ListParams) -> Result<ObjectList<Slim>> {
-        self.endpoint().list(p).await
-    }
-    async fn watch(&self, p: &ListParams, rv: &str) -> Result<Events<Slim>> {
-        self.endpoint().watch(p, rv, false).await
-    }
-    async fn watch_list(&self, p: &ListParams) -> Result<Events<Slim>> {
-        let from = p.resource_version.as_deref().unwrap_or_default();
-        self.endpoint().watch(p, from, true).await
+struct Handler(Box<dyn Fn(Change) + Send + Sync>);
+
+impl Handler {
+    fn report(&self, change: fn(ObjectMeta) -> Change, object: Decoded<Slim>) {
+        if let Some(metadata) = metadata_of(object) {
+            (self.0)(change(metadata));
+        }
     }
 }
 
-struct Handler(Box<dyn Fn(Change) + Send + Sync>);
+fn metadata_of(object: Decoded<Slim>) -> Option<ObjectMeta> {
+    match object {
+        Ok(slim) => Some(slim.metadata),
+        Err(unreadable) => Some(unreadable.metadata.clone()).filter(|metadata| metadata.uid.is_some()),
+    }
+}
 
-impl Sink<Slim> for Handler {
-    fn put(&self, o: Slim) {
-        (self.0)(Change::Put(o.metadata));
+impl Consumer<Slim> for Handler {
+    fn put(&self, _: String, object: Decoded<Slim>) {
+        self.report(Change::Put, object);
     }
-    fn delete(&self, o: Slim) {
-        (self.0)(Change::Deleted(o.metadata));
+    fn delete(&self, _: &str, object: Decoded<Slim>) {
+        self.report(Change::Deleted, object);
     }
-    fn replace(&self, objects: BTreeMap<String, Slim>) {
-        (self.0)(Change::Listed(objects.into_values().map(|o| o.metadata).collect()));
+    fn replace(&self, objects: BTreeMap<String, Decoded<Slim>>) {
+        (self.0)(Change::Listed(objects.into_values().filter_map(metadata_of).collect()));
     }
 }

@@ -1,8 +1,9 @@
 //! The store and the handlers of one informer, changed together.
 use super::Event;
-use super::reflector::Sink;
-use super::source::HasMeta;
-use super::store::{Store, key_of};
+use super::meta::HasMeta;
+use super::sink::{Consumer, Decoded};
+use super::store::Store;
+use crate::reflector::Unreadable;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
@@ -12,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(super) type Handler<K> = Arc<dyn Fn(&Event<K>) + Send + Sync>;
 type Transform<K> = Arc<dyn Fn(&mut K) + Send + Sync>;
+type KeyHandler = Box<dyn Fn(&str) + Send + Sync>;
 
 pub(super) struct Shared<K> {
     pub store: Store<K>,
@@ -19,6 +21,7 @@ pub(super) struct Shared<K> {
     /// no change is half-way through.
     handlers: Mutex<Vec<Handler<K>>>,
     pub transform: Mutex<Option<Transform<K>>>,
+    pub on_unreadable: Mutex<Option<KeyHandler>>,
     pub synced: watch::Sender<bool>,
 }
 
@@ -28,6 +31,7 @@ impl<K: HasMeta> Shared<K> {
             store: Store::default(),
             handlers: Mutex::default(),
             transform: Mutex::default(),
+            on_unreadable: Mutex::default(),
             synced: watch::Sender::new(false),
         }
     }
@@ -58,9 +62,25 @@ impl<K: HasMeta> Shared<K> {
         }
     }
 
-    fn put_and_tell(&self, handlers: &[Handler<K>], key: String, o: K) {
+    fn mark(&self, key: &str, unreadable: Option<Arc<Unreadable>>) {
+        if self.store.set_unreadable(key, unreadable)
+            && let Some(handler) = &*self.on_unreadable.lock()
+        {
+            handler(key);
+        }
+    }
+
+    fn put_and_tell(&self, handlers: &[Handler<K>], key: &str, object: Decoded<K>) {
+        let mut o = match object {
+            Ok(o) => o,
+            Err(unreadable) => return self.mark(key, Some(unreadable)),
+        };
+        self.prepare(&mut o);
         let o = Arc::new(o);
-        let event = match self.store.put(key, o.clone()) {
+        // In this order, so that a reader never finds neither the object nor its mark.
+        let old = self.store.put(key.to_owned(), o.clone());
+        self.mark(key, None);
+        let event = match old {
             None => Event::Added(o),
             // Seen before: a relist or a resumed watch repeats it.
             Some(old) if same_version(&*old, &*o) => return,
@@ -70,39 +90,46 @@ impl<K: HasMeta> Shared<K> {
     }
 }
 
-impl<K: HasMeta> Sink<K> for Shared<K> {
-    fn put(&self, mut o: K) {
-        self.prepare(&mut o);
-        let handlers = self.handlers.lock();
-        self.put_and_tell(&handlers, key_of(&o), o);
+impl<K: HasMeta> Consumer<K> for Shared<K> {
+    fn put(&self, key: String, object: Decoded<K>) {
+        self.put_and_tell(&self.handlers.lock(), &key, object);
     }
 
-    /// Removes the object; the event carries its last state, as the server sent it.
-    fn delete(&self, mut o: K) {
-        self.prepare(&mut o);
+    /// Removes the object; the event carries its last state as the server sent it, or else the last readable one.
+    fn delete(&self, key: &str, object: Decoded<K>) {
         let handlers = self.handlers.lock();
-        if self.store.remove(&key_of(&o)).is_some() {
-            tell(&handlers, &Event::Deleted(Arc::new(o)));
-        }
+        let old = self.store.remove(key);
+        self.mark(key, None);
+        let Some(old) = old else { return };
+        let last = object.map_or(old, |mut o| {
+            self.prepare(&mut o);
+            Arc::new(o)
+        });
+        tell(&handlers, &Event::Deleted(last));
     }
 
     /// Makes the store hold exactly `objects`: what it held and they lack was deleted unseen. An object of
     /// another uid under the same name is a delete and an add.
-    fn replace(&self, objects: BTreeMap<String, K>) {
+    fn replace(&self, objects: BTreeMap<String, Decoded<K>>) {
         let handlers = self.handlers.lock();
         for key in self.store.keys() {
             let gone = match (objects.get(&*key), self.store.get(&key)) {
                 (None, _) => true,
-                (Some(new), Some(old)) => new.meta().uid != old.meta().uid,
+                (Some(Ok(new)), Some(old)) => new.meta().uid != old.meta().uid,
+                (Some(Err(new)), Some(old)) => new.metadata.uid.is_some() && new.metadata.uid != old.meta().uid,
                 (Some(_), None) => false,
             };
             if gone && let Some(old) = self.store.remove(&key) {
                 tell(&handlers, &Event::Deleted(old));
             }
         }
-        for (key, mut o) in objects {
-            self.prepare(&mut o);
-            self.put_and_tell(&handlers, key, o);
+        for key in self.store.unreadable().iter().map(|object| object.key()) {
+            if !objects.contains_key(&key) {
+                self.mark(&key, None);
+            }
+        }
+        for (key, object) in objects {
+            self.put_and_tell(&handlers, &key, object);
         }
         drop(handlers);
         self.synced.send_replace(true);

@@ -1,6 +1,8 @@
 //! The local copy that an informer keeps, and its indexes.
-use super::source::HasMeta;
+use super::meta::HasMeta;
+use crate::reflector::Unreadable;
 use ahash::{AHashMap, AHashSet};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -10,7 +12,10 @@ type IndexFn<K> = Arc<dyn Fn(&K) -> Vec<String> + Send + Sync>;
 
 /// The key of an object: `namespace/name`, or `name` for cluster-scoped kinds.
 pub fn key_of<K: HasMeta>(o: &K) -> String {
-    let m = o.meta();
+    key_of_metadata(o.meta())
+}
+
+pub(crate) fn key_of_metadata(m: &ObjectMeta) -> String {
     let name = m.name.as_deref().unwrap_or_default();
     match m.namespace.as_deref() {
         Some(ns) if !ns.is_empty() => format!("{ns}/{name}"),
@@ -33,6 +38,7 @@ pub(super) struct Inner<K> {
     /// Ordered, so that a namespace is a range and lists come in a stable order.
     objects: BTreeMap<Arc<str>, Arc<K>>,
     indexes: Vec<Index<K>>,
+    unreadable: BTreeMap<String, Arc<Unreadable>>,
 }
 
 struct Index<K> {
@@ -55,6 +61,7 @@ impl<K> Default for Store<K> {
             inner: Arc::new(RwLock::new(Inner {
                 objects: BTreeMap::new(),
                 indexes: Vec::new(),
+                unreadable: BTreeMap::new(),
             })),
         }
     }
@@ -93,6 +100,26 @@ impl<K: HasMeta> Store<K> {
             .take_while(|(k, _)| k.starts_with(&prefix))
             .map(|(_, o)| o.clone())
             .collect()
+    }
+    /// The objects that exist but cannot be read, ordered by key. The store holds an older version of each, or none: who
+    /// acts on an object's absence must look here too.
+    pub fn unreadable(&self) -> Vec<Arc<Unreadable>> {
+        self.inner.read().unreadable.values().cloned().collect()
+    }
+    /// Those of [`Store::unreadable`] that are in `namespace`.
+    pub fn unreadable_in(&self, namespace: &str) -> Vec<Arc<Unreadable>> {
+        // `0` is the character after `/`.
+        let keys = format!("{namespace}/")..format!("{namespace}0");
+        self.inner
+            .read()
+            .unreadable
+            .range(keys)
+            .map(|(_, o)| o.clone())
+            .collect()
+    }
+    /// The object of [`Store::unreadable`] under `key`.
+    pub fn get_unreadable(&self, key: &str) -> Option<Arc<Unreadable>> {
+        self.inner.read().unreadable.get(key).cloned()
     }
     /// Objects under `value` in the index `index` (see [`super::Informer::with_index`]), in no order.
     /// An index that does not exist is empty.
@@ -155,6 +182,17 @@ impl<K: HasMeta> Store<K> {
         }
         inner.objects.insert(key, o);
         old
+    }
+    /// Marks a key as unreadable, or as not so. Returns whether it was or is marked.
+    pub(super) fn set_unreadable(&self, key: &str, object: Option<Arc<Unreadable>>) -> bool {
+        let marks = &mut self.inner.write().unreadable;
+        match object {
+            Some(object) => {
+                marks.insert(key.to_owned(), object);
+                true
+            }
+            None => marks.remove(key).is_some(),
+        }
     }
     pub(super) fn remove(&self, key: &str) -> Option<Arc<K>> {
         let mut inner = self.inner.write();

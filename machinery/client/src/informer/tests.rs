@@ -31,6 +31,9 @@ fn text(e: &Event<ConfigMap>) -> String {
 
 struct Rig {
     fake: Fake,
+    /// Gets the Events about unreadable objects.
+    recorded: Fake,
+    health: crate::Health,
     handle: InformerHandle<ConfigMap>,
     events: mpsc::UnboundedReceiver<String>,
     stop: CancellationToken,
@@ -39,7 +42,10 @@ struct Rig {
 fn rig() -> Rig {
     let fake = Fake::new();
     let stop = CancellationToken::new();
-    let informer = Informer::new(Api::<ConfigMap>::all(fake.client()), ListParams::default());
+    let recorded = Fake::new();
+    let health = crate::Health::with_event_client(recorded.client());
+    let client = fake.client().with_health(health.clone());
+    let informer = Informer::new(Api::<ConfigMap>::all(client), ListParams::default());
     let (tx, events) = mpsc::unbounded_channel();
     let store = informer.store();
     informer.on_event(move |e| {
@@ -53,6 +59,8 @@ fn rig() -> Rig {
     });
     Rig {
         fake,
+        recorded,
+        health,
         handle: informer.run(stop.clone()),
         events,
         stop,
@@ -314,4 +322,105 @@ async fn metadata_is_followed_and_listed_again_after_a_gap() {
     for want in ["=u-a", "+u-b", "-u-a", "="] {
         assert_eq!(changes.recv().await.unwrap(), want);
     }
+}
+
+fn undecodable(name: &str, rv: u32) -> Value {
+    let mut object = cm(name, rv);
+    object["data"] = 1.into();
+    object
+}
+
+/// What a server sends for a value of which it can read nothing.
+fn damaged(name: &str, rv: u32) -> Value {
+    json!({"kind": "ConfigMap", "apiVersion": "v1", "metadata": {"name": name, "namespace": "d",
+        "resourceVersion": rv.to_string(), "annotations": {"keelson.io/damaged": "truncated"}}})
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unreadable_object_is_reported_and_never_taken_for_deleted() {
+    for unreadable in [undecodable, damaged] {
+        let mut r = rig();
+        let (metrics, health, store) = (keelson_metrics::Registry::default(), r.health.clone(), r.handle.store());
+        health.measure(&metrics);
+        let reported = || {
+            let keys: Vec<_> = health.unreadable().into_keys().map(|(_, key)| key).collect();
+            assert_eq!(
+                keys,
+                store.unreadable_in("d").iter().map(|o| o.key()).collect::<Vec<_>>()
+            );
+            keys
+        };
+        let w = r.synced().await;
+        w.send("MODIFIED", unreadable("a", 6));
+        w.send("ADDED", unreadable("b", 7));
+        w.send("ADDED", cm("c", 8));
+        assert_eq!(r.told().await, "+c@8");
+        assert_eq!(reported(), ["d/a", "d/b"]);
+        let event = r.recorded.next().await.json();
+        assert_eq!(
+            (&event["type"], &event["reason"]),
+            (&json!("Warning"), &json!("Unreadable"))
+        );
+        assert_eq!(event["involvedObject"]["kind"], "ConfigMap");
+        assert_eq!(event["involvedObject"]["name"], "a");
+
+        // Neither kind of list removes it, or counts it again.
+        w.error(410, "Expired");
+        let w = r.fake.next().await.stream();
+        w.send("ADDED", unreadable("a", 6));
+        w.bookmark("9", true);
+        assert_eq!(r.told().await, "-c@8");
+        w.error(410, "Expired");
+        r.fake.next().await.status(422, "Invalid");
+        let list = json!({"metadata": {"resourceVersion": "10"}, "items": [unreadable("a", 6), cm("c", 10)]});
+        r.fake.next().await.answer(200, list);
+        assert_eq!(r.told().await, "+c@10");
+        assert_eq!(reported(), ["d/a"]);
+        let counted = "informer_unreadable_objects_total{resource=\"configmaps\"} 2\n";
+        assert!(metrics.render().contains(counted), "{}", metrics.render());
+
+        let w = r.fake.next().await.stream();
+        w.send("MODIFIED", cm("a", 11));
+        assert_eq!(r.told().await, "a@3>a@11");
+        assert!(reported().is_empty());
+        w.send("MODIFIED", unreadable("a", 12));
+        w.send("DELETED", unreadable("a", 13));
+        assert_eq!(r.told().await, "-a@11");
+        assert!(reported().is_empty());
+        drop(w);
+        assert_eq!(r.fake.next().await.param("resourceVersion"), Some("13"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_user_cannot_mark_an_object_as_damaged() {
+    let mut r = rig();
+    let mut forged = damaged("b", 6);
+    forged["metadata"]["creationTimestamp"] = "9999-12-31T23:59:59Z".into();
+    let w = r.synced().await;
+    w.send("ADDED", forged);
+    assert_eq!(r.told().await, "+b@6");
+}
+
+#[tokio::test(start_paused = true)]
+async fn lists_that_keep_failing_are_reported_until_one_succeeds() {
+    let mut r = rig();
+    let start = tokio::time::Instant::now();
+    while r.health.list_errors().is_empty() {
+        r.fake.next().await.status(403, "Forbidden");
+        r.fake.next().await.status(403, "Forbidden");
+    }
+    assert!(start.elapsed() >= crate::health::LIST_FAILURE_GRACE);
+    assert_eq!(r.health.list_errors()["configmaps"], "Forbidden");
+    let _w = r.synced().await;
+    assert!(r.health.list_errors().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_list_of_the_readable_leaves_the_others_out() {
+    let (fake, all) = (Fake::new(), ListParams::default());
+    let api = Api::<ConfigMap>::all(fake.client());
+    let list = json!({"metadata": {}, "items": [undecodable("a", 1), cm("b", 2), damaged("c", 3)]});
+    let (found, ()) = tokio::join!(api.list_readable(&all), async { fake.next().await.answer(200, list) });
+    assert_eq!(found.unwrap().iter().map(key_of).collect::<Vec<_>>(), ["d/b"]);
 }

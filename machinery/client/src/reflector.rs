@@ -1,0 +1,310 @@
+//! The list and watch below every informer. It keeps no object: each goes to a [`Sink`] as JSON text.
+//!
+//! WatchList comes first, then a list where the server has none. The watch resumes from the last resourceVersion seen,
+//! bookmarks included, and a new list follows when that is gone (upstream: client-go/tools/cache/reflector.go).
+//!
+//! Invariant: an object that cannot be read stops nothing else. It is reported to the client's [`crate::Health`], and the
+//! sink learns that it exists.
+mod backoff;
+mod report;
+mod unreadable;
+
+use crate::endpoint::{JSON, watch_query, watch_seconds};
+use crate::lines::Lines;
+use crate::query::Query;
+use crate::watch::RawEvent;
+use crate::{Client, Error, ListParams, Result, json};
+use backoff::Backoff;
+use futures::future::BoxFuture;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;
+use keelson_machinery::meta::INCLUDE_DAMAGED_PARAMETER;
+use report::Reporter;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+pub use unreadable::Unreadable;
+
+/// Objects in one page of a consistent list.
+const PAGE_OBJECTS: u32 = 500;
+/// How long a server may take for a page, or to end a watch whose time is over.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
+/// A watch that ends sooner than this without an event counts as failed, or a broken server would be asked in a loop.
+const WATCH_DURATION_MIN: Duration = Duration::from_secs(1);
+/// How often an optional resource that the server does not serve is requested again.
+const ABSENT_PERIOD: Duration = Duration::from_secs(300);
+
+/// Where a reflector delivers.
+pub trait Sink: Send {
+    /// A list of all objects begins. One that began before and did not end is void.
+    fn begin_list(&mut self);
+    /// Takes an object that exists or was deleted, and returns its resourceVersion. An error must change nothing.
+    fn take(&mut self, json: &str, deleted: bool) -> serde_json::Result<String>;
+    /// In place of [`Sink::take`]. Unless the object is deleted, its last readable version must stay.
+    fn take_unreadable(&mut self, object: &Arc<Unreadable>, deleted: bool);
+    /// Objects that the list did not have are deleted.
+    fn end_list(&mut self);
+    /// Called when all that has arrived was delivered. Nothing more is read until it returns.
+    fn flush(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+}
+
+/// Lists and watches one resource.
+pub struct Reflector {
+    client: Client,
+    path: String,
+    params: ListParams,
+    /// The `Accept` header of watches, and that of lists.
+    accept: [String; 2],
+    is_optional: bool,
+    reporter: Reporter,
+    /// Empty before the first list, and after the server said that it is gone.
+    resource_version: String,
+    /// The sink has had a whole list, and a watch can follow it.
+    is_listed: bool,
+    /// The server refused WatchList: it is not asked again.
+    lists_only: bool,
+}
+
+impl Reflector {
+    /// For the collection at `path`, such as `/api/v1/pods`. Of `params` it uses the selectors and the timeout.
+    pub fn new(client: Client, path: &str, params: ListParams) -> Self {
+        Reflector {
+            reporter: Reporter::new(&client, path, &params),
+            client,
+            path: path.to_owned(),
+            params,
+            accept: [JSON.to_owned(), JSON.to_owned()],
+            is_optional: false,
+            resource_version: String::new(),
+            is_listed: false,
+            lists_only: false,
+        }
+    }
+
+    pub(crate) fn accepting(mut self, watch: &str, list: &str) -> Self {
+        self.accept = [watch.to_owned(), list.to_owned()];
+        self
+    }
+
+    /// A server that does not serve the resource counts as having no object of it.
+    #[must_use]
+    pub fn optional(mut self) -> Self {
+        self.is_optional = true;
+        self
+    }
+
+    /// Lists and watches until the future is dropped.
+    #[inline(never)]
+    pub fn run(mut self, mut sink: Box<dyn Sink>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut backoff = Backoff::default();
+            loop {
+                let outcome = self.turn(&mut *sink).await;
+                sink.flush().await;
+                if let Err(error) = outcome {
+                    self.recover(&error, &mut *sink, &mut backoff).await;
+                }
+            }
+        })
+    }
+
+    /// Lists once, and writes no Event.
+    #[inline(never)]
+    pub fn list_once<'a>(mut self, sink: &'a mut (dyn Sink + 'a)) -> BoxFuture<'a, Result<()>> {
+        self.reporter.writes_events = false;
+        Box::pin(async move {
+            match self.list(sink).await {
+                Err(error) if self.is_optional && error.code() == 404 => Ok(()),
+                outcome => outcome,
+            }
+        })
+    }
+
+    /// One watch, or one list.
+    async fn turn(&mut self, sink: &mut dyn Sink) -> Result<()> {
+        if self.is_listed || !self.lists_only {
+            match self.watch(sink).await {
+                Err(e) if !(self.is_listed || e.is_transport() || e.is_gone() || is_too_large(&e)) => {
+                    // Servers without WatchList say Invalid (upstream) or BadRequest; for other errors only this once.
+                    self.lists_only = matches!(e.code(), 400 | 422);
+                    tracing::debug!(what = self.path, error = %e, "no WatchList; listing");
+                }
+                outcome => return outcome,
+            }
+        }
+        self.list(sink).await
+    }
+
+    /// Decides between resuming and listing again, and pauses.
+    async fn recover(&mut self, error: &Error, sink: &mut dyn Sink, backoff: &mut Backoff) {
+        // A page token that expired, or a version from before a restore: from the start.
+        if error.is_gone() || is_too_large(error) {
+            self.resource_version.clear();
+        }
+        if self.is_listed {
+            // After a broken connection or an overload, what was seen stays valid.
+            let is_transient = error.is_transport() || matches!(error.code(), 429 | 500 | 503 | 504);
+            self.is_listed = is_transient && !is_too_large(error);
+            tracing::debug!(what = self.path, %error, resumes = self.is_listed, "watch failed");
+            if error.is_gone() {
+                return;
+            }
+        } else if self.is_optional && error.code() == 404 {
+            tracing::info!(what = self.path, "the server does not serve this resource");
+            self.begin_list(sink);
+            self.end_list(String::new(), sink);
+            self.is_listed = false;
+            sink.flush().await;
+            return sleep(ABSENT_PERIOD).await;
+        } else {
+            tracing::warn!(what = self.path, %error, "list failed; it will be retried");
+            self.reporter.list_failed(error);
+        }
+        sleep(backoff.next()).await;
+    }
+
+    fn url(&self, query: &mut Query) -> String {
+        query.add(INCLUDE_DAMAGED_PARAMETER, "true").on(&self.path)
+    }
+
+    async fn list(&mut self, sink: &mut dyn Sink) -> Result<()> {
+        #[derive(Deserialize)]
+        struct Page<'a> {
+            #[serde(default, rename = "apiVersion")]
+            api_version: String,
+            #[serde(default)]
+            kind: String,
+            #[serde(default)]
+            metadata: ListMeta,
+            // An empty list may arrive as null: Go writes a nil slice so.
+            #[serde(borrow)]
+            items: Option<Vec<&'a RawValue>>,
+        }
+        let mut p = self.params.clone();
+        // The server's cache may answer when it is at least as new as what was seen before; after 410, and
+        // at the start, only a consistent list will do, and that one is taken in pages.
+        if self.resource_version.is_empty() {
+            p.limit = Some(PAGE_OBJECTS);
+        } else {
+            p.resource_version = Some(self.resource_version.clone());
+        }
+        self.begin_list(sink);
+        loop {
+            let url = self.url(Query::default().list(&p));
+            let response = self
+                .client
+                .exchange(http::Method::GET, &url, JSON, &self.accept[1], None);
+            let bytes = timeout(RESPONSE_TIMEOUT, response).await.map_err(silent)??;
+            let text = json::lossy(&bytes);
+            let page: Page = crate::watch::parse(&self.path, &text)?;
+            self.reporter.set_kind(&page.api_version, &page.kind);
+            for item in page.items.into_iter().flatten() {
+                self.deliver(item.get(), false, sink);
+            }
+            let Some(token) = page.metadata.continue_.filter(|token| !token.is_empty()) else {
+                self.end_list(page.metadata.resource_version.unwrap_or_default(), sink);
+                return Ok(());
+            };
+            (p.continue_token, p.resource_version) = (Some(token), None);
+            sink.flush().await;
+        }
+    }
+
+    /// Unless there was a list, the watch begins with all objects (KEP-3157).
+    async fn watch(&mut self, sink: &mut dyn Sink) -> Result<()> {
+        let seconds = watch_seconds(&self.params);
+        let mut query = watch_query(&self.params, &self.resource_version, !self.is_listed, seconds);
+        let url = self.url(&mut query);
+        if !self.is_listed {
+            self.begin_list(sink);
+        }
+        let patience = Duration::from_secs(seconds.into()) + RESPONSE_TIMEOUT;
+        timeout(patience, self.follow(&url, sink)).await.map_err(silent)?
+    }
+
+    async fn follow(&mut self, url: &str, sink: &mut dyn Sink) -> Result<()> {
+        let mut lines = Lines::new(self.client.stream(url, &self.accept[0]).await?);
+        let (start, mut is_empty) = (Instant::now(), true);
+        while let Some(line) = lines.next().await? {
+            is_empty = false;
+            self.take_line(&line, sink)?;
+            while let Some(line) = lines.buffered() {
+                self.take_line(&line, sink)?;
+            }
+            sink.flush().await;
+        }
+        if !self.is_listed {
+            return Err(Error::Transport("the watch ended within its initial events".into()));
+        }
+        if is_empty && start.elapsed() < WATCH_DURATION_MIN {
+            return Err(Error::Transport("the watch ended at once".into()));
+        }
+        Ok(())
+    }
+
+    fn take_line(&mut self, line: &[u8], sink: &mut dyn Sink) -> Result<()> {
+        let version = match RawEvent::parse(&json::lossy(line))? {
+            RawEvent::Added(json) | RawEvent::Modified(json) => self.deliver(json, false, sink),
+            RawEvent::Deleted(json) => self.deliver(json, true, sink),
+            RawEvent::Bookmark(version, true) if !self.is_listed => {
+                self.end_list(version, sink);
+                return Ok(());
+            }
+            RawEvent::Bookmark(version, _) => version,
+        };
+        // Initial events come in no order of versions.
+        if self.is_listed && !version.is_empty() {
+            self.resource_version = version;
+        }
+        Ok(())
+    }
+
+    /// Hands one object to the sink, and returns its resourceVersion.
+    fn deliver(&mut self, json: &str, deleted: bool, sink: &mut dyn Sink) -> String {
+        let object = match Unreadable::damaged(json) {
+            Some(object) => object,
+            None => {
+                let taken = sink.take(json, deleted);
+                match taken.or_else(|error| sink.take(&json::with_stand_ins(json).ok_or(error)?, deleted)) {
+                    Ok(version) => {
+                        self.reporter.readable(json);
+                        return version;
+                    }
+                    Err(error) => Unreadable::new(json, &error.to_string()),
+                }
+            }
+        };
+        let object = Arc::new(object);
+        self.reporter.unreadable(&object, deleted);
+        sink.take_unreadable(&object, deleted);
+        object.metadata.resource_version.clone().unwrap_or_default()
+    }
+
+    fn begin_list(&mut self, sink: &mut dyn Sink) {
+        self.reporter.begin_list();
+        sink.begin_list();
+    }
+
+    fn end_list(&mut self, version: String, sink: &mut dyn Sink) {
+        (self.resource_version, self.is_listed) = (version, true);
+        self.reporter.end_list();
+        sink.end_list();
+    }
+}
+
+fn silent<E>(_: E) -> Error {
+    Error::Transport("the server does not respond".into())
+}
+
+/// "Too large resource version": the server is behind what was seen, or was restored from a backup.
+fn is_too_large(e: &Error) -> bool {
+    let Error::Api(s) = e else { return false };
+    let causes = s.details.as_ref().and_then(|d| d.causes.as_deref()).unwrap_or_default();
+    e.reason() == "Timeout"
+        && causes
+            .iter()
+            .any(|c| c.reason.as_deref() == Some("ResourceVersionTooLarge"))
+}
