@@ -44,9 +44,7 @@ fn of_secret(stored: &Value, id: &str, secret: &str) -> Option<UserInfo> {
     let same = Sha256::digest(data("token-secret")) == Sha256::digest(secret);
     let expires = data("expiration");
     let expired = !expires.is_empty()
-        && expires
-            .parse::<jiff::Timestamp>()
-            .map_or(true, |at| at <= jiff::Timestamp::now());
+        && keelson_machinery::time::parse_deadline(&expires).map_or(true, |at| at <= jiff::Timestamp::now());
     let good = same
         && !expired
         && stored["type"] == "bootstrap.kubernetes.io/token"

@@ -57,6 +57,13 @@ pub fn unknown_field(path: &str) -> ApiError {
     ))
 }
 
+/// Whether damaged objects appear as placeholders: on request, and in a table or metadata of a whole collection. A
+/// client that expects whole objects might act on the fields that a placeholder lacks.
+pub fn includes_damaged(info: &Info, wanted: Wanted) -> bool {
+    let is_whole = info.query.text("labelSelector").is_empty() && info.query.text("fieldSelector").is_empty();
+    info.query.flag(keelson_machinery::meta::INCLUDE_DAMAGED_PARAMETER) || is_whole && wanted.form != Form::Object
+}
+
 pub fn options(r: &Kind, info: &Info) -> Result<ListOptions, ApiError> {
     let (labels, fields) = selectors(info)?;
     check_fields(r, &fields)?;
@@ -75,6 +82,7 @@ pub fn options(r: &Kind, info: &Info) -> Result<ListOptions, ApiError> {
         continue_token: info.query.text("continue").to_owned(),
         resource_version: info.query.text("resourceVersion").to_owned(),
         resource_version_match: info.query.text("resourceVersionMatch").to_owned(),
+        include_damaged: false,
     })
 }
 

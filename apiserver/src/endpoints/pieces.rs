@@ -161,7 +161,10 @@ mod tests {
             mod_revision: revision,
             is_stale: false,
         };
-        Arc::new(Object::load(kind, &kv).unwrap())
+        let mut object = Object::load(kind, &kv, "");
+        // Loading replaces a damaged value.
+        object.value = kv.value;
+        Arc::new(object)
     }
 
     fn list(items: Vec<Arc<Object>>) -> Pieces {

@@ -146,12 +146,9 @@ impl Call<'_> {
                 self.single(200, sub, &o)
             }
             "list" => {
-                let page = self
-                    .api
-                    .registry
-                    .cacher(&self.resource)?
-                    .list(&list::options(&self.resource, self.info)?)
-                    .await?;
+                let mut options = list::options(&self.resource, self.info)?;
+                options.include_damaged = list::includes_damaged(self.info, self.wanted);
+                let page = self.api.registry.cacher(&self.resource)?.list(&options).await?;
                 list::respond(&self.resource, page, self.wanted).await
             }
             "watch" => watch::respond(&self.api.registry, &self.resource, self.info, self.wanted).await,

@@ -70,7 +70,10 @@ pub fn text(code: u16, json: Vec<u8>, encoding: Encoding) -> Result<Response<Bod
     if encoding != Encoding::Yaml {
         return Ok(bytes(code, JSON, json));
     }
-    let plain: Value = serde_json::from_slice(&json).map_err(ApiError::internal)?;
+    // Embedded JSON may hold what no tree does. JSON is YAML too.
+    let Ok(plain) = codec::parse_tree(&json) else {
+        return Ok(bytes(code, encoding.content_type(), json));
+    };
     let text = serde_saphyr::to_string(&plain).map_err(ApiError::internal)?;
     Ok(bytes(code, encoding.content_type(), text))
 }

@@ -62,6 +62,7 @@ pub fn options(r: &Kind, info: &Info) -> Result<WatchOptions, ApiError> {
         resource_version_match: matching.to_owned(),
         send_initial_events: initial,
         allow_bookmarks: info.query.flag("allowWatchBookmarks"),
+        include_damaged: false,
         timeout,
     })
 }
@@ -200,7 +201,9 @@ pub async fn respond(
     if wanted.encoding == Encoding::Yaml {
         wanted.encoding = Encoding::Json;
     }
-    let events = registry.cacher(r)?.watch(options(r, info)?).await?;
+    let mut options = options(r, info)?;
+    options.include_damaged = super::list::includes_damaged(info, wanted);
+    let events = registry.cacher(r)?.watch(options).await?;
     let backlog = super::pacing::Backlog(events.len());
     let framer = Framer {
         resource: r.clone(),

@@ -92,7 +92,13 @@ impl Registry {
             ask.warnings.add([JOB_ORPHANS_PODS.to_owned()]);
         }
         for _ in 0..RACE_RETRIES_MAX {
-            let current = self.current(ask).await?.ok_or_else(|| ask.not_found())?;
+            let current = match self.current(ask).await {
+                Ok(current) => current.ok_or_else(|| ask.not_found())?,
+                Err(error) => match self.delete_damaged(ask, options, error).await? {
+                    Some(done) => return Ok(done),
+                    None => continue,
+                },
+            };
             check_preconditions(ask, &current, options)?;
             // Both phases: rules about deletions stand in either.
             self.admit_whole(ask, Operation::Delete, &mut Value::Null, Some(&current.value))
@@ -156,7 +162,7 @@ impl Registry {
     }
 
     /// Takes the key away; `None` when the race was lost.
-    async fn remove(&self, ask: &Ask, current: &Current) -> Result<Option<()>, ApiError> {
+    pub(super) async fn remove(&self, ask: &Ask, current: &Current) -> Result<Option<()>, ApiError> {
         if ask.dry_run {
             return Ok(Some(()));
         }
@@ -194,6 +200,8 @@ impl Registry {
     ) -> Result<Vec<String>, ApiError> {
         list.limit = COLLECTION_PAGE;
         list.resource_version.clear();
+        // Whether a selector would choose a damaged object is not known.
+        list.include_damaged = list.labels.is_empty() && list.fields.is_empty();
         let mut gone = Vec::new();
         loop {
             let page = self.cacher(&ask.resource)?.list(&list).await?;
@@ -295,6 +303,6 @@ fn mark(new: &mut Value, grace: i64, already: bool, old_grace: i64) {
     meta::set(new, "deletionGracePeriodSeconds", grace);
     let generation = meta::generation(new);
     if generation > 0 && !already {
-        meta::set(new, "generation", generation + 1);
+        meta::set(new, "generation", generation.saturating_add(1));
     }
 }

@@ -185,6 +185,7 @@ impl Registry {
                 resource_version_match: String::new(),
                 send_initial_events: None,
                 allow_bookmarks: true,
+                include_damaged: false,
                 timeout: FEED_TIMEOUT,
             };
             let Ok(cacher) = self.cacher(resource) else {

@@ -6,6 +6,7 @@
 mod admit;
 mod caches;
 mod create;
+pub mod damaged;
 pub mod delete;
 mod eviction;
 mod internal;

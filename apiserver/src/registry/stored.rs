@@ -5,28 +5,21 @@ use crate::kinds::{Form, Kind};
 use crate::storage::Revision;
 use bytes::Bytes;
 use keelson_machinery::resources;
+use keelson_machinery::schema::TypeId;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::{codec, convert, strict};
 use serde_json::Value;
 
 /// The tree of stored bytes in the version of `kind`, with `apiVersion`, `kind` and resourceVersion.
 pub fn decode(kind: &Kind, bytes: &[u8], revision: Revision) -> Result<Value, ApiError> {
-    let broken = |why: &dyn std::fmt::Display| {
-        ApiError::internal(format!("a stored object of {:?} is damaged: {why}", kind.plural))
-    };
+    let broken = |why: &dyn std::fmt::Display| damaged(kind, why);
     let mut value = if bytes.starts_with(&codec::MAGIC) {
-        let envelope = codec::unwrap_envelope(bytes).map_err(|e| broken(&e))?;
-        let (group, version) = envelope
-            .api_version
-            .split_once('/')
-            .unwrap_or(("", envelope.api_version));
-        let id = resources::type_of(group, version, envelope.kind)
-            .ok_or_else(|| broken(&format!("unknown kind {} {}", envelope.api_version, envelope.kind)))?;
-        let mut value = codec::proto_to_value(id, envelope.raw).map_err(|e| broken(&e))?;
-        convert::convert(&kind.kind, (group, version), (&kind.group, &kind.version), &mut value);
+        let (id, from, raw) = open(kind, bytes).map_err(|e| broken(&e))?;
+        let mut value = codec::proto_to_value(id, raw).map_err(|e| broken(&e))?;
+        convert::convert(&kind.kind, from, (&kind.group, &kind.version), &mut value);
         value
     } else {
-        strict::parse_custom_json(bytes).map_err(|e| broken(&e))?.0
+        parse_json(bytes).map_err(|e| broken(&e))?
     };
     if let Form::Custom(custom) = &kind.form {
         custom.read_stored(&mut value).map_err(|e| broken(&e))?;
@@ -36,6 +29,47 @@ pub fn decode(kind: &Kind, bytes: &[u8], revision: Revision) -> Result<Value, Ap
         m.insert("resourceVersion".into(), revision.to_string().into());
     }
     Ok(value)
+}
+
+/// The error for a stored value that cannot be read.
+pub fn damaged(kind: &Kind, why: &dyn std::fmt::Display) -> ApiError {
+    ApiError::internal(format!(
+        "a stored object of {:?} is damaged: {why}; delete it, or restore a backup",
+        kind.plural
+    ))
+}
+
+/// Fails unless stored bytes can be read in every encoding. Neither a schema nor a webhook has a say in it.
+pub fn check(kind: &Kind, bytes: &[u8]) -> Result<(), codec::Error> {
+    if !bytes.starts_with(&codec::MAGIC) {
+        return parse_json(bytes).map(drop);
+    }
+    let (id, _, raw) = open(kind, bytes)?;
+    codec::slim_meta(raw)?;
+    codec::check_readable(id, raw)
+}
+
+/// A type, its group and version, and a message of it.
+type Message<'a> = (TypeId, (&'a str, &'a str), &'a [u8]);
+
+fn open<'a>(kind: &Kind, bytes: &'a [u8]) -> Result<Message<'a>, codec::Error> {
+    let envelope = codec::unwrap_envelope(bytes)?;
+    let api_version = envelope.api_version;
+    let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
+    let id = resources::type_of(group, version, envelope.kind)
+        .filter(|_| *envelope.kind == *kind.kind)
+        .ok_or_else(|| codec::Error::UnknownKind(format!("{api_version} {}", envelope.kind)))?;
+    Ok((id, (group, version), envelope.raw))
+}
+
+fn parse_json(bytes: &[u8]) -> Result<Value, codec::Error> {
+    // A patch or a default can make an object deeper than a request may be.
+    let parsed = strict::parse_custom_json(bytes).map(|(tree, _)| tree);
+    match parsed.or_else(|_| codec::parse_tree(bytes)) {
+        Ok(tree) if tree["metadata"].is_object() => Ok(tree),
+        Ok(_) => Err(codec::Error::Decode("it has no metadata".into())),
+        Err(e) => Err(codec::Error::Decode(e.to_string())),
+    }
 }
 
 /// An object as a write left it. Readers get it as it is stored, which is not quite as a writer put it (fields without
@@ -66,8 +100,18 @@ impl Written {
 }
 
 /// Bytes to store: upstream's envelope in the storage version, without resourceVersion.
+///
+/// Every write of an object gets its bytes here, and they are read back first: nothing is stored that cannot be read.
 pub async fn encode(kind: &Kind, mut value: Value) -> Result<Vec<u8>, ApiError> {
     conversion::to_stored(kind, &mut value).await?;
+    let bytes = to_bytes(kind, value)?;
+    check(kind, &bytes)
+        .map_err(|e| ApiError::bad_request(format!("the object is refused, since it could not be read again: {e}")))?;
+    Ok(bytes)
+}
+
+/// The bytes of a tree that needs no webhook, unchecked. They are not for the store.
+pub(crate) fn to_bytes(kind: &Kind, mut value: Value) -> Result<Vec<u8>, ApiError> {
     let (group, version) = (&*kind.storage_version.0, &*kind.storage_version.1);
     if let Some(m) = keelson_machinery::meta::metadata_mut(&mut value) {
         m.remove("resourceVersion");

@@ -116,7 +116,10 @@ impl Registry {
             allocation.await?;
         }
         let errors = kinds::validate_update(&context, &new, old);
-        if !errors.is_empty() {
+        // An object that an earlier build accepted may be invalid as it stands. Its finalizers must still come off.
+        let is_no_worse =
+            || meta::deletion_timestamp(old).is_some() && errors == kinds::validate_update(&context, old, old);
+        if !errors.is_empty() && !is_no_worse() {
             return Err(ApiError::invalid(&r.group, &r.kind, &ask.name, &errors));
         }
         ask.warnings.add(r.strategy().warnings(&context, &new, Some(old)));

@@ -1,6 +1,7 @@
 //! What is refused and what is warned of: the stock kube-apiserver is asked the same, and its words count.
 use super::harness::{Answer, Cluster, User, WAIT_MAX, warnings};
 use super::peer::Peer;
+pub use super::pointer::set;
 use super::*;
 use futures::future::join_all;
 use regex::Regex;
@@ -36,31 +37,6 @@ pub struct Kind {
 /// Values by JSON pointer; null removes, and one past the end of a list appends. Under `why` stands the reason where
 /// our answer is another one.
 pub type Change = BTreeMap<String, Value>;
-
-pub fn set(object: &mut Value, pointer: &str, value: &Value) {
-    let (parent, last) = pointer.rsplit_once('/').unwrap();
-    let last = last.replace("~1", "/").replace("~0", "~");
-    let mut at = object;
-    for part in parent.split('/').skip(1) {
-        let part = part.replace("~1", "/").replace("~0", "~");
-        at = match at {
-            Value::Array(list) => &mut list[part.parse::<usize>().unwrap()],
-            _ => &mut at[part],
-        };
-    }
-    match at {
-        Value::Array(list) => {
-            let i: usize = last.parse().unwrap();
-            match list.get_mut(i) {
-                Some(_) if value.is_null() => drop(list.remove(i)),
-                Some(there) => *there = value.clone(),
-                None => list.push(value.clone()),
-            }
-        }
-        Value::Object(map) if value.is_null() => drop(map.remove(&last)),
-        _ => at[last] = value.clone(),
-    }
-}
 
 /// What servers choose at random: uids, the names of the volumes that they add, and of types in rules.
 static RANDOM: LazyLock<Regex> = LazyLock::new(|| {

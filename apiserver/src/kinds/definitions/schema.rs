@@ -230,7 +230,8 @@ fn keywords(schema: &Field, place: Place, asked: &Asked, errors: &mut Errors) {
             .forbidden(&format!("must not be set {reason}"), errors);
     }
     for key in NOT_SUPPORTED {
-        if schema.at(key).is_set() {
+        let is_empty = schema.at(key).value.as_object().is_some_and(|map| map.is_empty());
+        if schema.at(key).is_set() && !(is_empty && matches!(key, "patternProperties" | "definitions")) {
             schema.at(key).forbidden(&format!("{key} is not supported"), errors);
         }
     }

@@ -3,9 +3,8 @@ use super::Cacher;
 use super::object::Object;
 use super::state::Objects;
 use crate::conversion;
-use crate::kinds::Kind;
 use crate::storage::encryption::require_plain;
-use crate::storage::{Error, KeyValue, Revision, WatchItem, WatchReceiver, keys};
+use crate::storage::{Error, Revision, WatchItem, WatchReceiver, keys};
 use imbl::OrdMap;
 use keelson_machinery::status::ApiError;
 use std::sync::Arc;
@@ -71,20 +70,6 @@ fn rest(cacher: &Cacher, failure: Option<ApiError>) {
     }
 }
 
-fn insert(kind: &Kind, objects: &mut Objects, kv: &KeyValue) {
-    match Object::load(kind, kv) {
-        Ok(o) => {
-            objects.insert(o.key.clone(), Arc::new(o));
-        }
-        // One damaged value must not hide all others.
-        Err(e) => undecodable(&kv.key, &e),
-    }
-}
-
-pub(super) fn undecodable(key: &[u8], e: &dyn std::fmt::Display) {
-    tracing::error!(key = %String::from_utf8_lossy(key), error = %e, "read a stored object");
-}
-
 /// The outer error is the store's, the inner one that of a conversion webhook.
 async fn load(cacher: &Cacher) -> Result<Result<(), ApiError>, Error> {
     let (mut objects, mut at): (Objects, Revision) = (OrdMap::new(), 0);
@@ -101,7 +86,8 @@ async fn load(cacher: &Cacher) -> Result<Result<(), ApiError>, Error> {
         let more = page.count > page.items.len() as u64;
         for kv in &page.items {
             require_plain(kv)?;
-            insert(&cacher.kind, &mut objects, kv);
+            let object = Object::load(&cacher.kind, kv, "");
+            objects.insert(object.key.clone(), Arc::new(object));
         }
         match page.items.last() {
             Some(last) if more => {
@@ -113,7 +99,7 @@ async fn load(cacher: &Cacher) -> Result<Result<(), ApiError>, Error> {
     }
     let mut state = cacher.state.lock();
     if let Some(f) = cacher.follower.get() {
-        f.reset(&mut objects.values());
+        f.reset(&mut objects.values().filter(|o| !o.is_damaged));
     }
     state.reset(objects, at);
     cacher.snapshots.lock().clear();
@@ -199,17 +185,15 @@ fn apply(cacher: &Cacher, items: Vec<WatchItem>) -> bool {
     let mut state = cacher.state.lock();
     for item in items {
         match item {
-            WatchItem::Put { kv, .. } => match Object::load(&cacher.kind, &kv) {
-                Ok(o) => {
-                    cacher.tell_put(&o);
-                    state.apply(kv.key, Some(Arc::new(o)), kv.mod_revision, now);
+            WatchItem::Put { kv, .. } => {
+                let last_uid = state.objects.get(&kv.key).map_or("", |last| last.meta.uid.as_str());
+                let object = Object::load(&cacher.kind, &kv, last_uid);
+                // A follower keeps the last version that could be read.
+                if !object.is_damaged {
+                    cacher.tell_put(&object);
                 }
-                Err(e) => {
-                    undecodable(&kv.key, &e);
-                    cacher.tell_removed(&kv.key);
-                    state.apply(kv.key, None, kv.mod_revision, now);
-                }
-            },
+                state.apply(kv.key, Some(Arc::new(object)), kv.mod_revision, now);
+            }
             WatchItem::Delete { key, revision, .. } => {
                 cacher.tell_removed(&key);
                 state.apply(key, None, revision, now);

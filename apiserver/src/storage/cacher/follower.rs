@@ -19,7 +19,7 @@ impl Cacher {
         {
             let state = self.state.lock();
             if state.revision > 0 {
-                follower.reset(&mut state.objects.values());
+                follower.reset(&mut state.objects.values().filter(|o| !o.is_damaged));
             }
             let _ = self.follower.set(follower);
         }

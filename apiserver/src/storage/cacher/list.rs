@@ -29,7 +29,8 @@ impl Cacher {
     pub async fn list(self: &Arc<Self>, o: &ListOptions) -> Result<Page, ApiError> {
         let mut read = options::list(o)?;
         let prefix = keys::list_prefix(&self.kind, &o.namespace);
-        let selection = Selection::new(self.kind.clone(), &o.namespace, o.labels.clone(), o.fields.clone());
+        let selection = Selection::new(self.kind.clone(), &o.namespace, o.labels.clone(), o.fields.clone())
+            .including_damaged(o.include_damaged);
         // Upstream's cache has always ignored a limit on "whatever you have".
         let limit = if read == Read::Any && o.continue_token.is_empty() {
             0
@@ -171,13 +172,7 @@ impl Cacher {
             let mut left = page.count;
             for kv in &page.items {
                 crate::storage::encryption::require_plain(kv)?;
-                let object = match Object::load(&self.kind, kv) {
-                    Ok(o) => Some(o).filter(|o| ask.selection.matches(o)),
-                    Err(e) => {
-                        super::feed::undecodable(&kv.key, &e);
-                        None
-                    }
-                };
+                let object = Some(Object::load(&self.kind, kv, "")).filter(|o| ask.selection.matches(o));
                 if ask.limit > 0 && items.len() >= ask.limit {
                     more |= object.is_some();
                 } else {

@@ -70,6 +70,8 @@ pub struct ListOptions {
     pub continue_token: String,
     pub resource_version: String,
     pub resource_version_match: String,
+    /// Adds the placeholders of damaged objects that the selectors may choose.
+    pub include_damaged: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -92,6 +94,8 @@ pub struct WatchOptions {
     pub resource_version_match: String,
     pub send_initial_events: Option<bool>,
     pub allow_bookmarks: bool,
+    /// As in [`ListOptions`]. Otherwise an object that becomes damaged causes no event until it is deleted.
+    pub include_damaged: bool,
     pub timeout: Duration,
 }
 
@@ -176,13 +180,18 @@ impl Cacher {
             Some(r) => options::Read::AtLeast(r),
             None => options::Read::Newest,
         };
-        if let Some((objects, _)) = self.view(read).await? {
-            return Ok(objects.get(key.as_bytes()).cloned());
+        let object = match self.view(read).await? {
+            Some((objects, _)) => objects.get(key.as_bytes()).cloned(),
+            None => {
+                let (mut found, _) = self.storage.get(key.as_bytes()).await?;
+                self.convert(found.as_mut_slice()).await?;
+                found.map(|kv| Arc::new(Object::load(&self.kind, &kv, "")))
+            }
+        };
+        match object {
+            Some(o) if o.is_damaged => Err(crate::registry::stored::damaged(&self.kind, &"it does not decode")),
+            object => Ok(object),
         }
-        let (mut found, _) = self.storage.get(key.as_bytes()).await?;
-        self.convert(found.as_mut_slice()).await?;
-        let loaded = found.map(|kv| Object::load(&self.kind, &kv)).transpose();
-        Ok(loaded.map_err(ApiError::internal)?.map(Arc::new))
     }
 
     /// Brings stored values into the version of the cache, if that needs a webhook.

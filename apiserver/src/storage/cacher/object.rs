@@ -3,14 +3,14 @@ use crate::kinds::custom::Custom;
 use crate::kinds::standard::scalar_at;
 use crate::kinds::tree::{entries, text};
 use crate::kinds::{Form, Kind};
-use crate::registry::stored;
+use crate::registry::{damaged, stored};
 use crate::storage::KeyValue;
 use crate::storage::Revision;
 use bytes::Bytes;
 use keelson_machinery::codec::{self, SlimMeta};
-use keelson_machinery::resources;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::structural::served_as_stored;
+use keelson_machinery::{meta, resources};
 use parking_lot::Mutex;
 use serde_json::Value;
 use smallvec::SmallVec;
@@ -23,6 +23,8 @@ pub struct Object {
     pub revision: Revision,
     pub key: Bytes,
     pub meta: SlimMeta,
+    /// The stored value cannot be read, and `value` is a placeholder.
+    pub is_damaged: bool,
     /// Of custom kinds.
     custom: Option<Box<CustomFacts>>,
 }
@@ -36,73 +38,87 @@ struct CustomFacts {
 }
 
 impl Object {
-    /// Reads the header. JSON of a built-in kind, which an upstream server may have stored, becomes an envelope first.
-    pub fn load(kind: &Kind, kv: &KeyValue) -> Result<Object, codec::Error> {
-        if let Some(custom) = kind.custom() {
-            return Object::load_custom(kind, custom, kv);
+    /// An object that every list and watch can send: a damaged value becomes a placeholder. That has `last_uid`, the
+    /// uid of the version before it, if its own cannot be read.
+    pub fn load(kind: &Kind, kv: &KeyValue, last_uid: &str) -> Object {
+        let read = match kind.custom() {
+            Some(custom) => Object::load_custom(kind, custom, kv),
+            None => Object::load_built_in(kind, kv),
+        };
+        read.unwrap_or_else(|error| {
+            tracing::error!(key = ?String::from_utf8_lossy(&kv.key), %error, "a stored object cannot be read");
+            let mut tree = damaged::placeholder(kind, kv, &error.to_string());
+            if meta::uid(&tree).is_empty() && !last_uid.is_empty() {
+                meta::set(&mut tree, "uid", last_uid);
+            }
+            let object = match kind.custom() {
+                Some(custom) => Object::of_custom_tree(custom, kv, &tree),
+                // Metadata that was read or built here always encodes.
+                None => Object::new(
+                    kv,
+                    slim(&tree),
+                    stored::to_bytes(kind, tree).unwrap_or_default().into(),
+                    None,
+                ),
+            };
+            Object {
+                is_damaged: true,
+                ..object
+            }
+        })
+    }
+
+    fn new(kv: &KeyValue, meta: SlimMeta, value: Bytes, custom: Option<CustomFacts>) -> Object {
+        Object {
+            value,
+            revision: kv.mod_revision,
+            key: Bytes::copy_from_slice(&kv.key),
+            meta,
+            is_damaged: false,
+            custom: custom.map(Box::new),
         }
+    }
+
+    /// JSON, which an upstream server may have stored, becomes an envelope first.
+    fn load_built_in(kind: &Kind, kv: &KeyValue) -> Result<Object, codec::Error> {
         let value = if kv.value.starts_with(&codec::MAGIC) {
             // A copy of its own: what the store hands out is often a slice of a much larger answer.
             Bytes::copy_from_slice(&kv.value)
         } else {
             from_json(&kv.value)?
         };
+        stored::check(kind, &value)?;
         let mut meta = codec::slim_meta(codec::unwrap_envelope(&value)?.raw)?;
         meta.labels.shrink_to_fit();
-        Ok(Object {
-            value,
-            revision: kv.mod_revision,
-            key: Bytes::copy_from_slice(&kv.key),
-            meta,
-            custom: None,
-        })
+        Ok(Object::new(kv, meta, value, None))
     }
 
     fn load_custom(kind: &Kind, custom: &Custom, kv: &KeyValue) -> Result<Object, codec::Error> {
-        let key = Bytes::copy_from_slice(&kv.key);
         // Most objects are stored as they are served.
         if custom.definition.selectable_fields.is_empty()
             && let Ok(schema) = custom.schema()
             && let Some(s) = served_as_stored(schema, &kind.api_version(), &kind.kind, &kv.value)
         {
+            // That has skipped what the schema leaves free.
+            codec::check_json(&kv.value).or_else(|_| stored::check(kind, &kv.value))?;
             let facts = CustomFacts {
                 version_at: s.version_at,
                 fields: Vec::new(),
             };
-            return Ok(Object {
-                value: s.text.into(),
-                revision: kv.mod_revision,
-                key,
-                meta: s.meta,
-                custom: Some(Box::new(facts)),
-            });
+            return Ok(Object::new(kv, s.meta, s.text.into(), Some(facts)));
         }
         let tree = stored::decode(kind, &kv.value, kv.mod_revision).map_err(|e| codec::Error::Decode(e.message))?;
-        let metadata = |field: &str| text(&tree["metadata"][field]).to_owned();
-        let labels = entries(&tree["metadata"]["labels"]).map(|(k, v)| (k.clone(), text(v).to_owned()));
+        Ok(Object::of_custom_tree(custom, kv, &tree))
+    }
+
+    fn of_custom_tree(custom: &Custom, kv: &KeyValue, tree: &Value) -> Object {
         let mut value = Vec::with_capacity(kv.value.len() + 64);
-        let version_at = codec::custom_to_json_with_gap(&tree, &mut value);
-        Ok(Object {
-            revision: kv.mod_revision,
-            key,
-            meta: SlimMeta {
-                name: metadata("name"),
-                namespace: metadata("namespace"),
-                uid: metadata("uid"),
-                labels: labels.collect(),
-                deletion_timestamp: !metadata("deletionTimestamp").is_empty(),
-            },
-            custom: Some(Box::new(CustomFacts {
-                version_at,
-                fields: custom
-                    .definition
-                    .selectable_fields
-                    .iter()
-                    .map(|p| scalar_at(&tree, p))
-                    .collect(),
-            })),
-            value: value.into(),
-        })
+        let paths = custom.definition.selectable_fields.iter();
+        let facts = CustomFacts {
+            version_at: codec::custom_to_json_with_gap(tree, &mut value),
+            fields: paths.map(|p| scalar_at(tree, p)).collect(),
+        };
+        Object::new(kv, slim(tree), value.into(), Some(facts))
     }
 
     /// Appends the JSON of a custom object, which needs no more than its resourceVersion.
@@ -119,8 +135,11 @@ impl Object {
         if self.custom.is_none() {
             return stored::decode(kind, &self.value, self.revision);
         }
-        let mut tree: Value = serde_json::from_slice(&self.value).map_err(ApiError::internal)?;
-        keelson_machinery::meta::set(&mut tree, "resourceVersion", self.revision.to_string());
+        let Ok(mut tree) = codec::parse_tree(&self.value) else {
+            // The sets of `managedFields` are no part of the tree that loading has checked.
+            return stored::decode(kind, &self.value, self.revision);
+        };
+        meta::set(&mut tree, "resourceVersion", self.revision.to_string());
         Ok(tree)
     }
 
@@ -144,6 +163,17 @@ impl Object {
     /// Bytes that holding it costs, about.
     pub(super) fn size_bytes(&self) -> usize {
         self.value.len() + self.key.len() + size_of::<Object>()
+    }
+}
+
+fn slim(tree: &Value) -> SlimMeta {
+    let labels = entries(&tree["metadata"]["labels"]).map(|(k, v)| (k.clone(), text(v).to_owned()));
+    SlimMeta {
+        name: meta::name(tree).to_owned(),
+        namespace: meta::namespace(tree).to_owned(),
+        uid: meta::uid(tree).to_owned(),
+        labels: labels.collect(),
+        deletion_timestamp: !text(&tree["metadata"]["deletionTimestamp"]).is_empty(),
     }
 }
 

@@ -16,6 +16,7 @@ pub(super) struct Selection {
     fields: FieldSelector,
     /// Whether everything in the namespace is wanted: then counts are known without looking.
     pub everything: bool,
+    pub includes_damaged: bool,
 }
 
 impl Selection {
@@ -44,15 +45,35 @@ impl Selection {
             labels: labels.into(),
             fields,
             everything,
+            includes_damaged: false,
         }
     }
 
+    pub fn including_damaged(mut self, includes_damaged: bool) -> Selection {
+        self.includes_damaged = includes_damaged;
+        self
+    }
+
     pub fn matches(&self, o: &Object) -> bool {
+        (self.includes_damaged || !o.is_damaged) && self.may_match(o)
+    }
+
+    /// Of a damaged object only the key is known, so no label or other field rules it out.
+    pub fn may_match(&self, o: &Object) -> bool {
         let in_range = if self.exact {
             o.key == self.prefix
         } else {
             o.key.starts_with(&self.prefix)
         };
+        if o.is_damaged {
+            let mut terms = self
+                .fields
+                .terms
+                .iter()
+                .filter(|(path, ..)| path.starts_with("metadata."));
+            return in_range
+                && terms.all(|(path, equal, value)| (object::field(&self.kind, o, path) == *value) == *equal);
+        }
         in_range
             && self.labels.matches(|k| o.label(k))
             && self.fields.matches(|path| object::field(&self.kind, o, path))

@@ -210,7 +210,10 @@ impl State {
         {
             self.watchers.by_key.remove(key);
         }
-        if !self.watchers.by_index.is_empty() {
+        if change.before.iter().chain(&change.after).any(|o| o.is_damaged) {
+            // Its indexed field is not known.
+            self.watchers.by_index.retain(|_, list| !each(list));
+        } else if !self.watchers.by_index.is_empty() {
             let value = |o: &Option<Arc<Object>>| o.as_ref().and_then(|o| index_of(&self.kind, o));
             let (old, new) = (value(&change.before), value(&change.after));
             let new = new.filter(|n| old.as_ref() != Some(n));
@@ -290,7 +293,11 @@ fn deliver(w: &Watcher, c: &Change, forms: &mut Forms) -> bool {
     if c.revision <= w.after {
         return true;
     }
-    let met = |o: &Option<Arc<Object>>| o.as_ref().is_some_and(|o| w.selection.matches(o));
+    let met = |o: &Option<Arc<Object>>| o.as_ref().is_some_and(|o| w.selection.may_match(o));
+    // Such a watcher keeps the last version that could be read.
+    if !w.selection.includes_damaged && c.after.as_ref().is_some_and(|o| o.is_damaged) {
+        return true;
+    }
     let (kind, object, encodings) = match (met(&c.before), met(&c.after)) {
         (false, false) => return true,
         (false, true) => (

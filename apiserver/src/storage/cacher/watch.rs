@@ -25,12 +25,10 @@ impl Cacher {
     /// to be loaded anew, and when the client fell behind.
     pub async fn watch(self: &Arc<Self>, o: WatchOptions) -> Result<Receiver, ApiError> {
         let start = options::watch(&o)?;
-        let selection = Arc::new(Selection::new(
-            self.kind.clone(),
-            &o.namespace,
-            o.labels.clone(),
-            o.fields.clone(),
-        ));
+        let selection = Arc::new(
+            Selection::new(self.kind.clone(), &o.namespace, o.labels.clone(), o.fields.clone())
+                .including_damaged(o.include_damaged),
+        );
         loop {
             let begun = match start {
                 Start::After(revision) => {

@@ -1,4 +1,6 @@
-//! Generates changes of a valid object from the table of API fields: a few good and bad values for every field.
+//! Generates changes of a valid object from the table of API fields: a few good and bad values for every field, or
+//! the extreme values of its type. The tests of `cluster` use this file too.
+use super::extremes;
 use keelson_machinery::schema::{self, Field, Kind, Shape, TypeId};
 use serde_json::{Map, Value, json};
 
@@ -15,11 +17,19 @@ pub struct Change {
 }
 
 impl Change {
+    pub fn new(pointer: &str, value: Value) -> Change {
+        Change {
+            title: format!("{pointer}={:.60}", value.to_string()),
+            pointer: pointer.to_owned(),
+            value,
+        }
+    }
+
     /// Makes this a change of the parent at `pointer`, which otherwise holds `base`.
     fn wrap(&mut self, pointer: &str, base: &Value) {
         if self.pointer != pointer {
             let mut value = base.clone();
-            crate::alike::set(&mut value, &self.pointer[pointer.len()..], &self.value);
+            crate::pointer::set(&mut value, &self.pointer[pointer.len()..], &self.value);
             (self.pointer, self.value) = (pointer.to_owned(), value);
         }
     }
@@ -38,7 +48,9 @@ fn without_alternatives(id: TypeId, field: &Field, parent: &Value) -> Option<Val
 
 /// `schemas` are those of the stock server's OpenAPI document, which knows the values of enumerations.
 pub struct Generator<'a> {
-    pub schemas: &'a Value,
+    schemas: &'a Value,
+    /// The `apiVersion` of the object, if extreme values are wanted.
+    extremes_of: Option<&'a Value>,
 }
 
 /// How many levels of a type are varied. Large types are varied in full at one place only.
@@ -47,12 +59,25 @@ fn depth(id: TypeId, pointer: &str, inherited: usize) -> usize {
         "PodSpec" | "JobSpec" if pointer != "/spec" => inherited.min(1),
         "Container" if pointer != "/spec/containers/0" => inherited.min(1),
         "EphemeralContainer" | "JSONSchemaProps" => inherited.min(1),
-        "ManagedFieldsEntry" => 0,
         _ => inherited,
     }
 }
 
-impl Generator<'_> {
+impl<'a> Generator<'a> {
+    pub fn new(schemas: &'a Value) -> Self {
+        Generator {
+            schemas,
+            extremes_of: None,
+        }
+    }
+
+    pub fn of_extremes(schemas: &'a Value, object: &'a Value) -> Self {
+        Generator {
+            schemas,
+            extremes_of: Some(&object["apiVersion"]),
+        }
+    }
+
     pub fn changes(&self, id: TypeId, object: &Value) -> Vec<Change> {
         self.fields(id, "", object, usize::MAX)
     }
@@ -65,7 +90,10 @@ impl Generator<'_> {
         // The rest of metadata is the same for every kind, and hand-written cases cover it.
         let varied = ["name", "labels", "annotations", "finalizers"];
         let fields = ty.flat_fields().into_iter();
-        let fields = fields.filter(|f| ty.short_name() != "ObjectMeta" || varied.contains(&f.json));
+        let fields = fields.filter(|f| match self.extremes_of {
+            Some(_) => ty.short_name() != "ObjectMeta" || f.json != "name",
+            None => ty.short_name() != "ObjectMeta" || varied.contains(&f.json),
+        });
         let mut all = Vec::new();
         for field in fields {
             let mut changes = self.field(
@@ -100,13 +128,12 @@ impl Generator<'_> {
                 (format!("/{}", key.replace('/', "~1")), Some(json!({BAD_NAME: value})))
             }
         };
-        let change = |pointer: &str, value: Value| Change {
-            title: format!("{pointer}={:.60}", value.to_string()),
-            pointer: pointer.to_owned(),
-            value,
+        let (item, change) = (format!("{pointer}{step}"), Change::new);
+        let (values, wholes) = match self.extremes_of {
+            Some(_) => (extremes::values(field), extremes::collections(field, KEY)),
+            None => (self.values(of, field), Vec::from_iter(whole)),
         };
-        let item = format!("{pointer}{step}");
-        let mut all: Vec<_> = self.values(of, field).into_iter().map(|v| change(&item, v)).collect();
+        let mut all: Vec<_> = values.into_iter().map(|v| change(&item, v)).collect();
         if let Some(id) = field.message() {
             all.extend(self.fields(id, &item, base.pointer(&step).unwrap(), depth));
         }
@@ -115,7 +142,7 @@ impl Generator<'_> {
         } else {
             all.push(change(pointer, Value::Null));
         }
-        all.extend(whole.map(|value| change(pointer, value)));
+        all.extend(wholes.into_iter().map(|value| change(pointer, value)));
         all
     }
 
@@ -144,6 +171,12 @@ impl Generator<'_> {
 
     fn plausible(&self, of: TypeId, field: &Field) -> Value {
         let one = match field.message() {
+            // An entry that is not valid is dropped unread.
+            Some(_) if field.json == "managedFields" => {
+                json!({"manager": "m", "operation": "Update", "apiVersion": self.extremes_of, "fieldsType": "FieldsV1",
+                    "fieldsV1": {"f:metadata": {"f:annotations": {"f:z": {}}}}})
+            }
+            None if field.json == "status" && self.extremes_of.is_some() => json!("True"),
             Some(id) => {
                 let required = schema::get(id).flat_fields().into_iter().filter(|f| f.required);
                 Value::Object(Map::from_iter(

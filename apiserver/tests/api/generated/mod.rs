@@ -3,6 +3,8 @@
 //!
 //! A fixed sample runs by default. `KEELSON_GENERATED=REGEX` runs every case whose title matches; `.` runs all.
 mod changes;
+mod extremes;
+mod readable;
 
 use super::alike::{self, Kind, Pair};
 use super::harness::{Answer, Cluster, User};
@@ -110,7 +112,7 @@ async fn generated_objects_get_the_answers_of_upstream() {
             continue;
         }
         let schemas = schemas(&pair.peer, api_version).await;
-        let changes = Generator { schemas: &schemas }.changes(served.type_id().unwrap(), &kind.object);
+        let changes = Generator::new(&schemas).changes(served.type_id().unwrap(), &kind.object);
         for verb in [Verb::Create, Verb::Update, Verb::Status] {
             if verb == Verb::Update {
                 pair.make(&kind.path, &kind.object).await;
