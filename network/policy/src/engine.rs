@@ -8,8 +8,9 @@ use crate::watch::Watched;
 use crate::{Error, Gate, Options};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
-use keelson_client::Client;
+use keelson_client::events::object_ref;
 use keelson_client::informer::split_key;
+use keelson_client::{Client, EventRecorder};
 use keelson_nftables::{Table, UnusedChains};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -27,7 +28,7 @@ pub async fn run(options: Options, client: Client, gate: Arc<Gate>) -> Result<()
     let mut may_exist = true;
     loop {
         let generation = gate.generation();
-        if !policies.store.is_empty() {
+        if !policies.is_empty() {
             may_exist = true;
             enforce(&options, &client, &gate, &policies, &table).await?;
             continue;
@@ -53,17 +54,30 @@ async fn enforce(
         Watched::<Namespace>::start(client, gate, |namespace| namespace.metadata.managed_fields = None),
     );
     policies.mark_all();
+    let events = EventRecorder::new(client.clone(), "network-policy", &options.node_name);
     let foreign = table.watch().map_err(Error::Watch)?;
     let (mut planner, mut writer) = (Planner::new(options.dns.clone()), Writer::new(table));
     let (mut planned, mut retry) = (None, RETRY_FIRST);
-    while !policies.store.is_empty() {
+    while !policies.is_empty() {
         let generation = gate.generation();
         if planned.replace(generation) != Some(generation) {
             planner.set_sandboxes(gate.sandboxes());
         }
-        for (key, policy) in policies.take_changed() {
+        for (key, _) in policies.take_changed() {
+            // The mark first: an object that becomes readable is stored before its mark goes.
+            let (unreadable, policy) = (policies.store.get_unreadable(&key).is_some(), policies.store.get(&key));
             let (namespace, name) = split_key(&key);
-            planner.set_policy(namespace, name, policy.as_deref().map(Policy::parse));
+            // Its last readable version may allow what the user has since forbidden.
+            let closed = unreadable.then(Policy::deny_all);
+            planner.set_policy(namespace, name, closed.or_else(|| policy.as_deref().map(Policy::parse)));
+        }
+        for (key, why) in planner.check_limits() {
+            tracing::warn!(key, why, "a NetworkPolicy is past a limit and allows nothing");
+            if let Some(policy) = policies.store.get(&key) {
+                let message =
+                    format!("This policy isolates its pods and allows nothing: {why}. Merge or remove rules.");
+                events.event(&object_ref(&*policy), "Warning", "PolicyTooLarge", message);
+            }
         }
         for (name, namespace) in namespaces.take_changed() {
             planner.set_namespace(&name, namespace.map(|n| n.metadata.labels.clone().unwrap_or_default()));

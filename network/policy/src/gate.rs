@@ -2,7 +2,7 @@
 
 use crate::inventory::Sandboxes;
 use crate::pod::Pod;
-use crate::policy::Policy;
+use crate::policy::Selector;
 use k8s_openapi::api::core::v1 as api;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use keelson_client::Store;
@@ -50,7 +50,8 @@ impl State {
                 let selected = policies
                     .list_namespace(&pod.namespace)
                     .iter()
-                    .any(|p| Policy::parse(p).pods.matches(&pod.labels));
+                    .any(|p| Selector::of_policy(p).matches(&pod.labels))
+                    || !policies.unreadable_in(&pod.namespace).is_empty();
                 !selected && self.owners.get(ip).is_none_or(|owner| owner == uid)
             })
     }

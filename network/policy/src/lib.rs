@@ -4,7 +4,8 @@
 //!
 //! Invariants: each packet is judged by the client and server of its connection, after translation and before
 //! masquerading, so a change applies to open connections too; a change writes only what differs, in one transaction;
-//! only parsed addresses and numbers reach a rule; while the cluster has no policy, no pod is watched and no table exists.
+//! only parsed addresses and numbers reach a rule; a policy that cannot be read or is past a limit allows nothing, and
+//! affects only its own namespace; while the cluster has no policy, no pod is watched and no table exists.
 //!
 //! Entry points: [`Options`], [`run`], and [`Gate`] for the kubelet. A crash or a stop leaves the rules in force; the next
 //! start replaces them in one transaction.
@@ -12,6 +13,7 @@
 mod engine;
 mod gate;
 mod inventory;
+mod limits;
 mod plan;
 mod pod;
 mod policy;

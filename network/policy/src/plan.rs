@@ -5,6 +5,7 @@
 
 use crate::DnsServer;
 use crate::inventory::{Inventory, Sandboxes};
+use crate::limits::Budget;
 use crate::pod::{Labels, Pod};
 use crate::policy::{Direction, Policy};
 use crate::rules::{ChainId, Compiler, DNS_NAMESPACE, Match, Member, Rules, Set, Verdict};
@@ -32,6 +33,8 @@ pub struct Planner {
     inventory: Inventory,
     /// By namespace and name.
     policies: HashMap<String, BTreeMap<String, Policy>>,
+    /// Namespaces whose policies have not been held against the limits since they changed.
+    unchecked: BTreeSet<String>,
     /// Addresses whose policies may have changed.
     stale: BTreeSet<IpAddr>,
     isolated: HashMap<(Direction, IpAddr), ChainId>,
@@ -73,8 +76,27 @@ impl Planner {
         if policies.is_empty() {
             self.policies.remove(namespace);
         }
+        self.unchecked.insert(namespace.to_owned());
         let within = |ip: &&IpAddr| self.inventory.owner(**ip).is_some_and(|pod| pod.namespace == namespace);
         self.stale.extend(self.inventory.local().iter().filter(within));
+    }
+
+    /// Holds changed namespaces against the limits; call it before [`Planner::plan`]. Returns the key of each policy that
+    /// is newly refused, and why.
+    pub fn check_limits(&mut self) -> Vec<(String, String)> {
+        let mut refused = Vec::new();
+        for namespace in std::mem::take(&mut self.unchecked) {
+            let mut policies: Vec<_> = self.policies.get_mut(&namespace).into_iter().flatten().collect();
+            policies.sort_by_key(|(_, policy)| policy.created_seconds);
+            let mut budget = Budget::default();
+            for (name, policy) in policies {
+                let why = budget.admit(policy).err();
+                if !std::mem::replace(&mut policy.is_refused, why.is_some()) {
+                    refused.extend(why.map(|why| (format!("{namespace}/{name}"), why)));
+                }
+            }
+        }
+        refused
     }
 
     /// Assumes an empty table, so that the next plan has everything.
@@ -230,7 +252,9 @@ impl Contents {
     fn update_members(&mut self, inventory: &Inventory, ip: IpAddr) {
         for (set, (_, members)) in &mut self.sets {
             let wanted = set.members(inventory, ip);
-            let gone = members.extract_if((ip, None)..=(ip, Some(u16::MAX)), |member| !wanted.contains(member));
+            let gone = members.extract_if((ip, None)..=(ip, Some(u16::MAX)), |member| {
+                wanted.binary_search(member).is_err()
+            });
             self.changes
                 .extend(gone.map(|member| Change::DeleteMember(set.clone(), member)));
             let added = wanted.into_iter().filter(|member| members.insert(*member));

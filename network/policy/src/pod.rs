@@ -34,7 +34,8 @@ impl Pod {
             .pod_ips
             .iter()
             .flatten()
-            .filter_map(|entry| entry.ip.parse().ok());
+            // A user may write `::ffff:192.0.2.1` here, which older versions of nft do not read.
+            .filter_map(|entry| Some(entry.ip.parse::<IpAddr>().ok()?.to_canonical()));
         Pod::new(pod, ips.collect(), local)
     }
 

@@ -7,9 +7,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use keelson_machinery::labels;
 use keelson_nftables::Protocol;
-use std::hash::{Hash, Hasher};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 /// A direction, as the selected pod sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -23,27 +24,58 @@ impl Direction {
     pub const ALL: [Direction; 2] = [Direction::Ingress, Direction::Egress];
 }
 
-/// A label selector that can be a key. The default selects everything.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Selector(labels::Selector);
+/// A label selector that can be a key. Cloning and hashing do not depend on its size, since each member of a set does both.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Selector {
+    digest: u64,
+    inner: Arc<labels::Selector>,
+}
 
 impl Hash for Selector {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.0.requirements.iter().for_each(|r| (&r.key, &r.values).hash(state));
+        self.digest.hash(state);
+    }
+}
+
+/// Selects everything.
+impl Default for Selector {
+    fn default() -> Self {
+        Selector::new(labels::Selector::default())
     }
 }
 
 impl Selector {
+    fn new(selector: labels::Selector) -> Selector {
+        let mut hasher = DefaultHasher::new();
+        for r in &selector.requirements {
+            (&r.key, std::mem::discriminant(&r.operator), &r.values).hash(&mut hasher);
+        }
+        Selector {
+            digest: hasher.finish(),
+            inner: Arc::new(selector),
+        }
+    }
+
     fn parse(selector: Option<&LabelSelector>) -> Result<Selector, String> {
         selector.map_or_else(
             || Ok(Selector::default()),
-            |s| labels::Selector::from_structured(s).map(Selector),
+            |s| labels::Selector::from_structured(s).map(Selector::new),
         )
+    }
+
+    /// The selector of the pods that a policy isolates. One that does not parse selects all.
+    pub fn of_policy(policy: &api::NetworkPolicy) -> Selector {
+        Selector::parse(policy.spec.as_ref().and_then(|spec| spec.pod_selector.as_ref())).unwrap_or_default()
     }
 
     /// Whether it selects an object with these labels.
     pub fn matches(&self, labels: &Labels) -> bool {
-        self.0.matches_map(Some(labels))
+        self.inner.matches_map(Some(labels))
+    }
+
+    /// How many keys and values it has.
+    pub fn terms(&self) -> usize {
+        self.inner.requirements.iter().map(|r| 1 + r.values.len()).sum()
     }
 }
 
@@ -81,22 +113,37 @@ pub struct Allow {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Policy {
     pub pods: Selector,
+    /// Older policies come first in the namespace's limits.
+    pub created_seconds: i64,
+    /// It is past a limit: it isolates its pods and allows nothing.
+    pub is_refused: bool,
     ingress: Option<Vec<Allow>>,
     egress: Option<Vec<Allow>>,
 }
 
 impl Policy {
+    /// Stands for a policy that cannot be read. That may select any pod of its namespace, and allow nothing.
+    pub fn deny_all() -> Policy {
+        Policy {
+            pods: Selector::default(),
+            created_seconds: 0,
+            is_refused: false,
+            ingress: Some(Vec::new()),
+            egress: Some(Vec::new()),
+        }
+    }
+
     /// Parses a policy whose `policyTypes` the API server has defaulted.
     pub fn parse(policy: &api::NetworkPolicy) -> Policy {
         let namespace = policy.metadata.namespace.as_deref().unwrap_or_default();
         let spec = policy.spec.clone().unwrap_or_default();
+        // One line for the policy, however many parts are wrong.
+        let has_warned = std::cell::Cell::new(false);
         let warn = |error: String| {
-            tracing::warn!(
-                namespace,
-                name = policy.metadata.name,
-                error,
-                "a part of a NetworkPolicy allows nothing"
-            )
+            if !has_warned.replace(true) {
+                let name = &policy.metadata.name;
+                tracing::warn!(namespace, name, error, "a part of a NetworkPolicy allows nothing");
+            }
         };
         let allow = |peers: Option<Vec<api::NetworkPolicyPeer>>, ports: Option<Vec<api::NetworkPolicyPort>>| Allow {
             peers: match peers.as_deref() {
@@ -119,11 +166,23 @@ impl Policy {
             ingress: has("Ingress").then(|| ingress.map(|rule| allow(rule.from, rule.ports)).collect()),
             egress: has("Egress").then(|| egress.map(|rule| allow(rule.to, rule.ports)).collect()),
             pods: pods.unwrap_or_default(),
+            created_seconds: policy
+                .metadata
+                .creation_timestamp
+                .as_ref()
+                .map_or(0, |t| t.0.as_second()),
+            is_refused: false,
         }
     }
 
     /// What it allows in a direction; `None` if it does not isolate pods in that direction.
     pub fn allows(&self, direction: Direction) -> Option<&[Allow]> {
+        self.written(direction)
+            .map(|allows| if self.is_refused { &[] } else { allows })
+    }
+
+    /// As [`Policy::allows`], whether it is refused or not.
+    pub fn written(&self, direction: Direction) -> Option<&[Allow]> {
         match direction {
             Direction::Ingress => self.ingress.as_deref(),
             Direction::Egress => self.egress.as_deref(),

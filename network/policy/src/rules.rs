@@ -37,7 +37,7 @@ impl Set {
         }
     }
 
-    /// The members with the address `ip`.
+    /// The members with the address `ip`, in order.
     pub fn members(&self, inventory: &Inventory, ip: IpAddr) -> Vec<Member> {
         match (self, inventory.owner(ip)) {
             (Set::Pods(namespaces, pods), Some(pod))
@@ -46,7 +46,9 @@ impl Set {
                 vec![(ip, None)]
             }
             (Set::NamedPort(direction, protocol, name), Some(pod)) if pod.local || *direction == Direction::Egress => {
-                let ports = pod.named_ports.iter().filter(|(n, p, _)| n == name && p == protocol);
+                let ports = pod
+                    .named_ports
+                    .range((name.clone(), *protocol, 0)..=(name.clone(), *protocol, u16::MAX));
                 ports.map(|(_, _, number)| (ip, Some(*number))).collect()
             }
             _ => Vec::new(),

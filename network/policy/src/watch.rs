@@ -27,10 +27,12 @@ impl<K: Object> Watched<K> {
             _stop: stop.clone().drop_guard(),
         };
         let (changed, gate) = (watched.changed.clone(), gate.clone());
-        informer.on_event(move |event| {
-            changed.lock().insert(key_of(&**event.object()));
+        let mark = move |key: &str| {
+            changed.lock().insert(key.to_owned());
             gate.wake.notify_one();
-        });
+        };
+        informer.on_unreadable(mark.clone());
+        informer.on_event(move |event| mark(&key_of(&**event.object())));
         informer.run(stop).wait_synced().await;
         watched
     }
@@ -46,7 +48,16 @@ impl<K: Object> Watched<K> {
 
     /// Counts every object as changed.
     pub fn mark_all(&self) {
-        let keys = self.store.keys();
-        self.changed.lock().extend(keys.iter().map(ToString::to_string));
+        let (keys, unreadable) = (self.store.keys(), self.store.unreadable());
+        let keys = keys.iter().map(ToString::to_string);
+        self.changed
+            .lock()
+            .extend(keys.chain(unreadable.iter().map(|o| o.key())));
+    }
+
+    /// Whether no object exists, readable or not.
+    pub fn is_empty(&self) -> bool {
+        // In this order: an object that becomes readable is stored before its mark goes.
+        self.store.unreadable().is_empty() && self.store.is_empty()
     }
 }

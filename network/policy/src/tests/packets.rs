@@ -147,3 +147,21 @@ fn a_new_pod_has_its_own_rules_when_it_passes_the_gate() {
     assert!(net.admits("new", 21, PATIENCE));
     net.expect(&[(C, A, 1)], &[]);
 }
+
+#[test]
+fn an_unreadable_policy_closes_its_own_namespace_only() {
+    let net = Net::new();
+    let unreadable = json!({"metadata": {}, "spec": {"ingress": 1}});
+    let late = json!({"managedFields": [{"time": "9999-12-31T23:59:59Z"}]});
+    net.api.put("networkpolicies", "other/unreadable", unreadable.clone());
+    net.api
+        .put("networkpolicies", "other/late", json!({"metadata": late, "spec": {}}));
+    net.policy("a", json!({"ingress": []}));
+    net.expect(&[(B, C, 1), (A, B, 1)], &[(B, A, 1)]);
+
+    net.api.put("networkpolicies", "unreadable", unreadable);
+    net.policy("a", json!({"ingress": []}));
+    net.expect(&[], &[(B, C, 1), (A, B, 1)]);
+    net.api.delete("networkpolicies", "unreadable");
+    net.expect(&[(B, C, 1), (A, B, 1)], &[(B, A, 1)]);
+}

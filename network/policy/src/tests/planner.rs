@@ -198,3 +198,69 @@ fn a_new_pod_changes_only_its_own_elements() {
         );
     }
 }
+
+/// Rules that reach one limit if `over` is 0, and pass it otherwise.
+fn rules_at_the_limits(over: usize) -> [Value; 5] {
+    use crate::limits::{NAMESPACE_COMBINATIONS_MAX, NAMESPACE_ITEMS_MAX, NAMESPACE_SETS_MAX};
+    let list = |count: usize, item: &dyn Fn(usize) -> Value| (0..count + over).map(item).collect::<Value>();
+    let range = |n: usize| json!(format!("10.{}.{}.0/24", n / 256 + 1, n % 256));
+    let app = |n: usize| json!({"podSelector": {"matchLabels": {"app": n.to_string()}}});
+    let ports: Value = (1..=100).map(|port| json!({"port": port})).collect();
+    let values = list(NAMESPACE_ITEMS_MAX - 3, &|n| n.to_string().into());
+    [
+        json!({"from": [{"ipBlock": {"cidr": "10.0.0.0/8", "except": list(NAMESPACE_ITEMS_MAX - 2, &range)}}]}),
+        json!({"from": [{"podSelector": {"matchExpressions": [{"key": "a", "operator": "In", "values": values}]}}]}),
+        json!({"from": list(NAMESPACE_COMBINATIONS_MAX / 100, &|n| json!({"ipBlock": {"cidr": range(n)}})), "ports": ports}),
+        json!({"from": list(NAMESPACE_SETS_MAX, &app)}),
+        json!({"ports": list(NAMESPACE_SETS_MAX, &|n| json!({"port": format!("p{n}")}))}),
+    ]
+}
+
+#[test]
+fn a_policy_past_a_limit_allows_nothing_and_costs_only_its_namespace() {
+    let policy = |namespace: &str, created: &str, rule: &Value| {
+        let metadata = json!({"namespace": namespace, "creationTimestamp": format!("{created}-01-01T00:00:00Z")});
+        Some(parse_policy(
+            json!({"metadata": metadata, "spec": {"policyTypes": ["Ingress"], "ingress": [rule]}}),
+        ))
+    };
+    for (fitting, excessive) in rules_at_the_limits(0).iter().zip(&rules_at_the_limits(1)) {
+        let (mut planner, mut kernel) = <(Planner, Kernel)>::default();
+        for (namespace, ip) in [("x", "10.0.0.1"), ("y", "10.0.0.2")] {
+            let spec = json!({"nodeName": "here", "containers": []});
+            let pod = json!({"metadata": {"namespace": namespace}, "spec": spec, "status": {"podIPs": [{"ip": ip}]}});
+            planner.set_pod(&format!("{namespace}/p"), parse_pod(pod));
+        }
+        let refused = |planner: &mut Planner| {
+            planner
+                .check_limits()
+                .into_iter()
+                .map(|(key, _)| key)
+                .collect::<Vec<_>>()
+        };
+        let allows = |kernel: &Kernel, server: &str| {
+            let c = Connection {
+                client: "10.0.0.3".parse().unwrap(),
+                server: server.parse().unwrap(),
+                protocol: "TCP",
+                port: 80,
+            };
+            kernel.allows(true, &c)
+        };
+        planner.set_policy("x", "large", policy("x", "2021", excessive));
+        planner.set_policy("y", "open", policy("y", "2021", &json!({})));
+        assert_eq!(refused(&mut planner), ["x/large"]);
+        kernel.apply(planner.plan());
+        assert!(kernel.rules().count() < 10 && kernel.sets.is_empty());
+        assert!(!allows(&kernel, "10.0.0.1") && allows(&kernel, "10.0.0.2"));
+
+        planner.set_policy("x", "large", policy("x", "2021", fitting));
+        assert!(refused(&mut planner).is_empty());
+        // The limit is the namespace's, and the older policy stays in force.
+        planner.set_policy("x", "another", policy("x", "2022", excessive));
+        assert_eq!(refused(&mut planner), ["x/another"]);
+        planner.reset();
+        let transaction = Renderer::new("t").render(planner.plan());
+        keelson_netns::Machine::new().nft(&(skeleton("t") + &transaction.script + &transaction.elements.script("t")));
+    }
+}
