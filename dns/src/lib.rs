@@ -60,6 +60,8 @@ async fn serve(options: Options, client: Client, stop: CancellationToken) -> Res
     for address in &options.listen {
         sockets.push(server::bind(&options, *address).map_err(|e| Error::Listen(*address, e))?);
     }
+    let metrics = plugins::pages::Metrics::default();
+    client.health().measure(&metrics.registry);
     let synced = join(watch(client.clone(), &stop), ConfigMaps::watch(&client, &stop));
     let Some((stores, maps)) = stop.run_until_cancelled(synced).await else {
         return Ok(());
@@ -68,7 +70,7 @@ async fn serve(options: Options, client: Client, stop: CancellationToken) -> Res
         stores,
         resolv_conf: ResolvConf::new(options.resolv_conf.clone(), options.listen.clone()),
         config: Default::default(),
-        metrics: Default::default(),
+        metrics,
     });
     let reloader = Reloader::start(options, client, maps, resolver.clone()).await?;
     let servers = sockets

@@ -177,5 +177,10 @@ async fn stored<K: keelson_client::api::Object>(
             K::KIND.to_ascii_lowercase()
         )));
     }
-    Ok(h.store().get(&format!("{namespace}/{name}")))
+    let key = format!("{namespace}/{name}");
+    match (h.store().get(&key), h.store().get_unreadable(&key)) {
+        // It is not absent, so an optional reference must not go on without it.
+        (None, Some(object)) => Err(Error::Config(format!("read {} {key}: {}", K::KIND, object.error))),
+        (object, _) => Ok(object),
+    }
 }

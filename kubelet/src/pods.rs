@@ -165,8 +165,9 @@ impl Pods {
         workers.insert(uid, WorkerHandle::spawn(agent.clone(), pod.clone(), turn, on_end));
     }
 
-    /// Ends and removes what belongs to pods that have no worker. Call it only after the first list of pods.
-    pub async fn housekeeping(&self) {
+    /// Ends and removes what belongs to pods that have no worker, except those with the uids `spared`. Call it
+    /// only after the first list of pods.
+    pub async fn housekeeping(&self, spared: &BTreeSet<String>) {
         let Some(agent) = self.agent.get() else { return };
         let (containers, sandboxes) =
             match tokio::try_join!(agent.cri.list_containers(None), agent.cri.list_sandboxes(None)) {
@@ -182,7 +183,7 @@ impl Pods {
         let on_disk = volumes::pods_on_disk(&agent.options.root_dir);
         let in_cgroups = agent.cgroups.pods();
         // The workers come last: one that was spawned since the lists were made is in them.
-        let known: BTreeSet<String> = self.workers.lock().keys().cloned().collect();
+        let known: BTreeSet<String> = self.workers.lock().keys().chain(spared).cloned().collect();
         for uid in in_runtime.iter().filter(|u| !known.contains(*u)) {
             if let Err(e) = pod_worker::kill_orphan(agent, uid).await {
                 tracing::warn!(uid, error = %e, "end an orphaned pod");

@@ -22,6 +22,7 @@ use crate::volumes::{CsiRegistration, Volumes};
 use crate::{Error, Handle, Options, Result, eviction, shutdown};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use keelson_client::{Api, Client, EventRecorder, Informer, ListParams};
+use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -58,6 +59,7 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
     let memory_bytes = machine.memory_bytes - options.reserved.memory_bytes;
     cgroups.ensure_node(machine.allocatable(&options).cpu_milli, memory_bytes)?;
     let metrics = Arc::new(Metrics::default());
+    client.health().measure(&metrics.registry);
     let agent = Arc::new(Agent {
         cri: Cri::new(&options.cri_endpoint, metrics.clone())?,
         metrics,
@@ -154,9 +156,18 @@ async fn watch_pods(agent: Arc<Agent>, pods: Pods, wake: cri::events::Wake) {
     let housekeeping = async {
         all_known().await;
         pods.listed();
-        devices::release_orphans(&agent);
+        // A pod that cannot be read is no orphan. Without its uid, nothing is known to be one.
+        let unreadable = || -> Option<BTreeSet<String>> {
+            let all = informer.store().unreadable();
+            all.iter().map(|pod| pod.metadata.uid.clone()).collect()
+        };
+        if let Some(unreadable) = unreadable() {
+            devices::release_orphans(&agent, &unreadable);
+        }
         loop {
-            pods.housekeeping().await;
+            if let Some(unreadable) = unreadable() {
+                pods.housekeeping(&unreadable).await;
+            }
             tokio::time::sleep(pods::HOUSEKEEPING_EVERY).await;
         }
     };

@@ -75,6 +75,7 @@ pub fn run(
         });
         let flows = flows::Flows::default();
         let rules = async {
+            client.health().measure(&options.metrics);
             let objects = objects::Objects::follow(&options, &client, &status.metrics, &stop).await;
             let recorder = EventRecorder::new(client.clone(), "kube-proxy", &options.node_name);
             sync::Proxy::new(&options, objects, status.clone(), &flows, recorder)

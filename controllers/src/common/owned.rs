@@ -27,6 +27,8 @@ use std::time::{Duration, Instant};
 const BATCH_PER_CHILD: Duration = Duration::from_micros(10);
 /// Timers cannot wait for less than this.
 const BATCH_MIN: Duration = Duration::from_millis(1);
+/// How often an object is looked at again while it, or one that it depends on, cannot be read.
+pub const UNREADABLE_RECHECK: Duration = Duration::from_secs(10);
 
 /// A kind whose objects control the children that they select.
 pub trait Owner: Object {
@@ -133,6 +135,9 @@ impl<O: Owner> Owned<O> {
         let Some(owner) = owner.filter(|o| !self.written.is_behind(o.metadata())) else {
             return Ok(None);
         };
+        if self.has_unreadable(&key, owner.metadata()) {
+            return Ok(Some(UNREADABLE_RECHECK));
+        }
         let Some(selector) = owner.selector() else {
             return Err(Error::Other(format!("{key}: invalid selector")));
         };
@@ -154,6 +159,15 @@ impl<O: Owner> Owned<O> {
             tracked.reconciled = Instant::now();
         }
         Ok(outcome?.into_iter().chain(self.expectations.pending(&look.key)).min())
+    }
+
+    /// An old version of the owner would undo the user's change, and a child that is missed would be created again.
+    fn has_unreadable(&self, key: &str, owner: &ObjectMeta) -> bool {
+        let children = self
+            .children
+            .unreadable_in(owner.namespace.as_deref().unwrap_or_default());
+        let mut controllers = children.iter().filter_map(|child| controller_of(&child.metadata));
+        self.owners.get_unreadable(key).is_some() || controllers.any(|c| Some(&c.uid) == owner.uid.as_ref())
     }
 
     /// Asks for a reconcile of the owner `key`.

@@ -73,7 +73,7 @@ impl Controller {
         let current = self.endpoints.get(k);
         let Some(service) = self.services.get(k) else {
             // Only what this controller made: others publish Endpoints without a Service, for elections say.
-            if current.is_some_and(|e| build::is_ours(&e)) {
+            if current.is_some_and(|e| build::is_ours(&e)) && self.services.get_unreadable(k).is_none() {
                 match api.delete(name, &DeleteParams::default()).await {
                     Err(e) if !e.is_not_found() => return Err(e.into()),
                     _ => {}

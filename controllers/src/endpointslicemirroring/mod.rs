@@ -89,6 +89,9 @@ impl Controller {
         if let Some(wait) = self.slices.pending(k) {
             return Ok(Some(wait));
         }
+        if self.services.get_unreadable(k).is_some() || self.endpoints.get_unreadable(k).is_some() {
+            return Ok(Some(crate::common::owned::UNREADABLE_RECHECK));
+        }
         let existing = self.slices.of(k);
         let service = self.services.get(k).filter(|s| !has_selector(s));
         let endpoints = self.endpoints.get(k).filter(|e| service.is_some() && is_mirrored(e));

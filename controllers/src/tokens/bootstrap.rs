@@ -18,7 +18,7 @@ const ID_LEN: usize = 6;
 /// How long the token is still valid; `None` is for ever. A time that does not parse has passed.
 fn time_left(token: &Secret, now: Timestamp) -> Option<Duration> {
     let expiration = Some(data(token, "expiration")).filter(|text| !text.is_empty())?;
-    let end = String::from_utf8_lossy(expiration).parse().unwrap_or(now);
+    let end = keelson_machinery::time::parse_deadline(&String::from_utf8_lossy(expiration)).unwrap_or(now);
     Some(now.duration_until(end).try_into().unwrap_or_default())
 }
 

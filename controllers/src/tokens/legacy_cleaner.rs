@@ -87,7 +87,7 @@ impl Reconcile for Cleaner {
         // A missing label means "unused" only after a whole period of tracking.
         if since.is_some_and(|since| since < date(cutoff)) {
             let secrets = Api::<Secret>::all(self.ctx.factory.client.clone());
-            for secret in secrets.list(&super::of_type(TYPE)).await?.items {
+            for secret in secrets.list_readable(&super::of_type(TYPE)).await? {
                 outcome = self.clean(&secret, cutoff).await.and(outcome);
             }
         }

@@ -58,7 +58,8 @@ impl Reconcile for Claims {
             // The cache may not show a pod that was just scheduled.
             let api = Api::<Pod>::namespaced(self.client.clone(), claim.namespace());
             let live = api.list(&ListParams::default()).await?;
-            if live.items.iter().any(|p| holds(p, &claim)) {
+            // A pod that cannot be read may use any claim of its namespace.
+            if live.items.iter().any(|p| holds(p, &claim)) || !self.pods.unreadable_in(claim.namespace()).is_empty() {
                 return Err(Error::Behind);
             }
         }

@@ -53,7 +53,7 @@ impl Page {
 
 /// Figures of queries under the names that dashboards for CoreDNS use.
 pub struct Metrics {
-    registry: Registry,
+    pub registry: Registry,
     requests: Arc<Family<Counter>>,
     responses: Arc<Family<Counter>>,
     durations: Arc<Family<Histogram>>,

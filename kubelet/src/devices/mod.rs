@@ -97,12 +97,12 @@ pub fn apply(edits: cri::ContainerConfig, config: &mut cri::ContainerConfig) {
 }
 
 /// Gives back what pods hold that were deleted while no agent ran. Call it once, after the first list of pods.
-pub fn release_orphans(agent: &Arc<Agent>) {
+pub fn release_orphans(agent: &Arc<Agent>, spared: &std::collections::BTreeSet<String>) {
     let mut orphans = &agent.devices.plugins.pods() | &agent.devices.claims.pods();
     for pod in agent.pods.list() {
         orphans.remove(pod.uid());
     }
-    for uid in orphans {
+    for uid in orphans.into_iter().filter(|uid| !spared.contains(uid)) {
         let agent = agent.clone();
         tokio::spawn(agent.stop.clone().run_until_cancelled_owned(async move {
             let mut pause = ORPHAN_RETRY_MIN;

@@ -46,9 +46,8 @@ pub async fn status(client: &Client, service: &Service, ingress: &[LoadBalancerI
 /// Takes our addresses and finalizers off all Services, for a cluster whose controller is now disabled.
 pub async fn release_all(client: &Client) -> Result<()> {
     for service in Api::<Service>::all(client.clone())
-        .list(&ListParams::default())
+        .list_readable(&ListParams::default())
         .await?
-        .items
     {
         if service
             .metadata
