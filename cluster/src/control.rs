@@ -45,7 +45,7 @@ pub struct Report {
     pub components: BTreeMap<String, ComponentReport>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ComponentReport {
     pub healthy: bool,
@@ -53,6 +53,23 @@ pub struct ComponentReport {
     pub restarts: u32,
     #[serde(default)]
     pub message: String,
+    /// How many objects it cannot read.
+    #[serde(default)]
+    pub unreadable_count: usize,
+    /// The first of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreadable: Vec<UnreadableObject>,
+}
+
+/// An object that a component cannot read. The component goes on with its last readable version, or without it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct UnreadableObject {
+    /// Such as `deployments.apps`.
+    pub resource: String,
+    /// Empty for a cluster-scoped object.
+    pub namespace: String,
+    pub name: String,
+    pub error: String,
 }
 
 impl From<Health> for ComponentReport {
@@ -61,6 +78,7 @@ impl From<Health> for ComponentReport {
             healthy: h.healthy,
             restarts: h.restarts,
             message: h.message,
+            ..ComponentReport::default()
         }
     }
 }

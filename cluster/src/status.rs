@@ -58,8 +58,7 @@ fn absent(layout: &Layout, state: &State) -> Report {
     let healthy = pids.contains_key("containerd");
     let containerd = ComponentReport {
         healthy,
-        restarts: 0,
-        message: String::new(),
+        ..ComponentReport::default()
     };
     Report {
         name: layout.name.clone(),
@@ -105,5 +104,25 @@ fn print(r: &Report, state: &State, expiry: Option<jiff::Timestamp>, up: bool) {
         let health = if c.healthy { "healthy" } else { "unhealthy" };
         println!("{name:<20} {health:<10} {pid:>8} {:>9}  {}", c.restarts, c.message);
     }
+    print_unreadable(r);
     crate::masters::status::print(&r.members);
+}
+
+fn print_unreadable(r: &Report) {
+    if r.components.values().all(|c| c.unreadable.is_empty()) {
+        return;
+    }
+    println!();
+    println!("{:<20} UNREADABLE OBJECT", "COMPONENT");
+    for (component, c) in &r.components {
+        for object in &c.unreadable {
+            let key = format!("{}/{}", object.namespace, object.name);
+            // Some kinds allow any character in a name.
+            let key = key.trim_start_matches('/').escape_debug();
+            println!("{component:<20} {} {key}: {}", object.resource, object.error);
+        }
+        if let more @ 1.. = c.unreadable_count.saturating_sub(c.unreadable.len()) {
+            println!("{component:<20} and {more} more");
+        }
+    }
 }

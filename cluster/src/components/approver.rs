@@ -3,7 +3,8 @@
 use super::{Context, Master};
 
 pub fn start(ctx: &Context, master: &Master) {
-    let (admin, state, ca) = (master.admin.clone(), ctx.state.clone(), ctx.keys.ca());
+    let admin = ctx.reporting("approver", master.admin.clone());
+    let (state, ca) = (ctx.state.clone(), ctx.keys.ca());
     ctx.keep_on_one_master("approver", "keelson-approver", move |leading| {
         crate::approver::run(
             leading.guard(admin.clone()),

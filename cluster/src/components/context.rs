@@ -6,9 +6,10 @@ use crate::pki::Pki;
 use crate::state::State;
 use crate::supervisor::Supervisor;
 use crate::switch::{Current, Switch};
-use keelson_client::{Client, Transport};
+use keelson_client::{Client, Health, Transport};
 use keelson_metrics::Registry;
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -30,6 +31,8 @@ pub struct Context {
     pub(super) identities: Arc<Mutex<Vec<&'static Identity>>>,
     /// Whether those roles exist.
     pub(super) granted: watch::Sender<bool>,
+    /// The state of each component's informers.
+    pub(super) informers: Arc<Mutex<BTreeMap<&'static str, Health>>>,
 }
 
 /// What only the control plane's components get.

@@ -35,6 +35,7 @@ fn report(ctx: &Context, ready: bool) -> Report {
             Some(me)
         };
         let mut c = ComponentReport::from(health);
+        super::informers::add_to(&mut c, &ctx.informer_health(name));
         match pid {
             Some(pid) => {
                 pids.insert(name.to_owned(), pid);

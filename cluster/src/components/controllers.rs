@@ -23,9 +23,10 @@ pub fn start(ctx: &Context, master: &Master) {
         },
         ..Default::default()
     };
+    let health = ctx.informer_health("controller-manager");
     ctx.keep_on_one_master("controller-manager", "kube-controller-manager", move |leading| {
         let stop = leading.lost().clone();
-        let with_keys = with_keys.clone();
+        let (with_keys, health) = (with_keys.clone(), health.clone());
         let (current, ca, metrics) = (current.clone(), ca.clone(), metrics.clone());
         async move {
             let root_ca_pem = std::fs::read_to_string(&ca).context(|| format!("read {}", ca.display()))?;
@@ -43,6 +44,7 @@ pub fn start(ctx: &Context, master: &Master) {
                 // Upstream's controllers are one program: tools know the fields that it owns by its name.
                 leading
                     .guard(Client::new(transport, "kube-controller-manager"))
+                    .with_health(health.clone())
                     .measured(&metrics, IN_PROCESS)
             };
             keelson_controllers::run(options, client_for, stop)

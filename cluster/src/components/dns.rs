@@ -29,7 +29,7 @@ pub fn start(ctx: &Context) {
         cluster_domain: CLUSTER_DOMAIN.into(),
         resolv_conf: "/etc/resolv.conf".into(),
     };
-    let c = ctx.client(&IDENTITY);
+    let c = ctx.reporting("dns", ctx.client(&IDENTITY));
     ctx.supervisor.keep("dns", move |stop| {
         let (options, c) = (options.clone(), c.clone());
         async move {

@@ -51,7 +51,7 @@ async fn follow(ctx: &Context, stop: CancellationToken) -> Result<()> {
         .master
         .as_ref()
         .map_or_else(|| ctx.node_client("keelson"), |master| master.admin.clone());
-    let api = Api::<ConfigMap>::namespaced(client.clone(), "kube-system");
+    let api = Api::<ConfigMap>::namespaced(ctx.reporting("settings", client.clone()), "kube-system");
     let maps = Informer::new(api, ListParams::fields(format!("metadata.name={NAME}"))).run(stop);
     let (sender, mut published) = watch::channel(String::new());
     maps.on_event(move |event| {

@@ -46,7 +46,7 @@ fn options(state: &State) -> Option<Options> {
 /// Starts the node's proxy.
 pub fn start(ctx: &Context) {
     let Some(options) = options(&ctx.state) else { return };
-    let client = ctx.client(&IDENTITY);
+    let client = ctx.reporting("ingress", ctx.client(&IDENTITY));
     ctx.supervisor.keep("ingress", move |stop| {
         let (options, client) = (options.clone(), client.clone());
         async move {
@@ -59,7 +59,7 @@ pub fn start(ctx: &Context) {
 /// Starts the controller. It grants access to Secrets, so it cannot have an [`Identity`], which every node may use.
 pub fn start_controller(ctx: &Context, master: &Master) {
     let Some(options) = options(&ctx.state) else { return };
-    let client = master.admin.with_user_agent("keelson-ingress");
+    let client = ctx.reporting("ingress-controller", master.admin.with_user_agent("keelson-ingress"));
     ctx.keep_on_one_master("ingress-controller", "keelson-ingress", move |leading| {
         let (options, client) = (options.clone(), leading.guard(client.clone()));
         async move {

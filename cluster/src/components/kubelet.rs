@@ -22,7 +22,7 @@ pub fn start(
         ..
     } = ctx;
     let pair = super::credentials::serving_pair(ctx);
-    let agent = ctx.node_client("kubelet");
+    let agent = ctx.reporting("kubelet", ctx.node_client("kubelet"));
     standard_paths::configure(layout, &mut options);
     options.secondary_node_ip = state.node_ips.get(1).copied();
     options.pod_cidr = comma_separated(&state.node_cidrs);

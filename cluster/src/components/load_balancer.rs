@@ -18,6 +18,7 @@ const AUTHORIZATION_CHECKS_MAX: usize = 100;
 /// Starts the controller. It is no [`super::Identity`], because nodes must not write Services.
 pub fn start_controller(ctx: &Context, master: &Master) {
     let client = Client::new(Switch::service_account(&master.current, ACCOUNT), ACCOUNT);
+    let client = ctx.reporting("load-balancer", client);
     let (state, admin) = (ctx.state.clone(), master.admin.clone());
     ctx.keep_on_one_master("load-balancer", ACCOUNT, move |leading| {
         let stop = leading.lost().clone();
@@ -70,7 +71,8 @@ pub fn start_on_node(ctx: &Context, reader: Client) {
     if !ctx.state.cluster.is_enabled(Part::LoadBalancer) {
         return;
     }
-    let (state, node) = (ctx.state.clone(), ctx.node_client(ACCOUNT));
+    let (state, node) = (ctx.state.clone(), ctx.reporting("announcer", ctx.node_client(ACCOUNT)));
+    let reader = ctx.reporting("announcer", reader);
     let layout = ctx.layout.clone();
     ctx.supervisor.keep("announcer", move |stop| {
         let mut needed = crate::network::tcp_ports(&state);

@@ -15,6 +15,7 @@ mod dns;
 mod dns_objects;
 pub mod facts;
 pub mod identity;
+mod informers;
 mod ingress;
 mod kubelet;
 mod load_balancer;
@@ -140,6 +141,7 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State, keys: &Pki) -
         node,
         exit: watch::Sender::new(None),
         identities: Arc::default(),
+        informers: Arc::default(),
         granted: watch::Sender::new(false),
     })
 }

@@ -16,6 +16,7 @@ static IDENTITY: Identity = Identity {
     rules: &[
         ("", &["pods", "namespaces"], &["list", "watch"]),
         ("networking.k8s.io", &["networkpolicies"], &["list", "watch"]),
+        ("", &["events"], &["create", "patch"]),
     ],
 };
 
@@ -35,7 +36,10 @@ pub fn start(ctx: &Context) -> Option<Arc<dyn NetworkGate>> {
         table,
         dns,
     };
-    let (client, gate) = (ctx.client(&IDENTITY), Arc::new(Gate::default()));
+    let (client, gate) = (
+        ctx.reporting("network-policy", ctx.client(&IDENTITY)),
+        Arc::new(Gate::default()),
+    );
     let for_kubelet = KubeletGate(gate.clone());
     ctx.supervisor.keep("network-policy", move |stop| {
         let run = keelson_network_policy::run(options.clone(), client.clone(), gate.clone(), stop);

@@ -25,7 +25,7 @@ pub fn start(ctx: &Context) -> keelson_client::Client {
         masquerade: false,
     };
     let (owner, needs) = (ctx.layout.nft_table(), network::firewall_needs(&ctx.state));
-    let client = ctx.client(&IDENTITY);
+    let client = ctx.reporting("network", ctx.client(&IDENTITY));
     let own = client.clone();
     ctx.supervisor.keep("network", move |stop| {
         let routes = keelson_pod_network::run(options.clone(), own.clone(), stop.clone());

@@ -28,7 +28,7 @@ pub fn start(ctx: &Context) {
         listen: crate::listeners::tcp,
         ..Options::new(state.node_name.clone(), ctx.layout.nft_table())
     };
-    let client = ctx.client(&IDENTITY);
+    let client = ctx.reporting("proxy", ctx.client(&IDENTITY));
     ctx.supervisor.keep("proxy", move |stop| {
         let (options, client) = (options.clone(), client.clone());
         async move {

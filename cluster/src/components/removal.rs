@@ -22,7 +22,8 @@ pub fn start(ctx: &Context) {
 }
 
 async fn follow(ctx: &Context, stop: CancellationToken) -> Result<()> {
-    let (name, api) = (&ctx.state.node_name, Api::<Node>::all(ctx.node_client("keelson")));
+    let client = ctx.reporting("registration", ctx.node_client("keelson"));
+    let (name, api) = (&ctx.state.node_name, Api::<Node>::all(client));
     let nodes = Informer::new(api.clone(), ListParams::fields(format!("metadata.name={name}"))).run(stop);
     let changed = Arc::new(Notify::new());
     let notify = changed.clone();

@@ -11,6 +11,7 @@ pub fn start(ctx: &Context, master: &Master) {
         Switch::transport(&master.current, "system:kube-scheduler", &[]),
         "kube-scheduler",
     );
+    let scheduler = ctx.reporting("scheduler", scheduler);
     ctx.keep_on_one_master("scheduler", "kube-scheduler", move |leading| {
         let c = leading.guard(scheduler.clone()).measured(&metrics, IN_PROCESS);
         let options = keelson_scheduler::Options {

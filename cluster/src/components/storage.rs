@@ -14,7 +14,7 @@ pub fn start(ctx: &Context) {
                 ctx.layout.volumes(),
                 ctx.state.node_name.clone(),
                 keelson_controllers::Claims::Placed,
-                ctx.node_client(local_volumes::ACCOUNT),
+                ctx.reporting("storage", ctx.node_client(local_volumes::ACCOUNT)),
             )
         });
     };
@@ -22,6 +22,7 @@ pub fn start(ctx: &Context) {
         Switch::service_account(&master.current, local_volumes::ACCOUNT),
         local_volumes::ACCOUNT,
     );
+    let own = ctx.reporting("storage", own);
     let (layout, node) = (ctx.layout.clone(), ctx.state.node_name.clone());
     ctx.supervisor.run_until_stop("storage", move || {
         local_volumes::run((*layout).clone(), node.clone(), master.admin.clone(), own.clone())

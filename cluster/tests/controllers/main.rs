@@ -18,6 +18,8 @@ mod jobs;
 mod limits;
 mod mirrored;
 mod plain;
+#[path = "../../../apiserver/tests/api/pointer.rs"]
+mod pointer;
 mod quotas;
 mod replication;
 mod resource_claims;
@@ -25,6 +27,7 @@ mod rest;
 mod scheduling;
 mod statefulsets;
 mod tokens;
+mod unreadable;
 mod volume_binding;
 mod volumes;
 mod world;

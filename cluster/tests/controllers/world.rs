@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
 use keelson_apiserver as apiserver;
 use keelson_client::api::Object;
-use keelson_client::{Api, Client, DeleteParams, Event, Informer, ListParams, Patch, PatchParams};
+use keelson_client::{Api, Client, DeleteParams, Event, Health, Informer, ListParams, Patch, PatchParams};
 use keelson_kvstore as kvstore;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use serde_json::{Value, json};
@@ -26,6 +26,8 @@ pub struct World {
     pub server: Arc<apiserver::Server>,
     store: Option<kvstore::Server>,
     pub admin: Client,
+    /// Of the informers of the controllers and the scheduler.
+    pub health: Health,
     stop: CancellationToken,
     _dir: tempfile::TempDir,
 }
@@ -101,14 +103,16 @@ impl World {
         World {
             server,
             store: Some(store),
+            health: Health::with_event_client(admin.clone()),
             admin,
             stop,
             _dir: dir,
         }
     }
 
-    fn components(&self, settings: keelson_controllers::Options) {
-        let (server, stop) = (self.server.clone(), self.stop.clone());
+    /// Starts the controllers and the scheduler.
+    pub fn components(&self, settings: keelson_controllers::Options) {
+        let (server, stop, health) = (self.server.clone(), self.stop.clone(), self.health.clone());
         tokio::spawn(async move {
             let options = keelson_controllers::Options {
                 root_ca_pem: "-----BEGIN CERTIFICATE-----".into(),
@@ -127,7 +131,7 @@ impl World {
                     ];
                     (&account, groups)
                 };
-                Client::new(server.transport(user, groups), name)
+                Client::new(server.transport(user, groups), name).with_health(health.clone())
             };
             keelson_controllers::run(options, client_for, stop).await.unwrap();
         });
@@ -135,11 +139,32 @@ impl World {
             self.server
                 .transport("system:kube-scheduler", &["system:authenticated"]),
             "kube-scheduler",
-        );
+        )
+        .with_health(self.health.clone());
         let stop = self.stop.clone();
         tokio::spawn(async move {
             keelson_scheduler::run(Default::default(), client, stop).await.unwrap();
         });
+    }
+
+    /// Stores a value under `key` that is no object.
+    pub async fn damage(&self, key: &str) {
+        use apiserver::storage::{Guarded, Storage, embedded::Embedded};
+        let storage = Embedded::new(self.store.as_ref().unwrap().kv());
+        until("the value is written", || async {
+            let revision = storage
+                .get(key.as_bytes())
+                .await
+                .unwrap()
+                .0
+                .map_or(0, |kv| kv.mod_revision);
+            let written = storage
+                .put(key.as_bytes(), "garbage".into(), revision, 0)
+                .await
+                .unwrap();
+            matches!(written, Guarded::Done(_)).then_some(())
+        })
+        .await;
     }
 
     pub fn api<K: Object>(&self, namespace: &str) -> Api<K> {

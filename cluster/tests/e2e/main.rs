@@ -19,6 +19,7 @@ mod lifecycle;
 mod limits;
 mod node;
 mod store;
+mod unreadable;
 mod volumes;
 mod workloads;
 
@@ -30,6 +31,7 @@ fn flows() -> Vec<Flow> {
     all.extend(volumes::flows());
     all.extend(limits::flows());
     all.extend(store::flows());
+    all.extend(unreadable::flows());
     all.extend(kubectl::flows());
     all.extend(apply::flows());
     all.extend(credentials::flows());
