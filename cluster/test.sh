@@ -12,6 +12,7 @@ case $* in
   --all) chosen=() && export KEELSON_TEST_ALL=1 ;;
   *) die "usage: $0 [--all]" ;;
 esac
+export PROPTEST_RNG_SEED=${KEELSON_SEED:-1}
 need_root
 node_packages
 build_packages

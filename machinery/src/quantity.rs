@@ -341,6 +341,7 @@ mod tests {
             ("0Ki", "0"),
             ("1", "1"),
             ("1.5", "1500m"),
+            ("1260906.250Ki", "1291168000"),
             ("0.5", "500m"),
             ("100m", "100m"),
             ("1000m", "1"),
@@ -426,7 +427,10 @@ mod tests {
             let suffixes: Vec<&str> = DECIMAL.iter().chain(&BINARY).map(|s| s.0).chain(["e3", "E-2"]).collect();
             let text = format!("{whole}.{fraction:03}{}", suffixes[suffix]);
             let once = canonicalize(&text).unwrap();
-            proptest::prop_assert_eq!(&canonicalize(&once).unwrap(), &once);
+            // As upstream: a binary quantity that loses its suffix is decimal the next time.
+            let twice = canonicalize(&once).unwrap();
+            proptest::prop_assert!(twice == once || text.ends_with('i') && !once.ends_with('i'));
+            proptest::prop_assert_eq!(&canonicalize(&twice).unwrap(), &twice);
             proptest::prop_assert_eq!(Quantity::parse(&once).unwrap(), Quantity::parse(&text).unwrap());
         }
     }

@@ -1,6 +1,6 @@
 //! Request bodies of a YAML type. Most of them are JSON: kubectl applies objects like that.
 
-use keelson_machinery::limits::{MAPS_MAX, TEXT_BYTES_MAX, VALUES_MAX};
+use keelson_machinery::limits::MAPS_MAX;
 use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::strict;

@@ -171,7 +171,11 @@ mod tests {
                 ..UserInfo::default()
             });
             let (mut head, ()) = http::Request::get(path).body(()).unwrap().into_parts();
-            let checked = guard.check(&Caller { user, proxy: None }, &mut head).await;
+            let caller = Caller {
+                user,
+                ..Caller::default()
+            };
+            let checked = guard.check(&caller, &mut head).await;
             assert_eq!(checked.is_ok(), passes, "{path} {group:?}");
         }
     }

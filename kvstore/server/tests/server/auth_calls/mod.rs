@@ -1,7 +1,7 @@
 //! Calls with and without identity, and what a client sees of the answers.
 #![allow(dead_code)]
 
-pub use crate::script;
+pub mod script;
 
 use crate::beside::{Answer, body, plain};
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! A real etcd to compare with, and answers without what differs between two clusters.
 #![allow(dead_code)]
 
-pub use crate::free;
+pub(crate) use crate::free;
 
 use keelson_proto::etcdserverpb as pb;
 use pb::kv_client::KvClient;

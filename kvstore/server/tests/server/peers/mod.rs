@@ -1,7 +1,7 @@
 //! A real etcd and its tools, for tests that move data between it and a member of ours.
 #![allow(dead_code)]
 
-pub use crate::free;
+pub(crate) use crate::free;
 
 use keelson_proto::etcdserverpb as pb;
 use pb::kv_client::KvClient;
