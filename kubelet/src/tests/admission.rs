@@ -58,3 +58,25 @@ async fn a_critical_pod_preempts_and_a_restart_does_not_undo_that() {
         "UnexpectedAdmissionError"
     );
 }
+
+#[tokio::test]
+async fn a_pod_that_cannot_be_read_is_no_orphan_after_a_restart() {
+    let mut node = Node::start().await;
+    node.run("p", json!({}));
+    in_phase(&node, "p", "Running").await;
+    node.api.change(&path("p"), json!({"spec": {"priority": "no number"}}));
+    // The logs of orphans are the last that the agent removes.
+    let orphan = node.options.pod_logs_dir.join("x_gone_uid-gone");
+    std::fs::create_dir(&orphan).unwrap();
+    node.restart().await;
+    let removed = async {
+        while orphan.exists() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(std::time::Duration::from_secs(60), removed)
+        .await
+        .unwrap();
+    assert!(node.runtime.shared.state.lock().running("c").is_some());
+    assert!(node.api.event("Unreadable").await.contains("no number"));
+}

@@ -26,9 +26,12 @@ const SAMPLE_PER_KIND: usize = 8;
 const TABLE: &str = "application/json;as=Table;g=meta.k8s.io;v=v1";
 const METADATA: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
-/// What upstream accepts and a documented limit refuses: JSON that no tree holds, outside of `fieldsV1`.
-static REFUSED: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r#"(spec|data|parameters|default|example|enum/0)="@(127|500|huge|half)"#).unwrap());
+/// What upstream accepts and we refuse: JSON that no tree holds, outside of `fieldsV1`, and a negative capacity that
+/// passes upstream's check by an overflow.
+static REFUSED: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r#"(spec|data|parameters|default|example|enum/0)="@(127|500|huge|half)|^/status/capacity/.*="-8Ei""#)
+        .unwrap()
+});
 static EXTREME_TIME: LazyLock<Regex> = LazyLock::new(|| Regex::new(r#""(0000|9999)-[^"]*""#).unwrap());
 
 /// The object after it was decoded as components decode its kind, and encoded again.
