@@ -3,6 +3,7 @@ use super::unreadable::{Unreadable, key_in};
 use crate::health::Record;
 use crate::{Client, Error, EventRecorder, ListParams};
 use k8s_openapi::api::core::v1::ObjectReference;
+use keelson_machinery::resources;
 use std::collections::HashSet;
 
 /// The reason of the Event about an unreadable object.
@@ -14,9 +15,8 @@ pub(super) struct Reporter {
     pub writes_events: bool,
     /// Started with the first Event.
     events: Option<EventRecorder>,
-    /// The watch is of one object in a namespace. A tenant decides whether that is allowed, so its failure says nothing
-    /// of the component.
-    is_of_one_object: bool,
+    /// Whether failing lists make the component unhealthy.
+    is_essential: bool,
     /// `apiVersion` and `kind` of the last list's items, which do not state them.
     kind: (String, String),
     /// The unreadable objects of the list in progress.
@@ -32,7 +32,7 @@ impl Reporter {
             record: client.health.record(resource_of(path)),
             writes_events: true,
             events: None,
-            is_of_one_object: path.contains("/namespaces/") && params.field_selector.starts_with("metadata.name="),
+            is_essential: is_essential(path, params),
             kind: Default::default(),
             listed: None,
             has_unreadable: false,
@@ -56,7 +56,7 @@ impl Reporter {
 
     pub fn list_failed(&mut self, error: &Error) {
         // A resource that is not served, such as that of a deleted definition, has nothing to list.
-        let counts = !self.is_of_one_object && error.code() != 404;
+        let counts = self.is_essential && error.code() != 404;
         self.record.set_list_error(counts.then(|| error.to_string()));
     }
 
@@ -109,11 +109,37 @@ impl Reporter {
     }
 }
 
+/// A tenant decides whether one object of its namespace may be watched, and the lists of a custom or aggregated resource
+/// depend on a user's webhook or server. Their failure says nothing of the component.
+fn is_essential(path: &str, params: &ListParams) -> bool {
+    let is_of_one_object = path.contains("/namespaces/") && params.field_selector.starts_with("metadata.name=");
+    let group = path.strip_prefix("/apis/").and_then(|rest| rest.split('/').next());
+    let is_built_in = |group| resources::all().iter().any(|resource| resource.group == group);
+    !is_of_one_object && group.is_none_or(is_built_in)
+}
+
 /// `deployments.apps` of `/apis/apps/v1/deployments`, as kubectl takes it.
 fn resource_of(path: &str) -> String {
     let plural = path.rsplit('/').next().unwrap_or_default();
     match path.strip_prefix("/apis/").and_then(|rest| rest.split_once('/')) {
         Some((group, _)) => format!("{plural}.{group}"),
         None => plural.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_lists_of_built_in_resources_are_essential() {
+        for (path, fields, expected) in [
+            ("/api/v1/pods", "", true),
+            ("/apis/apps/v1/deployments", "", true),
+            ("/api/v1/namespaces/a/secrets", "metadata.name=b", false),
+            ("/apis/example.com/v1/things", "", false),
+        ] {
+            assert_eq!(is_essential(path, &ListParams::fields(fields)), expected, "{path}");
+        }
     }
 }
