@@ -84,8 +84,11 @@ pub fn find_new(d: &Deployment, sets: &[ReplicaSet]) -> Option<usize> {
     })
 }
 
+/// At most what fits into 32 bits together with the replicas.
 pub fn max_surge(d: &Deployment) -> i32 {
-    fenceposts(d).0
+    fenceposts(d)
+        .0
+        .min(i32::MAX.saturating_sub(spec(d).replicas.unwrap_or(1)))
 }
 
 pub fn max_unavailable(d: &Deployment) -> i32 {

@@ -319,3 +319,11 @@ fn history_is_limited_and_the_deadline_told() {
     );
     assert!(w.condition("Progressing").ends_with("has timed out progressing."));
 }
+
+#[test]
+fn replicas_and_the_largest_surge_fit_into_32_bits() {
+    let strategy = serde_json::json!({"rollingUpdate": {"maxSurge": i32::MAX}});
+    let spec = serde_json::json!({"replicas": 3, "selector": {}, "template": {}, "strategy": strategy});
+    let d = serde_json::from_value(serde_json::json!({"spec": spec})).unwrap();
+    assert_eq!(super::revision::max_surge(&d), i32::MAX - 3);
+}
