@@ -152,8 +152,10 @@ impl Api {
         if wanted.form == Form::Table {
             wanted.include = Include::parse(info.query.text("includeObject"))?;
         }
-        let place = (info.verb == "watch").then(|| self.watches.open(&self.registry, &user));
-        let place = place.transpose()?;
+        let place = match info.verb.as_str() {
+            "watch" => Some(self.watches.open(&self.registry, &user).await?),
+            _ => None,
+        };
         let call = resources::Call {
             api: self,
             info,

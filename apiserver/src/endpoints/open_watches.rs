@@ -29,7 +29,7 @@ pub struct Place {
 
 impl OpenWatches {
     /// Counts a new watch of `user`, or refuses it. A DaemonSet watches from every node, so the limit grows with them.
-    pub fn open(&self, registry: &Registry, user: &UserInfo) -> Result<Place, ApiError> {
+    pub async fn open(&self, registry: &Registry, user: &UserInfo) -> Result<Place, ApiError> {
         let tenant = heavy::tenant(&user.name).to_owned();
         let count = *self.0.lock().entry(tenant.clone()).and_modify(|n| *n += 1).or_insert(1);
         let all = self.clone();
@@ -37,14 +37,19 @@ impl OpenWatches {
         if count <= TENANT_WATCHES_MAX || user.groups.iter().any(|group| group == MASTERS) {
             return Ok(place);
         }
-        let nodes = kinds::find("", "v1", "nodes").and_then(|kind| registry.cacher(kind).ok()?.count());
-        let limit = TENANT_WATCHES_MAX + TENANT_WATCHES_PER_NODE * nodes.unwrap_or_default();
+        let limit = TENANT_WATCHES_MAX + TENANT_WATCHES_PER_NODE * count_nodes(registry).await.unwrap_or_default();
         if count > limit {
             let why = format!("too many watches: limit is {limit} for {}; close some", place.tenant);
             return Err(ApiError::too_many_requests(why, RETRY_SECONDS));
         }
         Ok(place)
     }
+}
+
+async fn count_nodes(registry: &Registry) -> Option<usize> {
+    let cache = registry.cacher(kinds::find("", "v1", "nodes")?).ok()?;
+    cache.loaded().await.ok()?;
+    cache.count()
 }
 
 impl Place {

@@ -235,7 +235,7 @@ impl Cacher {
     }
 
     /// Starts the feed if it rests, and waits for the first load.
-    async fn loaded(self: &Arc<Self>) -> Result<(), ApiError> {
+    pub(crate) async fn loaded(self: &Arc<Self>) -> Result<(), ApiError> {
         *self.used.lock() = Instant::now();
         let mut reached = self.reached.subscribe();
         let mut failure = {
