@@ -72,6 +72,9 @@ fn refusals(master: &Machine, worker: &Machine) {
     // The next upgrade finds the Lease expired.
     master.sh(r#"kubectl -n kube-system patch lease keelson-upgrade -p '{"spec": {"renewTime": "2020-01-01T00:00:00.000000Z"}}'"#);
     master.apply("apiVersion: v1\nkind: Node\nmetadata: {name: away, annotations: {keelson.io/role: master, keelson.io/version: 99.0.0}}");
+    // A worker can write those annotations, but not the label.
+    master.sh("keelson upgrade --check");
+    master.sh("kubectl label node away node-role.kubernetes.io/control-plane=");
     master.refuses("keelson upgrade", "\"away\" is not ready");
     master.sh("kubectl delete node away");
 }
