@@ -43,6 +43,7 @@ pub fn yaml_size_max(headers: &http::HeaderMap, body: &[u8]) -> Option<Size> {
 
 pub async fn read(mut body: Body) -> Result<Bytes, ApiError> {
     let mut out = bytes::BytesMut::new();
+    let announced = usize::try_from(http_body::Body::size_hint(&body).lower()).unwrap_or_default();
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|e| ApiError::bad_request(format!("the request's body could not be read: {e}")))?;
         let Ok(data) = frame.into_data() else { continue };
@@ -53,6 +54,8 @@ pub async fn read(mut body: Body) -> Result<Bytes, ApiError> {
         if out.len() + data.len() > LIGHT_BYTES_MAX {
             heavy::hold(out.len() + data.len())?;
             heavy::move_off().await;
+            // Growing by doubling would leave twice the body's size with the allocator.
+            out.reserve(announced.min(BODY_BYTES_MAX).saturating_sub(out.len()));
         }
         out.extend_from_slice(&data);
     }
