@@ -7,12 +7,15 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 /// A larger head counts against the server's limit of large heads.
 const SMALL_HEAD_BYTES_MAX: usize = 32 << 10;
 /// A larger write is part of a response. Smaller ones may be pings and the like.
 const CONTROL_BYTES_MAX: usize = 1 << 10;
+/// hyper doubles a connection's buffer whenever a read fills it, up to the size of a head, and keeps it for as long as
+/// the connection lasts. No read fills one of 64 KiB.
+pub(super) const READ_BYTES_MAX: usize = 60 << 10;
 
 /// A connection's stream, above TLS. It counts the bytes of request heads.
 pub struct Metered<S> {
@@ -37,7 +40,8 @@ impl<S> Metered<S> {
 impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
-        ready!(Pin::new(&mut self.stream).poll_read(cx, buf))?;
+        let mut limited = (&mut self.stream).take(READ_BYTES_MAX as u64);
+        ready!(Pin::new(&mut limited).poll_read(cx, buf))?;
         if self.connection.activity.read(buf.filled().len() - before) > SMALL_HEAD_BYTES_MAX {
             self.connection.count_large_head();
         }

@@ -89,3 +89,24 @@ async fn heads_are_served_up_to_their_limits() {
         assert!(response.contains(&expected), "{expected}: {response}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_large_body_arrives_in_small_pieces() {
+    const BYTES: usize = 3 << 20;
+    let (mut client, server) = tokio::io::duplex(4 << 20);
+    let connection = Connections::new(1).admit(([127, 0, 0, 1], 1).into());
+    let handle = |request: Request<Incoming>| async move {
+        let (mut body, mut lengths) = (pin!(request.into_body()), Vec::new());
+        while let Some(frame) = std::future::poll_fn(|cx| body.as_mut().poll_frame(cx)).await {
+            lengths.push(frame.unwrap().into_data().unwrap().len());
+        }
+        let (sum, largest): (usize, _) = (lengths.iter().sum(), lengths.iter().max().unwrap());
+        Response::new(format!("<{sum} {largest}>"))
+    };
+    tokio::spawn(async move { serve(&builder(), server, connection, handle, std::future::pending()).await });
+    let request = format!("PUT / HTTP/1.1\r\ncontent-length: {BYTES}\r\n\r\n{}", "x".repeat(BYTES));
+    client.write_all(request.as_bytes()).await.unwrap();
+    let (response, _) = rest(client).await;
+    let expected = format!("<{BYTES} {}>", metered::READ_BYTES_MAX);
+    assert!(response.ends_with(&expected), "{response}");
+}
