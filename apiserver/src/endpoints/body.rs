@@ -52,14 +52,32 @@ pub async fn read(mut body: Body) -> Result<Bytes, ApiError> {
             return Err(ApiError::new(413, "RequestEntityTooLarge", why));
         }
         if out.len() + data.len() > LIGHT_BYTES_MAX {
-            heavy::hold(out.len() + data.len())?;
+            // All at once: growing by doubling would leave twice the body's size with the allocator.
+            let whole = announced.clamp(out.len() + data.len(), BODY_BYTES_MAX);
+            if let Err(refusal) = heavy::hold(whole) {
+                let left = BODY_BYTES_MAX - out.len() - data.len();
+                drop((out, data));
+                discard(body, left).await;
+                return Err(refusal);
+            }
             heavy::move_off().await;
-            // Growing by doubling would leave twice the body's size with the allocator.
-            out.reserve(announced.min(BODY_BYTES_MAX).saturating_sub(out.len()));
+            out.reserve(whole - out.len());
         }
         out.extend_from_slice(&data);
     }
     Ok(out.freeze())
+}
+
+/// Reads the rest of a refused body. An HTTP/1 client that is still sending would see a broken connection instead of the
+/// refusal, and connect again at once.
+async fn discard(mut body: Body, bytes_max: usize) {
+    heavy::move_off().await;
+    let mut bytes = 0;
+    while bytes <= bytes_max
+        && let Some(Ok(frame)) = body.frame().await
+    {
+        bytes += frame.data_ref().map_or(0, Bytes::len);
+    }
 }
 
 /// `fieldValidation` of a write.

@@ -27,21 +27,25 @@ fn current() -> Option<Arc<Job>> {
     STRETCH.try_with(|stretch| stretch.job.clone()).ok()
 }
 
-/// Counts encoded bytes that the current request holds. Fails with 429 if its tenant holds too many.
+/// Counts encoded bytes that the current request holds. Fails with 429, and counts none, if its tenant would hold too many.
 pub fn hold(bytes: usize) -> Result<(), ApiError> {
     let Some(job) = (bytes > LIGHT_BYTES_MAX).then(current).flatten() else {
         return Ok(());
     };
     let (mut held, mut is_over) = (job.held.lock(), false);
     let more = bytes.saturating_sub(held.bytes);
-    held.bytes += more;
-    for share in job.lanes.shares(job.lane(), job.terms.is_exempt) {
+    let shares = || job.lanes.shares(job.lane(), job.terms.is_exempt);
+    for share in shares() {
         is_over |= share.bytes.fetch_add(more, Ordering::Relaxed) + more > share.bytes_max;
     }
-    match is_over && more > 0 && !job.terms.is_exempt {
-        true => Err(overloaded()),
-        false => Ok(()),
+    if is_over && more > 0 && !job.terms.is_exempt {
+        for share in shares() {
+            share.bytes.fetch_sub(more, Ordering::Relaxed);
+        }
+        return Err(overloaded());
     }
+    held.bytes += more;
+    Ok(())
 }
 
 /// The body of a large request's response, which counts against the tenant until it has been sent.

@@ -1,4 +1,6 @@
-//! What holds for each request of a connection: its certificate is judged anew, and its head may be large.
+//! What holds for each request of a connection: its certificate is judged anew, its head may be large, and a
+//! refusal reaches it.
+use super::costs::metric;
 use super::harness::{Cluster, Store, until, write};
 use super::tls::{authority, client, connect};
 use bytes::Bytes;
@@ -8,6 +10,7 @@ use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use rcgen::{CertificateParams, DnType, Issuer, KeyPair};
 use std::time::{Duration, SystemTime};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Mutex;
 
 const PROTOCOLS: [&str; 2] = ["h2", "http/1.1"];
@@ -110,4 +113,41 @@ async fn large_heads_are_served() {
         let padded = [("padding", "x".repeat((1 << 20) - 100))];
         assert_eq!(connection.get(PATH, &padded).await, 200, "{protocol}");
     }
+}
+
+#[tokio::test]
+async fn announced_bodies_count_at_once_and_a_sender_gets_its_refusal() {
+    const BYTES: usize = 3 << 20;
+    /// So many such bodies are all that a tenant may hold.
+    const HELD: usize = 16;
+    let c = Cluster::start().await;
+    let begin = async |user: &str, sent: usize, then: &str| {
+        let request = format!(
+            "POST /apis/authentication.k8s.io/v1/selfsubjectreviews HTTP/1.1\r\nhost: localhost\r\n\
+             impersonate-user: {user}\r\ncontent-type: application/json\r\ncontent-length: {BYTES}\r\n\r\n{{}}{}{then}",
+            " ".repeat(sent - 2)
+        );
+        let mut stream = connect(&c, "admin", "http/1.1").await;
+        stream.write_all(request.as_bytes()).await.unwrap();
+        stream.flush().await.unwrap();
+        stream
+    };
+    let code = async |user: &str| {
+        let next = "GET /version HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
+        let mut responses = String::new();
+        let mut stream = begin(user, BYTES, next).await;
+        stream.read_to_string(&mut responses).await.unwrap();
+        assert!(responses.contains("gitVersion"), "the connection ended: {responses}");
+        responses.split(' ').nth(1).unwrap().to_owned()
+    };
+    let heavy = async || metric(&c, "keelson_apiserver_heavy_requests_total").await;
+    let (before, mut stalled) = (heavy().await, Vec::new());
+    for _ in 0..HELD {
+        stalled.push(begin("noisy", 100 << 10, "").await);
+    }
+    until("all have begun", async || heavy().await >= before + HELD).await;
+    assert_eq!(code("noisy").await, "429");
+    assert_eq!(code("quiet").await, "201");
+    stalled.clear();
+    until("the tenant is served", async || code("noisy").await == "201").await;
 }

@@ -14,7 +14,7 @@ const THINGS: &str = "/apis/example.com/v1/namespaces/default/things";
 /// Bytes that no error response has.
 const REFUSAL_BYTES_MAX: usize = 2 << 20;
 
-async fn metric(cluster: &Cluster, name: &str) -> usize {
+pub async fn metric(cluster: &Cluster, name: &str) -> usize {
     let page = String::from_utf8(cluster.admin().get("/metrics").await.body).unwrap();
     let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     value.unwrap().parse::<f64>().unwrap() as usize
