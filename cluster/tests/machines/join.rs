@@ -127,15 +127,27 @@ fn rights(cluster: &Cluster) {
     ] {
         refused(worker, &format!("{AS_NODE} {command}"), "Forbidden");
     }
-    let volume = json!({
-        "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "foreign"},
-        "spec": {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1"}, "csi": {"driver": "d", "volumeHandle": "h"}},
+    let here = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": ["worker"]});
+    let of_another = json!({
+        "local": {"path": "/v"}, "claimRef": {"namespace": "other", "name": "data"},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}},
     });
-    refused(
-        worker,
-        &format!("echo '{volume}' | {AS_NODE} create --validate=false -f -"),
-        "its own local volumes",
-    );
+    for (mut spec, why) in [
+        (
+            json!({"csi": {"driver": "d", "volumeHandle": "h"}}),
+            "its own local volumes",
+        ),
+        (of_another, "has selected it"),
+    ] {
+        (spec["accessModes"], spec["capacity"]) = (json!(["ReadWriteOnce"]), json!({"storage": "1"}));
+        let metadata = json!({"name": "foreign", "annotations": {"keelson.io/local-node": "worker"}});
+        let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec});
+        refused(
+            worker,
+            &format!("echo '{volume}' | {AS_NODE} create --validate=false -f -"),
+            why,
+        );
+    }
 
     assert_eq!(decision(cluster, AS_NODE, &[&worker.ip.to_string()]), "Approved\n");
     assert_eq!(decision(cluster, AS_NODE, &[&master.ip.to_string()]), "Denied\n");
