@@ -9,6 +9,8 @@ pub const COVERAGE_STEPS_MAX: usize = 20_000_000;
 pub const WARNINGS_MAX: usize = 256;
 /// Steps to find the lines in which two specs differ, for an error message. After them, the rest counts as changed.
 pub const DIFF_STEPS_MAX: usize = 300_000;
+/// Containers and init containers of a new pod. Admission adds a mount and resources to each.
+pub const POD_CONTAINERS_MAX: usize = 10_000;
 
 /// A body or a stored object of up to so many bytes is decoded without measuring it first.
 pub const UNMEASURED_BYTES_MAX: usize = 8 << 10;

@@ -47,6 +47,7 @@ impl Registry {
             return Err(e);
         }
         check_metadata(ask, &mut object)?;
+        size::check_containers(&ask.resource, &object)?;
         let mut ask = ask.clone();
         ask.name = meta::name(&object).to_owned();
         kinds::default(&ask.resource, &mut object);

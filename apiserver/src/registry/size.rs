@@ -2,7 +2,8 @@
 
 use crate::heavy;
 use crate::kinds::Kind;
-use crate::limits::{LIGHT_BYTES_MAX, POLICIES_TREE_BYTES_MAX, UNMEASURED_BYTES_MAX};
+use crate::kinds::tree::items;
+use crate::limits::{LIGHT_BYTES_MAX, POD_CONTAINERS_MAX, POLICIES_TREE_BYTES_MAX, UNMEASURED_BYTES_MAX};
 use crate::storage::cacher::Object;
 use keelson_machinery::schema::TypeId;
 use keelson_machinery::size::Size;
@@ -47,6 +48,17 @@ pub(super) async fn before_listing(kind: &Kind, objects: &[Arc<Object>]) -> Resu
         }
     }
     heavy::resize(size).await
+}
+
+/// Refuses a new pod that admission would multiply, before any work is done for each container.
+pub(super) fn check_containers(kind: &Kind, object: &Value) -> Result<(), ApiError> {
+    let count = |list: &str| items(&object["spec"][list]).len();
+    if kind.is("", "pods") && count("containers") + count("initContainers") > POD_CONTAINERS_MAX {
+        return Err(ApiError::too_large(format!(
+            "Request entity too large: limit is {POD_CONTAINERS_MAX} containers in one pod; split it into several pods"
+        )));
+    }
+    Ok(())
 }
 
 /// Refuses an object that is past the limits, unless `old` was so too and it has hardly grown.

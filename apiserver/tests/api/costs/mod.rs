@@ -223,6 +223,8 @@ async fn a_pod_of_empty_containers_is_refused_before_it_is_decoded() {
     }
     assert!(steps(&cluster).await - before < 1000);
     let headers = [("content-type", JSON)];
+    let answer = user.send(Method::POST, PODS, &headers, text(50_000).into_bytes()).await;
+    assert_refused(answer, 413, "limit is 10000 containers");
     let answer = user.send(Method::POST, PODS, &headers, text(5000).into_bytes()).await;
     assert_eq!(
         answer.json()["details"]["causes"].as_array().unwrap().len(),
@@ -254,7 +256,7 @@ async fn defaults_do_not_multiply_without_bound() {
     let range = json!({"metadata": {"name": "l"}, "spec": {"limits": [{"type": "Container", "default": amounts}]}});
     user.post("/api/v1/namespaces/default/limitranges", range).await.ok();
     let mut pod = pod("p", json!({}));
-    pod["spec"]["containers"] = json!(vec![json!({"name": "c"}); 20_000]);
+    pod["spec"]["containers"] = json!(vec![json!({"name": "c"}); 5000]);
     assert_refused(user.post(PODS, pod).await, 413, "defaults included");
 }
 
