@@ -174,7 +174,12 @@ pub fn spawn(layout: &Layout, arguments: Vec<std::ffi::OsString>) -> Result<()> 
         match line.split_once(' ').unwrap_or((line.as_str(), "")) {
             ("step", text) => println!("  {text}"),
             ("ready", _) => return Ok(()),
-            ("failed", text) => return Err(Failure::new(text)),
+            ("waiting", text) => return Err(Failure::new(text)),
+            ("failed", text) => {
+                // It is about to exit. Until then the failed start has left a process behind.
+                let _ = child.wait();
+                return Err(Failure::new(text));
+            }
             _ => println!("  {line}"),
         }
     }
@@ -421,7 +426,7 @@ fn bring_up(
 async fn wait_for_others(cluster: &components::Cluster, reporter: &mut Reporter) {
     while let Err(error) = cluster.wait_ready(READY_TIMEOUT).await {
         tracing::warn!(%error, "waiting for the cluster");
-        reporter.finish("failed", &format!("{error}; check that the masters are up"));
+        reporter.finish("waiting", &format!("{error}; check that the masters are up"));
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     reporter.ready();
