@@ -35,7 +35,7 @@ pub fn folder(source: &Path, out_dir: &Path) -> Result<PathBuf, String> {
     let lock = File::create(&lock).map_err(|e| format!("create {}: {e}", lock.display()))?;
     lock.lock().map_err(|e| format!("lock {}: {e}", folder.display()))?;
     if !archive.is_file() {
-        compile(config, source, out_dir)?;
+        compile(config, source, out_dir, &target)?;
         // Renamed into its place, so that an archive that is there is whole.
         let part = folder.join("librocksdb.a.part");
         let built = out_dir.join("librocksdb_pieces.a");
@@ -71,7 +71,7 @@ fn shared(source: &Path, target: &str, config: &cc::Build) -> Option<PathBuf> {
             argument.hash(&mut flags);
         }
     }
-    (pieces::LEFT_OUT, pieces::HOT).hash(&mut flags);
+    (pieces::LEFT_OUT, pieces::HOT, include_str!("crc32c.cc")).hash(&mut flags);
     let version = source.file_name()?.to_string_lossy().replace("librocksdb-sys-", "");
     let folder = cache
         .join("rocksdb")
@@ -109,16 +109,32 @@ fn config(source: &Path, out_dir: &Path, target: &str) -> cc::Build {
         config.define(name, "1");
     }
     config.define("ROCKSDB_RANGESYNC_PRESENT", "1");
-    // Hardware CRC32C: every server has had it since 2010.
-    if target.starts_with("x86_64") {
-        config.flag("-msse4.2").flag("-mpclmul");
-    } else if target.starts_with("aarch64") {
+    // RocksDB asks the processor before it uses these. For x86-64, see `checksums`.
+    if target.starts_with("aarch64") {
         config.flag("-march=armv8-a+crc+crypto");
     }
     config
 }
 
-fn compile(config: cc::Build, source: &Path, out_dir: &Path) -> Result<(), String> {
+/// The builds of CRC32C. On x86-64 nothing else may use instructions that the first such processors lack.
+fn checksums(config: &cc::Build, source: &Path, out_dir: &Path, target: &str) -> Vec<cc::Build> {
+    let file = source.join("rocksdb").join(pieces::CRC32C);
+    if !target.starts_with("x86_64") {
+        return vec![config.clone().file(file).clone()];
+    }
+    let copy = |namespace: &str| {
+        let mut copy = config.clone();
+        copy.define("ROCKSDB_NAMESPACE", namespace);
+        copy.out_dir(out_dir.join(namespace)).file(&file).clone()
+    };
+    let mut fast = copy("rocksdb_sse42");
+    // Without vectors, the standard library's inline functions stay portable. The linker may take them from here.
+    fast.flag("-msse4.2").flag("-mpclmul").flag("-fno-tree-vectorize");
+    vec![config.clone().file("build/crc32c.cc").clone(), copy("rocksdb_portable"), fast]
+}
+
+fn compile(config: cc::Build, source: &Path, out_dir: &Path, target: &str) -> Result<(), String> {
+    let checksums = checksums(&config, source, out_dir, target);
     let (mut hot, mut cold, mut archive) = (config.clone(), config.clone(), config);
     cold.opt_level(1);
     for piece in pieces::write(source, out_dir)? {
@@ -132,5 +148,8 @@ fn compile(config: cc::Build, source: &Path, out_dir: &Path) -> Result<(), Strin
     };
     // The linker takes the first of equal inline functions: those that are optimized more.
     archive.objects(compiled(&hot)?).objects(compiled(&cold)?);
+    for build in &checksums {
+        archive.objects(compiled(build)?);
+    }
     archive.try_compile("rocksdb_pieces").map_err(|e| e.to_string())
 }

@@ -67,6 +67,9 @@ pub const HOT: [&str; 32] = [
     "util/",
 ];
 
+/// This file is in no piece, because it may be compiled for several processors.
+pub const CRC32C: &str = "util/crc32c.cc";
+
 /// Files that compile as one.
 pub struct Piece {
     pub path: PathBuf,
@@ -94,7 +97,7 @@ pub fn write(source: &Path, out_dir: &Path) -> Result<Vec<Piece>, String> {
     let names = list
         .lines()
         .map(str::trim)
-        .filter(|l| !l.is_empty() && *l != "util/build_version.cc")
+        .filter(|l| !l.is_empty() && ![CRC32C, "util/build_version.cc"].contains(l))
         .filter(|l| !begins(l, &LEFT_OUT));
     let mut files = Vec::new();
     for name in names {
