@@ -94,6 +94,8 @@ fn config(options: &Options) -> Result<Arc<Config>, Error> {
         // A leader that crashed may have sent entries which its own disk lost; leading on in the same term, it could
         // write others in their place. A new term cannot.
         enable_leader_restore: Some(false),
+        // A follower whose disk was put back to an earlier state is sent again what it had confirmed. The leader warns.
+        allow_log_reversion: Some(true),
         // Turned on when there is a second member: alone there is nobody to time out, and idle costs nothing.
         enable_tick: false,
         // A leader that hears no quorum falls silent for a while, so that those whom it still reaches can elect another.

@@ -108,6 +108,33 @@ async fn all_of_them_restart() {
 }
 
 #[tokio::test]
+async fn a_member_whose_disk_went_back_is_refilled_by_the_same_leader() {
+    let mut cluster = Cluster::form(3).await;
+    let leader = cluster.leader().await;
+    let (follower, term) = (cluster.follower(leader), cluster.node(leader).term());
+    let (disk, earlier) = (cluster.dir(follower), cluster.dir(follower).with_extension("earlier"));
+    cluster.kill(follower).await;
+    let copied = std::process::Command::new("cp")
+        .arg("-a")
+        .args([&disk, &earlier])
+        .status();
+    assert!(copied.unwrap().success());
+    cluster.start(follower, Start::Join).await;
+    let mut acked = BTreeSet::new();
+    for i in 0..20 {
+        acked.insert(put(cluster.node(leader), format!("r{i}")).await.unwrap());
+    }
+    cluster.agree(&acked).await;
+
+    cluster.kill(follower).await;
+    std::fs::remove_dir_all(&disk).unwrap();
+    std::fs::rename(&earlier, &disk).unwrap();
+    cluster.start(follower, Start::Join).await;
+    cluster.agree(&acked).await;
+    assert_eq!(cluster.node(leader).term(), term);
+}
+
+#[tokio::test]
 async fn a_member_that_was_away_catches_up_from_the_log() {
     let mut cluster = Cluster::form(3).await;
     let leader = cluster.leader().await;
