@@ -83,4 +83,4 @@ pub use state_machine::{
     AppliedState, LogEntry, SnapshotChunk, SnapshotReader, SnapshotWriter, StateMachine, StorageError,
 };
 pub use store::{CACHE_BYTES_DEFAULT, FIRST_REVISION, Options, Store};
-pub use verify::{Verified, verify};
+pub use verify::{Verified, applied_state, verify};

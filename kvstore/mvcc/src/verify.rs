@@ -42,6 +42,16 @@ impl Problems {
     }
 }
 
+/// How far the store has applied its log. It opens the files without changing them, and reads little.
+pub fn applied_state(options: &Options) -> Result<AppliedState, StorageError> {
+    let db = Home::folder(&options.path, options.cache_bytes).open_to_read()?;
+    let damaged = || StorageError("a row of `meta` is damaged: applied".to_owned());
+    let row = db.meta(crate::meta::APPLIED)?;
+    row.map_or(Ok(AppliedState::default()), |row| {
+        crate::meta::decode_applied(&row).ok_or_else(damaged)
+    })
+}
+
 /// What cannot be read at all is an error; what does not fit together is among the problems.
 pub fn verify(options: &Options) -> Result<Verified, StorageError> {
     let db = Home::folder(&options.path, options.cache_bytes).open_to_read()?;

@@ -58,6 +58,8 @@ pub struct Core {
     pub trimmed: watch::Sender<i64>,
     /// Why this member can go on no longer.
     pub failure: watch::Sender<Option<Ended>>,
+    /// The first error of the storage engine that a read has met.
+    pub damage: std::sync::OnceLock<String>,
 }
 
 impl Core {
@@ -77,6 +79,23 @@ impl Core {
             tracing::warn!(error = %Ended::Removed, "server error");
             tracing::warn!("data-dir used by this member must be removed");
         }
+    }
+
+    /// The status for a read that failed. Clients learn no cause of a storage error, so it is kept for the embedder.
+    fn read_failed(&self, error: ReadError) -> Status {
+        if let ReadError::Storage(cause) = &error {
+            self.damage.get_or_init(|| cause.to_string());
+        }
+        status::read(error)
+    }
+
+    /// Gives back the space of what compactions have removed.
+    pub async fn defragment(&self) -> Result<(), Status> {
+        let times = &self.metrics.store;
+        let _measured = (times.defragment_seconds.time(), times.defragmenting.enter());
+        self.on_the_side(|store| Ok(store.reclaim()?)).await?;
+        self.quota.remeasure();
+        Ok(())
     }
 
     pub fn header(&self, revision: i64) -> pb::ResponseHeader {
@@ -206,7 +225,9 @@ impl Core {
             if !kvs.is_empty() {
                 tokio::task::yield_now().await;
             }
-            let slice = cursor.next(left.min(READ_SLICE_KEYS)).map_err(status::read)?;
+            let slice = cursor
+                .next(left.min(READ_SLICE_KEYS))
+                .map_err(|e| self.read_failed(e))?;
             left -= slice.len();
             kvs.extend(slice);
         }
@@ -252,7 +273,7 @@ impl Core {
             let asker = self.identify(caller).await?;
             self.store.permit_txn(&asker, &r).map_err(status::auth)?;
             let begun = Instant::now();
-            let response = self.store.txn_read(&r).map_err(status::read)?;
+            let response = self.store.txn_read(&r).map_err(|e| self.read_failed(e))?;
             self.slow.tell_txn(begun, &r, &response);
             self.still_allowed(&asker)?;
             response

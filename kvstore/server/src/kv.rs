@@ -69,6 +69,27 @@ impl Kv {
         self.core()?.member_status()
     }
 
+    /// Lists, raises or clears alarms.
+    pub fn alarm(&self, r: pb::AlarmRequest) -> Answer<'_, pb::AlarmResponse> {
+        Box::pin(async move { self.core()?.alarm(&Caller::Member, r).await })
+    }
+
+    /// Gives back the space of what compactions have removed. Requests are served meanwhile.
+    pub fn defragment(&self) -> Answer<'_, ()> {
+        Box::pin(async move { self.core()?.defragment().await })
+    }
+
+    /// Whether so many more bytes would reach into the last tenth of the quota. It is cheap enough for every write.
+    pub fn needs_reserve(&self, bytes: usize) -> Result<bool, Status> {
+        let needs = self.core()?.quota.needs_reserve(bytes as u64);
+        needs.map_err(|e| status::storage(&e))
+    }
+
+    /// The first error of the storage engine that a read has met since the start, such as a wrong checksum in a file.
+    pub fn damage(&self) -> Option<String> {
+        self.core.upgrade()?.damage.get().cloned()
+    }
+
     /// One watch stream, as the Watch RPC: requests in, responses out. It ends when the receiver is dropped.
     pub fn watch(&self, requests: mpsc::Receiver<pb::WatchRequest>) -> WatchResponses {
         let (sender, receiver) = mpsc::channel(WATCH_RESPONSES_WAITING_MAX);

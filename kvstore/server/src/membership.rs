@@ -20,6 +20,7 @@ use tonic::Status;
 pub struct Membership {
     pub(crate) core: Weak<Core>,
     pub(crate) node: Weak<Node<WatchedStore>>,
+    pub(crate) peers: Weak<crate::peer::Members>,
 }
 
 /// The cluster as one member sees it.
@@ -98,6 +99,14 @@ impl Membership {
             removed: meta.removed.iter().copied().collect(),
             index: members.index,
         })
+    }
+
+    /// Makes this member also call others at these peer URLs, by their ids. It needs no quorum, so members that have all
+    /// moved can elect a leader, which then records their addresses. Each call replaces the one before.
+    pub fn also_call_at(&self, urls: std::collections::BTreeMap<u64, String>) {
+        if let Some(peers) = self.peers.upgrade() {
+            peers.set_hints(urls);
+        }
     }
 
     /// Makes a change that was decided on `seen`. Returns when it is applied here.

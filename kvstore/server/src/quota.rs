@@ -10,6 +10,8 @@ pub const QUOTA_BYTES_DEFAULT: u64 = 2 << 30;
 const WRITE_OVERHEAD_BYTES: u64 = 256;
 /// The size is measured again after so many bytes of writes.
 const MEASURE_EVERY_BYTES: u64 = 256 << 10;
+/// The quota's share that [`Quota::needs_reserve`] counts as the reserve.
+const RESERVE_DIVISOR: u64 = 10;
 
 pub struct Quota {
     pub bytes_max: u64,
@@ -54,6 +56,13 @@ impl Quota {
             self.written_since.store(cost, Ordering::Relaxed);
         }
         Ok(size() <= self.bytes_max)
+    }
+
+    /// Whether so many more bytes would reach into the last tenth of the quota.
+    pub fn needs_reserve(&self, bytes: u64) -> Result<bool, StorageError> {
+        let limit = (self.bytes_max - self.bytes_max / RESERVE_DIVISOR).saturating_sub(bytes);
+        let estimate = self.measured.load(Ordering::Relaxed) + self.written_since.load(Ordering::Relaxed);
+        Ok(estimate > limit && self.store.physical_bytes()? > limit)
     }
 
     /// Forgets the measured size, so that the next write looks again.

@@ -220,6 +220,7 @@ impl Server {
             snapshots: crate::archive::room(),
             compacted,
             failure: watch::Sender::new(None),
+            damage: OnceLock::new(),
         });
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
         // Boxed, all of them: the runtime's own code for a task is compiled for each type of future.
@@ -356,6 +357,7 @@ impl Server {
         Membership {
             core: Arc::downgrade(&self.core),
             node: self.node.clone(),
+            peers: self.peers.clone(),
         }
     }
 

@@ -11,7 +11,7 @@ mod send;
 mod take_in;
 
 pub use fill::Restored;
-pub use offline::{Verified, defragment, hash_of_folder, verify};
+pub use offline::{Verified, check, defragment, hash_of_folder, verify};
 pub use recover::recover;
 pub use restore::{Restore, restore};
 pub(crate) use send::{SnapshotStream, open, room};

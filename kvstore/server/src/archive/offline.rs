@@ -53,6 +53,47 @@ pub fn defragment(data_dir: &Path) -> Result<(), ArchiveError> {
     Ok(open(data_dir)?.reclaim()?)
 }
 
+/// Fails if the state does not open, the log is damaged, or the two do not fit together. Unlike [`verify`] it reads little
+/// of the state. Unlike a start it changes nothing: RocksDB deletes the tables that a damaged manifest does not name.
+pub fn check(data_dir: &Path) -> Result<LogReport, ArchiveError> {
+    let identity = identity_of(data_dir)?;
+    let mut applied = keelson_mvcc::AppliedState::default();
+    if has_database(data_dir) {
+        applied = keelson_mvcc::applied_state(&state_of(data_dir)?)
+            .map_err(|e| ArchiveError::Refused(format!("open {}: {e}", data_dir.join("state").display())))?;
+    }
+    let log_dir = data_dir.join("log");
+    if !log_dir.exists() && applied.index == 0 {
+        return Ok(LogReport::default());
+    }
+    let options = keelson_raft::Options::new(identity.member_id, identity.cluster_id, &log_dir);
+    keelson_raft::verify_log(&options, &applied).map_err(|e| {
+        let state = data_dir.join("state");
+        ArchiveError::Refused(format!("check {} against {}: {e}", log_dir.display(), state.display()))
+    })
+}
+
+/// A first start that was cut short leaves a state with neither tables nor `CURRENT`.
+fn has_database(data_dir: &Path) -> bool {
+    let entries = |folder: &Path| std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let states = entries(data_dir).filter(|entry| is_state(&entry.file_name()));
+    let mut names = states
+        .flat_map(|state| entries(&state.path()))
+        .map(|file| file.file_name());
+    names.any(|name| name == "CURRENT" || name.to_string_lossy().ends_with(".sst"))
+}
+
+fn identity_of(data_dir: &Path) -> Result<Identity, ArchiveError> {
+    let identity = Identity::load(data_dir).map_err(|e| ArchiveError::Refused(e.to_string()))?;
+    identity.ok_or_else(|| {
+        ArchiveError::Refused(format!(
+            "{} does not say whose data it is: {} is missing",
+            data_dir.display(),
+            crate::identity::FILE
+        ))
+    })
+}
+
 /// What a folder was found to hold.
 #[derive(Clone, Debug)]
 pub struct Verified {
@@ -67,14 +108,7 @@ pub struct Verified {
 /// Reads all of a folder, state and log, and compares what they say of each other. Nothing is changed. What keeps it
 /// from being read at all is an error.
 pub fn verify(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Verified, ArchiveError> {
-    let identity = Identity::load(data_dir).map_err(|e| ArchiveError::Refused(e.to_string()))?;
-    let identity = identity.ok_or_else(|| {
-        ArchiveError::Refused(format!(
-            "{} does not say whose data it is: {} is missing",
-            data_dir.display(),
-            crate::identity::FILE
-        ))
-    })?;
+    let identity = identity_of(data_dir)?;
     let log_dir: PathBuf = wal_dir.map_or_else(|| data_dir.join("log"), Path::to_owned);
     let state = keelson_mvcc::verify(&state_of(data_dir)?)?;
     let mut problems = state.problems.clone();

@@ -23,12 +23,7 @@ impl pb::maintenance_server::Maintenance for Services {
 
     async fn defragment(&self, r: Request<pb::DefragmentRequest>) -> Result<Response<pb::DefragmentResponse>, Status> {
         self.core.require_admin(&Caller::of(&r)).await?;
-        let times = &self.core.metrics.store;
-        let timed = times.defragment_seconds.time();
-        let in_flight = times.defragmenting.enter();
-        self.core.on_the_side(|store| Ok(store.reclaim()?)).await?;
-        drop((timed, in_flight));
-        self.core.quota.remeasure();
+        self.core.defragment().await?;
         // Without a header, as etcd's.
         Ok(Response::new(pb::DefragmentResponse { header: None }))
     }

@@ -92,11 +92,22 @@ impl Member {
     }
 }
 
+/// Where members are said to be, by id.
+#[derive(Default)]
+struct Addresses {
+    /// By the log.
+    recorded: BTreeMap<u64, Vec<String>>,
+    /// By the embedder. These are tried first.
+    hints: BTreeMap<u64, String>,
+}
+
 /// Every other member of the group.
 pub struct Members {
     cluster_id: u64,
     own_id: u64,
     caller: Caller,
+    /// Locked before `members`.
+    addresses: Mutex<Addresses>,
     members: RwLock<BTreeMap<u64, Arc<Member>>>,
     /// Whoever waited so long for an answer and then gave up may have waited for a connection.
     patience: Duration,
@@ -129,11 +140,36 @@ impl Members {
                 local: local_addr(peers),
                 connect_timeout: election.max(Duration::from_secs(1)),
             },
+            addresses: Mutex::default(),
             members: RwLock::default(),
             patience: election / 2,
             offer,
             offers: Mutex::new(Some(offers)),
         })
+    }
+
+    /// Replaces the further URLs at which members are called.
+    pub fn set_hints(&self, hints: BTreeMap<u64, String>) {
+        let mut addresses = self.addresses.lock();
+        addresses.hints = hints;
+        self.connect(&addresses);
+    }
+
+    /// Keeps the connections of members whose URLs are as before.
+    fn connect(&self, addresses: &Addresses) {
+        let mut wanted = addresses.recorded.clone();
+        for (id, hint) in &addresses.hints {
+            if let Some(urls) = wanted.get_mut(id).filter(|urls| !urls.contains(hint)) {
+                urls.insert(0, hint.clone());
+            }
+        }
+        let mut members = self.members.write();
+        members.retain(|id, member| wanted.get(id).is_some_and(|urls| *urls == member.urls));
+        for (id, urls) in &wanted {
+            if *id != self.own_id && !members.contains_key(id) {
+                members.insert(*id, Arc::new(self.member(urls)));
+            }
+        }
     }
 
     /// The connections that other members can have, for whoever serves them. Given once.
@@ -328,13 +364,9 @@ fn responses<T: Send + 'static>(answers: Streaming<T>) -> Responses<T> {
 #[async_trait]
 impl Transport for Members {
     fn set_members(&self, told: &BTreeMap<u64, Vec<String>>) {
-        let mut members = self.members.write();
-        members.retain(|id, member| told.get(id).is_some_and(|urls| *urls == member.urls));
-        for (id, urls) in told {
-            if *id != self.own_id && !members.contains_key(id) {
-                members.insert(*id, Arc::new(self.member(urls)));
-            }
-        }
+        let mut addresses = self.addresses.lock();
+        addresses.recorded.clone_from(told);
+        self.connect(&addresses);
     }
 
     async fn append(
