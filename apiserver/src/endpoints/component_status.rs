@@ -12,7 +12,12 @@ const NAME: &str = "etcd-0";
 
 /// Answers a get or a list.
 pub async fn respond(api: &Api, kind: &Kind, info: &Info, wanted: Wanted) -> Result<Response<Body>, ApiError> {
-    let condition = match health::check_store(api).await {
+    let checked = health::check_store(api).await;
+    let checked = match api.health.trouble.lock().clone() {
+        Some(health::StoreTrouble::Full(why)) => checked.and(Err(why)),
+        _ => checked,
+    };
+    let condition = match checked {
         Ok(()) => json!({"type": "Healthy", "status": "True", "message": "ok"}),
         Err(why) => json!({"type": "Healthy", "status": "False", "message": why}),
     };

@@ -31,8 +31,18 @@ pub fn version() -> Response<Body> {
     respond::json_value(200, &v)
 }
 
+/// What is wrong with a datastore that still answers. Only the program that embeds it can know.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StoreTrouble {
+    /// It takes no new data. The server stays ready: all servers share this state, and deletions must reach one.
+    Full(String),
+    /// Some of this server's data cannot be read, so clients are better served by another.
+    Damaged(String),
+}
+
 /// What the checks have found.
 pub struct Results {
+    pub trouble: parking_lot::Mutex<Option<StoreTrouble>>,
     registry: Registry,
     last: Arc<Family<Gauge>>,
     counts: Arc<Family<Counter>>,
@@ -42,6 +52,7 @@ impl Results {
     pub fn new() -> Self {
         let registry = Registry::default();
         Results {
+            trouble: parking_lot::Mutex::default(),
             last: registry.gauges(
                 "kubernetes_healthcheck",
                 "1 if the check passed last time.",
@@ -69,8 +80,11 @@ impl Results {
     }
 }
 
-/// Whether the datastore answers a linearizable read.
+/// Whether the datastore is whole and answers a linearizable read.
 pub async fn check_store(api: &Api) -> Result<(), String> {
+    if let Some(StoreTrouble::Damaged(why)) = api.health.trouble.lock().clone() {
+        return Err(why);
+    }
     match tokio::time::timeout(STORE_TIMEOUT, api.registry.storage.current_revision()).await {
         Ok(answer) => answer.map(drop).map_err(|e| e.to_string()),
         Err(_) => Err("the datastore did not answer in time".to_owned()),

@@ -29,7 +29,7 @@ mod watch;
 pub(crate) mod websocket;
 pub(crate) mod yaml;
 
-pub use health::GIT_VERSION;
+pub use health::{GIT_VERSION, StoreTrouble};
 pub use metrics::component_registry;
 pub use peer::Peer;
 pub use request::{Info, Query, unescape};
@@ -74,7 +74,7 @@ pub struct Api {
     /// `host:port` that clients are told.
     pub advertise: String,
     pub(crate) metrics: metrics::Metrics,
-    health: health::Results,
+    pub(crate) health: health::Results,
     documents: openapi::Documents,
     resource_metrics: ResourceMetrics,
     pub(crate) audit: Option<Arc<Audit>>,

@@ -6,7 +6,7 @@ use crate::auth::UserInfo;
 use crate::bootstrap;
 use crate::bootstrap::masters::MasterLease;
 use crate::connection;
-use crate::endpoints::{Api, Peer};
+use crate::endpoints::{Api, Peer, StoreTrouble};
 use crate::fairness;
 use crate::objects::Objects;
 use crate::options::Options;
@@ -173,6 +173,11 @@ impl Server {
     /// Serves the metrics of another component of this process at `/metrics?component=<name>`.
     pub fn serve_metrics_of(&self, name: &'static str, registry: keelson_metrics::Registry) {
         self.api.metrics.components.lock().insert(name, registry);
+    }
+
+    /// Says what the health checks are to report of the datastore, until the next call.
+    pub fn set_store_trouble(&self, trouble: Option<StoreTrouble>) {
+        *self.api.health.trouble.lock() = trouble;
     }
 
     pub fn local_addr(&self) -> SocketAddr {

@@ -38,12 +38,19 @@ pub async fn run(storage: Arc<dyn Storage>, interval: Duration, stop: Cancellati
 
 async fn compact(storage: &dyn Storage, turn: Turn) -> Result<Turn, Error> {
     let value = Bytes::from(turn.revision.to_string());
-    let answer = storage.put_version(keys::COMPACT_REV_KEY, turn.version, value).await?;
-    let next = Turn {
-        version: answer.version,
-        revision: answer.revision,
+    let (won, next) = match storage.put_version(keys::COMPACT_REV_KEY, turn.version, value).await {
+        Ok(answer) => {
+            let (version, revision) = (answer.version, answer.revision);
+            (answer.done, Turn { version, revision })
+        }
+        // Only a compaction makes room in a full store, so each server takes a turn.
+        Err(Error::Other(why)) if why.contains("database space exceeded") => {
+            let revision = storage.current_revision().await?;
+            (true, Turn { revision, ..turn })
+        }
+        Err(error) => return Err(error),
     };
-    if answer.done && turn.revision > 0 {
+    if won && turn.revision > 0 {
         match storage.compact(turn.revision).await {
             // Someone compacted further: the aim is reached.
             Ok(()) | Err(Error::Compacted) => {}

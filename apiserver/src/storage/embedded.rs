@@ -21,6 +21,7 @@ impl Calls for Kv {
         }
     }
     async fn txn(&self, r: pb::TxnRequest) -> Result<pb::TxnResponse, tonic::Status> {
+        super::reserve::check(self, &r).await?;
         Kv::txn(self, r).await
     }
     async fn compact(&self, r: pb::CompactionRequest) -> Result<(), tonic::Status> {

@@ -18,6 +18,7 @@ mod leases;
 #[cfg(test)]
 pub(crate) mod memory;
 pub mod prefixed;
+mod reserve;
 
 pub type Revision = u64;
 
