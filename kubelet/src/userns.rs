@@ -63,7 +63,9 @@ impl UserNamespaces {
         let path = pod_dir(root, uid).join(FILE);
         let new = path.with_extension("new");
         let what = || format!("write {}", path.display());
-        std::fs::write(&new, text).map_err(Error::io(what()))?;
+        // An empty file after a power cut would stop every new pod with a user namespace.
+        let written = std::fs::write(&new, text).and_then(|()| std::fs::File::open(&new)?.sync_all());
+        written.map_err(Error::io(what()))?;
         std::fs::rename(&new, &path).map_err(Error::io(what()))
     }
 }

@@ -13,3 +13,6 @@ pub const TERMINATION_MESSAGE_POLICY: &str = "io.kubernetes.container.terminatio
 pub const CONTAINER_PORTS: &str = "io.kubernetes.container.ports";
 pub const PRE_STOP_HANDLER: &str = "io.kubernetes.container.preStopHandler";
 pub const POD_GRACE_PERIOD: &str = "io.kubernetes.pod.terminationGracePeriod";
+/// Our own two, for the order in which containers end when no API server says it.
+pub const SIDECAR_RANK: &str = "io.keelson.container.sidecarRank";
+pub const POD_PRIORITY: &str = "io.keelson.pod.priority";

@@ -239,6 +239,7 @@ impl Images {
             match agent.cri.pull_image(image, auth, Some(sandbox.clone())).await {
                 Ok(_) => {
                     pulling.arrived();
+                    sync_images(agent).await;
                     let found = agent.cri.image_status(image).await?;
                     let found = found.ok_or_else(|| crate::Error::Config("the image is gone after its pull".into()))?;
                     pulling.record(&found.id, login);
@@ -273,6 +274,20 @@ impl Images {
 /// So that a status's times sort with those of the runtime.
 pub fn now_nanos() -> i64 {
     i64::try_from(Timestamp::now().as_nanosecond()).unwrap_or(i64::MAX)
+}
+
+/// containerd does not sync what it unpacks. After a power cut, it would keep using layers with empty files.
+async fn sync_images(agent: &Agent) {
+    let filesystems = agent.cri.image_fs().await.unwrap_or_default();
+    for path in filesystems
+        .into_iter()
+        .filter_map(|usage| Some(usage.fs_id?.mountpoint))
+    {
+        let sync = move || std::fs::File::open(&path).and_then(|folder| Ok(rustix::fs::syncfs(folder)?));
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(sync).await {
+            tracing::warn!(%error, "write pulled images to disk");
+        }
+    }
 }
 
 #[cfg(test)]

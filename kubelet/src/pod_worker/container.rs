@@ -125,8 +125,14 @@ impl Worker {
             return Ok(());
         };
         let ip = ips.first().map(String::as_str).unwrap_or_default();
+        let hooks = hooks::Hooks {
+            cri: &self.agent.cri,
+            pod,
+            pod_ip: ip,
+            warn: &hooks::events(&self.agent, pod),
+        };
         tokio::select! {
-            r = hooks::run(&self.agent, pod, c, id, ip, hook) => r,
+            r = hooks::run(&hooks, c, id, hook) => r,
             () = self.interrupted() => Ok(()),
         }
     }

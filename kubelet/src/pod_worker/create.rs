@@ -150,5 +150,11 @@ fn annotations(pod: &Pod, c: &Container, attempt: u32) -> HashMap<String, String
     if let Some(text) = c.ports.as_ref().and_then(|p| serde_json::to_string(p).ok()) {
         out.insert(labels::CONTAINER_PORTS.to_owned(), text);
     }
+    if let Some(rank) = super::kill::rank(pod, &c.name).filter(|rank| *rank != usize::MAX) {
+        out.insert(labels::SIDECAR_RANK.to_owned(), rank.to_string());
+    }
+    if let Some(priority) = pod.spec().priority.filter(|priority| *priority != 0) {
+        out.insert(labels::POD_PRIORITY.to_owned(), priority.to_string());
+    }
     out
 }

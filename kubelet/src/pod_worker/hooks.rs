@@ -2,6 +2,7 @@
 //!
 //! What a hook printed, or an HTTP server answered, may hold secrets: it goes to the agent's own log and nowhere else.
 use crate::agent::Agent;
+use crate::cri::Cri;
 use crate::pod::PodExt;
 use crate::probes::{self, HttpFailure, HttpTarget};
 use k8s_openapi::api::core::v1::{Container, LifecycleHandler, Pod};
@@ -11,18 +12,29 @@ use std::time::Duration;
 const HOOK_MAX: Duration = Duration::from_secs(24 * 3600);
 const USER_AGENT: &str = "kube-lifecycle/1.35";
 
+/// Records a warning: the container, if it is about one, the reason and the message.
+pub type Warn<'a> = &'a (dyn Fn(Option<&str>, &str, String) + Sync);
+
+/// What the hooks of one pod need.
+pub struct Hooks<'a> {
+    pub cri: &'a Cri,
+    pub pod: &'a Pod,
+    /// Where HTTP hooks go by default.
+    pub pod_ip: &'a str,
+    pub warn: Warn<'a>,
+}
+
+/// Makes Events of a pod's warnings.
+pub fn events<'a>(agent: &'a Agent, pod: &'a Pod) -> impl Fn(Option<&str>, &str, String) + Sync + 'a {
+    move |container, reason, message| agent.warning(pod, container, reason, message)
+}
+
 /// An error says why the hook failed, without any of its output.
-pub async fn run(
-    agent: &Agent,
-    pod: &Pod,
-    c: &Container,
-    container_id: &str,
-    pod_ip: &str,
-    hook: &LifecycleHandler,
-) -> Result<(), String> {
+pub async fn run(hooks: &Hooks<'_>, c: &Container, container_id: &str, hook: &LifecycleHandler) -> Result<(), String> {
+    let Hooks { cri, pod, pod_ip, warn } = *hooks;
     if let Some(exec) = &hook.exec {
         let command = exec.command.clone().unwrap_or_default();
-        let done = agent.cri.exec_sync(container_id, command, HOOK_MAX).await;
+        let done = cri.exec_sync(container_id, command, HOOK_MAX).await;
         let done = done.map_err(|e| e.to_string())?;
         if done.exit_code == 0 {
             return Ok(());
@@ -42,7 +54,7 @@ pub async fn run(
         if !target.headers.iter().any(|(k, _)| k.eq_ignore_ascii_case("user-agent")) {
             target.headers.push(("User-Agent".to_owned(), USER_AGENT.to_owned()));
         }
-        return http(agent, pod, target).await;
+        return http(warn, target).await;
     }
     if let Some(sleep) = &hook.sleep {
         tokio::time::sleep(Duration::from_secs(u64::try_from(sleep.seconds).unwrap_or(0))).await;
@@ -52,7 +64,7 @@ pub async fn run(
 }
 
 /// Any answer will do. A server without TLS is asked again in plain HTTP.
-async fn http(agent: &Agent, pod: &Pod, mut target: HttpTarget) -> Result<(), String> {
+async fn http(warn: Warn<'_>, mut target: HttpTarget) -> Result<(), String> {
     let failure = match probes::http_get(&target).await {
         Ok(_) => return Ok(()),
         Err(f) => f,
@@ -65,7 +77,7 @@ async fn http(agent: &Agent, pod: &Pod, mut target: HttpTarget) -> Result<(), St
                 "request to HTTPS lifecycle hook {} got HTTP response, retry with HTTP succeeded",
                 target.authority()
             );
-            agent.warning(pod, None, "LifecycleHTTPFallback", message);
+            warn(None, "LifecycleHTTPFallback", message);
             return Ok(());
         }
     }

@@ -1,7 +1,8 @@
 //! Ends containers: preStop, the stop signal, the kill (upstream: killContainer in kuberuntime_container.go).
-use super::{Worker, hooks};
+use super::Worker;
+use super::hooks::{self, Hooks};
 use crate::agent::Agent;
-use crate::cri::{ContainerView, PodView, RunState, labels};
+use crate::cri::{ContainerView, Cri, PodView, RunState, labels};
 use crate::pod::{PodExt, is_sidecar};
 use k8s_openapi::api::core::v1::{Container, LifecycleHandler, Pod};
 use std::time::{Duration, Instant};
@@ -17,7 +18,7 @@ impl Worker {
     pub(super) async fn kill_one(&self, pod: &Pod, name: &str, id: &str, message: &str, grace: i64) {
         self.agent.normal(pod, Some(name), "Killing", message);
         let ip = pod_ip(&self.agent, &self.last_view);
-        kill(&self.agent, pod, declared(pod, name), id, &ip, grace, &[]).await;
+        kill_with_events(&self.agent, pod, declared(pod, name), id, &ip, grace, &[]).await;
     }
 }
 
@@ -28,7 +29,7 @@ pub async fn kill_view(agent: &Agent, pod: &Pod, view: &PodView, grace: i64) {
     let kills = order(pod, view).into_iter().map(|e| async move {
         let (name, id) = (&e.container.name, &e.container.id);
         agent.normal(pod, Some(name), "Killing", format!("Stopping container {name}"));
-        if kill(agent, pod, declared(pod, name), id, ip, grace, &e.after).await {
+        if kill_with_events(agent, pod, declared(pod, name), id, ip, grace, &e.after).await {
             e.ended.cancel();
         }
     });
@@ -61,19 +62,25 @@ struct Stop<'a> {
     after: Vec<CancellationToken>,
 }
 
+/// Higher ones end first; what has no rank neither waits nor is waited for.
+pub(super) fn rank(pod: &Pod, name: &str) -> Option<usize> {
+    let main = pod.spec().containers.iter().any(|c| c.name == name);
+    let mut sidecars = pod.init_containers().iter().filter(|c| is_sidecar(c));
+    if main {
+        Some(usize::MAX)
+    } else {
+        sidecars.position(|c| c.name == name)
+    }
+}
+
 fn order<'a>(pod: &Pod, view: &'a PodView) -> Vec<Stop<'a>> {
-    let sidecars: Vec<&Container> = pod.init_containers().iter().filter(|c| is_sidecar(c)).collect();
-    // Higher ones end first; what has no rank neither waits nor is waited for.
-    let rank = |name: &str| {
-        let main = pod.spec().containers.iter().any(|c| c.name == name);
-        let sidecar = || sidecars.iter().position(|c| c.name == name);
-        if main { Some(usize::MAX) } else { sidecar() }
-    };
     let alive = view
         .containers
         .iter()
         .filter(|c| matches!(c.state, RunState::Running | RunState::Unknown));
-    let all: Vec<_> = alive.map(|c| (c, rank(&c.name), CancellationToken::new())).collect();
+    let all: Vec<_> = alive
+        .map(|c| (c, rank(pod, &c.name), CancellationToken::new()))
+        .collect();
     let ending = |(container, own, ended): &(&'a ContainerView, Option<usize>, CancellationToken)| {
         let first = all.iter().filter(|(_, other, _)| own.is_some() && other > own);
         Stop {
@@ -85,8 +92,7 @@ fn order<'a>(pod: &Pod, view: &'a PodView) -> Vec<Stop<'a>> {
     all.iter().map(ending).collect()
 }
 
-/// Returns whether the container has ended.
-async fn kill(
+async fn kill_with_events(
     agent: &Agent,
     pod: &Pod,
     c: Option<&Container>,
@@ -95,16 +101,29 @@ async fn kill(
     grace: i64,
     turn: &[CancellationToken],
 ) -> bool {
+    let (cri, warn) = (&agent.cri, &hooks::events(agent, pod));
+    kill(&Hooks { cri, pod, pod_ip, warn }, c, id, grace, turn).await
+}
+
+/// Returns whether the container has ended.
+pub(super) async fn kill(
+    hooks: &Hooks<'_>,
+    c: Option<&Container>,
+    id: &str,
+    grace: i64,
+    turn: &[CancellationToken],
+) -> bool {
+    let pod = hooks.pod;
     let until = Instant::now() + seconds(grace);
     let hook = c.and_then(|c| c.lifecycle.as_ref()?.pre_stop.as_ref());
     if let (Some(c), Some(hook)) = (c, hook)
         && grace > 0
     {
-        match tokio::time::timeout_at(until.into(), hooks::run(agent, pod, c, id, pod_ip, hook)).await {
+        match tokio::time::timeout_at(until.into(), hooks::run(hooks, c, id, hook)).await {
             Ok(Ok(())) => {}
             Ok(Err(why)) => {
                 tracing::info!(pod = pod.full_name(), container = c.name, why, "preStop failed");
-                agent.warning(pod, Some(&c.name), "FailedPreStopHook", "PreStopHook failed");
+                (hooks.warn)(Some(&c.name), "FailedPreStopHook", "PreStopHook failed".to_owned());
             }
             Err(_) => tracing::info!(
                 pod = pod.full_name(),
@@ -118,15 +137,15 @@ async fn kill(
     let _ = tokio::time::timeout_at(until.into(), others).await;
     let left = until.saturating_duration_since(Instant::now());
     let left = left.as_secs() + u64::from(left.subsec_nanos() > 0);
-    stop(agent, id, Duration::from_secs(left).max(GRACE_MIN)).await
+    stop(hooks.cri, id, Duration::from_secs(left).max(GRACE_MIN)).await
 }
 
 fn seconds(n: i64) -> Duration {
     Duration::from_secs(u64::try_from(n).unwrap_or(0)).min(GRACE_MAX)
 }
 
-async fn stop(agent: &Agent, id: &str, grace: Duration) -> bool {
-    match agent.cri.stop_container(id, grace).await {
+async fn stop(cri: &Cri, id: &str, grace: Duration) -> bool {
+    match cri.stop_container(id, grace).await {
         Ok(()) => true,
         Err(e) if e.is_cri_not_found() => true,
         Err(e) => {
@@ -151,8 +170,8 @@ pub async fn kill_orphan(agent: &Agent, uid: &str) -> crate::Result<()> {
     let kills = running.map(|c| {
         let (pod, ip) = (&pod, &ip);
         async move {
-            let (container, grace) = remembered(agent, c).await;
-            kill(agent, pod, Some(&container), &c.id, ip, grace, &[]).await;
+            let known = Remembered::read(&agent.cri, c).await;
+            kill_with_events(agent, pod, Some(&known.container), &c.id, ip, known.grace_seconds, &[]).await;
         }
     });
     futures::future::join_all(kills).await;
@@ -163,7 +182,7 @@ pub async fn kill_orphan(agent: &Agent, uid: &str) -> crate::Result<()> {
     Ok(())
 }
 
-fn skeleton(uid: &str, view: &PodView) -> Pod {
+pub(super) fn skeleton(uid: &str, view: &PodView) -> Pod {
     let s = view.sandboxes.first();
     let mut pod = Pod::default();
     pod.metadata.uid = Some(uid.to_owned());
@@ -172,21 +191,37 @@ fn skeleton(uid: &str, view: &PodView) -> Pod {
     pod
 }
 
-/// The hook and the grace period that the container's annotations keep.
-async fn remembered(agent: &Agent, c: &ContainerView) -> (Container, i64) {
-    let status = agent.cri.container_status(&c.id).await.unwrap_or_default();
-    let get = |key: &str| status.annotations.get(key);
-    let hook: Option<LifecycleHandler> = get(labels::PRE_STOP_HANDLER).and_then(|t| serde_json::from_str(t).ok());
-    let ports = get(labels::CONTAINER_PORTS).and_then(|t| serde_json::from_str(t).ok());
-    let grace = get(labels::POD_GRACE_PERIOD).and_then(|g| g.parse().ok()).unwrap_or(30);
-    let container = Container {
-        name: c.name.clone(),
-        ports,
-        lifecycle: hook.map(|h| k8s_openapi::api::core::v1::Lifecycle {
-            pre_stop: Some(h),
+/// What a container's annotations keep of its pod.
+pub(super) struct Remembered {
+    /// With its name, ports and preStop hook.
+    pub container: Container,
+    pub grace_seconds: i64,
+    /// See [`rank`].
+    pub rank: usize,
+    pub priority: i32,
+}
+
+impl Remembered {
+    pub(super) async fn read(cri: &Cri, c: &ContainerView) -> Remembered {
+        let status = cri.container_status(&c.id).await.unwrap_or_default();
+        let get = |key: &str| status.annotations.get(key);
+        let hook: Option<LifecycleHandler> = get(labels::PRE_STOP_HANDLER).and_then(|t| serde_json::from_str(t).ok());
+        let container = Container {
+            name: c.name.clone(),
+            ports: get(labels::CONTAINER_PORTS).and_then(|t| serde_json::from_str(t).ok()),
+            lifecycle: hook.map(|h| k8s_openapi::api::core::v1::Lifecycle {
+                pre_stop: Some(h),
+                ..Default::default()
+            }),
             ..Default::default()
-        }),
-        ..Default::default()
-    };
-    (container, grace)
+        };
+        Remembered {
+            container,
+            grace_seconds: get(labels::POD_GRACE_PERIOD).and_then(|g| g.parse().ok()).unwrap_or(30),
+            rank: get(labels::SIDECAR_RANK)
+                .and_then(|r| r.parse().ok())
+                .unwrap_or(usize::MAX),
+            priority: get(labels::POD_PRIORITY).and_then(|p| p.parse().ok()).unwrap_or(0),
+        }
+    }
 }

@@ -22,6 +22,7 @@ mod plan;
 mod refuse;
 mod resize;
 mod sandbox;
+pub mod stop_all;
 mod sync;
 mod terminate;
 

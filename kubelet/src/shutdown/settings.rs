@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// The lowest priority of the two system classes.
-const CRITICAL_PRIORITY: i32 = 2_000_000_000;
+pub(crate) const CRITICAL_PRIORITY: i32 = 2_000_000_000;
 
 /// Graceful node shutdown. It is off by default.
 #[derive(Clone, Debug, PartialEq, Eq)]
