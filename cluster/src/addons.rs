@@ -15,6 +15,11 @@ pub const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
 /// Creates `object` in the collection at that path, or replaces those of its top-level fields that differ. Existing
 /// metadata stays.
 pub async fn set(client: &Client, collection: &str, object: Value) -> Result<()> {
+    change(client, collection, object).await.map(drop)
+}
+
+/// Like [`set`]. Returns whether it had to write.
+async fn change(client: &Client, collection: &str, object: Value) -> Result<bool> {
     let path = format!(
         "{collection}/{}",
         object["metadata"]["name"].as_str().unwrap_or_default()
@@ -26,7 +31,7 @@ pub async fn set(client: &Client, collection: &str, object: Value) -> Result<()>
                 let fields = object.as_object().cloned().into_iter().flatten();
                 new.extend(fields.filter(|(key, _)| key != "metadata"));
                 if old.as_object() == Some(&new) {
-                    return Ok(());
+                    return Ok(false);
                 }
                 (http::Method::PUT, path.as_str(), Value::Object(new))
             }
@@ -39,7 +44,7 @@ pub async fn set(client: &Client, collection: &str, object: Value) -> Result<()>
         {
             // Another master wrote it meanwhile.
             Err(e) if e.is_already_exists() || e.is_conflict() => {}
-            written => return written.map(drop).context(|| format!("write {path}")),
+            written => return written.map(|_| true).context(|| format!("write {path}")),
         }
     }
 }
@@ -54,11 +59,12 @@ pub async fn grant(admin: &Client, role: Value, subject: Value) -> Result<()> {
     };
     let name = text(&role["metadata"]["name"]);
     let (roles, bindings) = (format!("{RBAC}/clusterroles"), format!("{RBAC}/clusterrolebindings"));
-    tokio::try_join!(
-        set(admin, &roles, role.clone()),
-        set(admin, &bindings, binding(name, name, subject))
+    let written = tokio::try_join!(
+        change(admin, &roles, role.clone()),
+        change(admin, &bindings, binding(name, name, subject))
     )?;
-    let Some(rule) = items(&role["rules"]).last() else {
+    // A review passes admission, so a webhook that is down would refuse it.
+    let Some(rule) = items(&role["rules"]).last().filter(|_| written != (false, false)) else {
         return Ok(());
     };
     let resource = text(&rule["resources"][0]);

@@ -71,7 +71,7 @@ pub fn remove(parent: &str) -> Result<()> {
         let dir = h.join(parent.trim_start_matches('/'));
         let mut tries = 0;
         loop {
-            match remove_tree(&dir) {
+            match remove_groups(&dir) {
                 Ok(()) => break,
                 Err(e) if tries < REMOVE_RETRIES_MAX && e.raw_os_error() == Some(nix::libc::EBUSY) => {
                     tries += 1;
@@ -84,7 +84,7 @@ pub fn remove(parent: &str) -> Result<()> {
     Ok(())
 }
 
-fn remove_tree(dir: &Path) -> io::Result<()> {
+fn remove_groups(dir: &Path) -> io::Result<()> {
     let entries = match fs::read_dir(dir) {
         Ok(e) => e,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -92,10 +92,10 @@ fn remove_tree(dir: &Path) -> io::Result<()> {
     };
     for e in entries.flatten() {
         if e.file_type().is_ok_and(|t| t.is_dir()) {
-            remove_tree(&e.path())?;
+            remove_groups(&e.path())?;
         }
     }
-    match fs::remove_dir(dir) {
+    match crate::data::delete::empty_folder(dir) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,
     }
@@ -120,4 +120,18 @@ pub fn processes(parent: &str) -> Vec<i32> {
     out.sort_unstable();
     out.dedup();
     out
+}
+
+/// Gives `/parent` the CPU weight of the `kubepods` in it. Upstream's `kubepods` is at the top, beside the machine's
+/// services, and it is there that the weight counts.
+pub fn weigh_like_pods(parent: &str) -> Result<()> {
+    for folder in hierarchies().iter().map(|h| h.join(parent.trim_start_matches('/'))) {
+        for name in ["cpu.weight", "cpu.shares"] {
+            if let Ok(weight) = fs::read_to_string(folder.join("kubepods").join(name)) {
+                let file = folder.join(name);
+                fs::write(&file, weight.trim()).context(|| format!("write {}", file.display()))?;
+            }
+        }
+    }
+    Ok(())
 }

@@ -22,22 +22,34 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Start a cluster on this machine, or find it running
+    /// Start a cluster on this machine, or change the settings of the running one; containers keep running
     Up(Box<UpArgs>),
     /// Stop the cluster: processes, containers, mounts, network, cgroups
-    Down(DownArgs),
+    Down(crate::down::DownArgs),
+    /// Replace the cluster's process, which reads its files again; containers keep running
+    Restart(NameArgs),
     /// Create, list and delete the tokens with which machines join
     Token(crate::join::tokens::TokenArgs),
-    /// Make this machine a node of a cluster, with the line that `keelson token create` prints
+    /// Make this machine a node of a cluster, with the line that `keelson token create` prints, or mend one
     Join(crate::join::JoinArgs),
     /// Drain this machine, take it out of its cluster, and delete the cluster's data on it
     Leave(crate::join::leave::LeaveArgs),
     /// Make this master the only one, after a majority of the masters was lost
     Recover(crate::masters::recover::RecoverArgs),
+    /// Tell this machine where the masters are, after all of them got new addresses
+    Reconnect(crate::masters::reconnect::ReconnectArgs),
     /// Prepare a cluster from an earlier release for more machines
     Convert(crate::join::convert::ConvertArgs),
-    /// Tell the cluster's health, component by component
-    Status(StatusArgs),
+    /// Check that this machine serves, and name the remedy for each failure
+    Status(crate::status::StatusArgs),
+    /// Print the log of the cluster's process or of its containerd
+    Logs(crate::logs::show::LogsArgs),
+    /// Print the versions of Keelson and Kubernetes, and the commit
+    Version {
+        /// Form of the answer
+        #[arg(short, long, value_enum, default_value_t = Output::Text)]
+        output: Output,
+    },
     /// Show why the scheduler puts a pod where it does, or nowhere
     #[command(subcommand)]
     Explain(crate::explain::Subject),
@@ -98,6 +110,9 @@ pub struct UpArgs {
     /// Stay in the foreground, logging to standard error (for service managers)
     #[arg(long)]
     pub foreground: bool,
+    /// Start the cluster's process directly, also where systemd runs; it then does not start with the machine
+    #[arg(long)]
+    pub no_systemd: bool,
     #[command(flatten)]
     pub cluster: ClusterFlags,
     #[command(flatten)]
@@ -110,24 +125,29 @@ pub struct UpArgs {
     pub kube_apiserver_arg: Vec<String>,
     #[command(flatten)]
     pub snapshots: crate::backup::Schedule,
-    /// First restore a backup on an empty machine, or a local snapshot on a master that is down
+    /// Size of a master's datastore at which it takes no new data, such as 4Gi; 0 for half of its disk, at most 8Gi
+    #[arg(long, value_name = "SIZE", value_parser = parse_quota)]
+    pub quota_backend_bytes: Option<u64>,
+    /// First restore a backup on an empty or damaged machine, or a local snapshot on a master that is down
     #[arg(long, value_name = "FILE")]
     pub restore: Option<PathBuf>,
     /// File whose first line is the backup's passphrase (default: ask at the terminal)
     #[arg(long, value_name = "FILE", requires = "restore")]
     pub passphrase_file: Option<PathBuf>,
-    /// Report progress on standard output, a line each (used by `up` on the process it leaves behind)
+    /// Log to the file alone (used by `up` on the process it leaves behind)
     #[arg(long, hide = true)]
     pub report: bool,
 }
 
-#[derive(Args)]
-struct DownArgs {
-    #[command(flatten)]
-    name: NameArgs,
-    /// Forget the cluster too: its data, volumes, images, keys and kubeconfig context
-    #[arg(long)]
-    purge: bool,
+/// A new cluster has a few megabytes, and the datastore counts its buffers too.
+const QUOTA_BYTES_MIN: u64 = 16 << 20;
+
+fn parse_quota(text: &str) -> Result<u64, String> {
+    let bytes = keelson_machinery::quantity::Quantity::parse(text)
+        .ok()
+        .and_then(|size| u64::try_from(size.value()).ok());
+    let bytes = bytes.filter(|bytes| *bytes == 0 || *bytes >= QUOTA_BYTES_MIN);
+    bytes.ok_or_else(|| format!("use a size of at least {}Mi, such as 4Gi, or 0", QUOTA_BYTES_MIN >> 20))
 }
 
 #[derive(Args)]
@@ -143,15 +163,6 @@ struct UnitArgs {
 pub enum Output {
     Text,
     Json,
-}
-
-#[derive(Args)]
-struct StatusArgs {
-    #[command(flatten)]
-    name: NameArgs,
-    /// Form of the answer
-    #[arg(short, long, value_enum, default_value_t = Output::Text)]
-    output: Output,
 }
 
 #[derive(Args)]
@@ -175,23 +186,22 @@ enum ImagesCommand {
 /// Parses the arguments and runs what they ask for.
 pub fn run() -> Result<()> {
     match Cli::parse_from(component::command_line(std::env::args_os().collect())).command {
-        Command::Up(args) => {
-            let layout = Layout::new(&args.name.name)?;
-            let kubeconfig = args.kubeconfig.clone().unwrap_or_else(crate::kubeconfig::default_path);
-            let kubeconfig = std::path::absolute(kubeconfig).context(|| "find the kubeconfig")?;
-            if args.foreground {
-                crate::up::foreground(&layout, &kubeconfig, &args)
-            } else {
-                crate::up::background(&layout, &args)
-            }
+        Command::Up(args) if args.foreground => crate::up::process::run(&Layout::new(&args.name.name)?, &args),
+        Command::Up(args) => crate::up::run(&Layout::new(&args.name.name)?, &args),
+        Command::Down(args) => crate::down::run(&args),
+        Command::Restart(args) => crate::up::restart(&Layout::new(&args.name)?),
+        Command::Reconnect(args) => crate::masters::reconnect::run(&args),
+        Command::Logs(args) => crate::logs::show::run(&args),
+        Command::Version { output } => {
+            crate::upgrade::version::print(output);
+            Ok(())
         }
-        Command::Down(args) => crate::down::run(&Layout::new(&args.name.name)?, args.purge),
         Command::Token(args) => crate::join::tokens::run(&args),
         Command::Join(args) => crate::join::run(&args),
         Command::Recover(args) => crate::masters::recover::run(&args),
         Command::Leave(args) => crate::join::leave::run(&args),
         Command::Convert(args) => crate::join::convert::run(&args),
-        Command::Status(args) => crate::status::run(&Layout::new(&args.name.name)?, args.output),
+        Command::Status(args) => crate::status::run(&args),
         Command::Explain(subject) => crate::explain::run(subject),
         Command::Backup(args) => crate::backup::run(&args),
         Command::Upgrade(args) => crate::upgrade::run(&args),
@@ -208,7 +218,7 @@ pub fn run() -> Result<()> {
                 None => std::env::current_exe().context(|| "find this program's path")?,
             };
             let layout = Layout::new(&args.name.name)?;
-            print!("{}", crate::systemd::unit(&program, &layout.name));
+            print!("{}", crate::systemd::unit(&program, &layout));
             Ok(())
         }
         Command::Completions { shell } => {

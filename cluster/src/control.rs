@@ -40,9 +40,22 @@ pub struct Report {
     /// The masters, as this one sees them. Empty on a worker.
     #[serde(default)]
     pub members: Vec<crate::masters::status::Member>,
+    /// `None` on a worker, and while the datastore does not run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store: Option<StoreReport>,
     /// Process id by component: components of one process share one.
     pub pids: BTreeMap<String, i32>,
     pub components: BTreeMap<String, ComponentReport>,
+}
+
+/// The room in a master's datastore.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StoreReport {
+    pub size_bytes: u64,
+    pub quota_bytes: u64,
+    /// Whether new data is refused.
+    pub full: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -86,7 +99,7 @@ impl From<Health> for ComponentReport {
 /// Serves `report` until the stop.
 pub async fn serve(layout: &Layout, stop: CancellationToken, report: impl Fn() -> Report) -> Result<()> {
     let path = layout.control_socket();
-    let _ = fs::remove_file(&path);
+    crate::data::delete::scratch(&path)?;
     let listener = UnixListener::bind(&path).context(|| format!("listen on {}", path.display()))?;
     fs::set_permissions(&path, fs::Permissions::from_mode(0o600))
         .context(|| format!("set mode of {}", path.display()))?;
@@ -114,7 +127,11 @@ pub fn ask(layout: &Layout) -> Result<Option<Report>> {
     stream
         .take(ANSWER_BYTES_MAX)
         .read_to_end(&mut bytes)
-        .context(|| "read the cluster's status")?;
+        .context(|| "the cluster's process does not answer; `keelson logs` may say why, and killing it leaves containers running")?;
+    // It has just stopped.
+    if bytes.is_empty() {
+        return Ok(None);
+    }
     serde_json::from_slice(&bytes)
         .map(Some)
         .map_err(|e| Failure::new(format!("the cluster's status does not parse: {e}")))

@@ -1,85 +1,142 @@
-//! `keelson down`: everything that `up` made is taken back, whether its process lives or was killed.
+//! `keelson down`: ends the pods, and takes back what `up` made in the kernel, whether its process lives or was killed.
 
-use crate::fail::{Context, Failure, Result};
+use crate::cli::NameArgs;
+use crate::data::delete::{self, Asked, PurgeFlag};
+use crate::data::{self, mounts};
+use crate::fail::{Failure, Result};
+use crate::join::api::block_on;
 use crate::layout::Layout;
 use crate::state::State;
-use crate::{cgroups, containerd, kubeconfig, local_volumes, network, sandboxes, standard_paths};
-use keelson_print::println;
-use std::fs;
-use std::path::{Path, PathBuf};
+use crate::{cgroups, containerd, kubeconfig, lock, network, pods, requests, standard_paths, systemd};
+use keelson_print::{eprintln, println};
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 /// How long the cluster's process may take to end.
-const PROCESS_TIMEOUT: Duration = Duration::from_secs(30);
-/// Nested mounts are taken off in rounds; more than this many means something holds on.
-const UNMOUNT_ROUNDS_MAX: u32 = 16;
+pub const PROCESS_TIMEOUT: Duration = Duration::from_secs(30);
+/// What a container gets between SIGTERM and SIGKILL in any case.
+const GRACE_MIN: Duration = Duration::from_secs(2);
 
-pub fn run(layout: &Layout, purge: bool) -> Result<()> {
-    crate::preflight::root()?;
-    let state = State::load(layout)?;
-    if state.is_none() && !layout.data.exists() && !layout.run.exists() {
-        return Err(Failure::new(format!("there is no cluster {:?}", layout.name)));
+#[derive(clap::Args)]
+pub struct DownArgs {
+    #[command(flatten)]
+    name: NameArgs,
+    #[command(flatten)]
+    purge: PurgeFlag,
+    /// Run no preStop hook, and kill containers 2 s after SIGTERM
+    #[arg(long)]
+    now: bool,
+}
+
+/// How much time pods get.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Pace {
+    /// Their hooks and grace periods.
+    Graceful,
+    Now,
+}
+
+pub fn run(args: &DownArgs) -> Result<()> {
+    let (layout, name) = (&Layout::new(&args.name.name)?, &args.name.name);
+    let _lock = lock::command(layout, "down")?;
+    if !layout.data.exists() && !layout.run.exists() {
+        return Err(Failure::new(format!("there is no cluster {name:?}")));
     }
-    remove(layout, state.as_ref(), purge)?;
-    if !purge {
-        println!(
-            "cluster {:?} is down; its data is kept: `keelson up --name {}` brings it back",
-            layout.name, layout.name
-        );
+    // A damaged state file must not keep anybody from stopping.
+    let state = State::load_or_copy(layout);
+    stop(
+        layout,
+        state.as_ref(),
+        if args.now { Pace::Now } else { Pace::Graceful },
+    )?;
+    let Some(asked) = args.purge.asked() else {
+        if layout.removed_marker().exists() {
+            println!("cluster {name:?} is down; {}", crate::up::process::REMOVED);
+        } else {
+            println!("cluster {name:?} is down; its data is kept: `keelson up --name {name}` brings it back");
+        }
         return Ok(());
-    }
+    };
+    purge(layout, state.as_ref(), asked)?;
     match state.filter(|state| state.joined.is_some()) {
-        Some(state) => {
-            crate::systemd::disable(&layout.name);
-            println!(
-                "cluster {:?} is gone from this machine; if its Node is left, run `kubectl delete node {}`",
-                layout.name, state.node_name
-            );
-        }
-        None => println!("cluster {:?} is gone", layout.name),
+        Some(State { node_name, .. }) => println!(
+            "cluster {name:?} is gone from this machine; if its Node is left, run `kubectl delete node {node_name}`"
+        ),
+        None => println!("cluster {name:?} is gone"),
     }
     Ok(())
 }
 
-/// Ends the cluster's process, if it runs. Containers keep running.
-pub fn stop_process(layout: &Layout) -> Result<()> {
-    if let Some(pid) = crate::up::holder(layout)? {
-        println!("stopping the cluster's process");
-        containerd::end(pid, PROCESS_TIMEOUT)?;
+/// Stops everything and keeps the data. The caller holds the commands' lock.
+pub fn stop(layout: &Layout, state: Option<&State>, pace: Pace) -> Result<()> {
+    // The API, DNS and Services serve until the pods have ended, whose hooks may need them.
+    let held = requests::hold_pods(layout);
+    if held.is_none() {
+        stop_process(layout)?;
     }
-    Ok(())
-}
-
-/// Stops everything, and with `purge` deletes the data too.
-pub fn remove(layout: &Layout, state: Option<&State>, purge: bool) -> Result<()> {
+    stop_pods(layout, state, pace);
     stop_process(layout)?;
-    println!("stopping containers");
-    teardown(layout)?;
-    if !purge {
-        return Ok(());
-    }
-    unmount_below(&[&layout.data], None)?;
-    for path in local_volumes::paths(layout)? {
-        println!("deleting volume {}", path.display());
-    }
-    forget(layout, state)
+    drop(held);
+    let _process = lock::hold(layout)?;
+    teardown(layout)
 }
 
-/// Removes containers, containerd, mounts, cgroups, links and rules. What is already gone is no failure.
-pub fn teardown(layout: &Layout) -> Result<()> {
-    let left_over = containerd::running(layout).is_some() || !containerd::shims(layout).is_empty();
-    if left_over {
-        // Shims can outlive a killed containerd: only a containerd can tell them to end in order.
-        containerd::start(layout)?;
-        containerd::wait_ready(layout)?;
-        if let Err(e) = sandboxes::remove_all(layout) {
-            tracing::warn!(error = %e, "remove sandboxes over CRI; killing what is left");
-        }
-        containerd::remove_all(layout)?;
+/// Ends the cluster's process, and keeps systemd from starting it again. Containers keep running.
+pub fn stop_process(layout: &Layout) -> Result<()> {
+    if lock::holder(layout)?.is_some() {
+        println!("stopping the cluster's process");
     }
-    let group = containerd::running(layout).and_then(rustix::process::Pid::from_raw);
+    systemd::stop(&layout.name)?;
+    end_process(layout)
+}
+
+/// Ends the process that holds the cluster's lock, if one does.
+pub fn end_process(layout: &Layout) -> Result<()> {
+    let Some(pid) = lock::holder(layout)? else {
+        return Ok(());
+    };
+    containerd::end(pid, PROCESS_TIMEOUT)
+}
+
+/// Ends the pods. No kubelet may run. What is left afterwards, [`teardown`] kills.
+pub fn stop_pods(layout: &Layout, state: Option<&State>, pace: Pace) {
+    if containerd::running(layout).is_none() && containerd::shims(layout).is_empty() {
+        return;
+    }
+    let (time_max, blind_grace) = match pace {
+        Pace::Graceful => (Duration::MAX, pods::DEFAULT_GRACE),
+        Pace::Now => (Duration::ZERO, GRACE_MIN),
+    };
+    println!(
+        "stopping containers{}",
+        if time_max.is_zero() {
+            ""
+        } else {
+            " (`keelson down --now` does not wait)"
+        }
+    );
+    let node_ip = state.map_or(Ipv4Addr::LOCALHOST.into(), State::node_ip);
+    // Shims outlive a killed containerd, and only a containerd can run hooks in them.
+    let stopped = containerd::ensure_running(layout)
+        .and_then(|()| block_on(pods::stop_all(layout, node_ip, time_max, &|line| println!("  {line}"))));
+    if let Err(error) = stopped {
+        eprintln!("keelson: {error}");
+        println!("  sending SIGTERM to what is left (up to {} s)", blind_grace.as_secs());
+        pods::terminate(layout, blind_grace);
+    }
+}
+
+/// Removes containers, containerd, mounts, cgroups, links and rules. What is already gone is no failure. The caller holds
+/// the lock of the cluster's process.
+pub fn teardown(layout: &Layout) -> Result<()> {
+    let daemon = containerd::running(layout);
+    if daemon.is_some()
+        && let Err(error) = containerd::remove_all(layout)
+    {
+        tracing::warn!(%error, "remove the containers; killing what is left");
+    }
     containerd::stop(layout)?;
-    if let Some(group) = group {
+    if let Some(group) = daemon.and_then(rustix::process::Pid::from_raw) {
         // CNI plugins that are still at work. Usually there are none, and this fails.
         let _ = rustix::process::kill_process_group(group, rustix::process::Signal::KILL);
     }
@@ -88,58 +145,25 @@ pub fn teardown(layout: &Layout) -> Result<()> {
         containerd::end(pid, Duration::ZERO)?;
     }
     standard_paths::unmount(layout)?;
-    // A disk that the user has mounted for the volumes must still be there at the next start.
-    unmount_below(&[&layout.data, &layout.run], Some(&layout.volumes()))?;
-    remove_tree(&layout.container_logs())?;
+    mounts::unmount_own(layout)?;
+    data::entries(&layout.container_logs())
+        .iter()
+        .try_for_each(|link| delete::scratch(link))?;
     cgroups::remove(&layout.cgroup_parent())?;
     network::remove(layout)?;
-    remove_tree(&layout.run)
-}
-
-/// Deletes the data and takes the context out of the kubeconfig.
-pub fn forget(layout: &Layout, state: Option<&State>) -> Result<()> {
-    if let Some(path) = state.and_then(|s| s.kubeconfig.as_deref()) {
-        kubeconfig::remove(path, &layout.name)?;
-    }
-    remove_tree(&layout.data)?;
-    // Shared by all clusters: gone with the last one.
-    for parent in ["/var/lib/keelson", "/run/keelson"] {
-        let _ = fs::remove_dir(parent);
-    }
+    delete::scratch(&layout.run)?;
+    delete::if_empty(crate::layout::RUN_ROOT.as_ref());
     Ok(())
 }
 
-fn remove_tree(path: &Path) -> Result<()> {
-    keelson_kubelet::remove_tree(path).context(|| format!("remove {}", path.display()))
-}
-
-/// Mount points below any of `roots`, deepest first. Spaces in paths are escaped in mountinfo as `\040`.
-fn mounts_below(roots: &[&PathBuf], except: Option<&Path>) -> Result<Vec<PathBuf>> {
-    let text = fs::read_to_string("/proc/self/mountinfo").context(|| "read the mount table")?;
-    let mut found: Vec<PathBuf> = text
-        .lines()
-        .filter_map(|l| l.split(' ').nth(4))
-        .map(|p| PathBuf::from(p.replace("\\040", " ")))
-        .filter(|p| roots.iter().any(|r| p.starts_with(r)) && except.is_none_or(|e| !p.starts_with(e)))
-        .collect();
-    found.sort_by_key(|p| std::cmp::Reverse(p.components().count()));
-    Ok(found)
-}
-
-fn unmount_below(roots: &[&PathBuf], except: Option<&Path>) -> Result<()> {
-    for _ in 0..UNMOUNT_ROUNDS_MAX {
-        let mounts = mounts_below(roots, except)?;
-        if mounts.is_empty() {
-            return Ok(());
-        }
-        for m in &mounts {
-            let plain = rustix::mount::unmount(m, rustix::mount::UnmountFlags::empty());
-            if plain.is_err() {
-                let _ = rustix::mount::unmount(m, rustix::mount::UnmountFlags::DETACH);
-            }
-        }
+/// Deletes a stopped cluster: its service, which would create a new one at the next boot, its contexts and its data.
+pub fn purge(layout: &Layout, state: Option<&State>, asked: Asked) -> Result<()> {
+    systemd::remove(&layout.name)?;
+    for problem in state
+        .map(|state| kubeconfig::targets::remove(layout, state))
+        .unwrap_or_default()
+    {
+        eprintln!("keelson: {problem}");
     }
-    let left = mounts_below(roots, except)?;
-    let names: Vec<String> = left.iter().map(|p| p.display().to_string()).collect();
-    Err(Failure::new(format!("still mounted: {}", names.join(", "))))
+    delete::cluster(layout, asked)
 }

@@ -1,9 +1,14 @@
 //! Where a cluster's files live: everything is derived from its name.
 
-use crate::fail::{Context, Result};
+use crate::fail::{Failure, Result};
 use std::fs;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+
+/// The folders of all clusters of a machine: for what outlives a reboot, and for what does not.
+pub const DATA_ROOT: &str = "/var/lib/keelson";
+pub const RUN_ROOT: &str = "/run/keelson";
 
 /// Longest cluster name, in bytes: it ends up in link names, which the kernel limits to 15.
 pub const NAME_LEN_MAX: usize = 32;
@@ -31,21 +36,21 @@ impl Layout {
             && name.starts_with(|c: char| c.is_ascii_lowercase())
             && !name.ends_with('-');
         if !label {
-            return Err(crate::fail::Failure::new(format!(
+            return Err(Failure::new(format!(
                 "--name {name:?}: a cluster's name is a lowercase letter followed by at most {} letters, digits or '-'",
                 NAME_LEN_MAX - 1
             )));
         }
         Ok(Layout {
             name: name.to_owned(),
-            data: Path::new("/var/lib/keelson").join(name),
-            run: Path::new("/run/keelson").join(name),
+            data: Path::new(DATA_ROOT).join(name),
+            run: Path::new(RUN_ROOT).join(name),
         })
     }
 
     /// Every cluster with a data folder on this machine.
     pub fn all() -> Vec<Layout> {
-        let Ok(entries) = fs::read_dir("/var/lib/keelson") else {
+        let Ok(entries) = fs::read_dir(DATA_ROOT) else {
             return Vec::new();
         };
         let mut found: Vec<Layout> = entries
@@ -59,6 +64,14 @@ impl Layout {
 
     pub fn state_file(&self) -> PathBuf {
         self.data.join("cluster.json")
+    }
+    /// A second copy, for the user to put back.
+    pub fn state_copy(&self) -> PathBuf {
+        self.data.join("cluster.json.copy")
+    }
+    /// Exists from the deletion of the machine's Node until it is Ready again.
+    pub fn removed_marker(&self) -> PathBuf {
+        self.data.join("removed")
     }
     pub fn pki(&self) -> PathBuf {
         self.data.join("pki")
@@ -86,6 +99,9 @@ impl Layout {
     }
     pub fn log_file(&self) -> PathBuf {
         self.data.join("log/keelson.log")
+    }
+    pub fn containerd_log(&self) -> PathBuf {
+        self.data.join("log/containerd.log")
     }
     pub fn admin_kubeconfig(&self) -> PathBuf {
         self.data.join("admin.kubeconfig")
@@ -155,13 +171,17 @@ impl Layout {
         format!("kls-{}", &hex::encode(sha2::Sha256::digest(self.name.as_bytes()))[..10])
     }
 
+    /// Makes the folder in `/run`.
+    pub fn create_run(&self) -> Result<()> {
+        private_dir(Path::new(RUN_ROOT)).and_then(|()| private_dir(&self.run))
+    }
+
     /// Makes the folders, readable by root alone.
     pub fn create(&self) -> Result<()> {
+        self.create_run()?;
         let dirs = [
-            PathBuf::from("/var/lib/keelson"),
-            PathBuf::from("/run/keelson"),
+            PathBuf::from(DATA_ROOT),
             self.data.clone(),
-            self.run.clone(),
             self.pki(),
             self.data.join("log"),
             self.kubelet(),
@@ -181,41 +201,81 @@ impl Layout {
 
 /// A folder of mode 0700, made where missing.
 pub fn private_dir(path: &Path) -> Result<()> {
-    fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(path)
-        .context(|| format!("create folder {}", path.display()))?;
-    fs::set_permissions(path, fs::Permissions::from_mode(0o700)).context(|| format!("set mode of {}", path.display()))
+    let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
+    created.map_err(|error| with_remedy(format!("create folder {}", path.display()), &error))?;
+    // A disk that is read-only, or a share that does not trust root, may refuse even a mode that it has.
+    if path.metadata().is_ok_and(|found| found.mode() & 0o777 == 0o700) {
+        return Ok(());
+    }
+    let changed = fs::set_permissions(path, fs::Permissions::from_mode(0o700));
+    changed.map_err(|error| with_remedy(format!("set mode of {}", path.display()), &error))
 }
 
-/// Writes a file of mode 0600 whole or not at all: a crash leaves the old one.
-pub fn write_private(path: &Path, bytes: &[u8]) -> Result<()> {
-    use std::io::Write;
-    let mut part = path.as_os_str().to_owned();
-    part.push(".part");
-    let part = PathBuf::from(part);
-    let write = || -> std::io::Result<()> {
-        let mut f = fs::OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&part)?;
-        f.write_all(bytes)?;
-        f.sync_all()?;
-        fs::rename(&part, path)?;
-        if let Some(dir) = path.parent() {
-            fs::File::open(dir)?.sync_all()?;
+fn with_remedy(doing: String, error: &io::Error) -> Failure {
+    use io::ErrorKind::*;
+    let remedy = match error.kind() {
+        StorageFull | QuotaExceeded => ": free some space on its disk",
+        ReadOnlyFilesystem => ": mount its disk for writing (`dmesg` says why it is not)",
+        AlreadyExists | NotADirectory | IsADirectory => {
+            ": move away what is in its place, or mount the disk that a link leads to"
         }
-        Ok(())
+        _ => "",
     };
-    write().context(|| format!("write {}", path.display()))
+    Failure::new(format!("{doing}: {error}{remedy}"))
+}
+
+/// Writes a file of mode 0600 whole or not at all: a crash leaves the old one. A file that has this content is left alone,
+/// so a start needs no free space. The owner stays.
+pub fn write_private(path: &Path, bytes: &[u8]) -> Result<()> {
+    let old = path.metadata().ok().filter(fs::Metadata::is_file);
+    let is_alike = old
+        .as_ref()
+        .is_some_and(|old| old.len() == bytes.len() as u64 && old.mode() & 0o077 == 0);
+    if is_alike && fs::read(path).is_ok_and(|content| content == bytes) {
+        return Ok(());
+    }
+    let write = |to: &Path| -> io::Result<()> {
+        let mut options = fs::OpenOptions::new();
+        let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(to)?;
+        if let Some(old) = old
+            .as_ref()
+            .filter(|old| old.uid() != 0 && rustix::process::geteuid().is_root())
+        {
+            std::os::unix::fs::fchown(&file, Some(old.uid()), Some(old.gid()))?;
+        }
+        file.write_all(bytes).and_then(|()| file.sync_all())
+    };
+    // Two processes may write the same file at once.
+    let part = path.with_added_extension(format!("{}.part", std::process::id()));
+    let replace = || match write(&part).and_then(|()| fs::rename(&part, path)) {
+        Ok(()) => fs::File::open(path.parent().unwrap_or(path))?.sync_all(),
+        Err(error) => {
+            let _ = crate::data::delete::scratch(&part);
+            // A file that is a mount point cannot be replaced.
+            if error.kind() == io::ErrorKind::ResourceBusy {
+                write(path)
+            } else {
+                Err(error)
+            }
+        }
+    };
+    replace().map_err(|error| with_remedy(format!("write {}", path.display()), &error))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl Layout {
+        /// A cluster in a test's folder.
+        pub fn at(folder: &Path) -> Layout {
+            Layout {
+                name: "test".into(),
+                data: folder.join("data"),
+                run: folder.join("run"),
+            }
+        }
+    }
 
     #[test]
     fn names_that_cannot_be_are_refused_with_the_rule() {

@@ -1,6 +1,7 @@
 //! The default StorageClass of `keelson up`, and the directories of its volumes.
 
 use crate::addons::{binding, create};
+use crate::data::delete;
 use crate::fail::{Context, Result};
 use crate::layout::Layout;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
@@ -148,12 +149,12 @@ impl VolumeDirectories for Directories {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        keelson_kubelet::remove_tree(&self.path(name))
+        delete::released_volume(&self.path(name))
     }
 
     fn remove_if_empty(&self, name: &str) -> io::Result<()> {
         use io::ErrorKind::{DirectoryNotEmpty, NotADirectory, NotFound};
-        match fs::remove_dir(self.path(name)) {
+        match delete::empty_folder(&self.path(name)) {
             Err(e) if [DirectoryNotEmpty, NotADirectory, NotFound].contains(&e.kind()) => Ok(()),
             other => other,
         }

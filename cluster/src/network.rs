@@ -4,7 +4,7 @@ pub mod kernel_settings;
 
 use crate::fail::{Context, Failure, Result};
 use crate::layout::{Layout, write_private};
-use crate::state::State;
+use crate::state::{State, host};
 use keelson_pod_network::{Peer, cni, firewall, links};
 use std::net::IpAddr;
 use std::path::Path;
@@ -45,7 +45,15 @@ pub fn create(layout: &Layout, state: &State) -> Result<()> {
         // the destination before a packet leaves.
         tool("ip", &["route", "replace", &services.to_string(), "dev", &link])?;
     }
-    kernel_settings::set(layout, &state.cluster.pod_cidrs)
+    Ok(())
+}
+
+/// Whether all is there that [`create`] makes. A link that is down has no routes.
+pub fn is_whole(layout: &Layout, state: &State) -> bool {
+    let routes = host::local_networks();
+    links::index(&layout.link()).is_some()
+        && state.link_ips().into_iter().all(host::has_address)
+        && state.cluster.service_cidrs.iter().all(|range| routes.contains(range))
 }
 
 /// The name of the VXLAN link. It is as long as that of the cluster's own link.
@@ -107,9 +115,7 @@ pub fn remove(layout: &Layout) -> Result<()> {
         tool("ip", &["link", "delete", &link])?;
     }
     // `down` must also work when the state file is damaged.
-    let ranges = State::load(layout)
-        .ok()
-        .flatten()
+    let ranges = State::load_or_copy(layout)
         .map(|state| state.cluster.pod_cidrs)
         .unwrap_or_default();
     keelson_pod_network::remove(&ranges, &tunnel(layout), &table(layout)).context(|| "remove the pod network")?;
@@ -182,6 +188,14 @@ mod tests {
         ip("address delete 192.0.2.1/24 dev lan");
         assert_eq!(state.new_address(), None, "no way to the outside");
         ip("address add 192.0.2.2/24 dev lan");
+        let named = State {
+            named_ips: Some(state.node_ips.clone()),
+            ..state.clone()
+        };
+        assert_eq!(
+            (named.new_address(), named.absent_address()),
+            (None, Some(state.node_ip()))
+        );
         assert_eq!(moved(&state).await.to_string(), "192.0.2.2");
     }
 }

@@ -3,7 +3,7 @@
 use crate::fail::{Failure, Result};
 use std::path::{Path, PathBuf};
 
-/// Free space that a start wants below the data folder, bytes: images, the log's prewritten segments.
+/// Free space that a first start wants below the data folder, bytes: images, the log's prewritten segments.
 const DISK_FREE_MIN_BYTES: u64 = 1 << 30;
 
 /// Programs from Debian's packages, and the package of each.
@@ -20,13 +20,39 @@ const TOOLS: [(&str, &str); 8] = [
 const CNI_DIR: &str = "/usr/lib/cni";
 const CNI_PLUGINS: [&str; 3] = ["ptp", "host-local", "loopback"];
 
+/// Adds the system's folders to the PATH, which `su` and cron leave out. Call it before any thread starts.
+pub fn complete_path() {
+    let mut folders = Vec::from_iter(std::env::var_os("PATH").iter().flat_map(std::env::split_paths));
+    for folder in [
+        "/usr/local/sbin",
+        "/usr/local/bin",
+        "/usr/sbin",
+        "/usr/bin",
+        "/sbin",
+        "/bin",
+    ]
+    .map(PathBuf::from)
+    {
+        if !folders.contains(&folder) {
+            folders.push(folder);
+        }
+    }
+    if let Ok(path) = std::env::join_paths(folders) {
+        // SAFETY: there is no other thread yet.
+        unsafe { std::env::set_var("PATH", path) };
+    }
+}
+
 /// Where a program of the PATH is.
 pub fn find(program: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/sbin:/usr/bin:/sbin:/bin".into());
-    std::env::split_paths(&path)
-        .chain(["/usr/sbin".into(), "/sbin".into()])
-        .map(|d| d.join(program))
-        .find(|p| p.is_file())
+    let path = std::env::var_os("PATH")?;
+    let folders = std::env::split_paths(&path);
+    folders.map(|folder| folder.join(program)).find(|path| path.is_file())
+}
+
+/// The programs and the kernel's features that a cluster needs.
+pub fn machine() -> Result<()> {
+    programs().and_then(|()| kernel())
 }
 
 /// Whether a program is there. One that goes into an image has to be static: Debian's package `busybox` has one of the same
@@ -60,7 +86,7 @@ pub fn root() -> Result<()> {
     ))
 }
 
-pub fn programs() -> Result<()> {
+fn programs() -> Result<()> {
     let mut missing: Vec<&str> = TOOLS
         .iter()
         .filter(|(program, package)| !usable(program, package))
@@ -81,7 +107,7 @@ pub fn programs() -> Result<()> {
 }
 
 /// Kernel features, tried rather than guessed from a version.
-pub fn kernel() -> Result<()> {
+fn kernel() -> Result<()> {
     let filesystems = std::fs::read_to_string("/proc/filesystems").unwrap_or_default();
     if !filesystems.lines().any(|l| l.ends_with("overlay")) && crate::network::tool("modprobe", &["overlay"]).is_err() {
         return Err(Failure::new(
@@ -118,18 +144,13 @@ pub fn kernel() -> Result<()> {
 
 /// Space below `dir` (or its nearest existing parent).
 pub fn disk(dir: &Path) -> Result<()> {
-    let Some(at) = dir.ancestors().find(|p| p.exists()) else {
-        return Ok(());
-    };
-    let stat =
-        rustix::fs::statvfs(at).map_err(|e| Failure::new(format!("ask {} for its free space: {e}", at.display())))?;
-    let free = stat.f_bavail.saturating_mul(stat.f_frsize);
+    let free = crate::data::Disk::of(dir).map_or(u64::MAX, |disk| disk.free_bytes);
     if free >= DISK_FREE_MIN_BYTES {
         return Ok(());
     }
     Err(Failure::new(format!(
         "{} has {} MiB free and needs {} MiB: free some space there",
-        at.display(),
+        dir.display(),
         free >> 20,
         DISK_FREE_MIN_BYTES >> 20
     )))

@@ -1,6 +1,7 @@
 //! Shows a cluster's directories at `/var/lib/kubelet` and in `/var/log`, where the manifests of CSI drivers, device
 //! plugins and log collectors expect them. A path that another cluster or kubelet uses is left alone.
 
+use crate::data::{delete, mounts};
 use crate::fail::{Context, Result};
 use crate::layout::Layout;
 use keelson_kubelet::{mounts_below, share_mount, unmount_below};
@@ -60,8 +61,14 @@ pub fn mount(layout: &Layout) -> Result<()> {
             // Whoever has the kubelet's root also writes the logs.
             break;
         }
+        crate::layout::write_private(&taken_marker(layout, standard), b"")?;
     }
     share_mount(&effective((layout.kubelet(), Path::new(KUBELET)))).context(|| "prepare the kubelet's root")
+}
+
+/// Says that the mount at `standard` is this cluster's, even after the folder that it shows was replaced.
+fn taken_marker(layout: &Layout, standard: &Path) -> PathBuf {
+    layout.run.join(format!("mounted-{}", crate::data::name(standard)))
 }
 
 /// Whatever its root directory, a stock kubelet leaves its socket for device plugins here when it ends.
@@ -75,7 +82,7 @@ fn take(own: &Path, standard: &Path) -> io::Result<()> {
     if shows(own, standard) {
         return Ok(());
     }
-    if !mounts_below(own).is_empty() {
+    if !mounts::inside(own).is_empty() {
         return Err(io::Error::other("the path can change only after `keelson down`"));
     }
     fs::create_dir_all(standard)?;
@@ -88,22 +95,21 @@ fn take(own: &Path, standard: &Path) -> io::Result<()> {
     Ok(rustix::mount::mount_change(standard, MountPropagationFlags::SHARED)?)
 }
 
-/// Gives back the paths that this cluster has, and unmounts the volumes of its pods.
+/// Gives back the paths that this cluster has, with the volumes of its pods below them.
 pub fn unmount(layout: &Layout) -> Result<()> {
     pairs(layout)
         .iter()
-        .try_for_each(|(own, standard)| give_back(own, standard))
+        .try_for_each(|(own, standard)| give_back(own, standard, taken_marker(layout, standard).exists()))
 }
 
-fn give_back(own: &Path, standard: &Path) -> Result<()> {
-    if shows(own, standard) {
+fn give_back(own: &Path, standard: &Path, was_taken: bool) -> Result<()> {
+    if shows(own, standard) || (was_taken && keelson_kubelet::is_mounted(standard)) {
         unmount_below(standard);
-        match fs::remove_dir(standard) {
+        match delete::empty_folder(standard) {
             Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => {}
             removed => removed.context(|| format!("remove {}", standard.display()))?,
         }
     }
-    unmount_below(own);
     Ok(())
 }
 
@@ -123,9 +129,9 @@ mod tests {
         take(&first, &standard).unwrap();
         take(&first, &standard).unwrap();
         assert!(take(&second, &standard).is_err());
-        give_back(&second, &standard).unwrap();
+        give_back(&second, &standard, false).unwrap();
         assert!(shows(&first, &standard));
-        give_back(&first, &standard).unwrap();
+        give_back(&first, &standard, false).unwrap();
         assert!(!standard.exists());
 
         let socket = standard.join("device-plugins/kubelet.sock");
@@ -135,7 +141,7 @@ mod tests {
         // Closing is not enough while a child of another test still holds the descriptor.
         rustix::net::shutdown(&kubelet, rustix::net::Shutdown::Both).unwrap();
         take(&first, &standard).unwrap();
-        give_back(&first, &standard).unwrap();
+        give_back(&first, &standard, false).unwrap();
         assert!(socket.exists());
     }
 }

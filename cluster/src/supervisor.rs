@@ -24,6 +24,18 @@ pub struct Health {
     /// Why it last ended, if it did.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub message: String,
+    /// What is wrong with it while it runs.
+    #[serde(skip)]
+    pub trouble: Option<Trouble>,
+}
+
+/// Why a component that runs does not do its work.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Trouble {
+    /// It is expected to end by itself, so a start waits.
+    Passing(String),
+    /// It needs a person, so a start reports it at once.
+    Lasting(String),
 }
 
 #[derive(Clone)]
@@ -42,8 +54,36 @@ impl Supervisor {
         }
     }
 
+    /// A component in trouble is not healthy.
     pub fn health(&self) -> BTreeMap<&'static str, Health> {
-        self.health.lock().clone()
+        let mut all = self.health.lock().clone();
+        for health in all.values_mut() {
+            if let Some(Trouble::Passing(why) | Trouble::Lasting(why)) = &health.trouble {
+                (health.healthy, health.message) = (false, why.clone());
+            }
+        }
+        all
+    }
+
+    /// Says what is wrong with a component, until the next call for it.
+    pub fn set_trouble(&self, name: &'static str, trouble: Option<Trouble>) {
+        let before = std::mem::replace(
+            &mut self.health.lock().entry(name).or_default().trouble,
+            trouble.clone(),
+        );
+        match &trouble {
+            Some(Trouble::Lasting(why)) if before != trouble => tracing::error!(component = name, "{why}"),
+            _ => {}
+        }
+    }
+
+    /// Passes on the outcome of a step that needs only this machine, and notes its failure as lasting.
+    pub fn local_step<T>(&self, name: &'static str, outcome: Result<T>) -> Result<T> {
+        self.set_trouble(
+            name,
+            outcome.as_ref().err().map(|error| Trouble::Lasting(error.to_string())),
+        );
+        outcome
     }
 
     /// Keeps `component` running until the stop. Each run gets a token of its own, cancelled at the stop.
@@ -96,11 +136,7 @@ impl Supervisor {
                 backoff = BACKOFF_FIRST;
             }
             if let Some(h) = self.health.lock().get_mut(name) {
-                *h = Health {
-                    healthy: false,
-                    restarts: h.restarts.saturating_add(1),
-                    message: why,
-                };
+                (h.healthy, h.restarts, h.message) = (false, h.restarts.saturating_add(1), why);
             }
             tokio::select! {
                 () = tokio::time::sleep(backoff) => {}

@@ -2,6 +2,7 @@
 
 use crate::balancer::client_named;
 use keelson_client::Config;
+use sha2::{Digest, Sha256};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
@@ -12,6 +13,21 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// What a joining machine sends to whoever connects to its kubelet's port, while it has no certificate for that port.
 pub fn greeting(node: &str) -> String {
     format!("keelson joins as {node}\n")
+}
+
+/// What a machine sends on its kubelet's port while it asks, with a token, for the client certificate of its own Node.
+/// `request` is the request's `spec.request`, so the greeting vouches for no other.
+pub fn greeting_for(node: &str, request: &str) -> String {
+    format!(
+        "keelson node {node} requests {}\n",
+        hex::encode(Sha256::digest(request))
+    )
+}
+
+/// Whether the machine at a Node's `endpoint` has made `request`.
+pub async fn has_made(endpoint: SocketAddr, node: &str, request: &str) -> bool {
+    let shown = async { Some(sends(TcpStream::connect(endpoint).await.ok()?, &greeting_for(node, request)).await) };
+    tokio::time::timeout(CONNECT_TIMEOUT, shown).await == Ok(Some(true))
 }
 
 /// A request for a serving certificate.
@@ -43,9 +59,10 @@ impl Claim<'_> {
         if self.source.is_some_and(|source| self.ips.contains(&source)) {
             return None;
         }
+        let expected = greeting(node);
         let shown = async {
             tokio::select! {
-                true = greets(stream, node) => true,
+                true = sends(stream, &expected) => true,
                 true = has_certificate(endpoint, node, trust) => true,
                 else => false,
             }
@@ -59,8 +76,7 @@ impl Claim<'_> {
 }
 
 /// Nothing is sent first, so no server of another machine can be made to repeat the text.
-async fn greets(mut stream: TcpStream, node: &str) -> bool {
-    let expected = greeting(node);
+async fn sends(mut stream: TcpStream, expected: &str) -> bool {
     let mut sent = vec![0; expected.len()];
     stream.read_exact(&mut sent).await.is_ok() && sent == expected.as_bytes()
 }

@@ -1,12 +1,12 @@
 //! Decides on the certificate requests of machines: a token gets the client certificate of a node that does not exist
-//! yet, and a node gets a serving certificate for names that are nobody else's.
+//! yet or whose machine asks, and a node gets a serving certificate for names that are nobody else's.
 //!
 //! Other requests are left to other approvers. Every master runs this, and the first decision stands.
 
 mod address;
 mod rules;
 
-pub use address::greeting;
+pub use address::{greeting, greeting_for};
 pub use rules::is_reserved;
 
 use crate::fail::{Context, Failure, Result};
@@ -153,7 +153,7 @@ impl Approver {
         let node = api::get(&self.requests.client, &format!("{NODES}/{name}")).await?;
         if !serving {
             if !node.is_null() {
-                return Ok(Some(format!("node {name} exists: delete it, or choose another name")));
+                return Ok(objection_to_replacement(name, &node, text(&spec["request"])).await);
             }
             // A token makes a new node, which inherits nothing from an earlier one of its name.
             let record = removed_node_record(name);
@@ -176,6 +176,21 @@ impl Approver {
         };
         Ok(claim.objection(&self.state.node_name, &self.trust).await)
     }
+}
+
+/// A token replaces the certificate of a node that exists only for the machine that answers at the Node's address.
+async fn objection_to_replacement(name: &str, node: &Value, request: &str) -> Option<String> {
+    let first = items(&node["status"]["addresses"])
+        .iter()
+        .find_map(|a| text(&a["address"]).parse().ok());
+    if let Some(endpoint) = first.and_then(|ip| endpoint(&node["status"], &[ip]))
+        && address::has_made(endpoint, name, request).await
+    {
+        return None;
+    }
+    Some(format!(
+        "node {name} exists, and the machine at its address has not made this request: choose another name, or run `kubectl delete node {name}`"
+    ))
 }
 
 /// Where the API server will connect for logs and exec, if the Node's status lists all of `requested`.

@@ -27,7 +27,7 @@ pub struct Manifest {
 
 /// The flag and the file that an argument of the API server makes it read. Without the encryption configuration, for
 /// example, the Secrets in a snapshot are lost.
-fn input_file(arg: &str) -> Option<(&str, &Path)> {
+pub fn input_file(arg: &str) -> Option<(&str, &Path)> {
     let (flag, value) = arg.split_once('=')?;
     let is_input = flag.ends_with("-file") || flag.ends_with("-config");
     (is_input && value.starts_with('/')).then_some((flag, Path::new(value)))
@@ -91,11 +91,23 @@ impl Manifest {
         }
     }
 
-    pub fn write_files(&self, data: &Path) -> Result<()> {
-        for (name, content) in &self.files {
-            let path = data.join(name);
+    /// The content of a file, by `FOLDER/NAME`.
+    pub fn file(&self, name: &str) -> Option<Vec<u8>> {
+        hex::decode(self.files.get(name)?).ok()
+    }
+
+    /// Writes the files for whose names `is_wanted` holds. One that differs is kept beside its replacement.
+    pub fn write_files(&self, data: &Path, is_wanted: impl Fn(&str) -> bool) -> Result<()> {
+        for (name, content) in self.files.iter().filter(|(name, _)| is_wanted(name)) {
+            let (path, content) = (
+                data.join(name),
+                hex::decode(content).context(|| format!("decode {name}"))?,
+            );
             private_dir(path.parent().unwrap_or(data))?;
-            write_private(&path, &hex::decode(content).context(|| format!("decode {name}"))?)?;
+            if fs::read(&path).is_ok_and(|old| old != content) {
+                crate::data::keep_damaged(&path)?;
+            }
+            write_private(&path, &content)?;
         }
         Ok(())
     }

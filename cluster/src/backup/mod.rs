@@ -10,8 +10,9 @@ mod restore;
 mod schedule;
 mod snapshot;
 
+pub use manifest::input_file;
 pub use restore::restore;
-pub use schedule::Schedule;
+pub use schedule::{Schedule, newest_snapshot};
 
 use crate::cli::NameArgs;
 use crate::fail::{Context, Failure, Result};
@@ -107,7 +108,7 @@ fn create(layout: &Layout, args: &BackupArgs) -> Result<()> {
 
 /// The file has no name and lies beside the datastore, because it is not encrypted.
 fn take_snapshot(layout: &Layout, state: &State) -> Result<File> {
-    if crate::up::holder(layout)?.is_none() {
+    if crate::lock::holder(layout)?.is_none() {
         return Err(Failure::new(format!(
             "cluster {:?} is down: start it, or pass --snapshot",
             layout.name
@@ -144,9 +145,4 @@ fn decrypt(path: &Path, passphrase_file: Option<&Path>) -> Result<(Manifest, imp
 
 fn sync_parent(path: &Path) -> io::Result<()> {
     File::open(path.parent().unwrap_or(path))?.sync_all()
-}
-
-/// The time, for file names.
-fn timestamp() -> String {
-    jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string()
 }

@@ -2,65 +2,128 @@
 
 use super::manifest::Manifest;
 use crate::cli::UpArgs;
+use crate::data::delete::{self, Attempt};
+use crate::data::{self, store, survey};
 use crate::fail::{Context, Failure, Result};
 use crate::layout::{Layout, private_dir};
-use crate::preflight;
+use crate::pki::{self, Pki, SHARED_FILES};
 use crate::state::{Role, State};
 use crate::upgrade::version;
+use crate::{control, down, preflight};
 use keelson_kvstore::archive;
 use keelson_print::println;
-use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Clients may have seen later revisions than the snapshot's. They must be told to list again, and never see a
 /// revision twice.
 const REVISION_BUMP_MIN: u64 = 1_000_000_000;
 
-/// Restores a backup on a machine without this cluster, or a snapshot on a master that is down.
+/// Restores a backup on a machine without this cluster, or what is damaged on one that has it, or a snapshot on a master
+/// that is down. What it replaces is kept.
 pub fn restore(layout: &Layout, file: &Path, args: &UpArgs) -> Result<()> {
-    preflight::root()?;
-    preflight::programs()?;
-    preflight::disk(&layout.data)?;
-    match (super::is_backup(file)?, State::load(layout)?) {
-        (true, None) => from_backup(layout, file, args),
-        (false, Some(state)) => from_snapshot(layout, file, &state),
-        (true, Some(_)) => Err(Failure::new(format!(
-            "cluster {:?} exists on this machine: restore on an empty one, or remove it and its volumes with `keelson down --purge`",
-            layout.name
-        ))),
-        (false, None) => Err(Failure::new(format!(
-            "{} is not a file of `keelson backup`; a snapshot alone lacks the cluster's keys",
-            file.display()
-        ))),
+    preflight::machine()?;
+    let name = &layout.name;
+    let is_ready = control::ask(layout).ok().flatten().is_some_and(|report| report.ready);
+    let known = State::load_or_copy(layout);
+    if !super::is_backup(file)? {
+        let state = known.ok_or_else(|| {
+            Failure::new(format!(
+                "{} is not a file of `keelson backup`; a snapshot alone lacks the cluster's keys",
+                file.display()
+            ))
+        })?;
+        if is_ready && survey::check_files(layout, &state).is_ok() {
+            return Err(Failure::new(format!(
+                "cluster {name:?} is up: run `keelson down` before a restore"
+            )));
+        }
+        return from_snapshot(layout, file, &state);
     }
-}
-
-fn remove(folder: &Path) -> Result<()> {
-    keelson_kubelet::remove_tree(folder).context(|| format!("remove {}", folder.display()))
-}
-
-fn from_backup(layout: &Layout, file: &Path, args: &UpArgs) -> Result<()> {
+    let keys = Pki::of(layout);
+    let has_cluster = known.is_some() || survey::has_run(layout) || !data::entries(&layout.store()).is_empty();
+    let is_whole = |state: &State| {
+        State::load(layout).is_ok_and(|found| found.is_some())
+            && survey::check_files(layout, state).is_ok()
+            && SHARED_FILES.iter().all(|name| keys.check_shared(name).is_ok())
+    };
+    let exists = || {
+        Failure::new(format!(
+            "cluster {name:?} exists on this machine: restore on an empty one, or remove it and its volumes with `keelson down --purge`"
+        ))
+    };
+    if known
+        .as_ref()
+        .is_some_and(|state| !state.is_master() || (is_ready && is_whole(state)))
+    {
+        return Err(exists());
+    }
+    if !has_cluster {
+        survey::check_new(layout)?;
+    }
     let (manifest, mut snapshot) = super::decrypt(file, args.passphrase_file.as_deref())?;
     version::check_data(manifest.version.parse()?, version::own()?)?;
-    let state = new_state(layout, &manifest, args)?;
+    if !has_cluster {
+        return on_empty_machine(layout, &manifest, &mut snapshot, args);
+    }
+    let intact = Vec::from_iter(SHARED_FILES.into_iter().filter(|name| keys.check_shared(name).is_ok()));
+    let is_same = |name: &&str| fs::read(layout.pki().join(name)).ok() == manifest.file(&format!("pki/{name}"));
+    if !intact.is_empty() && !intact.iter().any(is_same) {
+        return Err(Failure::new(format!(
+            "{} is of another cluster than {name:?} on this machine",
+            file.display()
+        )));
+    }
+    down::stop_process(layout)?;
+    let has_store = store::verify(layout).is_ok();
+    if has_store && known.as_ref().is_some_and(is_whole) {
+        return Err(exists());
+    }
+    let state = known.map_or_else(|| lost_state(layout, &manifest), Ok)?;
+    if !has_store {
+        check_is_alone(layout, &state)?;
+        replace_store(layout, &state, &mut snapshot)?;
+    }
+    let is_damaged = |name: &str| SHARED_FILES.contains(&name) && !intact.contains(&name);
+    manifest.write_files(&layout.data, |name| name.strip_prefix("pki/").is_some_and(is_damaged))?;
+    if State::load(layout).is_err() {
+        data::keep_damaged(&layout.state_file())?;
+    }
+    version::replace_if_damaged(layout)?;
+    state.save(layout)?;
+    println!("  restored what was damaged from the backup of {}", manifest.created);
+    Ok(())
+}
 
-    // No cluster can have this name. What an interrupted restore has left is removed first.
-    let staging = Layout {
-        data: layout.data.with_extension("restoring"),
-        ..layout.clone()
-    };
-    let all_clusters = layout.data.with_file_name("");
-    private_dir(&all_clusters)?;
-    let lock = super::open(&all_clusters)?;
-    lock.try_lock().context(|| "make sure that no other restore runs")?;
-    remove(&staging.data)?;
-    let restored = fill(&staging, &manifest, &state, &mut snapshot).and_then(|()| {
-        let renamed = fs::rename(&staging.data, &layout.data).and_then(|()| lock.sync_all());
-        renamed.context(|| format!("create {}", layout.data.display()))
-    });
-    restored.and(remove(&staging.data))?;
+/// The state in the backup, if this machine has made it.
+fn lost_state(layout: &Layout, manifest: &Manifest) -> Result<State> {
+    let own = pki::certificate(&Pki::of(layout).pair("kubelet").cert).ok();
+    let parsed = own
+        .as_ref()
+        .and_then(|der| x509_parser::parse_x509_certificate(der).ok());
+    let names = parsed.and_then(|(_, certificate)| crate::node_credentials::alternative_names(&certificate).ok());
+    if names.is_none_or(|names| names.contains(&manifest.state.node_name)) {
+        return Ok(manifest.state.clone());
+    }
+    Err(Failure::new(format!(
+        "the backup has the settings of master {:?}: use one that this machine has made",
+        manifest.state.node_name
+    )))
+}
+
+/// The state file comes last. Without it nothing starts, and a restore that was interrupted can be repeated.
+fn on_empty_machine(layout: &Layout, manifest: &Manifest, snapshot: &mut dyn Read, args: &UpArgs) -> Result<()> {
+    let (state, attempt) = (new_state(layout, manifest, args)?, Attempt::begin(layout));
+    let restored = private_dir(Path::new(crate::layout::DATA_ROOT))
+        .and_then(|()| private_dir(&layout.data))
+        .and_then(|()| stage_store(layout, &state, snapshot))
+        .and_then(|new| manifest.write_files(&layout.data, |_| true).map(|()| new))
+        .and_then(|new| store::replace(&layout.store(), &new, &aside(layout)))
+        .and_then(|()| state.save(layout));
+    if restored.is_err() {
+        return attempt.undo().and(restored);
+    }
     println!(
         "  restored the backup of {}; this machine is node {:?}",
         manifest.created, state.node_name
@@ -84,50 +147,58 @@ fn new_state(layout: &Layout, manifest: &Manifest, args: &UpArgs) -> Result<Stat
         }
     }
     state.node_cidrs.clone_from(&saved.node_cidrs);
-    state.snapshots = saved.snapshots;
+    (state.snapshots, state.quota_bytes) = (saved.snapshots, saved.quota_bytes);
     state.apiserver_args = manifest.apiserver_args(&layout.data);
     state.with_flags(&args.cluster, &args.machine)
 }
 
-fn fill(staging: &Layout, manifest: &Manifest, state: &State, snapshot: &mut dyn Read) -> Result<()> {
-    private_dir(&staging.data)?;
-    let path = staging.data.join("snapshot.db");
-    File::create(&path)
-        .and_then(|mut file| io::copy(snapshot, &mut file))
-        .context(|| "unpack the snapshot")?;
-    create_store(&path, &staging.store(), state)?;
-    fs::remove_file(&path).context(|| "remove the unpacked snapshot")?;
-    manifest.write_files(&staging.data)?;
-    state.save(staging)
+fn check_is_alone(layout: &Layout, state: &State) -> Result<()> {
+    if state.joined.is_none() && !crate::masters::has_record(layout) {
+        return Ok(());
+    }
+    Err(Failure::new(
+        "only a cluster's single master restores its datastore in place. One of several is refilled by the line of `keelson \
+         token create --master`; to take all back, make a backup with `keelson backup --snapshot`, and restore that on an \
+         empty machine",
+    ))
 }
 
 fn from_snapshot(layout: &Layout, file: &Path, state: &State) -> Result<()> {
     super::snapshot::verify(&mut super::open(file)?)?;
-    if state.joined.is_some() || layout.data.join("masters.json").exists() {
-        return Err(Failure::new(
-            "only a cluster's single master restores a snapshot: make a backup of it with `keelson backup --snapshot`, and restore that on an empty machine",
-        ));
+    check_is_alone(layout, state)?;
+    down::stop_process(layout)?;
+    replace_store(layout, state, &mut super::open(file)?)
+}
+
+fn aside(layout: &Layout) -> PathBuf {
+    store::neighbour(&layout.store(), &format!("before-restore-{}", data::timestamp()))
+}
+
+fn replace_store(layout: &Layout, state: &State, snapshot: &mut dyn Read) -> Result<()> {
+    let aside = aside(layout);
+    store::replace(&layout.store(), &stage_store(layout, state, snapshot)?, &aside)?;
+    println!("  restored the datastore");
+    if aside.exists() {
+        println!("  the previous one is in {}", aside.display());
     }
-    layout.create()?;
-    let _lock = crate::up::hold(layout).context(|| "run `keelson down` before a restore")?;
-    let (store, aside) = (
-        layout.store(),
-        layout.data.join(format!("store.before-restore-{}", super::timestamp())),
-    );
-    let new = store.with_extension("restoring");
-    remove(&new)?;
-    create_store(file, &new, state).or_else(|error| remove(&new).and(Err(error)))?;
-    // The folders are exchanged, because a start that found none would create an empty cluster.
-    private_dir(&store)?;
-    fs::rename(&new, &aside)
-        .and_then(|()| Ok(renameat_with(CWD, &aside, CWD, &store, RenameFlags::EXCHANGE)?))
-        .and_then(|()| super::sync_parent(&store))
-        .context(|| format!("replace {}", store.display()))?;
-    println!(
-        "  restored the snapshot; the previous datastore is in {}",
-        aside.display()
-    );
     Ok(())
+}
+
+/// Makes a datastore on the disk of the machine's own, and returns its folder.
+fn stage_store(layout: &Layout, state: &State, snapshot: &mut dyn Read) -> Result<PathBuf> {
+    let (new, file) = (
+        store::neighbour(&layout.store(), "restoring"),
+        layout.data.join("snapshot.part"),
+    );
+    delete::scratch(&new)?;
+    let unpacked = File::create(&file).and_then(|mut to| io::copy(snapshot, &mut to));
+    let created = unpacked
+        .context(|| "unpack the snapshot")
+        .and_then(|_| create_store(&file, &new, state));
+    delete::scratch(&file)?;
+    created
+        .or_else(|error| delete::scratch(&new).and(Err(error)))
+        .map(|()| new)
 }
 
 fn create_store(snapshot: &Path, folder: &Path, state: &State) -> Result<()> {

@@ -2,7 +2,8 @@
 
 use super::snapshot;
 use crate::control::EtcdAccess;
-use crate::fail::{Context, Result};
+use crate::data::{self, Disk, delete};
+use crate::fail::{Context, Failure, Result};
 use crate::layout::{Layout, private_dir};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
@@ -14,6 +15,7 @@ const INTERVAL: Duration = Duration::from_secs(12 * 3600);
 const RETENTION: u16 = 5;
 /// The least wait after a start or a failure.
 const DELAY: Duration = Duration::from_secs(300);
+const ROOM_LEFT_BYTES: u64 = 256 << 20;
 const PREFIX: &str = "scheduled-";
 
 /// Flags of `keelson up`, as they are given and as they are remembered.
@@ -76,12 +78,12 @@ impl Schedule {
             )
             .await;
 
-            crate::preflight::disk(&folder)?;
+            check_room(layout, &folder)?;
             private_dir(&folder)?;
-            let path = folder.join(format!("{PREFIX}{}.db", super::timestamp()));
+            let path = folder.join(format!("{PREFIX}{}.db", data::timestamp()));
             let partial = folder.join(".partial");
             if let Err(error) = snapshot::save(access, &File::create(&partial).context(writing)?).await {
-                fs::remove_file(&partial).context(writing)?;
+                delete::scratch(&partial)?;
                 return Err(error);
             }
             fs::rename(&partial, &path)
@@ -92,6 +94,25 @@ impl Schedule {
         }
         Ok(())
     }
+}
+
+/// A snapshot must not take the room that the datastore needs to go on.
+fn check_room(layout: &Layout, folder: &Path) -> Result<()> {
+    let size = |path: &PathBuf| path.metadata().map_or(0, |file| file.len());
+    let needed = ROOM_LEFT_BYTES + newest_snapshot(layout).as_ref().map_or(0, size);
+    match Disk::of(folder).filter(|disk| disk.free_bytes < needed) {
+        Some(_) => Err(Failure::new(format!(
+            "a snapshot needs {} MiB in {}: free some space there",
+            needed >> 20,
+            folder.display()
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// The latest of the scheduled snapshots.
+pub fn newest_snapshot(layout: &Layout) -> Option<PathBuf> {
+    list(&layout.data.join("snapshots")).ok()?.pop()
 }
 
 /// The scheduled snapshots, oldest first.
@@ -117,7 +138,7 @@ fn prune(folder: &Path, new: &Path, retention: u16) -> io::Result<()> {
     let older = list(folder)?.into_iter().rev().filter(|path| path != new);
     older
         .skip(retention.saturating_sub(1).into())
-        .try_for_each(fs::remove_file)
+        .try_for_each(|path| delete::expired_snapshot(&path))
 }
 
 #[cfg(test)]

@@ -56,7 +56,7 @@ fn clean_up(args: &PodNetworkArgs) -> Result<()> {
     firewall::remove(NAME).context(|| "remove the firewall's exceptions")?;
     let file = args.cni_conf_dir.join(network::CNI_FILE);
     if file.exists() {
-        std::fs::remove_file(&file).context(|| format!("remove {}", file.display()))?;
+        crate::data::delete::scratch(&file)?;
     }
     Ok(())
 }

@@ -1,28 +1,30 @@
 //! A master's API server. It ends with the datastore, but not the other way round.
 
 use super::{Context, Exit, Master};
+use crate::component::embedded_apiserver;
 use crate::fail::{Context as _, Failure};
 use keelson_apiserver as apiserver;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Returns what the server finds wrong with its configuration.
+const NAME: &str = "apiserver";
+
 pub fn start(
     ctx: &Context,
     master: &Master,
     options: apiserver::Options,
     kv_seen: watch::Receiver<Option<keelson_kvstore::Kv>>,
-) -> watch::Receiver<Option<String>> {
+) {
     let metrics = [
         ("kube-controller-manager", master.controller_metrics.clone()),
         ("kube-scheduler", master.scheduler_metrics.clone()),
     ];
-    let (refusal, misconfigured) = watch::channel(None);
+    let (supervisor, state) = (ctx.supervisor.clone(), ctx.state.clone());
     let current = master.current.clone();
     let (elections, exit) = (master.elections.clone(), ctx.exit.clone());
-    ctx.supervisor.keep("apiserver", move |stop| {
+    ctx.supervisor.keep(NAME, move |stop| {
         let (options, current, mut kv) = (options.clone(), current.clone(), kv_seen.clone());
-        let (metrics, refusal) = (metrics.clone(), refusal.clone());
+        let (metrics, supervisor, state) = (metrics.clone(), supervisor.clone(), state.clone());
         let (elections, exit) = (elections.clone(), exit.clone());
         async move {
             let store = tokio::select! {
@@ -33,13 +35,16 @@ pub fn start(
                 return Err(Failure::new("the datastore is gone"));
             };
             let storage = Arc::new(apiserver::storage::embedded::embedded(store));
-            let listener = crate::listeners::tcp(options.listen)
-                .context(|| format!("listen on {}", options.listen))
-                .inspect_err(|e| drop(refusal.send_replace(Some(e.to_string()))))?;
-            let server = apiserver::Server::start_on(options, storage, listener)
-                .await
-                .inspect_err(|e| drop(refusal.send_replace((!e.of_store).then(|| e.to_string()))))
-                .context(|| "start the API server")?;
+            let listener = crate::listeners::tcp(options.listen).context(|| format!("listen on {}", options.listen));
+            let started = apiserver::Server::start_on(options, storage, supervisor.local_step(NAME, listener)?).await;
+            let server = match started {
+                // Another attempt does not help unless a person changes a flag or a file.
+                Err(error) if !error.of_store => {
+                    let error = Failure::new(format!("start the API server: {error}"));
+                    return supervisor.local_step(NAME, Err(embedded_apiserver::explain(error, &state)));
+                }
+                started => started.context(|| "start the API server")?,
+            };
             for (name, registry) in metrics {
                 server.serve_metrics_of(name, registry);
             }
@@ -64,5 +69,4 @@ pub fn start(
             }
         }
     });
-    misconfigured
 }

@@ -1,36 +1,44 @@
-//! Keeps containerd running.
+//! Keeps containerd running, with its log and Keelson's own images.
 
 use super::Context;
-use crate::containerd;
 use crate::fail::{Context as _, Result};
 use crate::layout::Layout;
-use std::sync::Arc;
+use crate::supervisor::Trouble;
+use crate::{containerd, images, logs};
 use std::time::Duration;
-use tokio_util::sync::CancellationToken;
 
+const NAME: &str = "containerd";
 /// How often a dead containerd is looked for. It is a separate process that may outlive us, so no wait on it
 /// is possible after a restart.
-const CONTAINERD_CHECK: Duration = Duration::from_secs(2);
+const CHECK: Duration = Duration::from_secs(2);
 
 pub fn start(ctx: &Context) {
-    let layout = ctx.layout.clone();
+    let own = ctx.clone();
     ctx.supervisor
-        .keep("containerd", move |stop| watch_containerd(layout.clone(), stop));
+        .set_trouble(NAME, Some(Trouble::Passing("starting".into())));
+    ctx.supervisor.run_until_stop(NAME, move || keep(own.clone()));
 }
 
-/// Starts containerd again when it has died.
-async fn watch_containerd(layout: Arc<Layout>, stop: CancellationToken) -> Result<()> {
+async fn keep(ctx: Context) -> Result<()> {
+    let mut is_prepared = false;
     loop {
-        if containerd::running(&layout).is_none() {
-            tracing::warn!("containerd is not running; starting it");
-            let l = layout.clone();
-            let started =
-                tokio::task::spawn_blocking(move || containerd::start(&l).and_then(|_| containerd::wait_ready(&l)));
-            started.await.context(|| "start containerd")??;
-        }
-        tokio::select! {
-            () = stop.cancelled() => return Ok(()),
-            () = tokio::time::sleep(CONTAINERD_CHECK) => {}
-        }
+        let layout = ctx.layout.clone();
+        let looked = tokio::task::spawn_blocking(move || look_after(&layout, is_prepared));
+        let outcome = looked.await.context(|| "look after containerd")?;
+        is_prepared = outcome.is_ok();
+        ctx.supervisor
+            .set_trouble(NAME, outcome.err().map(|error| Trouble::Lasting(error.to_string())));
+        tokio::time::sleep(CHECK).await;
     }
+}
+
+fn look_after(layout: &Layout, is_prepared: bool) -> Result<()> {
+    if let Err(error) = logs::rotate_by_copy(&layout.containerd_log()) {
+        tracing::warn!(%error, "rotate containerd's log");
+    }
+    let is_new = containerd::ensure_current(layout)?;
+    if is_prepared && !is_new {
+        return Ok(());
+    }
+    images::ensure(layout)
 }

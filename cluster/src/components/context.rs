@@ -25,6 +25,8 @@ pub struct Context {
     pub master: Option<Master>,
     /// Lets a component end or restart the process.
     pub exit: watch::Sender<Option<super::Exit>>,
+    /// Lets the kubelet be stopped while all else runs.
+    pub(super) kubelet: Arc<super::kubelet::Switch>,
     /// Authenticates as `system:node:NAME`.
     pub(super) node: Arc<dyn Transport>,
     /// The identities in use, whose roles a master installs.
@@ -45,6 +47,8 @@ pub struct Master {
     pub elections: Arc<crate::masters::election::Elections>,
     /// The datastore's members, once it has started.
     pub members: watch::Sender<Option<keelson_kvstore::membership::Membership>>,
+    /// The room in it, while it runs.
+    pub store: watch::Sender<Option<crate::control::StoreReport>>,
     pub controller_metrics: Registry,
     pub scheduler_metrics: Registry,
 }

@@ -53,6 +53,7 @@ fn report(ctx: &Context, ready: bool) -> Report {
         server: state.server(),
         etcd: state.is_master().then(|| status::etcd_access(layout, state)),
         members,
+        store: ctx.master.as_ref().and_then(|master| *master.store.borrow()),
         pids,
         components,
     }

@@ -9,9 +9,11 @@ use keelson_client::Client;
 pub fn start(ctx: &Context, master: &Master) {
     let Context { state, keys, .. } = ctx;
     let (current, ca, metrics) = (master.current.clone(), keys.ca(), master.controller_metrics.clone());
-    let crate::pki::Pair { cert, key } = keys.pair("ca");
+    // A master whose CA has no key here signs nothing.
+    let signer = Some(keys.pair("ca")).filter(|pair| pair.check().is_ok());
+    let signer = signer.map(|crate::pki::Pair { cert, key }| keelson_controllers::SigningFiles { cert, key });
     let with_keys = keelson_controllers::Options {
-        signing: keelson_controllers::Signing::all(Some(keelson_controllers::SigningFiles { cert, key })),
+        signing: keelson_controllers::Signing::all(signer),
         service_account_key_file: Some(keys.service_account_key()),
         controllers: ["*", "bootstrap-signer-controller", "token-cleaner-controller"]
             .map(String::from)

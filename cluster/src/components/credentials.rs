@@ -1,10 +1,11 @@
 //! A worker's certificates, which the cluster signs. A master signs its own.
 
 use super::Context;
-use crate::fail::{Context as _, Result};
+use crate::data::survey::JOIN_AGAIN;
+use crate::fail::{Context as _, Failure, Result};
 use crate::layout::Layout;
 use crate::node_credentials::{ClientCredentials, ClientSettings, ServingCertificate};
-use crate::pki::{Pair, Pki};
+use crate::pki::{self, Pair, Pki};
 use crate::state::State;
 use crate::supervisor::Supervisor;
 use serde_json::json;
@@ -21,16 +22,47 @@ pub fn settings(layout: &Layout, state: &State) -> ClientSettings {
     }
 }
 
+fn client_file(layout: &Layout) -> std::path::PathBuf {
+    layout.pki().join("kubelet-client-current.pem")
+}
+
+/// Fails if the CA or the client certificate is missing or damaged. The serving certificate is requested again.
+pub fn check(layout: &Layout) -> Result<()> {
+    let (cert, key) = (client_file(layout), client_file(layout));
+    let checked = pki::certificate(&Pki::of(layout).ca()).and_then(|_| Pair { cert, key }.check());
+    checked.map_err(|error| Failure::new(format!("{error}: put the file back, or {JOIN_AGAIN}")))
+}
+
+/// Fails if the client certificate has expired by this machine's clock.
+pub fn check_expiry(layout: &Layout) -> Result<()> {
+    let ([_, end], now) = (pki::validity(&client_file(layout))?, jiff::Timestamp::now());
+    if now < end {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "{} has expired at {end}, and it is {now:.0}: set the clock; otherwise {JOIN_AGAIN}",
+        client_file(layout).display()
+    )))
+}
+
+/// A client of the master at `HOST:PORT` with the node's certificate, for a command while no balancer runs.
+pub fn direct_client(layout: &Layout, server: &str) -> Result<keelson_client::Client> {
+    let (cert, key) = (client_file(layout), client_file(layout));
+    crate::balancer::client_of(
+        server,
+        &crate::masters::credentials(Pki::of(layout).ca(), Pair { cert, key }),
+    )
+}
+
 /// Opens the client certificate that `join` got, and keeps it renewed.
 pub fn client(supervisor: &Supervisor, layout: &Layout, state: &State) -> Result<Arc<ClientCredentials>> {
     // The balancer's port may have changed.
     let cluster = json!({"server": state.server(), "certificate-authority": Pki::of(layout).ca()});
-    let pem = layout.pki().join("kubelet-client-current.pem");
+    let pem = client_file(layout);
     let kubeconfig = crate::join::api::kubeconfig(&cluster, &json!({"client-certificate": pem, "client-key": pem}));
     crate::kubeconfig::save(&layout.node_kubeconfig(), &kubeconfig)?;
-    let credentials = ClientCredentials::open(settings(layout, state)).context(
-        || "the node's certificate is unusable; check the clock, or run `keelson leave --force` and join again",
-    )?;
+    let credentials = ClientCredentials::open(settings(layout, state));
+    let credentials = credentials.context(|| format!("{} is unusable; {JOIN_AGAIN}", pem.display()))?;
     let renewed = credentials.clone();
     supervisor.run_until_stop("client-certificate", move || {
         let renewed = renewed.clone();

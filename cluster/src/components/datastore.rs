@@ -7,6 +7,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 use tokio::sync::watch;
 
+pub const NAME: &str = "kvstore";
 /// RocksDB's block cache, bytes: small, since the API server's watch caches sit above it.
 const STORE_CACHE_BYTES: usize = 8 << 20;
 /// Twice etcd's. It also bounds the answer that confirms a read, and a master is busy with more than its datastore.
@@ -18,7 +19,7 @@ const USERS_TIMEOUT: Duration = Duration::from_secs(8);
 pub fn start(ctx: &Context, master: &Master) -> watch::Receiver<Option<Kv>> {
     let (kv, kv_seen) = watch::channel(None);
     let (own, master) = (ctx.clone(), master.clone());
-    ctx.supervisor.keep("kvstore", move |stop| {
+    ctx.supervisor.keep(NAME, move |stop| {
         let (ctx, master, kv) = (own.clone(), master.clone(), kv.clone());
         async move {
             let mut options = Options::new(&ctx.state.node_name, ctx.layout.store()).serve_at(
@@ -27,9 +28,14 @@ pub fn start(ctx: &Context, master: &Master) -> watch::Receiver<Option<Kv>> {
             );
             options.cache_bytes = STORE_CACHE_BYTES;
             options.raft.heartbeat = HEARTBEAT;
+            options.limits.quota_bytes = super::space::quota_bytes(&ctx.layout, &ctx.state);
             let server = member::start(&ctx, &master, options).await?;
             kv.send_replace(Some(server.kv()));
-            let outcome = member::attend(&ctx, &master, &server, &stop).await;
+            let outcome = tokio::select! {
+                outcome = member::attend(&ctx, &master, &server, &stop) => outcome,
+                never = super::space::keep(&ctx, &master, &server) => match never {},
+            };
+            master.store.send_replace(None);
             if stop.is_cancelled() && tokio::time::timeout(USERS_TIMEOUT, kv.closed()).await.is_err() {
                 tracing::warn!("the datastore stops before the API server");
             }

@@ -1,12 +1,33 @@
 //! The node agent.
 
 use super::{CLUSTER_DOMAIN, Context};
-use crate::fail::Context as _;
+use crate::fail::Failure;
 use crate::state::comma_separated;
+use crate::supervisor::Trouble;
 use crate::{containerd, standard_paths};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, MutexGuard, Notify, watch};
+
+const NAME: &str = "kubelet";
+
+/// Stops the kubelet for a while, so that it does not start again the pods that a caller ends.
+#[derive(Default)]
+pub struct Switch {
+    /// Held by the kubelet while it runs.
+    turn: Mutex<()>,
+    wanted: Notify,
+}
+
+impl Switch {
+    /// Returns when the kubelet has stopped. It starts again when the result is dropped.
+    pub async fn hold(&self) -> MutexGuard<'_, ()> {
+        // The lock is fair, and this is in its queue before the kubelet hears of it.
+        futures::future::join(self.turn.lock(), async { self.wanted.notify_one() })
+            .await
+            .0
+    }
+}
 
 /// Returns whether the agent has written its Node as Ready.
 pub fn start(
@@ -43,18 +64,40 @@ pub fn start(
     options.resolv_conf = keelson_kubelet::resolv_conf_for_pods();
     let (post, posted) = watch::channel(false);
     let post = Arc::new(post);
-    supervisor.keep("kubelet", move |stop| {
-        let (options, c, post) = (options.clone(), agent.clone(), post.clone());
+    let own = ctx.clone();
+    supervisor.keep(NAME, move |stop| {
+        let (ctx, options, client, post) = (own.clone(), options.clone(), agent.clone(), post.clone());
         async move {
-            let handle = keelson_kubelet::Kubelet::start(options, c, stop.clone())
-                .await
-                .context(|| "start the kubelet")?;
-            if handle.wait_ready().await {
-                post.send_replace(true);
+            while let Some(_turn) = stop.run_until_cancelled(ctx.kubelet.turn.lock()).await {
+                let round = stop.child_token();
+                let started = keelson_kubelet::Kubelet::start(options.clone(), client.clone(), round.clone()).await;
+                let handle = ctx
+                    .supervisor
+                    .local_step(NAME, started.map_err(|error| cannot_start(&ctx, &error)))?;
+                if let Err(error) = crate::cgroups::weigh_like_pods(&ctx.layout.cgroup_parent()) {
+                    tracing::warn!(%error, "give the pods their share of the processors");
+                }
+                let run = async {
+                    post.send_replace(handle.wait_ready().await);
+                    handle.wait_stopped().await;
+                };
+                tokio::select! {
+                    () = run => break,
+                    () = ctx.kubelet.wanted.notified() => round.cancel(),
+                }
+                ctx.supervisor
+                    .set_trouble(NAME, Some(Trouble::Passing("stopped while the pods end".into())));
+                handle.wait_stopped().await;
             }
-            handle.wait_stopped().await;
             Ok(())
         }
     });
     posted
+}
+
+fn cannot_start(ctx: &Context, error: &keelson_kubelet::Error) -> Failure {
+    Failure::new(format!(
+        "start the kubelet: {error}; if that is a file in {}, put it back or move it away",
+        ctx.layout.kubelet().display()
+    ))
 }

@@ -5,12 +5,13 @@ mod addons;
 mod apiserver;
 mod approver;
 mod balancer;
+mod certificates;
 mod containerd;
 mod context;
 mod control;
 mod controllers;
 pub mod credentials;
-mod datastore;
+pub mod datastore;
 mod dns;
 mod dns_objects;
 pub mod facts;
@@ -19,13 +20,16 @@ mod informers;
 mod ingress;
 mod kubelet;
 mod load_balancer;
+pub mod machine;
 mod network_policy;
 mod pod_network;
 mod proxy;
 mod removal;
+mod requests;
 mod running;
 mod scheduler;
 mod snapshots;
+mod space;
 mod storage;
 mod upgrade;
 
@@ -57,16 +61,16 @@ pub struct Settings {
 }
 
 /// Starts everything and returns at once.
-pub fn start(layout: &Layout, state: &State, keys: &Pki, settings: Settings) -> Result<Cluster> {
+pub fn start(layout: &Layout, state: &State, settings: Settings) -> Result<Cluster> {
     let stop = CancellationToken::new();
-    let ctx = context(Supervisor::new(stop.clone()), layout, state, keys)?;
-    let misconfigured = match &ctx.master {
-        Some(master) => control_plane(&ctx, master, settings.api),
-        None => watch::channel(None).1,
-    };
+    let ctx = context(Supervisor::new(stop.clone()), layout, state)?;
+    if let Some(master) = &ctx.master {
+        control_plane(&ctx, master, settings.api);
+    }
     let posted = node(&ctx, settings.kubelet);
     let ready = control::start(&ctx);
     upgrade::start(&ctx, &ready);
+    requests::start(&ctx);
     facts::start(&ctx);
     match &ctx.master {
         Some(master) => addons::start(&ctx, master),
@@ -76,27 +80,27 @@ pub fn start(layout: &Layout, state: &State, keys: &Pki, settings: Settings) -> 
         stop,
         ctx,
         posted,
-        misconfigured,
         ready,
     })
 }
 
 /// What only masters run.
-fn control_plane(ctx: &Context, master: &Master, api: keelson_apiserver::Options) -> watch::Receiver<Option<String>> {
+fn control_plane(ctx: &Context, master: &Master, api: keelson_apiserver::Options) {
     let store = datastore::start(ctx, master);
-    let misconfigured = apiserver::start(ctx, master, api, store);
+    apiserver::start(ctx, master, api, store);
     controllers::start(ctx, master);
     approver::start(ctx, master);
     load_balancer::start_controller(ctx, master);
     ingress::start_controller(ctx, master);
     scheduler::start(ctx, master);
     snapshots::start(ctx);
-    misconfigured
+    certificates::start(ctx, master);
 }
 
 /// What every machine runs.
 fn node(ctx: &Context, kubelet: keelson_kubelet::Options) -> watch::Receiver<bool> {
     containerd::start(ctx);
+    machine::start(ctx);
     load_balancer::start_on_node(ctx, pod_network::start(ctx));
     proxy::start(ctx);
     dns::start(ctx);
@@ -105,7 +109,7 @@ fn node(ctx: &Context, kubelet: keelson_kubelet::Options) -> watch::Receiver<boo
     kubelet::start(ctx, kubelet, network_policy::start(ctx))
 }
 
-fn context(supervisor: Supervisor, layout: &Layout, state: &State, keys: &Pki) -> Result<Context> {
+fn context(supervisor: Supervisor, layout: &Layout, state: &State) -> Result<Context> {
     let master = state.is_master().then(|| {
         let current = Arc::new(watch::Sender::new(None));
         Master {
@@ -116,6 +120,7 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State, keys: &Pki) -
             current,
             elections: crate::masters::election::Elections::new(layout),
             members: watch::Sender::new(None),
+            store: watch::Sender::new(None),
             controller_metrics: component_registry(),
             scheduler_metrics: component_registry(),
         }
@@ -136,7 +141,8 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State, keys: &Pki) -
         supervisor,
         layout: Arc::new(layout.clone()),
         state: Arc::new(state.clone()),
-        keys: keys.clone(),
+        keys: Pki::of(layout),
+        kubelet: Arc::default(),
         master,
         node,
         exit: watch::Sender::new(None),

@@ -2,10 +2,9 @@
 
 use super::Context;
 use crate::fail::{Context as _, Failure, Result};
-use crate::layout::Layout;
-use crate::network;
-use crate::state::State;
+use crate::supervisor::Trouble;
 use crate::upgrade::handover::{self, Handover};
+use crate::{network, pods, systemd};
 use k8s_openapi::api::core::v1::Node;
 use keelson_client::Api;
 use std::sync::Arc;
@@ -14,14 +13,17 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+const POLL: Duration = Duration::from_millis(25);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// When the start is over for certain, so that what only it needed can be given back.
 const RELEASE_AFTER: Duration = Duration::from_secs(20);
 
-/// When and why the cluster ended.
+/// Why the components have stopped.
 pub enum Ended {
-    BeforeReady(Failure),
-    Running(Failure),
+    /// By a signal.
+    Stopped,
+    /// The Node was deleted.
+    Removed,
 }
 
 /// Why the process ends without a signal.
@@ -49,8 +51,6 @@ pub struct Cluster {
     pub(super) ctx: Context,
     /// Whether the node agent of this start has written its Node as Ready.
     pub(super) posted: watch::Receiver<bool>,
-    /// Why the API server cannot start, if another attempt would not help.
-    pub(super) misconfigured: watch::Receiver<Option<String>>,
     pub(super) ready: Arc<AtomicBool>,
 }
 
@@ -68,14 +68,14 @@ pub async fn signalled() -> Result<()> {
     Ok(())
 }
 
-/// Replaces this process by the same program with these arguments. Returns only if that fails.
-fn exec(arguments: Vec<std::ffi::OsString>) -> Failure {
+/// Replaces this process by the same program. Returns only if that fails.
+fn exec() -> Failure {
     use std::os::unix::process::CommandExt;
     // Not by its path: the program may have been replaced by a newer one since.
     let mut command = std::process::Command::new("/proc/self/exe");
     command
         .arg0(std::env::args_os().next().unwrap_or_default())
-        .args(arguments)
+        .args(std::env::args_os().skip(1))
         .env(RESTARTED, "1");
     Failure::new(format!("start this program again: {}", command.exec()))
 }
@@ -87,36 +87,32 @@ fn is_ready(node: &Node) -> bool {
 
 impl Cluster {
     /// Waits until this machine's Node is Ready, written by this start: the condition left by the last one
-    /// does not count.
+    /// does not count. It fails at once on trouble that needs a person.
     pub async fn wait_ready(&self, patience: Duration) -> Result<()> {
-        let deadline = tokio::time::Instant::now() + patience;
         let nodes: Api<Node> = Api::all(self.ctx.node_client("keelson"));
         let mut last = Failure::new("nothing answered");
-        while tokio::time::Instant::now() < deadline {
-            let mut misconfigured = self.misconfigured.clone();
-            let node = tokio::select! {
-                () = tokio::time::sleep_until(deadline) => break,
-                node = nodes.get_opt(&self.ctx.state.node_name) => node,
-                Ok(why) = misconfigured.wait_for(Option::is_some) => {
-                    return Err(Failure::new(why.clone().unwrap_or_default()));
+        let ready = async {
+            loop {
+                let is_ours = *self.posted.borrow() && self.components_started();
+                match nodes.get_opt(&self.ctx.state.node_name).await {
+                    Ok(Some(node)) if is_ours && is_ready(&node) => return,
+                    Ok(_) => last = Failure::new(format!("node {:?} is not Ready", self.ctx.state.node_name)),
+                    Err(e) => last = Failure::new(format!("ask for the node: {e}")),
                 }
-            };
-            match node {
-                Ok(Some(n)) if *self.posted.borrow() && is_ready(&n) && self.components_started() => {
-                    self.ready.store(true, Ordering::Relaxed);
-                    return Ok(());
-                }
-                Ok(_) => last = Failure::new(format!("node {:?} is not Ready", self.ctx.state.node_name)),
-                Err(e) => last = Failure::new(format!("ask for the node: {e}")),
+                tokio::time::sleep(POLL).await;
             }
-            tokio::time::sleep(Duration::from_millis(25)).await;
+        };
+        tokio::select! {
+            () = ready => return Ok(()),
+            why = self.lasting_trouble() => return Err(Failure::new(why)),
+            () = tokio::time::sleep(patience) => {}
         }
         let ill: Vec<String> = self
             .ctx
             .supervisor
             .health()
             .iter()
-            .filter(|(_, h)| !h.message.is_empty())
+            .filter(|(_, h)| !h.healthy && !h.message.is_empty())
             .map(|(n, h)| format!("{n}: {}", h.message))
             .collect();
         let ill = if ill.is_empty() {
@@ -124,19 +120,40 @@ impl Cluster {
         } else {
             format!(" ({})", ill.join("; "))
         };
+        let advice = if self.ctx.state.joined.is_some() {
+            "; check that the masters are up"
+        } else {
+            ""
+        };
         Err(Failure::new(format!(
-            "not up after {} s: {last}{ill}",
+            "not up after {} s: {last}{ill}{advice}",
             patience.as_secs()
         )))
+    }
+
+    async fn lasting_trouble(&self) -> String {
+        loop {
+            for health in self.ctx.supervisor.health().into_values() {
+                if let Some(Trouble::Lasting(why)) = health.trouble {
+                    return why;
+                }
+            }
+            tokio::time::sleep(POLL).await;
+        }
     }
 
     fn components_started(&self) -> bool {
         self.ctx.supervisor.health().values().all(|h| h.healthy)
     }
 
-    /// Serves until a signal. When the machine's address has changed, the program starts itself again: certificates,
-    /// the Node and Service `default/kubernetes` name it.
-    pub async fn run(&self, layout: &Layout, state: &State) -> Result<()> {
+    /// From now on `keelson status` and `keelson upgrade` take the start for done.
+    pub fn set_ready(&self) {
+        self.ready.store(true, Ordering::Relaxed);
+    }
+
+    /// Serves until a signal or until `failure` resolves. When the machine's address has changed, the program starts
+    /// itself again: certificates, the Node and Service `default/kubernetes` name it.
+    pub async fn run(&self, failure: impl Future<Output = Failure>) -> Result<Ended> {
         let release = async {
             tokio::time::sleep(RELEASE_AFTER).await;
             if let Err(error) = crate::memory::release_start_up() {
@@ -147,36 +164,42 @@ impl Cluster {
         let mut exit = self.ctx.exit.subscribe();
         let outcome = tokio::select! {
             o = signalled() => o.map(|()| None),
+            failure = failure => Err(failure),
             () = release => Ok(None),
-            ip = network::moved(state) => Ok(Some(Exit::Restart(format!("the machine's address has changed to {ip}")))),
+            ip = network::moved(&self.ctx.state) => Ok(Some(Exit::Restart(format!("the machine's address has changed to {ip}")))),
             Ok(exit) = exit.wait_for(Option::is_some) => Ok(exit.clone()),
         };
-        tracing::info!("stopping; containers go on running");
-        self.shutdown().await;
+        if matches!(outcome, Ok(None)) && systemd::is_shutting_down() {
+            self.stop_with_pods().await;
+        } else {
+            tracing::info!("stopping; containers go on running");
+            self.shutdown().await;
+        }
         match outcome? {
             Some(Exit::Restart(why)) => {
                 tracing::warn!("{why}; starting again");
-                Err(exec(std::env::args_os().skip(1).collect()))
+                Err(exec())
             }
             Some(Exit::Upgrade(program, handover)) => Err(handover.pass_to(&program)),
-            Some(Exit::Removed) => {
-                tracing::warn!("the Node was deleted; leaving the cluster");
-                crate::systemd::disable(&layout.name);
-                // Deleting a Node must not delete data.
-                let purge = crate::local_volumes::paths(layout)?.is_empty().then_some("--purge");
-                Err(exec(
-                    ["down", "--name", &layout.name]
-                        .into_iter()
-                        .chain(purge)
-                        .map(Into::into)
-                        .collect(),
-                ))
-            }
-            None => Ok(()),
+            Some(Exit::Removed) => Ok(Ended::Removed),
+            None => Ok(Ended::Stopped),
         }
     }
 
-    pub async fn shutdown(&self) {
+    /// systemd would signal the containers only after the network is down, and run no hook.
+    async fn stop_with_pods(&self) {
+        tracing::info!("the machine shuts down; ending the pods");
+        systemd::notify("STOPPING=1");
+        let Context { layout, state, .. } = &self.ctx;
+        let _held = self.ctx.kubelet.hold().await;
+        let report = |line| tracing::info!("{line}");
+        if let Err(error) = pods::stop_all(layout, state.node_ip(), systemd::SHUTDOWN_MAX, &report).await {
+            tracing::warn!(%error, "end the pods");
+        }
+        self.shutdown().await;
+    }
+
+    async fn shutdown(&self) {
         self.stop.cancel();
         if !self.ctx.supervisor.join(SHUTDOWN_TIMEOUT).await {
             tracing::warn!("some components did not stop in time");

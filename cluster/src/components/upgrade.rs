@@ -4,14 +4,14 @@ use super::{Context, Exit, Identity};
 use crate::fail::{Context as _, Failure, Result};
 use crate::upgrade::handover::{self, Handover};
 use crate::upgrade::version::{self, Version};
-use crate::upgrade::{Answer, LINE_BYTES_MAX, Request, order, socket};
+use crate::upgrade::{Answer, Request, order, socket};
 use keelson_client::Client;
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::AsyncWriteExt;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::{sleep, timeout};
 
@@ -24,49 +24,52 @@ static IDENTITY: Identity = Identity {
 const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY: Duration = Duration::from_secs(5);
 /// Some components ask for their sockets only when they have read the API.
-const CLAIM_TIME: Duration = Duration::from_secs(30);
+const CLAIM_TIME: Duration = Duration::from_secs(10);
 
 pub fn start(ctx: &Context, ready: &Arc<AtomicBool>) {
     let shared = (ctx.clone(), ctx.client(&IDENTITY), ready.clone());
     ctx.supervisor.run_until_stop("upgrade", move || {
         let (ctx, client, ready) = shared.clone();
         async move {
-            let path = socket(&ctx.layout);
-            let listening = || format!("listen on {}", path.display());
-            if path.exists() {
-                std::fs::remove_file(&path).context(listening)?;
-            }
-            let listener = UnixListener::bind(&path).context(listening)?;
+            let listener = super::requests::listen(&socket(&ctx.layout))?;
             while !ready.load(Ordering::Relaxed) {
                 sleep(Duration::from_millis(25)).await;
             }
-            complete_start(&ctx).await;
-            serve(&ctx, &client, &listener).await
+            let received = handover::take();
+            // Before the answer, since the next machine's upgrade depends on it. A webhook that is down may refuse it.
+            let is_announced = timeout(RETRY, announce(&ctx))
+                .await
+                .is_ok_and(|outcome| outcome.is_ok());
+            if let Some(handover) = received {
+                finish(handover);
+            }
+            let keep_announcing = async {
+                while !is_announced && let Err(error) = announce(&ctx).await {
+                    tracing::warn!(%error, "announce this machine's version");
+                    sleep(RETRY).await;
+                }
+                Ok(())
+            };
+            tokio::try_join!(serve(&ctx, &client, &listener), keep_announcing).map(drop)
         }
     });
 }
 
-async fn complete_start(ctx: &Context) {
-    let received = handover::take();
-    let announce = || async {
-        version::record(&ctx.layout)?;
-        order::announce(&ctx.node_client("keelson"), &ctx.state).await?;
-        match &ctx.master {
-            Some(master) => order::release(&master.admin, &ctx.state.node_name).await,
-            None => Ok(()),
-        }
-    };
-    while let Err(error) = announce().await {
-        tracing::warn!(%error, "announce this machine's version");
-        sleep(RETRY).await;
+async fn announce(ctx: &Context) -> Result<()> {
+    version::record(&ctx.layout)?;
+    order::announce(&ctx.node_client("keelson"), &ctx.state).await?;
+    match &ctx.master {
+        Some(master) => order::release(&master.admin, &ctx.state.node_name).await,
+        None => Ok(()),
     }
-    if let Some(handover) = received {
-        handover.finish();
-        tokio::spawn(async {
-            sleep(CLAIM_TIME).await;
-            crate::listeners::close_unclaimed();
-        });
-    }
+}
+
+fn finish(handover: Handover) {
+    handover.finish();
+    tokio::spawn(async {
+        sleep(CLAIM_TIME).await;
+        crate::listeners::close_unclaimed();
+    });
 }
 
 async fn serve(ctx: &Context, client: &Client, listener: &UnixListener) -> Result<()> {
@@ -88,12 +91,7 @@ async fn serve(ctx: &Context, client: &Client, listener: &UnixListener) -> Resul
 
 /// `None` if the caller asked only for the checks.
 async fn admit(ctx: &Context, client: &Client, caller: &mut UnixStream) -> Result<Option<Exit>> {
-    let mut line = String::new();
-    BufReader::new((&mut *caller).take(LINE_BYTES_MAX))
-        .read_line(&mut line)
-        .await
-        .context(|| "read the request")?;
-    let Request { program, check } = serde_json::from_str(&line).context(|| "parse the request")?;
+    let Request { program, check } = super::requests::read(caller).await?;
     let new = version_of(&program).await?;
     version::check_data(version::own()?, new)?;
     // A Node stays Ready for most of a minute after its machine is lost.

@@ -21,15 +21,9 @@ pub fn block_on<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     runtime.context(|| "start the runtime")?.block_on(work)
 }
 
-/// The state of a cluster that must exist.
-pub fn state(layout: &Layout) -> Result<State> {
-    crate::preflight::root()?;
-    State::load(layout)?.ok_or_else(|| Failure::new(format!("there is no cluster {:?} on this machine", layout.name)))
-}
-
 /// A client of the running machine: the administrator on a master, the node on a worker.
 pub fn local_client(layout: &Layout, state: &State) -> Result<Client> {
-    if crate::up::holder(layout)?.is_none() {
+    if crate::lock::holder(layout)?.is_none() {
         return Err(Failure::new(format!(
             "cluster {0:?} is not running: `keelson up --name {0}` starts it",
             layout.name

@@ -40,18 +40,35 @@ pub fn version(own: &str, cluster: &str, role: Role) -> Result<()> {
     }
 }
 
-/// Fails if the node's name or address cannot be used.
-pub async fn node(client: &Client, state: &State) -> Result<()> {
+/// The refusal for a Node that is another machine's.
+pub fn name_is_taken(name: &str) -> Failure {
+    Failure::new(format!(
+        "the node name {name:?} is taken: pass another with --node-name, or run `kubectl delete node {name}` if that machine is gone"
+    ))
+}
+
+/// Whether a Node lists one of this machine's addresses.
+pub fn has_address(node: &serde_json::Value, state: &State) -> bool {
+    let listed = api::items(&node["status"]["addresses"]);
+    state
+        .node_ips
+        .iter()
+        .any(|ip| listed.iter().any(|entry| entry["address"] == ip.to_string()))
+}
+
+/// Fails if the node's name or address cannot be used. Returns whether the Node exists, which only a machine that
+/// `has_run` at its address may take over.
+pub async fn node(client: &Client, state: &State, has_run: bool) -> Result<bool> {
     let name = &state.node_name;
     if crate::approver::is_reserved(name, &state.cluster) {
         return Err(Failure::new(format!(
             "the node name {name:?} is reserved for the API server or a Service: pass another with --node-name"
         )));
     }
-    if !api::get(client, &format!("{NODES}/{name}")).await?.is_null() {
-        return Err(Failure::new(format!(
-            "the node name {name:?} is taken: pass another with --node-name, or run `kubectl delete node {name}` if that machine is gone"
-        )));
+    let node = api::get(client, &format!("{NODES}/{name}")).await?;
+    let is_free = node.is_null() || (has_run && has_address(&node, state));
+    if !is_free {
+        return Err(name_is_taken(name));
     }
     if let Some(missing) = state.node_ips.iter().find(|ip| state.link_ips().contains(ip)) {
         let family = if missing.is_ipv4() { "IPv4" } else { "IPv6" };
@@ -59,7 +76,7 @@ pub async fn node(client: &Client, state: &State) -> Result<()> {
             "the cluster needs an {family} address of this machine: pass it with --node-ip"
         )));
     }
-    Ok(())
+    Ok(!node.is_null())
 }
 
 #[cfg(test)]

@@ -32,7 +32,8 @@ pub fn is_needed(layout: &Layout, state: &State) -> bool {
 
 pub fn run(args: &ConvertArgs) -> Result<()> {
     let layout = Layout::new(&args.name.name)?;
-    let mut state = api::state(&layout)?;
+    let _lock = crate::lock::command(&layout, "convert")?;
+    let mut state = crate::data::survey::existing(&layout)?;
     if !is_needed(&layout, &state) {
         println!("cluster {:?} needs no conversion", layout.name);
         return Ok(());
@@ -62,7 +63,7 @@ pub fn run(args: &ConvertArgs) -> Result<()> {
         &serde_json::from_slice(&old).context(|| format!("parse {}", file.display()))?,
         &state,
     );
-    down::remove(&layout, Some(&state), false)?;
+    down::stop(&layout, Some(&state), down::Pace::Graceful)?;
     state.save(&layout)?;
     up::resume(&layout, &state)?;
     api::block_on(async {
@@ -75,9 +76,8 @@ pub fn run(args: &ConvertArgs) -> Result<()> {
         }
     })?;
     // The kubelet registers with the new object.
-    down::stop_process(&layout)?;
     up::resume(&layout, &state)?;
-    std::fs::remove_file(&file).context(|| format!("remove {}", file.display()))?;
+    crate::data::delete::scratch(&file)?;
     println!(
         "cluster {:?} is converted: `keelson token create` adds a machine",
         layout.name

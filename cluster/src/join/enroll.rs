@@ -10,6 +10,7 @@ use crate::pki::Pki;
 use crate::state::State;
 use keelson_client::Client;
 use keelson_net::Connections;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
@@ -21,6 +22,34 @@ async fn in_time(request: impl Future<Output = Result<()>>) -> Result<()> {
     answer.map_err(|_| {
         Failure::new("no certificate was issued: see `kubectl get csr` and `keelson status` on a master")
     })?
+}
+
+/// Makes a request for a certificate, and meanwhile sends `greeting` to whoever connects to the kubelet's port.
+async fn while_greeting(
+    state: &State,
+    greeting: &Mutex<String>,
+    request: impl Future<Output = Result<()>>,
+) -> Result<()> {
+    let port = state.kubelet_port;
+    let listener = tokio::net::TcpListener::bind((state.node_ip(), port)).await;
+    let (listener, connections) = (
+        listener.context(|| format!("listen on port {port}"))?,
+        Connections::new(1),
+    );
+    let greet = async {
+        loop {
+            let accepted = connections.accept(&listener).await;
+            let greeting = greeting.lock().clone();
+            // A master that misses the greeting says so in its decision.
+            let _ = accepted
+                .run(|mut stream, _| async move { stream.write_all(greeting.as_bytes()).await })
+                .await;
+        }
+    };
+    tokio::select! {
+        issued = in_time(request) => issued,
+        never = greet => never,
+    }
 }
 
 /// Exchanges the token for the node's certificate. Returns a client that uses it.
@@ -38,8 +67,11 @@ pub async fn authenticate(layout: &Layout, state: &State, address: &str, ca: &[u
         bootstrap_kubeconfig: Some(bootstrap.clone()),
         ..credentials::settings(layout, state)
     })?;
-    in_time(credentials.renew()).await?;
-    std::fs::remove_file(&bootstrap).context(|| format!("remove {}", bootstrap.display()))?;
+    // A master asks this machine before it gives a token the certificate of a Node that exists.
+    let greeting = Mutex::new(String::new());
+    let announce = |request: &str| *greeting.lock() = crate::approver::greeting_for(&state.node_name, request);
+    while_greeting(state, &greeting, credentials.renew_announced(&announce)).await?;
+    crate::data::delete::scratch(&bootstrap)?;
     Ok(Client::new(credentials, "kubelet"))
 }
 
@@ -62,25 +94,8 @@ pub async fn create_node(node: &Client, state: &State) -> Result<()> {
 
 /// Gets the certificate of the kubelet's port. A master approves it only after it has connected to that port.
 pub async fn serving_certificate(node: &Client, layout: &Layout, state: &State) -> Result<()> {
-    let port = state.kubelet_port;
-    let listener = tokio::net::TcpListener::bind((state.node_ip(), port)).await;
-    let listener = listener.context(|| format!("listen on port {port}"))?;
-    let (connections, greeting) = (Connections::new(1), crate::approver::greeting(&state.node_name));
-    let greet = async {
-        loop {
-            let greeting = greeting.as_bytes();
-            let accepted = connections.accept(&listener).await;
-            // A master that misses the greeting says so in its decision.
-            let _ = accepted
-                .run(|mut stream, _| async move { stream.write_all(greeting).await })
-                .await;
-        }
-    };
-    let serving = credentials::serving(layout, state);
-    let issued = tokio::select! {
-        issued = in_time(serving.renew(node)) => issued,
-        never = greet => never,
-    };
+    let greeting = Mutex::new(crate::approver::greeting(&state.node_name));
+    let issued = while_greeting(state, &greeting, credentials::serving(layout, state).renew(node)).await;
     issued.map_err(|error| {
         Failure::new(
             [vec![error.to_string()], crate::network::firewall_advice(layout, state)]

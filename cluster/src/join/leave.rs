@@ -3,7 +3,8 @@
 
 use super::api::{self, NODES, items};
 use crate::cli::NameArgs;
-use crate::fail::{Context, Failure, Result};
+use crate::data::{delete, survey};
+use crate::fail::{Failure, Result};
 use crate::layout::{Layout, write_private};
 use crate::state::State;
 use crate::{down, local_volumes};
@@ -23,9 +24,8 @@ pub struct LeaveArgs {
     /// Do not drain the node, and leave even if the cluster cannot be reached
     #[arg(long)]
     force: bool,
-    /// Delete this machine's local volumes with their data
-    #[arg(long)]
-    delete_volumes: bool,
+    #[command(flatten)]
+    volumes: delete::VolumesFlag,
 }
 
 /// While this file exists, the machine's process leaves its removal to this command.
@@ -35,28 +35,25 @@ pub fn marker(layout: &Layout) -> PathBuf {
 
 pub fn run(args: &LeaveArgs) -> Result<()> {
     let layout = Layout::new(&args.name.name)?;
-    let state = api::state(&layout)?;
+    let _lock = crate::lock::command(&layout, "leave")?;
+    let state = State::load_or_copy(&layout).map_or_else(|| survey::existing(&layout), Ok)?;
     if state.is_master() && !crate::masters::has_others(&layout, &state)? {
         return Err(Failure::new(
             "this machine is the cluster's only master: `keelson down --purge` deletes the cluster",
         ));
     }
-    if !args.delete_volumes && !local_volumes::paths(&layout)?.is_empty() {
-        return Err(Failure::new(format!(
-            "this machine holds local volumes in {}: copy what you need, then pass --delete-volumes",
-            layout.volumes().display()
-        )));
-    }
+    let asked = args.volumes.asked(&layout)?;
     match api::block_on(unregister(&layout, &state, args)) {
         Ok(()) => {}
+        Err(_) if layout.removed_marker().exists() => {}
         Err(error) if args.force => eprintln!(
             "keelson: {error}; run `kubectl delete node {}` on a master",
             state.node_name
         ),
         Err(error) => return Err(Failure::new(format!("{error} (--force leaves anyway)"))),
     }
-    down::remove(&layout, Some(&state), true)?;
-    crate::systemd::disable(&layout.name);
+    down::stop(&layout, Some(&state), down::Pace::Graceful)?;
+    down::purge(&layout, Some(&state), asked)?;
     println!("node {:?} has left the cluster", state.node_name);
     Ok(())
 }
@@ -78,7 +75,7 @@ async fn unregister(layout: &Layout, state: &State, args: &LeaveArgs) -> Result<
             .map(drop)
     };
     if deleted.is_err() {
-        std::fs::remove_file(marker(layout)).context(|| "cancel the removal")?;
+        delete::scratch(&marker(layout))?;
     }
     deleted
 }

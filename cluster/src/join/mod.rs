@@ -1,7 +1,7 @@
 //! `keelson join`, and the commands around it: `token`, `leave` and `convert`.
 //!
-//! A join checks what it can before it writes anything, and undoes its writes when it fails or is interrupted. One that
-//! is killed may leave a Node, which the next attempt names.
+//! A join checks what it can before it writes anything, and undoes its own writes when it fails or is interrupted. One
+//! that is killed may leave a Node, which the next attempt names. On a machine that has joined before, it [`mend`]s.
 
 pub mod access;
 pub mod api;
@@ -11,17 +11,18 @@ mod discovery;
 mod drain;
 mod enroll;
 pub mod leave;
+mod mend;
 mod token;
 pub mod tokens;
 
 use crate::cli::NameArgs;
 use crate::component::kubelet;
+use crate::data::{self, delete, survey};
 use crate::fail::{Context, Failure, Result};
 use crate::layout::Layout;
 use crate::masters::{self, join::Shared};
-use crate::pki::Pki;
 use crate::state::{MachineFlags, Role, State};
-use crate::{components, down, preflight, up};
+use crate::{components, down, lock, preflight, up};
 use discovery::Found;
 use keelson_client::Client;
 use keelson_print::{eprintln, println};
@@ -44,9 +45,9 @@ pub struct JoinArgs {
 pub fn run(args: &JoinArgs) -> Result<()> {
     let began = std::time::Instant::now();
     let (layout, token) = (Layout::new(&args.name.name)?, Token::parse(&args.token)?);
-    preflight::root()?;
-    let state = match State::load(&layout)? {
-        Some(state) => join_again(&layout, state, args, &token)?,
+    let _lock = lock::command(&layout, "join")?;
+    let state = match State::load_or_copy(&layout) {
+        Some(state) => mend::run(&layout, &state, args, &token)?,
         None => api::block_on(join(&layout, args, &token))?,
     };
     println!(
@@ -54,52 +55,36 @@ pub fn run(args: &JoinArgs) -> Result<()> {
         state.node_name,
         began.elapsed().as_secs_f64()
     );
-    crate::systemd::print_hint(&layout.name);
+    let warnings = crate::kubeconfig::targets::merge(&layout, &state, true);
+    warnings.iter().for_each(|warning| println!("  {warning}"));
     Ok(())
 }
 
-/// Restarts a machine that has joined this cluster before, with the master's present address.
-fn join_again(layout: &Layout, mut state: State, args: &JoinArgs, token: &Token) -> Result<State> {
-    let ca = std::fs::read(Pki::of(layout).ca()).context(|| "read this machine's CA")?;
-    let is_same = token::pin(&ca)? == token.pin;
-    if is_same && state.is_master() {
-        return Err(Failure::new(
-            "this machine is a master of that cluster: run the line on another machine",
-        ));
-    }
-    if is_same && token.key.is_some() {
-        return Err(Failure::new(
-            "this machine is a worker of that cluster: run `keelson leave` before it joins as a master",
-        ));
-    }
-    if !is_same {
-        let command = if state.joined.is_some() {
-            "leave"
-        } else {
-            "down --purge"
-        };
+/// Fails unless the folder, which has no state file, may become that of a new node. Volumes and other files stay.
+fn check_folder(layout: &Layout, token: &Token) -> Result<()> {
+    if lock::holder(layout)?.is_some() || !crate::containerd::shims(layout).is_empty() {
+        let file = layout.state_file();
         return Err(Failure::new(format!(
-            "this machine is part of another cluster {0:?}: remove that with `keelson {command} --name {0}`, or pass another --name",
-            layout.name
+            "{} is missing or damaged: run `keelson down`, then join",
+            file.display()
         )));
     }
-    api::block_on(discovery::discover(&args.address, token))?;
-    let before = state.clone();
-    args.machine.apply(&mut state)?;
-    kubelet::embedded::options(layout, &state)?;
-    state.joined = Some(args.address.clone());
-    if state != before || !crate::control::ask(layout)?.is_some_and(|report| report.ready) {
-        down::stop_process(layout)?;
-        state.save(layout)?;
-        up::resume(layout, &state)?;
+    if !data::entries(&layout.store()).is_empty() {
+        return Err(Failure::new(format!(
+            "{} holds a datastore, but {} is missing or damaged: put that back, or move the datastore away",
+            layout.store().display(),
+            layout.state_file().display()
+        )));
     }
-    Ok(state)
+    if survey::has_run(layout) {
+        mend::check_cluster(layout, None, token)?;
+    }
+    survey::check_new(layout)
 }
 
 async fn join(layout: &Layout, args: &JoinArgs, token: &Token) -> Result<State> {
-    preflight::programs()?;
-    preflight::kernel()?;
-    preflight::disk(&layout.data)?;
+    preflight::machine()?;
+    check_folder(layout, token)?;
     let found = discovery::discover(&args.address, token).await?;
     let shared = match &token.key {
         Some(key) => Some(Shared::fetch(&found.client, &token.id, key).await?),
@@ -113,22 +98,25 @@ async fn join(layout: &Layout, args: &JoinArgs, token: &Token) -> Result<State> 
     };
     state.joined = Some(args.address.clone());
     kubelet::embedded::options(layout, &state)?;
-    checks::node(&found.client, &state).await?;
+    if state.is_master() {
+        crate::kubeconfig::targets::choose(&mut state, None, false)?;
+    }
+    let has_node = checks::node(&found.client, &state, survey::has_run(layout)).await?;
 
-    layout.create()?;
-    let lock = up::hold(layout)?;
+    let created = delete::Attempt::begin(layout);
     let mut attempt = Attempt {
         layout,
         state,
         shared,
+        has_node,
         registered: None,
     };
     let outcome = tokio::select! {
-        outcome = attempt.run(&args.address, &found, token, lock) => outcome,
+        outcome = attempt.run(&args.address, &found, token) => outcome,
         signal = components::signalled() => signal.and(Err(Failure::new("interrupted"))),
     };
     if outcome.is_err()
-        && let Err(error) = attempt.undo().await
+        && let Err(error) = attempt.undo(created).await
     {
         eprintln!("keelson: undo the join: {error}");
     }
@@ -141,35 +129,44 @@ struct Attempt<'a> {
     state: State,
     /// `None` for a worker.
     shared: Option<Shared>,
+    /// Whether the Node is there from an earlier life of this machine.
+    has_node: bool,
     /// The node's client, once this attempt has created the Node.
     registered: Option<Client>,
 }
 
 impl Attempt<'_> {
-    async fn run(&mut self, address: &str, found: &Found, token: &Token, lock: std::fs::File) -> Result<()> {
+    async fn run(&mut self, address: &str, found: &Found, token: &Token) -> Result<()> {
         let (layout, state) = (self.layout, &mut self.state);
+        layout.create()?;
         println!("  registering node {:?} at {}", state.node_name, state.node_ip());
         let node = enroll::authenticate(layout, state, address, &found.ca, token).await?;
-        enroll::create_node(&node, state).await?;
-        self.registered = Some(node.clone());
+        if !self.has_node {
+            enroll::create_node(&node, state).await?;
+            self.registered = Some(node.clone());
+        }
         enroll::serving_certificate(&node, layout, state).await?;
         state.node_cidrs = enroll::pod_ranges(&node, state).await?;
         if let Some(shared) = &self.shared {
             println!("  joining the masters");
             masters::join::prepare(layout, state, address, shared).await?;
         }
+        data::keep_damaged(&layout.state_file())?;
         state.save(layout)?;
-        drop(lock);
         let (layout, state) = (layout.clone(), state.clone());
         tokio::task::spawn_blocking(move || up::resume(&layout, &state))
             .await
             .context(|| "start the node")?
     }
 
-    async fn undo(&self) -> Result<()> {
-        let layout = self.layout.clone();
-        // The teardown starts a runtime of its own.
-        let removal = tokio::task::spawn_blocking(move || down::remove(&layout, State::load(&layout)?.as_ref(), true));
+    async fn undo(&self, created: delete::Attempt) -> Result<()> {
+        let (layout, state) = (self.layout.clone(), self.state.clone());
+        // Stopping the pods starts a runtime of its own.
+        let removal = tokio::task::spawn_blocking(move || {
+            down::stop(&layout, Some(&state), down::Pace::Now)?;
+            crate::systemd::remove(&layout.name)?;
+            created.undo()
+        });
         let removed = removal.await.context(|| "remove the node")?;
         if let Some(node) = &self.registered {
             api::delete(node, &format!("{}/{}", api::NODES, self.state.node_name)).await?;

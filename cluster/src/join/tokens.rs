@@ -61,7 +61,7 @@ struct CreateArgs {
 
 pub fn run(args: &TokenArgs) -> Result<()> {
     let layout = Layout::new(&args.name.name)?;
-    let state = api::state(&layout)?;
+    let state = crate::data::survey::existing(&layout)?;
     if !state.is_master() {
         return Err(Failure::new(
             "this machine is a worker: run `keelson token` on a master",
@@ -86,7 +86,7 @@ fn check_joinable(layout: &Layout, state: &State) -> Result<()> {
     } else if state.owns_pod_network() {
         "the cluster's --cluster-cidr has room for one node only: create a cluster with a larger one".into()
     } else if state.node_ip() == state.link_ip() {
-        "this node has no address that other machines can reach: run `keelson down`, then `keelson up --node-ip ADDRESS`".into()
+        "this node has no address that other machines can reach: run `keelson up --node-ip ADDRESS`".into()
     } else {
         return Ok(());
     }))

@@ -39,7 +39,8 @@ pub fn state(shared: &Shared, cluster: Facts, flags: &MachineFlags, peers: &[IpA
 /// The machine's Node exists already.
 pub async fn prepare(layout: &Layout, state: &State, server: &str, shared: &Shared) -> Result<()> {
     shared.install(layout)?;
-    let keys = crate::up::prepare_keys(layout, state)?;
+    crate::pki::prepare(layout, state)?;
+    let keys = crate::pki::Pki::of(layout);
     let admin = super::admin_at(server, &keys)?;
     let mut record = Record::new(state)?;
     let listed = async {

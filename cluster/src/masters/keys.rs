@@ -3,6 +3,7 @@
 use crate::addons::{self, RBAC};
 use crate::fail::{Context, Failure, Result};
 use crate::layout::{Layout, write_private};
+use crate::pki::SHARED_FILES as FILES;
 use crate::state::State;
 use aes_gcm::aead::consts::U12;
 use aes_gcm::aead::{Aead, KeyInit};
@@ -18,15 +19,6 @@ use std::path::Path;
 type Cipher = aes_gcm::AesGcm<aes::Aes256, U12>;
 
 const SECRETS: &str = "/api/v1/namespaces/kube-system/secrets";
-const FILES: [&str; 7] = [
-    "ca.crt",
-    "ca.key",
-    "etcd-ca.crt",
-    "etcd-ca.key",
-    "front-proxy-ca.crt",
-    "front-proxy-ca.key",
-    "service-account.key",
-];
 
 /// The keys, and the settings in which API servers must agree.
 #[derive(Default, Serialize, Deserialize)]
@@ -110,10 +102,15 @@ impl Shared {
         Ok(())
     }
 
-    /// Writes the keys into this machine's folder.
+    /// Writes the keys into this machine's folder. A file with other content is kept beside its replacement.
     pub fn install(&self, layout: &Layout) -> Result<()> {
-        let mut files = FILES.iter().zip(&self.keys);
-        files.try_for_each(|(name, content)| write_private(&layout.pki().join(name), content.as_bytes()))
+        for (path, content) in FILES.map(|name| layout.pki().join(name)).iter().zip(&self.keys) {
+            if std::fs::read(path).is_ok_and(|old| old != content.as_bytes()) {
+                crate::data::keep_damaged(path)?;
+            }
+            write_private(path, content.as_bytes())?;
+        }
+        Ok(())
     }
 }
 

@@ -3,7 +3,7 @@
 
 use super::record::Record;
 use super::roster::{self, Entry};
-use super::{member, peers, plan, withdraw};
+use super::{member, peers, plan, reconnect, withdraw};
 use crate::components::{Context, Master};
 use crate::fail::{Context as _, Failure, Result};
 use keelson_client::{Informer, ListParams};
@@ -209,15 +209,19 @@ impl Manager<'_> {
         }
     }
 
-    /// Fails when `keelson recover` has run here, or on a master that is out of touch.
+    /// Fails when `keelson recover` has run here, or on a master that is out of touch. It also passes on the addresses
+    /// that `keelson reconnect` has named.
     async fn watch_for_recovery(&self) -> Result<()> {
         loop {
             sleep(ROUND).await;
             let (mut record, view) = (self.several().await, self.view()?);
-            if Record::load(&self.ctx.layout)?.is_some_and(|r| r.pending.is_some()) {
+            if super::is_changing(&self.ctx.layout).unwrap_or(false) {
                 return Err(Failure::new("stopped for `keelson recover`"));
             }
-            let mut absent = record.others(&self.ctx.state);
+            let mut absent = reconnect::others(&self.ctx.layout, &record, &self.ctx.state);
+            let moved = absent.iter().filter(|master| !record.masters.contains(master));
+            let urls = moved.map(|master| (master.member_id, master.peer_url()));
+            self.server.membership().also_call_at(urls.collect());
             absent.retain(|e| !view.members.iter().any(|m| m.id == e.member_id && m.reachable));
             let answers = peers::ask_all(absent, &self.ctx.keys).await;
             if member::follow_recovery(self.ctx, &mut record, &answers, view.cluster_id)? {

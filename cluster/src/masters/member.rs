@@ -4,8 +4,10 @@ use super::manage::Manager;
 use super::peers::{self, Answer};
 use super::record::{Pending, Record};
 use super::roster::{self, Entry};
-use super::tls;
+use super::{reconnect, tls};
+use crate::components::datastore::NAME;
 use crate::components::{Context, Exit, Master};
+use crate::data::{delete, store};
 use crate::fail::{Context as _, Failure, Result};
 use keelson_kvstore::membership::{ids_of, prepare_join};
 use keelson_kvstore::{Ended, Error, ListenAddr, Options, Peers, Server, archive};
@@ -37,14 +39,21 @@ pub(super) fn peers(ctx: &Context, record: Option<&Record>) -> Result<Peers> {
 pub async fn start(ctx: &Context, master: &Master, mut options: Options) -> Result<Server> {
     let record = Record::load(&ctx.layout)?;
     options.peers = peers(ctx, record.as_ref())?;
+    let supervisor = &ctx.supervisor;
     match record {
         Some(record) => settle(ctx, record, &options).await?,
         None if ctx.state.joined.is_some() && ids(&options.data_dir)?.is_none() => return Err(lost(ctx)),
         None => {}
     }
+    // The folder may have changed since the process started. After a failure of the datastore it is looked at again.
+    if master.members.borrow().is_some() {
+        let layout = ctx.layout.clone();
+        let checked = tokio::task::spawn_blocking(move || store::check(&layout)).await;
+        supervisor.local_step(NAME, checked.context(|| "check the datastore")?)?;
+    }
     let server = match Server::start(options).await {
         Err(Error::Removed(_)) => return Err(removed(ctx)),
-        started => started.context(|| "start the datastore")?,
+        started => supervisor.local_step(NAME, started.map_err(|error| cannot_start(ctx, &error)))?,
     };
     master.members.send_replace(Some(server.membership()));
     if server.membership().view().is_ok_and(|view| view.members.len() > 1) {
@@ -73,7 +82,17 @@ pub async fn attend(ctx: &Context, master: &Master, server: &Server, stop: &Canc
     }
 }
 
-/// Takes the cluster off this machine, unless `keelson leave` is doing so.
+fn cannot_start(ctx: &Context, error: &Error) -> Failure {
+    match error.to_string() {
+        text if text.contains("No space left") => Failure::new(format!("{text}: free some space on that disk")),
+        text if text.contains("Address already in use") => {
+            Failure::new(format!("{text}: end the program that has the port"))
+        }
+        text => store::damaged(&ctx.layout, text),
+    }
+}
+
+/// Stops this machine, unless `keelson leave` is doing so.
 fn removed(ctx: &Context) -> Failure {
     if !crate::join::leave::marker(&ctx.layout).exists() {
         ctx.exit.send_replace(Some(Exit::Removed));
@@ -88,10 +107,7 @@ pub(super) fn ids(store: &Path) -> Result<Option<(u64, u64)>> {
 
 /// An empty folder would become a second, empty cluster with the same keys.
 fn lost(ctx: &Context) -> Failure {
-    Failure::new(format!(
-        "this master's data in {} is gone: run `keelson leave --force`, then join again",
-        ctx.layout.store().display()
-    ))
+    store::damaged(&ctx.layout, "it has no identity.json")
 }
 
 async fn settle(ctx: &Context, mut record: Record, options: &Options) -> Result<()> {
@@ -99,7 +115,7 @@ async fn settle(ctx: &Context, mut record: Record, options: &Options) -> Result<
         Some(Pending::Join { cluster_id } | Pending::Recover { cluster_id }) => cluster_id,
         None => ids(&options.data_dir)?.ok_or_else(|| lost(ctx))?.0,
     };
-    let answers = peers::ask_all(record.others(&ctx.state), &ctx.keys).await;
+    let answers = peers::ask_all(reconnect::others(&ctx.layout, &record, &ctx.state), &ctx.keys).await;
     follow_recovery(ctx, &mut record, &answers, own)?;
     match record.pending.take() {
         None => return Ok(()),
@@ -134,46 +150,50 @@ pub(super) fn follow_recovery(
 
 /// Where the data of an earlier cluster is kept.
 pub(super) fn aside(store: &Path, cluster_id: u64) -> PathBuf {
-    store.with_extension(format!("before-recovery-{cluster_id:x}"))
-}
-
-fn rename(from: &Path, to: &Path) -> Result<()> {
-    let renamed = std::fs::rename(from, to).and_then(|()| std::fs::File::open(to.join(".."))?.sync_all());
-    renamed.context(|| format!("move {} to {}", from.display(), to.display()))
+    store::neighbour(store, &format!("before-recovery-{cluster_id:x}"))
 }
 
 async fn enrol(ctx: &Context, record: &Record, via: &Entry, cluster_id: u64) -> Result<()> {
     let admin = super::admin_at(&via.api.to_string(), &ctx.keys)?;
     if roster::node_uid(&admin, &ctx.state.node_name).await?.as_ref() != Some(&record.node_uid) {
         return Err(Failure::new(
-            "the cluster has no Node of this master: run `keelson leave --force`, then join again",
+            "the cluster has no Node of this master: run the line of `keelson token create --master` here",
         ));
     }
     let store = ctx.layout.store();
-    if let Some((old, _)) = ids(&store)?.filter(|(id, _)| *id != cluster_id) {
-        rename(&store, &aside(&store, old))?;
+    match ids(&store)? {
+        Some((id, _)) if id == cluster_id => {}
+        // Without an identity, this is what an interrupted move has left, if anything.
+        old => store::set_aside(&store, &aside(&store, old.map_or(cluster_id, |(id, _)| id)))?,
     }
     let member_id = match ids(&store)? {
         Some((_, member_id)) => member_id,
         None => prepare_join(&store, cluster_id).context(|| "prepare the datastore")?,
     };
     let own = record.entry(&ctx.state, cluster_id, member_id);
+    for mut earlier in roster::read(&admin).await? {
+        // The member that this machine has lost. The leader removes one whose Node it does not find.
+        if earlier.node == own.node && earlier.member_id != member_id && !earlier.node_uid.is_empty() {
+            earlier.node_uid.clear();
+            roster::set(&admin, earlier.member_id, Some(&earlier)).await?;
+        }
+    }
     roster::label_node(&admin, &own.node).await?;
     roster::set(&admin, member_id, Some(&own)).await
 }
 
 async fn recover(options: &Options, cluster_id: u64) -> Result<()> {
-    let (store, new) = (&options.data_dir, options.data_dir.with_extension("recovered"));
-    match ids(store)? {
+    let (store, new) = (&options.data_dir, store::neighbour(&options.data_dir, "recovered"));
+    let old = match ids(store)? {
         Some((id, _)) if id == cluster_id => return Ok(()),
         Some((old, _)) => {
-            keelson_kubelet::remove_tree(&new).context(|| format!("remove {}", new.display()))?;
+            delete::scratch(&new)?;
             let recovered = archive::recover(options, new.clone(), cluster_id, REVISION_BUMP).await;
-            recovered.context(|| "recover the datastore")?;
-            rename(store, &aside(store, old))?;
+            recovered.context(|| "recover the datastore").map(|_| old)?
         }
-        // The last attempt ended between the two moves.
-        None => {}
-    }
-    rename(&new, store)
+        // The last attempt ended amid the moves.
+        None if ids(&new)?.is_some() => cluster_id,
+        None => return Err(Failure::new(format!("{} holds no data to recover", store.display()))),
+    };
+    store::replace(store, &new, &aside(store, old))
 }

@@ -13,8 +13,10 @@ mod keys;
 pub mod leave;
 mod manage;
 pub mod member;
+pub mod mend;
 mod peers;
 mod plan;
+pub mod reconnect;
 mod record;
 pub mod recover;
 mod roster;
@@ -35,13 +37,31 @@ pub fn has_others(layout: &crate::layout::Layout, state: &crate::state::State) -
     Ok(record::Record::load(layout)?.is_some_and(|record| !record.others(state).is_empty()))
 }
 
+/// Whether this master has, or had, others. The record may be damaged.
+pub fn has_record(layout: &crate::layout::Layout) -> bool {
+    record::Record::exists(layout)
+}
+
+/// Whether other masters are there to mend this one, as far as the record tells.
+pub fn has_record_of_others(layout: &crate::layout::Layout) -> bool {
+    record::Record::load(layout).map_or(true, |record| {
+        record.is_some_and(|record| record.masters.len() > 1 || record.pending.is_some())
+    })
+}
+
+/// Whether a join or a recovery is under way, during which the datastore's folder may be incomplete.
+pub fn is_changing(layout: &crate::layout::Layout) -> Result<bool> {
+    Ok(record::Record::load(layout)?.is_some_and(|record| record.pending.is_some()))
+}
+
 /// The port for other masters, or the usual one while none is chosen. The datastore's start reports a damaged record.
 pub fn peer_port(layout: &crate::layout::Layout) -> u16 {
     let record = record::Record::load(layout).ok().flatten();
     record.map_or(record::PEER_PORT, |record| record.peer_port)
 }
 
-fn credentials(ca: PathBuf, pair: crate::pki::Pair) -> Config {
+/// A client's settings, without a server.
+pub fn credentials(ca: PathBuf, pair: crate::pki::Pair) -> Config {
     let mut config = Config::new("");
     config.ca = Some(Source::File(ca));
     config.auth = Auth::ClientCertificate {

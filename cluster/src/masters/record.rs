@@ -1,7 +1,7 @@
 //! The file `masters.json`. A master that has always been alone has none.
 
 use super::roster::Entry;
-use crate::fail::{Context, Result};
+use crate::fail::{Context, Failure, Result};
 use crate::layout::{Layout, write_private};
 use crate::state::State;
 use serde::{Deserialize, Serialize};
@@ -51,17 +51,26 @@ impl Record {
         })
     }
 
+    pub fn path(layout: &Layout) -> std::path::PathBuf {
+        layout.data.join(FILE)
+    }
+
     pub fn exists(layout: &Layout) -> bool {
-        layout.data.join(FILE).exists()
+        Record::path(layout).exists()
     }
 
     pub fn load(layout: &Layout) -> Result<Option<Record>> {
-        let path = layout.data.join(FILE);
-        let doing = || format!("read {}", path.display());
-        match std::fs::read(&path) {
-            Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
-            read => serde_json::from_slice(&read.context(doing)?).context(doing),
-        }
+        let path = Record::path(layout);
+        let record = match std::fs::read(&path) {
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+            read => read.and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)),
+        };
+        record.map_err(|error| {
+            let file = path.display();
+            Failure::new(format!(
+                "{file} is damaged ({error}): run `rm {file}`; the master writes it again once it reaches the others"
+            ))
+        })
     }
 
     pub fn save(&self, layout: &Layout) -> Result<()> {

@@ -7,7 +7,7 @@ use crate::fail::{Failure, Result};
 use crate::layout::Layout;
 use crate::pki::Pki;
 use crate::state::State;
-use crate::{control, up};
+use crate::{control, lock, up};
 use keelson_print::println;
 use std::time::{Duration, Instant};
 
@@ -27,7 +27,7 @@ pub struct RecoverArgs {
 /// Says what a recovery would do, and does it if that is confirmed.
 pub fn run(args: &RecoverArgs) -> Result<()> {
     let layout = &Layout::new(&args.name.name)?;
-    crate::preflight::root()?;
+    let _lock = lock::command(layout, "recover")?;
     let found = State::load(layout)?.zip(Record::load(layout)?);
     let found = found.filter(|(state, record)| !record.others(state).is_empty());
     let (state, mut record) = found.ok_or_else(|| {
@@ -53,6 +53,7 @@ pub fn run(args: &RecoverArgs) -> Result<()> {
             others.join(", ")
         );
         println!("Make sure that they are down, and not only cut off from this machine.");
+        println!("If they only have new addresses, run `keelson reconnect` instead.");
         if !args.yes {
             return Err(Failure::new("nothing was changed: add --yes to recover"));
         }
@@ -61,7 +62,7 @@ pub fn run(args: &RecoverArgs) -> Result<()> {
         });
         record.save(layout)?;
     }
-    if up::holder(layout)?.is_none() {
+    if lock::holder(layout)?.is_none() {
         up::resume(layout, &state)?;
     }
     wait(layout)?;
@@ -76,8 +77,8 @@ pub fn run(args: &RecoverArgs) -> Result<()> {
 fn check(layout: &Layout, state: &State, record: &Record) -> Result<u64> {
     let ids = member::ids(&layout.store())?;
     let (cluster_id, own) = ids.ok_or_else(|| Failure::new("this master has no data: recover on another one"))?;
-    let answers =
-        crate::join::api::block_on(async { Ok(peers::ask_all(record.others(state), &Pki::of(layout)).await) })?;
+    let others = super::reconnect::others(layout, record, state);
+    let answers = crate::join::api::block_on(async { Ok(peers::ask_all(others, &Pki::of(layout)).await) })?;
     if let Some((witness, _)) = peers::successor(&answers, cluster_id) {
         return Err(Failure::new(format!(
             "the cluster was recovered already, and {} serves it: `keelson up` joins this master to it",
@@ -102,7 +103,7 @@ fn check(layout: &Layout, state: &State, record: &Record) -> Result<u64> {
 
 fn wait(layout: &Layout) -> Result<()> {
     let began = Instant::now();
-    while began.elapsed() < RECOVERY_TIMEOUT && up::holder(layout)?.is_some() {
+    while began.elapsed() < RECOVERY_TIMEOUT && lock::holder(layout)?.is_some() {
         // The record names the new cluster once this master has written its entry through the API.
         let ids = member::ids(&layout.store())?;
         let is_new =

@@ -50,9 +50,7 @@ pub fn print(members: &[Member]) {
         let reachable = if m.reachable { "yes" } else { "no" };
         println!("{:<20} {:<10} {reachable:<10} {}", m.name, m.role, m.address);
     }
-    if lacks_leader(members) {
-        println!("\nThe datastore has no leader. Start the other masters; if they are lost, see `keelson recover`.");
-    } else if members.len() == 2 {
+    if members.len() == 2 {
         println!("\nThe cluster depends on its leader until a third master joins.");
     }
 }

@@ -1,4 +1,4 @@
-//! The sysctls that routing to pods needs, and their earlier values for `down`.
+//! The sysctls that routing to pods needs and those that upstream sets, with their earlier values for `down`.
 
 use crate::fail::{Context, Result};
 use crate::layout::{Layout, write_private};
@@ -11,6 +11,23 @@ use std::path::PathBuf;
 const IPV6: &str = "/proc/sys/net/ipv6/conf";
 /// Lets a node port or host port on 127.0.0.1 be translated. The proxy drops packets from outside that abuse it.
 const ROUTE_LOCALNET: &str = "/proc/sys/net/ipv4/conf/all/route_localnet";
+
+/// What upstream's kubelet sets for the whole machine, below `/proc/sys`.
+const OF_THE_KUBELET: [(&str, u64); 4] = [
+    ("vm/overcommit_memory", 1),
+    ("vm/panic_on_oom", 0),
+    ("kernel/panic", 10),
+    ("kernel/panic_on_oops", 1),
+];
+/// kube-proxy's defaults.
+const OF_THE_PROXY: [(&str, u64); 2] = [
+    ("net/netfilter/nf_conntrack_tcp_timeout_established", 86_400),
+    ("net/netfilter/nf_conntrack_tcp_timeout_close_wait", 3_600),
+];
+const CONNECTIONS_PER_CORE: u64 = 32_768;
+const CONNECTIONS_MIN: u64 = 131_072;
+/// How the kernel names the PID namespace of the machine itself.
+const FIRST_PID_NAMESPACE: &str = "pid:[4026531836]";
 
 /// Earlier values by path.
 type Saved = BTreeMap<String, String>;
@@ -81,8 +98,47 @@ pub fn set(layout: &Layout, ranges: &[IpNet]) -> Result<()> {
             before.insert(path.clone(), now);
         }
     }
+    if !before.is_empty() && file(layout).exists() {
+        tracing::warn!(?before, "setting again what pods need of the kernel");
+    }
     save(layout, before)?;
     write(&settings)
+}
+
+/// Sets what upstream's kubelet and kube-proxy set at their start. A limit that is higher stays. In a container, the
+/// settings of the whole machine are its host's and are left alone. What the kernel refuses is only logged.
+pub fn tune(layout: &Layout) {
+    let cores = u64::from(crate::component::kube_proxy::kernel::cores());
+    let connections = (CONNECTIONS_PER_CORE * cores).max(CONNECTIONS_MIN);
+    let limits = [
+        ("kernel/keys/root_maxkeys", 1_000_000),
+        ("kernel/keys/root_maxbytes", 25_000_000),
+        ("net/netfilter/nf_conntrack_max", connections),
+        ("net/netfilter/nf_conntrack_buckets", connections / 4),
+    ];
+    let is_machine = fs::read_link("/proc/self/ns/pid").is_ok_and(|own| own.as_os_str() == FIRST_PID_NAMESPACE);
+    let of_machine = OF_THE_KUBELET.iter().chain(&limits).filter(|_| is_machine);
+    if !fs::exists("/proc/sys/net/netfilter/nf_conntrack_max").unwrap_or(true) {
+        // A question to conntrack makes the kernel load its module.
+        let _ = keelson_nftables::conntrack::list(keelson_nftables::Family::V4, None);
+    }
+    for setting @ (name, wanted) in OF_THE_PROXY.iter().chain(of_machine) {
+        let path = format!("/proc/sys/{name}");
+        let change = || {
+            let now = read(&path)?;
+            if now
+                .parse()
+                .is_ok_and(|now: u64| now == *wanted || (limits.contains(setting) && now > *wanted))
+            {
+                return Ok(());
+            }
+            save(layout, Saved::from([(path.clone(), now)]))?;
+            fs::write(&path, wanted.to_string()).context(|| format!("set {path} to {wanted}"))
+        };
+        if let Err(error) = change() {
+            tracing::warn!(%error, "tune the kernel");
+        }
+    }
 }
 
 /// Restores what [`set`] changed, or leaves that to another cluster that still runs.

@@ -140,6 +140,11 @@ impl ClientCredentials {
 
     /// Gets one new certificate: as the node while its certificate is valid, else by the bootstrap kubeconfig.
     pub async fn renew(&self) -> Result<()> {
+        self.renew_announced(&|_| {}).await
+    }
+
+    /// Like [`ClientCredentials::renew`]. `announce` gets the text of the request before it is sent.
+    pub async fn renew_announced(&self, announce: &(dyn Fn(&str) + Sync)) -> Result<()> {
         let current = self.current.borrow().clone();
         let valid = current.filter(|identity| identity.pair.as_ref().is_none_or(Pair::is_unexpired));
         let bootstrapping = valid.is_none();
@@ -150,7 +155,7 @@ impl ClientCredentials {
                 .context(|| "the node has no valid certificate")?,
         };
         let client = Client::new(requester.transport.clone(), USER_AGENT);
-        let pair = request::issue(&client, &self.settings.node_name, Purpose::Client).await?;
+        let pair = request::issue(&client, &self.settings.node_name, Purpose::Client, announce).await?;
         self.store.save(&pair)?;
         if bootstrapping {
             self.write_kubeconfig(&requester.config)?;

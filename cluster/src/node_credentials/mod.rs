@@ -13,6 +13,7 @@ mod store;
 
 pub use client::{ClientCredentials, ClientSettings};
 pub use serving::ServingCertificate;
+pub use store::alternative_names;
 
 use crate::fail::Failure;
 use std::time::Duration;

@@ -22,10 +22,11 @@ pub enum Purpose {
     Serving(Vec<String>),
 }
 
-/// Requests a certificate for the node and waits until it is issued.
-pub async fn issue(client: &Client, node: &str, purpose: Purpose) -> Result<Pair> {
+/// Requests a certificate for the node and waits until it is issued. `announce` gets its `spec.request` before it is sent.
+pub async fn issue(client: &Client, node: &str, purpose: Purpose, announce: &(dyn Fn(&str) + Sync)) -> Result<Pair> {
     let key = KeyPair::generate().context(|| "generate a key")?;
     let request = object(node, purpose, &key).context(|| "encode the certificate signing request")?;
+    announce(request["spec"]["request"].as_str().unwrap_or_default());
     let submitted = tokio::time::timeout(DECISION_TIMEOUT, submit(client, request)).await;
     let certificate = submitted.context(|| "wait for approval")??;
     Pair::parse([&certificate[..], b"\n", key.serialize_pem().as_bytes()].concat())

@@ -43,6 +43,6 @@ impl ServingCertificate {
     pub async fn renew(&self, client: &Client) -> crate::fail::Result<()> {
         let purpose = Purpose::Serving(self.names.iter().cloned().collect());
         self.store
-            .save(&request::issue(client, &self.node_name, purpose).await?)
+            .save(&request::issue(client, &self.node_name, purpose, &|_| {}).await?)
     }
 }

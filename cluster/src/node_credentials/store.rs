@@ -29,14 +29,7 @@ impl Pair {
         CertifiedKey::from_der(vec![der.clone()], key, &rustls::crypto::ring::default_provider())
             .context(|| "match certificate and key")?;
         let (_, certificate) = X509Certificate::from_der(&der).context(|| "parse the certificate")?;
-        let extension = certificate
-            .subject_alternative_name()
-            .context(|| "parse the certificate's names")?;
-        let names = extension
-            .iter()
-            .flat_map(|e| &e.value.general_names)
-            .filter_map(name)
-            .collect();
+        let names = alternative_names(&certificate)?;
         let validity = certificate.validity();
         let not_after = validity.not_after.timestamp();
         // The hash spreads nodes that joined together, and gives the same moment after a restart.
@@ -52,6 +45,17 @@ impl Pair {
     pub fn is_unexpired(&self) -> bool {
         super::now() < self.not_after
     }
+}
+
+/// The host names and addresses in a certificate.
+pub fn alternative_names(certificate: &X509Certificate<'_>) -> Result<BTreeSet<String>> {
+    let extension = certificate.subject_alternative_name();
+    let extension = extension.context(|| "parse the certificate's names")?;
+    Ok(extension
+        .iter()
+        .flat_map(|e| &e.value.general_names)
+        .filter_map(name)
+        .collect())
 }
 
 fn name(name: &GeneralName<'_>) -> Option<String> {
@@ -107,10 +111,8 @@ impl Store {
         let file = self.file(&jiff::Timestamp::now().strftime("%Y-%m-%d-%H-%M-%S").to_string());
         write_private(&file, &pair.pem)?;
         let link = self.file("updated");
+        crate::data::delete::scratch(&link)?;
         let switch = || {
-            if link.is_symlink() {
-                std::fs::remove_file(&link)?;
-            }
             std::os::unix::fs::symlink(&file, &link)?;
             std::fs::rename(&link, self.current())?;
             std::fs::File::open(&self.dir)?.sync_all()

@@ -40,7 +40,7 @@ pub struct MachineFlags {
     /// Name of this machine's Node (default: the host name)
     #[arg(long, value_parser = parse_name)]
     pub node_name: Option<String>,
-    /// Address at which other machines reach this one, or one of each family (default: from the routes)
+    /// Address at which other machines reach this one, or one of each family (default: from the routes). It is waited for while it is away
     #[arg(long, value_name = "IP", value_delimiter = ',')]
     pub node_ip: Vec<IpAddr>,
     /// Port of the API server (default: 6443 or the next free one)
@@ -168,12 +168,19 @@ impl MachineFlags {
             state.kubelet_config.clone_from(file);
         }
         for ip in &self.node_ip {
-            if ip.is_loopback() || ip.is_unspecified() || ip.is_multicast() || !host::has_address(*ip) {
+            // A service names its address at every start, also before the link is up.
+            let is_here = state.node_ips.contains(ip) || host::has_address(*ip);
+            if ip.is_loopback() || ip.is_unspecified() || ip.is_multicast() || !is_here {
                 return Err(Failure::new(format!(
                     "--node-ip {ip}: use an address that `ip address show scope global` lists"
                 )));
             }
             state.set_node_ip(*ip);
+            let named = state.named_ips.get_or_insert_default();
+            if !named.contains(ip) {
+                named.retain(|other| other.is_ipv4() != ip.is_ipv4());
+                named.push(*ip);
+            }
         }
         if !self.node_ip.iter().all(|ip| state.node_ips.contains(ip)) {
             return Err(Failure::new(
@@ -230,6 +237,7 @@ impl State {
             cluster,
             role,
             node_name,
+            named_ips: Some(Vec::new()),
             ..State::default()
         };
         state.node_ips = state.link_ips();

@@ -39,6 +39,9 @@ pub struct State {
     pub joined: Option<String>,
     pub node_name: String,
     pub node_ips: Vec<IpAddr>,
+    /// Those of `node_ips` that the user has named. They are waited for, and never replaced. `None` in the files of 0.1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub named_ips: Option<Vec<IpAddr>>,
     /// This node's part of the cluster's pod ranges.
     pub node_cidrs: Vec<IpNet>,
     /// A master's API server listens here; a worker's API balancer does, on loopback.
@@ -49,6 +52,12 @@ pub struct State {
     /// The kubeconfig that this cluster's context was merged into.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubeconfig: Option<std::path::PathBuf>,
+    /// The one of the user who ran `sudo keelson up`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user_kubeconfig: Option<crate::kubeconfig::targets::UserKubeconfig>,
+    /// The datastore's quota. Without one it follows the disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_bytes: Option<u64>,
     /// Flags of the API server, as `NAME=VALUE`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub apiserver_args: Vec<String>,
@@ -65,15 +74,51 @@ fn primary(nets: &[IpNet], n: u32) -> IpAddr {
 }
 
 impl State {
+    /// `None` if the file does not exist. `survey::state` tells that from a cluster that does not.
     pub fn load(layout: &Layout) -> Result<Option<State>> {
         let path = layout.state_file();
-        match fs::read(&path) {
-            Ok(bytes) => State::parse(&bytes)
-                .map(Some)
-                .context(|| format!("parse {}", path.display())),
-            Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
-            Err(e) => Err(Failure::new(format!("read {}: {e}", path.display()))),
+        let state = match fs::read(&path) {
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+            read => read.context(|| "read it").and_then(|bytes| State::parse(&bytes)),
+        };
+        let mut state = state.map_err(|error| {
+            Failure::new(format!(
+                "{} is damaged ({error}): {}",
+                path.display(),
+                State::remedy(layout)
+            ))
+        })?;
+        // An earlier version did not say. It would not have found an address that is not the default route's.
+        let is_named = |ip: &&IpAddr| {
+            host::has_address(**ip) && host::default_address(ip.is_ipv4()).is_some_and(|found| found != **ip)
+        };
+        state
+            .named_ips
+            .get_or_insert_with(|| state.node_ips.iter().filter(is_named).copied().collect());
+        Ok(Some(state))
+    }
+
+    fn load_copy(layout: &Layout) -> Option<State> {
+        State::parse(&fs::read(layout.state_copy()).ok()?).ok()
+    }
+
+    /// For commands that must work on a damaged machine.
+    pub fn load_or_copy(layout: &Layout) -> Option<State> {
+        State::load(layout).ok().flatten().or_else(|| State::load_copy(layout))
+    }
+
+    /// What brings the file back.
+    pub fn remedy(layout: &Layout) -> String {
+        if State::load_copy(layout).is_some() {
+            return format!(
+                "run `cp {} {}`",
+                layout.state_copy().display(),
+                layout.state_file().display()
+            );
         }
+        "put the file back; otherwise run `keelson up --restore BACKUP` on a master, or the line of `keelson token create` on \
+         a worker. `keelson down --purge` deletes the cluster and its volumes"
+            .into()
     }
 
     /// Reads a state file. In one of the first release, the only node owns the whole pod range.
@@ -106,10 +151,9 @@ impl State {
     }
 
     pub fn save(&self, layout: &Layout) -> Result<()> {
-        write_private(
-            &layout.state_file(),
-            &self.encode().context(|| "encode the cluster's state")?,
-        )
+        let bytes = self.encode().context(|| "encode the cluster's state")?;
+        write_private(&layout.state_file(), &bytes)?;
+        write_private(&layout.state_copy(), &bytes)
     }
 
     pub fn is_master(&self) -> bool {
@@ -150,8 +194,14 @@ impl State {
             .collect();
     }
 
+    /// An address of the node that the machine does not have now.
+    pub fn absent_address(&self) -> Option<IpAddr> {
+        let mut own = self.node_ips.iter().filter(|ip| !self.link_ips().contains(ip));
+        own.find(|ip| !host::has_address(**ip)).copied()
+    }
+
     fn replacement(&self, ip: IpAddr) -> Option<IpAddr> {
-        if host::has_address(ip) {
+        if self.named_ips.iter().flatten().any(|named| *named == ip) || host::has_address(ip) {
             return None;
         }
         // The route to the old address serves on a network without a gateway.

@@ -29,14 +29,15 @@ impl State {
         Ok(())
     }
 
-    /// Fails with one line when a port of this cluster is held by something else.
-    pub fn check_ports(&self) -> Result<()> {
+    /// Fails with one line when a port of this cluster is held by something else than the process that runs with `running`.
+    pub fn check_ports(&self, running: Option<&State>) -> Result<()> {
+        let is_held = |port| running.is_some_and(|own| [own.api_port, own.etcd_port, own.kubelet_port].contains(&port));
         for (what, ip, port) in [
             ("--api-port", Ipv4Addr::UNSPECIFIED, self.api_port),
             ("--etcd-port", Ipv4Addr::LOCALHOST, self.etcd_port),
             ("--kubelet-port", Ipv4Addr::UNSPECIFIED, self.kubelet_port),
         ] {
-            if !is_free(ip, port) {
+            if !is_held(port) && !is_free(ip, port) {
                 return Err(port_taken(what, port));
             }
         }

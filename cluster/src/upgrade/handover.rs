@@ -30,6 +30,12 @@ pub struct Handover<Fd = OwnedFd> {
     sockets: Vec<Fd>,
     /// Why the process has returned to the previous program.
     failure: Option<String>,
+    /// The program stays the same, and only the settings may change.
+    #[serde(default)]
+    is_restart: bool,
+    /// What ran before did no better, so a start that fails keeps trying.
+    #[serde(default)]
+    stays: bool,
 }
 
 impl<Fd> Handover<Fd> {
@@ -40,6 +46,8 @@ impl<Fd> Handover<Fd> {
             previous: convert(&self.previous)?,
             sockets: self.sockets.iter().map(&convert).collect::<io::Result<_>>()?,
             failure: self.failure.clone(),
+            is_restart: self.is_restart,
+            stays: self.stays,
         })
     }
 }
@@ -53,7 +61,22 @@ impl Handover {
             previous: File::open("/proc/self/exe")?.into(),
             sockets: listeners::keep_open()?,
             failure: None,
+            is_restart: false,
+            stays: false,
         })
+    }
+
+    /// For `keelson restart` and for changed settings.
+    pub fn for_restart(self, may_go_back: bool) -> Self {
+        Handover {
+            is_restart: true,
+            stays: !may_go_back,
+            ..self
+        }
+    }
+
+    fn can_roll_back(&self) -> bool {
+        self.failure.is_none() && !self.stays
     }
 
     /// Becomes `program`, or else the previous program. Returns only if both fail.
@@ -63,7 +86,7 @@ impl Handover {
     }
 
     fn go_back(&self, why: String) -> Failure {
-        tracing::error!(why, "the upgrade failed; returning to the previous program");
+        tracing::error!(why, "the start failed; returning to what ran before");
         let Err(error) = self.exec(
             format!("/proc/self/fd/{}", self.previous.as_raw_fd()).as_ref(),
             Some(why),
@@ -85,7 +108,11 @@ impl Handover {
     /// Tells `keelson upgrade` that the process is ready, and with which program.
     pub fn finish(mut self) {
         let failure = self.failure.take();
-        self.answer(failure.map(|why| format!("the new program failed, and the previous one runs again: {why}")));
+        let outcome = match self.is_restart {
+            true => "the new settings failed, and the previous ones are in force again",
+            false => "the new program failed, and the previous one runs again",
+        };
+        self.answer(failure.map(|why| format!("{outcome}: {why}")));
     }
 
     fn answer(self, failure: Option<String>) {
@@ -130,10 +157,7 @@ pub fn in_progress() -> bool {
 
 /// Whether a failure of this start leads back to the previous program.
 pub fn can_roll_back() -> bool {
-    RECEIVED
-        .lock()
-        .as_ref()
-        .is_some_and(|handover| handover.failure.is_none())
+    RECEIVED.lock().as_ref().is_some_and(Handover::can_roll_back)
 }
 
 /// The cluster's lock: the inherited one, or else the one that `acquire` returns.
@@ -152,14 +176,22 @@ pub fn take() -> Option<Handover> {
     RECEIVED.lock().take()
 }
 
+/// Tells the command that waits, if one does, that the start has not succeeded.
+pub fn give_up(why: &Failure) {
+    let Some(handover) = take() else { return };
+    let text = match &handover.failure {
+        Some(first) => format!("{first}; what ran before does not start either: {why}"),
+        None => why.to_string(),
+    };
+    handover.answer(Some(text));
+}
+
 /// After a failed start, becomes the previous program if there is one. Otherwise returns the failure.
 pub fn roll_back(error: Failure) -> Failure {
-    match take() {
-        Some(handover) if handover.failure.is_none() => return handover.go_back(error.to_string()),
-        Some(handover) => handover.answer(Some(format!(
-            "neither the new nor the previous program starts: {error}"
-        ))),
-        None => {}
+    let previous = RECEIVED.lock().take_if(|handover| handover.can_roll_back());
+    if let Some(handover) = previous {
+        return handover.go_back(error.to_string());
     }
+    give_up(&error);
     error
 }

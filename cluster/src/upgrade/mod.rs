@@ -13,11 +13,11 @@ use crate::component::embedded_apiserver;
 use crate::fail::{Context, Failure, Result};
 use crate::layout::Layout;
 use crate::state::State;
-use crate::{control, preflight, up};
+use crate::{control, lock, preflight, up};
 use keelson_print::println;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -59,17 +59,16 @@ pub fn socket(layout: &Layout) -> PathBuf {
 
 /// Upgrades this machine, and returns when its node is Ready again.
 pub fn run(args: &UpgradeArgs) -> Result<()> {
-    preflight::root()?;
     let (layout, name, version) = (Layout::new(&args.name.name)?, &args.name.name, version::own()?);
+    let _lock = lock::command(&layout, "upgrade")?;
     version::check_start(&layout)?;
-    let (Some(state), Some(pid)) = (State::load(&layout)?, up::holder(&layout)?) else {
+    let (Some(state), Some(pid)) = (State::load(&layout)?, lock::holder(&layout)?) else {
         return Err(Failure::new(format!(
             "cluster {name:?} is not up: `keelson up` starts it with this program"
         )));
     };
-    preflight::programs()?;
-    preflight::kernel()?;
-    preflight::disk(&layout.data)?;
+    preflight::machine()?;
+    crate::data::survey::check_files(&layout, &state)?;
     embedded_apiserver::options(&layout, &state)?;
     let restart = format!("restart its service, or run `kill {pid}` and `keelson up`; containers keep running");
     if !control::ask(&layout)?.is_some_and(|report| report.ready) {
@@ -120,9 +119,5 @@ fn ask(socket: &Path, request: &Request) -> io::Result<Answer> {
     // Time for the old program to stop, the new one to fail, and the old one to start again.
     stream.set_read_timeout(Some(3 * up::READY_TIMEOUT))?;
     writeln!(stream, "{}", serde_json::to_string(request)?)?;
-    let mut line = String::new();
-    match BufReader::new(stream.take(LINE_BYTES_MAX)).read_line(&mut line)? {
-        0 => Err(io::Error::other("it has ended, or another upgrade was under way")),
-        _ => Ok(serde_json::from_str(&line)?),
-    }
+    crate::requests::answer(&stream)
 }

@@ -1,8 +1,10 @@
 //! Which versions may follow each other, and which may run side by side.
 
+use crate::cli::Output;
 use crate::fail::{Context, Failure, Result};
 use crate::layout::{Layout, write_private};
 use crate::state::Role;
+use keelson_print::println;
 use std::{fmt, io};
 
 /// How many minor versions a worker may be behind a master.
@@ -76,7 +78,8 @@ pub fn check_skew((role, new): (Role, Version), name: &str, (other_role, other):
 
 /// Fails unless this program may open the machine's data.
 pub fn check_start(layout: &Layout) -> Result<()> {
-    recorded(layout)?.map_or(Ok(()), |data| check_data(data, own()?))
+    let checked = recorded(layout)?.map_or(Ok(()), |data| check_data(data, own()?));
+    checked.context(|| layout.data.join(FILE).display().to_string())
 }
 
 /// Notes that the machine's data now belongs to this version.
@@ -84,6 +87,10 @@ pub fn record(layout: &Layout) -> Result<()> {
     if recorded(layout)? == Some(own()?) {
         return Ok(());
     }
+    write(layout)
+}
+
+fn write(layout: &Layout) -> Result<()> {
     write_private(&layout.data.join(FILE), format!("{}\n", own()?).as_bytes())
 }
 
@@ -92,7 +99,40 @@ fn recorded(layout: &Layout) -> Result<Option<Version>> {
     let reading = || format!("read {}", path.display());
     match std::fs::read_to_string(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        text => text.context(reading)?.parse().map(Some).context(reading),
+        text => text
+            .context(reading)
+            .and_then(|text| text.parse().map(Some).context(reading))
+            .map_err(|_| {
+                Failure::new(format!(
+                    "{0} is damaged: if this program is not older than the one that ran last, run `rm {0}`",
+                    path.display()
+                ))
+            }),
+    }
+}
+
+/// Replaces a damaged file, for a join, which has compared the versions itself.
+pub fn replace_if_damaged(layout: &Layout) -> Result<()> {
+    if recorded(layout).is_ok() {
+        Ok(())
+    } else {
+        write(layout)
+    }
+}
+
+/// `keelson version`.
+pub fn print(output: Output) {
+    let (keelson, commit) = (env!("CARGO_PKG_VERSION"), env!("KEELSON_BUILT_FROM"));
+    let kubernetes = keelson_apiserver::endpoints::GIT_VERSION
+        .split('+')
+        .next()
+        .unwrap_or_default();
+    match output {
+        Output::Text => println!("keelson {keelson}\nkubernetes {kubernetes}\ncommit {commit}"),
+        Output::Json => println!(
+            "{:#}",
+            serde_json::json!({"keelson": keelson, "kubernetes": kubernetes, "commit": commit})
+        ),
     }
 }
 

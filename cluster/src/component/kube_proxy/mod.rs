@@ -1,6 +1,6 @@
 //! `keelson kube-proxy`: the Service proxy on a node of any cluster, with upstream's flags and KubeProxyConfiguration.
 
-mod kernel;
+pub mod kernel;
 mod options;
 #[cfg(test)]
 mod tests;

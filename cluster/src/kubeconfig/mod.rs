@@ -1,5 +1,7 @@
 //! The user's kubeconfig: a cluster, a user and a context are merged in, nothing else is touched.
 
+pub mod targets;
+
 use crate::fail::{Context, Failure, Result};
 use crate::layout::write_private;
 use base64::Engine;
@@ -67,10 +69,7 @@ pub fn save(path: &Path, config: &Value) -> Result<()> {
     write_private(&target, text.as_bytes())
 }
 
-fn apply(config: &mut Value, e: &Entry<'_>) -> Result<()> {
-    if !config.is_object() {
-        return Err(Failure::new("the kubeconfig is not a mapping"));
-    }
+fn apply(config: &mut Value, e: &Entry<'_>) {
     let b64 = |b: &[u8]| base64::engine::general_purpose::STANDARD.encode(b);
     config["apiVersion"] = "v1".into();
     config["kind"] = "Config".into();
@@ -90,52 +89,68 @@ fn apply(config: &mut Value, e: &Entry<'_>) -> Result<()> {
         e.name,
         json!({"cluster": e.name, "user": e.name}),
     );
-    config["current-context"] = e.name.into();
-    Ok(())
+    if config["current-context"].as_str().is_none_or(str::is_empty) {
+        config["current-context"] = e.name.into();
+    }
 }
 
-/// Adds or renews the entry and makes its context the current one, as `kind` does.
-pub fn merge(path: &Path, e: &Entry<'_>) -> Result<()> {
-    let mut config = parse(path)?;
-    apply(&mut config, e)?;
-    save(path, &config)
+/// Adds or renews the entry. With `select` its context becomes the current one, as `kind` makes it.
+pub fn merge(path: &Path, e: &Entry<'_>, select: bool) -> Result<()> {
+    edit(path, |config| {
+        apply(config, e);
+        if select {
+            config["current-context"] = e.name.into();
+        }
+    })
 }
 
 /// Brings an entry up to date that is there, and changes nothing else.
 pub fn renew(path: &Path, e: &Entry<'_>) -> Result<()> {
-    let mut config = parse(path)?;
-    let users = config["users"].as_array();
-    if !users.is_some_and(|all| all.iter().any(|u| u["name"] == e.name)) {
-        return Ok(());
+    edit(path, |config| {
+        if config["users"]
+            .as_array()
+            .is_some_and(|all| all.iter().any(|u| u["name"] == e.name))
+        {
+            let current = config["current-context"].clone();
+            apply(config, e);
+            config["current-context"] = current;
+        }
+    })
+}
+
+/// A file that needs no change keeps its comments.
+fn edit(path: &Path, change: impl FnOnce(&mut Value)) -> Result<()> {
+    let before = parse(path)?;
+    if !before.is_object() {
+        return Err(Failure::new(format!(
+            "{} is not a mapping; it was left as it is",
+            path.display()
+        )));
     }
-    let current = config["current-context"].clone();
-    apply(&mut config, e)?;
-    config["current-context"] = current;
-    save(path, &config)
+    let mut config = before.clone();
+    change(&mut config);
+    if config == before { Ok(()) } else { save(path, &config) }
 }
 
 /// A file of its own, for one cluster.
 pub fn write(path: &Path, e: &Entry<'_>) -> Result<()> {
     let mut config = json!({});
-    apply(&mut config, e)?;
+    apply(&mut config, e);
     save(path, &config)
 }
 
 /// Takes the entry out again; the current context is cleared when it was this one.
 pub fn remove(path: &Path, name: &str) -> Result<()> {
-    if !path.exists() {
-        return Ok(());
-    }
-    let mut config = parse(path)?;
-    for list in ["clusters", "users", "contexts"] {
-        if let Some(items) = config[list].as_array_mut() {
-            items.retain(|i| i["name"] != name);
+    edit(path, |config| {
+        for list in ["clusters", "users", "contexts"] {
+            if let Some(items) = config.get_mut(list).and_then(Value::as_array_mut) {
+                items.retain(|i| i["name"] != name);
+            }
         }
-    }
-    if config["current-context"] == name {
-        config["current-context"] = "".into();
-    }
-    save(path, &config)
+        if config["current-context"] == name {
+            config["current-context"] = "".into();
+        }
+    })
 }
 
 #[cfg(test)]
@@ -162,8 +177,9 @@ mod tests {
             "apiVersion: v1\nkind: Config\ncurrent-context: mine\npreferences: {colors: true}\nclusters:\n- name: mine\n  cluster: {server: 'https://x', extra: 1}\nusers: null\n",
         )
         .unwrap();
-        merge(&f, &entry("keelson")).unwrap();
-        merge(&f, &entry("keelson")).unwrap();
+        merge(&f, &entry("keelson"), false).unwrap();
+        assert_eq!(parse(&f).unwrap()["current-context"], "mine");
+        merge(&f, &entry("keelson"), true).unwrap();
         let v = parse(&f).unwrap();
         assert_eq!(v["clusters"][0]["cluster"]["extra"], 1);
         assert_eq!(v["clusters"].as_array().unwrap().len(), 2);
@@ -195,7 +211,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let f = dir.path().join("config");
         fs::write(&f, "clusters: [").unwrap();
-        assert!(merge(&f, &entry("keelson")).is_err());
+        assert!(merge(&f, &entry("keelson"), true).is_err());
         assert_eq!(fs::read_to_string(&f).unwrap(), "clusters: [");
     }
 }

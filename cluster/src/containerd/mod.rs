@@ -1,9 +1,13 @@
 //! The cluster's own containerd: own root, state and socket; a child that outlives us, so that containers
 //! go on running while `keelson` is away.
 
+pub mod database;
+
+use crate::data::delete;
 use crate::fail::{Context, Failure, Result};
 use crate::layout::{Layout, write_private};
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -17,6 +21,7 @@ const POLL: Duration = Duration::from_millis(10);
 /// The pause image, made by [`crate::images`].
 pub const PAUSE_IMAGE: &str = "localhost/keelson/pause:1";
 
+/// Version 0.1 ends all containers when this text differs from its own, and an upgrade may return to it.
 fn config(layout: &Layout) -> String {
     // Lowering oom_score_adj needs CAP_SYS_RESOURCE, which containers of machines lack at times: runc would
     // then fail every container with a message that names nothing.
@@ -85,29 +90,88 @@ fn is_zombie(pid: i32) -> bool {
         .is_some_and(|rest| rest.trim_start().starts_with('Z'))
 }
 
-/// Starts it, or finds it running. Returns its pid at once: [`wait_ready`] waits for its socket.
-pub fn start(layout: &Layout) -> Result<i32> {
-    let text = config(layout);
-    let path = layout.containerd_config();
-    let same = fs::read_to_string(&path).is_ok_and(|old| old == text);
-    if let Some(pid) = running(layout) {
-        if same {
-            return Ok(pid);
-        }
-        stop(layout)?;
+/// What a containerd is started with. When that changes, it is started again.
+fn fingerprint(layout: &Layout) -> Result<(std::path::PathBuf, String)> {
+    let program = crate::preflight::find("containerd");
+    let program = program.ok_or_else(|| Failure::new("missing from this machine: apt-get install containerd"))?;
+    let file = |path: &Path| {
+        path.metadata()
+            .ok()
+            .map(|file| (file.dev(), file.ino(), file.mtime(), file.len()))
+    };
+    let proxies = crate::up::request::PROXY_VARIABLES.map(std::env::var_os);
+    // It writes to its log through a descriptor, so a log that was deleted needs another containerd.
+    let log = file(&layout.containerd_log()).map(|(device, inode, ..)| (device, inode));
+    let text = format!("{:?}", (file(&program), proxies, log, config(layout)));
+    Ok((program, text))
+}
+
+fn fingerprint_file(layout: &Layout) -> std::path::PathBuf {
+    layout.run.join("containerd.started")
+}
+
+/// Starts it unless it runs, and waits until it serves.
+pub fn ensure_running(layout: &Layout) -> Result<()> {
+    if running(layout).is_some() {
+        wait_ready(layout)
+    } else {
+        start(layout)
     }
-    write_private(&path, text.as_bytes())?;
-    let log_path = layout.data.join("log/containerd.log");
-    let log = fs::File::create(&log_path).context(|| format!("create {}", log_path.display()))?;
-    let errors = log.try_clone().context(|| "open containerd's log twice")?;
-    let program = crate::preflight::find("containerd").ok_or_else(|| Failure::new("containerd is not on the PATH"))?;
+}
+
+/// Like [`ensure_running`], and replaces one whose program or settings have changed. Containers keep running. Returns
+/// whether it has started one.
+pub fn ensure_current(layout: &Layout) -> Result<bool> {
+    if let Some(pid) = running(layout) {
+        let noted = fs::read_to_string(fingerprint_file(layout)).unwrap_or_default();
+        // One that runs is better than one that could not start.
+        if fingerprint(layout).ok().is_none_or(|(_, now)| now == noted) || database::damage(layout, false).is_some() {
+            return Ok(false);
+        }
+        tracing::info!("containerd's program or settings have changed; starting it again");
+        end(pid, STOP_TIMEOUT)?;
+    }
+    start(layout).map(|()| true)
+}
+
+fn start(layout: &Layout) -> Result<()> {
+    if let Some(damage) = database::damage(layout, false) {
+        database::replace(layout, &damage)?;
+    }
+    let Err(error) = spawn(layout).and_then(|()| wait_ready(layout)) else {
+        return Ok(());
+    };
+    if let Some(pid) = running(layout) {
+        end(pid, STOP_TIMEOUT)?;
+    }
+    let damage = database::damage(layout, true).ok_or(error)?;
+    database::replace(layout, &damage)?;
+    spawn(layout).and_then(|()| wait_ready(layout))
+}
+
+fn spawn(layout: &Layout) -> Result<()> {
+    let (path, log_path) = (layout.containerd_config(), layout.containerd_log());
+    write_private(&path, config(layout).as_bytes())?;
+    let log = crate::layout::private_dir(log_path.parent().unwrap_or(&log_path)).ok();
+    let log = log.and_then(|()| crate::logs::append_to(&log_path).ok());
+    let output = || {
+        log.as_ref()
+            .and_then(|log| log.try_clone().ok())
+            .map_or_else(Stdio::null, Stdio::from)
+    };
+    let (program, started_with) = fingerprint(layout)?;
+    write_private(&fingerprint_file(layout), started_with.as_bytes())?;
     let mut command = Command::new(program);
     command
         .arg("--config")
         .arg(&path)
         .stdin(Stdio::null())
-        .stdout(log)
-        .stderr(errors)
+        .stdout(output())
+        .stderr(output());
+    // containerd would report the service as ready, and runc would wait for containers to do so.
+    command
+        .env_remove(crate::systemd::NOTIFY_SOCKET)
+        .current_dir("/")
         .process_group(0);
     // A session of its own: a hang-up of the user's terminal must not end it.
     // SAFETY: setsid is async-signal-safe and touches no memory of this process.
@@ -132,32 +196,44 @@ pub fn start(layout: &Layout) -> Result<i32> {
             }
         })
         .context(|| "start a thread")?;
-    Ok(pid)
+    Ok(())
 }
 
-/// Waits until the socket takes connections.
-pub fn wait_ready(layout: &Layout) -> Result<()> {
+/// Waits until it serves the CRI, which it does not when one of its plugins has failed.
+fn wait_ready(layout: &Layout) -> Result<()> {
     let deadline = Instant::now() + START_TIMEOUT;
-    let socket = layout.containerd_socket();
-    while Instant::now() < deadline {
-        if std::os::unix::net::UnixStream::connect(&socket).is_ok() {
-            return Ok(());
-        }
-        if running(layout).is_none() {
+    while Instant::now() < deadline && running(layout).is_some() {
+        if std::os::unix::net::UnixStream::connect(layout.containerd_socket()).is_ok() {
+            let plugins = ctr(layout, &["plugins", "list", "id==cri"]).unwrap_or_default();
+            if plugins.lines().skip(1).any(|line| line.trim_end().ends_with(" ok")) {
+                return Ok(());
+            }
             break;
         }
         std::thread::sleep(POLL);
     }
     Err(Failure::new(format!(
-        "containerd did not come up: {}",
-        last_error(&layout.data.join("log/containerd.log")).unwrap_or_else(|| "its log says nothing".into())
+        "containerd did not come up on {}: {}; see `keelson logs --containerd`",
+        layout.containerd_root().display(),
+        last_error(&layout.containerd_log()).unwrap_or_else(|| "its log says nothing".into())
     )))
 }
 
 fn last_error(log: &Path) -> Option<String> {
-    let text = fs::read_to_string(log).ok()?;
-    let mark = |l: &&str| l.contains("level=fatal") || l.contains("level=error") || l.starts_with("containerd:");
-    text.lines().rev().find(mark).map(str::to_owned)
+    let bytes = fs::read(log).ok()?;
+    let text = String::from_utf8_lossy(&bytes);
+    let last_run = text.rsplit("starting containerd").next()?;
+    let marks = [
+        "level=fatal",
+        "containerd: ",
+        "panic: ",
+        "failed to load plugin",
+        "level=error",
+    ];
+    let found = marks
+        .iter()
+        .find_map(|mark| last_run.lines().find(|line| line.contains(mark)));
+    found.map(str::to_owned)
 }
 
 /// Ends it and its shims. Containers are to be stopped first.
@@ -173,7 +249,7 @@ pub fn stop(layout: &Layout) -> Result<()> {
         layout.containerd_socket(),
         layout.containerd_config(),
     ] {
-        let _ = fs::remove_file(f);
+        delete::scratch(&f)?;
     }
     Ok(())
 }
@@ -182,7 +258,7 @@ pub fn stop(layout: &Layout) -> Result<()> {
 pub fn shims(layout: &Layout) -> Vec<i32> {
     let socket = layout.containerd_socket();
     let socket = socket.as_os_str().as_encoded_bytes();
-    let mut found = Vec::new();
+    let (mut found, own) = (Vec::new(), fs::read_link("/proc/self/ns/pid").ok());
     for e in fs::read_dir("/proc").into_iter().flatten().flatten() {
         let Ok(pid) = e.file_name().to_string_lossy().parse::<i32>() else {
             continue;
@@ -192,7 +268,8 @@ pub fn shims(layout: &Layout) -> Vec<i32> {
         };
         let mut args = command.split(|b| *b == 0);
         let is_shim = args.next().is_some_and(|a| a.ends_with(b"containerd-shim-runc-v2"));
-        if is_shim && args.any(|a| a == socket) {
+        // A machine inside this one may have a cluster of the same name.
+        if is_shim && args.any(|a| a == socket) && fs::read_link(e.path().join("ns/pid")).ok() == own {
             found.push(pid);
         }
     }

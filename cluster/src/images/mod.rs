@@ -1,11 +1,15 @@
 //! Images without a registry: pause and a small demo image, built from static programs that Debian ships,
 //! and the `keelson images` commands.
 
+mod repair;
+
+pub use repair::Mismatch;
+
 use crate::containerd::{PAUSE_IMAGE, ctr};
+use crate::data::{self, delete};
 use crate::fail::{Context, Failure, Result};
 use crate::layout::Layout;
 use serde_json::json;
-use sha2::Digest;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -84,11 +88,19 @@ impl Layer {
 }
 
 fn sha(bytes: &[u8]) -> String {
-    hex::encode(sha2::Sha256::digest(bytes))
+    hex::encode(ring::digest::digest(&ring::digest::SHA256, bytes))
 }
 
-/// An image archive as `docker save` writes it: one layer, its configuration, a manifest.
-fn archive(tag: &str, layer: Vec<u8>, config: serde_json::Value) -> Result<Vec<u8>> {
+/// An image of one layer.
+struct Built {
+    tag: &'static str,
+    layer: Vec<u8>,
+    layer_digest: String,
+    config: String,
+    config_digest: String,
+}
+
+fn assemble(tag: &'static str, layer: Vec<u8>, config: serde_json::Value) -> Built {
     let mut c = config;
     c["architecture"] = json!(if cfg!(target_arch = "aarch64") {
         "arm64"
@@ -96,13 +108,26 @@ fn archive(tag: &str, layer: Vec<u8>, config: serde_json::Value) -> Result<Vec<u
         "amd64"
     });
     c["os"] = json!("linux");
-    c["rootfs"] = json!({"type": "layers", "diff_ids": [format!("sha256:{}", sha(&layer))]});
-    let c = c.to_string();
-    let name = format!("{}.json", sha(c.as_bytes()));
-    let manifest = json!([{"Config": name, "RepoTags": [tag], "Layers": ["layer.tar"]}]).to_string();
+    let layer_digest = sha(&layer);
+    c["rootfs"] = json!({"type": "layers", "diff_ids": [format!("sha256:{layer_digest}")]});
+    let config = c.to_string();
+    let config_digest = sha(config.as_bytes());
+    Built {
+        tag,
+        layer,
+        layer_digest,
+        config,
+        config_digest,
+    }
+}
+
+/// An archive as `docker save` writes it: the layer, its configuration, a manifest.
+fn archive(image: &Built) -> Result<Vec<u8>> {
+    let name = format!("{}.json", image.config_digest);
+    let manifest = json!([{"Config": name, "RepoTags": [image.tag], "Layers": ["layer.tar"]}]).to_string();
     let mut out = Layer::new();
-    out.file("layer.tar", 0o644, &layer)?;
-    out.file(&name, 0o644, c.as_bytes())?;
+    out.file("layer.tar", 0o644, &image.layer)?;
+    out.file(&name, 0o644, image.config.as_bytes())?;
     out.file("manifest.json", 0o644, manifest.as_bytes())?;
     out.finish()
 }
@@ -117,7 +142,7 @@ fn applets(busybox: &Path) -> Result<Vec<String>> {
         .collect())
 }
 
-fn build(image: &Image) -> Result<Vec<u8>> {
+fn build(image: &Image) -> Result<Built> {
     let program = crate::preflight::find(image.program)
         .ok_or_else(|| Failure::new(format!("missing from this machine: apt-get install {}", image.package)))?;
     let bytes = fs::read(&program).context(|| format!("read {}", program.display()))?;
@@ -125,7 +150,7 @@ fn build(image: &Image) -> Result<Vec<u8>> {
     let Some(version) = image.demo else {
         layer.file("pause", 0o755, &bytes)?;
         let config = json!({"config": {"Entrypoint": ["/pause", "-P"], "User": "65535:65535"}});
-        return archive(image.tag, layer.finish()?, config);
+        return Ok(assemble(image.tag, layer.finish()?, config));
     };
     for (dir, mode) in [
         ("bin", 0o755),
@@ -154,27 +179,50 @@ fn build(image: &Image) -> Result<Vec<u8>> {
         "Cmd": ["/bin/demo"], "Env": env, "ExposedPorts": {"8080/tcp": {}},
         "Labels": {"org.opencontainers.image.version": version},
     }});
-    archive(image.tag, layer.finish()?, config)
+    Ok(assemble(image.tag, layer.finish()?, config))
 }
 
-/// Builds and imports what this containerd does not hold yet.
+/// Imports those of Keelson's own images that containerd lacks, and repairs the others.
 pub fn ensure(layout: &Layout) -> Result<()> {
-    let held = ctr(layout, &["images", "list", "--quiet"])?;
-    for image in &IMAGES {
-        if held.lines().any(|l| l == image.tag) {
+    ensure_these(layout, &IMAGES)
+}
+
+fn ensure_these(layout: &Layout, images: &[Image]) -> Result<()> {
+    let (held, mut has_changed) = (ctr(layout, &["images", "list"])?, false);
+    for image in images {
+        let image = build(image)?;
+        let row = held
+            .lines()
+            .find(|row| row.split_whitespace().next() == Some(image.tag));
+        let manifest = row.and_then(|row| row.split_whitespace().find_map(|word| word.strip_prefix("sha256:")));
+        let is_held = manifest.map_or(Ok(false), |manifest| repair::has_blobs(layout, &image, manifest))?;
+        if let Some(Ok(repaired)) = is_held.then(|| repair::restore_files(layout, &image)) {
+            has_changed |= repaired;
             continue;
         }
-        let file = layout.data.join("image.tar.part");
-        fs::write(&file, build(image)?).context(|| format!("write {}", file.display()))?;
-        let imported = import(layout, &file);
-        let _ = fs::remove_file(&file);
-        imported?;
+        let file = layout.run.join("image.tar");
+        fs::write(&file, archive(&image)?).context(|| format!("write {}", file.display()))?;
+        unpack(layout, &file).and(delete::scratch(&file))?;
+        // A layer that containerd knows from before is not unpacked again.
+        if held.lines().count() > 1 {
+            repair::restore_files(layout, &image)?;
+        }
+        has_changed = true;
     }
-    Ok(())
+    if has_changed {
+        data::sync_disk(&layout.containerd_root())
+    } else {
+        Ok(())
+    }
 }
 
-/// `keelson images import`: returns the names it brought.
+/// `keelson images import`: returns the names it brought, when they are on disk.
 pub fn import(layout: &Layout, file: &Path) -> Result<Vec<String>> {
+    let names = unpack(layout, file)?;
+    data::sync_disk(&layout.containerd_root()).map(|()| names)
+}
+
+fn unpack(layout: &Layout, file: &Path) -> Result<Vec<String>> {
     let file: PathBuf = fs::canonicalize(file).context(|| format!("open {}", file.display()))?;
     let path = file
         .to_str()
@@ -206,7 +254,13 @@ pub fn remove(layout: &Layout, name: &str) -> Result<()> {
             "no image {name:?} here: `keelson images list` names them all"
         )));
     }
-    ctr(layout, &["images", "remove", "--sync", name]).map(drop)
+    ctr(layout, &["images", "remove", "--sync", name])?;
+    // No pod starts without this one, so it is only renewed.
+    if name == PAUSE_IMAGE {
+        ensure_these(layout, &IMAGES[..1])
+    } else {
+        Ok(())
+    }
 }
 
 #[cfg(test)]
@@ -221,7 +275,7 @@ mod tests {
         layer.file("x", 0o644, b"y").unwrap();
         let layer = layer.finish().unwrap();
         let digest = sha(&layer);
-        let bytes = archive("localhost/t:1", layer, json!({})).unwrap();
+        let bytes = archive(&assemble("localhost/t:1", layer, json!({}))).unwrap();
         let mut found = std::collections::BTreeMap::new();
         for e in tar::Archive::new(&bytes[..]).entries().unwrap() {
             let mut e = e.unwrap();

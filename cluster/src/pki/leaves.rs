@@ -1,0 +1,152 @@
+//! The certificates that a master signs for itself.
+
+use super::authority::{Authority, FIRST_YEAR, subject};
+use super::{ADMINISTRATORS, FRONT_PROXY_CLIENT, Pair, Pki, SUPER_ADMIN};
+use crate::fail::{Context, Failure, Result};
+use crate::layout::write_private;
+use crate::state::State;
+use jiff::{SignedDuration, Timestamp};
+use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, KeyPair, KeyUsagePurpose};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use x509_parser::parse_x509_certificate;
+
+const VALIDITY: SignedDuration = SignedDuration::from_hours(365 * 24);
+
+/// Their files, without the endings.
+pub const FILES: [&str; 8] = [
+    "apiserver",
+    "apiserver-kubelet-client",
+    "admin",
+    SUPER_ADMIN,
+    "kubelet",
+    "etcd-server",
+    "etcd-client",
+    FRONT_PROXY_CLIENT,
+];
+
+pub struct Leaf {
+    file: &'static str,
+    common_name: String,
+    organization: Option<&'static str>,
+    /// Host names and addresses.
+    names: BTreeSet<String>,
+}
+
+/// Those that the authority with this file signs.
+pub fn under(authority: &str, state: &State) -> Vec<Leaf> {
+    let loopback = ["localhost", "127.0.0.1", "::1"].map(String::from);
+    let addresses = state.node_ips.iter().map(ToString::to_string);
+    let of_node = Vec::from_iter(addresses.chain(loopback.clone()).chain([state.node_name.clone()]));
+    let services = ["", ".default", ".default.svc", ".default.svc.cluster.local"].map(|end| format!("kubernetes{end}"));
+    let of_api = [
+        &of_node,
+        &services[..],
+        &state.cluster.tls_sans,
+        &[state.api_service_ip().to_string()],
+    ]
+    .concat();
+    let spelled = |name: &String| name.parse::<IpAddr>().map_or(name.clone(), |ip| ip.to_string());
+    let leaf = |file, common_name: &str, organization, names: &[String]| Leaf {
+        file,
+        common_name: common_name.into(),
+        organization,
+        names: names.iter().map(spelled).collect(),
+    };
+    let [
+        api,
+        kubelet_client,
+        admin,
+        super_admin,
+        kubelet,
+        etcd,
+        etcd_client,
+        front_proxy,
+    ] = FILES;
+    match authority {
+        "ca" => vec![
+            leaf(api, "kube-apiserver", None, &of_api),
+            leaf(
+                kubelet_client,
+                "kube-apiserver-kubelet-client",
+                Some("kubeadm:cluster-admins"),
+                &[],
+            ),
+            leaf(admin, "kubernetes-admin", Some(ADMINISTRATORS), &[]),
+            leaf(super_admin, "kubernetes-super-admin", Some("system:masters"), &[]),
+            leaf(
+                kubelet,
+                &format!("system:node:{}", state.node_name),
+                Some("system:nodes"),
+                &of_node,
+            ),
+        ],
+        "etcd-ca" => vec![
+            leaf(etcd, "etcd", None, &loopback),
+            leaf(etcd_client, "etcd-client", None, &[]),
+        ],
+        _ => vec![leaf(front_proxy, FRONT_PROXY_CLIENT, None, &[])],
+    }
+}
+
+impl Leaf {
+    /// Signs it again if that is needed, and returns whether it did. One that still serves stays if signing fails.
+    pub fn renew(&self, pki: &Pki, authority: &Authority) -> Result<bool> {
+        let (files, now) = (pki.pair(self.file), Timestamp::now());
+        let validity = self
+            .fits(&files, authority)
+            .then(|| super::validity(&files.cert).ok())
+            .flatten();
+        let first = rcgen::date_time_ymd(FIRST_YEAR, 1, 1).unix_timestamp();
+        if validity.is_some_and(|[from, to]| from.as_second() <= first && to.duration_since(now) > VALIDITY / 2) {
+            return Ok(false);
+        }
+        // A clock that is behind must not shorten it.
+        let end = now
+            .saturating_add(VALIDITY)
+            .unwrap_or(now)
+            .max(validity.map_or(now, |[_, to]| to));
+        let serves = validity.is_some_and(|[from, to]| (from..to).contains(&now));
+        match self.sign(&files, authority, end) {
+            // A full disk may have taken the key and not the certificate.
+            Err(error) if serves && files.check().is_ok() => {
+                tracing::debug!(%error, "renew a certificate");
+                Ok(false)
+            }
+            signed => signed.map(|()| true),
+        }
+    }
+
+    /// Whether the files hold this leaf under that authority, at whatever time it is valid.
+    fn fits(&self, files: &Pair, authority: &Authority) -> bool {
+        let compare = || {
+            let der = super::certificate(&files.cert).ok()?;
+            let (_, leaf) = parse_x509_certificate(&der).ok()?;
+            let (_, signer) = parse_x509_certificate(&authority.certificate).ok()?;
+            leaf.verify_signature(Some(signer.public_key())).ok()?;
+            let common_name = leaf.subject().iter_common_name().next()?.as_str().ok()?;
+            let organization = leaf.subject().iter_organization().next().and_then(|o| o.as_str().ok());
+            let names = crate::node_credentials::alternative_names(&leaf).ok()?;
+            Some(common_name == self.common_name && organization == self.organization && names == self.names)
+        };
+        files.check().is_ok() && compare() == Some(true)
+    }
+
+    fn sign(&self, files: &Pair, authority: &Authority, end: Timestamp) -> Result<()> {
+        let doing = || format!("make the certificate {}", files.cert.display());
+        let issuer = authority
+            .issuer
+            .as_ref()
+            .map_err(|error| Failure::new(format!("{}: {error}", doing())))?;
+        let mut params = CertificateParams::new(Vec::from_iter(self.names.iter().cloned())).context(doing)?;
+        params.distinguished_name = subject(&self.common_name, self.organization);
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        params.not_before = rcgen::date_time_ymd(FIRST_YEAR, 1, 1);
+        params.not_after = std::time::SystemTime::from(end).into();
+        let key = KeyPair::generate().context(doing)?;
+        let certificate = params.signed_by(&key, issuer).context(doing)?;
+        write_private(&files.key, key.serialize_pem().as_bytes())?;
+        write_private(&files.cert, certificate.pem().as_bytes())
+    }
+}
