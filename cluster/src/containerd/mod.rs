@@ -6,7 +6,9 @@ pub mod database;
 use crate::data::delete;
 use crate::fail::{Context, Failure, Result};
 use crate::layout::{Layout, write_private};
+use nix::errno::Errno;
 use std::fs;
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -74,13 +76,31 @@ disabled_plugins = ["io.containerd.snapshotter.v1.btrfs", "io.containerd.snapsho
 
 /// Pid of our containerd, when it lives: a pid that was given to another program does not count.
 pub fn running(layout: &Layout) -> Option<i32> {
-    let pid: i32 = fs::read_to_string(layout.containerd_pid()).ok()?.trim().parse().ok()?;
-    let command = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
-    let ours = layout.containerd_config();
+    find(layout).ok().flatten()
+}
+
+/// Like [`running`], but fails when it cannot tell, such as without a free descriptor.
+fn find(layout: &Layout) -> Result<Option<i32>> {
+    let read = |path: &Path| match fs::read(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound || error.raw_os_error() == Some(Errno::ESRCH as i32) => {
+            Ok(Vec::new())
+        }
+        other => other.context(|| format!("read {}", path.display())),
+    };
+    let Ok(pid) = String::from_utf8_lossy(&read(&layout.containerd_pid())?)
+        .trim()
+        .parse::<i32>()
+    else {
+        return Ok(None);
+    };
+    let (command, ours) = (
+        read(format!("/proc/{pid}/cmdline").as_ref())?,
+        layout.containerd_config(),
+    );
     let named = command
         .split(|b| *b == 0)
         .any(|a| a == ours.as_os_str().as_encoded_bytes());
-    (named && !is_zombie(pid)).then_some(pid)
+    Ok((named && !is_zombie(pid)).then_some(pid))
 }
 
 fn is_zombie(pid: i32) -> bool {
@@ -112,7 +132,7 @@ fn fingerprint_file(layout: &Layout) -> std::path::PathBuf {
 
 /// Starts it unless it runs, and waits until it serves.
 pub fn ensure_running(layout: &Layout) -> Result<()> {
-    if running(layout).is_some() {
+    if find(layout)?.is_some() {
         wait_ready(layout)
     } else {
         start(layout)
@@ -122,7 +142,7 @@ pub fn ensure_running(layout: &Layout) -> Result<()> {
 /// Like [`ensure_running`], and replaces one whose program or settings have changed. Containers keep running. Returns
 /// whether it has started one.
 pub fn ensure_current(layout: &Layout) -> Result<bool> {
-    if let Some(pid) = running(layout) {
+    if let Some(pid) = find(layout)? {
         let noted = fs::read_to_string(fingerprint_file(layout)).unwrap_or_default();
         // One that runs is better than one that could not start.
         if fingerprint(layout).ok().is_none_or(|(_, now)| now == noted) || database::damage(layout, false).is_some() {
@@ -184,6 +204,10 @@ fn spawn(layout: &Layout) -> Result<()> {
     let child = command.spawn().context(|| "start containerd")?;
     let pid = child.id() as i32;
     write_private(&layout.containerd_pid(), pid.to_string().as_bytes())?;
+    // The kernel shows a program's arguments only a moment after it has started.
+    while fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|command| command.is_empty()) && !is_zombie(pid) {
+        std::thread::sleep(POLL / 10);
+    }
     // Whoever is its parent must reap it; a thread that only waits costs nothing.
     std::thread::Builder::new()
         .name("containerd-wait".into())

@@ -33,12 +33,15 @@ pub fn default_path() -> PathBuf {
 fn parse(path: &Path) -> Result<Value> {
     match fs::read_to_string(path) {
         Ok(text) if text.trim().is_empty() => Ok(json!({})),
-        Ok(text) => serde_saphyr::from_str::<Value>(&text).context(|| {
-            format!(
-                "parse {} (mend it or set KUBECONFIG to another file; it was left as it is)",
-                path.display()
-            )
-        }),
+        // The lines around the error may hold keys.
+        Ok(text) => serde_saphyr::from_str::<Value>(&text)
+            .map_err(|error| error.without_snippet().to_string())
+            .context(|| {
+                format!(
+                    "parse {} (mend it or set KUBECONFIG to another file; it was left as it is)",
+                    path.display()
+                )
+            }),
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(json!({})),
         Err(e) => Err(Failure::new(format!("read {}: {e}", path.display()))),
     }

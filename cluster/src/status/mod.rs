@@ -61,6 +61,17 @@ impl Status {
         self.checks.iter().filter(move |check| check.level == level)
     }
 
+    fn why_stopped(&self, layout: &Layout) -> String {
+        if let Some(files) = self.at(Level::Failed).find(|check| check.name == "files") {
+            return files.message.clone();
+        }
+        match Follower::open(layout).and_then(|mut lines| lines.last()) {
+            Some(Stage::Failed(why) | Stage::Waiting(why)) => why,
+            _ if layout.removed_marker().exists() => crate::up::process::REMOVED.into(),
+            _ => format!("`keelson up --name {}` starts it", layout.name),
+        }
+    }
+
     /// The first cause. A component's is nearer to the root than a request that fails because of it.
     fn cause(&self) -> String {
         let of_check = |check: &Check| format!("{}: {}", check.name, check.message);
@@ -101,19 +112,11 @@ pub fn run(args: &StatusArgs) -> Result<()> {
         Output::Text => print(&status, &state),
     }
     Err(Failure::new(match warning {
-        _ if !status.is_running => format!("cluster {name:?} is not running: {}", why_stopped(layout)),
+        _ if !status.is_running => format!("cluster {name:?} is not running: {}", status.why_stopped(layout)),
         _ if !status.report.ready => format!("cluster {name:?} is not ready: {}", status.cause()),
         Some(check) if args.strict => format!("cluster {name:?} has a warning: {}: {}", check.name, check.message),
         _ => return Ok(()),
     }))
-}
-
-fn why_stopped(layout: &Layout) -> String {
-    match Follower::open(layout).and_then(|mut lines| lines.last()) {
-        Some(Stage::Failed(why) | Stage::Waiting(why)) => why,
-        _ if layout.removed_marker().exists() => crate::up::process::REMOVED.into(),
-        _ => format!("`keelson up --name {}` starts it", layout.name),
-    }
 }
 
 /// Where to reach the datastore of a cluster, whether it runs or not.
