@@ -82,4 +82,15 @@ mod tests {
         assert_eq!(a.version, b.version);
         assert!(b.revision > bound);
     }
+
+    #[tokio::test]
+    async fn a_full_store_is_compacted() {
+        let store = Memory::default();
+        let revision = store.current_revision().await.unwrap();
+        store.fill();
+        let turn = compact(&store, Turn::default()).await.unwrap();
+        assert_eq!(store.compacted(), 0);
+        compact(&store, turn).await.unwrap();
+        assert_eq!(store.compacted(), revision);
+    }
 }

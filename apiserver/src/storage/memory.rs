@@ -17,6 +17,8 @@ struct State {
     /// The whole keyspace at each revision since the compaction: keys with their versions.
     history: BTreeMap<Revision, Map>,
     log: Vec<(Revision, WatchItem)>,
+    /// `put_version` is refused, as under the alarm NOSPACE.
+    is_full: bool,
     watchers: Vec<Watcher>,
 }
 
@@ -30,6 +32,7 @@ impl Default for Memory {
             history: BTreeMap::from([(1, Map::new())]),
             log: Vec::new(),
             watchers: Vec::new(),
+            is_full: false,
         }))
     }
 }
@@ -78,6 +81,10 @@ fn key_of(item: &WatchItem) -> &Bytes {
 }
 
 impl Memory {
+    pub fn fill(&self) {
+        self.0.lock().is_full = true;
+    }
+
     pub fn compacted(&self) -> Revision {
         self.0.lock().compacted
     }
@@ -221,6 +228,9 @@ impl Storage for Memory {
 
     async fn put_version(&self, key: &[u8], version: u64, value: Bytes) -> Result<VersionTxn, Error> {
         let mut s = self.0.lock();
+        if s.is_full {
+            return Err(Error::Other("etcdserver: mvcc: database space exceeded".into()));
+        }
         let (now, current) = s
             .now()
             .get(key)

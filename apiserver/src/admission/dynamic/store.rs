@@ -44,12 +44,20 @@ impl Phase {
         }
     }
 
-    /// Webhooks never see the configuration of admission, so that a broken one can be removed.
+    /// Webhooks never see the configuration of admission, so that a broken one can be removed. Nor do they see the reviews
+    /// that a kubelet asks for, so that its logs can be read.
     pub fn webhooks(&self, request: &Request<'_>) -> &[Arc<Webhook>] {
-        if request.resource.group == GROUP {
-            &[]
-        } else {
-            &self.webhooks
+        let is_node = || {
+            request
+                .user
+                .groups
+                .iter()
+                .any(|group| group == crate::auth::node::GROUP)
+        };
+        match &*request.resource.group {
+            GROUP => &[],
+            "authentication.k8s.io" | "authorization.k8s.io" if is_node() => &[],
+            _ => &self.webhooks,
         }
     }
 }
