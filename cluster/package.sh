@@ -57,8 +57,7 @@ Description: Kubernetes cluster in one command, on a datastore of its own
  controllers, scheduler, node agent, Service proxy and DNS in one process, with
  containerd beside it. The datastore speaks etcd's API and works alone, too.
 CONTROL
-cp "$KEELSON_ROOT"/cluster/debian/{postinst,prerm} "$tree/DEBIAN/"
-chmod 0755 "$tree/DEBIAN/postinst" "$tree/DEBIAN/prerm"
+install -m 0755 -t "$tree/DEBIAN" "$KEELSON_ROOT"/cluster/debian/*
 (cd "$tree" && find usr lib -type f -print0 | LC_ALL=C sort -z | xargs -0 md5sum) >"$tree/DEBIAN/md5sums"
 
 out=$KEELSON_TARGET/debian
