@@ -16,7 +16,7 @@ export PROPTEST_RNG_SEED=${KEELSON_SEED:-1}
 need_root
 node_packages
 build_packages
-packages curl jq openssl strace e2fsprogs dpkg-dev
+packages curl jq openssl strace e2fsprogs dpkg-dev faketime procps
 need_cargo
 say "building the real peers (once)"
 need_peers

@@ -276,6 +276,26 @@ fn sources(dir: &Path, others: &BTreeSet<PathBuf>, text: &mut String) {
     }
 }
 
+/// See `cluster/src/data/mod.rs`.
+#[test]
+fn one_module_of_the_cluster_deletes_files() {
+    const CALLS: [&str; 6] = ["remove_file", "remove_dir", "remove_tree", "unlink", "rmdir", "\"rm\""];
+    let (mut pending, mut deleting) = (vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("src")], Vec::new());
+    while let Some(path) = pending.pop() {
+        if path.is_dir() {
+            pending.extend(std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
+        } else if !path.ends_with("tests.rs") {
+            let text = std::fs::read_to_string(&path).unwrap();
+            let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+            deleting.extend(CALLS.iter().any(|call| product.contains(call)).then_some(path));
+        }
+    }
+    assert!(
+        matches!(&deleting[..], [only] if only.ends_with("data/delete.rs")),
+        "{deleting:#?}"
+    );
+}
+
 /// A dependency that no line names costs every build its time.
 #[test]
 fn every_dependency_is_used() {

@@ -21,8 +21,8 @@ pub fn remembered(c: &Cluster) {
     };
     let file = c.dir.join("encryption.yaml");
     let encryption = format!("encryption-provider-config={}", file.display());
-    refused(&[&encryption], "is up with other flags");
-    assert!(c.keelson(&["down"]).ok);
+    refused(&[&encryption], "the previous ones are in force again");
+    assert!(c.keelson(&["down", "--now"]).ok);
 
     refused(&["no-such-flag=1"], "there is no such flag");
     refused(&["--secure-port=1"], "owns --secure-port");

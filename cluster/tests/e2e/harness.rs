@@ -167,7 +167,7 @@ pub fn run(cluster: Cluster, flows: Vec<Flow>, filter: Option<&str>) -> ExitCode
         tail.iter().rev().for_each(|l| println!("  {l}"));
         println!("failures: {}", failed.join(", "));
     }
-    let purge = cluster.keelson(&["down", "--purge"]);
+    let purge = cluster.keelson(&["down", "--purge", "--now"]);
     if !purge.ok && !purge.err.contains("there is no cluster") {
         println!("purge: {}{}", purge.out, purge.err);
     }

@@ -30,22 +30,18 @@ pub fn remembered(c: &Cluster) {
         let printed = up(fields);
         assert!(!printed.ok && printed.err.contains(why), "{fields}: {printed:?}");
     };
-    refused("maxPods: 42", "is up with other settings");
-    assert!(c.keelson(&["down"]).ok);
     refused("maxPods: many", "maxPods: expected an integer");
     refused("clusterDomain: example.org", "clusterDomain: `keelson up` owns");
 
     assert!(up("maxPods: 42\nallowedUnsafeSysctls: [net.core.*]").ok);
     await_capacity(c, "42");
-    assert!(c.keelson(&["down"]).ok);
-    assert!(c.keelson(&["up"]).ok);
+    assert!(c.keelson(&["restart"]).ok);
     c.kubectl_with(&["create", "-f", "-"], POD);
     c.kubectl(&["wait", "--for=condition=Ready", "--timeout=60s", "pod/tuned"]);
     let value = c.kubectl(&["exec", "tuned", "--", "cat", "/proc/sys/net/core/somaxconn"]);
     assert_eq!(value.trim(), "1234");
     c.kubectl(&["delete", "pod", "tuned"]);
 
-    assert!(c.keelson(&["down"]).ok);
     assert!(c.keelson(&["up", "--kubelet-config"]).ok);
     await_capacity(c, "110");
 }

@@ -18,7 +18,7 @@ pub fn cases() -> Vec<Case> {
         ),
         alone("join: a worker runs pods, restarts, moves and leaves", life),
         alone(
-            "join: an old cluster is converted, and a deleted node removes itself",
+            "join: an old cluster is converted, and a deleted node stops and keeps its data",
             conversion,
         ),
     ]
@@ -204,7 +204,7 @@ fn second_address() {
     let line = master.keelson(&["token", "create"]);
     worker.sh(&format!("{} --node-ip 192.0.2.77", line.trim()));
     // Now its kubelet shows the certificate that it has.
-    worker.sh("keelson down; keelson up --node-ip 192.0.2.78");
+    worker.sh("keelson up --node-ip 192.0.2.78");
     master.sh_eventually(
         "kubectl get node worker -o wide | grep -F 192.0.2.78; kubectl get --raw /api/v1/nodes/worker/proxy/healthz",
     );
@@ -326,7 +326,11 @@ fn conversion() {
     worker.join(&master, &[]);
     enable_unit(&worker);
     master.sh("kubectl delete node worker");
-    worker.sh_eventually(NOTHING_LEFT);
+    worker.sh_eventually(&NOTHING_LEFT.replace("/var/lib ", ""));
+    worker.sh(&format!(
+        "ls {DATA}/cluster.json {DATA}/containerd; keelson down --purge"
+    ));
+    worker.sh(NOTHING_LEFT);
     worker.sh(&format!("! test -e {ENABLED_UNITS}/k.service"));
 }
 

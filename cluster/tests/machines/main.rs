@@ -7,6 +7,9 @@ mod backup;
 #[path = "../e2e/commands.rs"]
 mod commands;
 mod crowds;
+mod damage;
+mod data;
+mod database;
 mod dual_stack;
 mod harness;
 mod ingress;
@@ -16,8 +19,13 @@ mod lab_script;
 mod masters;
 mod network;
 mod policy;
+mod released;
+mod repair;
 mod services;
+mod settings;
+mod starts;
 mod upgrade;
+mod vm;
 
 fn main() -> std::process::ExitCode {
     let mut cases = Vec::new();
@@ -32,5 +40,12 @@ fn main() -> std::process::ExitCode {
     cases.extend(policy::cases());
     cases.extend(masters::cases());
     cases.extend(services::cases());
+    cases.extend(data::cases());
+    cases.extend(starts::cases());
+    cases.extend(settings::cases());
+    cases.extend(repair::cases());
+    cases.extend(damage::cases());
+    cases.extend(released::cases());
+    cases.extend(vm::cases());
     harness::run(cases)
 }

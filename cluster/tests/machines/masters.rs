@@ -5,6 +5,9 @@ use crate::lab::{Lab, Machine};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
+/// The roles of three masters.
+pub const THREE: [&str; 3] = ["leader", "voter", "voter"];
+
 pub fn cases() -> Vec<Case> {
     vec![alone(
         "masters_join_fail_recover_and_leave",
@@ -13,7 +16,7 @@ pub fn cases() -> Vec<Case> {
 }
 
 /// Waits until `master` reaches all members and they have these roles, sorted. Returns the leader.
-fn wait_for_roles(master: &Machine, expected: &[&str]) -> String {
+pub fn wait_for_roles(master: &Machine, expected: &[&str]) -> String {
     let began = Instant::now();
     loop {
         let status: Value = master.sh("keelson status -o json || true").parse().unwrap_or_default();
@@ -53,7 +56,6 @@ fn wait_for_servers(worker: &Machine, masters: &[&Machine]) {
 }
 
 fn join_fail_recover_and_leave() {
-    const THREE: [&str; 3] = ["leader", "voter", "voter"];
     const ENCRYPTION: &str = "echo '{apiVersion: apiserver.config.k8s.io/v1, kind: EncryptionConfiguration, resources: \
         [{resources: [configmaps], providers: [{aesgcm: {keys: [{name: k, secret: MDEyMzQ1Njc4OWFiY2RlZg==}]}}]}]}' \
         >/var/lib/encryption.yaml";

@@ -1,5 +1,6 @@
 //! What was released goes on working: data folders that the first release wrote open whole, and programs and scripts that
-//! were written against it run. `data/make` wrote the folders, with that release's binary.
+//! were written against it run. `data/make` wrote the folders, with that release's binary. The folders of several
+//! machines, by `data/make-machines`, are opened in `../machines/released.rs`.
 #![allow(clippy::unwrap_used, clippy::print_stderr)]
 
 mod client;
