@@ -21,7 +21,7 @@ pub(super) struct Arguments {
 pub(super) enum Verb {
     /// Makes one run and judges it.
     Run(RunArgs),
-    /// Cuts off and powers off the machines of a real cluster while clients write. Needs kubectl, or $KUBECTL.
+    /// Cuts off, powers off, damages and fills the machines of a real cluster while clients write. Needs kubectl, or $KUBECTL.
     Machines(MachinesArgs),
     /// Judges the folder of a run again.
     Check {
@@ -46,8 +46,8 @@ pub(super) struct MachinesArgs {
     /// The program [default: `keelson` beside this one, or $KEELSON_BIN].
     #[arg(long)]
     pub(super) keelson: Option<PathBuf>,
-    /// How long new faults begin. In four minutes each machine suffers each fault.
-    #[arg(long, default_value = "4m", value_parser = duration)]
+    /// How long new faults begin. In seven minutes each machine suffers each fault.
+    #[arg(long, default_value = "7m", value_parser = duration)]
     pub(super) time: Duration,
     /// The plan of faults comes from it [default: drawn and printed].
     #[arg(long)]

@@ -1,4 +1,5 @@
-//! `keelson-jepsen machines`: a real cluster of three masters and a worker, whose machines are cut off and powered off.
+//! `keelson-jepsen machines`: a real cluster of three masters and a worker, whose machines are cut off, lose
+//! power, have files damaged and run out of disk.
 //!
 //! # What is recorded
 //! - Workload `set`: `add` creates a ConfigMap; `read` and `read-final` list them.
@@ -9,6 +10,7 @@
 //! The key of an operation is the machine on which its client runs.
 
 mod clients;
+mod faults;
 mod lab;
 mod plan;
 mod pods;
@@ -93,10 +95,10 @@ pub fn run(
 fn start_cluster(lab: &Lab) -> Result<Access, RunError> {
     let [first, others @ ..] = NODES;
     // In a small range, API servers often want the same address.
-    lab.sh(first, "keelson up --service-cidr 10.96.0.0/25")?;
+    let flags = faults::prepare(lab, first)?;
+    lab.sh(first, &format!("keelson up --service-cidr 10.96.0.0/25 {flags}"))?;
     for machine in others {
-        let flag = if MASTERS.contains(&machine) { "--master" } else { "" };
-        lab.sh(machine, &lab.sh(first, &format!("keelson token create {flag}"))?)?;
+        faults::join(lab, machine, faults::prepare(lab, machine)?)?;
     }
     lab.sh(
         first,
@@ -152,14 +154,9 @@ fn strike(lab: &Lab, recorder: &Recorder, plan: &[plan::Step], interrupted: &Ato
         };
         println!("{} {machine} for {} s", step.fault.name(), step.lasts.as_secs());
         record(Phase::Begin);
-        lab.call(step.fault.name(), &[machine])?;
+        faults::strike(lab, machine, step)?;
         wait(step.lasts)?;
-        match step.fault {
-            Fault::Cut => lab.call("heal", &[machine])?,
-            Fault::Off => lab
-                .call("boot", &[machine])
-                .and_then(|_| lab.sh(machine, "keelson up"))?,
-        };
+        faults::heal(lab, machine, step.fault)?;
         record(Phase::End);
         wait(plan::REST)?;
     }

@@ -15,16 +15,21 @@ const LONG_S: u64 = 70;
 pub enum Fault {
     Cut,
     Off,
+    /// A file is damaged while the machine is off.
+    Damage,
+    DiskFull,
 }
 
 impl Fault {
-    pub const ALL: [Fault; 2] = [Fault::Cut, Fault::Off];
+    pub const ALL: [Fault; 4] = [Fault::Cut, Fault::Off, Fault::Damage, Fault::DiskFull];
 
-    /// Also the lab's command.
+    /// For the first two, also the lab's command.
     pub fn name(self) -> &'static str {
         match self {
             Fault::Cut => "cut",
             Fault::Off => "off",
+            Fault::Damage => "damage",
+            Fault::DiskFull => "disk-full",
         }
     }
 }
@@ -35,6 +40,8 @@ pub struct Step {
     pub node: usize,
     pub fault: Fault,
     pub lasts: Duration,
+    /// Selects among the forms of the fault.
+    pub choice: usize,
 }
 
 /// Rounds in which each machine suffers each fault. The last fault of a round is long.
@@ -52,7 +59,13 @@ pub fn draw(seed: u64, mut time: Duration) -> Vec<Step> {
         } else {
             rng.random_range(4..=18)
         });
-        plan.push(Step { node, fault, lasts });
+        let choice = rng.random::<u16>().into();
+        plan.push(Step {
+            node,
+            fault,
+            lasts,
+            choice,
+        });
         time = time.saturating_sub(lasts + REST);
     }
     plan
@@ -64,13 +77,13 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn the_seed_decides_and_four_minutes_cover_every_fault_on_every_machine() {
-        let plan = |seed| draw(seed, Duration::from_secs(240));
+    fn the_seed_decides_and_seven_minutes_cover_every_fault_on_every_machine() {
+        let plan = |seed| draw(seed, Duration::from_secs(420));
         for seed in 0..20 {
             assert_eq!(plan(seed), plan(seed));
             assert_ne!(plan(seed), plan(seed + 1));
             let pairs: BTreeSet<_> = plan(seed).iter().map(|step| (step.node, step.fault.name())).collect();
-            assert_eq!(pairs.len(), 8);
+            assert_eq!(pairs.len(), 16);
         }
     }
 }
