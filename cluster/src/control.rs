@@ -127,7 +127,7 @@ pub fn ask(layout: &Layout) -> Result<Option<Report>> {
     stream
         .take(ANSWER_BYTES_MAX)
         .read_to_end(&mut bytes)
-        .context(|| "the cluster's process does not answer; `keelson logs` may say why, and killing it leaves containers running")?;
+        .context(|| "the cluster's process does not answer; `keelson logs` may say why, and `keelson restart` replaces it while containers run")?;
     // It has just stopped.
     if bytes.is_empty() {
         return Ok(None);

@@ -7,15 +7,13 @@ use crate::fail::{Failure, Result};
 use crate::join::api::block_on;
 use crate::layout::Layout;
 use crate::state::State;
-use crate::{cgroups, containerd, kubeconfig, lock, network, pods, requests, standard_paths, systemd};
+use crate::{cgroups, containerd, control, kubeconfig, lock, network, pods, requests, standard_paths, systemd};
 use keelson_print::{eprintln, println};
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
 /// How long the cluster's process may take to end.
 pub const PROCESS_TIMEOUT: Duration = Duration::from_secs(30);
-/// What a container gets between SIGTERM and SIGKILL in any case.
-const GRACE_MIN: Duration = Duration::from_secs(2);
 
 #[derive(clap::Args)]
 pub struct DownArgs {
@@ -69,6 +67,7 @@ pub fn run(args: &DownArgs) -> Result<()> {
 
 /// Stops everything and keeps the data. The caller holds the commands' lock.
 pub fn stop(layout: &Layout, state: Option<&State>, pace: Pace) -> Result<()> {
+    kill_if_hung(layout)?;
     // The API, DNS and Services serve until the pods have ended, whose hooks may need them.
     let held = requests::hold_pods(layout);
     if held.is_none() {
@@ -86,8 +85,20 @@ pub fn stop_process(layout: &Layout) -> Result<()> {
     if lock::holder(layout)?.is_some() {
         println!("stopping the cluster's process");
     }
+    kill_if_hung(layout)?;
     systemd::stop(&layout.name)?;
     end_process(layout)
+}
+
+/// Kills a process that does not answer, since it would not stop in good order either. That costs no acknowledged write.
+pub fn kill_if_hung(layout: &Layout) -> Result<()> {
+    let Some(pid) = lock::holder(layout)?.filter(|_| control::ask(layout).is_err()) else {
+        return Ok(());
+    };
+    println!("killing the cluster's process, which does not answer");
+    containerd::end(pid, Duration::ZERO)?;
+    // It would start the process again in a moment.
+    systemd::stop(&layout.name)
 }
 
 /// Ends the process that holds the cluster's lock, if one does.
@@ -105,7 +116,7 @@ pub fn stop_pods(layout: &Layout, state: Option<&State>, pace: Pace) {
     }
     let (time_max, blind_grace) = match pace {
         Pace::Graceful => (Duration::MAX, pods::DEFAULT_GRACE),
-        Pace::Now => (Duration::ZERO, GRACE_MIN),
+        Pace::Now => (Duration::ZERO, pods::GRACE_MIN),
     };
     println!(
         "stopping containers{}",

@@ -11,6 +11,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+const CNI_RESULTS: &str = "/var/lib/cni/results";
 /// The name of the CNI configuration in its folder.
 pub const CNI_FILE: &str = "10-keelson.conflist";
 
@@ -152,6 +153,21 @@ pub fn write_cni(layout: &Layout, state: &State) -> Result<()> {
         ..Peer::default()
     };
     write_cni_file(&layout.cni_conf(), &layout.nft_table(), &own, &layout.cni_state())
+}
+
+/// Removes the results of CNI plugins that a power cut has left incomplete. containerd caches them without a sync, and can
+/// never remove a sandbox whose result it cannot read.
+pub fn drop_torn_results(layout: &Layout) -> Result<()> {
+    let networks = [layout.nft_table(), "cni-loopback".into()];
+    let is_torn = |path: &std::path::PathBuf| {
+        let is_ours = networks
+            .iter()
+            .any(|network| crate::data::name(path).starts_with(network));
+        let is_garbage = |bytes: Vec<u8>| serde_json::from_slice::<serde::de::IgnoredAny>(&bytes).is_err();
+        is_ours && std::fs::read(path).is_ok_and(is_garbage)
+    };
+    let mut torn = crate::data::entries(CNI_RESULTS.as_ref()).into_iter().filter(is_torn);
+    torn.try_for_each(|path| crate::data::delete::scratch(&path))
 }
 
 /// Writes the configuration of the network `name` on the node `own` into `folder`.

@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 
 /// Kubernetes' default, for containers whose own grace period is not known.
 pub const DEFAULT_GRACE: Duration = Duration::from_secs(30);
+/// What a container gets between SIGTERM and SIGKILL in any case.
+pub const GRACE_MIN: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(50);
 
 /// Runs each pod's preStop hooks and gives it its grace period, within `time_max` for all. The runtime then takes its
@@ -22,7 +24,9 @@ pub async fn stop_all(
 ) -> Result<()> {
     let progress = |progress: StopProgress<'_>| {
         report(match progress {
-            StopProgress::Stopping { pod, grace } => format!("stopping pod {pod} (up to {} s)", grace.as_secs()),
+            StopProgress::Stopping { pod, grace } => {
+                format!("stopping pod {pod} (up to {} s)", grace.max(GRACE_MIN).as_secs())
+            }
             StopProgress::Stopped { pod } => format!("stopped pod {pod}"),
             StopProgress::HookFailed { pod, container } => {
                 format!("the preStop hook of {container} in pod {pod} failed")

@@ -42,6 +42,9 @@ fn is_allowed(name: &str) -> bool {
 impl Manifest {
     /// Collects a master's settings and files, and encodes them.
     pub fn collect(layout: &Layout, state: State) -> Result<Vec<u8>> {
+        // The backup may replace the last one that has them whole. A CA's key may be kept elsewhere on purpose.
+        let is_expected = |name: &&str| !name.ends_with("ca.key") || layout.pki().join(name).exists();
+        crate::pki::check_to_share(layout, crate::pki::SHARED_FILES.into_iter().filter(is_expected))?;
         let mut files = BTreeMap::new();
         let mut add = |name: String, path: &Path| {
             let content = fs::read(path).context(|| format!("read {}", path.display()));

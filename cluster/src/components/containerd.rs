@@ -40,5 +40,7 @@ fn look_after(layout: &Layout, is_prepared: bool) -> Result<()> {
     if is_prepared && !is_new {
         return Ok(());
     }
+    // It reads its containers only after it has begun to answer, and can still end there.
     images::ensure(layout)
+        .map_err(|error| containerd::running(layout).map_or_else(|| containerd::start_failure(layout), |_| error))
 }

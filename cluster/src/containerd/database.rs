@@ -3,7 +3,9 @@
 
 use crate::data::{entries, name, timestamp};
 use crate::fail::{Context, Failure, Result};
-use crate::layout::{Layout, private_dir};
+use crate::layout::{Layout, private_dir, write_private};
+use serde_json::{Value, json};
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 const SNAPSHOTTER: &str = "io.containerd.snapshotter.v1.overlayfs";
@@ -51,6 +53,39 @@ pub fn replace(layout: &Layout, damage: &str) -> Result<()> {
         std::fs::rename(&part, aside.join(name(&part))).context(|| format!("set {} aside", part.display()))?;
     }
     tracing::warn!(damage, aside = %aside.display(), "containerd starts with new databases");
+    Ok(())
+}
+
+/// Writes the files again in which containerd notes the state of running containers. Without its folder a container is
+/// forgotten, and the kubelet starts a second one beside it. Without the file its state is unknown, and the kubelet ends it.
+pub fn mend_container_states(layout: &Layout) -> Result<()> {
+    let folders = layout.containerd_root().join("io.containerd.grpc.v1.cri/containers");
+    for task in entries(&layout.containerd_state().join("io.containerd.runtime.v2.task/k8s.io")) {
+        let folder = folders.join(name(&task));
+        let file = folder.join("status");
+        if file.is_file() && keelson_kubelet::is_mounted(&file) {
+            return Err(Failure::new(format!(
+                "containerd must replace {0}: run `umount {0}`",
+                file.display()
+            )));
+        }
+        let found: Value = serde_json::from_slice(&std::fs::read(&file).unwrap_or_default()).unwrap_or_default();
+        let is_sandbox = || {
+            let bundle = std::fs::read(task.join("config.json")).unwrap_or_default();
+            let bundle: Value = serde_json::from_slice(&bundle).unwrap_or_default();
+            bundle["annotations"]["io.kubernetes.cri.container-type"] != "container"
+        };
+        if found["Version"].is_string() || is_sandbox() {
+            continue;
+        }
+        // containerd takes the rest from the task.
+        let created = task
+            .metadata()
+            .map_or(1, |task| task.mtime())
+            .saturating_mul(1_000_000_000);
+        let status = json!({"Version": "v1", "CreatedAt": created}).to_string();
+        private_dir(&folder).and_then(|()| write_private(&file, status.as_bytes()))?;
+    }
     Ok(())
 }
 

@@ -155,9 +155,13 @@ pub fn ensure_current(layout: &Layout) -> Result<bool> {
 }
 
 fn start(layout: &Layout) -> Result<()> {
+    if let Err(error) = crate::network::drop_torn_results(layout) {
+        tracing::warn!(%error, "remove incomplete results of CNI plugins");
+    }
     if let Some(damage) = database::damage(layout, false) {
         database::replace(layout, &damage)?;
     }
+    database::mend_container_states(layout)?;
     let Err(error) = spawn(layout).and_then(|()| wait_ready(layout)) else {
         return Ok(());
     };
@@ -236,11 +240,16 @@ fn wait_ready(layout: &Layout) -> Result<()> {
         }
         std::thread::sleep(POLL);
     }
-    Err(Failure::new(format!(
+    Err(start_failure(layout))
+}
+
+/// Why it has ended or does not serve, by its log.
+pub fn start_failure(layout: &Layout) -> Failure {
+    Failure::new(format!(
         "containerd did not come up on {}: {}; see `keelson logs --containerd`",
         layout.containerd_root().display(),
         last_error(&layout.containerd_log()).unwrap_or_else(|| "its log says nothing".into())
-    )))
+    ))
 }
 
 fn last_error(log: &Path) -> Option<String> {

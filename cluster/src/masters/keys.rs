@@ -45,6 +45,7 @@ fn digest(arg: &str) -> Result<Option<String>> {
 
 impl Shared {
     fn of(layout: &Layout, state: &State) -> Result<Shared> {
+        crate::pki::check_to_share(layout, FILES.into_iter())?;
         let mut shared = Shared {
             api_port: state.api_port,
             apiserver_args: state.apiserver_args.clone(),

@@ -161,6 +161,11 @@ pub fn check(layout: &Layout) -> Result<()> {
     needed.try_for_each(|name| pki.check_shared(&name).map_err(|error| lost(layout, error)))
 }
 
+/// Fails if one of these [`SHARED_FILES`] is not fit to be passed on.
+pub fn check_to_share<'a>(layout: &Layout, mut names: impl Iterator<Item = &'a str>) -> Result<()> {
+    names.try_for_each(|name| Pki::of(layout).check_shared(name).map_err(|error| lost(layout, error)))
+}
+
 /// What [`prepare`] has done.
 #[derive(Default)]
 pub struct Prepared {

@@ -102,6 +102,7 @@ fn report_running(layout: &Layout, state: &State) -> Result<()> {
 pub fn restart(layout: &Layout) -> Result<()> {
     let (lock, began) = (lock::command(layout, "restart")?, Instant::now());
     let state = survey::existing(layout)?;
+    down::kill_if_hung(layout)?;
     let running = lock::holder(layout)?.map(|_| &state);
     let how = Launch {
         release: Some(lock),

@@ -14,6 +14,8 @@ const SAMPLE: usize = 10;
 const SAVED: &str = "/var/lib/saved";
 const KEYS: &str = "cd $D; sha256sum pki/*ca.crt pki/*ca.key pki/service-account.key 2>/dev/null || true";
 const STORE: &str = "cd $D; find store -type f ! -name LOCK -printf '%p %s %T@\\n' 2>/dev/null | sort";
+/// The next case needs the tables that the plan names.
+const RESET_STORE: &str = "[ ! -e /var/lib/store ] || { rm -r $D/store; cp -a /var/lib/store $D/store; }";
 const STOP_CONTAINERD: &str = "pid=$(cat /run/keelson/keelson/containerd.pid); \
                                while grep -qs containerd.toml /proc/$pid/cmdline; do kill $pid; sleep 0.02; done";
 
@@ -38,7 +40,11 @@ impl Damage {
     /// Shell lines for the path `$P`. The original is moved, because running programs have it open.
     fn commands(self, is_folder: bool) -> Option<(String, String)> {
         let replacement = match (self, is_folder) {
-            (Damage::MountPoint, _) => return Some(("mount --bind $P $P".into(), "umount -l $P".into())),
+            (Damage::MountPoint, _) => {
+                // The mount must still be there, but in the folder that containerd clears at its start.
+                let undo = "umount -l $P || [ $P = $D/containerd/tmpmounts ]";
+                return Some(("mount --bind $P $P".into(), undo.into()));
+            }
             (Damage::Missing, _) => "true",
             (Damage::Empty, true) => "mkdir $P",
             (Damage::Empty, false) => ": >$P",
@@ -121,7 +127,7 @@ fn walk(machine: &Machine, database: &Database, read: &str) {
     machine.sh(&format!(
         "{STOP_PROCESS}; [ ! -e {DATA}/store ] || cp -a {DATA}/store /var/lib/store"
     ));
-    let (plan, mut faults, mut stopped, mut slowest) = (plan(machine), Vec::new(), 0, Duration::ZERO);
+    let (plan, mut faults, mut stopped, mut slowest) = (plan(machine), 0, 0, Duration::ZERO);
     for (path, is_folder, damage) in &plan {
         let sh = |lines: &str| {
             machine.sh(&format!(
@@ -153,7 +159,7 @@ fn walk(machine: &Machine, database: &Database, read: &str) {
         let findings = [
             (started.ok && !is_read, "it works, but without its objects"),
             (
-                !started.ok && *damage == Damage::MountPoint,
+                !started.ok && *damage == Damage::MountPoint && !started.err.contains("`umount "),
                 "it stops, though all is there",
             ),
             (
@@ -165,15 +171,17 @@ fn walk(machine: &Machine, database: &Database, read: &str) {
             (!has_run && sh(STORE) != store, "the store has changed"),
         ];
         sh(&undo);
-        // The next case needs the tables that the plan names.
-        sh("[ ! -e /var/lib/store ] || { rm -r $D/store; cp -a /var/lib/store $D/store; }");
-        for (_, what) in findings.iter().filter(|(is_found, _)| *is_found) {
-            faults.push(format!("{path} {damage:?}: {what}: {}", started.err));
+        sh(RESET_STORE);
+        if path.contains("/containerd") {
+            // The undo has also undone repairs, of which containerd's database knows.
+            sh(&format!("keelson up; {STOP_PROCESS}"));
+            sh(RESET_STORE);
         }
-        assert!(
-            database.is_untouched(),
-            "{path} {damage:?}: the container was touched, after {faults:#?}"
-        );
+        for (_, what) in findings.iter().filter(|(is_found, _)| *is_found) {
+            println!("  {}: {path} {damage:?}: {what}: {}", machine.name, started.err.trim());
+            faults += 1;
+        }
+        assert!(database.is_untouched(), "{path} {damage:?}: the container was touched");
         if !started.ok {
             (stopped, slowest) = (stopped + 1, slowest.max(took));
         }
@@ -183,7 +191,10 @@ fn walk(machine: &Machine, database: &Database, read: &str) {
         machine.name,
         plan.len()
     );
-    assert!(faults.is_empty() && !plan.is_empty(), "{faults:#?}");
+    assert!(
+        faults == 0 && !plan.is_empty(),
+        "{faults} faults, which are printed above"
+    );
     machine.sh(&format!("keelson up; {read}"));
     database.assert_untouched();
 }

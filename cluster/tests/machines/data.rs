@@ -70,13 +70,16 @@ fn lost_keys() {
     let restore = "keelson up --restore backup --passphrase-file secret";
     sh("keelson up; echo right >secret; keelson backup backup --passphrase-file secret");
     let database = Database::start(&master, &master);
-    let keys = sh("cat $D/pki/*ca.* $D/pki/service-account.key");
+    let keys = sh("cat $D/pki/*ca.??? $D/pki/service-account.key");
 
     // Some keep this key off the machine.
     assert!(
         sh("mv $D/pki/ca.key ca.key; keelson restart; kubectl get configmap kept; keelson status").contains("ca.key")
     );
     master.refuses("keelson status --strict", "ca.key");
+    master.refuses("keelson token create --master", "put the file back");
+    sh("echo garbage >$D/pki/ca.key");
+    master.refuses("keelson backup /run/backup --passphrase-file /run/secret", "ca.key");
     sh(&format!(
         "{STOP_PROCESS}; rm $D/pki/service-account.key $D/cluster.json*"
     ));
@@ -85,7 +88,7 @@ fn lost_keys() {
     sh(&format!(
         "{restore}; kubectl get configmap kept; keelson status --strict"
     ));
-    assert_eq!(sh("cat $D/pki/*ca.* $D/pki/service-account.key"), keys);
+    assert_eq!(sh("cat $D/pki/*ca.??? $D/pki/service-account.key"), keys);
     database.assert_untouched();
 
     sh(&format!("{STOP_PROCESS}; rm $D/store/log/*.wal"));

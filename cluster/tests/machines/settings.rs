@@ -45,6 +45,12 @@ fn change_and_stop() {
     assert!(master.sh("keelson up").contains("is up already"));
     assert_eq!(master.sh(PIDS), pids);
     assert_eq!(master.sh("keelson logs -n 3 | wc -l"), "3\n");
+    let version: serde_json::Value = master.sh("keelson version -o json").parse().unwrap();
+    assert_eq!(version["keelson"], env!("CARGO_PKG_VERSION"));
+    assert_eq!(
+        version["kubernetes"],
+        master.get(&["node", "master"])["status"]["nodeInfo"]["kubeletVersion"]
+    );
     database.assert_untouched();
 
     let logs = |name: &str, pause: u32| {

@@ -79,6 +79,9 @@ fn obstacles() {
         ));
         database.assert_untouched();
     }
+    master.sh("kill -STOP $(cat /run/keelson/keelson/up.lock)");
+    master.refuses("keelson status", "`keelson restart`");
+    master.sh("keelson restart");
     master.sh("cp ~/.kube/config /run/config; echo 'foo: [' >>~/.kube/config");
     // With the PATH that `su` leaves.
     let said = master.sh("PATH=/usr/bin:/bin $(command -v keelson) up");
@@ -189,9 +192,12 @@ fn containerd() {
     master.power_off();
     master.boot();
     master.sh(&format!(
-        "cd {DATA}/containerd; find io.containerd.content.v1.content *overlayfs/snapshots -type f -exec truncate -s 0 {{}} +; keelson up"
+        "cd {DATA}/containerd; find io.containerd.content.v1.content *overlayfs/snapshots -type f -exec truncate -s 0 {{}} +
+         find *.cri ../kubelet ../pod-logs /var/lib/cni -type f -exec truncate -s 0 {{}} +; keelson up"
     ));
     runs("after-power-cut");
+    master.sh_eventually("kubectl exec db-master-0 -- true");
+    master.sh("kubectl delete pod after-database db-master-0 --timeout 60s");
     master.sh("keelson images remove localhost/keelson/pause:1");
     runs("after-removal");
 }

@@ -9,6 +9,8 @@ use keelson_print::println;
 const DATA: &str = "/var/lib/keelson/keelson";
 /// Keelson's data has a small disk of its own, which can be filled.
 const MOUNT_DISK: &str = "mount -o loop /var/lib/disk /var/lib/keelson";
+/// Without a CA's key a master only warns.
+const START_WHOLE: &str = "keelson up; keelson status; keelson status | grep -q '^certificates *ok'";
 /// Ways to damage the file `$F`.
 const DAMAGE: [&str; 4] = [
     "rm $F",
@@ -90,7 +92,7 @@ pub fn heal(lab: &Lab, machine: &str, fault: Fault) -> Result<String, RunError> 
     match fault {
         Fault::Cut => lab.call("heal", &[machine]),
         Fault::Off => boot(lab, machine).and_then(|_| lab.sh(machine, "keelson up")),
-        Fault::Damage => lab.sh(machine, "keelson up; keelson status").or_else(|error| {
+        Fault::Damage => lab.sh(machine, START_WHOLE).or_else(|error| {
             println!("  {error}");
             join(lab, machine, "")
         }),
