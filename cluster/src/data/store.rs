@@ -43,6 +43,15 @@ pub fn check(layout: &Layout) -> Result<()> {
     if !store.join(IDENTITY).exists() {
         return Ok(());
     }
+    if let Some(file) = keelson_kubelet::mounts_below(&store.join("state"))
+        .iter()
+        .find(|point| point.is_file())
+    {
+        let file = file.display();
+        return Err(Failure::new(format!(
+            "the datastore must replace {file}: run `umount {file}`"
+        )));
+    }
     let is_short =
         |file: &PathBuf| name(file).ends_with(".wal") && file.metadata().is_ok_and(|m| m.len() < SEGMENT_BYTES);
     if let Some(file) = entries(&log).into_iter().find(is_short) {

@@ -56,10 +56,9 @@ impl Damage {
             (Damage::Garbage, true) => "echo garbage >$P",
             (Damage::Garbage, false) => "size=$(stat -Lc %s $S); yes garbage | head -c $((size ? size : 99)) >$P",
         };
-        Some((
-            format!("mv $P $S; {replacement}"),
-            "rm -rf --one-file-system $P; mv $S $P".into(),
-        ))
+        // What the start has made in its place may have mounts in it, so it is moved too.
+        let undo = "[ ! -e $P ] || mv $P $(mktemp -d -p /var/lib); mv $S $P";
+        Some((format!("mv $P $S; {replacement}"), undo.into()))
     }
 }
 
@@ -92,9 +91,10 @@ fn shape(path: &str) -> String {
 
 fn plan(machine: &Machine) -> Vec<(String, bool, Damage)> {
     use Damage::*;
-    // What is in a volume is the user's.
-    let find =
-        format!("find {DATA} \\( -type d -o -type f -o -path '*/pki/*' \\) ! -path '*/pvc-*/*' -printf '%y %p\\n'");
+    // What is in a volume is the user's, and its mount for a pod cannot be moved.
+    let find = format!(
+        "find {DATA} \\( -type d -o -type f -o -path '*/pki/*' \\) ! -path '*/pvc-*/*' ! -path '*-volume/pvc-*' -printf '%y %p\\n'"
+    );
     let (listed, only) = (
         machine.sh(&format!("{find} | sort -k 2")),
         std::env::var("KEELSON_DAMAGE").ok(),
@@ -119,6 +119,8 @@ fn plan(machine: &Machine) -> Vec<(String, bool, Damage)> {
         });
         all.truncate(SAMPLE);
     }
+    // Damage to containerd's content causes an import, which no containerd can do across a mount inside that folder.
+    all.sort_by_key(|(path, _, damage)| (*damage != MountPoint, path.contains("/containerd")));
     all
 }
 
@@ -172,11 +174,6 @@ fn walk(machine: &Machine, database: &Database, read: &str) {
         ];
         sh(&undo);
         sh(RESET_STORE);
-        if path.contains("/containerd") {
-            // The undo has also undone repairs, of which containerd's database knows.
-            sh(&format!("keelson up; {STOP_PROCESS}"));
-            sh(RESET_STORE);
-        }
         for (_, what) in findings.iter().filter(|(is_found, _)| *is_found) {
             println!("  {}: {path} {damage:?}: {what}: {}", machine.name, started.err.trim());
             faults += 1;
