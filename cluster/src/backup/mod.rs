@@ -12,7 +12,7 @@ mod snapshot;
 
 pub use manifest::input_file;
 pub use restore::restore;
-pub use schedule::{Schedule, newest_snapshot};
+pub use schedule::{Schedule, last_failure, newest_snapshot};
 
 use crate::cli::NameArgs;
 use crate::fail::{Context, Failure, Result};

@@ -4,7 +4,7 @@ use super::snapshot;
 use crate::control::EtcdAccess;
 use crate::data::{self, Disk, delete};
 use crate::fail::{Context, Failure, Result};
-use crate::layout::{Layout, private_dir};
+use crate::layout::{Layout, private_dir, write_private};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io;
@@ -57,8 +57,17 @@ impl Schedule {
         (!interval.is_zero()).then_some(interval)
     }
 
-    /// Takes snapshots until one fails.
+    /// Takes the snapshots. One that fails keeps no machine from serving: it is noted for [`last_failure`], and tried again.
     pub async fn run(self, layout: &Layout, access: &EtcdAccess) -> Result<()> {
+        while let Err(error) = self.take_until_failure(layout, access).await {
+            tracing::warn!(%error, "take a snapshot of the datastore");
+            write_private(&failure_file(layout), error.to_string().as_bytes())?;
+            tokio::time::sleep(DELAY.min(self.interval().unwrap_or(DELAY))).await;
+        }
+        Ok(())
+    }
+
+    async fn take_until_failure(self, layout: &Layout, access: &EtcdAccess) -> Result<()> {
         let folder = layout.data.join("snapshots");
         let writing = || format!("write a snapshot to {}", folder.display());
         while let Some(interval) = self.interval() {
@@ -90,10 +99,20 @@ impl Schedule {
                 .and_then(|()| super::sync_parent(&path))
                 .context(writing)?;
             prune(&folder, &path, self.retention.unwrap_or(RETENTION)).context(|| "remove old snapshots")?;
+            delete::scratch(&failure_file(layout))?;
             tracing::info!(path = %path.display(), "saved a snapshot of the datastore");
         }
         Ok(())
     }
+}
+
+fn failure_file(layout: &Layout) -> PathBuf {
+    layout.run.join("snapshot-failure")
+}
+
+/// Why the last scheduled snapshot has failed, if it has.
+pub fn last_failure(layout: &Layout) -> Option<String> {
+    fs::read_to_string(failure_file(layout)).ok()
 }
 
 /// A snapshot must not take the room that the datastore needs to go on.

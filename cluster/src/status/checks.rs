@@ -85,6 +85,13 @@ pub fn of_files(layout: &Layout, state: &State) -> Vec<Check> {
             format!("the disk in /etc/fstab for {point} is missing: run `mount {point}`"),
         ));
     }
+    if let Some(why) = crate::backup::last_failure(layout).filter(|_| state.snapshots.interval().is_some()) {
+        let remedy = "mend that, or turn snapshots off with `keelson up --snapshot-interval 0`";
+        findings.push((
+            Level::Warning,
+            format!("the last snapshot has failed ({why}): {remedy}"),
+        ));
+    }
     for folder in crate::containerd::database::set_aside(layout) {
         let message = "containerd's database was damaged and is new: import your images again, then delete";
         findings.push((Level::Warning, format!("{message} {}", folder.display())));

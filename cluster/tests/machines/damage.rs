@@ -109,6 +109,7 @@ fn plan(machine: &Machine) -> Vec<(String, bool, Damage)> {
             );
         }
     }
+    assert!(shapes.len() > SAMPLE, "{listed}");
     all.retain(|(_, is_folder, damage)| damage.commands(*is_folder).is_some());
     if only.is_none() && std::env::var_os("KEELSON_TEST_ALL").is_none() {
         all.retain(|(path, ..)| !path.contains("/containerd/") || path.ends_with(".db"));
@@ -188,10 +189,7 @@ fn walk(machine: &Machine, database: &Database, read: &str) {
         machine.name,
         plan.len()
     );
-    assert!(
-        faults == 0 && !plan.is_empty(),
-        "{faults} faults, which are printed above"
-    );
+    assert!(faults == 0, "{faults} faults, which are printed above");
     machine.sh(&format!("keelson up; {read}"));
     database.assert_untouched();
 }

@@ -79,14 +79,14 @@ fn obstacles() {
         ));
         database.assert_untouched();
     }
-    master.sh("kill -STOP $(cat /run/keelson/keelson/up.lock)");
-    master.refuses("keelson status", "`keelson restart`");
-    master.sh("keelson restart");
     master.sh("cp ~/.kube/config /run/config; echo 'foo: [' >>~/.kube/config");
     // With the PATH that `su` leaves.
     let said = master.sh("PATH=/usr/bin:/bin $(command -v keelson) up");
     assert!(said.contains("warning: parse") && !said.contains("-data:"), "{said}");
     master.sh("cp /run/config ~/.kube/config");
+    master.sh("kill -STOP $(cat /run/keelson/keelson/up.lock)");
+    master.refuses("keelson status", "`keelson restart`");
+    master.sh("keelson restart");
     database.assert_untouched();
 
     let spared = json!({"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": ["kube-system", "kube-node-lease"]});
@@ -205,7 +205,12 @@ fn containerd() {
 fn damaged_table() {
     let (_lab, master, database) = started();
     master.sh(&format!(
-        "keelson up --snapshot-interval 1s; until ls {DATA}/snapshots/*.db; do sleep 0.2; done; keelson up --snapshot-interval 0
+        "touch {DATA}/snapshots; keelson up --snapshot-interval 1s; keelson status"
+    ));
+    master.refuses("keelson status --strict", "the last snapshot has failed");
+    master.sh_eventually(&format!("rm {DATA}/snapshots || true; keelson status --strict"));
+    master.sh(&format!(
+        "until ls {DATA}/snapshots/*.db; do sleep 0.2; done; keelson up --snapshot-interval 0
          {STOP_PROCESS}; table=$(ls -S {DATA}/store/state/*.sst | head -n 1)
          yes | head -c 64 | dd of=$table bs=1 seek=9000 conv=notrunc"
     ));
