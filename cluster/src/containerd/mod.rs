@@ -313,7 +313,9 @@ pub fn shims(layout: &Layout) -> Vec<i32> {
 pub fn end(pid: i32, patience: Duration) -> Result<()> {
     use nix::sys::signal::{Signal, kill};
     let to = nix::unistd::Pid::from_raw(pid);
-    let gone = |p: i32| !Path::new(&format!("/proc/{p}")).exists() || is_zombie(p);
+    // Its first thread can be a zombie while the others still hold its locks and ports.
+    let gone =
+        |p: i32| fs::read_dir(format!("/proc/{p}/task")).map_or(true, |threads| threads.count() <= 1 && is_zombie(p));
     for (signal, patience) in [(Signal::SIGTERM, patience), (Signal::SIGKILL, STOP_TIMEOUT)] {
         if kill(to, signal).is_err() {
             return Ok(());
