@@ -89,7 +89,13 @@ fn traces() -> Traces {
         let line = String::from_utf8_lossy(&line).replace('\0', " ");
         // The machines of a lab have their own clusters.
         let is_here = fs::read_to_string(format!("/proc/{p}/cgroup")).is_ok_and(|groups| !groups.contains(":/lab-"));
-        if is_here && ["containerd", "keelson up", "pause"].iter().any(|w| line.contains(w)) {
+        // Only the program and its first argument count: other suites have the names of tests among theirs.
+        let command = line.split(' ').take(2).collect::<Vec<_>>().join(" ");
+        if is_here
+            && ["containerd", "keelson up", "pause"]
+                .iter()
+                .any(|w| command.contains(w))
+        {
             processes.insert(line);
         }
     }
