@@ -126,7 +126,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     ("keelson-proto-node", &[]),
     ("keelson-nftables", &[]),
-    ("keelson-netns", &["keelson-client"]),
+    ("keelson-testing", &["keelson-client"]),
     (
         "keelson-proxy",
         &["keelson-client", "keelson-metrics", "keelson-net", "keelson-nftables"],

@@ -9,7 +9,7 @@ mod spdy_frames {
 
 use crate::RUNTIME;
 use keelson_dns::offline::{self, OfflineResolver};
-use keelson_netns::Api;
+use keelson_testing::Api;
 use serde_json::json;
 use spdy_frames::frame::Decoder;
 use std::sync::{Arc, LazyLock};

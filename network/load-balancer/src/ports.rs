@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn a_listener_on_loopback_is_no_conflict() {
-        let machine = keelson_netns::Machine::new();
+        let machine = keelson_testing::Machine::new();
         let _listeners = ["127.0.0.53:53", "[::1]:54", "0.0.0.0:80", "[::]:443"].map(|address| machine.listen(address));
         let found = machine.run(|| [53, 54, 80, 443, 81].map(|port| listening().contains(&Port::new(port, "TCP"))));
         assert_eq!(found, [false, false, true, true, false]);

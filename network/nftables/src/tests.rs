@@ -1,7 +1,7 @@
 //! Each test talks to the real kernel, in a network namespace of its own.
 
 use super::*;
-use keelson_netns::{Machine, PATIENCE};
+use keelson_testing::{Machine, PATIENCE};
 
 fn in_namespace(test: impl Future<Output = ()> + Send + 'static) {
     Machine::new().run(|| {

@@ -1,7 +1,7 @@
 //! Packets between network namespaces. Nodes 1 and 2 share a subnet, and node 3 is behind a router.
 
 use crate::{Options, Task, cni, firewall, tool};
-use keelson_netns::{Api, Machine, PATIENCE, eventually};
+use keelson_testing::{Api, Machine, PATIENCE, eventually};
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Two nodes and a client on one link.
 
-use keelson_netns::{Api, Machine, eventually};
 use keelson_pod_network::links;
+use keelson_testing::{Api, Machine, eventually};
 use serde_json::json;
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! A node with the engine and three pods, as network namespaces.
 
 use crate::{DnsServer, Gate, Options};
-use keelson_netns::{Api, Machine, PATIENCE, eventually};
+use keelson_testing::{Api, Machine, PATIENCE, eventually};
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -158,7 +158,7 @@ impl Net {
         let socket = eventually("the port", || {
             self.host(host).run(move || UdpSocket::bind(address).ok())
         });
-        socket.set_read_timeout(Some(keelson_netns::SILENCE)).unwrap();
+        socket.set_read_timeout(Some(keelson_testing::SILENCE)).unwrap();
         socket
     }
 

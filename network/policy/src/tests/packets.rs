@@ -1,7 +1,7 @@
 //! What real packets meet.
 
 use super::net::{A, B, C, NODE, Net, arrives, ips, pod};
-use keelson_netns::{PATIENCE, SILENCE, eventually};
+use keelson_testing::{PATIENCE, SILENCE, eventually};
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::SocketAddr;

@@ -165,7 +165,7 @@ fn the_planned_table_agrees_with_the_naive_evaluator() {
 
 #[test]
 fn the_kernel_accepts_every_plan() {
-    let (machine, mut renderer) = (keelson_netns::Machine::new(), Renderer::new("t"));
+    let (machine, mut renderer) = (keelson_testing::Machine::new(), Renderer::new("t"));
     machine.nft(&skeleton("t"));
     let (mut rng, mut world, mut planner) = (StdRng::seed_from_u64(1), World::default(), Planner::default());
     for step in 0..240 {
@@ -261,6 +261,6 @@ fn a_policy_past_a_limit_allows_nothing_and_costs_only_its_namespace() {
         assert_eq!(refused(&mut planner), ["x/another"]);
         planner.reset();
         let transaction = Renderer::new("t").render(planner.plan());
-        keelson_netns::Machine::new().nft(&(skeleton("t") + &transaction.script + &transaction.elements.script("t")));
+        keelson_testing::Machine::new().nft(&(skeleton("t") + &transaction.script + &transaction.elements.script("t")));
     }
 }

@@ -1,7 +1,7 @@
 //! A node with pods and a client around it, as network namespaces.
 
 use crate::{Family, Options, PodTraffic};
-use keelson_netns::{Api, Machine};
+use keelson_testing::{Api, Machine};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use tokio_util::sync::CancellationToken;

@@ -8,7 +8,7 @@ use super::*;
 use hickory_proto::op::{Edns, Message, Query, ResponseCode};
 use hickory_proto::rr::rdata::A;
 use hickory_proto::rr::{Name, RData, Record, RecordType};
-use keelson_netns::{Machine, PATIENCE};
+use keelson_testing::{Machine, PATIENCE};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
@@ -118,7 +118,7 @@ async fn upstream(udp: UdpSocket, tcp: TcpListener) {
 /// A server on loopback, with another one upstream at 127.0.0.2.
 struct Served {
     address: SocketAddr,
-    api: Arc<keelson_netns::Api>,
+    api: Arc<keelson_testing::Api>,
     options: Options,
     running: Option<(CancellationToken, tokio::task::JoinHandle<Result<(), Error>>)>,
 }

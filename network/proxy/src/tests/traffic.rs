@@ -1,7 +1,7 @@
 //! The proxy as it runs on a node: objects go in by the API, packets by the kernel.
 
 use super::machines::{CLIENT, NODE, Net, PODS};
-use keelson_netns::{Api, Machine, eventually};
+use keelson_testing::{Api, Machine, eventually};
 use serde_json::{Value, json};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{IpAddr, UdpSocket};

@@ -3,7 +3,7 @@
 use super::machines::{CLIENT, CLIENT6, NODE, NODE6, Net, PODS, PODS6, options};
 use super::traffic::{arrives, endpoint, pass, serve, sockets, syslog};
 use crate::{InterfacePattern, NodePortAddresses, Options, PodTraffic};
-use keelson_netns::{Api, Machine, eventually};
+use keelson_testing::{Api, Machine, eventually};
 use serde_json::{Value, json};
 use std::io::{ErrorKind, Read, Write};
 use std::net::UdpSocket;
@@ -217,7 +217,7 @@ fn invalid_tcp_packets_of_pods_are_dropped_if_asked() {
     // One byte is no TCP header.
     let raw = || UdpSocket::from(socket(AddressFamily::INET, SocketType::RAW, Some(ipproto::TCP)).unwrap());
     let [from, to] = [0, 1].map(|i| net.pods[i].run(raw));
-    to.set_read_timeout(Some(keelson_netns::SILENCE)).unwrap();
+    to.set_read_timeout(Some(keelson_testing::SILENCE)).unwrap();
     for drop_invalid in [true, false] {
         let _proxy = net.proxy_with(
             &api,
