@@ -8,6 +8,7 @@ use http_body_util::{BodyExt, Limited};
 use keelson_client::net::NetTransport;
 use keelson_client::transport::{BoxError, full};
 use keelson_client::{Config, Transport};
+use keelson_stdx::Backoff;
 use serde_json::json;
 use std::path::Path;
 use std::time::Duration;
@@ -65,17 +66,18 @@ impl WebhookClient {
         })
     }
 
-    /// Posts JSON and returns the body of a successful response. After a transient failure it waits for `backoff`, half
+    /// Posts JSON and returns the body of a successful response. After a transient failure it waits for `first_pause`, half
     /// as long again each time, and makes five attempts at most. Drop the future to give up earlier.
-    pub async fn post(&self, body: Bytes, mut backoff: Duration) -> Result<Bytes, Error> {
+    pub async fn post(&self, body: Bytes, first_pause: Duration) -> Result<Bytes, Error> {
+        let mut backoff = Backoff::new(first_pause, Duration::MAX)
+            .with_factor(1.5)
+            .with_jitter(0.2);
         for _ in 1..ATTEMPTS_MAX {
             match self.send(Method::POST, body.clone()).await.and_then(successful) {
                 Err(error) if error.is_transient => tracing::debug!(%error, "call a webhook again"),
                 outcome => return outcome,
             }
-            let jitter = (backoff / 5).mul_f64(rand::random());
-            tokio::time::sleep(backoff.saturating_add(jitter)).await;
-            backoff = backoff.saturating_add(backoff / 2);
+            tokio::time::sleep(backoff.next_pause()).await;
         }
         self.send(Method::POST, body).await.and_then(successful)
     }

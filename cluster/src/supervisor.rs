@@ -1,6 +1,7 @@
 //! Runs each component as a task of its own and starts it again, alone and with backoff, when it fails or panics.
 
 use crate::fail::Result;
+use keelson_stdx::Backoff;
 use parking_lot::Mutex;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -113,7 +114,7 @@ impl Supervisor {
         F: Fn(CancellationToken) -> Fut + Send + 'static,
         Fut: Future<Output = Result<()>> + Send + 'static,
     {
-        let mut backoff = BACKOFF_FIRST;
+        let mut backoff = Backoff::new(BACKOFF_FIRST, BACKOFF_MAX);
         loop {
             let began = Instant::now();
             let stop = self.stop.child_token();
@@ -133,16 +134,15 @@ impl Supervisor {
             };
             tracing::error!(component = name, reason = %why, "component ended; starting it again");
             if began.elapsed() > STEADY {
-                backoff = BACKOFF_FIRST;
+                backoff.reset();
             }
             if let Some(h) = self.health.lock().get_mut(name) {
                 (h.healthy, h.restarts, h.message) = (false, h.restarts.saturating_add(1), why);
             }
             tokio::select! {
-                () = tokio::time::sleep(backoff) => {}
+                () = tokio::time::sleep(backoff.next_pause()) => {}
                 () = self.stop.cancelled() => return,
             }
-            backoff = (backoff * 2).min(BACKOFF_MAX);
         }
     }
 

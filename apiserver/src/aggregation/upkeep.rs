@@ -14,6 +14,7 @@ use futures::stream::FuturesUnordered;
 use keelson_machinery::definitions::{self, Condition};
 use keelson_machinery::labels::{FieldSelector, Selector};
 use keelson_machinery::status::ApiError;
+use keelson_stdx::Backoff;
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +37,7 @@ const DOCUMENTS_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(all: Arc<Aggregation>, remote: Arc<Remote>, stop: CancellationToken) {
     let work = async {
-        let mut retry = RETRY_MIN;
+        let mut backoff = Backoff::new(RETRY_MIN, INTERVAL);
         let mut documents_at: Option<Instant> = None;
         loop {
             let Some(registry) = all.registry.upgrade() else { return };
@@ -59,20 +60,16 @@ pub(super) async fn run(all: Arc<Aggregation>, remote: Arc<Remote>, stop: Cancel
             };
             drop(registry);
             let pause = if is_good && documents_at.is_some() {
+                backoff.reset();
                 INTERVAL
             } else {
-                retry
-            };
-            retry = if pause == INTERVAL {
-                RETRY_MIN
-            } else {
-                (retry * 2).min(INTERVAL)
+                backoff.next_pause()
             };
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}
                 () = changes => {
                     tokio::time::sleep(SETTLE).await;
-                    retry = RETRY_MIN;
+                    backoff.reset();
                 }
             }
         }

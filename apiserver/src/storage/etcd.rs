@@ -10,6 +10,7 @@ use super::dial::{Target, Tls};
 use super::etcd3::{Calls, Etcd3, WatchStream, was_not_sent};
 use futures::TryStreamExt;
 use keelson_proto::etcdserverpb as pb;
+use keelson_stdx::Backoff;
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use pb::watch_client::WatchClient;
@@ -161,7 +162,7 @@ impl Members {
         F: Future<Output = Result<T, Status>>,
     {
         let deadline = Instant::now() + RETRY_FOR;
-        let mut pause = PAUSE_MIN;
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         let first = self.preferred.load(Ordering::Relaxed);
         for tried in 1_usize.. {
             let at = (first + tried - 1) % self.channels.len();
@@ -175,8 +176,7 @@ impl Members {
                 return Err(failed);
             }
             if tried % self.channels.len() == 0 {
-                tokio::time::sleep(pause).await;
-                pause = (pause * 2).min(PAUSE_MAX);
+                tokio::time::sleep(backoff.next_pause()).await;
             }
         }
         Err(Status::unavailable("etcd did not answer"))

@@ -126,7 +126,7 @@ impl ClientCredentials {
 
     /// Bootstraps if that is needed, then rotates if that is wanted. Failures are logged and retried.
     pub async fn maintain(self: Arc<Self>) {
-        let mut backoff = super::Backoff::default();
+        let mut backoff = super::RETRY;
         loop {
             let current = self.current.borrow().clone();
             match current.as_ref().map(|identity| &identity.pair) {
@@ -134,7 +134,7 @@ impl ClientCredentials {
                 Some(Some(pair)) => super::sleep_until(pair.renew_at).await,
                 _ => {}
             }
-            backoff.pause("client", self.renew().await).await;
+            super::pause(&mut backoff, "client", self.renew().await).await;
         }
     }
 

@@ -16,10 +16,10 @@ pub use serving::ServingCertificate;
 pub use store::alternative_names;
 
 use crate::fail::Failure;
+use keelson_stdx::Backoff;
 use std::time::Duration;
 
-const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(32);
+const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(32));
 /// Timers stand still while the machine is suspended, so a long wait reads the clock this often.
 const CLOCK_CHECK_SECONDS: u64 = 60;
 
@@ -36,18 +36,10 @@ async fn sleep_until(moment: i64) {
 
 /// Pauses between requests. A success pauses too: a signer near its own expiry issues certificates that are due at
 /// once, and must not be flooded.
-#[derive(Default)]
-struct Backoff {
-    last: Duration,
-}
-
-impl Backoff {
-    async fn pause(&mut self, what: &str, outcome: Result<(), Failure>) {
-        match outcome {
-            Ok(()) => tracing::info!("received a new {what} certificate"),
-            Err(error) => tracing::warn!(%error, "request a {what} certificate"),
-        }
-        self.last = (self.last * 2).clamp(RETRY_MIN, RETRY_MAX);
-        tokio::time::sleep(self.last).await;
+async fn pause(backoff: &mut Backoff, what: &str, outcome: Result<(), Failure>) {
+    match outcome {
+        Ok(()) => tracing::info!("received a new {what} certificate"),
+        Err(error) => tracing::warn!(%error, "request a {what} certificate"),
     }
+    tokio::time::sleep(backoff.next_pause()).await;
 }

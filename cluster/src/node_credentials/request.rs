@@ -5,6 +5,7 @@ use crate::fail::{Context, Failure, Result};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::Method;
 use keelson_client::Client;
+use keelson_stdx::Backoff;
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -58,13 +59,13 @@ async fn submit(client: &Client, request: Value) -> Result<Vec<u8>> {
     let mut request: Value = created.context(|| "create a certificate signing request")?;
     let name = request["metadata"]["name"].as_str().unwrap_or_default().to_owned();
     tracing::info!(csr = name, "waiting for the certificate signing request to be approved");
-    let mut pause = POLL_MIN;
+    let mut backoff = Backoff::new(POLL_MIN, POLL_MAX).with_factor(1.5);
     loop {
         if let Some(certificate) = outcome(&request["status"])? {
             return Ok(certificate);
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 3 / 2).min(POLL_MAX);
+        tokio::time::sleep(backoff.next_pause()).await;
+
         match client.json(Method::GET, &format!("{REQUESTS}/{name}"), None).await {
             Ok(newer) => request = newer,
             // An administrator may be about to approve this very request.

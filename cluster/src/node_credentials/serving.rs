@@ -30,12 +30,12 @@ impl ServingCertificate {
 
     /// Requests a certificate whenever there is none, it is due, or it lacks a name. Never returns.
     pub async fn rotate(self, client: Client) {
-        let mut backoff = super::Backoff::default();
+        let mut backoff = super::RETRY;
         loop {
             if let Some(pair) = self.store.load().filter(|pair| pair.names.is_superset(&self.names)) {
                 super::sleep_until(pair.renew_at).await;
             }
-            backoff.pause("serving", self.renew(&client).await).await;
+            super::pause(&mut backoff, "serving", self.renew(&client).await).await;
         }
     }
 

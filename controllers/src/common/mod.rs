@@ -28,6 +28,7 @@ pub mod written;
 use crate::Options;
 use keelson_client::workqueue::WorkQueue;
 use keelson_client::{Client, EventRecorder, InformerFactory};
+use keelson_stdx::Backoff;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::future::Future;
@@ -76,9 +77,9 @@ impl<T: Eq + Hash> Behind<T> {
     fn again(&self, item: T) -> Duration {
         let mut counts = self.0.lock();
         let times = counts.entry(item).or_default();
-        let pause = BEHIND_PAUSE_FIRST.saturating_mul(1u32.checked_shl(*times).unwrap_or(u32::MAX));
+        let pause = Backoff::new(BEHIND_PAUSE_FIRST, BEHIND_PAUSE_MAX).delay(*times);
         *times = times.saturating_add(1);
-        pause.min(BEHIND_PAUSE_MAX)
+        pause
     }
     fn forget(&self, item: &T) {
         self.0.lock().remove(item);

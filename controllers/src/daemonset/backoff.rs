@@ -28,8 +28,7 @@ impl Backoff {
     pub fn admit(&mut self, node: &str, now: Timestamp) -> Result<(), Duration> {
         let pause = match self.nodes.get(node).map(|(last, pause)| (elapsed(*last, now), *pause)) {
             Some((passed, pause)) if passed < pause => return Err(pause - passed),
-            Some((_, pause)) => (pause * 2).min(PAUSE_MAX),
-            None => PAUSE_FIRST,
+            last => keelson_stdx::Backoff::new(PAUSE_FIRST, PAUSE_MAX).after(last.map(|(_, pause)| pause)),
         };
         self.nodes.insert(node.to_owned(), (now, pause));
         Ok(())

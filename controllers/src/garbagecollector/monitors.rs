@@ -3,6 +3,7 @@ use super::graph::{Graph, Work};
 use crate::common::discovery::{Kind, Served};
 use keelson_client::informer::{Change, follow_metadata};
 use keelson_client::{Client, DynamicApi, GroupVersionResource, ListParams, WorkQueue};
+use keelson_stdx::Backoff;
 use parking_lot::{Mutex, RwLock};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -80,9 +81,9 @@ impl Monitors {
     /// Starts and stops watches as kinds come and go. Dropping the future stops all of them.
     pub async fn follow_discovery(self: &Arc<Self>) {
         let mut running = Vec::new();
-        let mut pause = DISCOVERY_PAUSE_MIN;
+        let mut backoff = Backoff::new(DISCOVERY_PAUSE_MIN, DISCOVERY_PAUSE_MAX);
         loop {
-            let began = Instant::now();
+            let (began, pause) = (Instant::now(), backoff.next_pause());
             match Served::discover(&self.client).await {
                 Ok(served) => running = self.adjust(running, &served).await,
                 Err(error) if pause < DRAIN => tracing::debug!(%error, "discover the kinds to collect"),
@@ -91,10 +92,12 @@ impl Monitors {
             // While definitions change all the time, discovery takes a tenth of the time.
             let rest = (began.elapsed() * 9).clamp(DISCOVERY_PAUSE_MIN, DISCOVERY_PAUSE_MAX / 10);
             tokio::time::sleep(rest).await;
-            pause = match tokio::time::timeout(pause, self.definitions_changed.notified()).await {
-                Ok(()) => DISCOVERY_PAUSE_MIN,
-                Err(_) => (pause * 2).min(DISCOVERY_PAUSE_MAX),
-            };
+            if tokio::time::timeout(pause, self.definitions_changed.notified())
+                .await
+                .is_ok()
+            {
+                backoff.reset();
+            }
         }
     }
 

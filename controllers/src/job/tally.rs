@@ -104,8 +104,7 @@ impl Backoff {
 
 /// How long the next pod has to wait after so many failures.
 pub fn pause_left(failures: u32, last: Timestamp, now: Timestamp) -> Option<Duration> {
-    let doublings = failures.checked_sub(1)?.min(10);
-    let pause = (BACKOFF_FIRST * 2u32.pow(doublings)).min(BACKOFF_MAX);
+    let pause = keelson_stdx::Backoff::new(BACKOFF_FIRST, BACKOFF_MAX).delay(failures.checked_sub(1)?);
     remaining(&truncate(last), i64::try_from(pause.as_secs()).unwrap_or(i64::MAX), now)
 }
 

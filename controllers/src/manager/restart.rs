@@ -3,6 +3,7 @@ use crate::MANAGER;
 use crate::common::Context;
 use crate::table::Run;
 use futures::FutureExt;
+use keelson_stdx::Backoff;
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -28,7 +29,7 @@ pub async fn keep_running(name: &'static str, ctx: Context, run: Run) {
             &["name"],
         )
         .with(&[name]);
-    let mut pause = PAUSE_FIRST;
+    let mut backoff = Backoff::new(PAUSE_FIRST, PAUSE_MAX);
     loop {
         tracing::debug!(controller = name, "starting");
         let began = Instant::now();
@@ -45,8 +46,9 @@ pub async fn keep_running(name: &'static str, ctx: Context, run: Run) {
             return;
         }
         if began.elapsed() > PAUSE_MAX {
-            pause = PAUSE_FIRST;
+            backoff.reset();
         }
+        let pause = backoff.next_pause();
         let how = if outcome.is_ok() { "ended" } else { "panicked" };
         tracing::error!(
             controller = name,
@@ -55,7 +57,6 @@ pub async fn keep_running(name: &'static str, ctx: Context, run: Run) {
         );
         restarts.inc();
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
     }
 }
 

@@ -3,6 +3,7 @@
 use super::{Env, Worker};
 use crate::client::{Client, Error};
 use crate::history::{Kind, Record};
+use keelson_stdx::Backoff;
 use rand::Rng;
 use rand::rngs::StdRng;
 use serde_json::Value;
@@ -126,7 +127,7 @@ impl Session {
         self.due = (self.due + Duration::from_secs_f64(-mean * chance.ln())).max(now);
         let mut rest = self.due - now;
         if self.errors > 0 {
-            let limit = REST_MAX.min(Duration::from_millis(25) * 2u32.pow(self.errors.min(8)));
+            let limit = Backoff::new(Duration::from_millis(25), REST_MAX).delay(self.errors);
             rest += limit.mul_f64(self.rng.random_range(0.5..1.0));
         }
         self.env.rest(rest).await;

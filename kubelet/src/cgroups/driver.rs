@@ -2,6 +2,7 @@
 use crate::cri::Cri;
 use crate::{Error, Result};
 use keelson_proto::cri as pb;
+use keelson_stdx::Backoff;
 use std::time::Duration;
 
 const RETRY_MIN: Duration = Duration::from_millis(100);
@@ -38,7 +39,7 @@ impl CgroupDriver {
     /// Waits for the runtime and asks for its driver. `None` if it does not say, as containerd before 2.0.
     pub async fn of_runtime(endpoint: &str) -> Result<Option<Self>> {
         let cri = Cri::new(endpoint, Default::default())?;
-        let mut pause = RETRY_MIN;
+        let mut backoff = Backoff::new(RETRY_MIN, RETRY_MAX);
         loop {
             match cri.cgroup_driver().await {
                 Ok(Some(pb::CgroupDriver::Systemd)) => return Ok(Some(Self::Systemd)),
@@ -46,8 +47,7 @@ impl CgroupDriver {
                 Err(Error::Cri(status)) if status.code() == tonic::Code::Unimplemented => return Ok(None),
                 Err(error) => tracing::warn!(endpoint, %error, "waiting for the container runtime"),
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(RETRY_MAX);
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 

@@ -10,6 +10,7 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use keelson_proto::containerd_events as cd;
 use keelson_proto::cri as pb;
+use keelson_stdx::Backoff;
 use parking_lot::Mutex;
 use prost::Message;
 use std::collections::HashMap;
@@ -63,15 +64,14 @@ impl Watch {
     pub async fn run(self, stop: CancellationToken) {
         let known: Known = Arc::default();
         let forever = async {
-            let mut pause = RECONNECT_PAUSE;
+            let mut backoff = Backoff::new(RECONNECT_PAUSE, RELIST_WITHOUT_STREAM);
             loop {
                 let began = Instant::now();
                 self.listen(&known).await;
-                pause = match began.elapsed() < RELIST_WITHOUT_STREAM {
-                    true => (pause * 2).min(RELIST_WITHOUT_STREAM),
-                    false => RECONNECT_PAUSE,
-                };
-                tokio::time::sleep(pause).await;
+                if began.elapsed() >= RELIST_WITHOUT_STREAM {
+                    backoff.reset();
+                }
+                tokio::time::sleep(backoff.next_pause()).await;
             }
         };
         tokio::select! {

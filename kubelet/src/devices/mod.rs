@@ -19,6 +19,7 @@ use crate::pod::PodExt;
 use k8s_openapi::api::core::v1::{Container, Pod};
 use keelson_client::Client;
 use keelson_proto::cri;
+use keelson_stdx::Backoff;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -105,11 +106,10 @@ pub fn release_orphans(agent: &Arc<Agent>, spared: &std::collections::BTreeSet<S
     for uid in orphans.into_iter().filter(|uid| !spared.contains(uid)) {
         let agent = agent.clone();
         tokio::spawn(agent.stop.clone().run_until_cancelled_owned(async move {
-            let mut pause = ORPHAN_RETRY_MIN;
+            let mut backoff = Backoff::new(ORPHAN_RETRY_MIN, ORPHAN_RETRY_MAX).with_factor(1.5);
             while let Err(error) = release_orphan(&agent, &uid).await {
                 tracing::info!(uid, error, "waiting to release an orphaned pod's devices");
-                tokio::time::sleep(pause).await;
-                pause = (pause * 3 / 2).min(ORPHAN_RETRY_MAX);
+                tokio::time::sleep(backoff.next_pause()).await;
             }
         }));
     }

@@ -10,6 +10,7 @@ use access::Access;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, Pod};
 use keelson_proto::cri as pb;
+use keelson_stdx::Backoff;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::path::Path;
@@ -40,7 +41,7 @@ pub struct Present {
     pub user: String,
 }
 
-struct Backoff {
+struct FailedPull {
     delay: Duration,
     since: Instant,
     /// What the last pull said.
@@ -49,7 +50,7 @@ struct Backoff {
 
 pub struct Images {
     pulls: Semaphore,
-    backoff: Mutex<HashMap<String, Backoff>>,
+    backoff: Mutex<HashMap<String, FailedPull>>,
     /// When each unused image was first seen, for the least age of collection.
     first_seen: Mutex<HashMap<String, Instant>>,
     access: Access,
@@ -263,11 +264,9 @@ impl Images {
         if backoff.len() >= BACKOFF_IMAGES_MAX {
             backoff.retain(|_, b| b.since.elapsed() < BACKOFF_MAX * 2);
         }
-        let delay = backoff
-            .get(&key)
-            .map_or(BACKOFF_FIRST, |b| (b.delay * 2).min(BACKOFF_MAX));
+        let delay = Backoff::new(BACKOFF_FIRST, BACKOFF_MAX).after(backoff.get(&key).map(|failed| failed.delay));
         let since = Instant::now();
-        backoff.insert(key, Backoff { delay, since, error });
+        backoff.insert(key, FailedPull { delay, since, error });
     }
 }
 

@@ -5,6 +5,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta, OwnerReference};
 use keelson_client::{Api, Patch, PatchParams};
+use keelson_stdx::Backoff;
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,17 +16,16 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(7);
 
 /// Renews for ever; the caller aborts the task.
 pub async fn keep(agent: Arc<Agent>, node_uid: String) {
-    let mut pause = RETRY_AFTER;
+    let mut backoff = Backoff::new(RETRY_AFTER, RETRY_AFTER_MAX);
     loop {
         let wait = match renew(&agent, &node_uid).await {
             Ok(()) => {
-                pause = RETRY_AFTER;
+                backoff.reset();
                 Duration::from_secs(agent.options.registration.lease_seconds.into()) / 4
             }
             Err(e) => {
                 tracing::warn!(error = %e, "renew the node's Lease");
-                pause = (pause * 2).min(RETRY_AFTER_MAX);
-                pause
+                backoff.next_pause()
             }
         };
         tokio::time::sleep(wait).await;

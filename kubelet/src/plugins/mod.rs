@@ -7,6 +7,7 @@ mod sockets;
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use keelson_proto_node::registration::{self as pb, registration_client::RegistrationClient};
+use keelson_stdx::Backoff;
 use sockets::{Identity, Sockets};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -106,7 +107,7 @@ async fn follow(socket: PathBuf, previous: Option<JoinHandle<()>>, handlers: Han
     {
         tracing::error!(socket = %socket.display(), %error, "deregister a plugin");
     }
-    let mut pause = RETRY_FIRST;
+    let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MAX);
     while !gone.is_cancelled() {
         match register(&socket, &handlers).await {
             Ok((handler, plugin)) => {
@@ -116,8 +117,7 @@ async fn follow(socket: PathBuf, previous: Option<JoinHandle<()>>, handlers: Han
             }
             Err(error) => tracing::warn!(socket = %socket.display(), error, "register a plugin"),
         }
-        gone.run_until_cancelled(tokio::time::sleep(pause)).await;
-        pause = (pause * 2).min(RETRY_MAX);
+        gone.run_until_cancelled(tokio::time::sleep(backoff.next_pause())).await;
     }
 }
 

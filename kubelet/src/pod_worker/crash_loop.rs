@@ -1,6 +1,7 @@
 //! How long a container that keeps ending waits for its next start (upstream: GetBackoffKey in pkg/kubelet/kuberuntime,
 //! and client-go's flowcontrol.Backoff with the kubelet's own idea of when a loop is over).
 use k8s_openapi::api::core::v1::{Container, ResourceRequirements};
+use keelson_stdx::Backoff;
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -65,10 +66,7 @@ impl CrashLoops {
 
     /// Counts a start that follows the run which ended at `ended_at`.
     pub fn count(&mut self, c: &Container, ended_at: i64, now: i64) {
-        let delay = self
-            .current(c, ended_at)
-            .map_or(FIRST, |e| e.delay.saturating_mul(2))
-            .min(self.delay_max);
+        let delay = Backoff::new(FIRST, self.delay_max).after(self.current(c, ended_at).map(|e| e.delay));
         let entry = Entry {
             subject: Subject::of(c),
             delay,

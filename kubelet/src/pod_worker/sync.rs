@@ -10,6 +10,7 @@ use crate::probes::results::Health;
 use crate::status::Waiting;
 use crate::volumes;
 use k8s_openapi::api::core::v1::{Container, Pod};
+use keelson_stdx::Backoff;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -139,8 +140,8 @@ impl Worker {
                 }
                 Err(()) => {
                     self.sandbox_failures = self.sandbox_failures.saturating_add(1);
-                    let pause = SANDBOX_RETRY * 2u32.saturating_pow(self.sandbox_failures.min(8));
-                    Next::Wait(earlier(Some(Instant::now() + pause.min(SANDBOX_RETRY_MAX)), deadline))
+                    let pause = Backoff::new(SANDBOX_RETRY, SANDBOX_RETRY_MAX).delay(self.sandbox_failures);
+                    Next::Wait(earlier(Some(Instant::now() + pause), deadline))
                 }
             };
         }

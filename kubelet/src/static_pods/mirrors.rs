@@ -4,6 +4,7 @@ use crate::agent::Agent;
 use crate::pod::{CONFIG_MIRROR, PodExt, annotation};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use keelson_client::{Api, DeleteParams, Event, Result};
+use keelson_stdx::Backoff;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,19 +39,17 @@ impl Mirrors {
 
     /// Never returns. Call it once the manifests and the API's pods have been read.
     pub async fn run(&self, agent: &Agent) {
-        let (mut workers, mut pause) = (agent.pods.static_changes(), RETRY_FIRST);
+        let (mut workers, mut backoff) = (agent.pods.static_changes(), Backoff::new(RETRY_FIRST, RETRY_MAX));
         loop {
             let settled = self.reconcile(agent).await;
             tokio::select! {
                 () = self.changed.notified() => {}
                 _ = workers.changed() => {}
-                () = tokio::time::sleep(pause), if !settled => {}
+                () = tokio::time::sleep(backoff.next_pause()), if !settled => {}
             }
-            pause = if settled {
-                RETRY_FIRST
-            } else {
-                (pause * 2).min(RETRY_MAX)
-            };
+            if settled {
+                backoff.reset();
+            }
         }
     }
 

@@ -4,6 +4,7 @@ use crate::agent::Agent;
 use crate::pod::PodExt;
 use k8s_openapi::api::core::v1::{Pod, PodStatus};
 use keelson_client::{Api, Patch, PatchParams};
+use keelson_stdx::Backoff;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
@@ -86,14 +87,14 @@ async fn write(
     mut wanted: watch::Receiver<Wanted>,
     done: watch::Sender<(u64, Option<String>)>,
 ) {
-    let mut pause = RETRY_FIRST;
+    let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MAX);
     while wanted.changed().await.is_ok() {
         loop {
             let now = wanted.borrow_and_update().clone();
             let patch = Patch::Strategic(now.patch.clone());
             match api.patch_status(&name, &PatchParams::default(), &patch).await {
                 Ok(pod) => {
-                    pause = RETRY_FIRST;
+                    backoff.reset();
                     done.send_replace((now.number, pod.metadata.resource_version));
                     break;
                 }
@@ -106,10 +107,9 @@ async fn write(
                 Err(e) => {
                     tracing::warn!(pod = name, error = %e, "write the pod's status");
                     tokio::select! {
-                        () = tokio::time::sleep(pause) => {}
+                        () = tokio::time::sleep(backoff.next_pause()) => {}
                         r = wanted.changed() => if r.is_err() { return },
                     }
-                    pause = (pause * 2).min(RETRY_MAX);
                 }
             }
         }

@@ -279,11 +279,7 @@ impl RaftNetworkV2<Types> for Client {
     /// From half a heartbeat on, doubling up to half an election: a peer that comes back is found before its followers
     /// lose patience.
     fn backoff(&self) -> Option<Backoff> {
-        let (mut next, most) = (self.context.timers.heartbeat / 2, self.context.timers.election / 2);
-        Some(Backoff::new(std::iter::repeat_with(move || {
-            let now = next.min(most);
-            next = (now * 2).min(most);
-            now
-        })))
+        let pauses = keelson_stdx::Backoff::new(self.context.timers.heartbeat / 2, self.context.timers.election / 2);
+        Some(Backoff::new((0..u32::MAX).map(move |earlier| pauses.delay(earlier))))
     }
 }

@@ -5,7 +5,6 @@
 //!
 //! Invariant: an object that cannot be read stops nothing else. It is reported to the client's [`crate::Health`], and the
 //! sink learns that it exists.
-mod backoff;
 mod report;
 mod unreadable;
 
@@ -14,10 +13,10 @@ use crate::lines::Lines;
 use crate::query::Query;
 use crate::watch::RawEvent;
 use crate::{Client, Error, ListParams, Result, json};
-use backoff::Backoff;
 use futures::future::BoxFuture;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;
 use keelson_machinery::meta::INCLUDE_DAMAGED_PARAMETER;
+use keelson_stdx::Backoff;
 use report::Reporter;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -26,6 +25,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 pub use unreadable::Unreadable;
 
+/// client-go's numbers. After two minutes without a failure the pauses start again from the first.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(800), Duration::from_secs(30)).with_jitter(1.0);
+const BACKOFF_RESET_AFTER: Duration = Duration::from_secs(120);
 /// Objects in one page of a consistent list.
 const PAGE_OBJECTS: u32 = 500;
 /// How long a server may take for a page, or to end a watch whose time is over.
@@ -100,11 +102,14 @@ impl Reflector {
     #[inline(never)]
     pub fn run(mut self, mut sink: Box<dyn Sink>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let mut backoff = Backoff::default();
+            let (mut backoff, mut failed_at) = (BACKOFF, Instant::now());
             loop {
                 let outcome = self.turn(&mut *sink).await;
                 sink.flush().await;
                 if let Err(error) = outcome {
+                    if std::mem::replace(&mut failed_at, Instant::now()).elapsed() > BACKOFF_RESET_AFTER {
+                        backoff.reset();
+                    }
                     self.recover(&error, &mut *sink, &mut backoff).await;
                 }
             }
@@ -163,7 +168,7 @@ impl Reflector {
             tracing::warn!(what = self.path, %error, "list failed; it will be retried");
             self.reporter.list_failed(error);
         }
-        sleep(backoff.next()).await;
+        sleep(backoff.next_pause()).await;
     }
 
     fn url(&self, query: &mut Query) -> String {

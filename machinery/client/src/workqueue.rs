@@ -8,6 +8,7 @@ use crate::metrics::{QueueLoad, QueueMetrics};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use keelson_metrics::Registry;
+use keelson_stdx::Backoff;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap, VecDeque};
@@ -168,9 +169,7 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
         let delay = {
             let mut s = self.inner.state.lock();
             let failures = s.failures.entry(item.clone()).or_insert(0);
-            let delay = BACKOFF_MIN
-                .saturating_mul(1u32.checked_shl(*failures).unwrap_or(u32::MAX))
-                .min(BACKOFF_MAX);
+            let delay = Backoff::new(BACKOFF_MIN, BACKOFF_MAX).delay(*failures);
             *failures = (*failures + 1).min(31);
             delay
         };

@@ -2,6 +2,7 @@
 
 use k8s_openapi::api::core::v1::{Node, ServicePort};
 use keelson_client::{Api, Client, Patch, PatchParams};
+use keelson_stdx::Backoff;
 use serde_json::json;
 use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
@@ -99,14 +100,13 @@ pub async fn publish(client: Client, node_name: &str, ports: &[u16]) {
     let list = ports.iter().map(u16::to_string).collect::<Vec<_>>().join(",");
     let wanted = Some(&list).filter(|list| !list.is_empty());
     let nodes = Api::<Node>::all(client);
-    let mut retry = RETRY_FIRST;
+    let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MAX);
     while let Err(error) = annotate(&nodes, node_name, wanted).await {
         // The first attempts may come before the Node is registered.
-        if retry == RETRY_MAX {
+        if backoff.is_at_longest() {
             tracing::warn!(%error, "record the machine's ports on its Node; retrying");
         }
-        tokio::time::sleep(retry).await;
-        retry = (retry * 2).min(RETRY_MAX);
+        tokio::time::sleep(backoff.next_pause()).await;
     }
 }
 

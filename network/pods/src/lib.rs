@@ -29,6 +29,7 @@ use ipnet::IpNet;
 use k8s_openapi::api::core::v1::{Node, NodeStatus};
 use keelson_client::informer::key_of;
 use keelson_client::{Api, Client, Event, Informer, ListParams};
+use keelson_stdx::Backoff;
 use parking_lot::Mutex;
 use routes::Routes;
 use std::collections::BTreeSet;
@@ -115,18 +116,18 @@ async fn follow(options: Options, client: Client, stop: CancellationToken) -> Re
     nodes.wait_synced().await;
 
     let mut routes = Routes::new(options, nodes.store());
-    let mut retry = RETRY_FIRST;
+    let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MAX);
     loop {
         let names = std::mem::take(&mut *changed.lock());
         let outcome = routes.sync(&names).await;
         match &outcome {
-            Ok(()) => retry = RETRY_FIRST,
+            Ok(()) => backoff.reset(),
             Err(error) => tracing::warn!(%error, "write the routes to other nodes; retrying"),
         }
         tokio::select! {
             () = wake.notified() => {}
             damaged = routes.damaged() => damaged?,
-            () = tokio::time::sleep(retry), if outcome.is_err() => retry = (retry * 2).min(RETRY_MAX),
+            () = async { tokio::time::sleep(backoff.next_pause()).await }, if outcome.is_err() => {}
         }
     }
 }

@@ -13,6 +13,7 @@ use k8s_openapi::jiff::Timestamp;
 use keelson_client::EventRecorder;
 use keelson_client::events::object_ref;
 use keelson_nftables::Table;
+use keelson_stdx::Backoff;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -62,13 +63,12 @@ impl<'a> Proxy<'a> {
     pub async fn run(mut self) -> Result<(), Error> {
         let watch = self.table.watch().map_err(Error::Watch)?;
         loop {
-            let mut retry = RETRY_FIRST;
+            let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MAX);
             while let Err(error) = self.sync().await {
                 tracing::warn!(%error, "write rules; replacing the table");
                 self.status.metrics.failed();
                 self.replace = true;
-                tokio::time::sleep(retry).await;
-                retry = (retry * 2).min(RETRY_MAX);
+                tokio::time::sleep(backoff.next_pause()).await;
             }
             tokio::select! {
                 () = self.objects.queue.wake.notified() => {}

@@ -15,6 +15,7 @@ use ahash::AHashMap;
 pub use groups::Cause;
 use groups::Groups;
 use keelson_metrics::{Counter, Family, Gauge, Registry};
+use keelson_stdx::Backoff;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -75,10 +76,9 @@ pub struct Timing {
 
 impl Timing {
     fn backoff_s(self, failures: u32) -> u64 {
-        let doubled = self
-            .backoff_initial_s
-            .saturating_mul(2u64.saturating_pow(failures.saturating_sub(1)));
-        doubled.min(self.backoff_max_s).min(WAIT_SECONDS_MAX)
+        let [first, longest] =
+            [self.backoff_initial_s, self.backoff_max_s.min(WAIT_SECONDS_MAX)].map(std::time::Duration::from_secs);
+        Backoff::new(first, longest).delay(failures.saturating_sub(1)).as_secs()
     }
 }
 

@@ -7,6 +7,7 @@ use crate::storage::encryption::require_plain;
 use crate::storage::{Error, Revision, WatchItem, WatchReceiver, keys};
 use imbl::OrdMap;
 use keelson_machinery::status::ApiError;
+use keelson_stdx::Backoff;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -28,7 +29,7 @@ enum End {
 }
 
 pub(super) async fn run(cacher: Arc<Cacher>) {
-    let mut backoff = BACKOFF_MIN;
+    let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
     let mut end = End::Relist;
     loop {
         let turn = match end {
@@ -51,7 +52,7 @@ pub(super) async fn run(cacher: Arc<Cacher>) {
         if !matches!(end, End::Rest | End::Unconverted(_)) {
             tokio::select! {
                 () = cacher.stop.cancelled() => end = End::Rest,
-                () = tokio::time::sleep(backoff) => backoff = (backoff * 2).min(BACKOFF_MAX),
+                () = tokio::time::sleep(backoff.next_pause()) => {}
             }
         }
     }
@@ -107,7 +108,7 @@ async fn load(cacher: &Cacher) -> Result<Result<(), ApiError>, Error> {
     Ok(Ok(()))
 }
 
-async fn follow(cacher: &Cacher, backoff: &mut Duration) -> End {
+async fn follow(cacher: &Cacher, backoff: &mut Backoff) -> End {
     let from = cacher.state.lock().revision;
     let mut events = match cacher.storage.watch(cacher.prefix.as_bytes(), from).await {
         Ok(events) => events,
@@ -136,7 +137,7 @@ async fn follow(cacher: &Cacher, backoff: &mut Duration) -> End {
                     if let Err(e) = convert(cacher, &mut items).await {
                         return End::Unconverted(e);
                     }
-                    *backoff = BACKOFF_MIN;
+                    backoff.reset();
                     if apply(cacher, items) && std::mem::take(&mut bookmark_due) {
                         cacher.state.lock().bookmark();
                     }

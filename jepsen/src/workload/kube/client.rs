@@ -5,6 +5,7 @@ use super::object::{COLORS, Content, PatchForm, revision, seen};
 use crate::history::{Kind, Record, Seen};
 use crate::workload::Env;
 use http::{Method, StatusCode};
+use keelson_stdx::Backoff;
 use rand::Rng;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
@@ -108,7 +109,7 @@ impl Client {
         let mean = self.env.settings.clients as f64 / self.env.settings.rate;
         let mut rest = Duration::from_secs_f64(mean * self.rng.random_range(0.2..1.8));
         if self.errors > 0 {
-            let limit = REST_MAX.min(Duration::from_millis(25) * 2u32.pow(self.errors.min(8)));
+            let limit = Backoff::new(Duration::from_millis(25), REST_MAX).delay(self.errors);
             rest += limit.mul_f64(self.rng.random_range(0.5..1.0));
         }
         self.env.rest(rest).await;

@@ -11,6 +11,7 @@ use crate::{
 use bytes::Bytes;
 use keelson_mvcc::state_machine::{SnapshotChunk, SnapshotReader};
 use keelson_proto::peer as pb;
+use keelson_stdx::Backoff;
 use openraft::type_config::alias::SnapshotOf;
 use std::sync::{Arc, atomic::Ordering};
 
@@ -115,7 +116,8 @@ pub(crate) async fn send(
     };
     let mut progress = Instant::now();
     let mut most = 0;
-    let mut wait = context.timers.heartbeat;
+    // Without jitter: the simulator decides all that is random.
+    let (backoff, mut pause) = (Backoff::new(context.timers.heartbeat, context.timers.election), None);
     loop {
         match run(&mut sending, vote, &mut most, &mut progress).await {
             Ok(vote) => return Ok(vote),
@@ -125,8 +127,7 @@ pub(crate) async fn send(
                 // A cut: ask again from where it was, a little later each time.
                 tracing::debug!(%error, session, "a snapshot's transfer was cut");
                 context.note_failure(to, &error);
-                runtime::sleep(wait).await;
-                wait = (wait * 2).min(context.timers.election);
+                runtime::sleep(*pause.insert(backoff.after(pause))).await;
             }
         }
     }

@@ -7,6 +7,7 @@
 use super::Error;
 use crate::dial;
 use keelson_proto::etcdserverpb as pb;
+use keelson_stdx::Backoff;
 use pb::kv_client::KvClient;
 use pb::watch_client::WatchClient;
 use std::collections::BTreeMap;
@@ -18,8 +19,8 @@ use tonic::transport::Channel;
 use tonic::{Request, Status};
 
 const PREFIX: &str = "/_etcd/registry";
-/// Waiting between two attempts doubles up to 2 to this power, seconds.
-const BACKOFF_EXPONENT_MAX: u32 = 8;
+/// The pauses between attempts, as in etcd.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(256));
 /// Attempts in a row without an answer; at the longest wait that is three days.
 const ATTEMPTS_MAX: u32 = 1024;
 /// Members that are looked at; more have registered by mistake.
@@ -209,7 +210,7 @@ impl<'a> Session<'a> {
         }
         self.current = (self.current + 1) % self.channels.len().max(1);
         self.token = None;
-        let wait = Duration::from_secs(1 << self.attempts.min(BACKOFF_EXPONENT_MAX));
+        let wait = BACKOFF.delay(self.attempts);
         tracing::warn!(
             reason = step,
             backoff = ?wait,
