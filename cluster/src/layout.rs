@@ -1,6 +1,7 @@
 //! Where a cluster's files live: everything is derived from its name.
 
 use crate::fail::{Failure, Result};
+use keelson_stdx::atomic;
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
@@ -234,32 +235,8 @@ pub fn write_private(path: &Path, bytes: &[u8]) -> Result<()> {
     if is_alike && fs::read(path).is_ok_and(|content| content == bytes) {
         return Ok(());
     }
-    let write = |to: &Path| -> io::Result<()> {
-        let mut options = fs::OpenOptions::new();
-        let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(to)?;
-        if let Some(old) = old
-            .as_ref()
-            .filter(|old| old.uid() != 0 && rustix::process::geteuid().is_root())
-        {
-            std::os::unix::fs::fchown(&file, Some(old.uid()), Some(old.gid()))?;
-        }
-        file.write_all(bytes).and_then(|()| file.sync_all())
-    };
-    // Two processes may write the same file at once.
-    let part = path.with_added_extension(format!("{}.part", std::process::id()));
-    let replace = || match write(&part).and_then(|()| fs::rename(&part, path)) {
-        Ok(()) => fs::File::open(path.parent().unwrap_or(path))?.sync_all(),
-        Err(error) => {
-            let _ = crate::data::delete::scratch(&part);
-            // A file that is a mount point cannot be replaced.
-            if error.kind() == io::ErrorKind::ResourceBusy {
-                write(path)
-            } else {
-                Err(error)
-            }
-        }
-    };
-    replace().map_err(|error| with_remedy(format!("write {}", path.display()), &error))
+    atomic::write(path, bytes, atomic::PRIVATE)
+        .map_err(|error| with_remedy(format!("write {}", path.display()), &error))
 }
 
 #[cfg(test)]

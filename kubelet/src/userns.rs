@@ -5,6 +5,7 @@
 use crate::volumes::{pod_dir, pods_on_disk};
 use crate::{Error, Result};
 use keelson_proto::cri as pb;
+use keelson_stdx::atomic;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -61,12 +62,7 @@ impl UserNamespaces {
         };
         let text = serde_json::to_vec(&kept).map_err(|e| Error::Config(format!("encode a user namespace: {e}")))?;
         let path = pod_dir(root, uid).join(FILE);
-        let new = path.with_extension("new");
-        let what = || format!("write {}", path.display());
-        // An empty file after a power cut would stop every new pod with a user namespace.
-        let written = std::fs::write(&new, text).and_then(|()| std::fs::File::open(&new)?.sync_all());
-        written.map_err(Error::io(what()))?;
-        std::fs::rename(&new, &path).map_err(Error::io(what()))
+        atomic::write(&path, &text, atomic::PUBLIC).map_err(Error::io(format!("write {}", path.display())))
     }
 }
 

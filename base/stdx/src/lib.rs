@@ -2,6 +2,7 @@
 //!
 //! It knows no runtime, no socket and no API object.
 
+pub mod atomic;
 mod backoff;
 
 pub use backoff::Backoff;

@@ -2,6 +2,7 @@
 
 use super::SoakSpec;
 use crate::checker::Verdict;
+use keelson_stdx::atomic;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -88,10 +89,7 @@ impl Soak {
     pub fn write(&self, folder: &Path) -> io::Result<()> {
         let mut text = serde_json::to_vec_pretty(self)?;
         text.push(b'\n');
-        // Whoever reads it meanwhile finds the one before.
-        let part = folder.join("soak.json.part");
-        std::fs::write(&part, text)?;
-        std::fs::rename(&part, folder.join("soak.json"))
+        atomic::write_unsynced(&folder.join("soak.json"), &text, atomic::PUBLIC)
     }
 
     /// The worst of all; a run without a verdict makes it unknown, and so does there being none.

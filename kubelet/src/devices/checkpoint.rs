@@ -1,5 +1,6 @@
 //! State in a JSON file that is replaced as a whole. A missing file is the empty state.
 use crate::{Error, Result};
+use keelson_stdx::atomic;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Serialize, de::DeserializeOwned};
 use std::fs::{self, File};
@@ -39,23 +40,9 @@ impl<T: Clone + Default + Serialize + DeserializeOwned> Checkpoint<T> {
         let mut next = state.clone();
         let result = change(&mut next);
         let bytes = serde_json::to_vec(&next).map_err(io::Error::from);
-        let written = bytes.and_then(|bytes| replace(&self.path, &bytes));
+        let written = bytes.and_then(|bytes| atomic::write(&self.path, &bytes), atomic::PRIVATE);
         written.map_err(|e| format!("failed to write checkpoint file {:?}: {e}", self.path))?;
         *state = next;
         Ok(result)
     }
-}
-
-fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let part = path.with_extension("part");
-    let mut file = File::options()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&part)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(part, path)?;
-    File::open(path.parent().unwrap_or(path))?.sync_all()
 }

@@ -9,6 +9,7 @@ use crate::registry_auth::Login;
 use crate::{Error, Result};
 use jiff::Timestamp;
 use keelson_proto::cri as pb;
+use keelson_stdx::atomic;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -111,13 +112,11 @@ fn bare(image: &str) -> &str {
 fn write(path: &Path, value: &impl Serialize) -> Result<()> {
     let what = || format!("write {}", path.display());
     let text = serde_json::to_vec(value).map_err(|e| Error::Config(format!("{}: {e}", what())))?;
-    let new = path.with_extension("tmp");
     if let Some(dir) = path.parent() {
         let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
         made.map_err(Error::io(what()))?;
     }
-    fs::write(&new, text).map_err(Error::io(what()))?;
-    fs::rename(&new, path).map_err(Error::io(what()))
+    atomic::write(path, &text, atomic::PUBLIC).map_err(Error::io(what()))
 }
 
 fn remove(path: &Path) {

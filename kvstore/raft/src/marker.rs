@@ -6,6 +6,7 @@
 use crate::{Error, Member, types::encode_membership};
 use bytes::Bytes;
 use keelson_mvcc::AppliedState;
+use keelson_stdx::atomic;
 use keelson_wal::EntryId;
 use openraft::StoredMembership;
 use std::{
@@ -52,12 +53,11 @@ impl Marker {
     }
 
     pub(crate) fn set(&self, id: EntryId) -> io::Result<()> {
-        let fresh = self.dir.join(format!("{NAME}.new"));
-        let mut file = File::create(&fresh)?;
-        writeln!(file, "{} {}", id.term, id.index)?;
-        file.sync_all()?;
-        fs::rename(&fresh, self.path())?;
-        File::open(&self.dir)?.sync_all()
+        atomic::write(
+            &self.path(),
+            format!("{} {}\n", id.term, id.index).as_bytes(),
+            atomic::PUBLIC,
+        )
     }
 
     pub(crate) fn clear(&self) -> io::Result<()> {

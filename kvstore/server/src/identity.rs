@@ -2,6 +2,7 @@
 
 use crate::Error;
 use keelson_raft::{Member, Start};
+use keelson_stdx::atomic;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Write};
@@ -58,14 +59,7 @@ impl Identity {
     /// Durable when it returns; a half-written one is never seen.
     pub fn store(&self, data_dir: &Path) -> Result<(), Error> {
         let path = data_dir.join(FILE);
-        let written = || -> std::io::Result<()> {
-            let fresh = path.with_extension("tmp");
-            let mut file = std::fs::File::create(&fresh)?;
-            file.write_all(&serde_json::to_vec(self)?)?;
-            file.sync_all()?;
-            std::fs::rename(&fresh, &path)?;
-            std::fs::File::open(data_dir)?.sync_all()
-        };
+        let written = || atomic::write(&path, &serde_json::to_vec(self)?, atomic::PUBLIC);
         written().map_err(|e| context("write", &path, e))
     }
 

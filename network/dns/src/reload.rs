@@ -7,6 +7,7 @@ use crate::{Error, Options};
 use k8s_openapi::api::core::v1::{ConfigMap, ObjectReference};
 use keelson_client::events::object_ref;
 use keelson_client::{Api, Client, EventRecorder, Informer, ListParams, Store};
+use keelson_stdx::atomic;
 use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
@@ -213,10 +214,6 @@ fn load(path: &Path) -> io::Result<Files> {
 }
 
 async fn save(path: &Path, files: &Files) -> io::Result<()> {
-    let partial = path.with_extension("partial");
-    let mut file = tokio::fs::File::create(&partial).await?;
-    file.write_all(&serde_json::to_vec(files)?).await?;
-    file.flush().await?;
-    file.sync_all().await?;
-    tokio::fs::rename(partial, path).await
+    let (path, text) = (path.to_owned(), serde_json::to_vec(files)?);
+    tokio::task::spawn_blocking(move || atomic::write(&path, &text, atomic::PUBLIC)).await?
 }

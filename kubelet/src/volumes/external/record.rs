@@ -1,6 +1,7 @@
 //! What the agent stores about one volume of one pod: enough to unmount it without the API.
 use super::plugin::Kind;
 use crate::volumes::{mounts, pod_dir, pods_on_disk};
+use keelson_stdx::atomic;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -60,19 +61,13 @@ impl Record {
     pub fn save(&self, root: &Path) -> io::Result<()> {
         let path = self.file(root);
         fs::create_dir_all(path.parent().unwrap_or(root))?;
-        let part = path.with_extension("part");
-        let mut file = File::create(&part)?;
-        file.write_all(&serde_json::to_vec(self)?)?;
+        let text = serde_json::to_vec(self)?;
         // A power failure undoes the mounts of the other kinds, but a driver keeps state of its own.
         if self.kind != Kind::Csi {
-            return fs::rename(part, path);
+            return atomic::write_unsynced(&path, &text, atomic::PUBLIC);
         }
-        file.sync_all()?;
-        fs::rename(part, &path)?;
-        path.ancestors()
-            .skip(1)
-            .take(3)
-            .try_for_each(|dir| File::open(dir)?.sync_all())
+        atomic::write(&path, &text, atomic::PUBLIC)?;
+        path.ancestors().skip(1).take(2).try_for_each(atomic::sync_parent)
     }
 
     pub fn remove(&self, root: &Path) -> io::Result<()> {

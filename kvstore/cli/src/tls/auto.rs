@@ -4,6 +4,7 @@ use crate::fail::io_text;
 use crate::logs;
 use crate::urls::Url;
 use jiff::{Timestamp, ToSpan, Zoned, tz::TimeZone};
+use keelson_stdx::atomic;
 use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -106,16 +107,5 @@ fn make(cert: &Path, key: &Path, urls: &[Url], years: u64) -> Result<(), String>
 }
 
 fn write(path: &Path, mode: u32, text: &str) -> Result<(), String> {
-    let failed = |e: std::io::Error| format!("create {}: {}", path.display(), io_text(&e));
-    let fresh = path.with_extension("tmp");
-    let mut file = OpenOptions::new()
-        .create(true)
-        .truncate(true)
-        .write(true)
-        .mode(mode)
-        .open(&fresh)
-        .map_err(failed)?;
-    file.write_all(text.as_bytes()).map_err(failed)?;
-    file.sync_all().map_err(failed)?;
-    std::fs::rename(&fresh, path).map_err(failed)
+    atomic::write(path, text.as_bytes(), mode).map_err(|e| format!("create {}: {}", path.display(), io_text(&e)))
 }
