@@ -27,14 +27,7 @@ pub fn from_value<T: DeserializeOwned>(mut document: Value, kind: &str, api_vers
 
 /// Reads a file of bounded size.
 pub fn contents(path: &Path) -> Result<Vec<u8>, String> {
-    let mut bytes = Vec::new();
-    std::fs::File::open(path)
-        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
-        .map_err(|e| format!("read {}: {e}", path.display()))?;
-    if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(format!("{} is larger than {FILE_BYTES_MAX} bytes", path.display()));
-    }
-    Ok(bytes)
+    keelson_stdx::read_limited(path, FILE_BYTES_MAX)
 }
 
 /// Parses YAML or JSON.

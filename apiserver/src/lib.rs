@@ -26,7 +26,6 @@ pub mod config_file;
 mod conversion;
 mod definitions;
 pub mod endpoints;
-pub mod files;
 pub mod kinds;
 pub mod objects;
 pub mod registry;

@@ -1,8 +1,8 @@
 //! TLS of the server's own port: its certificate, and whose certificates callers may show.
 use crate::auth::front_proxy::FrontProxy;
 use crate::auth::{UserInfo, x509};
-use crate::files::Watched;
 use crate::options::Options;
+use keelson_stdx::Watched;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{RootCertStore, ServerConfig};

@@ -25,7 +25,6 @@ pub use service::Reference;
 
 use crate::auth::UserInfo;
 use crate::endpoints::unescape;
-use crate::files::Watched;
 use crate::kinds::{self, Catalogue, Kind};
 use crate::registry::{Registry, stored};
 use crate::storage::cacher::{Follower, Object};
@@ -34,6 +33,7 @@ use crate::streaming::tls::Identity;
 use http::{Request, Response};
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
+use keelson_stdx::Watched;
 use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! Connections to the members of an etcd: TCP or a unix socket, with TLS by files that are read again when they change.
 use super::Error;
-use crate::files::Watched;
 use hyper_util::rt::TokioIo;
 use keelson_client::transport::BoxError;
+use keelson_stdx::Watched;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};

@@ -8,6 +8,7 @@ use hyper::client::conn::http1;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use keelson_client::Body;
+use keelson_stdx::error_chain;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
 use std::sync::Arc;
@@ -140,7 +141,10 @@ impl Route {
     pub async fn send(&self, mut request: Request<Body>) -> Result<Response<Incoming>, Error> {
         let mut sender = self.connect().await?;
         request.headers_mut().extend(self.headers.clone());
-        sender.send_request(request).await.map_err(|e| Error::Http(chain(&e)))
+        sender
+            .send_request(request)
+            .await
+            .map_err(|e| Error::Http(error_chain(&e)))
     }
 }
 
@@ -152,7 +156,7 @@ where
         .max_buf_size(HEAD_BYTES_MAX)
         .handshake(TokioIo::new(io))
         .await
-        .map_err(|e| Error::Http(chain(&e)))?;
+        .map_err(|e| Error::Http(error_chain(&e)))?;
     tokio::spawn(async move {
         if let Err(e) = connection.with_upgrades().await {
             tracing::debug!(error = %e, "a connection to a backend ended");
@@ -172,19 +176,5 @@ fn plain(e: &(dyn std::error::Error + 'static)) -> String {
             _ => cause = c.source(),
         }
     }
-    chain(e)
-}
-
-/// An error with its causes, which is where hyper says what happened.
-pub(crate) fn chain(e: &dyn std::error::Error) -> String {
-    let mut text = e.to_string();
-    let mut cause = e.source();
-    while let Some(c) = cause {
-        let c_text = c.to_string();
-        if !text.ends_with(&c_text) {
-            text = format!("{text}: {c_text}");
-        }
-        cause = c.source();
-    }
-    text
+    error_chain(e)
 }

@@ -1,7 +1,7 @@
 //! TLS toward kubelets, pods and the servers of APIServices.
 
 use super::Options;
-use crate::files::Watched;
+use keelson_stdx::Watched;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};

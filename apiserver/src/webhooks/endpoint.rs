@@ -3,7 +3,7 @@ use super::trust::Trust;
 use super::{Credentials, Dialer};
 use crate::aggregation::Reference;
 use crate::kinds::tree::text;
-use crate::streaming::dial::{Route, chain};
+use crate::streaming::dial::Route;
 use crate::streaming::tls::{self, Identity};
 use base64::Engine;
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1::SendRequest;
 use keelson_client::Body;
 use keelson_client::config::{Auth, Source};
+use keelson_stdx::error_chain;
 use parking_lot::Mutex;
 use rand::seq::IndexedRandom;
 use std::path::Path;
@@ -147,7 +148,7 @@ impl Endpoint {
         let response = connection
             .send(self.request(uri, query, &body)?)
             .await
-            .map_err(|e| chain(&e))?;
+            .map_err(|e| error_chain(&e))?;
         self.finish(connection, response).await
     }
 
@@ -216,7 +217,7 @@ impl Endpoint {
     ) -> Result<(u16, Vec<u8>), String> {
         let mut answer = Vec::new();
         while let Some(frame) = response.body_mut().frame().await {
-            answer.extend_from_slice(&frame.map_err(|e| chain(&e))?.into_data().unwrap_or_default());
+            answer.extend_from_slice(&frame.map_err(|e| error_chain(&e))?.into_data().unwrap_or_default());
             if answer.len() > ANSWER_BYTES_MAX {
                 return Err(format!("the response is larger than {ANSWER_BYTES_MAX} bytes"));
             }

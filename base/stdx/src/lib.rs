@@ -4,5 +4,9 @@
 
 pub mod atomic;
 mod backoff;
+mod errors;
+mod watched;
 
 pub use backoff::Backoff;
+pub use errors::{error_chain, io_text};
+pub use watched::{Watched, read_limited};

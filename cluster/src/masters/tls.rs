@@ -5,7 +5,7 @@
 
 use crate::fail::{Context, Failure, Result};
 use crate::pki::Pki;
-use keelson_apiserver::files::Watched;
+use keelson_stdx::Watched;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{ResolvesClientCert, WebPkiServerVerifier};
 use rustls::crypto::ring::default_provider;

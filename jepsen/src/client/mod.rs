@@ -104,7 +104,13 @@ impl Client {
         let connected = tokio::time::timeout(self.timeouts.connect, endpoint.connect()).await;
         let channel = match connected {
             Ok(Ok(channel)) => channel,
-            Ok(Err(e)) => return Err(Error::not_sent(format!("connect to {}: {}", self.url(), chain(&e)))),
+            Ok(Err(e)) => {
+                return Err(Error::not_sent(format!(
+                    "connect to {}: {}",
+                    self.url(),
+                    keelson_stdx::error_chain(&e)
+                )));
+            }
             Err(_) => return Err(Error::not_sent(format!("connect to {}: timed out", self.url()))),
         };
         held.number += 1;
@@ -119,15 +125,4 @@ impl Client {
             held.channel = None;
         }
     }
-}
-
-/// An error with its causes, in one line.
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text = format!("{text}: {cause}");
-        source = cause.source();
-    }
-    text
 }

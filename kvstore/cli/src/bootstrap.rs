@@ -205,7 +205,7 @@ async fn places(urls: &[Url]) -> Result<Vec<String>, String> {
         let number: u16 = port.parse().map_err(|_| format!("invalid port {port:?} in {url}"))?;
         let mut found = tokio::net::lookup_host((host, number))
             .await
-            .map_err(|e| format!("failed to resolve {host}: {}", crate::fail::io_text(&e)))?;
+            .map_err(|e| format!("failed to resolve {host}: {}", keelson_stdx::io_text(&e)))?;
         // As Go does, the first IPv4 address counts when there is one.
         let addresses: Vec<_> = found.by_ref().collect();
         let address = addresses.iter().find(|a| a.is_ipv4()).or(addresses.first());

@@ -15,6 +15,6 @@ pub fn default_host() -> Result<IpAddr, String> {
     match found {
         Ok(ip) if !ip.is_unspecified() && !ip.is_loopback() => Ok(ip),
         Ok(_) => Err("could not find default host".to_owned()),
-        Err(e) => Err(format!("could not find default route: {}", crate::fail::io_text(&e))),
+        Err(e) => Err(format!("could not find default route: {}", keelson_stdx::io_text(&e))),
     }
 }

@@ -15,7 +15,6 @@
 mod args;
 mod bootstrap;
 mod discover;
-mod fail;
 mod gates;
 mod help;
 mod host;

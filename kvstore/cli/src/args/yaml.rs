@@ -100,7 +100,7 @@ pub fn read_file(loaded: &mut Loaded, path: &Path) -> Result<(), String> {
 }
 
 fn open_error(path: &Path, error: &std::io::Error) -> String {
-    format!("open {}: {}", path.display(), crate::fail::io_text(error))
+    format!("open {}: {}", path.display(), keelson_stdx::io_text(error))
 }
 
 fn read(loaded: &mut Loaded, text: &str) -> Result<(), String> {

@@ -1,7 +1,7 @@
 //! systemd's journal, by its datagram socket.
 
-use crate::fail::io_text;
 use crate::notice::Level;
+use keelson_stdx::io_text;
 use std::os::unix::net::UnixDatagram;
 
 const SOCKET: &str = "/run/systemd/journal/socket";

@@ -2,9 +2,9 @@
 
 use super::journal::Journal;
 use super::rotate::{Rotating, Rotation};
-use crate::fail::io_text;
 use crate::notice::Level;
 use crate::settings::{LOG_OUTPUT_DEFAULT, LogSettings};
+use keelson_stdx::io_text;
 use std::fs::{File, OpenOptions};
 use std::io::Write;
 use std::sync::{Mutex, PoisonError};

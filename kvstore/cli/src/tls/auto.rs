@@ -1,10 +1,10 @@
 //! Certificates that a member makes for itself, kept in its data folder.
 
-use crate::fail::io_text;
 use crate::logs;
 use crate::urls::Url;
-use jiff::{Timestamp, ToSpan, Zoned, tz::TimeZone};
-use keelson_stdx::atomic;
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ToSpan, Zoned};
+use keelson_stdx::{atomic, io_text};
 use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;

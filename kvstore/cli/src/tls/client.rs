@@ -1,11 +1,11 @@
 //! The caller's side: one member to another.
 
 use super::allowed::{Allowed, has_name, is_trusted_itself};
-use super::files::Watched;
 use super::roots::{self, Roots};
 use super::server::certified_key;
 use super::{Identity, Provider, suites, versions};
 use crate::settings::{Settings, TlsSettings};
+use keelson_stdx::Watched;
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use rustls::client::{ResolvesClientCert, Resumption, WebPkiServerVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};

@@ -1,7 +1,7 @@
 //! Revocation lists. As in etcd, a serial number in the file is refused whoever signed the list: the file is this
 //! machine's own. DER, or PEM.
 
-use super::files::Watched;
+use keelson_stdx::Watched;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use std::collections::HashSet;
@@ -51,7 +51,7 @@ impl Revoked {
 
     /// Refuses when any certificate of a chain is in the list, or when the list cannot be read now.
     pub fn check<'a>(&self, chain: impl Iterator<Item = &'a CertificateDer<'a>>) -> Result<(), String> {
-        let revoked = self.file.strict()?;
+        let revoked = self.file.current()?;
         for certificate in chain {
             let (_, parsed) = X509Certificate::from_der(certificate).map_err(|e| format!("parse certificate: {e}"))?;
             let serial = serial(parsed.raw_serial());

@@ -52,7 +52,6 @@ mod allowed;
 mod auto;
 mod client;
 mod crl;
-mod files;
 mod roots;
 mod san;
 mod server;

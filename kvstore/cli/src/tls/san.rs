@@ -120,7 +120,7 @@ async fn is_host_of(dns: &[String], ip: IpAddr) -> Result<bool, String> {
                     return Ok(true);
                 }
             }
-            Err(e) => problem = Some(format!("lookup {name}: {}", crate::fail::io_text(&e))),
+            Err(e) => problem = Some(format!("lookup {name}: {}", keelson_stdx::io_text(&e))),
         }
     }
     problem.map_or(Ok(false), Err)

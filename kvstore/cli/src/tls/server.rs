@@ -2,10 +2,10 @@
 
 use super::allowed::{Allowed, is_trusted_itself};
 use super::crl::Revoked;
-use super::files::Watched;
 use super::roots::{self, Roots};
 use super::{Identity, Provider, Side, suites, versions};
 use crate::settings::Settings;
+use keelson_stdx::Watched;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};

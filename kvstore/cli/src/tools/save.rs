@@ -60,7 +60,7 @@ pub fn run(args: &[String]) -> Outcome {
 }
 
 fn read(path: &str) -> Result<Vec<u8>, Failure> {
-    std::fs::read(path).map_err(|e| Failure::Error(format!("read {path}: {}", crate::fail::io_text(&e))))
+    std::fs::read(path).map_err(|e| Failure::Error(format!("read {path}: {}", keelson_stdx::io_text(&e))))
 }
 
 async fn connect(endpoint: &str, given: &flags::Given) -> Result<Channel, Failure> {
@@ -126,7 +126,7 @@ async fn save(channel: Channel, token: Option<String>, path: &Path) -> Result<St
     let mut part = path.as_os_str().to_owned();
     part.push(".part");
     let part = PathBuf::from(part);
-    let io = |what: &str, e: std::io::Error| Failure::Error(format!("{what}: {}", crate::fail::io_text(&e)));
+    let io = |what: &str, e: std::io::Error| Failure::Error(format!("{what}: {}", keelson_stdx::io_text(&e)));
     let mut file = File::create(&part).map_err(|e| io(&format!("create {}", part.display()), e))?;
     let version = match receive(channel, token, &mut file).await {
         Ok(version) => version,
@@ -169,7 +169,7 @@ async fn receive(channel: Channel, token: Option<String>, file: &mut File) -> Re
             break;
         };
         file.write_all(&piece.blob)
-            .map_err(|e| Failure::Error(format!("write the file: {}", crate::fail::io_text(&e))))?;
+            .map_err(|e| Failure::Error(format!("write the file: {}", keelson_stdx::io_text(&e))))?;
         bytes += piece.blob.len() as u64;
         version = piece.version;
     }

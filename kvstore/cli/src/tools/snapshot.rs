@@ -51,7 +51,7 @@ pub fn check_file(path: &Path) -> Result<(), Failure> {
         Err(e) => Err(Failure::Error(format!(
             "stat {}: {}",
             path.display(),
-            crate::fail::io_text(&e)
+            keelson_stdx::io_text(&e)
         ))),
     }
 }

@@ -58,11 +58,7 @@ fn read_key(path: &str) -> Result<Vec<u8>, String> {
     if path.is_empty() {
         return Ok(Vec::new());
     }
-    let told = |e: std::io::Error| format!("open {path}: {e}");
-    if std::fs::metadata(path).map_err(told)?.len() > KEY_BYTES_MAX {
-        return Err(format!("open {path}: larger than {KEY_BYTES_MAX} bytes"));
-    }
-    std::fs::read(path).map_err(told)
+    keelson_stdx::read_limited(path.as_ref(), KEY_BYTES_MAX)
 }
 
 /// A duration as Go writes them: numbers with units, from hours to nanoseconds. A negative one is over at once.
