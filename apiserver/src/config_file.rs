@@ -93,8 +93,6 @@ pub(crate) fn ensure_unique<'a>(field: &str, values: impl IntoIterator<Item = &'
 
 /// Parses a duration in Go's notation that is not negative.
 pub(crate) fn duration(field: &str, text: &str) -> Result<std::time::Duration, String> {
-    let nanos = keelson_machinery::codec::parse_duration(text).and_then(|nanos| u64::try_from(nanos).ok());
-    nanos
-        .map(std::time::Duration::from_nanos)
-        .ok_or_else(|| format!("{field}: Invalid value: {text:?}: must be a duration such as 30s"))
+    keelson_stdx::duration::parse(text)
+        .map_err(|_| format!("{field}: Invalid value: {text:?}: must be a duration such as 30s"))
 }

@@ -10,6 +10,7 @@ use keelson_machinery::labels::{FieldSelector, Selector};
 use keelson_machinery::quantity::{self, Quantity};
 use keelson_machinery::structural::Schema;
 use keelson_machinery::{codec, resources, time};
+use keelson_stdx::duration;
 use serde_json::{Value, json};
 use std::sync::{Arc, LazyLock};
 
@@ -46,7 +47,7 @@ pub fn quantities(input: &[u8]) {
 /// Times in both precisions, and durations. A time that is stored can be read.
 pub fn times(input: &[u8]) {
     let text = String::from_utf8_lossy(input);
-    let _ = codec::parse_duration(&text);
+    let _ = duration::parse(&text);
     if let Ok(parsed) = time::parse(&text) {
         let _ = (time::format(parsed), time::format_micro(parsed));
     }

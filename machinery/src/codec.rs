@@ -35,7 +35,6 @@ pub use list::{
 pub use parse::{TREE_DEPTH_MAX, check_json, parse_tree};
 pub use raw_json::is_original;
 pub use slim::{SlimMeta, field_at, metadata_to_value, slim_meta, splice_resource_version};
-pub use time::parse_duration;
 
 /// How deep messages may nest, which bounds the stack. Upstream's deepest kinds (CRD schemas aside)
 /// need about 12; a CRD's schema nests twice a level.

@@ -14,6 +14,7 @@ use http::{HeaderValue, Request, Response};
 use keelson_client::Body;
 use keelson_machinery::codec;
 use keelson_machinery::status::ApiError;
+use keelson_stdx::duration;
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
@@ -123,7 +124,7 @@ impl Passage<'_> {
         if text.is_empty() || self.is_long_running() {
             return Ok(longest);
         }
-        match codec::parse_duration(text) {
+        match duration::parse_nanos(text).ok() {
             Some(nanos @ 1..) => Ok(longest.min(Duration::from_nanos(nanos.unsigned_abs()))),
             Some(_) => Ok(longest),
             None => Err(ApiError::bad_request(format!(

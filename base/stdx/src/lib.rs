@@ -4,6 +4,7 @@
 
 pub mod atomic;
 mod backoff;
+pub mod duration;
 mod errors;
 mod watched;
 

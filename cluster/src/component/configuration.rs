@@ -3,6 +3,7 @@
 use super::fields::{self, Effect, Kind, Overrides, Schema};
 use crate::component::flags;
 use crate::fail::{Context, Failure, Result};
+use keelson_stdx::duration;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -131,7 +132,7 @@ impl Configuration {
     }
 
     pub fn duration(&self, path: &str) -> Result<Duration> {
-        self.parse(path, flags::duration)
+        self.parse(path, duration::parse)
     }
 
     /// The duration between runs of a loop.

@@ -4,6 +4,7 @@ use super::flags;
 use crate::fail::{Failure, Result};
 use clap::{ArgAction, Args};
 use keelson_client::leader::LeaderElection;
+use keelson_stdx::duration;
 use std::time::Duration;
 
 #[derive(Args)]
@@ -12,13 +13,13 @@ pub struct ElectionArgs {
     #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     leader_elect: bool,
     /// How long the others wait for a leader that does not renew
-    #[arg(long, default_value = "15s", value_parser = flags::duration)]
+    #[arg(long, default_value = "15s", value_parser = duration::parse)]
     leader_elect_lease_duration: Duration,
     /// How long a leader tries to renew before it gives up; less than the lease's duration
-    #[arg(long, default_value = "10s", value_parser = flags::duration)]
+    #[arg(long, default_value = "10s", value_parser = duration::parse)]
     leader_elect_renew_deadline: Duration,
     /// Time between tries
-    #[arg(long, default_value = "2s", value_parser = flags::duration)]
+    #[arg(long, default_value = "2s", value_parser = duration::parse)]
     leader_elect_retry_period: Duration,
     /// Name of the Lease (default: the component's)
     #[arg(long)]

@@ -2,6 +2,7 @@
 
 use crate::component::flags;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
+use keelson_stdx::duration;
 use serde_json::{Value, json};
 use std::marker::PhantomData;
 
@@ -85,7 +86,7 @@ impl Field {
     pub fn is_default(&self, value: &Value) -> bool {
         match (self.kind, self.default) {
             (_, None) => is_blank(value),
-            (Kind::Period, Some(default)) => value.as_str().map(flags::duration) == Some(flags::duration(default)),
+            (Kind::Period, Some(default)) => value.as_str().map(duration::parse) == Some(duration::parse(default)),
             _ => *value == self.default(),
         }
     }
@@ -127,7 +128,7 @@ impl Kind {
                 _ => Err("expected true or false".to_owned()),
             },
             Kind::Number | Kind::Count => text.parse::<i64>().map(Value::from).map_err(|e| e.to_string()),
-            Kind::Period => flags::duration(text).map(|_| text.into()),
+            Kind::Period => duration::parse(text).map(|_| text.into()),
             Kind::Text | Kind::Path | Kind::Other => Ok(text.into()),
             Kind::List => Ok(items.collect()),
             // Eviction thresholds are written with `<`.
@@ -148,7 +149,7 @@ impl Kind {
             Kind::Number => (value.as_i64().map(|_| true), "an integer"),
             Kind::Count => (value.as_i64().map(|n| n != 0), "an integer"),
             Kind::Period => (
-                value.as_str().map(flags::duration).transpose()?.map(|d| !d.is_zero()),
+                value.as_str().map(duration::parse).transpose()?.map(|d| !d.is_zero()),
                 "a duration",
             ),
             Kind::Text => (value.as_str().map(|text| !text.is_empty()), "a string"),

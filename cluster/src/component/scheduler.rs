@@ -11,6 +11,7 @@ use keelson_apiserver::endpoints::{GIT_VERSION, component_registry};
 use keelson_client::net::NetTransport;
 use keelson_client::{Client, Transport};
 use keelson_scheduler::{Options, Resolved};
+use keelson_stdx::duration;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -54,7 +55,7 @@ pub struct SchedulerArgs {
     #[arg(long)]
     kube_api_burst: Option<u32>,
     /// An unschedulable pod is tried again after this time, even if nothing has changed
-    #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = flags::duration)]
+    #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = duration::parse)]
     pod_max_in_unschedulable_pods_duration: Duration,
     /// Only the defaults of Kubernetes 1.35 are accepted
     #[arg(long, value_name = "NAME=BOOL", value_delimiter = ',', value_parser = default_gate)]

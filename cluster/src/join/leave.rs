@@ -10,6 +10,7 @@ use crate::state::State;
 use crate::{down, local_volumes};
 use keelson_client::Client;
 use keelson_print::{eprintln, println};
+use keelson_stdx::duration;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -19,7 +20,7 @@ pub struct LeaveArgs {
     #[command(flatten)]
     name: NameArgs,
     /// How long to wait for the pods to be evicted
-    #[arg(long, default_value = "5m", value_parser = crate::component::flags::duration)]
+    #[arg(long, default_value = "5m", value_parser = duration::parse)]
     timeout: Duration,
     /// Do not drain the node, and leave even if the cluster cannot be reached
     #[arg(long)]

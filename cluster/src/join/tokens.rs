@@ -15,6 +15,7 @@ use clap::{Args, Subcommand};
 use http::Method;
 use keelson_client::Client;
 use keelson_print::println;
+use keelson_stdx::duration;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -49,7 +50,7 @@ struct CreateArgs {
     #[arg(long, conflicts_with = "bootstrap_kubeconfig")]
     master: bool,
     /// How long machines can join with it (2h with --master); 0 is for ever
-    #[arg(long, default_value = "24h", default_value_if("master", "true", "2h"), value_parser = crate::component::flags::duration)]
+    #[arg(long, default_value = "24h", default_value_if("master", "true", "2h"), value_parser = duration::parse)]
     ttl: Duration,
     /// A note that `keelson token list` shows
     #[arg(long, default_value = "", hide_default_value = true)]

@@ -40,7 +40,7 @@ impl<T: Clone + Default + Serialize + DeserializeOwned> Checkpoint<T> {
         let mut next = state.clone();
         let result = change(&mut next);
         let bytes = serde_json::to_vec(&next).map_err(io::Error::from);
-        let written = bytes.and_then(|bytes| atomic::write(&self.path, &bytes), atomic::PRIVATE);
+        let written = bytes.and_then(|bytes| atomic::write(&self.path, &bytes, atomic::PRIVATE));
         written.map_err(|e| format!("failed to write checkpoint file {:?}: {e}", self.path))?;
         *state = next;
         Ok(result)

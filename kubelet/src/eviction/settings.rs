@@ -1,6 +1,6 @@
 //! Eviction thresholds, and how they are read from the kubelet's configuration.
-use keelson_machinery::codec::parse_duration;
 use keelson_machinery::quantity::Quantity;
+use keelson_stdx::duration;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -183,7 +183,9 @@ impl Eviction {
             let text = maps.soft_grace_period.get(name);
             let text =
                 text.ok_or_else(|| format!("grace period must be specified for the soft eviction threshold {name}"))?;
-            let nanos = parse_duration(text).and_then(|nanos| u64::try_from(nanos).ok());
+            let nanos = duration::parse_nanos(text)
+                .ok()
+                .and_then(|nanos| u64::try_from(nanos).ok());
             let nanos = nanos
                 .ok_or_else(|| format!("invalid eviction grace period specified: {text}, must be a positive value"))?;
             all.push(Threshold {

@@ -183,7 +183,7 @@ impl Worker {
         let (delay, left) = self.crash_loops.wait(&start.container, dead.finished_at, now_nanos())?;
         let message = format!(
             "back-off {} restarting failed container={name} pod={}",
-            go_duration(delay),
+            keelson_stdx::duration::format(delay),
             pod.full_name()
         );
         let waiting = Waiting {
@@ -364,26 +364,4 @@ fn kill_message(k: &Kill, restart: bool) -> String {
     };
     let then = if restart { ", will be restarted" } else { "" };
     format!("Container {} {what}{then}", k.name)
-}
-
-/// `10s`, `1m20s`, `5m0s`, as Go prints durations.
-fn go_duration(d: Duration) -> String {
-    match d.as_secs() {
-        s if s < 60 => format!("{s}s"),
-        s => format!("{}m{}s", s / 60, s % 60),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn durations_as_go_prints_them() {
-        let text = |s| go_duration(Duration::from_secs(s));
-        assert_eq!(
-            (text(10), text(80), text(300)),
-            ("10s".into(), "1m20s".into(), "5m0s".into())
-        );
-    }
 }

@@ -2,7 +2,7 @@
 use crate::calendar::{Calendar, Field};
 use crate::{Rule, time_zone};
 use jiff::tz::TimeZone;
-use keelson_machinery::codec::parse_duration;
+use keelson_stdx::duration;
 
 const MONTHS: [&str; 12] = [
     "jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec",
@@ -70,7 +70,7 @@ fn every(text: &str) -> Result<Rule, String> {
     let Some(duration) = text.strip_prefix("@every ") else {
         return Err(format!("unrecognized descriptor: {text}"));
     };
-    if let Some(nanos) = parse_duration(duration) {
+    if let Ok(nanos) = duration::parse_nanos(duration) {
         return Ok(Rule::Every((nanos / NANOS_PER_SECOND).max(1)));
     }
     let number = |c: char| c.is_ascii_digit() || c == '.';

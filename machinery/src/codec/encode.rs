@@ -3,6 +3,7 @@ use super::wire::{self, put_bytes, put_int, put_key, put_nested};
 use super::{DEPTH_MAX, Error, raw_json, text, time, too_deep};
 use crate::quantity;
 use crate::schema::{self, Field, JSON_SCHEMA_PROPS, Kind, Shape, Type, TypeId};
+use keelson_stdx::duration;
 use serde_json::{Map, Value};
 
 pub(super) fn root(id: TypeId, value: &Value, out: &mut Vec<u8>) -> Result<(), Error> {
@@ -192,9 +193,7 @@ fn put_value(tag: u32, kind: Kind, value: &Value, out: &mut Vec<u8>, depth: usiz
         (Kind::Duration, _) => {
             let nanos = match value {
                 Value::Null => 0,
-                Value::String(s) => {
-                    time::parse_duration(s).ok_or_else(|| Error::Decode(format!("time: invalid duration {s:?}")))?
-                }
+                Value::String(s) => duration::parse_nanos(s).map_err(Error::Decode)?,
                 other => return Err(wrong(other, "string")),
             };
             return put_nested(tag, out, |o| {

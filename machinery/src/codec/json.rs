@@ -3,6 +3,7 @@ use super::wire::{self, Payload, Records};
 use super::{DEPTH_MAX, Error, MAGIC, TREE_DEPTH_MAX, raw_json, text, time, too_deep, unwrap_envelope};
 use crate::resources;
 use crate::schema::{self, Field, JSON_SCHEMA_PROPS, Kind, Shape, Type, TypeId};
+use keelson_stdx::duration;
 
 /// What happens to JSON text inside the message (see [`raw_json`]).
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -291,7 +292,7 @@ impl Writer<'_> {
                     Payload::Bytes(b) => wire::last(b, 1)?.map_or(Ok(0), Payload::varint)?,
                     other => other.varint()?,
                 };
-                text::put_string(time::format_duration(nanos as i64).as_bytes(), self.out);
+                text::put_string(duration::format_nanos(nanos as i64).as_bytes(), self.out);
             }
             Kind::Quantity => match wire::last(payload.bytes()?, 1)?.map_or(Ok(&[][..]), Payload::bytes)? {
                 [] => self.out.extend_from_slice(b"\"0\""),

@@ -159,81 +159,6 @@ fn civil_from_days(days: i64) -> (i64, i64, i64) {
     (year, month, day_of_year - (153 * shifted + 2) / 5 + 1)
 }
 
-/// Go's `time.Duration.String`, e.g. `1m0.5s`.
-pub(crate) fn format_duration(nanos: i64) -> String {
-    let n = nanos.unsigned_abs();
-    let sign = if nanos < 0 { "-" } else { "" };
-    let fraction = |value: u64, unit: u64| {
-        let rest = value % unit;
-        if rest == 0 {
-            return format!("{}", value / unit);
-        }
-        let width = unit.ilog10() as usize;
-        let digits = format!("{rest:0width$}");
-        format!("{}.{}", value / unit, digits.trim_end_matches('0'))
-    };
-    match n {
-        0 => "0s".to_owned(),
-        1..1_000 => format!("{sign}{n}ns"),
-        1_000..1_000_000 => format!("{sign}{}µs", fraction(n, 1_000)),
-        1_000_000..1_000_000_000 => format!("{sign}{}ms", fraction(n, 1_000_000)),
-        _ => {
-            let (hours, minutes) = (n / 3_600_000_000_000, n / 60_000_000_000 % 60);
-            let seconds = fraction(n % 60_000_000_000, 1_000_000_000);
-            match (hours, minutes) {
-                (0, 0) => format!("{sign}{seconds}s"),
-                (0, m) => format!("{sign}{m}m{seconds}s"),
-                (h, m) => format!("{sign}{h}h{m}m{seconds}s"),
-            }
-        }
-    }
-}
-/// Go's `time.ParseDuration`, in nanoseconds.
-pub fn parse_duration(text: &str) -> Option<i64> {
-    let (negative, mut rest) = match text.strip_prefix('-') {
-        Some(rest) => (true, rest),
-        None => (false, text.strip_prefix('+').unwrap_or(text)),
-    };
-    if rest == "0" {
-        return Some(0);
-    }
-    if rest.is_empty() {
-        return None;
-    }
-    let mut total = 0_i64;
-    while !rest.is_empty() {
-        let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-        let (number, tail) = rest.split_at(end);
-        let unit_end = tail
-            .find(|c: char| c.is_ascii_digit() || c == '.')
-            .unwrap_or(tail.len());
-        let (unit, tail) = tail.split_at(unit_end);
-        let unit: i64 = match unit {
-            "ns" => 1,
-            "us" | "µs" | "μs" => 1_000,
-            "ms" => 1_000_000,
-            "s" => 1_000_000_000,
-            "m" => 60_000_000_000,
-            "h" => 3_600_000_000_000,
-            _ => return None,
-        };
-        let (whole, part) = number.split_once('.').unwrap_or((number, ""));
-        if whole.is_empty() && part.is_empty() {
-            return None;
-        }
-        let whole: i64 = if whole.is_empty() { 0 } else { whole.parse().ok()? };
-        let mut nanos = whole.checked_mul(unit)?;
-        let mut scale = unit;
-        for digit in part.chars() {
-            scale /= 10;
-            nanos = nanos.checked_add(i64::from(digit.to_digit(10)?) * scale)?;
-        }
-        total = total.checked_add(nanos)?;
-        rest = tail;
-    }
-    Some(if negative { -total } else { total })
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
@@ -295,24 +220,5 @@ mod tests {
             parse_any_year("-0001-12-31T01:00:00Z"),
             parse("0000-01-01T00:00:00+23:00")
         );
-    }
-
-    #[test]
-    fn durations() {
-        for (nanos, text) in [
-            (0, "0s"),
-            (60_000_000_000, "1m0s"),
-            (5_400_000_000_000, "1h30m0s"),
-            (1_500_000_000, "1.5s"),
-            (1_500_000, "1.5ms"),
-            (-2_000, "-2µs"),
-            (7, "7ns"),
-        ] {
-            assert_eq!(format_duration(nanos), text);
-            assert_eq!(parse_duration(text), Some(nanos));
-        }
-        assert_eq!(parse_duration("1"), None);
-        assert_eq!(parse_duration("1x"), None);
-        assert_eq!(parse_duration("999999999h"), None);
     }
 }

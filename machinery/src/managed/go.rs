@@ -5,6 +5,7 @@ use crate::codec::{proto_to_value, time};
 use crate::node::{List, Node};
 use crate::quantity;
 use crate::schema::{self, Field, Kind, Shape, TypeId};
+use keelson_stdx::duration;
 use serde_json::{Map, Value};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -137,7 +138,7 @@ fn canonical(kind: Kind, value: &Value) -> Cow<'_, Value> {
         Kind::Quantity => quantity::canonicalize(text.trim()).ok(),
         Kind::Time => time::parse(&text).map(|(seconds, _)| seconds.to_string()),
         Kind::MicroTime => time::parse(&text).map(|(seconds, nanos)| format!("{seconds}.{}", nanos / 1_000)),
-        Kind::Duration => time::parse_duration(&text).map(|nanos| nanos.to_string()),
+        Kind::Duration => duration::parse_nanos(&text).ok().map(|nanos| nanos.to_string()),
         _ => None,
     };
     written.map_or(Cow::Borrowed(value), |w| Cow::Owned(Value::String(w)))

@@ -6,6 +6,7 @@ use crate::go_text::quote;
 use crate::limits::PATH_BYTES_MAX;
 use crate::schema::{self, Field, JSON_SCHEMA_PROPS, Kind, Shape, Type, TypeId};
 use crate::status::shorten;
+use keelson_stdx::duration;
 use serde_json::{Map, Value};
 
 pub(super) fn check(id: TypeId, value: &mut Value) -> Result<Vec<String>, String> {
@@ -205,7 +206,7 @@ impl State {
 
     fn time(&self, kind: Kind, s: &str) -> Result<(), String> {
         let known = match kind {
-            Kind::Duration => time::parse_duration(s).is_some(),
+            Kind::Duration => duration::parse_nanos(s).is_ok(),
             _ => time::parse(s).is_some(),
         };
         match kind {

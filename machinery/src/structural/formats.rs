@@ -6,6 +6,7 @@ mod uri;
 pub use uri::is_request_uri;
 
 use crate::codec;
+use keelson_stdx::duration;
 use regex::Regex;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::LazyLock;
@@ -235,7 +236,7 @@ pub fn parse_duration(text: &str) -> Option<i64> {
         (86_400 * SECOND, &["d", "day"]),
         (7 * 86_400 * SECOND, &["w", "wk", "week"]),
     ];
-    if let Some(nanos) = codec::parse_duration(text) {
+    if let Ok(nanos) = duration::parse_nanos(text) {
         return Some(nanos);
     }
     let regex = DURATION.as_ref()?;

@@ -1,6 +1,5 @@
 //! `leaderElection` of the configuration file.
 use crate::Error;
-use jiff::SignedDuration;
 use keelson_client::leader::LeaderElection;
 use keelson_machinery::status::FieldError;
 use serde::Deserialize;
@@ -21,8 +20,7 @@ pub struct Election {
 
 /// `15s`, `1m30s`.
 fn duration(text: &str) -> Option<Duration> {
-    let d: SignedDuration = text.parse().ok()?;
-    Duration::try_from(d).ok().filter(|d| !d.is_zero())
+    keelson_stdx::duration::parse(text).ok().filter(|d| !d.is_zero())
 }
 
 impl Election {

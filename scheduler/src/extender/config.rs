@@ -60,10 +60,10 @@ fn source(data: &str, file: &str) -> Result<Option<Source>, String> {
 impl Settings {
     pub(super) fn timeout(&self) -> Result<Duration, String> {
         let text = self.http_timeout.as_deref().unwrap_or("0s");
-        match keelson_machinery::structural::parse_duration(text).map(u64::try_from) {
-            Some(Ok(0)) => Ok(TIMEOUT_DEFAULT),
-            Some(Ok(nanos)) => Ok(Duration::from_nanos(nanos)),
-            _ => Err(format!("httpTimeout: invalid duration {text:?}")),
+        match keelson_stdx::duration::parse(text) {
+            Ok(Duration::ZERO) => Ok(TIMEOUT_DEFAULT),
+            Ok(timeout) => Ok(timeout),
+            Err(_) => Err(format!("httpTimeout: invalid duration {text:?}")),
         }
     }
 

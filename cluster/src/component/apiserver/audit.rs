@@ -5,6 +5,7 @@ use clap::{ArgAction, Args};
 use keelson_apiserver::audit::{
     API_VERSION, Batching, Delivery, LogOptions, Mode, Options, Truncation, WebhookOptions,
 };
+use keelson_stdx::duration;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -31,7 +32,7 @@ macro_rules! delivery_args {
             /// How long a batch waits to become full
             #[arg(id = concat!($prefix, "batch-max-wait"), long = concat!($prefix, "batch-max-wait"))]
             #[arg(value_name = "DURATION", default_value = $wait)]
-            #[arg(value_parser = flags::duration)]
+            #[arg(value_parser = duration::parse)]
             wait: Duration,
             /// Whether the rate of batches is limited
             #[arg(id = concat!($prefix, "batch-throttle-enable"), long = concat!($prefix, "batch-throttle-enable"))]
@@ -152,7 +153,7 @@ pub struct AuditArgs {
     #[arg(long)]
     audit_webhook_config_file: Option<PathBuf>,
     /// Wait before the first retry of a failed call
-    #[arg(long, alias = "audit-webhook-batch-initial-backoff", default_value = "10s", value_parser = flags::duration)]
+    #[arg(long, alias = "audit-webhook-batch-initial-backoff", default_value = "10s", value_parser = duration::parse)]
     audit_webhook_initial_backoff: Duration,
     #[command(flatten)]
     webhook: WebhookDelivery,

@@ -4,6 +4,7 @@ use crate::component::flags;
 use clap::Args;
 use keelson_apiserver::auth::jwt::ALGORITHMS;
 use keelson_apiserver::auth::{Options, WebhookOptions, oidc};
+use keelson_stdx::duration;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ pub struct IdentityArgs {
     #[arg(long, default_value = "v1beta1", value_parser = REVIEW_VERSIONS)]
     authentication_token_webhook_version: String,
     /// How long its answers are cached
-    #[arg(long, default_value = "2m", value_parser = flags::duration)]
+    #[arg(long, default_value = "2m", value_parser = duration::parse)]
     authentication_token_webhook_cache_ttl: Duration,
     /// AuthorizationConfiguration with the chain of authorizers; changes apply without a restart
     #[arg(long, conflicts_with_all = ["authorization_mode", "AuthorizationWebhookArgs"])]
@@ -44,10 +45,10 @@ struct AuthorizationWebhookArgs {
     #[arg(long, default_value = "v1beta1", value_parser = REVIEW_VERSIONS)]
     authorization_webhook_version: String,
     /// How long its positive answers are cached
-    #[arg(long, default_value = "5m", value_parser = flags::duration)]
+    #[arg(long, default_value = "5m", value_parser = duration::parse)]
     authorization_webhook_cache_authorized_ttl: Duration,
     /// How long its negative answers are cached
-    #[arg(long, default_value = "30s", value_parser = flags::duration)]
+    #[arg(long, default_value = "30s", value_parser = duration::parse)]
     authorization_webhook_cache_unauthorized_ttl: Duration,
 }
 

@@ -15,6 +15,7 @@ use crate::fail::{Context, Failure, Result};
 use clap::{ArgAction, Args};
 use keelson_apiserver::storage::{Storage, encryption, etcd};
 use keelson_apiserver::{Limits, Options, Server, aggregation, streaming};
+use keelson_stdx::duration;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -47,7 +48,7 @@ pub struct ApiserverArgs {
     #[arg(long, default_value = "/registry")]
     etcd_prefix: String,
     /// Time between two compactions of the etcd; 0 leaves them to others
-    #[arg(long, default_value = "5m", value_parser = flags::duration)]
+    #[arg(long, default_value = "5m", value_parser = duration::parse)]
     etcd_compaction_interval: Duration,
     /// EncryptionConfiguration: which resources are encrypted in the etcd, and with which keys
     #[arg(long)]
@@ -126,10 +127,10 @@ pub struct ApiserverArgs {
     #[command(flatten)]
     audit: audit::AuditArgs,
     /// Deadline of requests that do not stream
-    #[arg(long, default_value = "1m", value_parser = flags::duration)]
+    #[arg(long, default_value = "1m", value_parser = duration::parse)]
     request_timeout: Duration,
     /// How long Events are kept
-    #[arg(long, default_value = "1h", value_parser = flags::duration)]
+    #[arg(long, default_value = "1h", value_parser = duration::parse)]
     event_ttl: Duration,
     /// How much is logged: 4 and more is for debugging
     #[arg(short, long = "v", default_value_t = 0, action = ArgAction::Set)]

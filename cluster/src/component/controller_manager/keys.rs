@@ -4,6 +4,7 @@ use crate::component::flags;
 use crate::fail::{Failure, Result};
 use clap::Args;
 use keelson_controllers::{Options, Signing, SigningFiles};
+use keelson_stdx::duration;
 use std::time::Duration;
 
 #[derive(Args)]
@@ -12,10 +13,10 @@ pub struct Keys {
     #[arg(long, value_name = "FILE")]
     service_account_private_key_file: Option<String>,
     /// How long an auto-generated token may go unused before it is invalidated
-    #[arg(long, default_value = "8760h", value_parser = flags::duration)]
+    #[arg(long, default_value = "8760h", value_parser = duration::parse)]
     legacy_service_account_token_clean_up_period: Duration,
     /// Longest lifetime of an issued certificate
-    #[arg(long, default_value = "8760h", value_parser = flags::duration)]
+    #[arg(long, default_value = "8760h", value_parser = duration::parse)]
     cluster_signing_duration: Duration,
     /// CA certificate of all four signers
     #[arg(long, value_name = "FILE")]

@@ -5,6 +5,7 @@ use crate::fail::{Context, Failure, Result};
 use clap::{ArgAction, Args};
 use keelson_client::config::Source;
 use keelson_controllers::{NodeEviction, NodeRanges, Options};
+use keelson_stdx::duration;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use std::time::Duration;
@@ -21,7 +22,7 @@ pub struct Settings {
     #[arg(long, value_name = "FILE")]
     root_ca_file: Option<String>,
     /// How often a claim that waits for a volume is examined again
-    #[arg(long, default_value = "15s", value_parser = flags::duration)]
+    #[arg(long, default_value = "15s", value_parser = duration::parse)]
     pvclaimbinder_sync_period: Duration,
     /// Do not detach a mounted volume from an unhealthy node after six minutes
     #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
@@ -53,10 +54,10 @@ struct Nodes {
     #[arg(long, default_value_t = 64)]
     node_cidr_mask_size_ipv6: u8,
     /// How long a node may be silent before it is Unknown
-    #[arg(long, default_value = "50s", value_parser = flags::duration)]
+    #[arg(long, default_value = "50s", value_parser = duration::parse)]
     node_monitor_grace_period: Duration,
     /// The same for a node that has never reported
-    #[arg(long, default_value = "1m", value_parser = flags::duration)]
+    #[arg(long, default_value = "1m", value_parser = duration::parse)]
     node_startup_grace_period: Duration,
     /// Failed nodes per second and zone whose pods are evicted
     #[arg(long, default_value_t = 0.1)]

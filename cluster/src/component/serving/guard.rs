@@ -10,6 +10,7 @@ use keelson_apiserver::auth::authenticate::{anonymous, authenticated};
 use keelson_apiserver::tls::Caller;
 use keelson_client::review::{AccessReviews, TokenReviews, User, bearer};
 use keelson_client::{Client, Config};
+use keelson_stdx::duration;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -22,16 +23,16 @@ pub struct GuardArgs {
     #[arg(long, value_name = "FILE")]
     authentication_kubeconfig: Option<String>,
     /// How long a valid token is cached
-    #[arg(long, default_value = "10s", value_parser = flags::duration)]
+    #[arg(long, default_value = "10s", value_parser = duration::parse)]
     authentication_token_webhook_cache_ttl: Duration,
     /// Kubeconfig for reviewing callers' access; without it only the group system:masters has any
     #[arg(long, value_name = "FILE")]
     authorization_kubeconfig: Option<String>,
     /// How long a permission is cached
-    #[arg(long, default_value = "10s", value_parser = flags::duration)]
+    #[arg(long, default_value = "10s", value_parser = duration::parse)]
     authorization_webhook_cache_authorized_ttl: Duration,
     /// How long a refusal is cached
-    #[arg(long, default_value = "10s", value_parser = flags::duration)]
+    #[arg(long, default_value = "10s", value_parser = duration::parse)]
     authorization_webhook_cache_unauthorized_ttl: Duration,
     /// Paths that are open to everybody; a final * makes a prefix
     #[arg(long, default_value = "/healthz,/readyz,/livez", value_delimiter = ',')]

@@ -1,6 +1,6 @@
 //! Conversions between types: `int(x)` and its like.
 use super::{Error, Evaluated, Text, Time, Value, duration_text, show};
-use keelson_machinery::codec::parse_duration;
+use keelson_stdx::duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
@@ -93,7 +93,7 @@ fn from_text<'a>(text: &Text<'a>, to: Target) -> Evaluated<'a> {
             _ => None,
         },
         Target::Bytes => Some(Value::Bytes(text.as_bytes().into())),
-        Target::Duration => parse_duration(text).map(Value::Duration),
+        Target::Duration => duration::parse_nanos(text).ok().map(Value::Duration),
         Target::Timestamp => Time::parse(text).map(Value::Timestamp),
         Target::String => Some(Value::String(text.clone())),
     };
