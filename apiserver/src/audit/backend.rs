@@ -1,12 +1,13 @@
 //! A backend: a bounded buffer, and one task that writes batches from it. Blocking requests share writes too.
 
 use super::event::Event;
-use super::file::LogFile;
-use super::options::{Batching, Delivery, Mode};
+use super::options::{Batching, Delivery, LogOptions, Mode};
 use super::policy::Stage;
 use crate::webhook_client::WebhookClient;
 use keelson_metrics::Counter;
+use keelson_stdx::{LogFile, Retention};
 use parking_lot::Mutex;
+use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -28,19 +29,35 @@ const UNBATCHED: Batching = Batching {
 
 /// Where batches go.
 pub enum Sink {
-    Log(Arc<Mutex<LogFile>>),
+    /// Without a file, standard output.
+    Log(Option<Arc<Mutex<LogFile>>>),
     /// With the initial backoff.
     Webhook(Box<WebhookClient>, Duration),
 }
 
 impl Sink {
+    pub fn for_log(log: &LogOptions) -> io::Result<Sink> {
+        let retention = Retention {
+            files_max: log.backups_max,
+            age_max: log.age_max,
+            compresses: log.compresses,
+            uses_local_time: false,
+        };
+        let file = (log.path != *"-").then(|| LogFile::open(&log.path, log.bytes_max, retention));
+        Ok(Sink::Log(file.transpose()?.map(|file| Arc::new(Mutex::new(file)))))
+    }
+
     async fn write(&self, batch: &[Entry]) -> Result<(), String> {
         let events: Vec<&[u8]> = batch.iter().map(|entry| &*entry.text).collect();
         match self {
             Sink::Log(file) => {
                 let (file, mut lines) = (file.clone(), events.join(&b'\n'));
                 lines.push(b'\n');
-                let written = tokio::task::spawn_blocking(move || file.lock().append(&lines)).await;
+                let written = tokio::task::spawn_blocking(move || match file {
+                    Some(file) => file.lock().append(&lines),
+                    None => io::stdout().write_all(&lines),
+                })
+                .await;
                 written
                     .unwrap_or_else(|e| Err(e.into()))
                     .map_err(|e| format!("write the log: {e}"))

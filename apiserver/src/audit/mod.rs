@@ -6,7 +6,6 @@
 mod backend;
 mod context;
 mod event;
-mod file;
 mod objects;
 mod options;
 mod policy;
@@ -104,13 +103,8 @@ impl Audit {
             audit.writers.spawn(writer.run(audit.closing.clone()));
         };
         if let Some(log) = &options.log {
-            let file = file::LogFile::open(log).map_err(|e| format!("open {}: {e}", log.path.display()))?;
-            add(
-                "log",
-                Sink::Log(Arc::new(Mutex::new(file))),
-                log.delivery,
-                log.is_legacy,
-            );
+            let sink = Sink::for_log(log).map_err(|e| format!("open {}: {e}", log.path.display()))?;
+            add("log", sink, log.delivery, log.is_legacy);
         }
         if let Some(webhook) = &options.webhook {
             let client = Box::new(WebhookClient::from_kubeconfig(&webhook.kubeconfig)?);

@@ -6,8 +6,10 @@ pub mod atomic;
 mod backoff;
 pub mod duration;
 mod errors;
+mod log_file;
 mod watched;
 
 pub use backoff::Backoff;
 pub use errors::{error_chain, io_text};
+pub use log_file::{LogFile, Retention, Rotation};
 pub use watched::{Watched, read_limited};

@@ -33,7 +33,7 @@ async fn keep(ctx: Context) -> Result<()> {
 }
 
 fn look_after(layout: &Layout, is_prepared: bool) -> Result<()> {
-    if let Err(error) = logs::rotate_by_copy(&layout.containerd_log()) {
+    if let Err(error) = keelson_stdx::LogFile::rotate_by_copy(&layout.containerd_log(), logs::LOG_BYTES_MAX) {
         tracing::warn!(%error, "rotate containerd's log");
     }
     let is_new = containerd::ensure_current(layout)?;

@@ -177,7 +177,7 @@ fn spawn(layout: &Layout) -> Result<()> {
     let (path, log_path) = (layout.containerd_config(), layout.containerd_log());
     write_private(&path, config(layout).as_bytes())?;
     let log = crate::layout::private_dir(log_path.parent().unwrap_or(&log_path)).ok();
-    let log = log.and_then(|()| crate::logs::append_to(&log_path).ok());
+    let log = log.and_then(|()| keelson_stdx::LogFile::append_to(&log_path).ok());
     let output = || {
         log.as_ref()
             .and_then(|log| log.try_clone().ok())

@@ -2,6 +2,7 @@
 
 pub mod show;
 
+use keelson_stdx::{LogFile, Rotation};
 use parking_lot::Mutex;
 use std::fs::{File, OpenOptions};
 use std::io::Write;
@@ -12,7 +13,7 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::util::SubscriberInitExt;
 
 /// Size at which the log file is set aside, bytes; one older file is kept.
-const LOG_BYTES_MAX: u64 = 10 << 20;
+pub const LOG_BYTES_MAX: u64 = 10 << 20;
 
 /// The length at which a line is cut, bytes. One user's text must not rotate everything else away.
 const LINE_BYTES_MAX: usize = 16 << 10;
@@ -24,55 +25,9 @@ static SINK: Mutex<Sink> = Mutex::new(Sink {
 
 /// Where the cluster's process logs.
 struct Sink {
-    file: Option<Rotating>,
+    file: Option<LogFile>,
     /// Nobody reads standard error, so the file becomes that: panics and aborts give their reason only there.
     is_detached: bool,
-}
-
-struct Rotating {
-    path: PathBuf,
-    file: Option<File>,
-}
-
-/// Opens a log to append to it.
-pub fn append_to(path: &Path) -> std::io::Result<File> {
-    OpenOptions::new().create(true).append(true).mode(0o600).open(path)
-}
-
-/// Where a log goes when it is rotated.
-fn older(path: &Path) -> PathBuf {
-    path.with_added_extension("1")
-}
-
-impl Rotating {
-    /// The file to write to now, and whether it is another than before. One that was deleted or replaced is made again.
-    fn current(&mut self) -> std::io::Result<(&File, bool)> {
-        let named = self.path.metadata().ok();
-        let open = self.file.as_ref().and_then(|file| file.metadata().ok());
-        let is_full = named.as_ref().is_some_and(|named| named.len() > LOG_BYTES_MAX);
-        let is_same = named.zip(open).is_some_and(|(named, open)| named.ino() == open.ino());
-        if is_full && std::fs::rename(&self.path, older(&self.path)).is_err() {
-            rotate_by_copy(&self.path)?;
-        }
-        match self.file.take().filter(|_| is_same && !is_full) {
-            Some(file) => Ok((self.file.insert(file), false)),
-            None => {
-                // Not the data folder: that may have been removed on purpose.
-                let _ = std::fs::create_dir(self.path.parent().unwrap_or(&self.path));
-                Ok((self.file.insert(append_to(&self.path)?), true))
-            }
-        }
-    }
-}
-
-/// Rotates a log that its writer cannot open again. The writer must append.
-pub fn rotate_by_copy(path: &Path) -> std::io::Result<()> {
-    if !path.metadata().is_ok_and(|file| file.blocks() * 512 > LOG_BYTES_MAX) {
-        return Ok(());
-    }
-    // On a full disk the room is worth more than the copy.
-    let copied = std::fs::copy(path, older(path));
-    append_to(path)?.set_len(0).and(copied.map(drop))
 }
 
 /// What a line on standard error begins with, so that the journal knows its level (sd-daemon(3)).
@@ -92,7 +47,7 @@ struct ToSink;
 impl Write for ToSink {
     fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
         let Sink { file, is_detached } = &mut *SINK.lock();
-        if let Some(Ok((mut file, is_new))) = file.as_mut().map(Rotating::current) {
+        if let Some(Ok((mut file, is_new))) = file.as_mut().map(|log| log.file_for(line.len())) {
             if is_new && *is_detached {
                 let _ = rustix::stdio::dup2_stderr(file);
             }
@@ -171,37 +126,13 @@ pub fn init(is_detached: bool) {
 
 /// From now on the log goes to this file too.
 pub fn use_file(path: &Path) {
-    let path = path.to_owned();
-    SINK.lock().file = Some(Rotating { path, file: None });
+    SINK.lock().file = Some(LogFile::new(path.to_owned(), LOG_BYTES_MAX, Rotation::KeepOne));
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-
-    #[test]
-    fn a_log_is_rotated_and_made_again() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("log/keelson.log");
-        let mut log = Rotating {
-            path: path.clone(),
-            file: None,
-        };
-        let mut write = |bytes: &[u8]| log.current().unwrap().0.write_all(bytes).unwrap();
-        let sizes = || [&path, &older(&path)].map(|file| file.metadata().map_or(0, |found| found.len()));
-        let full = vec![b'x'; LOG_BYTES_MAX as usize + 1];
-        write(&full);
-        write(b"a");
-        assert_eq!(sizes(), [1, LOG_BYTES_MAX + 1]);
-        write(&full);
-        rotate_by_copy(&path).unwrap();
-        write(b"bc");
-        assert_eq!(sizes(), [2, LOG_BYTES_MAX + 2]);
-        std::fs::remove_dir_all(dir.path().join("log")).unwrap();
-        write(b"def");
-        assert_eq!(sizes(), [3, 0]);
-    }
 
     #[test]
     fn an_event_is_one_line_whatever_its_text() {
@@ -219,7 +150,7 @@ mod tests {
         ];
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
-        let file = std::sync::Arc::new(append_to(&path).unwrap());
+        let file = std::sync::Arc::new(LogFile::append_to(&path).unwrap());
         tracing::subscriber::with_default(subscriber(EnvFilter::new("info"), move || file.clone()), || {
             for text in texts {
                 tracing::info!("{text}");

@@ -49,7 +49,10 @@ pub fn run(args: &LogsArgs) -> Result<()> {
 }
 
 fn print(args: &LogsArgs, path: &Path, mut file: File) -> io::Result<()> {
-    let (mut text, mut out) = (fs::read(super::older(path)).unwrap_or_default(), io::stdout().lock());
+    let (mut text, mut out) = (
+        fs::read(path.with_added_extension("1")).unwrap_or_default(),
+        io::stdout().lock(),
+    );
     file.read_to_end(&mut text)?;
     let lines: Vec<_> = text.split_inclusive(|byte| *byte == b'\n').collect();
     let skipped = args.tail.map_or(0, |count| lines.len().saturating_sub(count));

@@ -1,9 +1,10 @@
 //! Where lines go.
 
 use super::journal::Journal;
-use super::rotate::{Rotating, Rotation};
+use super::rotate::Rotation;
 use crate::notice::Level;
 use crate::settings::{LOG_OUTPUT_DEFAULT, LogSettings};
+use keelson_stdx::LogFile;
 use keelson_stdx::io_text;
 use std::fs::{File, OpenOptions};
 use std::io::Write;
@@ -18,7 +19,7 @@ pub enum Output {
     Stderr,
     Stdout,
     File(Mutex<File>),
-    Rotating(Mutex<Rotating>),
+    Rotating(Mutex<LogFile>),
     Journal(Journal),
 }
 
@@ -30,7 +31,7 @@ impl Output {
             Output::Stderr => std::io::stderr().lock().write_all(bytes),
             Output::Stdout => std::io::stdout().lock().write_all(bytes),
             Output::File(file) => file.lock().unwrap_or_else(PoisonError::into_inner).write_all(bytes),
-            Output::Rotating(file) => file.lock().unwrap_or_else(PoisonError::into_inner).write(bytes),
+            Output::Rotating(file) => file.lock().unwrap_or_else(PoisonError::into_inner).append(bytes),
             Output::Journal(journal) => journal.write(level, line),
         };
     }
@@ -80,7 +81,7 @@ fn open_one(name: &str, rotation: Option<&Rotation>) -> Result<Output, String> {
     Ok(match (name, rotation) {
         (LOG_OUTPUT_DEFAULT | STDERR, _) => Output::Stderr,
         (STDOUT, _) => Output::Stdout,
-        (_, Some(rotation)) => Output::Rotating(Mutex::new(Rotating::open(name.as_ref(), *rotation).map_err(failed)?)),
+        (_, Some(rotation)) => Output::Rotating(Mutex::new(rotation.open(name.as_ref()).map_err(failed)?)),
         (_, None) => {
             let file = OpenOptions::new()
                 .create(true)
