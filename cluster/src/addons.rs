@@ -52,7 +52,8 @@ async fn change(client: &Client, collection: &str, object: Value) -> Result<bool
 /// Creates or updates a ClusterRole, and binds it to `subject`. The authorizer learns of that a moment later, so this
 /// waits until the last rule is in force.
 pub async fn grant(admin: &Client, role: Value, subject: Value) -> Result<()> {
-    use crate::join::api::{items, send, text};
+    use crate::join::api::send;
+    use keelson_machinery::tree::{items, text};
     let user = match subject["namespace"].as_str() {
         Some(namespace) => format!("system:serviceaccount:{namespace}:{}", text(&subject["name"])),
         None => text(&subject["name"]).to_owned(),

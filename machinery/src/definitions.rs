@@ -21,14 +21,3 @@ use serde_json::Value;
 
 /// The finalizer that a definition gets when its deletion begins, and loses when its objects are gone.
 pub const CLEANUP_FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
-
-fn text<'a>(v: &'a Value, key: &str) -> &'a str {
-    v[key].as_str().unwrap_or_default()
-}
-fn texts(v: &Value, key: &str) -> Vec<String> {
-    let list = v[key].as_array().into_iter().flatten();
-    list.filter_map(|s| s.as_str().map(str::to_owned)).collect()
-}
-fn items(v: &Value) -> &[Value] {
-    v.as_array().map(Vec::as_slice).unwrap_or_default()
-}

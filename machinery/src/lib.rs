@@ -31,4 +31,5 @@ pub mod strategic;
 pub mod strict;
 pub mod structural;
 pub mod time;
+pub mod tree;
 pub mod work;

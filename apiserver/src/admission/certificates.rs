@@ -1,8 +1,8 @@
 //! CertificateSigningRequests carry who asked; the asker does not choose that
 //! (upstream: pkg/registry/certificates/certificates/strategy.go).
 use super::{Operation, Plugin, Request};
-use crate::kinds::tree::child;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::child;
 use serde_json::{Value, json};
 
 pub struct Requester;

@@ -1,9 +1,9 @@
 //! Administrative access to devices, which reaches devices that others use, needs a label on the claim's namespace
 //! (upstream: pkg/registry/resource, AuthorizedForAdmin).
 use super::{Plugin, Request, core_object};
-use crate::kinds::tree::{items, text};
 use crate::objects::Objects;
 use keelson_machinery::status::{ApiError, FieldError};
+use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 use std::sync::Arc;
 

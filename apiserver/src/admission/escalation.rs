@@ -5,8 +5,8 @@ use crate::auth::coverage::Coverage;
 use crate::auth::rbac::{MASTERS, Rbac};
 use crate::auth::rule::Rule;
 use crate::auth::{Attributes, Authorizer};
-use crate::kinds::tree::{items, same, text};
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{items, same, text};
 use serde_json::Value;
 use std::sync::Arc;
 

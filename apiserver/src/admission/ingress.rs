@@ -1,10 +1,10 @@
 //! DefaultIngressClass: a new Ingress without a class gets the default one.
 use super::{Operation, Plugin, Request};
 use crate::kinds;
-use crate::kinds::tree::{set, text};
 use crate::objects::Objects;
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{set, text};
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::sync::Arc;

@@ -5,12 +5,12 @@
 //!
 //! `chain` has the order, `dynamic` the webhooks and policies. Each other module is a built-in plugin.
 use crate::auth::UserInfo;
-use crate::kinds::tree::text;
 use crate::kinds::{self, Kind};
 use crate::objects::Objects;
 use crate::registry::Warnings;
 use crate::registry::delete::DeleteOptions;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::text;
 use serde_json::Value;
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
 //! A ServiceAccount can limit its pods to the Secrets that it lists.
-use crate::kinds::tree::{items, text};
+use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 use std::collections::HashSet;
 

@@ -1,9 +1,9 @@
 //! NamespaceLifecycle: nothing new in a namespace that is absent or going away; the system's namespaces stay
 //! (upstream: apiserver/pkg/admission/plugin/namespace/lifecycle).
 use super::{Operation, Plugin, Request, core_object};
-use crate::kinds::tree::text;
 use crate::objects::Objects;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::text;
 use serde_json::{Value, json};
 use std::sync::Arc;
 

@@ -1,10 +1,10 @@
 //! The small plugins that are off by default.
 use super::{Operation, Plugin, Request, Settings, core_object};
 use crate::kinds;
-use crate::kinds::tree::{entries, items, set, text};
 use crate::objects::Objects;
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{entries, items, set, text};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;

@@ -1,9 +1,9 @@
 //! Small plugins for pods: Priority and DefaultTolerationSeconds.
 use super::{Operation, Plugin, Request};
 use crate::kinds;
-use crate::kinds::tree::{items, keep_in, set, text};
 use crate::objects::Objects;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{items, keep_in, set, text};
 use serde_json::{Value, json};
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! A pod gets what the class of its runtime costs, and goes where the class is (upstream:
 //! plugin/pkg/admission/runtimeclass).
 use super::{Operation, Plugin, Request, stored_object};
-use crate::kinds::tree::{entries, is_empty, items, same, set, text};
 use crate::objects::Objects;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{entries, is_empty, items, same, set, text};
 use serde_json::Value;
 use std::collections::HashMap;
 use std::sync::Arc;

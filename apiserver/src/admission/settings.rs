@@ -1,8 +1,8 @@
 //! What flags and the AdmissionConfiguration file say about admission.
 use super::pod_security;
 use crate::config_file;
-use crate::kinds::tree::{entries, items};
 use crate::webhooks::Credentials;
+use keelson_machinery::tree::{entries, items};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -1,10 +1,10 @@
 //! Who may approve and sign for a signer, and what nobody may ask it for (upstream: plugin/pkg/admission/certificates).
 use super::{Operation, Plugin, Request};
 use crate::auth::{Attributes, Authorizer};
-use crate::kinds::tree::{same, text};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{same, text};
 use serde_json::Value;
 use std::sync::Arc;
 use x509_parser::prelude::{FromDer, Pem, X509CertificationRequest};

@@ -1,9 +1,9 @@
 //! The rules for volumes and their claims (upstream: plugin/pkg/admission/storage).
 use super::{Operation, Plugin, Request, stored_object};
 use crate::kinds;
-use crate::kinds::tree::{items, set, text};
 use crate::objects::Objects;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{items, set, text};
 use keelson_machinery::{meta, quantity};
 use serde_json::Value;
 use std::cmp::{Ordering, Reverse};

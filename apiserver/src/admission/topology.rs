@@ -1,8 +1,8 @@
 //! PodTopologyLabels: a pod learns zone and region of its node, at its binding or when it is created on the node
 //! (upstream: plugin/pkg/admission/podtopologylabels).
 use super::{Operation, Plugin, Request, core_object};
-use crate::kinds::tree::text;
 use crate::objects::Objects;
+use keelson_machinery::tree::text;
 use keelson_machinery::{meta, status::ApiError};
 use serde_json::Value;
 use std::sync::Arc;

@@ -3,9 +3,9 @@
 use super::ask::{Answer, Question};
 use super::{Aggregation, Remote};
 use crate::auth::UserInfo;
-use crate::kinds::tree::{items, text};
 use http::{StatusCode, header};
 use keelson_machinery::openapi::Part;
+use keelson_machinery::tree::{items, text};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use std::time::Duration;

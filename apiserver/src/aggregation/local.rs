@@ -5,12 +5,13 @@
 //! of definitions always.
 
 use super::{Aggregation, kind};
-use crate::kinds::{self, CUSTOM_PRIORITY, Priority, tree::text};
+use crate::kinds::{self, CUSTOM_PRIORITY, Priority};
 use crate::registry::Registry;
 use crate::registry::delete::DeleteOptions;
 use futures::{StreamExt, stream};
 use keelson_machinery::definitions;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::text;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -167,7 +168,7 @@ impl Own {
         }
         match wanted {
             None => Step::Delete(text(&there["metadata"]["uid"]).to_owned()),
-            Some(wanted) if kinds::tree::same(&wanted["spec"], &there["spec"]) => Step::Nothing,
+            Some(wanted) if keelson_machinery::tree::same(&wanted["spec"], &there["spec"]) => Step::Nothing,
             Some(mut wanted) => {
                 let mut object = there.clone();
                 object["spec"] = wanted["spec"].take();

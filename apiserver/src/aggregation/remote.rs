@@ -3,11 +3,11 @@
 use super::documents::Documents;
 use super::service::{Place, Reference};
 use crate::kinds::Priority;
-use crate::kinds::tree::text;
 use crate::streaming::tls::{self, Identity, SYSTEM_ROOTS};
 use arc_swap::ArcSwap;
 use base64::Engine;
 use keelson_machinery::definitions::is_true;
+use keelson_machinery::tree::text;
 use parking_lot::Mutex;
 use rustls::ClientConfig;
 use serde_json::Value;

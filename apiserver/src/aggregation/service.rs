@@ -1,8 +1,8 @@
 //! Where the Service of an APIService is, and what is wrong with it
 //! (upstream: apiserver/pkg/util/proxy, kube-aggregator/pkg/controllers/status/remote).
 
-use crate::kinds::tree::{items, text};
 use keelson_machinery::definitions::Condition;
+use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 
 /// What `spec.service` names.

@@ -1,7 +1,6 @@
 //! Cluster IPs. An address is taken by creating the IPAddress of that name (KEP-1880).
 use super::{Allocation, ranges, services};
 use crate::kinds::service::{Family, is_headless, needs_cluster_ip};
-use crate::kinds::tree::{self, items, text};
 use crate::kinds::{self, Kind, ip};
 use crate::objects::Objects;
 use crate::registry::delete::DeleteOptions;
@@ -10,6 +9,7 @@ use crate::storage::{Guarded, Revision, keys};
 use ipnet::IpNet;
 use keelson_machinery::meta;
 use keelson_machinery::status::{ApiError, FieldError};
+use keelson_machinery::tree::{self, items, text};
 use serde_json::{Value, json};
 use std::net::IpAddr;
 use std::sync::Arc;

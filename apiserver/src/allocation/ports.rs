@@ -2,9 +2,9 @@
 use super::bitmap::Ports;
 use super::{Allocation, ranges};
 use crate::kinds::service::{may_have_node_ports, needs_health_check, needs_node_port};
-use crate::kinds::tree::{self, items};
 use keelson_machinery::meta;
 use keelson_machinery::status::{ApiError, FieldError};
+use keelson_machinery::tree::{self, items};
 use serde_json::Value;
 use std::collections::HashMap;
 

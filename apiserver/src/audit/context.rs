@@ -6,7 +6,7 @@ use super::objects::{canonical, object_text};
 use super::policy::Level;
 use super::trail::Trail;
 use crate::auth::UserInfo;
-use crate::kinds::tree::text;
+use keelson_machinery::tree::text;
 use serde_json::Value;
 use std::sync::Arc;
 

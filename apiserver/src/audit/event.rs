@@ -3,11 +3,10 @@
 use super::policy::{Level, Stage, Verdict};
 use crate::auth::UserInfo;
 use crate::endpoints::Info;
-use crate::kinds::tree;
 use http::{HeaderValue, Request};
 use jiff::Timestamp;
 use keelson_client::Body;
-use keelson_machinery::{go_text, time};
+use keelson_machinery::{go_text, time, tree};
 use serde_json::{Map, Value, json};
 use std::net::IpAddr;
 

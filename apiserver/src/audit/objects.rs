@@ -1,8 +1,8 @@
 //! The bodies of requests and responses as an event shows them.
 
 use crate::endpoints::yaml;
-use crate::kinds::tree::{self, text};
 use keelson_machinery::schema::TypeId;
+use keelson_machinery::tree::{self, text};
 use keelson_machinery::{codec, defaults, resources};
 use serde_json::Value;
 

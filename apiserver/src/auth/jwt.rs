@@ -1,8 +1,8 @@
 //! Signed JSON Web Tokens and the public keys that verify them (RFC 7515, 7517, 7519).
-use crate::kinds::tree::text;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::DecodingKey;
+use keelson_machinery::tree::text;
 use p521::ecdsa::signature::Verifier;
 use serde_json::Value;
 

@@ -5,6 +5,7 @@ use crate::kinds;
 use crate::objects::{Change, Objects};
 use keelson_machinery::limits::MAPS_MAX;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::text;
 use keelson_machinery::work;
 use parking_lot::RwLock;
 use serde_json::{Value, json};
@@ -190,12 +191,11 @@ fn distinct(mut subjects: Vec<Subject>) -> Vec<Subject> {
     subjects
 }
 
-fn text(v: &Value) -> String {
-    v.as_str().unwrap_or_default().to_owned()
-}
-
 fn key(o: &Value) -> (String, String) {
-    (text(&o["metadata"]["namespace"]), text(&o["metadata"]["name"]))
+    (
+        text(&o["metadata"]["namespace"]).to_owned(),
+        text(&o["metadata"]["name"]).to_owned(),
+    )
 }
 
 impl Index {
@@ -265,8 +265,8 @@ fn binding(o: &Value) -> Binding {
         .into_iter()
         .flatten()
         .filter_map(|s| match s["kind"].as_str()? {
-            "User" => Some(Subject::User(text(&s["name"]))),
-            "Group" => Some(Subject::Group(text(&s["name"]))),
+            "User" => Some(Subject::User(text(&s["name"]).to_owned())),
+            "Group" => Some(Subject::Group(text(&s["name"]).to_owned())),
             "ServiceAccount" => {
                 let ns = match s["namespace"].as_str() {
                     Some(ns) if !ns.is_empty() => ns,
@@ -281,7 +281,7 @@ fn binding(o: &Value) -> Binding {
         })
         .collect();
     Binding {
-        role: (role_namespace, text(&o["roleRef"]["name"])),
+        role: (role_namespace, text(&o["roleRef"]["name"]).to_owned()),
         namespace,
         name,
         subjects: distinct(subjects),

@@ -1,16 +1,8 @@
 //! The virtual resources that answer questions about access and identity: nothing of them is stored.
 use super::{Attributes, Authenticator, Authorizer, Decision, UserInfo, selectors};
 use keelson_machinery::status::{ApiError, FieldError};
+use keelson_machinery::tree::{strings, text};
 use serde_json::{Map, Value, json};
-
-fn text(v: &Value) -> String {
-    v.as_str().unwrap_or_default().to_owned()
-}
-
-pub(super) fn strings(v: &Value) -> Vec<String> {
-    let items = v.as_array().into_iter().flatten();
-    items.filter_map(|s| s.as_str().map(str::to_owned)).collect()
-}
 
 /// What the reviews ask.
 pub struct Reviews<'a> {
@@ -46,7 +38,7 @@ impl Reviews<'_> {
         out["status"] = match plural {
             "selfsubjectreviews" => json!({"userInfo": user_json(user)}),
             "selfsubjectrulesreviews" => {
-                let ns = text(&spec["namespace"]);
+                let ns = text(&spec["namespace"]).to_owned();
                 if ns.is_empty() {
                     return Err(ApiError::bad_request("no namespace on request"));
                 }
@@ -57,7 +49,7 @@ impl Reviews<'_> {
             "subjectaccessreviews" => self.access("SubjectAccessReview", spec, user_of(spec, "user")).await?,
             "localsubjectaccessreviews" => {
                 let asked = &spec["resourceAttributes"]["namespace"];
-                if text(asked) != namespace {
+                if text(asked).to_owned() != namespace {
                     return Err(ApiError::bad_request(format!(
                         "spec.resourceAttributes.namespace must match namespace: {namespace}"
                     )));
@@ -109,25 +101,25 @@ impl Reviews<'_> {
         let mut attributes = if resource.is_object() {
             Attributes {
                 user,
-                verb: text(&resource["verb"]),
-                namespace: text(&resource["namespace"]),
-                group: text(&resource["group"]),
+                verb: text(&resource["verb"]).to_owned(),
+                namespace: text(&resource["namespace"]).to_owned(),
+                group: text(&resource["group"]).to_owned(),
                 version: resource["version"]
                     .as_str()
                     .filter(|v| !v.is_empty())
                     .unwrap_or("*")
                     .into(),
-                resource: text(&resource["resource"]),
-                subresource: text(&resource["subresource"]),
-                name: text(&resource["name"]),
+                resource: text(&resource["resource"]).to_owned(),
+                subresource: text(&resource["subresource"]).to_owned(),
+                name: text(&resource["name"]).to_owned(),
                 is_resource: true,
                 ..Attributes::default()
             }
         } else {
             Attributes {
                 user,
-                verb: text(&path["verb"]),
-                path: text(&path["path"]),
+                verb: text(&path["verb"]).to_owned(),
+                path: text(&path["path"]).to_owned(),
                 ..Attributes::default()
             }
         };
@@ -148,7 +140,7 @@ impl Reviews<'_> {
     }
 
     async fn token_review(&self, spec: &Value) -> Result<Value, ApiError> {
-        let token = text(&spec["token"]);
+        let token = text(&spec["token"]).to_owned();
         if token.is_empty() {
             return Err(ApiError::bad_request(
                 "token is required for TokenReview in authentication",
@@ -183,8 +175,8 @@ fn now() -> String {
 pub(super) fn user_of(spec: &Value, name: &str) -> UserInfo {
     let extra = spec["extra"].as_object().into_iter().flatten();
     UserInfo {
-        name: text(&spec[name]),
-        uid: text(&spec["uid"]),
+        name: text(&spec[name]).to_owned(),
+        uid: text(&spec["uid"]).to_owned(),
         groups: strings(&spec["groups"]),
         extra: extra.map(|(k, v)| (k.clone(), strings(v))).collect(),
     }

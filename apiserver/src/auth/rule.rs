@@ -1,5 +1,6 @@
 //! One RBAC rule, and what it allows (upstream: pkg/apis/rbac/v1/evaluation_helpers.go).
 use super::Attributes;
+use keelson_machinery::tree::strings;
 use serde_json::{Value, json};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -9,11 +10,6 @@ pub struct Rule {
     pub resources: Vec<String>,
     pub names: Vec<String>,
     pub urls: Vec<String>,
-}
-
-fn strings(v: &Value) -> Vec<String> {
-    let items = v.as_array().into_iter().flatten();
-    items.filter_map(|s| s.as_str().map(str::to_owned)).collect()
 }
 
 fn has(list: &[String], what: &str) -> bool {

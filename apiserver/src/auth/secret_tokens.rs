@@ -2,10 +2,11 @@
 //! (upstream: pkg/serviceaccount/legacy.go).
 use super::UserInfo;
 use super::token_cache::digest;
-use crate::kinds::{self, Kind, tree::text};
+use crate::kinds::{self, Kind};
 use crate::objects::Objects;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use keelson_machinery::tree::text;
 use keelson_machinery::{meta, status::ApiError};
 use serde::Deserialize;
 use serde_json::Value;

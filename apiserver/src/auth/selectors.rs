@@ -1,9 +1,8 @@
 //! Field and label selectors in the form that SubjectAccessReviews carry.
 use super::Attributes;
-use super::reviews::strings;
-use crate::kinds::tree::{items, text};
 use keelson_machinery::labels::{FieldSelector, Operator, Requirement, Selector};
 use keelson_machinery::status::FieldError;
+use keelson_machinery::tree::{items, strings, text};
 use serde_json::{Value, json};
 
 const FIELDS: &str = "fieldSelector";

@@ -1,8 +1,8 @@
 //! Asks a webhook whose a bearer token is (`--authentication-token-webhook-config-file`).
 use super::review_client::{ReviewClient, ReviewKind, TIMEOUT_MAX, WebhookOptions};
-use super::reviews::{strings, user_of};
+use super::reviews::user_of;
 use super::tokens::Verified;
-use crate::kinds::tree::text;
+use keelson_machinery::tree::{strings, text};
 use serde_json::json;
 
 const KIND: ReviewKind = ReviewKind {

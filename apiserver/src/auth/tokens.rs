@@ -7,6 +7,7 @@ use crate::kinds;
 use crate::objects::Objects;
 use crate::options::Access;
 use keelson_machinery::status::{ApiError, FieldError};
+use keelson_machinery::tree::text;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -74,10 +75,6 @@ pub struct Tokens {
     /// Audiences of the API server itself.
     audiences: Vec<String>,
     objects: Arc<dyn Objects>,
-}
-
-fn text(v: &Value) -> &str {
-    v.as_str().unwrap_or_default()
 }
 
 fn reference(o: &Value) -> Ref {

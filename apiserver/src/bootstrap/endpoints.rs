@@ -1,11 +1,11 @@
 //! The Endpoints and the EndpointSlice of Service `default/kubernetes`.
 use super::resource;
+use crate::kinds::Kind;
 use crate::kinds::service::Family;
-use crate::kinds::{Kind, tree};
 use crate::objects::Objects;
 use crate::registry::Registry;
-use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::{meta, tree};
 use serde_json::{Value, json};
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -3,10 +3,10 @@
 //!
 //! The key is written once and then kept by keep-alives of its lease, so an idle server writes nothing.
 use super::{RACES_MAX, endpoints, resource};
-use crate::kinds::tree::text;
 use crate::registry::{Registry, stored};
 use crate::storage::{Error, Revision, Storage, keys};
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::text;
 use serde_json::json;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

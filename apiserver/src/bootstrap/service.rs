@@ -1,9 +1,9 @@
 //! The ServiceCIDR `kubernetes` and the Service `default/kubernetes`.
 use super::{Options, resource};
-use crate::kinds::tree::{self, items};
 use crate::objects::Objects;
 use ipnet::IpNet;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{self, items};
 use keelson_machinery::{meta, time};
 use serde_json::{Value, json};
 use std::net::IpAddr;

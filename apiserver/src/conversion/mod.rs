@@ -9,9 +9,9 @@ pub use webhook::Converter;
 
 use crate::kinds::Kind;
 use crate::kinds::custom::Custom;
-use crate::kinds::tree::text;
 use bytes::Bytes;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::text;
 use keelson_machinery::{codec, convert, meta, strict};
 use serde_json::Value;
 

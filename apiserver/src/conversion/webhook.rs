@@ -1,9 +1,9 @@
 //! The ConversionReview protocol.
 use crate::kinds::meta::labels_and_annotations;
-use crate::kinds::tree::{entries, keep_in, text};
 use crate::webhooks::{Credentials, Dialer, Endpoint, check_envelope, review_version};
 use futures::future::BoxFuture;
 use keelson_machinery::codec;
+use keelson_machinery::tree::{entries, keep_in, text};
 use keelson_metrics::{Counter, Family, Histogram};
 use serde_json::Value;
 use std::sync::Arc;
@@ -155,7 +155,7 @@ fn adopt(object: &mut Value, mut new: Value, api_version: &str) -> Result<(), St
         }
         keep_in(object, &new, "metadata", field);
     }
-    crate::kinds::tree::keep(&mut new, object, "metadata");
+    keelson_machinery::tree::keep(&mut new, object, "metadata");
     *object = new;
     Ok(())
 }

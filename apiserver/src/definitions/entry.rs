@@ -1,11 +1,11 @@
 //! One definition, and the kinds that it makes.
 
-use crate::kinds::tree::text;
 use crate::kinds::{self, Kind};
 use crate::registry::stored;
 use crate::storage::cacher::Object;
 use crate::webhooks::Dialer;
 use keelson_machinery::definitions::is_true;
+use keelson_machinery::tree::text;
 use serde_json::Value;
 use std::sync::Arc;
 

@@ -3,12 +3,12 @@
 use super::cleanup::{self, Cleaned};
 use super::entry::Entry;
 use super::{Definitions, kind};
-use crate::kinds::tree::text;
 use crate::registry::Registry;
 use base64::Engine;
 use keelson_machinery::definitions::{self, CLEANUP_FINALIZER, Deletion};
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::text;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use serde_json::{Value, json};

@@ -3,11 +3,11 @@
 use super::{Api, Info, Query, resources, respond, unescape};
 use crate::auth::UserInfo;
 use crate::kinds::Kind;
-use crate::kinds::tree::{entries, text};
 use crate::registry::{Ask, Registry};
 use http::{Request, Response};
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{entries, text};
 use serde_json::{Value, json};
 use std::sync::Arc;
 

@@ -8,6 +8,7 @@ use http::Response;
 use keelson_client::Body;
 use keelson_machinery::schema::{self, Field};
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::text;
 use keelson_machinery::{codec, resources};
 use serde_json::Value;
 
@@ -45,12 +46,8 @@ pub fn respond(
     respond::text(200, out, Encoding::Json)
 }
 
-fn text<'a>(head: &'a Value, key: &str) -> &'a str {
-    head[key].as_str().unwrap_or_default()
-}
-
 fn items_field(head: &Value, key: &str) -> Option<&'static Field> {
-    let (api_version, kind) = (text(head, "apiVersion"), text(head, "kind"));
+    let (api_version, kind) = (text(&head["apiVersion"]), text(&head["kind"]));
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
     schema::get(resources::type_of(group, version, kind)?).field(key)
 }
@@ -79,7 +76,7 @@ fn protobuf(
         raw.append(&mut message);
     }
     let mut out = Vec::with_capacity(raw.len() + 64);
-    codec::wrap_envelope(text(head, "apiVersion"), text(head, "kind"), &raw, &mut out);
+    codec::wrap_envelope(text(&head["apiVersion"]), text(&head["kind"]), &raw, &mut out);
     Ok(out)
 }
 

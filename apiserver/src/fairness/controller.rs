@@ -2,13 +2,13 @@
 
 use super::Fairness;
 use super::defaults::{self, Specs};
-use crate::kinds::tree::{self, items, text};
 use crate::kinds::{self, Kind};
 use crate::objects::Objects;
 use crate::registry::delete::DeleteOptions;
 use crate::registry::{Ask, Registry};
 use futures::{StreamExt, stream};
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{self, items, text};
 use keelson_machinery::{meta, time};
 use serde_json::{Value, json};
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use crate::auth::UserInfo;
 use crate::endpoints::Info;
-use crate::kinds::tree::{items, text};
+use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 
 /// A list of names. `None` stands for `*`.

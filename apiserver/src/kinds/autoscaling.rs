@@ -1,8 +1,8 @@
 //! HorizontalPodAutoscalers (upstream: pkg/apis/autoscaling/validation).
 use super::field::{Errors, Field};
-use super::tree::same;
 use super::{Context, Strategy, names, resource_names};
 use keelson_machinery::quantity::Quantity;
+use keelson_machinery::tree::same;
 use serde_json::Value;
 
 const PERIOD_SECONDS_MAX: i64 = 1800;

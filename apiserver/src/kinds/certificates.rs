@@ -1,10 +1,10 @@
 //! CertificateSigningRequests (upstream: pkg/apis/certificates/validation). What was asked for never changes, and who
 //! asked is set by admission.
 use super::field::{Errors, Field};
-use super::tree::{self, items, same, text};
 use super::{Context, Strategy, names, standard};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use keelson_machinery::tree::{self, items, same, text};
 use serde_json::Value;
 use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet};

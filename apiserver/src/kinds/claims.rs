@@ -1,9 +1,9 @@
 //! PersistentVolumeClaims, and the templates that pods and StatefulSets make them from
 //! (upstream: ValidatePersistentVolumeClaimSpec, pkg/api/persistentvolumeclaim).
 use super::field::{Errors, Field};
-use super::tree::{self, same, text};
 use super::{Context, Strategy, diff, internal, meta, names, resource_names, standard, warnings};
 use keelson_machinery::quantity::Quantity;
+use keelson_machinery::tree::{self, same, text};
 use serde_json::{Value, json};
 
 const ACCESS_MODES: [&str; 4] = ["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod"];

@@ -1,8 +1,8 @@
 //! Namespaces and nodes.
 use super::field::{Errors, Field};
-use super::tree::{self, items, text};
 use super::{Context, Strategy, go_json, ip, meta, names, pod, resource_names, standard};
 use keelson_machinery::status::FieldError;
+use keelson_machinery::tree::{self, items, text};
 use serde_json::{Value, json};
 use std::collections::HashSet;
 

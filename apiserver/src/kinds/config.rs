@@ -1,9 +1,9 @@
 //! ConfigMaps and Secrets (upstream: ValidateConfigMap, ValidateSecret).
 use super::field::{Errors, Field};
-use super::tree::{self, entries, same, text};
 use super::{Context, Strategy, go_json, names, standard};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use keelson_machinery::tree::{self, entries, same, text};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use serde::de::IgnoredAny;

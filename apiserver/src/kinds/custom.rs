@@ -3,18 +3,17 @@
 use super::field::Errors;
 use super::kind::{Form, Kind, Name, Subresource, next_id};
 use super::standard::custom as rules;
-use super::tree::{items, text};
 use super::{Context, Strategy};
 use crate::conversion::Converter;
 use crate::opaque::Opaque;
 use crate::webhooks::Dialer;
 use bytes::Bytes;
 use keelson_cel::rules::Validator;
-use keelson_machinery::codec;
 use keelson_machinery::definitions::{Columns, CustomKind, VERBS};
-use keelson_machinery::resources;
 use keelson_machinery::status::{ApiError, FieldError};
 use keelson_machinery::structural::{self, Schema};
+use keelson_machinery::tree::{items, text};
+use keelson_machinery::{codec, resources};
 use serde_json::Value;
 use std::sync::{Arc, OnceLock};
 

@@ -1,5 +1,5 @@
 //! Drops the fields of features that this version ships disabled, so that every accepted field has an effect.
-use super::tree::items;
+use keelson_machinery::tree::items;
 use serde_json::{Map, Value};
 
 /// Removes each dotted path from `object`, unless `old` uses it. `*` stands for every item of a list or a map.

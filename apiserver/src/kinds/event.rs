@@ -1,8 +1,8 @@
 //! Events, of the core group and of events.k8s.io, which names some fields otherwise
 //! (upstream: pkg/apis/core/validation/events.go).
 use super::field::{Errors, Field};
-use super::tree::{same, text};
 use super::{Context, Strategy, names, standard};
+use keelson_machinery::tree::{same, text};
 use serde_json::Value;
 use std::borrow::Cow;
 
@@ -140,7 +140,7 @@ impl Strategy for Event {
             ("deprecatedSource", "source"),
         ] {
             let value = root.at(key).value;
-            if !super::tree::is_empty(value) && value != 0 {
+            if !keelson_machinery::tree::is_empty(value) && value != 0 {
                 root.at(shown).invalid_as(&"".into(), "needs to be unset", e);
             }
         }

@@ -1,8 +1,9 @@
 //! A field of an object that is being checked: its value and its path, which is written out only in errors
 //! (upstream: apimachinery/pkg/util/validation/field).
-use super::{internal, tree};
+use super::internal;
 use keelson_machinery::quantity::Quantity;
 use keelson_machinery::status::FieldError;
+use keelson_machinery::tree;
 use serde_json::Value;
 use std::fmt;
 

@@ -45,7 +45,7 @@ fn mandatory(object: &Value, specs: fn() -> defaults::Specs, errors: &mut Errors
         .flatten()
         .find(|(known, _)| *known == name);
     if let Some((_, fixed)) = fixed
-        && !super::tree::same(&defaults::expected(&fixed, &object["spec"]), &object["spec"])
+        && !keelson_machinery::tree::same(&defaults::expected(&fixed, &object["spec"]), &object["spec"])
     {
         let except = fixed.get("exempt").map_or("", |_| " except the 'spec.exempt' field");
         Field::root(object)

@@ -166,7 +166,7 @@ fn message(id: TypeId, value: &Value) -> Fields {
     let of = schema::get(id);
     // These have no other form inside.
     if of.name.starts_with("io.k8s.apimachinery") {
-        let shown = |f: &&Field| !(f.omit_empty && super::tree::is_empty(&value[f.json]));
+        let shown = |f: &&Field| !(f.omit_empty && keelson_machinery::tree::is_empty(&value[f.json]));
         let fields = of.fields.iter().filter(shown);
         return fields.map(|f| (f.json.to_owned(), part(f, &value[f.json]))).collect();
     }

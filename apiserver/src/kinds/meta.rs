@@ -2,7 +2,7 @@
 use super::Kind;
 use super::field::{Errors, Field};
 use super::names::{self, Rule};
-use super::tree::{items, same, text, text_set};
+use keelson_machinery::tree::{items, same, text, text_set};
 use serde_json::Value;
 
 /// All annotations of an object, keys and values.

@@ -48,7 +48,6 @@ pub(crate) mod service;
 mod sources;
 pub mod standard;
 mod storage;
-pub(crate) mod tree;
 mod warnings;
 mod webhooks;
 mod workloads;

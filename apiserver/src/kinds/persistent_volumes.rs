@@ -1,9 +1,9 @@
 //! PersistentVolumes (upstream: ValidatePersistentVolumeSpec, pkg/api/persistentvolume).
 use super::claims::{access_modes, basic, class_name, positive};
 use super::field::{Errors, Field};
-use super::tree::{self, same, text};
 use super::{Context, Strategy, diff, internal, names, pod, standard, warnings};
 use keelson_machinery::status::FieldError;
+use keelson_machinery::tree::{self, same, text};
 use serde_json::{Map, Value, json};
 
 /// In the order in which upstream looks for them: a volume has the first that is there.

@@ -1,7 +1,8 @@
 //! Kinds whose strategy differs from the default only in a few switches and rules.
 use super::field::{Errors, Field};
 use super::workloads::{at_most_100_percent, count_or_percent};
-use super::{Context, Strategy, conditions, meta, names, pod, standard, tree, warnings, workloads};
+use super::{Context, Strategy, conditions, meta, names, pod, standard, warnings, workloads};
+use keelson_machinery::tree;
 use serde_json::Value;
 use std::collections::HashSet;
 

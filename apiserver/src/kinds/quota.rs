@@ -1,8 +1,8 @@
 //! ResourceQuotas and LimitRanges (upstream: ValidateResourceQuotaSpec, ValidateLimitRange).
 use super::field::{Errors, Field};
-use super::tree::{self, items, text};
 use super::{Context, Strategy, names, resource_names};
 use keelson_machinery::quantity::Quantity;
+use keelson_machinery::tree::{self, items, text};
 use serde_json::Value;
 use std::cell::LazyCell;
 use std::collections::{BTreeSet, HashMap, HashSet};

@@ -2,9 +2,9 @@
 //! and a changed spec raises `metadata.generation` where the kind counts generations.
 pub mod custom;
 
-use super::{Context, Kind, Strategy, tree};
+use super::{Context, Kind, Strategy};
 use keelson_machinery::managed::Reset;
-use keelson_machinery::schema;
+use keelson_machinery::{schema, tree};
 use serde_json::Value;
 use std::collections::BTreeSet;
 

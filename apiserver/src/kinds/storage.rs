@@ -1,8 +1,8 @@
 //! The kinds of storage.k8s.io (upstream: pkg/apis/storage/validation).
 use super::field::{Errors, Field};
-use super::tree::{self, same};
 use super::{Context, Strategy, meta, names, standard, warnings};
 use keelson_machinery::quantity::Quantity;
+use keelson_machinery::tree::{self, same};
 use serde_json::Value;
 use std::collections::HashSet;
 

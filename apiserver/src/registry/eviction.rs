@@ -8,14 +8,12 @@ use super::delete::DeleteOptions;
 use super::pods::set_condition;
 use super::{Ask, Current, MODIFIED, RACE_RETRIES_MAX, Registry, put};
 use crate::admission::Operation;
-use crate::kinds::{
-    self,
-    tree::{entries, items},
-};
+use crate::kinds;
 use crate::storage::cacher::ListOptions;
 use keelson_machinery::labels::Selector;
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{entries, items};
 use serde_json::{Value, json};
 
 /// Evictions that the disruption controller has not confirmed yet (upstream: MaxDisruptedPodSize).

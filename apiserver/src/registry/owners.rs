@@ -2,12 +2,11 @@
 
 use super::Ask;
 use crate::conversion;
-use crate::kinds::{Form, Kind, tree};
+use crate::kinds::{Form, Kind};
 use keelson_machinery::managed::{self, Reset, Versions, Write};
 use keelson_machinery::node::Node;
-use keelson_machinery::resources;
 use keelson_machinery::status::ApiError;
-use keelson_machinery::{convert, meta};
+use keelson_machinery::{convert, meta, resources, tree};
 use serde_json::Value;
 use std::sync::OnceLock;
 

@@ -2,12 +2,12 @@
 
 use crate::heavy;
 use crate::kinds::Kind;
-use crate::kinds::tree::items;
 use crate::limits::{LIGHT_BYTES_MAX, POD_CONTAINERS_MAX, POLICIES_TREE_BYTES_MAX, UNMEASURED_BYTES_MAX};
 use crate::storage::cacher::Object;
 use keelson_machinery::schema::TypeId;
 use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::items;
 use serde_json::Value;
 use std::sync::Arc;
 

@@ -1,10 +1,10 @@
 //! Reads kubelets on demand, and keeps each one's last reading for a short time.
 
 use super::reading::{Reading, Report};
-use crate::kinds::tree::items;
 use crate::registry::Registry;
 use crate::streaming::Streaming;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::items;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;

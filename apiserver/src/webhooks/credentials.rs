@@ -1,7 +1,7 @@
 //! The credentials that the server shows to admission webhooks: the users of a kubeconfig, named after hosts.
 use crate::config_file;
-use crate::kinds::tree::{items, text};
 use keelson_client::config::{Auth, Config};
+use keelson_machinery::tree::{items, text};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -2,7 +2,6 @@
 use super::trust::Trust;
 use super::{Credentials, Dialer};
 use crate::aggregation::Reference;
-use crate::kinds::tree::text;
 use crate::streaming::dial::Route;
 use crate::streaming::tls::{self, Identity};
 use base64::Engine;
@@ -13,6 +12,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1::SendRequest;
 use keelson_client::Body;
 use keelson_client::config::{Auth, Source};
+use keelson_machinery::tree::text;
 use keelson_stdx::error_chain;
 use parking_lot::Mutex;
 use rand::seq::IndexedRandom;

@@ -10,12 +10,12 @@ pub use credentials::Credentials;
 pub use endpoint::Endpoint;
 
 use crate::aggregation::Reference;
-use crate::kinds::tree::items;
 use crate::kinds::{self, Kind};
 use crate::registry::Registry;
 use crate::storage::cacher::ListOptions;
 use keelson_machinery::labels::Selector;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 use std::sync::{Arc, Weak};
 
@@ -84,7 +84,6 @@ pub fn review_version(offered: &Value) -> Option<&'static str> {
 
 /// Checks that a review of version `v1` answers the one that was sent.
 pub fn check_envelope(review: &Value, group: &str, kind: &str, uid: &str) -> Result<(), String> {
-    use kinds::tree::text;
     let answered = text(&review["response"]["uid"]);
     if answered != uid {
         return Err(format!("expected response.uid={uid:?}, got {answered:?}"));

@@ -11,13 +11,14 @@ pub use rules::is_reserved;
 
 use crate::fail::{Context, Failure, Result};
 use crate::join::access::JOINING;
-use crate::join::api::{self, NODES, items, text};
+use crate::join::api::{self, NODES};
 use crate::state::State;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use k8s_openapi::api::core::v1::{Node, NodeStatus};
 use keelson_apiserver::admission::workers::{REMOVED_NAMESPACE, SOURCE_ADDRESS, removed_node_record};
 use keelson_client::config::Source;
 use keelson_client::{Api, Client, Config, DynamicApi, GroupVersionResource, Informer, ListParams, Store, WorkQueue};
+use keelson_machinery::tree::{items, text};
 use rules::Request;
 use serde_json::{Value, json};
 use std::net::{IpAddr, SocketAddr};

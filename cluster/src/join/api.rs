@@ -91,16 +91,6 @@ pub async fn wait_for(client: &Client, path: &str, pointer: &str) -> Result<Opti
     }
 }
 
-/// A string field; empty if it is missing.
-pub fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-/// A list field; empty if it is missing.
-pub fn items(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
-}
-
 /// The `cluster` of a kubeconfig. It asks for a name that no node's certificate can have: the CA also signs the
 /// addresses of workers, and one of those may later be a master's.
 pub fn cluster_entry(server: &str, ca: &[u8]) -> Value {

@@ -4,6 +4,7 @@ use super::api::{self, NODES};
 use crate::fail::{Failure, Result};
 use crate::state::{Role, State};
 use keelson_client::Client;
+use keelson_machinery::tree;
 
 /// Certificates are valid from five minutes before their signing.
 const CLOCK_SKEW_SECONDS_MAX: u64 = 120;
@@ -49,7 +50,7 @@ pub fn name_is_taken(name: &str) -> Failure {
 
 /// Whether a Node lists one of this machine's addresses.
 pub fn has_address(node: &serde_json::Value, state: &State) -> bool {
-    let listed = api::items(&node["status"]["addresses"]);
+    let listed = tree::items(&node["status"]["addresses"]);
     state
         .node_ips
         .iter()

@@ -2,12 +2,13 @@
 //!
 //! A Node's `podCIDR` cannot change, so the object is replaced. A copy on disk lets an interrupted run be repeated.
 
-use super::api::{self, NODES, items, text};
+use super::api::{self, NODES};
 use crate::cli::NameArgs;
 use crate::fail::{Context, Result};
 use crate::layout::{Layout, write_private};
 use crate::state::{State, comma_separated};
 use crate::{down, up};
+use keelson_machinery::tree::{items, text};
 use keelson_print::println;
 use serde_json::{Value, json};
 use std::path::PathBuf;

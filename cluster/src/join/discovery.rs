@@ -3,9 +3,8 @@
 //! The first request cannot verify the server, so it carries no secret. The token is sent only to a server with a
 //! certificate from the pinned CA.
 
-use super::api::{self, text};
-use super::checks;
 use super::token::{self, Token};
+use super::{api, checks};
 use crate::balancer::client_of;
 use crate::components::facts;
 use crate::fail::{Context, Failure, Result};
@@ -14,6 +13,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use http_body_util::{BodyExt, Limited};
 use keelson_client::config::{Auth, Source};
 use keelson_client::{Client, Config};
+use keelson_machinery::tree::text;
 use serde_json::Value;
 use std::net::IpAddr;
 use std::time::Duration;

@@ -1,8 +1,9 @@
 //! Moves the pods off a node, like `kubectl drain --ignore-daemonsets --delete-emptydir-data --force`.
 
-use super::api::{self, NODES, items, text};
+use super::api::{self, NODES};
 use crate::fail::{Context, Failure, Result};
 use keelson_client::Client;
+use keelson_machinery::tree::{items, text};
 use keelson_print::println;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
 //! `keelson leave`: takes this machine out of its cluster, and the cluster off this machine. It can be run again after
 //! a failure at any point.
 
-use super::api::{self, NODES, items};
+use super::api::{self, NODES};
 use crate::cli::NameArgs;
 use crate::data::{delete, survey};
 use crate::fail::{Failure, Result};
@@ -9,6 +9,7 @@ use crate::layout::{Layout, write_private};
 use crate::state::State;
 use crate::{down, local_volumes};
 use keelson_client::Client;
+use keelson_machinery::tree::items;
 use keelson_print::{eprintln, println};
 use keelson_stdx::duration;
 use serde_json::{Value, json};

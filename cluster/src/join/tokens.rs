@@ -1,9 +1,8 @@
 //! `keelson token`: bootstrap tokens, which are Secrets in `kube-system`.
 
-use super::api::{self, items, text};
 use super::discovery::CLUSTER_INFO;
 use super::token::{self, Token};
-use super::{access, convert};
+use super::{access, api, convert};
 use crate::cli::NameArgs;
 use crate::components::facts;
 use crate::fail::{Context, Failure, Result};
@@ -14,6 +13,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::{Args, Subcommand};
 use http::Method;
 use keelson_client::Client;
+use keelson_machinery::tree::{items, text};
 use keelson_print::println;
 use keelson_stdx::duration;
 use serde_json::{Value, json};

@@ -2,12 +2,13 @@
 
 use crate::control::Report;
 use crate::data::{self, Disk};
-use crate::join::api::{self, NODES, items, text};
+use crate::join::api::{self, NODES};
 use crate::layout::Layout;
 use crate::pki::{self, Pki};
 use crate::state::State;
 use http::Method;
 use keelson_client::Client;
+use keelson_machinery::tree::{items, text};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::time::Duration;

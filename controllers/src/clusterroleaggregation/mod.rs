@@ -1,10 +1,11 @@
 //! Gives a ClusterRole with an `aggregationRule` the rules of all ClusterRoles that it selects.
 use crate::common::keyed::{Reconcile, done, enqueue, serve};
 use crate::common::metadata::Meta;
-use crate::common::untyped::{Resource, field, items};
+use crate::common::untyped::{Resource, field};
 use crate::common::{Context, Error, Outcome};
 use keelson_client::{DynamicApi, DynamicObject, Patch, PatchParams, Store, WorkQueue};
 use keelson_machinery::labels::Selector;
+use keelson_machinery::tree::items;
 use serde_json::{Value, json};
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
 //! Finds a resource by kind or plural: in the built-in table, or else by discovery, which covers custom and aggregated APIs.
-use super::untyped::{self, escape, gvr, items};
+use super::untyped::{self, escape, gvr};
 use keelson_client::{Client, GroupVersionResource, Result};
 use keelson_machinery::resources;
+use keelson_machinery::tree::items;
 use serde_json::Value;
 
 /// A resource in one version.

@@ -3,6 +3,7 @@ use super::Context;
 use super::metadata::Meta;
 use keelson_client::informer::InformerHandle;
 use keelson_client::{Client, DynamicApi, DynamicObject, GroupVersionResource, Informer, ListParams, Result, json};
+use keelson_machinery::tree::{items, text};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde_json::Value;
 
@@ -94,16 +95,6 @@ pub async fn put(client: &Client, path: &str, body: &Value) -> Result<Value> {
 /// A top-level field; null if absent.
 pub fn field<'a>(object: &'a DynamicObject, name: &str) -> &'a Value {
     object.data.get(name).unwrap_or(&Value::Null)
-}
-
-/// A string; empty if absent.
-pub fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-/// A list; empty if absent.
-pub fn items(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
 }
 
 /// An object for a table of cases: `base`, changed by a merge patch.

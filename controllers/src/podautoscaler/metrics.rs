@@ -2,12 +2,13 @@
 use super::api::{Identifier, Reference};
 use super::calculator::{Sample, Samples};
 use crate::common::mapper::{self, group_of};
-use crate::common::untyped::{self, escape, items};
+use crate::common::untyped::{self, escape};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use keelson_client::Client;
 use keelson_machinery::labels::Selector;
 use keelson_machinery::meta;
 use keelson_machinery::quantity::Quantity;
+use keelson_machinery::tree::items;
 use serde_json::Value;
 use std::fmt::Display;
 use std::time::Duration;

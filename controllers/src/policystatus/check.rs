@@ -1,8 +1,8 @@
 //! Compiles a policy's expressions with the variables that admission gives them.
-use crate::common::untyped::{items, text};
 use keelson_cel::admission::{Compiler, Purpose};
 use keelson_cel::decl::Decl;
 use keelson_cel::{Env, Expression};
+use keelson_machinery::tree::{items, text};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -4,9 +4,10 @@ mod check;
 mod schemas;
 
 use crate::common::keyed::{Reconcile, done, enqueue_own, serve};
-use crate::common::untyped::{Resource, field, items, text};
+use crate::common::untyped::{Resource, field};
 use crate::common::{Context, Error, Outcome};
 use keelson_client::{Client, DynamicObject, Store, WorkQueue};
+use keelson_machinery::tree::{items, text};
 use schemas::Schemas;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};

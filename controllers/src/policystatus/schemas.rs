@@ -1,9 +1,9 @@
 //! The types of kinds, from the API server's discovery and OpenAPI documents.
 use crate::common::Error;
-use crate::common::untyped::{items, text};
 use keelson_cel::decl::Decl;
 use keelson_client::Client;
 use keelson_machinery::structural::Schema;
+use keelson_machinery::tree::{items, text};
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -4,9 +4,10 @@ use crate::common::Outcome;
 use crate::common::keyed::{Reconcile, done};
 use crate::common::metadata::Meta;
 use crate::common::owner::owner_key;
-use crate::common::untyped::{field, text};
+use crate::common::untyped::field;
 use k8s_openapi::api::core::v1::Pod;
 use keelson_client::{Api, Client, DynamicObject, Result, Store};
+use keelson_machinery::tree::text;
 use serde_json::Value;
 
 /// The scheduler adds it when it allocates. An allocation without it is somebody else's to undo.

@@ -5,10 +5,11 @@ mod pods;
 
 use crate::common::keyed::{enqueue, enqueue_own, keys, serve};
 use crate::common::metadata::Meta;
-use crate::common::untyped::{Resource, field, items, text};
+use crate::common::untyped::{Resource, field};
 use crate::common::{self, Context, key};
 use k8s_openapi::api::core::v1::Pod;
 use keelson_client::{DynamicObject, WorkQueue};
+use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 
 const CLAIMS: Resource = Resource("resource.k8s.io", "v1", "resourceclaims");

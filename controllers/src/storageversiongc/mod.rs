@@ -2,9 +2,10 @@
 use crate::common::keyed::{Reconcile, done, enqueue_own, serve};
 use crate::common::metadata::Meta;
 use crate::common::time::now;
-use crate::common::untyped::{Resource, field, items, text};
+use crate::common::untyped::{Resource, field};
 use crate::common::{Context, Outcome};
 use keelson_client::{Client, DynamicObject, Event, ListParams, Store, WorkQueue};
+use keelson_machinery::tree::{items, text};
 use serde_json::{Value, json};
 
 const VERSIONS: Resource = Resource("internal.apiserver.k8s.io", "v1alpha1", "storageversions");

@@ -1,11 +1,11 @@
 //! Volumes and claims, as these controllers read them.
 use crate::common::metadata::Meta;
-use crate::common::untyped::text;
 pub use k8s_openapi::api::core::v1::PersistentVolumeClaim as Claim;
 use k8s_openapi::api::core::v1::{ObjectReference, PersistentVolumeClaimSpec};
 use k8s_openapi::apimachinery::pkg::api::resource;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_machinery::quantity::Quantity;
+use keelson_machinery::tree::text;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;

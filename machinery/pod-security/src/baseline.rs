@@ -1,7 +1,8 @@
 //! The checks of the level `baseline`, which prevent known privilege escalations.
 
-use crate::pod::{Pod, containers, items, joined, named, plural, quoted, text, uses, violation};
+use crate::pod::{Pod, containers, items, joined, named, plural, quoted, uses, violation};
 use crate::{Violation, restricted};
+use keelson_machinery::tree::text;
 use serde_json::Value;
 use std::collections::BTreeSet;
 

@@ -1,6 +1,7 @@
 //! A pod as the checks read it, and the phrases of their messages.
 
 use crate::{Version, Violation};
+use keelson_machinery::tree::text;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -115,12 +116,8 @@ pub fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
         .flat_map(|list| items(&pod["spec"][list]))
 }
 
-pub fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
 pub fn items(value: &Value) -> std::slice::Iter<'_, Value> {
-    value.as_array().map(|list| list.iter()).unwrap_or_default()
+    keelson_machinery::tree::items(value).iter()
 }
 
 pub fn joined(words: impl IntoIterator<Item = impl ToString>, separator: &str) -> String {

@@ -1,7 +1,8 @@
 //! The checks that the level `restricted` adds to `baseline`.
 
-use crate::pod::{Pod, items, joined, named, quoted, text, uses, violation};
+use crate::pod::{Pod, items, joined, named, quoted, uses, violation};
 use crate::{Violation, baseline};
+use keelson_machinery::tree::text;
 use serde_json::Value;
 use std::collections::BTreeSet;
 

@@ -4,6 +4,7 @@ use crate::status;
 use k8s_openapi::api::core::v1::{Container, Pod, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as ApiQuantity;
 use keelson_machinery::quantity::Quantity;
+use keelson_machinery::tree::items;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -134,18 +135,16 @@ impl PodView for Pod {
     }
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
 impl PodView for Value {
     fn containers(&self) -> impl Iterator<Item = ContainerView<'_>> {
         let spec = &self["spec"];
-        let main = items(&spec["containers"]).map(|c| (c, Role::Main));
-        let init = items(&spec["initContainers"]).map(|c| match c["restartPolicy"].as_str() {
-            Some("Always") => (c, Role::Sidecar),
-            _ => (c, Role::Init),
-        });
+        let main = items(&spec["containers"]).iter().map(|c| (c, Role::Main));
+        let init = items(&spec["initContainers"])
+            .iter()
+            .map(|c| match c["restartPolicy"].as_str() {
+                Some("Always") => (c, Role::Sidecar),
+                _ => (c, Role::Init),
+            });
         main.chain(init).map(|(c, role)| ContainerView {
             name: c["name"].as_str().unwrap_or_default(),
             role,
@@ -164,7 +163,9 @@ impl PodView for Value {
 
     fn granted(&self, container: &str) -> Option<Granted<'_>> {
         let status = &self["status"];
-        let mut all = items(&status["containerStatuses"]).chain(items(&status["initContainerStatuses"]));
+        let mut all = items(&status["containerStatuses"])
+            .iter()
+            .chain(items(&status["initContainerStatuses"]).iter());
         let found = all.find(|s| s["name"] == container)?;
         found["resources"].is_object().then(|| Granted {
             in_force: Requirements::json(&found["resources"]),
@@ -173,7 +174,9 @@ impl PodView for Value {
     }
 
     fn is_resize_infeasible(&self) -> bool {
-        items(&self["status"]["conditions"]).any(|c| c["type"] == "PodResizePending" && c["reason"] == "Infeasible")
+        items(&self["status"]["conditions"])
+            .iter()
+            .any(|c| c["type"] == "PodResizePending" && c["reason"] == "Infeasible")
     }
 
     fn recorded_qos(&self) -> Option<&str> {

@@ -1,12 +1,13 @@
 //! What one object consumes. The rules for pods are in `pod`.
+use crate::Amounts;
 use crate::names::{
     CLAIMS, COUNTED_BY_NAME, DEVICES_OF_CLASS, OF_STORAGE_CLASS, PODS, RESOURCE_CLAIMS, SERVICES, STORAGE,
 };
 use crate::scope::Traits;
-use crate::{Amounts, items, text};
 use k8s_openapi::jiff::Timestamp;
 use keelson_machinery::meta;
 use keelson_machinery::quantity::Quantity;
+use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 use std::collections::BTreeMap;
 

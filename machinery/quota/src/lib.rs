@@ -21,11 +21,3 @@ pub use names::{CLAIMS, PODS, is_only_counted, resource_of};
 pub use quota::{Quota, Request};
 
 use serde_json::Value;
-
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map(Vec::as_slice).unwrap_or_default()
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}

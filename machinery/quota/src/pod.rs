@@ -1,10 +1,11 @@
 //! What a pod consumes. The API server holds pods as JSON trees and the controller as typed objects.
+use crate::Footprint;
 use crate::names::{COMPUTE, PODS, is_extended, is_standard};
 use crate::scope::Traits;
-use crate::{Footprint, items, text};
 use k8s_openapi::api::core::v1::{Affinity, Pod};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use keelson_machinery::meta;
+use keelson_machinery::tree::{items, text};
 use keelson_pods::{Options, PodView, Qos, is_pod_level_resource, status};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

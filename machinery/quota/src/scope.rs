@@ -1,5 +1,5 @@
 //! Scopes: which objects a quota applies to.
-use crate::{items, text};
+use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 
 /// What scopes can ask about an object.

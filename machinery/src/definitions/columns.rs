@@ -1,7 +1,7 @@
 //! Tables of custom resources, whose columns the definition names (upstream: apiextensions-apiserver,
 //! pkg/registry/customresource/tableconvertor).
-use super::text;
 use crate::json_path::JsonPath;
+use crate::tree::text;
 use crate::{age, go_text, meta, schema};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -51,15 +51,15 @@ impl Columns {
     /// A path that cannot be read ends the columns.
     fn read(all: &[Value]) -> Self {
         let column = |c: &Value| {
-            let path = text(c, "jsonPath");
-            let description = match text(c, "description") {
+            let path = text(&c["jsonPath"]);
+            let description = match text(&c["description"]) {
                 "" => format!("Custom resource definition column (in JSONPath format): {path}"),
                 own => own.to_owned(),
             };
             Some(Column {
-                name: text(c, "name").to_owned(),
-                kind: text(c, "type").to_owned(),
-                format: text(c, "format").to_owned(),
+                name: text(&c["name"]).to_owned(),
+                kind: text(&c["type"]).to_owned(),
+                format: text(&c["format"]).to_owned(),
                 description,
                 priority: c["priority"].as_i64().unwrap_or(0),
                 path: JsonPath::parse(path).ok()?,

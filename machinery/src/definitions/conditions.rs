@@ -1,8 +1,8 @@
 //! Conditions of a definition (upstream: apiextensions-apiserver, pkg/apihelpers, pkg/controller).
-use super::{items, text};
 use crate::go_text::quote;
 use crate::meta;
 use crate::status::FieldError;
+use crate::tree::{items, text};
 use serde_json::{Value, json};
 
 /// One condition without its time.
@@ -94,7 +94,7 @@ pub fn is_protected(group: &str) -> bool {
 /// `KubernetesAPIApprovalPolicyConformant`, which only definitions of protected groups have.
 pub fn approval(definition: &Value) -> Option<Condition> {
     const KIND: &str = "KubernetesAPIApprovalPolicyConformant";
-    if !is_protected(text(&definition["spec"], "group")) {
+    if !is_protected(text(&definition["spec"]["group"])) {
         return None;
     }
     let given = meta::annotation(definition, APPROVED).unwrap_or_default();

@@ -1,6 +1,7 @@
 //! What a definition serves.
-use super::{Scale, is_true, items, text, texts};
+use super::{Scale, is_true};
 use crate::structural::Schema;
+use crate::tree::{items, strings, text};
 use serde_json::Value;
 
 /// What can be done with objects of custom kinds, in the order in which discovery has it.
@@ -50,23 +51,23 @@ impl CustomKind {
         let versions = items(&spec["versions"]).iter().filter(|v| v["served"] == true);
         versions
             .map(|version| {
-                let (sub, name) = (&version["subresources"], text(version, "name"));
+                let (sub, name) = (&version["subresources"], text(&version["name"]));
                 CustomKind {
-                    group: text(spec, "group").to_owned(),
+                    group: text(&spec["group"]).to_owned(),
                     version: name.to_owned(),
-                    plural: text(names, "plural").to_owned(),
-                    singular: text(names, "singular").to_owned(),
-                    kind: text(names, "kind").to_owned(),
-                    list_kind: text(names, "listKind").to_owned(),
-                    short_names: texts(names, "shortNames"),
-                    categories: texts(names, "categories"),
-                    namespaced: text(spec, "scope") == "Namespaced",
+                    plural: text(&names["plural"]).to_owned(),
+                    singular: text(&names["singular"]).to_owned(),
+                    kind: text(&names["kind"]).to_owned(),
+                    list_kind: text(&names["listKind"]).to_owned(),
+                    short_names: strings(&names["shortNames"]),
+                    categories: strings(&names["categories"]),
+                    namespaced: text(&spec["scope"]) == "Namespaced",
                     schema: version["schema"]["openAPIV3Schema"].clone(),
                     has_status: sub["status"].is_object(),
                     scale: Scale::of(&sub["scale"]),
                     selectable_fields: items(&version["selectableFields"])
                         .iter()
-                        .map(|f| text(f, "jsonPath").trim_start_matches('.').to_owned())
+                        .map(|f| text(&f["jsonPath"]).trim_start_matches('.').to_owned())
                         .collect(),
                     deprecation: deprecation(definition, version),
                     is_terminating: is_true(definition, "Terminating"),
@@ -102,15 +103,15 @@ fn deprecation(definition: &Value, version: &Value) -> Option<String> {
     if version["deprecated"] != true {
         return None;
     }
-    let (spec, kind) = (&definition["spec"], text(&definition["spec"]["names"], "kind"));
+    let (spec, kind) = (&definition["spec"], text(&definition["spec"]["names"]["kind"]));
     if let Some(own) = version["deprecationWarning"].as_str() {
         return Some(own.to_owned());
     }
-    let (group, this) = (text(spec, "group"), text(version, "name"));
+    let (group, this) = (text(&spec["group"]), text(&version["name"]));
     let good = items(&spec["versions"]).iter();
     let good = good
         .filter(|v| v["served"] == true && v["deprecated"] != true)
-        .map(|v| text(v, "name"));
+        .map(|v| text(&v["name"]));
     let newest = good.min_by(|a, b| super::by_priority(a, b));
     let newest = newest.filter(|newest| super::by_priority(newest, this).is_lt());
     Some(match newest {

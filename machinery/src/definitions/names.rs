@@ -1,8 +1,8 @@
 //! Which names a definition gets (upstream: pkg/controller/status/naming_controller.go, pkg/controller/establish).
 use super::conditions::{Condition, is_true, set_condition};
-use super::{items, text, texts};
 use crate::go_text::quote;
 use crate::meta;
+use crate::tree::{items, strings, text};
 use serde_json::{Map, Value, json};
 use std::collections::HashSet;
 
@@ -22,9 +22,9 @@ pub fn settle_names<'a>(definition: &mut Value, others: impl IntoIterator<Item =
     let (mut resources, mut kinds) = (HashSet::new(), HashSet::new());
     let theirs: Vec<&Value> = others.into_iter().map(|d| &d["status"]["acceptedNames"]).collect();
     for names in theirs.into_iter().chain([&before]) {
-        resources.extend([text(names, "plural"), text(names, "singular")]);
+        resources.extend([text(&names["plural"]), text(&names["singular"])]);
         resources.extend(items(&names["shortNames"]).iter().filter_map(Value::as_str));
-        kinds.extend([text(names, "kind"), text(names, "listKind")]);
+        kinds.extend([text(&names["kind"]), text(&names["listKind"])]);
     }
     let in_use = |name: &str, own: &str, pool: &HashSet<&str>| {
         (name != own && pool.contains(name)).then(|| format!("{} is already in use", quote(name)))
@@ -39,7 +39,7 @@ pub fn settle_names<'a>(definition: &mut Value, others: impl IntoIterator<Item =
         ("listKind", &kinds, "ListKindConflict"),
     ] {
         let taken = if key == "shortNames" {
-            let own: std::collections::HashSet<_> = texts(&before, key).into_iter().collect();
+            let own: std::collections::HashSet<_> = strings(&before[key]).into_iter().collect();
             let new = items(&wanted[key]).iter().filter_map(Value::as_str);
             let mut taken: Vec<String> = Vec::new();
             let mut seen = std::collections::HashSet::new();
@@ -52,7 +52,7 @@ pub fn settle_names<'a>(definition: &mut Value, others: impl IntoIterator<Item =
                 many => Some(format!("[{}]", many.join(", "))),
             }
         } else {
-            in_use(text(&wanted, key), text(&before, key), pool)
+            in_use(text(&wanted[key]), text(&before[key]), pool)
         };
         match taken {
             Some(why) => conflict = Some((reason, why)),
@@ -125,9 +125,9 @@ mod tests {
         let found = found.cloned().unwrap_or_default();
         format!(
             "{} {}: {}",
-            text(&found, "status"),
-            text(&found, "reason"),
-            text(&found, "message")
+            text(&found["status"]),
+            text(&found["reason"]),
+            text(&found["message"])
         )
     }
 

@@ -1,7 +1,7 @@
 //! `/scale` of custom resources: a Scale made from fields that the definition names (upstream:
 //! apiextensions-apiserver, pkg/registry/customresource/etcd.go, validator.go).
-use super::text;
 use crate::status::FieldError;
+use crate::tree::text;
 use crate::{go_text, meta};
 use serde_json::{Value, json};
 
@@ -72,14 +72,14 @@ impl Scale {
     /// From `subresources.scale` of a version.
     pub(super) fn of(scale: &Value) -> Option<Scale> {
         let path = |key: &str| {
-            let path = text(scale, key);
+            let path = text(&scale[key]);
             let path = path.strip_prefix('.').unwrap_or(path);
             path.split('.').map(str::to_owned).collect()
         };
         scale.is_object().then(|| Scale {
             spec_replicas: path("specReplicasPath"),
             status_replicas: path("statusReplicasPath"),
-            label_selector: (!text(scale, "labelSelectorPath").is_empty()).then(|| path("labelSelectorPath")),
+            label_selector: (!text(&scale["labelSelectorPath"]).is_empty()).then(|| path("labelSelectorPath")),
         })
     }
 

@@ -1,6 +1,6 @@
 //! Versions: their order in discovery, and which are in the store.
-use super::{items, text};
 use crate::meta;
+use crate::tree::{items, text};
 use serde_json::Value;
 use std::cmp::Ordering;
 
@@ -37,7 +37,7 @@ pub fn remember_stored(definition: &mut Value) {
     let stored = items(&definition["spec"]["versions"])
         .iter()
         .find(|v| v["storage"] == true);
-    let Some(stored) = stored.map(|v| Value::from(text(v, "name"))) else {
+    let Some(stored) = stored.map(|v| Value::from(text(&v["name"]))) else {
         return;
     };
     let status = definition.as_object_mut().and_then(|d| meta::child_mut(d, "status"));

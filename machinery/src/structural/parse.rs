@@ -2,6 +2,7 @@
 use super::{Additional, DEPTH_MAX, Lacks, Rule, Schema, Type, Values};
 use crate::regexp::Pattern;
 use crate::schema::ListType;
+use crate::tree::{strings, text};
 use serde_json::Value;
 
 /// Keywords that definitions with structural schemas never have.
@@ -60,20 +61,20 @@ pub(super) fn schema(v: &Value, depth: usize) -> Result<Schema, String> {
         return Err(why);
     }
     let mut out = Schema {
-        kind: kind(text(v, "type"))?,
+        kind: kind(text(&v["type"]))?,
         nullable: flag(v, "nullable"),
         default: v.get("default").filter(|d| !d.is_null()).cloned(),
         preserve_unknown: flag(v, "x-kubernetes-preserve-unknown-fields"),
         embedded: flag(v, "x-kubernetes-embedded-resource"),
         int_or_string: flag(v, "x-kubernetes-int-or-string"),
-        list_type: match text(v, "x-kubernetes-list-type") {
+        list_type: match text(&v["x-kubernetes-list-type"]) {
             "atomic" => Some(ListType::Atomic),
             "set" => Some(ListType::Set),
             "map" => Some(ListType::Map),
             _ => None,
         },
-        list_keys: strings(v, "x-kubernetes-list-map-keys"),
-        map_atomic: text(v, "x-kubernetes-map-type") == "atomic",
+        list_keys: strings(&v["x-kubernetes-list-map-keys"]),
+        map_atomic: text(&v["x-kubernetes-map-type"]) == "atomic",
         values: values(v, depth)?.map(Box::new),
         rules: v["x-kubernetes-validations"]
             .as_array()
@@ -134,7 +135,7 @@ fn values(v: &Value, depth: usize) -> Result<Option<Values>, String> {
         list.map(|s| schema(s, depth + 1)).collect()
     };
     let found = Values {
-        format: text(v, "format").to_owned(),
+        format: text(&v["format"]).to_owned(),
         minimum: number("minimum"),
         exclusive_minimum: flag(v, "exclusiveMinimum"),
         maximum: number("maximum"),
@@ -142,13 +143,13 @@ fn values(v: &Value, depth: usize) -> Result<Option<Values>, String> {
         multiple_of: number("multipleOf"),
         min_length: count("minLength"),
         max_length: count("maxLength"),
-        pattern: Some(text(v, "pattern")).filter(|p| !p.is_empty()).map(Pattern::new),
+        pattern: Some(text(&v["pattern"])).filter(|p| !p.is_empty()).map(Pattern::new),
         min_items: count("minItems"),
         max_items: count("maxItems"),
         min_properties: count("minProperties"),
         max_properties: count("maxProperties"),
         one_of_these: v["enum"].as_array().cloned().unwrap_or_default(),
-        required: strings(v, "required"),
+        required: strings(&v["required"]),
         all_of: all("allOf")?,
         any_of: all("anyOf")?,
         one_of: all("oneOf")?,
@@ -161,7 +162,7 @@ fn values(v: &Value, depth: usize) -> Result<Option<Values>, String> {
 }
 
 fn rule(v: &Value) -> Rule {
-    let own = |key: &str| text(v, key).to_owned();
+    let own = |key: &str| text(&v[key]).to_owned();
     Rule {
         rule: own("rule"),
         message: own("message"),
@@ -193,13 +194,6 @@ fn is_nothing(v: &Value) -> bool {
         _ => false,
     }
 }
-fn text<'a>(v: &'a Value, key: &str) -> &'a str {
-    v[key].as_str().unwrap_or_default()
-}
 fn flag(v: &Value, key: &str) -> bool {
     v[key] == true
-}
-fn strings(v: &Value, key: &str) -> Vec<String> {
-    let list = v[key].as_array().into_iter().flatten();
-    list.filter_map(|s| s.as_str().map(str::to_owned)).collect()
 }

@@ -9,6 +9,7 @@ use http_body_util::{BodyExt, Limited};
 use keelson_client::net::NetTransport;
 use keelson_client::transport::{BoxError, Transport, full};
 use keelson_machinery::status::FieldError;
+use keelson_machinery::tree::items;
 use serde_json::{Value, json};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -50,10 +51,6 @@ fn field<'a>(object: &'a Value, name: &str) -> &'a Value {
     members
         .find(|(key, _)| key.eq_ignore_ascii_case(name))
         .map_or(&Value::Null, |(_, value)| value)
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 /// What the cache knows of a running pod.
@@ -123,7 +120,7 @@ impl HttpExtender {
         let node = cluster
             .node(name)
             .ok_or_else(|| format!("nodeinfo not found for node name {name:?}"))?;
-        let victims = items(field(answer, "Pods")).map(|pod| {
+        let victims = items(field(answer, "Pods")).iter().map(|pod| {
             let (url, uid) = (self.name(), field(pod, "UID").as_str().unwrap_or_default());
             node.pods.iter().find(|pod| pod.uid() == uid).cloned().ok_or_else(|| {
                 format!(
@@ -172,6 +169,7 @@ impl Extender for HttpExtender {
         let mut passed: HashSet<_> = match field(&answer, "NodeNames") {
             Value::Array(names) if self.settings.node_cache_capable => names.iter().filter_map(Value::as_str).collect(),
             _ => items(field(field(&answer, "Nodes"), "items"))
+                .iter()
                 .filter_map(|node| node["metadata"]["name"].as_str())
                 .collect(),
         };
@@ -205,6 +203,7 @@ impl Extender for HttpExtender {
             .call(&self.settings.prioritize_verb, self.arguments(pod, nodes))
             .await?;
         let scores: HashMap<_, _> = items(&answer)
+            .iter()
             .filter_map(|entry| field(entry, "Host").as_str().zip(field(entry, "Score").as_i64()))
             .collect();
         let weight = self.settings.weight.saturating_mul(SCORE_SCALE);

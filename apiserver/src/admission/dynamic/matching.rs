@@ -1,9 +1,9 @@
 //! Which requests a webhook, a policy or a binding applies to.
 use crate::admission::Request;
 use crate::kinds::Kind;
-use crate::kinds::tree::{items, text};
 use keelson_cel::admission::{Compiled, Compiler, Purpose, Scope};
 use keelson_machinery::labels::Selector;
+use keelson_machinery::tree::{items, strings, text};
 use serde_json::Value;
 
 /// The cost budget of all match conditions of one webhook or binding.
@@ -15,10 +15,6 @@ pub fn selector(value: &Value) -> Result<Selector, String> {
         return Ok(Selector::default());
     }
     Selector::from_structured(&serde_json::from_value(value.clone()).map_err(|e| e.to_string())?)
-}
-
-fn strings(list: &Value) -> Vec<String> {
-    items(list).iter().map(|item| text(item).to_owned()).collect()
 }
 
 fn fits(pattern: &str, value: &str) -> bool {

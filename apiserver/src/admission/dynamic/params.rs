@@ -3,12 +3,12 @@ use super::review::Review;
 use super::{Dynamic, GROUP, matching};
 use crate::admission::Request;
 use crate::auth::Attributes;
-use crate::kinds::tree::{same, text};
 use crate::kinds::{Catalogue, Kind};
 use crate::objects::Objects;
 use crate::storage::cacher::ListOptions;
 use keelson_machinery::labels::Selector;
 use keelson_machinery::status::{ApiError, FieldError};
+use keelson_machinery::tree::{same, text};
 use serde_json::Value;
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! The AdmissionReview protocol, in the versions v1 and v1beta1.
 use super::view::View;
-use crate::kinds::tree::text;
 use crate::webhooks::check_envelope;
 use base64::Engine;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::text;
 use serde_json::Value;
 
 const GROUP: &str = "admission.k8s.io";

@@ -6,7 +6,6 @@ use super::policy::{Binding, Bound, Policy};
 use super::webhook::Webhook;
 use crate::admission::chain::is_enabled;
 use crate::admission::{Request, Settings};
-use crate::kinds::tree::items;
 use crate::kinds::{self, Kind};
 use crate::options::Access;
 use crate::registry::Registry;
@@ -15,6 +14,7 @@ use crate::webhooks::{Dialer, Endpoint};
 use arc_swap::ArcSwap;
 use imbl::OrdMap;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::items;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 

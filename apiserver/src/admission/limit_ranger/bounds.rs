@@ -1,6 +1,6 @@
 //! Checks requests and limits against `min`, `max` and `maxLimitRequestRatio` of one item of a LimitRange.
-use crate::kinds::tree::{items, text};
 use keelson_machinery::limits::CAUSES_MAX;
+use keelson_machinery::tree::{items, text};
 use keelson_machinery::work;
 use keelson_quota::Amounts;
 use serde_json::Value;

@@ -3,13 +3,12 @@ mod bounds;
 
 use super::policies::Policies;
 use super::{Operation, Plugin, Request};
-use crate::kinds::tree::{child, entries, items, text};
 use crate::objects::Objects;
 use keelson_machinery::limits::CAUSES_MAX;
-use keelson_machinery::meta;
 use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
-use keelson_machinery::work;
+use keelson_machinery::tree::{child, entries, items, text};
+use keelson_machinery::{meta, work};
 use serde_json::Value;
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! Labels that a kubelet may give its own Node (upstream: k8s.io/kubelet/pkg/apis/well_known_labels.go): none by which it
 //! could draw pods to itself that are meant for other nodes.
-use crate::kinds::tree::entries;
+use keelson_machinery::tree::entries;
 use serde_json::Value;
 use std::collections::BTreeSet;
 

@@ -7,10 +7,10 @@ mod token;
 use super::{Operation, Plugin, Request, core_object};
 use crate::auth::Authorizer;
 use crate::auth::node::{LEASE_NAMESPACE, USER_PREFIX, name_of};
-use crate::kinds::tree::{items, same, set, text};
 use crate::objects::Objects;
 use base64::Engine;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{items, same, set, text};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use x509_parser::prelude::{FromDer, Pem, X509CertificationRequest};
@@ -109,7 +109,7 @@ impl Write<'_> {
                 "allocatedResourceStatuses",
                 "allocatedResources",
             ] {
-                crate::kinds::tree::remove(&mut rest, "status", field);
+                keelson_machinery::tree::remove(&mut rest, "status", field);
             }
             json!([rest["metadata"], rest["spec"], rest["status"]])
         };

@@ -2,9 +2,9 @@
 use super::{Restriction, Write, core_object};
 use crate::admission::Operation;
 use crate::auth::node::references;
-use crate::kinds::tree::{items, same, text};
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{items, same, text};
 use serde_json::Value;
 
 impl Restriction {

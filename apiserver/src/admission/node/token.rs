@@ -2,9 +2,9 @@
 use super::{Restriction, Write, core_object};
 use crate::admission::stored_object;
 use crate::auth::Attributes;
-use crate::kinds::tree::{items, text};
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 
 /// CSI drivers that stand in for volumes that were once built in (upstream: k8s.io/csi-translation-lib).

@@ -1,9 +1,9 @@
 //! Charges the waiting requests of a namespace together, with one write for each quota.
 use crate::kinds::Kind;
-use crate::kinds::tree::set;
 use crate::objects::Objects;
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::set;
 use keelson_quota::{Amounts, Quota, Request};
 use parking_lot::Mutex;
 use serde_json::Value;

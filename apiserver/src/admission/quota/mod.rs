@@ -6,11 +6,11 @@ mod batch;
 
 use super::policies::Policies;
 use super::{Operation, Plugin, Request};
-use crate::kinds::tree::entries;
 use crate::objects::Objects;
 use batch::{Batches, Verdict};
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::entries;
 use keelson_quota::{CLAIMS, PODS, is_only_counted, resource_of};
 use serde_json::Value;
 use std::borrow::Cow;

@@ -2,9 +2,9 @@
 
 use super::Restriction;
 use crate::kinds::require;
-use crate::kinds::tree::{items, text};
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 use std::net::IpAddr;
 

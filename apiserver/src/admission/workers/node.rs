@@ -1,9 +1,9 @@
 //! A worker and its own Node.
 
 use super::{Restriction, SOURCE_ADDRESS, Write, addresses};
-use crate::kinds::tree::{items, same, text};
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{items, same, text};
 use serde_json::Value;
 
 /// Each address of a node is copied into load balancers and Ingresses, and from there into every node's rules.

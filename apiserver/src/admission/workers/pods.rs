@@ -3,10 +3,10 @@
 use super::{Restriction, Write, addresses};
 use crate::admission::core_object;
 use crate::kinds::require;
-use crate::kinds::tree::{entries, items, text};
 use ipnet::IpNet;
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{entries, items, text};
 use serde_json::Value;
 use std::net::IpAddr;
 

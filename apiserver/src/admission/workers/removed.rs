@@ -4,10 +4,10 @@
 use crate::admission::core_object;
 use crate::admission::node::labels::is_kubelets;
 use crate::kinds::require;
-use crate::kinds::tree::{entries, items, set, text};
 use crate::objects::Objects;
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{entries, items, set, text};
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 use std::sync::Arc;

@@ -2,9 +2,9 @@
 
 use super::{Restriction, Write};
 use crate::admission::{Operation, core_object};
-use crate::kinds::tree::{same, text};
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{same, text};
 use serde_json::{Value, json};
 
 const PROVISIONER: &str = "keelson.io/local";

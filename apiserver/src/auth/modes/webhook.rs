@@ -2,7 +2,7 @@
 use crate::auth::expression::Expression;
 use crate::auth::review_client::{ReviewClient, ReviewKind};
 use crate::auth::{Answer, Attributes, Decision, selectors};
-use crate::kinds::tree::{items, text};
+use keelson_machinery::tree::{items, text};
 use serde_json::{Value, json};
 
 pub(super) const KIND: ReviewKind = ReviewKind {

@@ -1,11 +1,11 @@
 //! From the watch caches to the graph.
 use super::graph::{Graph, key};
-use crate::kinds::tree::{items, text};
 use crate::kinds::{self, Kind};
 use crate::registry::stored;
 use crate::storage::cacher::{Follower, Object};
 use keelson_machinery::codec;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{items, text};
 use parking_lot::RwLock;
 use serde_json::Value;
 use std::sync::Arc;

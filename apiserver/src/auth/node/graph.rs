@@ -3,7 +3,7 @@
 //!
 //! Invariant: `readers` counts, for each object and node, exactly the pods in `pods` that refer to it and run there.
 use super::references::{self, Kind};
-use crate::kinds::tree::text;
+use keelson_machinery::tree::text;
 use serde_json::Value;
 use std::collections::{BTreeSet, HashMap};
 

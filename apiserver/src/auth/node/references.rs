@@ -1,6 +1,6 @@
 //! Which objects a pod or a volume makes a kubelet read
 //! (upstream: pkg/api/v1/pod/util.go and pkg/api/v1/persistentvolume/util.go).
-use crate::kinds::tree::{items, text};
+use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 use std::collections::BTreeSet;
 

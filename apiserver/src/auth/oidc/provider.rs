@@ -2,11 +2,11 @@
 use super::claims::string_or_list;
 use super::config::Issuer;
 use crate::auth::jwt::{Jwt, PublicKey};
-use crate::kinds::tree::{items, text};
 use crate::webhook_client::{WebhookClient, successful};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use keelson_client::config::{Auth, Config, Source};
+use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 use std::sync::{Arc, Weak};
 use std::time::Duration;

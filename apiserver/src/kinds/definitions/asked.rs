@@ -1,10 +1,10 @@
 //! What is asked of a definition. Rules that came later are not asked of an update whose old object breaks them.
 use super::super::field::{Errors, Field};
-use super::super::tree::{items, text};
 use super::schema::{self, LIST_TYPE, MAP_TYPE, TYPES};
 use super::{conversion, defaults, lists, structural};
 use keelson_machinery::definitions::is_true;
 use keelson_machinery::structural as read;
+use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 
 pub struct Asked {

@@ -1,7 +1,8 @@
 //! Between the versions of a definition.
 use super::super::field::{Errors, Field};
-use super::super::{tree, webhooks};
+use super::super::webhooks;
 use super::asked::Asked;
+use keelson_machinery::tree;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 

@@ -1,9 +1,9 @@
 //! Extensions that say how lists and maps merge, and what that asks of their schemas.
 use super::super::field::{Errors, Field};
-use super::super::tree::text_set;
 use super::asked::Asked;
 use super::schema::{LIST_KEYS, LIST_TYPE, MAP_TYPE};
 use super::shown;
+use keelson_machinery::tree::text_set;
 use std::collections::HashSet;
 
 /// An extension that is for one type only.

@@ -3,11 +3,11 @@
 //! Upstream keeps what all versions have alike once, beside the versions, and names its fields there in its messages:
 //! of a definition with one version that is everything but its name.
 use super::field::{Errors, Field};
-use super::tree::{by_key, items, text, text_set};
 use super::{Context, Strategy, names as rules_of_names, standard};
 use asked::Asked;
 use keelson_machinery::definitions::{self, is_true, remember_stored};
 use keelson_machinery::structural::{is_known_format, unsupported};
+use keelson_machinery::tree::{by_key, items, text, text_set};
 use serde_json::{Value, json};
 
 mod asked;

@@ -1,7 +1,7 @@
 //! A schema as upstream's messages show it: its internal type, which leaves nothing out.
-use super::super::tree::{entries, items};
 use super::schema::{EMBEDDED, INT_OR_STRING, LIST_KEYS, LIST_TYPE, MAP_TYPE, PRESERVE, RULES};
 use keelson_machinery::go_text::json;
+use keelson_machinery::tree::{entries, items};
 use serde_json::Value;
 
 /// What a field holds, and so what it is when it is absent.

@@ -1,12 +1,12 @@
 //! The versions of a definition, each with its schema and what is served beside its objects.
 use super::super::field::{Errors, Field};
-use super::super::tree::{by_key, items, same};
 use super::super::{internal, names};
 use super::asked::Asked;
 use super::names::joined;
 use super::{parts, schema};
 use keelson_machinery::codec::is_original;
 use keelson_machinery::structural::Schema;
+use keelson_machinery::tree::{by_key, items, same};
 use serde_json::Value;
 use std::collections::HashSet;
 

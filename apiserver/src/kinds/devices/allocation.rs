@@ -2,8 +2,8 @@
 use super::claim::{request_name, request_names};
 use super::{ITEMS_MAX, configuration, json_object, label, list, pool_name, set};
 use crate::kinds::field::{Errors, Field};
-use crate::kinds::tree::{items, text};
 use crate::kinds::{conditions, ip, names, pod};
+use keelson_machinery::tree::{items, text};
 use serde_json::{Value, json};
 use std::collections::HashSet;
 

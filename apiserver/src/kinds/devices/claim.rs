@@ -1,8 +1,8 @@
 //! ResourceClaims and their templates: which devices are asked for.
 use super::{ITEMS_MAX, allocation, configuration, label, list, qualified_name, selectors, set};
 use crate::kinds::field::{Errors, Field};
-use crate::kinds::tree::items;
 use crate::kinds::{Context, Strategy, claims, names, standard};
+use keelson_machinery::tree::items;
 use serde_json::Value;
 
 const ALTERNATIVES_MAX: usize = 8;

@@ -1,7 +1,8 @@
 //! ResourceSlices: the devices that a driver publishes.
 use super::{ITEMS_MAX, label, pool_name, qualified_name, set};
 use crate::kinds::field::{Errors, Field};
-use crate::kinds::{Context, Strategy, names, pod, tree};
+use crate::kinds::{Context, Strategy, names, pod};
+use keelson_machinery::tree;
 use serde_json::Value;
 
 const DEVICES_MAX: usize = 128;

@@ -1,11 +1,11 @@
 //! CronJobs.
 use super::super::field::{Errors, Field};
-use super::super::tree::text;
 use super::super::workloads::{is_news, name_warning};
 use super::super::{Context, Strategy, pod, standard};
 use super::spec;
 use jiff::tz::TimeZone;
 use keelson_cron::Schedule;
+use keelson_machinery::tree::text;
 use serde_json::Value;
 
 /// CronJob names become Job names with eleven characters more.

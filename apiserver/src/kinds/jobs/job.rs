@@ -1,8 +1,9 @@
 //! Jobs.
 use super::super::field::{Errors, Field};
 use super::super::workloads::{is_news, name_warning, selects, selects_others};
-use super::super::{Context, Strategy, meta, names, pod, standard, tree};
+use super::super::{Context, Strategy, meta, names, pod, standard};
 use super::{spec, status};
+use keelson_machinery::tree;
 use serde_json::{Value, json};
 
 const NAME_LABELS: [&str; 2] = ["job-name", "batch.kubernetes.io/job-name"];

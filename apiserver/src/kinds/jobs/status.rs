@@ -1,9 +1,9 @@
 //! The status of a Job, whose controllers may be others than the one that is shipped
 //! (upstream: ValidateJobStatusUpdate, getStatusValidationOptions).
 use super::super::field::{Errors, Field};
-use super::super::tree::{items, same, text};
 use super::indexes;
 use super::spec::is_indexed;
+use keelson_machinery::tree::{items, same, text};
 use serde_json::Value;
 use std::collections::HashSet;
 

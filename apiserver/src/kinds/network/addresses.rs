@@ -1,7 +1,7 @@
 //! Cluster addresses as objects: IPAddresses and ServiceCIDRs.
 use super::super::field::{Errors, Field};
-use super::super::tree::items;
 use super::super::{Context, Strategy, internal, ip, names};
+use keelson_machinery::tree::items;
 use serde_json::Value;
 
 pub struct IpAddress;

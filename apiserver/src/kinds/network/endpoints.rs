@@ -1,7 +1,7 @@
 //! Endpoints, which EndpointSlices have replaced.
 use super::super::field::{Errors, Field};
-use super::super::tree::same;
 use super::super::{Context, Strategy, ip, names};
+use keelson_machinery::tree::same;
 use serde_json::Value;
 
 const MANAGED_BY: &str = "endpoints.kubernetes.io/managed-by";

@@ -1,7 +1,7 @@
 //! EndpointSlices.
 use super::super::field::{Errors, Field};
-use super::super::tree::{self, same};
 use super::super::{Context, Strategy, ip, meta, names, standard};
+use keelson_machinery::tree::{self, same};
 use serde_json::Value;
 use std::collections::HashSet;
 

@@ -2,8 +2,8 @@
 use super::super::field::{Errors, Field};
 use super::super::meta::{label_key, label_selector};
 use super::super::names;
-use super::super::tree::{items, text, text_set};
 use keelson_machinery::status::FieldError;
+use keelson_machinery::tree::{items, text, text_set};
 use std::collections::{HashMap, HashSet};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";

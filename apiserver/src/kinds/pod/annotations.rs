@@ -1,9 +1,9 @@
 //! Annotations of pods that mean something (upstream: ValidatePodSpecificAnnotations).
 use super::super::field::{Errors, Field};
 use super::super::meta::ANNOTATIONS_BYTES_MAX;
-use super::super::tree::text;
 use super::spec::tolerations;
 use keelson_machinery::status::FieldError;
+use keelson_machinery::tree::text;
 use serde_json::Value;
 use std::cell::LazyCell;
 use std::collections::HashSet;

@@ -1,10 +1,11 @@
 //! Containers of a pod (upstream: validateContainers and what it calls).
 use super::super::field::{Errors, Field};
-use super::super::{names, tree};
+use super::super::names;
 use super::resources::{self, Claims};
 use super::volumes::Volumes;
 use super::{env, mounts, probe, security};
 use keelson_machinery::status::FieldError;
+use keelson_machinery::tree;
 use std::collections::HashSet;
 
 const RESTART_POLICIES: [&str; 3] = ["Always", "Never", "OnFailure"];

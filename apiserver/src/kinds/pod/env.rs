@@ -1,9 +1,9 @@
 //! Variables of containers, and what they can tell of their pod (upstream: ValidateEnv, ValidateEnvFrom).
 use super::super::field::{Errors, Field};
 use super::super::names;
-use super::super::tree::by_key;
 use super::volumes::no_backsteps;
 use keelson_machinery::quantity::Quantity;
+use keelson_machinery::tree::by_key;
 use std::cell::LazyCell;
 
 /// What a variable can tell of its pod.

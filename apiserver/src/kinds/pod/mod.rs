@@ -1,6 +1,7 @@
 //! Pods (upstream: pkg/registry/core/pod/strategy.go).
 use super::field::{Errors, Field};
-use super::{Context, Strategy, ip, names, standard, tree};
+use super::{Context, Strategy, ip, names, standard};
+use keelson_machinery::tree;
 use serde_json::Value;
 use tree::{items, text};
 

@@ -1,7 +1,7 @@
 //! Where containers see volumes (upstream: ValidateVolumeMounts, ValidateVolumeDevices).
 use super::super::field::{Errors, Field};
-use super::super::tree::by_key;
 use super::volumes::{Volumes, descending_path};
+use keelson_machinery::tree::by_key;
 use std::collections::HashSet;
 
 pub fn mounts(container: &Field, volumes: &Volumes, errors: &mut Errors) {

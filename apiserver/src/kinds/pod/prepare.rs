@@ -1,9 +1,9 @@
 //! What the server itself writes into new pods (upstream: podStrategy.PrepareForCreate, DropDisabledPodFields).
 use super::super::disabled;
-use super::super::tree::{self, items, text};
 use super::annotations::APP_ARMOR;
 use super::names;
 use keelson_machinery::limits::MAPS_MAX;
+use keelson_machinery::tree::{self, items, text};
 use keelson_pods::Qos;
 use serde_json::{Value, json};
 use std::collections::HashMap;

@@ -1,8 +1,8 @@
 //! Changed resources of a pod that exists (upstream: podResizeStrategy, ValidatePodResize).
 use super::super::field::{Errors, Field};
 use super::super::standard;
-use super::super::tree::{self, items, same, text};
 use super::annotations::MIRROR;
+use keelson_machinery::tree::{self, items, same, text};
 use keelson_pods::Qos;
 use serde_json::Value;
 

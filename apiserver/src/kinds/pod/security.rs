@@ -1,8 +1,9 @@
 //! Security contexts of pods and containers (upstream: validatePodSpecSecurityContext, ValidateSecurityContext).
 use super::super::field::{Errors, Field};
-use super::super::{names, tree};
+use super::super::names;
 use super::volumes::descending_path;
 use keelson_machinery::status::FieldError;
+use keelson_machinery::tree;
 use serde_json::Value;
 use std::collections::HashSet;
 

@@ -1,8 +1,8 @@
 //! Updates of a pod's status (upstream: podStatusStrategy, ValidatePodStatusUpdate).
 use super::super::field::{Errors, Field};
-use super::super::tree::{self, items, text};
 use super::super::{ip, meta, names};
 use super::annotations;
+use keelson_machinery::tree::{self, items, text};
 use serde_json::{Value, json};
 use std::cell::LazyCell;
 use std::collections::{HashMap, HashSet, VecDeque};

@@ -1,8 +1,8 @@
 //! What may change in a pod that exists (upstream: ValidatePodUpdate, ValidatePodEphemeralContainersUpdate).
 use super::super::field::{Errors, Field};
-use super::super::tree::{self, items, same, text};
 use super::super::{diff, internal};
 use super::annotations::{self, MIRROR};
+use keelson_machinery::tree::{self, items, same, text};
 use serde_json::Value;
 use std::collections::{HashMap, HashSet};
 

@@ -3,10 +3,10 @@
 //! Cells are computed from the JSON tree, those of `-o wide` included; a kind without a printer shows its
 //! name and when it was created.
 use super::Kind;
-use super::tree::{entries, items, text};
 use jiff::Timestamp;
 use keelson_machinery::definitions::Columns;
 use keelson_machinery::resources;
+use keelson_machinery::tree::{entries, items, text};
 use serde_json::Value;
 
 mod access;

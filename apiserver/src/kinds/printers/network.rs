@@ -1,14 +1,11 @@
 //! Services, their endpoints, and what lets traffic in.
 use super::{Row, created_since, items, labels, name, or, selector, some_of, text};
 use jiff::Timestamp;
+use keelson_machinery::tree::strings;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
 const SHOWN_MAX: usize = 3;
-
-fn strings(v: &Value) -> Vec<String> {
-    items(v).iter().map(|s| text(s).to_owned()).collect()
-}
 
 /// Addresses of a load balancer, sorted.
 fn balancer(o: &Value) -> Vec<String> {

@@ -1,8 +1,8 @@
 //! `ipFamilyPolicy` and `ipFamilies` of a Service, from what it asks for and what the cluster has (KEP-563).
 use super::super::field::{Errors, Field};
 use super::super::ip;
-use super::super::tree::{self, items, text};
 use super::{is_headless, needs_cluster_ip, validate};
+use keelson_machinery::tree::{self, items, text};
 use serde_json::Value;
 use std::net::IpAddr;
 

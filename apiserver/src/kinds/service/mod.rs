@@ -1,6 +1,7 @@
 //! Services (upstream: pkg/registry/core/service). Addresses and node ports come from [`crate::allocation`].
 use super::field::{Errors, Field};
-use super::{Context, Strategy, ip, names, standard, tree};
+use super::{Context, Strategy, ip, names, standard};
+use keelson_machinery::tree;
 use serde_json::Value;
 use std::collections::{HashMap, HashSet};
 use tree::{items, same, text};

@@ -1,8 +1,8 @@
 //! Rules on Services (upstream: ValidateService, ValidateServiceUpdate).
 use super::super::field::{Errors, Field};
-use super::super::tree::{items, same, text};
 use super::super::{ip, meta, names, pod};
 use super::{externally_accessible, is_headless, needs_health_check};
+use keelson_machinery::tree::{items, same, text};
 use serde_json::{Value, json};
 use std::collections::HashSet;
 

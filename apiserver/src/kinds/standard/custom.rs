@@ -8,13 +8,14 @@ pub use super::super::definitions::violations;
 pub use embedded::validate as validate_embedded;
 
 use super::super::field::{Errors, Field};
+use super::super::meta;
 use super::super::names::{self, Rule};
-use super::super::{meta, tree};
 use crate::limits::WARNINGS_MAX;
 use keelson_cel::rules::Outcome;
 use keelson_machinery::definitions::CustomKind;
 use keelson_machinery::status::FieldError;
 use keelson_machinery::structural::{self, Formats, Schema};
+use keelson_machinery::tree;
 use serde_json::Value;
 use std::collections::HashSet;
 

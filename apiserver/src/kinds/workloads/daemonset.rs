@@ -1,7 +1,8 @@
 //! DaemonSets.
 use super::super::field::{Errors, Field};
-use super::super::{Context, Strategy, meta, pod, tree};
+use super::super::{Context, Strategy, meta, pod};
 use super::{always_restarts, at_most_100_percent, collisions, count_or_percent, immutable_selector};
+use keelson_machinery::tree;
 use serde_json::Value;
 
 /// Counts changes of the template; the controller labels pods by it.

@@ -1,7 +1,8 @@
 //! Deployments and ReplicaSets.
 use super::super::field::{Errors, Field};
-use super::super::{Context, Strategy, pod, standard, tree};
+use super::super::{Context, Strategy, pod, standard};
 use super::{always_restarts, at_most_100_percent, collisions, count_or_percent, immutable_selector, parts_of};
+use keelson_machinery::tree;
 use serde_json::Value;
 
 const COUNTS: [&str; 9] = [

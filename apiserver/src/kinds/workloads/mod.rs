@@ -1,9 +1,9 @@
 //! Kinds that keep pods running by a template (upstream: pkg/apis/apps/validation, pkg/registry/apps).
 use super::field::{Errors, Field};
-use super::tree::{self, same};
 use super::{Context, meta, names, pod, standard};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use keelson_machinery::labels::Selector;
+use keelson_machinery::tree::{self, same};
 use serde_json::Value;
 
 mod daemonset;

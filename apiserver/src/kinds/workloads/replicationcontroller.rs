@@ -1,8 +1,9 @@
 //! ReplicationControllers (upstream: ValidateReplicationControllerSpec).
 use super::super::field::{Errors, Field};
-use super::super::{Context, Strategy, pod, standard, tree};
+use super::super::{Context, Strategy, pod, standard};
 use super::always_restarts;
 use super::deployment::replica_counts;
+use keelson_machinery::tree;
 use serde_json::Value;
 
 pub struct ReplicationController;

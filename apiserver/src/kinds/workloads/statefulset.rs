@@ -1,7 +1,8 @@
 //! StatefulSets.
 use super::super::field::{Errors, Field};
-use super::super::{Context, Strategy, claims, names, pod, tree, warnings};
+use super::super::{Context, Strategy, claims, names, pod, warnings};
 use super::{always_restarts, at_most_100_percent, collisions, count_or_percent, parts_of};
+use keelson_machinery::tree;
 use serde_json::{Value, json};
 
 /// Parts of the spec that an update may change.

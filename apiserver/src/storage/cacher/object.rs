@@ -1,15 +1,14 @@
 //! Stored bytes and the little of them that selection needs.
 use crate::kinds::custom::Custom;
 use crate::kinds::standard::scalar_at;
-use crate::kinds::tree::{entries, text};
 use crate::kinds::{Form, Kind};
 use crate::registry::{damaged, stored};
-use crate::storage::KeyValue;
-use crate::storage::Revision;
+use crate::storage::{KeyValue, Revision};
 use bytes::Bytes;
 use keelson_machinery::codec::{self, SlimMeta};
 use keelson_machinery::status::ApiError;
 use keelson_machinery::structural::served_as_stored;
+use keelson_machinery::tree::{entries, text};
 use keelson_machinery::{meta, resources};
 use parking_lot::Mutex;
 use serde_json::Value;

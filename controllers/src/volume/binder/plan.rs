@@ -1,12 +1,13 @@
 //! The next step for a claim or a volume.
 use super::matching::{best_volume, default_class, mismatch, same_mode};
 use crate::common::metadata::Meta;
-use crate::common::untyped::{field, text};
+use crate::common::untyped::field;
 use crate::volume::objects::{Claim, ClaimExt, Volume};
 use k8s_openapi::api::core::v1::PersistentVolumeClaimStatus;
 use k8s_openapi::apimachinery::pkg::api::resource;
 use keelson_client::DynamicObject;
 use keelson_machinery::quantity::Quantity;
+use keelson_machinery::tree::text;
 use std::sync::Arc;
 
 /// Marks a claim that has been bound. From then on it is Bound or Lost.

@@ -2,6 +2,7 @@
 use crate::pod::PodExt;
 use k8s_openapi::api::core::v1::{Pod, PodResourceClaim};
 use keelson_client::Client;
+use keelson_machinery::tree::items;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,21 +51,24 @@ pub async fn fetch(client: &Client, pod: &Pod) -> Result<BTreeMap<String, Reserv
     Ok(claims)
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
 fn check(pod: &Pod, claim: &Value, generated: bool) -> Result<Reserved, String> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let (metadata, status) = (&claim["metadata"], &claim["status"]);
     let (name, uid) = (text(&metadata["name"]), text(&metadata["uid"]));
     let (namespace, pod_name, pod_uid) = (pod.namespace(), pod.name(), pod.uid());
-    if generated && !items(&metadata["ownerReferences"]).any(|o| o["uid"] == pod_uid && o["controller"] == true) {
+    if generated
+        && !items(&metadata["ownerReferences"])
+            .iter()
+            .any(|o| o["uid"] == pod_uid && o["controller"] == true)
+    {
         return Err(format!(
             "ResourceClaim {namespace}/{name} was not created for pod {namespace}/{pod_name} (pod is not owner)"
         ));
     }
-    if !items(&status["reservedFor"]).any(|consumer| consumer["uid"] == pod_uid) {
+    if !items(&status["reservedFor"])
+        .iter()
+        .any(|consumer| consumer["uid"] == pod_uid)
+    {
         return Err(format!(
             "pod {pod_name} ({pod_uid}) is not allowed to use ResourceClaim {name} ({uid})"
         ));
@@ -72,7 +76,7 @@ fn check(pod: &Pod, claim: &Value, generated: bool) -> Result<Reserved, String> 
     if status["allocation"].is_null() {
         return Err(format!("ResourceClaim {name}: not allocated"));
     }
-    let results = items(&status["allocation"]["devices"]["results"]);
+    let results = items(&status["allocation"]["devices"]["results"]).iter();
     let drivers = results.map(|result| text(&result["driver"])).collect();
     Ok(Reserved { name, uid, drivers })
 }

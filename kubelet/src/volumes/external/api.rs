@@ -2,6 +2,7 @@
 use crate::agent::Agent;
 use http::Method;
 use keelson_client::Result;
+use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -50,16 +51,6 @@ pub async fn patch(agent: &Agent, path: &str, patch: Value) -> Result<Value> {
         body,
     );
     keelson_client::json::decode(path, &answer.await?)
-}
-
-/// A string, or the empty one.
-pub fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-/// The items of a list, or none.
-pub fn items(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
 }
 
 /// A map of strings, or the empty one.

@@ -1,10 +1,11 @@
 //! The kubelet's half of attaching. It lists a volume in `volumesInUse` before it checks the attachment, and until it
 //! has unstaged the volume, so that the controller never detaches a mounted one.
-use super::api::{self, items};
+use super::api;
 use super::record::Record;
 use crate::agent::Agent;
 use crate::{Error, Result};
 use k8s_openapi::api::core::v1::Node;
+use keelson_machinery::tree::items;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,4 @@
 //! NFS shares, mounted once for each pod. The machine needs `mount.nfs`.
-use super::api::text;
 use super::plugin::{self, Job, Ownership, Plugin};
 use super::programs;
 use super::record::Record;
@@ -7,6 +6,7 @@ use crate::Result;
 use crate::agent::Agent;
 use crate::volumes::{mounts, volume_dir};
 use async_trait::async_trait;
+use keelson_machinery::tree::text;
 use std::path::{Path, PathBuf};
 
 pub struct Nfs;

@@ -1,12 +1,12 @@
 //! Follows a pod's volume through its claim to the storage behind it.
-use super::api::{self, items, text};
-use super::csi;
 use super::plugin::{Job, Kind};
 use super::record::{Phase, Record};
+use super::{api, csi};
 use crate::agent::Agent;
 use crate::pod::PodExt;
 use k8s_openapi::api::core::v1::{Node, NodeSelector, Pod, Volume};
 use keelson_client::{Api, json};
+use keelson_machinery::tree::{items, text};
 use keelson_pods::affinity::Term;
 use keelson_pods::volumes::claim_name;
 use serde_json::Value;

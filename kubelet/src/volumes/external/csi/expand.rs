@@ -2,10 +2,11 @@
 use super::{TIMEOUT, is_final, requests};
 use crate::plugins::within;
 use crate::pod::PodExt;
-use crate::volumes::external::api::{self, items, storage_bytes, text};
+use crate::volumes::external::api::{self, storage_bytes};
 use crate::volumes::external::plugin::Job;
 use crate::{Error, Result};
 use k8s_openapi::api::core::v1::ObjectReference;
+use keelson_machinery::tree::{items, text};
 use keelson_proto_node::csi::Feature;
 use serde_json::{Value, json};
 use tonic::Code;

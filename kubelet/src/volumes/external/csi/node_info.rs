@@ -1,7 +1,8 @@
 //! Shows a driver in the API: an entry in the CSINode, and its id and topology on the Node.
 use crate::agent::Agent;
-use crate::volumes::external::api::{self, STORAGE, items, text};
+use crate::volumes::external::api::{self, STORAGE};
 use crate::{Error, Result};
+use keelson_machinery::tree::{items, text};
 use keelson_proto_node::csi::NodeInfo;
 use serde_json::{Map, Value, json};
 

@@ -1,13 +1,14 @@
 //! Builds the requests to a driver from the pod, the volume and the CSIDriver.
 use super::staging_path;
 use crate::pod::PodExt;
-use crate::volumes::external::api::{items, strings, text};
+use crate::volumes::external::api::strings;
 use crate::volumes::external::plugin::{Job, Ownership};
 use crate::volumes::external::record::Record;
 use crate::volumes::external::source::Source;
 use crate::volumes::fs_group;
 use crate::{Error, Result};
 use k8s_openapi::api::core::v1::ServiceAccountTokenProjection;
+use keelson_machinery::tree::{items, text};
 use keelson_proto_node::csi::{self as pb, Feature, Mode};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

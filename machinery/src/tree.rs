@@ -1,23 +1,31 @@
-//! Reading JSON trees without ceremony: absent and mistyped read as empty.
-use keelson_machinery::codec::is_original;
-use keelson_machinery::schema::{self, Shape, TypeId};
-use keelson_machinery::work;
+//! Accessors for JSON trees. A value that is absent or of another type reads as empty.
+use crate::codec::is_original;
+use crate::schema::{self, Shape, TypeId};
+use crate::work;
 use serde_json::{Map, Value};
 use std::collections::{HashMap, HashSet};
 
+/// A string.
 pub fn text(v: &Value) -> &str {
     work::count(1);
     v.as_str().unwrap_or_default()
 }
 
+/// The items of a list.
 pub fn items(v: &Value) -> &[Value] {
     let items = v.as_array().map(Vec::as_slice).unwrap_or_default();
     work::count(items.len());
     items
 }
 
+/// The members of an object.
 pub fn entries(v: &Value) -> impl Iterator<Item = (&String, &Value)> {
     v.as_object().into_iter().flatten().inspect(|_| work::count(1))
+}
+
+/// The strings of a list.
+pub fn strings(list: &Value) -> Vec<String> {
+    items(list).iter().map(|item| text(item).to_owned()).collect()
 }
 
 /// The texts of a list, for looking up many.
@@ -46,6 +54,7 @@ pub fn set(v: &mut Value, parent: &str, key: &str, value: Value) {
     }
 }
 
+/// Removes `v.parent.key`.
 pub fn remove(v: &mut Value, parent: &str, key: &str) {
     if let Some(m) = v.get_mut(parent).and_then(Value::as_object_mut) {
         m.remove(key);
@@ -107,6 +116,7 @@ fn keeps_structures(id: TypeId, a: &Value, b: &Value) -> bool {
     })
 }
 
+/// Whether it is null, or a list or object without any value in it.
 pub fn is_empty(v: &Value) -> bool {
     match v {
         Value::Null => true,
