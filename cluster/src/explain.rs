@@ -4,7 +4,7 @@ use crate::cli::Output;
 use crate::fail::{Context, Failure, Result};
 use clap::{Args, Subcommand};
 use keelson_client::{Client, Config};
-use keelson_machinery::labels::dns1123_subdomain;
+use keelson_machinery::names::dns_subdomain;
 use keelson_print::println;
 use keelson_scheduler::offline::{Explanation, NodeReport, Simulator};
 use serde_json::{Value, json};
@@ -44,7 +44,7 @@ pub struct PodArgs {
 }
 
 fn object_name(name: &str) -> Result<String, String> {
-    dns1123_subdomain(name).pop().map_or_else(|| Ok(name.to_owned()), Err)
+    dns_subdomain(name).pop().map_or_else(|| Ok(name.to_owned()), Err)
 }
 
 pub fn run(Subject::Pod(args): Subject) -> Result<()> {

@@ -25,7 +25,7 @@ impl ObjectKey {
     /// refer to objects, and they become part of a selector and of a path.
     fn is_valid(&self) -> bool {
         let (ObjectKey::ConfigMap { name, .. } | ObjectKey::Secret { name, .. }) = self;
-        keelson_machinery::labels::dns1123_subdomain(name).is_empty()
+        keelson_machinery::names::dns_subdomain(name).is_empty()
     }
 }
 

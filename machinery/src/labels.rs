@@ -11,7 +11,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 pub use matcher::Matcher;
 use std::collections::BTreeMap;
 use std::fmt;
-pub use validate::{dns1035_label, dns1123_label, dns1123_subdomain, label_key, label_value};
 
 /// `=` and `==` are [`Operator::In`] with one value, `!=` is [`Operator::NotIn`] with one.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -18,6 +18,7 @@ pub mod labels;
 pub mod limits;
 pub mod managed;
 pub mod meta;
+pub mod names;
 pub mod node;
 pub mod openapi;
 pub mod patch;

@@ -3,7 +3,7 @@
 use crate::auth::UserInfo;
 use crate::config_file;
 use crate::endpoints::Info;
-use crate::kinds::names;
+use keelson_machinery::names;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::path::Path;

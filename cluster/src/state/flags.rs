@@ -5,6 +5,7 @@ use crate::fail::{Context, Failure, Result};
 use crate::layout::Layout;
 use clap::Args;
 use ipnet::IpNet;
+use keelson_machinery::names;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -59,12 +60,7 @@ pub struct MachineFlags {
 
 /// Accepts a DNS subdomain.
 pub fn parse_name(text: &str) -> Result<String, &'static str> {
-    let is_label = |label: &str| {
-        (1..=63).contains(&label.len())
-            && label.trim_matches('-') == label
-            && label.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-'))
-    };
-    (text.len() <= 253 && text.split('.').all(is_label))
+    (text.len() <= names::DNS_SUBDOMAIN_LENGTH_MAX && text.split('.').all(|label| names::dns_label(label).is_empty()))
         .then(|| text.to_owned())
         .ok_or("use a DNS name in lowercase")
 }

@@ -78,7 +78,7 @@ impl Error {
             message: if answered {
                 format!("{:?}: {}", status.code(), status.message())
             } else {
-                format!("broken: {}", super::chain(status))
+                format!("broken: {}", keelson_stdx::error_chain(status))
             },
             refused: false,
             broken: !answered,

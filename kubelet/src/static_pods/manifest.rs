@@ -2,7 +2,7 @@
 use crate::pod::{CONFIG_HASH, CONFIG_MIRROR, CONFIG_SOURCE, PodExt};
 use k8s_openapi::api::core::v1::{Pod, Toleration};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use keelson_machinery::{defaults, resources, strict};
+use keelson_machinery::{defaults, names, resources, strict};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use std::collections::HashSet;
@@ -110,7 +110,7 @@ fn reference(value: &Value) -> Option<&'static str> {
 /// Checks what the kubelet relies on: names become paths. The API server validates the rest on the mirror pod.
 fn validate(pod: &Pod) -> Result<(), String> {
     let spec = pod.spec();
-    if pod.name().len() > 253 || !pod.name().split('.').all(is_label) {
+    if !names::dns_subdomain(pod.name()).is_empty() {
         return Err(format!(
             "metadata.name: {:?} is not a lowercase RFC 1123 subdomain",
             pod.name()
@@ -145,16 +145,10 @@ fn validate(pod: &Pod) -> Result<(), String> {
     Ok(())
 }
 
-fn is_label(name: &str) -> bool {
-    !name.is_empty()
-        && name.trim_matches('-') == name
-        && name.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-'))
-}
-
 fn unique_labels<'a>(field: &str, names: impl Iterator<Item = &'a str>) -> Result<HashSet<&'a str>, String> {
     let mut seen = HashSet::new();
     for name in names {
-        if name.len() > 63 || !is_label(name) {
+        if !names::dns_label(name).is_empty() {
             return Err(format!("{field}: {name:?} is not a lowercase RFC 1123 label"));
         }
         if !seen.insert(name) {

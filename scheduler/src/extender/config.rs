@@ -1,7 +1,7 @@
 //! The list `extenders` of a KubeSchedulerConfiguration.
 use base64::Engine;
 use keelson_client::config::{Auth, Config, Source};
-use keelson_machinery::labels::label_key;
+use keelson_machinery::names::qualified_name;
 use keelson_machinery::status::FieldError;
 use serde::Deserialize;
 use serde_json::json;
@@ -101,7 +101,7 @@ pub(super) fn validate(all: &[Settings], errors: &mut Vec<FieldError>) {
         }
         for (m, ManagedResource { name, .. }) in settings.managed_resources.iter().enumerate() {
             let is_native = !name.contains('/') || name.contains("kubernetes.io/") || name.starts_with("requests.");
-            let why = if is_native || !label_key(name).is_empty() {
+            let why = if is_native || !qualified_name(name).is_empty() {
                 "is an invalid extended resource name"
             } else if !managed.insert(name) {
                 "duplicate extender managed resource name"

@@ -152,7 +152,7 @@ impl<'a> View<'a> {
 fn sparse<const N: usize>(members: [(&str, Value); N]) -> Value {
     members
         .into_iter()
-        .filter(|(_, value)| value != "" && !kinds::tree::is_empty(value))
+        .filter(|(_, value)| value != "" && !keelson_machinery::tree::is_empty(value))
         .collect()
 }
 

@@ -7,7 +7,7 @@ use super::view::View;
 use crate::audit;
 use crate::webhooks::{Endpoint, review_version};
 use keelson_cel::admission::{Compiled, Compiler};
-use keelson_machinery::labels::label_key;
+use keelson_machinery::names::qualified_name;
 use keelson_machinery::patch::json_patch;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{entries, items, text};
@@ -210,7 +210,7 @@ impl Webhook {
             .add(warnings.map(|warning| text(warning).to_owned()));
         for (key, value) in entries(&response["auditAnnotations"]).take(NOTES_MAX) {
             let key = format!("{}/{key}", self.name);
-            match label_key(&key).first() {
+            match qualified_name(&key).first() {
                 None => audit::annotate(key, text(value)),
                 Some(error) => tracing::warn!(webhook = self.name, error, "invalid key of an audit annotation"),
             }

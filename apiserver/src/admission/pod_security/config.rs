@@ -1,7 +1,7 @@
 //! The PodSecurityConfiguration: defaults and exemptions.
 
 use crate::config_file;
-use crate::kinds::names;
+use keelson_machinery::names;
 use keelson_pod_security::{LABEL_PREFIX, Policy};
 use serde::Deserialize;
 use serde_json::Value;

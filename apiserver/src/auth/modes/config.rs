@@ -5,7 +5,7 @@ use crate::auth::Decision;
 use crate::auth::expression::{Expression, Variable};
 use crate::auth::review_client::{ReviewClient, TIMEOUT_MAX, WebhookOptions};
 use crate::config_file::{self, duration, ensure, ensure_unique};
-use crate::kinds::names;
+use keelson_machinery::names;
 use serde::Deserialize;
 use std::path::PathBuf;
 use std::time::Duration;

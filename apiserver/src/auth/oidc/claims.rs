@@ -3,7 +3,7 @@ use super::config::{ClaimRule, Extra, JwtAuthenticator, Mapping};
 use crate::auth::UserInfo;
 use crate::auth::expression::{Expression, Variable};
 use crate::config_file::{ensure, ensure_unique};
-use crate::kinds::names;
+use keelson_machinery::names;
 use serde_json::{Value, json};
 
 const NOT_BOTH: &str = "claim and expression can't both be set";

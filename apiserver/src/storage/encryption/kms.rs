@@ -2,8 +2,8 @@
 //! AES-GCM key from the seed. So a write never calls the plugin, and a read does so once per seed.
 use super::cipher::{self, Keyed};
 use crate::expiring::Cache;
-use crate::kinds::names;
 use bytes::Bytes;
+use keelson_machinery::names;
 use keelson_proto_kms::key_management_service_client::KeyManagementServiceClient;
 use keelson_proto_kms::{Empty, Envelope, Message, Plain, SecretKind, Unwrap, Wrapped};
 use parking_lot::Mutex;

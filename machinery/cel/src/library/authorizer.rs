@@ -4,7 +4,7 @@
 use super::Row;
 use crate::types::Native;
 use crate::value::{Error, Evaluated, Value};
-use keelson_machinery::labels::{dns1123_label, dns1123_subdomain};
+use keelson_machinery::names::{dns_label, dns_subdomain};
 use std::sync::Arc;
 
 /// A question to the authorizer. Its strings are shared, because every step of the builder copies it.
@@ -119,10 +119,10 @@ fn service_account<'a>(args: &mut [Value<'a>]) -> Evaluated<'a> {
     else {
         return Err(Error::NO_OVERLOAD);
     };
-    if !dns1123_subdomain(name).is_empty() {
+    if !dns_subdomain(name).is_empty() {
         return Err(Error::new("Invalid service account name"));
     }
-    if !dns1123_label(namespace).is_empty() {
+    if !dns_label(namespace).is_empty() {
         return Err(Error::new("Invalid service account namespace"));
     }
     let check = Check {

@@ -2,7 +2,7 @@
 //! (upstream: apiserver, pkg/cel/library/format.go).
 use super::Row;
 use crate::value::{Error, Evaluated, Value};
-use keelson_machinery::labels::{dns1035_label, dns1123_label, dns1123_subdomain, label_key, label_value};
+use keelson_machinery::names::{dns_1035_label, dns_label, dns_subdomain, label_value, qualified_name};
 use keelson_machinery::structural::{is_format, is_request_uri};
 
 #[derive(Debug)]
@@ -61,13 +61,13 @@ const fn format(name: &'static str, regex_chars: u64, check: fn(&str) -> Vec<Str
         regex_chars,
     }
 }
-static LABEL: Format = format("DNS1123Label", 30, dns1123_label);
-static SUBDOMAIN: Format = format("DNS1123Subdomain", 60, dns1123_subdomain);
-static OLD_LABEL: Format = format("DNS1035Label", 30, dns1035_label);
-static QUALIFIED: Format = format("QualifiedName", 60, label_key);
-static LABEL_PREFIX: Format = format("DNS1123LabelPrefix", 30, |s| dns1123_label(&prefix(s)));
-static SUBDOMAIN_PREFIX: Format = format("DNS1123SubdomainPrefix", 60, |s| dns1123_subdomain(&prefix(s)));
-static OLD_LABEL_PREFIX: Format = format("DNS1035LabelPrefix", 30, |s| dns1035_label(&prefix(s)));
+static LABEL: Format = format("DNS1123Label", 30, dns_label);
+static SUBDOMAIN: Format = format("DNS1123Subdomain", 60, dns_subdomain);
+static OLD_LABEL: Format = format("DNS1035Label", 30, dns_1035_label);
+static QUALIFIED: Format = format("QualifiedName", 60, qualified_name);
+static LABEL_PREFIX: Format = format("DNS1123LabelPrefix", 30, |s| dns_label(&prefix(s)));
+static SUBDOMAIN_PREFIX: Format = format("DNS1123SubdomainPrefix", 60, |s| dns_subdomain(&prefix(s)));
+static OLD_LABEL_PREFIX: Format = format("DNS1035LabelPrefix", 30, |s| dns_1035_label(&prefix(s)));
 static LABEL_VALUE: Format = format("LabelValue", 40, label_value);
 static URI: Format = format("URI", 1103, |s| match is_request_uri(s) {
     true => Vec::new(),

@@ -18,7 +18,7 @@ use crate::routing::{Routes, Table};
 use crate::secrets::Secrets;
 use k8s_openapi::api::core::v1::Service;
 use keelson_client::DynamicObject;
-use keelson_machinery::labels::{dns1123_label, dns1123_subdomain};
+use keelson_machinery::names::{dns_label, dns_subdomain};
 pub use regexes::Regexes;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -186,7 +186,7 @@ impl Translator<'_> {
         is_valid: fn(&Secrets, &str) -> bool,
     ) -> Option<String> {
         // The names become part of a URL and of a selector.
-        if !dns1123_label(namespace).is_empty() || !dns1123_subdomain(name).is_empty() {
+        if !dns_label(namespace).is_empty() || !dns_subdomain(name).is_empty() {
             return None;
         }
         let key = format!("{namespace}/{name}");

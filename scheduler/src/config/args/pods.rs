@@ -2,7 +2,7 @@
 use super::Errors;
 use crate::framework::HOSTNAME;
 use k8s_openapi::api::core::v1::TopologySpreadConstraint;
-use keelson_machinery::labels::label_key;
+use keelson_machinery::names::qualified_name;
 use keelson_machinery::status::FieldError;
 use serde::Deserialize;
 use serde_json::json;
@@ -65,7 +65,7 @@ impl FileSpread {
             match key.as_str() {
                 "" => errors.push(FieldError::required(at(".topologyKey"), "can not be empty")),
                 _ => errors.extend(
-                    label_key(key)
+                    qualified_name(key)
                         .iter()
                         .map(|why| FieldError::invalid(at(".topologyKey"), &json!(key), why)),
                 ),
