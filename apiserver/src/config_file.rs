@@ -32,11 +32,7 @@ pub fn contents(path: &Path) -> Result<Vec<u8>, String> {
 
 /// Parses YAML or JSON.
 pub fn tree(bytes: &[u8]) -> Result<Value, String> {
-    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-    // The parser's further lines quote the file, which may hold keys.
-    let (document, mut repeated) =
-        crate::endpoints::yaml::parse(bytes).map_err(|e| e.message.lines().next().unwrap_or_default().to_owned())?;
-    repeated.pop().map_or(Ok(document), Err)
+    keelson_yaml::parse(bytes).map_err(|error| error.to_string())
 }
 
 fn take_type(document: &mut Value, kind: &str, api_versions: &[&str]) -> Result<(), String> {

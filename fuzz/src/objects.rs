@@ -1,8 +1,5 @@
 //! Request bodies.
 
-#[path = "../../apiserver/src/endpoints/yaml.rs"]
-mod yaml_body;
-
 use keelson_machinery::resources::{self, Resource};
 use keelson_machinery::{codec, strict};
 use serde_json::Value;
@@ -50,9 +47,10 @@ pub fn protobuf(input: &[u8]) {
     }
 }
 
-/// A YAML body. The parser's thread does not panic.
+/// YAML. What is read is written so that it reads the same.
 pub fn yaml(input: &[u8]) {
-    if let Err(error) = yaml_body::parse(input) {
-        assert_ne!(error.code, 500, "{error}");
+    if let Ok(value) = keelson_yaml::parse(input) {
+        let text = keelson_yaml::to_string(&value).expect("a tree is written");
+        assert_eq!(keelson_yaml::parse(text.as_bytes()), Ok(value));
     }
 }

@@ -23,13 +23,7 @@ impl StaticTokens {
     /// # Errors
     /// A file that cannot be read, is too large, or has a line that is not of the form.
     pub fn read(path: &Path) -> Result<Self, Error> {
-        let size = std::fs::metadata(path)
-            .map_err(|e| Error(format!("read it: {e}")))?
-            .len();
-        if size > FILE_BYTES_MAX {
-            return Err(Error(format!("it has {size} bytes, more than {FILE_BYTES_MAX}")));
-        }
-        Self::parse(&std::fs::read_to_string(path).map_err(|e| Error(format!("read it: {e}")))?)
+        Self::parse(&keelson_stdx::read_text(path, FILE_BYTES_MAX).map_err(Error)?)
     }
 
     pub(super) fn parse(text: &str) -> Result<Self, Error> {

@@ -74,7 +74,7 @@ pub fn text(code: u16, json: Vec<u8>, encoding: Encoding) -> Result<Response<Bod
     let Ok(plain) = codec::parse_tree(&json) else {
         return Ok(bytes(code, encoding.content_type(), json));
     };
-    let text = serde_saphyr::to_string(&plain).map_err(ApiError::internal)?;
+    let text = keelson_yaml::to_string(&plain).map_err(ApiError::internal)?;
     Ok(bytes(code, encoding.content_type(), text))
 }
 

@@ -85,7 +85,7 @@ fn yaml(head: &Value, key: &str, items: impl Iterator<Item = Result<Value, ApiEr
     for item in items {
         // By way of JSON: a tree may hold more than what is to be seen.
         let json = respond::json_text(&item?);
-        let block = serde_json::from_slice::<Value>(&json).map(|plain| serde_saphyr::to_string(&[plain]));
+        let block = serde_json::from_slice::<Value>(&json).map(|plain| keelson_yaml::to_string(&vec![plain].into()));
         match block {
             Ok(block) => sequence += &block.map_err(ApiError::internal)?,
             // Embedded JSON may hold what no tree does. JSON is YAML too.
@@ -97,7 +97,7 @@ fn yaml(head: &Value, key: &str, items: impl Iterator<Item = Result<Value, ApiEr
         if name == key && !sequence.is_empty() {
             out.extend([key, ":\n", &sequence]);
         } else {
-            out += &serde_saphyr::to_string(&serde_json::json!({name: value})).map_err(ApiError::internal)?;
+            out += &keelson_yaml::to_string(&serde_json::json!({name: value})).map_err(ApiError::internal)?;
         }
     }
     Ok(out)

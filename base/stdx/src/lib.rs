@@ -7,9 +7,11 @@ mod backoff;
 pub mod duration;
 mod errors;
 mod log_file;
+mod text;
 mod watched;
 
 pub use backoff::Backoff;
 pub use errors::{error_chain, io_text};
 pub use log_file::{LogFile, Retention, Rotation};
-pub use watched::{Watched, read_limited};
+pub use text::{decode_text, read_limited, read_text};
+pub use watched::Watched;

@@ -1,24 +1,13 @@
 //! Files that are read again when they have changed, so that a renewed certificate needs no restart.
 
-use crate::io_text;
+use crate::read_limited;
 use parking_lot::Mutex;
-use std::io::Read;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 /// The largest watched file. Revocation lists are the large ones.
 const FILE_BYTES_MAX: u64 = 64 << 20;
-
-/// Reads a file of at most `bytes_max`. An error names the file.
-pub fn read_limited(path: &Path, bytes_max: u64) -> Result<Vec<u8>, String> {
-    let mut bytes = Vec::new();
-    match std::fs::File::open(path).and_then(|file| file.take(bytes_max + 1).read_to_end(&mut bytes)) {
-        Ok(length) if length as u64 <= bytes_max => Ok(bytes),
-        Ok(_) => Err(format!("open {}: larger than {bytes_max} bytes", path.display())),
-        Err(error) => Err(format!("open {}: {}", path.display(), io_text(&error))),
-    }
-}
 
 /// Differs between two contents of a file: the time of its last change, its length, and its inode.
 type Stamp = Option<(i64, i64, u64, u64)>;

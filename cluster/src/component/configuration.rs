@@ -75,9 +75,8 @@ impl Configuration {
     }
 
     fn read(&mut self, file: &Path) -> Result<()> {
-        let text = std::fs::read_to_string(file).context(|| "read the file")?;
-        let document: Value =
-            serde_saphyr::from_str(text.trim_start_matches('\u{feff}')).context(|| "parse the file")?;
+        let bytes = std::fs::read(file).context(|| "read the file")?;
+        let document = keelson_yaml::parse(&bytes).context(|| "parse the file")?;
         let known = document["apiVersion"] == self.api_version && document["kind"] == self.kind;
         match document {
             Value::Object(map) if known => self.merge("", map, file.parent().unwrap_or(file)),

@@ -105,7 +105,7 @@ async fn cluster_info(address: &str) -> Result<(Value, Option<jiff::Timestamp>)>
 /// The CA in cluster-info, if the token pins and signs it.
 fn verify(data: &Value, token: &Token) -> Result<Vec<u8>> {
     let kubeconfig = text(&data["kubeconfig"]);
-    let parsed: Value = serde_saphyr::from_str(kubeconfig).context(|| "parse cluster-info")?;
+    let parsed = keelson_yaml::parse(kubeconfig.as_bytes()).context(|| "parse cluster-info")?;
     let ca = BASE64_STANDARD.decode(text(&parsed["clusters"][0]["cluster"]["certificate-authority-data"]));
     let ca = ca.context(|| "decode the CA in cluster-info")?;
     if token::pin(&ca)? != token.pin {

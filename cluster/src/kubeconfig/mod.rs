@@ -31,11 +31,15 @@ pub fn default_path() -> PathBuf {
 }
 
 fn parse(path: &Path) -> Result<Value> {
-    match fs::read_to_string(path) {
-        Ok(text) if text.trim().is_empty() => Ok(json!({})),
-        // The lines around the error may hold keys.
-        Ok(text) => serde_saphyr::from_str::<Value>(&text)
-            .map_err(|error| error.without_snippet().to_string())
+    match fs::read(path) {
+        Ok(bytes) => keelson_yaml::parse_document(&bytes)
+            .map(|document| {
+                if document.value.is_null() {
+                    json!({})
+                } else {
+                    document.value
+                }
+            })
             .context(|| {
                 format!(
                     "parse {} (mend it or set KUBECONFIG to another file; it was left as it is)",
@@ -68,7 +72,7 @@ pub fn save(path: &Path, config: &Value) -> Result<()> {
     if let Some(dir) = target.parent().filter(|d| !d.as_os_str().is_empty() && !d.exists()) {
         fs::create_dir_all(dir).context(|| format!("create folder {}", dir.display()))?;
     }
-    let text = serde_saphyr::to_string(config).context(|| "write YAML")?;
+    let text = keelson_yaml::to_string(config).context(|| "write YAML")?;
     write_private(&target, text.as_bytes())
 }
 

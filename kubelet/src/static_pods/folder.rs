@@ -49,7 +49,7 @@ impl Folder {
 
 impl File {
     fn refresh(&mut self, path: &Path, node_name: &str) {
-        match read_bounded(path) {
+        match keelson_stdx::read_text(path, FILE_BYTES_MAX) {
             Ok(text) if self.text.as_ref() == Some(&text) => {}
             Ok(text) => {
                 match manifest::parse(&text, node_name) {
@@ -58,18 +58,8 @@ impl File {
                 }
                 self.text = Some(text);
             }
-            Err(error) => (self.text, self.error) = (None, Some(error.to_string())),
+            Err(error) => (self.text, self.error) = (None, Some(error)),
         }
-    }
-}
-
-fn read_bounded(path: &Path) -> io::Result<String> {
-    let mut file = std::fs::File::open(path)?.take(FILE_BYTES_MAX);
-    let text = io::read_to_string(&mut file)?;
-    if file.limit() == 0 {
-        Err(ErrorKind::FileTooLarge.into())
-    } else {
-        Ok(text)
     }
 }
 

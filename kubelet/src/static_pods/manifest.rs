@@ -7,9 +7,6 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 use std::collections::HashSet;
 
-/// Deeper than any pod. Unoptimized, the YAML parser takes up to 60 KiB of stack a level.
-const DEPTH_MAX: usize = 24;
-
 /// Fields of a pod's spec that name API objects, and the resources that they name.
 const REFERENCES: [(&str, &str); 16] = [
     ("serviceAccountName", "serviceaccounts"),
@@ -32,10 +29,7 @@ const REFERENCES: [(&str, &str); 16] = [
 
 /// Reads YAML or JSON. The uid is a hash of the content, so an edit makes another pod; comments and layout do not.
 pub fn parse(text: &str, node_name: &str) -> Result<Pod, String> {
-    let options = serde_saphyr::options! { budget: serde_saphyr::budget! { max_depth: DEPTH_MAX } };
-    // The error becomes an event, and the lines around it may hold secrets.
-    let mut tree: Value = serde_saphyr::from_str_with_options(text.trim_start_matches('\u{feff}'), options)
-        .map_err(|error| error.without_snippet().to_string())?;
+    let mut tree = keelson_yaml::parse(text.as_bytes()).map_err(|error| error.to_string())?;
     let resource =
         resources::by_resource("", "v1", "pods").filter(|_| tree["apiVersion"] == "v1" && tree["kind"] == "Pod");
     let resource = resource.ok_or("the file is not a Pod of apiVersion v1")?;

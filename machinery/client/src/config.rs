@@ -102,9 +102,9 @@ impl Config {
 
     /// `context` overrides the file's current one; relative paths are taken from `dir`.
     pub fn from_kubeconfig_at(yaml: &str, dir: &Path, context: Option<&str>) -> Result<Self> {
-        // The lines around the error may hold keys.
+        let tree = keelson_yaml::parse(yaml.as_bytes()).map_err(|e| Error::Config(format!("kubeconfig: {e}")))?;
         let file: File =
-            serde_saphyr::from_str(yaml).map_err(|e| Error::Config(format!("kubeconfig: {}", e.without_snippet())))?;
+            serde_json::from_value(tree).map_err(|_| Error::Config("kubeconfig: a field has the wrong type".into()))?;
         let current = context.map_or(file.current_context.as_deref().unwrap_or(""), |c| c);
         let missing = |what: &str, name: &str| Error::Config(format!("kubeconfig: no {what} named {name:?}"));
         let context = find(&file.contexts, current).ok_or_else(|| missing("context", current))?;

@@ -154,17 +154,12 @@ impl Config {
         let Some(path) = path else {
             return Self::default_for(scheduler_name);
         };
-        let fail = |e: &dyn std::fmt::Display| Error::Config(format!("read {}: {e}", path.display()));
-        let file = std::fs::File::open(path).map_err(|e| fail(&e))?;
-        let text = std::io::read_to_string(file.take(CONFIG_BYTES_MAX + 1)).map_err(|e| fail(&e))?;
-        if text.len() as u64 > CONFIG_BYTES_MAX {
-            return Err(fail(&format!("it has more than {CONFIG_BYTES_MAX} bytes")));
-        }
+        let text = keelson_stdx::read_text(path, CONFIG_BYTES_MAX).map_err(Error::Config)?;
         Self::parse(&text, scheduler_name)
     }
 
     pub fn parse(text: &str, scheduler_name: &str) -> Result<Self, Error> {
-        let value = serde_saphyr::from_str(text.trim_start_matches('\u{feff}'));
+        let value = keelson_yaml::parse(text.as_bytes());
         Self::from_value(value.map_err(|e| Error::Config(e.to_string()))?, scheduler_name)
     }
 

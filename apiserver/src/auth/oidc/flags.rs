@@ -25,8 +25,7 @@ impl Flags {
         jwt.issuer.url.clone_from(&self.issuer_url);
         jwt.issuer.audiences.push(self.client_id.clone());
         if let Some(path) = &self.ca_file {
-            jwt.issuer.certificate_authority =
-                String::from_utf8_lossy(&config_file::contents(path)?).replace('\u{feff}', "");
+            jwt.issuer.certificate_authority = keelson_stdx::decode_text(&config_file::contents(path)?)?.into_owned();
             config_file::ensure(
                 !jwt.issuer.certificate_authority.is_empty(),
                 "--oidc-ca-file",

@@ -83,14 +83,7 @@ const DISCOVERY_AUTH: &[(&str, &str)] = &[("username", "discovery-user"), ("pass
 
 pub fn read_file(loaded: &mut Loaded, path: &Path) -> Result<(), String> {
     let shown = path.display();
-    let length = std::fs::metadata(path).map_err(|e| open_error(path, &e))?.len();
-    if length > FILE_BYTES_MAX {
-        return Err(format!(
-            "open {shown}: {length} bytes are more than the {FILE_BYTES_MAX} allowed"
-        ));
-    }
-    let text = std::fs::read_to_string(path).map_err(|e| open_error(path, &e))?;
-    read(loaded, &text)?;
+    read(loaded, &keelson_stdx::read_text(path, FILE_BYTES_MAX)?)?;
     let told = "loaded server configuration, other configuration command line flags and environment variables will be \
                 ignored if provided";
     loaded
@@ -99,16 +92,10 @@ pub fn read_file(loaded: &mut Loaded, path: &Path) -> Result<(), String> {
     Ok(())
 }
 
-fn open_error(path: &Path, error: &std::io::Error) -> String {
-    format!("open {}: {}", path.display(), keelson_stdx::io_text(error))
-}
-
 fn read(loaded: &mut Loaded, text: &str) -> Result<(), String> {
-    let root = if text.trim().is_empty() {
-        Value::Null
-    } else {
-        serde_saphyr::from_str::<Value>(text).map_err(|e| format!("error converting YAML to JSON: {e}"))?
-    };
+    let root = keelson_yaml::parse_document(text.as_bytes())
+        .map_err(|error| error.to_string())?
+        .value;
     let keys = match root {
         Value::Object(keys) => keys,
         Value::Null => Map::new(),
