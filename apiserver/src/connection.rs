@@ -14,8 +14,8 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use keelson_client::Body;
 use keelson_client::transport::BoxError;
 use keelson_net::http::{HEAD_BYTES_MAX, Metered, PING_INTERVAL};
+use keelson_net::tls::{CertificateDer, TlsStream, accept, client_chain};
 use keelson_net::{Connection, EverySecond, Gathered, gather};
-use rustls_pki_types::CertificateDer;
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
@@ -23,11 +23,8 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
-use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
-/// How long a client may take to say who it is.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Streams of one HTTP/2 connection (upstream: http2-max-streams-per-connection).
 const STREAMS_MAX: u32 = 1000;
 const STREAM_WINDOW_BYTES: u32 = 256 << 10;
@@ -99,10 +96,15 @@ pub(crate) async fn serve(
 ) -> Result<(), BoxError> {
     stream.set_nodelay(true)?;
     let address = connection.remote().ip();
-    let acceptor = tokio_rustls::TlsAcceptor::from(tls.serving().config.clone());
-    let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
-    let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
-    if let Some(left) = chain.first().and_then(|c| crate::auth::x509::seconds_left(c)) {
+    let stream = accept(stream, |_| Ok(tls.serving().config.clone())).await?;
+    let chain = client_chain(&stream);
+    let end = chain
+        .first()
+        .and_then(|der| Some(keelson_pki::Certificate::from_der(der).ok()?.not_after));
+    if let Some(left) = end
+        .map(|end| end.duration_since(jiff::Timestamp::now()).as_secs_f64())
+        .filter(|left| *left > 0.0)
+    {
         api.metrics.certificate_seconds.observe(left);
     }
     let certificates = Certificates {

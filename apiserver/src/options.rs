@@ -15,6 +15,8 @@ pub struct Options {
     pub advertise: SocketAddr,
     pub tls_cert: PathBuf,
     pub tls_key: PathBuf,
+    /// The versions and cipher suites of the port.
+    pub tls: keelson_net::tls::Policy,
     pub client_ca: PathBuf,
     /// Files of PEM keys: the first private key signs ServiceAccount tokens, all verify.
     pub service_account_keys: Vec<PathBuf>,

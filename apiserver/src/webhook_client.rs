@@ -1,15 +1,13 @@
 //! Calls a URL that the operator configured: the webhooks of authentication, authorization and audit, which a kubeconfig
 //! names, and the documents of OpenID providers.
-use crate::config_file;
 use bytes::Bytes;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{Method, Request, Response, Uri};
 use http_body_util::{BodyExt, Limited};
 use keelson_client::net::NetTransport;
-use keelson_client::transport::{BoxError, full};
-use keelson_client::{Config, Transport};
+use keelson_client::transport::BoxError;
+use keelson_client::{Connection, Kubeconfig};
 use keelson_stdx::Backoff;
-use serde_json::json;
 use std::path::Path;
 use std::time::Duration;
 
@@ -36,25 +34,17 @@ pub struct WebhookClient {
 impl WebhookClient {
     /// Takes URL, CA and credentials from a kubeconfig file.
     pub fn from_kubeconfig(path: &Path) -> Result<Self, String> {
-        let failed = |e: String| format!("{}: {e}", path.display());
-        let mut file = config_file::tree(&config_file::contents(path)?).map_err(failed)?;
-        // client-go accepts a file without a context, whose cluster and user have no name.
-        if file.is_object() && file["contexts"][0].is_null() {
-            for list in ["clusters", "users"] {
-                let entries = file[list].as_array_mut().into_iter().flatten();
-                for entry in entries.filter(|e| e.is_object() && e["name"].as_str().is_none_or(str::is_empty)) {
-                    entry["name"] = "unnamed".into();
-                }
-            }
-            let user = (file["users"][0]["name"] == "unnamed").then_some("unnamed");
-            file["contexts"] = json!([{"name": "", "context": {"cluster": "unnamed", "user": user}}]);
-        }
-        let config = Config::from_kubeconfig_at(&file.to_string(), path.parent().unwrap_or(path), None);
-        config.map_err(|e| e.to_string()).and_then(Self::new).map_err(failed)
+        let connection = Kubeconfig::read(path)
+            .and_then(|file| file.connection(None))
+            .map_err(|e| e.to_string());
+        connection
+            .and_then(Self::new)
+            .map_err(|e| format!("{}: {e}", path.display()))
     }
 
-    /// `config.server` is the whole URL.
-    pub fn new(config: Config) -> Result<Self, String> {
+    /// The server of `connection` is the whole URL.
+    pub fn new(connection: Connection) -> Result<Self, String> {
+        let config = &connection.config;
         let url: Uri = config
             .server
             .parse()
@@ -62,7 +52,7 @@ impl WebhookClient {
         let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
         Ok(WebhookClient {
             path: format!("/{}{query}", url.path().strip_prefix('/').unwrap_or_default()),
-            transport: NetTransport::new(config).map_err(|e| e.to_string())?,
+            transport: NetTransport::for_connection(connection).map_err(|e| e.to_string())?,
         })
     }
 
@@ -82,7 +72,7 @@ impl WebhookClient {
         self.send(Method::POST, body).await.and_then(successful)
     }
 
-    /// Makes one attempt and returns the response, whatever its status is.
+    /// Makes one attempt, follows its redirects, and returns the response, whatever its status is.
     pub async fn send(&self, method: Method, body: Bytes) -> Result<Response<Bytes>, Error> {
         let outcome = tokio::time::timeout(ATTEMPT_TIMEOUT, self.exchange(method, body)).await;
         outcome
@@ -101,8 +91,8 @@ impl WebhookClient {
             .header(CONTENT_TYPE, "application/json")
             .header(ACCEPT, "application/json, */*")
             .header(http::header::USER_AGENT, "kube-apiserver")
-            .body(full(body))?;
-        let (head, body) = self.transport.send(request).await?.into_parts();
+            .body(body)?;
+        let (head, body) = self.transport.call(request).await?.into_parts();
         let limited: keelson_client::Body = Limited::new(body, RESPONSE_BYTES_MAX).boxed();
         Ok(Response::from_parts(head, limited.collect().await?.to_bytes()))
     }

@@ -103,16 +103,15 @@ pub async fn serve(layout: &Layout, stop: CancellationToken, report: impl Fn() -
     let listener = UnixListener::bind(&path).context(|| format!("listen on {}", path.display()))?;
     fs::set_permissions(&path, fs::Permissions::from_mode(0o600))
         .context(|| format!("set mode of {}", path.display()))?;
-    loop {
-        let accepted = tokio::select! {
-            a = listener.accept() => a,
-            () = stop.cancelled() => return Ok(()),
-        };
-        let (mut stream, _) = accepted.context(|| "take a control connection")?;
+    while let Some((mut stream, _)) = stop
+        .run_until_cancelled(keelson_net::accept(|| listener.accept()))
+        .await
+    {
         let bytes = serde_json::to_vec(&report()).context(|| "encode the status")?;
         // One answer at a time: it is small, and a reader that stalls is cut off.
         let _ = tokio::time::timeout(ANSWER_TIMEOUT, stream.write_all(&bytes)).await;
     }
+    Ok(())
 }
 
 /// Asks the running cluster; `None` when nothing answers.

@@ -3,7 +3,7 @@
 use crate::cli::Output;
 use crate::fail::{Context, Failure, Result};
 use clap::{Args, Subcommand};
-use keelson_client::{Client, Config};
+use keelson_client::{Client, Kubeconfig};
 use keelson_machinery::names::dns_subdomain;
 use keelson_print::println;
 use keelson_scheduler::offline::{Explanation, NodeReport, Simulator};
@@ -55,11 +55,11 @@ pub fn run(Subject::Pod(args): Subject) -> Result<()> {
 async fn explain(args: PodArgs) -> Result<()> {
     let file = args.kubeconfig.unwrap_or_else(crate::kubeconfig::default_path);
     let using = || format!("use the kubeconfig {}", file.display());
-    let text = std::fs::read_to_string(&file).context(using)?;
-    let folder = file.parent().unwrap_or(Path::new("."));
-    let config = Config::from_kubeconfig_at(&text, folder, args.context.as_deref()).context(using)?;
-    let namespace = args.namespace.unwrap_or_else(|| config.namespace.clone());
-    let client = Client::from_config(config, "keelson-explain").context(using)?;
+    let connection = Kubeconfig::read(&file)
+        .and_then(|file| file.connection(args.context.as_deref()))
+        .context(using)?;
+    let namespace = args.namespace.unwrap_or_else(|| connection.config.namespace.clone());
+    let client = Client::from_connection(connection, "keelson-explain").context(using)?;
 
     let key = format!("{namespace}/{}", args.name);
     let path = format!("/api/v1/namespaces/{namespace}/pods/{}", args.name);

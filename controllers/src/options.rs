@@ -1,9 +1,9 @@
 //! Settings of the controller manager.
-use crate::common::private_key::PrivateKey;
 use crate::nodeipam::Pool;
 use crate::{CONTROLLERS, Controller, NodeEviction, NodeRanges};
 use keelson_client::leader::LeaderElection;
 use keelson_metrics::Registry;
+use keelson_pki::PrivateKey;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;

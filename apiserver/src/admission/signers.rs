@@ -7,7 +7,6 @@ use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{same, text};
 use serde_json::Value;
 use std::sync::Arc;
-use x509_parser::prelude::{FromDer, Pem, X509CertificationRequest};
 
 const GROUP: &str = "certificates.k8s.io";
 const REQUESTS: &str = "certificatesigningrequests";
@@ -98,8 +97,10 @@ impl Plugin for SubjectRestriction {
 /// An organization that cannot be read is an error, since a signer might be able to read it.
 fn groups(request: &str) -> Result<Vec<String>, Box<dyn std::error::Error>> {
     let pem = STANDARD.decode(request)?;
-    let block = Pem::iter_from_buffer(&pem).next().ok_or("no PEM block")??;
-    let (_, request) = X509CertificationRequest::from_der(&block.contents)?;
-    let organizations = request.certification_request_info.subject.iter_organization();
-    organizations.map(|o| Ok(o.as_str()?.to_owned())).collect()
+    let subject = keelson_pki::Request::from_pem(&pem)?.subject;
+    Ok(subject
+        .values(keelson_pki::Attribute::Organization)
+        .into_iter()
+        .map(str::to_owned)
+        .collect())
 }

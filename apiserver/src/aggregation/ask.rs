@@ -2,7 +2,7 @@
 
 use super::{Aggregation, Remote, identity};
 use crate::auth::UserInfo;
-use crate::streaming::dial::Route;
+use crate::streaming::dial::Upstream;
 use bytes::Bytes;
 use http::header::{self, HeaderMap, HeaderValue};
 use http::{Request, StatusCode};
@@ -54,20 +54,15 @@ impl Unreachable {
 
 impl Aggregation {
     /// The way to one place of the server, as the user. `verifies` is whether its certificate is looked at.
-    pub(super) fn route(&self, remote: &Remote, user: &UserInfo, verifies: bool) -> Result<Route, Unreachable> {
+    pub(super) fn route(&self, remote: &Remote, user: &UserInfo, verifies: bool) -> Result<Upstream, Unreachable> {
         let found = remote.places.load_full();
         let places = (*found).as_ref().map_err(|e| Unreachable::Nowhere(e.clone()))?;
         let place = places.choose(&mut rand::rng());
         let (host, port) = place.ok_or_else(|| Unreachable::Nowhere("its Service was not looked at yet".into()))?;
-        let config = remote.config(self.identity.latest(), verifies);
-        let config = config.map_err(Unreachable::Unusable)?;
-        let headers = identity::headers(user).map_err(|e| Unreachable::Unusable(e.to_string()))?;
-        let mut route = Route {
-            host: host.clone(),
-            port: *port,
-            tls: Some((remote.service.host(), config)),
-            headers,
-        };
+        let config = remote.config(&self.identity, verifies).map_err(Unreachable::Unusable)?;
+        let mut route = Upstream::new(keelson_net::client::Route::new(host, *port, None));
+        route.route.tls = Some((remote.service.host(), config));
+        route.headers = identity::headers(user).map_err(|e| Unreachable::Unusable(e.to_string()))?;
         if let Ok(host) = HeaderValue::from_str(&route.authority()) {
             route.headers.insert(header::HOST, host);
         }
@@ -83,7 +78,7 @@ impl Aggregation {
 }
 
 /// One GET over a connection of its own.
-pub(super) async fn get(route: &Route, question: &Question<'_>) -> Result<Answer, String> {
+pub(super) async fn get(route: &Upstream, question: &Question<'_>) -> Result<Answer, String> {
     let mut request = Request::get(question.path).header(header::ACCEPT, question.accept);
     if !question.known.is_empty() {
         request = request.header(header::IF_NONE_MATCH, question.known);

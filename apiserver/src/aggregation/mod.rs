@@ -29,11 +29,10 @@ use crate::kinds::{self, Catalogue, Kind};
 use crate::registry::{Registry, stored};
 use crate::storage::cacher::{Follower, Object};
 use crate::streaming::Places;
-use crate::streaming::tls::Identity;
 use http::{Request, Response};
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
-use keelson_stdx::Watched;
+use keelson_net::tls::IdentitySource;
 use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -78,7 +77,7 @@ struct Entry {
 pub struct Aggregation {
     registry: Weak<Registry>,
     options: Options,
-    identity: Watched<Option<Identity>>,
+    identity: Option<IdentitySource>,
     entries: Mutex<BTreeMap<String, Entry>>,
     /// Tells the task that looks after the APIServices of what is served here.
     changed: Notify,
@@ -178,16 +177,12 @@ impl Aggregation {
     }
 }
 
-fn read_identity(options: &Options) -> Result<Watched<Option<Identity>>, String> {
-    let paths = options.identity.clone();
-    let files = paths.iter().flat_map(|(cert, key)| [cert.clone(), key.clone()]);
-    Watched::open(files.collect(), move |contents| match (&paths, contents) {
-        (Some((cert, key)), [cert_pem, key_pem]) => {
-            let read = Identity::read((cert_pem, cert), (key_pem, key));
-            read.map(Some).map_err(|e| e.to_string())
-        }
-        _ => Ok(None),
-    })
+fn read_identity(options: &Options) -> Result<Option<IdentitySource>, String> {
+    options
+        .identity
+        .as_ref()
+        .map(|(cert, key)| IdentitySource::watch(cert, key))
+        .transpose()
 }
 
 struct Feed(Arc<Aggregation>);

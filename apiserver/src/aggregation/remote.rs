@@ -3,15 +3,13 @@
 use super::documents::Documents;
 use super::service::{Place, Reference};
 use crate::kinds::Priority;
-use crate::streaming::tls::{self, Identity, SYSTEM_ROOTS};
 use arc_swap::ArcSwap;
 use base64::Engine;
 use keelson_machinery::definitions::is_true;
 use keelson_machinery::tree::text;
-use parking_lot::Mutex;
-use rustls::ClientConfig;
+use keelson_net::tls::{self, Check, ClientConfig, IdentitySource};
+use keelson_pki::Roots;
 use serde_json::Value;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -30,14 +28,8 @@ pub struct Remote {
     /// Where the Service can be called, or why it cannot.
     pub(super) places: ArcSwap<Result<Vec<Place>, String>>,
     pub(super) documents: ArcSwap<Documents>,
-    configs: Mutex<Option<Arc<Configs>>>,
-}
-
-/// Made anew when our certificate is. Kept, since sessions are resumed by them.
-struct Configs {
-    identity: Arc<Option<Identity>>,
-    verifying: Result<Arc<ClientConfig>, String>,
-    trusting: Result<Arc<ClientConfig>, String>,
+    /// How its certificate is verified.
+    check: Result<Check, String>,
 }
 
 impl Remote {
@@ -63,7 +55,7 @@ impl Remote {
             available: AtomicBool::new(is_true(object, "Available")),
             places: ArcSwap::from_pointee(Ok(Vec::new())),
             documents: ArcSwap::default(),
-            configs: Mutex::default(),
+            check: check(spec),
         })
     }
 
@@ -94,41 +86,31 @@ impl Remote {
     }
 
     /// Every connection to the server is made by this. `verifies` is whether the server's certificate is looked at.
-    pub(super) fn config(&self, identity: Arc<Option<Identity>>, verifies: bool) -> Result<Arc<ClientConfig>, String> {
-        let mut kept = self.configs.lock();
-        let configs = match kept.as_ref().filter(|c| Arc::ptr_eq(&c.identity, &identity)) {
-            Some(configs) => configs.clone(),
-            None => {
-                let shown: Option<&Identity> = (*identity).as_ref();
-                let new = Arc::new(Configs {
-                    verifying: self.client(shown),
-                    trusting: tls::client(None, shown).map_err(|e| e.to_string()),
-                    identity,
-                });
-                *kept = Some(new.clone());
-                new
-            }
+    pub(super) fn config(
+        &self,
+        identity: &Option<IdentitySource>,
+        verifies: bool,
+    ) -> Result<Arc<ClientConfig>, String> {
+        let check = if verifies {
+            self.check.clone()?
+        } else {
+            tls::trust_anyone()
         };
-        match verifies {
-            true => configs.verifying.clone(),
-            false => configs.trusting.clone(),
-        }
+        Ok(tls::client_config(&Default::default(), identity.clone(), check))
     }
+}
 
-    fn client(&self, identity: Option<&Identity>) -> Result<Arc<ClientConfig>, String> {
-        let roots = match text(&self.spec["caBundle"]) {
-            _ if self.spec["insecureSkipTLSVerify"] == true => None,
-            "" => {
-                let pem = std::fs::read(SYSTEM_ROOTS).map_err(|e| format!("read {SYSTEM_ROOTS}: {e}"))?;
-                Some(tls::roots(&pem, Path::new(SYSTEM_ROOTS)))
-            }
-            bundle => {
-                let pem = base64::engine::general_purpose::STANDARD.decode(bundle);
-                let pem = pem.map_err(|e| format!("read spec.caBundle: {e}"))?;
-                Some(tls::roots(&pem, Path::new("spec.caBundle")))
-            }
-        };
-        let roots = roots.transpose().map_err(|e| e.to_string())?;
-        tls::client(roots, identity).map_err(|e| e.to_string())
+fn check(spec: &Value) -> Result<Check, String> {
+    match text(&spec["caBundle"]) {
+        _ if spec["insecureSkipTLSVerify"] == true => Ok(tls::trust_anyone()),
+        "" => Ok(tls::trust_system()),
+        bundle => {
+            let pem = base64::engine::general_purpose::STANDARD
+                .decode(bundle)
+                .unwrap_or_default();
+            Ok(tls::trust(
+                Roots::from_pem(&pem).map_err(|e| format!("spec.caBundle: {e}"))?.into(),
+            ))
+        }
     }
 }

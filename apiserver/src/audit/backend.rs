@@ -16,6 +16,8 @@ use tokio_util::sync::CancellationToken;
 const BUFFER_BYTES_MAX: usize = 256 << 20;
 /// Without truncation, a batch ends at this size.
 const BATCH_BYTES_MAX: usize = 32 << 20;
+/// Batches on their way to a webhook at once. Their bytes count against the buffer until they have arrived.
+const WEBHOOK_BATCHES_MAX: usize = 256;
 /// How long a request waits for a blocking backend.
 const BLOCK_MAX: Duration = Duration::from_secs(30);
 /// The buffer of the blocking modes. It has room for the last events of all watches at a shutdown.
@@ -114,7 +116,7 @@ impl Backend {
         let (buffer, entries) = mpsc::channel(batching.buffered_events_max.clamp(1, Semaphore::MAX_PERMITS));
         let bytes_max = delivery.truncation.map_or(BATCH_BYTES_MAX, |t| t.batch_bytes_max);
         let writer = Writer {
-            sink,
+            sink: Arc::new(sink),
             batching,
             bytes_max,
             entries,
@@ -186,7 +188,7 @@ fn count_lost(lost: &Counter, events: u64, why: &str) {
 
 /// The task of a backend.
 pub struct Writer {
-    sink: Sink,
+    sink: Arc<Sink>,
     batching: Batching,
     bytes_max: usize,
     entries: mpsc::Receiver<Entry>,
@@ -232,21 +234,37 @@ impl Writer {
         let Batching { interval, burst, .. } = self.batching;
         // A token bucket: each batch adds an interval to the debt, and time pays it off.
         let (mut debt, mut paid) = (Duration::ZERO, Instant::now());
-        while let Some(batch) = self.batch(&closing).await {
+        // A log keeps its order. A webhook that is slow, or that needs a second attempt, holds up no other batch.
+        let writes_max = if matches!(*self.sink, Sink::Webhook(..)) {
+            WEBHOOK_BATCHES_MAX
+        } else {
+            1
+        };
+        let mut writes = tokio::task::JoinSet::new();
+        loop {
+            // Events that arrive during a write share the next one.
+            while writes.len() >= writes_max {
+                writes.join_next().await;
+            }
+            let Some(batch) = self.batch(&closing).await else { break };
             debt = debt.saturating_sub(paid.elapsed()).saturating_add(interval);
             paid = Instant::now();
             let pause = debt.saturating_sub(interval.saturating_mul(burst));
             if !pause.is_zero() {
                 closing.run_until_cancelled(tokio::time::sleep(pause)).await;
             }
-            if let Err(why) = self.sink.write(&batch).await {
-                count_lost(&self.lost, batch.len() as u64, &why);
-                continue;
-            }
-            for entry in batch {
-                // Nobody waits in the mode `batch`.
-                let _ = entry.written.send(());
-            }
+            let (sink, lost) = (self.sink.clone(), self.lost.clone());
+            writes.spawn(async move {
+                if let Err(why) = sink.write(&batch).await {
+                    return count_lost(&lost, batch.len() as u64, &why);
+                }
+                for entry in batch {
+                    // Nobody waits in the mode `batch`.
+                    let _ = entry.written.send(());
+                }
+            });
+            while writes.try_join_next().is_some() {}
         }
+        while writes.join_next().await.is_some() {}
     }
 }

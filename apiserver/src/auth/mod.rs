@@ -8,7 +8,6 @@ pub mod bootstrap_tokens;
 pub(crate) mod coverage;
 mod expression;
 pub mod front_proxy;
-pub mod jwt;
 pub mod keys;
 pub mod modes;
 pub mod node;

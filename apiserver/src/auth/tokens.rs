@@ -1,11 +1,11 @@
 //! ServiceAccount tokens: made for TokenRequests, bound to objects, and checked against those objects as
 //! they are now (upstream: pkg/serviceaccount, KEP-1205).
-use super::jwt::Jwt;
 use super::keys::{self, Keys};
 use super::{UserInfo, secret_tokens};
 use crate::kinds;
 use crate::objects::Objects;
 use crate::options::Access;
+use keelson_jwt::Jwt;
 use keelson_machinery::status::{ApiError, FieldError};
 use keelson_machinery::tree::text;
 use serde::{Deserialize, Serialize};
@@ -292,7 +292,7 @@ impl Tokens {
     /// Checks a token: signature, issuer, times, and that all it is bound to is still there. `audiences` are
     /// those of the asker; empty: the API server's. `None`: not a token of ours.
     pub async fn verify(&self, token: &str, audiences: &[String]) -> Result<Option<Verified>, ApiError> {
-        let Some(jwt) = Jwt::parse(token).filter(|jwt| jwt.is_signed_by(&self.keys.verifiers)) else {
+        let Some(jwt) = Jwt::parse(token).filter(|jwt| jwt.is_signed_by_any(&self.keys.verifiers)) else {
             return Ok(None);
         };
         let now = jiff::Timestamp::now().as_second();

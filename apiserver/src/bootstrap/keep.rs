@@ -4,14 +4,12 @@ use super::{Occasion, Options, ensure, ensure_service, namespaces, proxies, reso
 use crate::auth::front_proxy::FrontProxy;
 use crate::objects::{Change, Objects};
 use keelson_machinery::status::ApiError;
-use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject;
+use keelson_pki::{Certificate, pem};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// How often everything is looked at; a namespace that is gone is made again at once.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -96,17 +94,16 @@ async fn trust(
 
 /// The certificates of both texts, each once, as PEM. The first text as it is, when it has them all.
 pub(super) fn united(first: &[u8], second: &[u8]) -> String {
-    let now = jiff::Timestamp::now().as_second();
-    let read = |pem: &[u8]| -> Vec<CertificateDer<'static>> {
-        let all = CertificateDer::pem_slice_iter(pem).filter_map(Result::ok);
-        all.filter(|der| {
-            let parsed = X509Certificate::from_der(der);
-            parsed.is_ok_and(|(_, c)| c.validity().not_after.timestamp() > now)
-        })
-        .collect()
+    let blocks = |text| {
+        pem::blocks(text)
+            .into_iter()
+            .filter(|block| block.label == "CERTIFICATE")
+            .map(|block| block.der)
     };
+    let is_current = |der: &Vec<u8>| Certificate::from_der(der).is_ok_and(|c| c.not_after > jiff::Timestamp::now());
+    let read = |text| Vec::from_iter(blocks(text).filter(is_current));
     let mut all = read(first);
-    let (known, listed) = (all.len(), CertificateDer::pem_slice_iter(first).count());
+    let (known, listed) = (all.len(), blocks(first).count());
     for c in read(second) {
         if !all.contains(&c) {
             all.push(c);
@@ -115,23 +112,7 @@ pub(super) fn united(first: &[u8], second: &[u8]) -> String {
     if all.len() == known && known == listed {
         return String::from_utf8_lossy(first).into_owned();
     }
-    all.iter().map(encode).collect()
-}
-
-/// RFC 7468.
-fn encode(der: &CertificateDer<'_>) -> String {
-    use base64::Engine;
-    const LINE_LEN: usize = 64;
-    let text = base64::engine::general_purpose::STANDARD.encode(der);
-    let mut pem = String::from("-----BEGIN CERTIFICATE-----\n");
-    let mut rest = text.as_str();
-    while !rest.is_empty() {
-        let (line, more) = rest.split_at(rest.len().min(LINE_LEN));
-        pem.push_str(line);
-        pem.push('\n');
-        rest = more;
-    }
-    pem + "-----END CERTIFICATE-----\n"
+    all.iter().map(|der| pem::encode("CERTIFICATE", der)).collect()
 }
 
 #[cfg(test)]
@@ -150,15 +131,10 @@ mod tests {
     fn authorities_of_several_servers_are_united() {
         let (a, b, old) = (authority(100), authority(100), authority(1));
         let both = united(a.as_bytes(), b.as_bytes());
-        assert_eq!(CertificateDer::pem_slice_iter(both.as_bytes()).count(), 2);
+        assert_eq!(pem::blocks(both.as_bytes()).len(), 2);
         // Nothing changes the second time, and what has run out goes.
         assert_eq!(united(both.as_bytes(), b.as_bytes()), both);
         let cleaned = united((old + &a).as_bytes(), a.as_bytes());
-        let der = |pem: &str| -> Vec<CertificateDer<'static>> {
-            CertificateDer::pem_slice_iter(pem.as_bytes())
-                .map(Result::unwrap)
-                .collect()
-        };
-        assert_eq!(der(&cleaned), der(&a));
+        assert_eq!(cleaned, a);
     }
 }

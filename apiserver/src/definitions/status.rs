@@ -9,8 +9,6 @@ use keelson_machinery::definitions::{self, CLEANUP_FINALIZER, Deletion};
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::text;
-use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject;
 use serde_json::{Value, json};
 use std::collections::hash_map::DefaultHasher;
 use std::collections::{BTreeMap, HashMap};
@@ -133,8 +131,9 @@ fn has_valid_ca(definition: &Value) -> bool {
     let pem = base64::engine::general_purpose::STANDARD
         .decode(bundle)
         .unwrap_or_default();
-    let mut certificates = CertificateDer::pem_slice_iter(&pem).peekable();
-    certificates.peek().is_some() && certificates.all(|c| c.is_ok())
+    keelson_pki::pem::blocks(&pem)
+        .iter()
+        .any(|block| block.label == "CERTIFICATE")
 }
 
 /// Removes the objects, then lets the definition go.

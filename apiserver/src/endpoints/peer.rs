@@ -27,12 +27,19 @@ impl Peer {
         info: &Info,
     ) -> Result<UserInfo, ApiError> {
         let certified = self.caller.user.as_ref();
-        let mut user = access
-            .authenticator
-            .authenticate(certified, headers, &info.path)
-            .await?;
+        let mut user = match (
+            access.authenticator.authenticate(certified, headers, &info.path).await,
+            &self.caller.rejection,
+        ) {
+            (Ok(user), Some(why)) if user.name == ANONYMOUS => return Err(self.refuse(why, ApiError::unauthorized())),
+            (Ok(user), _) => user,
+            (Err(error), Some(why)) => return Err(self.refuse(why, error)),
+            (Err(error), None) if headers.contains_key(http::header::AUTHORIZATION) => {
+                return Err(self.refuse("invalid bearer token", error));
+            }
+            (Err(error), None) => return Err(error),
+        };
         match &self.connection {
-            _ if user.name == ANONYMOUS && self.caller.is_rejected => return Err(ApiError::unauthorized()),
             Some(connection) if user.name != ANONYMOUS => {
                 let is_administrator = !connection.is_identified() && is_administrator(access, &user).await;
                 connection.identify(&user.name, is_administrator);
@@ -45,6 +52,13 @@ impl Peer {
             _ => {}
         }
         Ok(user)
+    }
+
+    fn refuse(&self, why: &str, error: ApiError) -> ApiError {
+        if let Some(connection) = &self.connection {
+            keelson_net::log_unauthenticated(&format!("{why} (from {})", connection.remote()));
+        }
+        error
     }
 }
 

@@ -8,9 +8,6 @@ use keelson_machinery::tree::{self, items, same, text};
 use serde_json::Value;
 use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet};
-use x509_parser::certification_request::X509CertificationRequest;
-use x509_parser::error::X509Error;
-use x509_parser::prelude::{FromDer, Pem, X509Certificate};
 
 const USAGES: [&str; 23] = [
     "any",
@@ -159,21 +156,9 @@ fn signer_name(signer: &Field, errors: &mut Errors) {
     }
 }
 
-fn first_block(pem: &[u8]) -> Option<Pem> {
-    Pem::iter_from_buffer(pem).next()?.ok()
-}
-
 fn request(encoded: &str) -> Result<(), String> {
     let pem = STANDARD.decode(encoded).unwrap_or_default();
-    let block = first_block(&pem).filter(|block| block.label == "CERTIFICATE REQUEST");
-    let Some(block) = block else {
-        return Err("PEM block type must be CERTIFICATE REQUEST".into());
-    };
-    let (_, request) = X509CertificationRequest::from_der(&block.contents).map_err(|e| e.to_string())?;
-    match request.verify_signature() {
-        Err(X509Error::SignatureVerificationError) => Err("x509: signature verification failed".into()),
-        _ => Ok(()),
-    }
+    keelson_pki::Request::from_pem(&pem)?.verified_key().map(drop)
 }
 
 fn certificate(encoded: &str) -> Result<(), String> {
@@ -182,12 +167,12 @@ fn certificate(encoded: &str) -> Result<(), String> {
         return Ok(());
     }
     let mut blocks = 0;
-    for block in Pem::iter_from_buffer(&pem).flatten() {
+    for block in keelson_pki::pem::blocks(&pem) {
         if block.label != "CERTIFICATE" {
             let label = &block.label;
             return Err(format!("only CERTIFICATE PEM blocks are allowed, found {label:?}"));
         }
-        X509Certificate::from_der(&block.contents).map_err(|e| e.to_string())?;
+        keelson_pki::Certificate::from_der(&block.der)?;
         blocks += 1;
     }
     if blocks == 0 {

@@ -4,8 +4,6 @@ use super::{Context, Strategy, go_json, names, standard};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use keelson_machinery::tree::{self, entries, same, text};
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -156,8 +154,8 @@ impl Strategy for Secret {
             return Vec::new();
         }
         let pem = |key: &str| STANDARD.decode(text(&object["data"][key])).unwrap_or_default();
-        let wrong = key_pair(&pem("tls.crt"), &pem("tls.key"));
-        wrong.err().into_iter().map(|why| format!("tls: {why}")).collect()
+        let wrong = keelson_pki::KeyPair::from_pem(&pem("tls.crt"), &pem("tls.key"));
+        Vec::from_iter(wrong.err())
     }
 
     fn selectable_fields(&self) -> &'static [&'static str] {
@@ -179,28 +177,5 @@ fn is_json(content: &Field, errors: &mut Errors) {
             _ => go_json::explain(&bytes, &why),
         };
         content.invalid_as(&shown, &why, errors);
-    }
-}
-
-/// Whether a certificate and a private key belong together, with the words of Go's crypto/tls.
-fn key_pair(certificate: &[u8], key: &[u8]) -> Result<(), String> {
-    let chain: Vec<CertificateDer> = CertificateDer::pem_slice_iter(certificate)
-        .collect::<Result<_, _>>()
-        .unwrap_or_default();
-    if chain.is_empty() {
-        return Err("failed to find any PEM data in certificate input".into());
-    }
-    let Ok(key) = PrivateKeyDer::from_pem_slice(key) else {
-        return Err("failed to find any PEM data in key input".into());
-    };
-    let Ok(key) = rustls::crypto::ring::sign::any_supported_type(&key) else {
-        return Err("failed to parse private key".into());
-    };
-    match rustls::sign::CertifiedKey::new(chain, key).keys_match() {
-        Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch)) => {
-            Err("private key does not match public key".into())
-        }
-        Err(rustls::Error::InvalidCertificate(why)) => Err(format!("failed to parse certificate: {why:?}")),
-        _ => Ok(()),
     }
 }

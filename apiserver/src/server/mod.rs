@@ -283,15 +283,18 @@ async fn start_fairness(api: &Api, tasks: &TaskTracker, stop: &CancellationToken
 async fn serve(listener: TcpListener, tls: Arc<Tls>, api: Arc<Api>, tasks: TaskTracker, stop: CancellationToken) {
     let connections = keelson_net::Connections::new(CONNECTIONS_MAX);
     let draining = &api.registry.draining;
-    while let Some(accepted) = draining.run_until_cancelled(connections.accept(&listener)).await {
-        let (tls, api, stop) = (tls.clone(), api.clone(), stop.child_token());
-        let served = accepted.run(|stream, connection| Box::pin(connection::serve(stream, connection, tls, api)));
-        tasks.spawn(async move {
-            if let Some(Some(Err(error))) = stop.run_until_cancelled(served).await {
-                tracing::debug!(%error, "connection ended");
-            }
-        });
-    }
+    let handle = |stream, connection| {
+        let served = stop.child_token().run_until_cancelled_owned(connection::serve(
+            stream,
+            connection,
+            tls.clone(),
+            api.clone(),
+        ));
+        async { served.await.unwrap_or(Ok(())) }
+    };
+    draining
+        .run_until_cancelled(connections.serve_in(&listener, &tasks, handle))
+        .await;
 }
 
 /// Requests of this process: no socket, the same chain.

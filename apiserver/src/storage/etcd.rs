@@ -6,9 +6,11 @@
 //! A call that was begun is carried to its end, though nobody may wait for it any more. Calls that are cut off reset
 //! their streams, and either side of an HTTP/2 connection closes it, with all calls on it, when there are too many.
 use super::Error;
-use super::dial::{Target, Tls};
 use super::etcd3::{Calls, Etcd3, WatchStream, was_not_sent};
-use futures::TryStreamExt;
+use futures::{TryFutureExt, TryStreamExt};
+use hyper_util::rt::TokioIo;
+use keelson_net::client::Route;
+use keelson_net::tls::{self, ClientConfig, IdentitySource};
 use keelson_proto::etcdserverpb as pb;
 use keelson_stdx::Backoff;
 use pb::kv_client::KvClient;
@@ -19,6 +21,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
+use tokio::net::UnixStream;
 use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint};
@@ -48,7 +51,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     pub endpoints: Vec<String>,
-    /// Signed the server's certificate. Needed for `https`.
+    /// Signed the server's certificate. Without it, the machine's authorities count.
     pub ca: Option<PathBuf>,
     /// Our certificate and its key.
     pub identity: Option<(PathBuf, PathBuf)>,
@@ -60,14 +63,23 @@ pub type Etcd = Etcd3<Grpc>;
 /// Connects lazily: an etcd that is down is an error of the first call, not of this one.
 pub fn connect(options: &Options) -> Result<Etcd, Error> {
     let bad = |e: &dyn std::fmt::Display| Error::Other(format!("etcd endpoint: {e}"));
-    let tls = match &options.ca {
-        Some(ca) => Some(Arc::new(Tls::open(ca.clone(), options.identity.clone())?)),
-        None => None,
-    };
+    let identity = options
+        .identity
+        .as_ref()
+        .map(|(cert, key)| IdentitySource::watch(cert, key));
+    let check = options
+        .ca
+        .as_deref()
+        .map_or_else(|| Ok(tls::trust_system()), tls::trust_file);
+    let tls = tls::client_config(
+        &Default::default(),
+        identity.transpose().map_err(Error::Other)?,
+        check.map_err(Error::Other)?,
+    );
     let channels: Vec<Channel> = options
         .endpoints
         .iter()
-        .map(|url| channel(url, tls.as_ref()).map_err(|e| bad(&e)))
+        .map(|url| channel(url, &tls).map_err(|e| bad(&e)))
         .collect::<Result<_, _>>()?;
     if channels.is_empty() {
         return Err(bad(&"none given"));
@@ -82,29 +94,11 @@ pub fn connect(options: &Options) -> Result<Etcd, Error> {
     }))
 }
 
-fn channel(url: &str, tls: Option<&Arc<Tls>>) -> Result<Channel, String> {
-    let (target, origin) = match url.strip_prefix("unix://") {
-        Some(path) => (Target::Unix(path.into()), http::Uri::from_static("http://localhost")),
-        None => {
-            let uri: http::Uri = url.parse().map_err(|e| format!("{url:?}: {e}"))?;
-            let host = uri.host().ok_or_else(|| format!("{url:?}: no host in it"))?;
-            let secure = match uri.scheme_str() {
-                Some("http") => false,
-                Some("https") => true,
-                _ => return Err(format!("{url:?}: not an http, https or unix URL")),
-            };
-            let tls = tls.filter(|_| secure).cloned();
-            if secure && tls.is_none() {
-                return Err(format!("{url:?}: the CA of the etcd's certificates is not given"));
-            }
-            let target = Target::Tcp {
-                host: host.trim_matches(['[', ']']).to_owned(),
-                port: uri.port_u16().unwrap_or(if secure { 443 } else { 80 }),
-                tls,
-            };
-            (target, uri)
-        }
-    };
+fn channel(url: &str, tls: &Arc<ClientConfig>) -> Result<Channel, String> {
+    let socket = url.strip_prefix("unix://").map(PathBuf::from);
+    let url = if socket.is_some() { "http://localhost" } else { url };
+    let route = Route::for_url(url, Some(tls.clone())).map_err(|e| e.to_string())?;
+    let origin = url.parse().map_err(|e| format!("{url:?}: {e}"))?;
     // TLS is ours: to the library the connection is a plain one.
     let endpoint = Endpoint::from_static("http://localhost")
         .origin(origin)
@@ -113,7 +107,12 @@ fn channel(url: &str, tls: Option<&Arc<Tls>>) -> Result<Channel, String> {
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-    Ok(endpoint.connect_with_connector_lazy(tower::service_fn(move |_: http::Uri| target.clone().dial())))
+    Ok(match socket {
+        Some(path) => endpoint.connect_with_connector_lazy(tower::service_fn(move |_| {
+            UnixStream::connect(path.clone()).map_ok(TokioIo::new)
+        })),
+        None => endpoint.connect_with_connector_lazy(route.grpc_connector()),
+    })
 }
 
 /// The members of one etcd, of which one is asked until it fails.

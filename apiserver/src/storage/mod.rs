@@ -8,7 +8,6 @@ pub mod cacher;
 pub mod compactor;
 #[cfg(test)]
 pub(crate) mod conformance;
-mod dial;
 pub mod embedded;
 pub mod encryption;
 pub mod etcd;

@@ -1,6 +1,6 @@
 //! Requests that leave HTTP: sent on as they came, and after the answer bytes are copied both ways.
 
-use super::dial::{Route, UPGRADE_TIMEOUT};
+use super::dial::{UPGRADE_TIMEOUT, Upstream};
 use super::{Lease, body, headers, unknown};
 use http::header::{self, HeaderValue};
 use http::{Request, Response, StatusCode};
@@ -19,7 +19,7 @@ const SWITCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Asks the backend for what the client asks, and connects the two if it agrees. A refusal is the client's answer.
 pub(crate) async fn pass(
-    route: &Route,
+    route: &Upstream,
     path: &str,
     mut request: Request<Body>,
     lease: Lease,
@@ -63,7 +63,7 @@ pub(crate) async fn pass(
 }
 
 /// The same request, at the backend's path, without what is this server's business.
-fn forward(route: &Route, path: &str, request: Request<Body>) -> Result<Request<Body>, ApiError> {
+fn forward(route: &Upstream, path: &str, request: Request<Body>) -> Result<Request<Body>, ApiError> {
     let (head, _) = request.into_parts();
     let mut out = Request::builder()
         .method(head.method)

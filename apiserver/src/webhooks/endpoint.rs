@@ -1,29 +1,21 @@
 //! One webhook and the open connections to it.
-use super::trust::Trust;
 use super::{Credentials, Dialer};
 use crate::aggregation::Reference;
-use crate::streaming::dial::Route;
-use crate::streaming::tls::{self, Identity};
-use base64::Engine;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
-use http::{HeaderMap, Request, Response, Uri, header};
+use http::{Request, Uri, header};
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
-use hyper::client::conn::http1::SendRequest;
-use keelson_client::Body;
-use keelson_client::config::{Auth, Source};
+use keelson_client::config::{Connection, Source};
+use keelson_client::net::NetTransport;
+use keelson_client::transport::BoxError;
 use keelson_machinery::tree::text;
+use keelson_net::client::Address;
 use keelson_stdx::error_chain;
-use parking_lot::Mutex;
 use rand::seq::IndexedRandom;
-use std::path::Path;
-use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::sync::OnceLock;
+use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// Idle connections that are kept for one webhook, and for how long they are reused.
-const IDLE_MAX: usize = 64;
-const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 /// After this time a call counts as slow.
 const SLOW_AFTER: Duration = Duration::from_millis(250);
 /// Slow calls of one webhook at once. Further ones fail, since nothing else bounds their memory and sockets.
@@ -32,35 +24,16 @@ const ANSWER_BYTES_MAX: usize = 32 << 20;
 /// How much of a failed answer an error quotes.
 const QUOTED_BYTES_MAX: usize = 2048;
 
-struct Connection {
-    place: (String, u16),
-    sender: SendRequest<Body>,
-    used: Instant,
-}
-
 /// A webhook as its `clientConfig` describes it. It costs nothing until the first call.
 pub struct Endpoint {
     dialer: Dialer,
     service: Option<Reference>,
     url: String,
-    /// `None` if the URL cannot be parsed.
-    uri: Option<Uri>,
-    auth: Auth,
+    path: String,
+    connection: Connection,
     ca_bundle: String,
-    trust: OnceLock<Result<Arc<Trust>, String>>,
-    idle: Mutex<Vec<Connection>>,
+    transport: OnceLock<Result<NetTransport, String>>,
     slow_calls: Semaphore,
-}
-
-fn host_and_port(uri: &Uri) -> (&str, u16) {
-    (
-        uri.host().unwrap_or_default().trim_matches(['[', ']']),
-        uri.port_u16().unwrap_or(443),
-    )
-}
-
-fn read(source: &Source) -> Result<Vec<u8>, String> {
-    source.read().map_err(|e| e.to_string())
 }
 
 impl Endpoint {
@@ -77,20 +50,22 @@ impl Endpoint {
             ),
             None => text(&config["url"]).to_owned(),
         };
-        let uri = url.parse::<Uri>().ok();
+        let uri = url.parse::<Uri>().unwrap_or_default();
+        let mut connection = credentials.for_host(
+            uri.host().unwrap_or_default().trim_matches(['[', ']']),
+            uri.port_u16().unwrap_or(443),
+        );
+        connection.config.server.clone_from(&url);
+        // As upstream: one connection of HTTP/2 would send all calls to one pod.
+        connection.is_http1_only = true;
         Endpoint {
             dialer: dialer.clone(),
-            auth: uri
-                .as_ref()
-                .map(host_and_port)
-                .map(|(host, port)| credentials.of(host, port))
-                .unwrap_or_default(),
             service,
             url,
-            uri,
+            path: uri.path().to_owned(),
+            connection,
             ca_bundle: text(&config["caBundle"]).to_owned(),
-            trust: OnceLock::new(),
-            idle: Mutex::default(),
+            transport: OnceLock::new(),
             slow_calls: Semaphore::new(SLOW_CALLS_MAX),
         }
     }
@@ -100,7 +75,7 @@ impl Endpoint {
         let query = format!("?timeout={}s", timeout.as_secs());
         let outcome = tokio::select! {
             biased;
-            outcome = Box::pin(self.exchange(&query, body)) => outcome,
+            outcome = Box::pin(self.exchange(&query, body)) => outcome.map_err(|error| error_chain(&*error)),
             why = self.expire(timeout) => Err(why.to_owned()),
         };
         let (code, answer) = outcome.map_err(|why| format!("Post \"{}{query}\": {why}", self.url))?;
@@ -130,111 +105,40 @@ impl Endpoint {
         "context deadline exceeded"
     }
 
-    async fn exchange(&self, query: &str, body: Bytes) -> Result<(u16, Vec<u8>), String> {
-        let uri = self.uri.as_ref().ok_or("invalid URL")?;
-        let (host, port) = host_and_port(uri);
-        let places = match &self.service {
-            Some(service) => self.dialer.resolve(service).await?,
-            None => vec![(host.to_owned(), port)],
-        };
-        let place = places.choose(&mut rand::rng()).ok_or("no endpoints available")?;
-        // The webhook may close an idle connection just as it is reused. Then a new one gets the request.
-        if let Some(mut connection) = self.take_idle(place)
-            && let Ok(response) = connection.send(self.request(uri, query, &body)?).await
-        {
-            return self.finish(connection, response).await;
-        }
-        let mut connection = self.connect(host, place).await?;
-        let response = connection
-            .send(self.request(uri, query, &body)?)
-            .await
-            .map_err(|e| error_chain(&e))?;
-        self.finish(connection, response).await
-    }
-
-    fn request(&self, uri: &Uri, query: &str, body: &Bytes) -> Result<Request<Body>, String> {
-        let request = Request::post(format!("{}{query}", uri.path()))
-            .header(header::HOST, uri.authority().map_or("", |a| a.as_str()))
-            .header(header::USER_AGENT, "kube-apiserver-admission")
-            .header(header::ACCEPT, "application/json, */*")
-            .header(header::CONTENT_TYPE, "application/json")
-            .header(header::CONTENT_LENGTH, body.len());
-        let request = match &self.auth {
-            Auth::Token(token) => {
-                request.header(header::AUTHORIZATION, [b"Bearer ", read(token)?.trim_ascii()].concat())
-            }
-            Auth::Basic { username, password } => {
-                let both = base64::engine::general_purpose::STANDARD.encode(format!("{username}:{password}"));
-                request.header(header::AUTHORIZATION, format!("Basic {both}"))
-            }
-            Auth::None | Auth::ClientCertificate { .. } => request,
-        };
-        request
-            .body(keelson_client::transport::full(body.clone()))
-            .map_err(|e| e.to_string())
-    }
-
-    fn take_idle(&self, place: &(String, u16)) -> Option<Connection> {
-        let (mut idle, now) = (self.idle.lock(), Instant::now());
-        idle.retain(|c| !c.sender.is_closed() && now.duration_since(c.used) < IDLE_TIMEOUT);
-        let newest = idle.iter().rposition(|c| c.place == *place)?;
-        Some(idle.remove(newest))
-    }
-
-    async fn connect(&self, host: &str, place: &(String, u16)) -> Result<Connection, String> {
-        let trust = self.trust.get_or_init(|| Trust::new(&self.ca_bundle)).clone()?;
-        // Read for each connection, so that a renewed certificate needs no restart.
-        let identity = match &self.auth {
-            Auth::ClientCertificate { certificate, key } => {
-                let identity = Identity::read(
-                    (&read(certificate)?, Path::new("client-certificate")),
-                    (&read(key)?, Path::new("client-key")),
-                );
-                Some(identity.map_err(|e| e.0)?)
-            }
-            _ => None,
-        };
-        let mut config = tls::client(None, identity.as_ref()).map_err(|e| e.0)?;
-        Arc::make_mut(&mut config).dangerous().set_certificate_verifier(trust);
-        let route = Route {
-            host: place.0.clone(),
-            port: place.1,
-            tls: Some((host.to_owned(), config)),
-            headers: HeaderMap::new(),
-        };
-        Ok(Connection {
-            place: place.clone(),
-            sender: route.connect().await.map_err(|e| e.to_string())?,
-            used: Instant::now(),
+    fn connect(&self) -> Result<NetTransport, String> {
+        let mut connection = self.connection.clone();
+        let bundle = BASE64_STANDARD
+            .decode(&self.ca_bundle)
+            .map_err(|e| format!("unable to load root certificates: {e}"))?;
+        connection.config.ca = (!bundle.is_empty()).then_some(Source::Bytes(bundle));
+        NetTransport::for_connection(connection).map_err(|e| {
+            e.to_string()
+                .replace("certificate authority:", "unable to load root certificates:")
         })
     }
 
-    /// Reads the answer and returns the connection to the pool.
-    async fn finish(
-        &self,
-        mut connection: Connection,
-        mut response: Response<Incoming>,
-    ) -> Result<(u16, Vec<u8>), String> {
-        let mut answer = Vec::new();
+    async fn exchange(&self, query: &str, body: Bytes) -> Result<(u16, Vec<u8>), BoxError> {
+        let mut request = Request::post(format!("{}{query}", self.path))
+            .header(header::USER_AGENT, "kube-apiserver-admission")
+            .header(header::ACCEPT, "application/json, */*")
+            .header(header::CONTENT_TYPE, "application/json");
+        if let Some(service) = &self.service {
+            let places = self.dialer.resolve(service).await?;
+            let (host, port) = places.choose(&mut rand::rng()).ok_or("no endpoints available")?;
+            request = request.extension(Address(host.clone(), *port));
+        }
+        let transport = self
+            .transport
+            .get_or_init(|| self.connect())
+            .as_ref()
+            .map_err(String::as_str)?;
+        let (mut response, mut answer) = (transport.call(request.body(body)?).await?, Vec::new());
         while let Some(frame) = response.body_mut().frame().await {
-            answer.extend_from_slice(&frame.map_err(|e| error_chain(&e))?.into_data().unwrap_or_default());
+            answer.extend_from_slice(&frame?.into_data().unwrap_or_default());
             if answer.len() > ANSWER_BYTES_MAX {
-                return Err(format!("the response is larger than {ANSWER_BYTES_MAX} bytes"));
+                return Err(format!("the response is larger than {ANSWER_BYTES_MAX} bytes").into());
             }
         }
-        connection.used = Instant::now();
-        let mut idle = self.idle.lock();
-        if idle.len() >= IDLE_MAX {
-            idle.remove(0);
-        }
-        idle.push(connection);
         Ok((response.status().as_u16(), answer))
-    }
-}
-
-impl Connection {
-    async fn send(&mut self, request: Request<Body>) -> hyper::Result<Response<Incoming>> {
-        self.sender.ready().await?;
-        self.sender.send_request(request).await
     }
 }

@@ -1,10 +1,9 @@
 //! Calls of the webhooks that API objects name by a `clientConfig`: those of admission and of conversion.
 //!
 //! Each webhook has its own pool of HTTP/1.1 connections. No lock is held during a call, every call has a deadline, and
-//! answers are bounded in size. Redirects are not followed.
+//! answers are bounded in size.
 mod credentials;
 mod endpoint;
-mod trust;
 
 pub use credentials::Credentials;
 pub use endpoint::Endpoint;

@@ -245,6 +245,7 @@ impl Cluster {
         let mut options = Options {
             listen: ([127, 0, 0, 1], 0).into(),
             advertise: ([192, 0, 2, 1], 6443).into(),
+            tls: Default::default(),
             tls_cert: at("server.pem"),
             tls_key: at("server.key"),
             client_ca: at("ca.pem"),

@@ -1,6 +1,8 @@
 //! A value that is computed again in each second of the wall clock.
 
 use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Keeps a value until the wall clock's second changes.
@@ -30,6 +32,13 @@ impl<T: Clone> EverySecond<T> {
     }
 }
 
+/// Logs why a request got 401. Anybody can cause that, so there are at most 20 such lines a second.
+pub fn log_unauthenticated(why: &str) {
+    static LINES: std::sync::LazyLock<EverySecond<Arc<AtomicU32>>> = std::sync::LazyLock::new(EverySecond::default);
+    if LINES.get(Arc::default).fetch_add(1, Ordering::Relaxed) < 20 {
+        tracing::warn!(error = why, "Unable to authenticate the request");
+    }
+}
 #[cfg(test)]
 mod tests {
     #[test]

@@ -1,19 +1,24 @@
-//! What the sockets of all servers need.
+//! Sockets, for all servers and clients.
 //!
-//! - [`Connections`] accepts connections, and makes room for each new one.
-//! - [`http`] limits request heads, and closes connections that stay silent.
+//! - [`accept`] is the one accept loop. [`Connections`] builds on it, and makes room for each new connection.
+//! - [`tls`] has the settings of TLS.
+//! - [`http`] serves HTTP with limits on heads and on silence. [`client`] sends it.
 //! - [`EverySecond`] keeps the verdict on a client certificate current.
 //! - [`gather`] joins the frames of HTTP/2 into one write.
 //!
-//! What it is not: it knows no service, no path and no credential.
+//! It knows no service, no path and no user.
 
+mod accept;
+pub mod client;
 mod connections;
 mod every_second;
 mod gather;
 pub mod http;
 mod open_files;
+pub mod tls;
 
-pub use connections::{Accepted, Connection, Connections};
-pub use every_second::EverySecond;
+pub use accept::{accept, serve_bounded};
+pub use connections::{Connection, Connections};
+pub use every_second::{EverySecond, log_unauthenticated};
 pub use gather::{Gather, Gathered, gather};
 pub use open_files::raise_open_files;

@@ -2,8 +2,8 @@
 
 use crate::components::CLUSTER_DOMAIN;
 use crate::state::{Facts, State};
+use keelson_pki::{AltName, Attribute};
 use std::net::IpAddr;
-use x509_parser::prelude::{FromDer, GeneralName, ParsedExtension, X509CertificationRequest, parse_x509_pem};
 
 /// What a certificate request asks for. The signer checks its signature, organization and usages.
 #[derive(Debug, Default)]
@@ -16,39 +16,24 @@ pub struct Request {
 impl Request {
     /// `None` unless it names exactly one node, and otherwise only hosts and addresses.
     pub fn parse(pem: &[u8]) -> Option<Request> {
-        let (_, block) = parse_x509_pem(pem).ok()?;
-        // No second block that another parser could prefer.
-        if std::str::from_utf8(pem).ok()?.matches("-----BEGIN").count() != 1 {
-            return None;
-        }
-        let (_, parsed) = X509CertificationRequest::from_der(&block.contents).ok()?;
-        let info = &parsed.certification_request_info;
-        let ([name], [] | [_]) = (
-            &info.subject.iter_common_name().collect::<Vec<_>>()[..],
-            info.attributes(),
+        let parsed = keelson_pki::Request::from_pem(pem).ok()?;
+        // No second block or name that another parser could prefer.
+        let ([name], 1) = (
+            &parsed.subject.values(Attribute::CommonName)[..],
+            std::str::from_utf8(pem).ok()?.matches("-----BEGIN").count(),
         ) else {
             return None;
         };
-        let node = crate::state::parse_name(name.as_str().ok()?.strip_prefix("system:node:")?).ok()?;
+        let node = crate::state::parse_name(name.strip_prefix("system:node:")?).ok()?;
         let mut request = Request {
             node,
             ..Request::default()
         };
-        for extension in parsed.requested_extensions().into_iter().flatten() {
-            let names = match extension {
-                ParsedExtension::SubjectAlternativeName(names) => &names.general_names,
-                ParsedExtension::ParseError { .. } => return None,
-                _ => continue,
-            };
-            for name in names {
-                match *name {
-                    GeneralName::DNSName(host) => request.hosts.push(host.into()),
-                    GeneralName::IPAddress(&[a, b, c, d]) => request.ips.push([a, b, c, d].into()),
-                    GeneralName::IPAddress(bytes) => request
-                        .ips
-                        .push(IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?).to_canonical()),
-                    _ => return None,
-                }
+        for name in parsed.alt_names {
+            match name {
+                AltName::Dns(host) => request.hosts.push(host),
+                AltName::Ip(ip) => request.ips.push(ip),
+                AltName::Email(_) | AltName::Uri(_) => return None,
             }
         }
         Some(request)

@@ -98,12 +98,8 @@ pub fn restore(layout: &Layout, file: &Path, args: &UpArgs) -> Result<()> {
 
 /// The state in the backup, if this machine has made it.
 fn lost_state(layout: &Layout, manifest: &Manifest) -> Result<State> {
-    let own = pki::certificate(&Pki::of(layout).pair("kubelet").cert).ok();
-    let parsed = own
-        .as_ref()
-        .and_then(|der| x509_parser::parse_x509_certificate(der).ok());
-    let names = parsed.and_then(|(_, certificate)| crate::node_credentials::alternative_names(&certificate).ok());
-    if names.is_none_or(|names| names.contains(&manifest.state.node_name)) {
+    let own = keelson_pki::Certificate::read(&Pki::of(layout).pair("kubelet").cert).ok();
+    if own.is_none_or(|own| own.hosts().contains(&manifest.state.node_name)) {
         return Ok(manifest.state.clone());
     }
     Err(Failure::new(format!(

@@ -2,6 +2,8 @@
 
 use crate::control::EtcdAccess;
 use crate::fail::{Context, Failure, Result};
+use keelson_net::client::Route;
+use keelson_net::tls::{self, IdentitySource};
 use keelson_proto::etcdserverpb::{
     RangeRequest, SnapshotRequest, kv_client::KvClient, maintenance_client::MaintenanceClient,
 };
@@ -10,24 +12,20 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
-use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
+use tonic::transport::Endpoint;
 
 /// How long the datastore may be silent.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Writes a snapshot into `file` and syncs it. Returns whether it is known to have all acknowledged writes.
 pub async fn save(access: &EtcdAccess, file: &File) -> Result<bool> {
-    let read = |path: &std::path::Path| std::fs::read(path).context(|| format!("read {}", path.display()));
-    let tls = ClientTlsConfig::new()
-        .timeout(TIMEOUT)
-        .ca_certificate(Certificate::from_pem(read(&access.ca)?))
-        .identity(Identity::from_pem(read(&access.cert)?, read(&access.key)?));
+    let identity = IdentitySource::watch(&access.cert, &access.key)?;
+    let tls = tls::client_config(&Default::default(), Some(identity), tls::trust_file(&access.ca)?);
     let asking = || format!("get a snapshot from the datastore at {}", access.endpoint);
-    let endpoint = Endpoint::from_shared(access.endpoint.clone()).and_then(|endpoint| endpoint.tls_config(tls));
+    let route = Route::for_url(&access.endpoint, Some(tls)).context(asking)?;
+    let endpoint = Endpoint::from_static("http://localhost").timeout(TIMEOUT);
     let channel = endpoint
-        .context(asking)?
-        .timeout(TIMEOUT)
-        .connect()
+        .connect_with_connector(route.grpc_connector())
         .await
         .context(asking)?;
     // A linearizable read makes this member catch up. Without a majority it fails, but a snapshot is still valuable.

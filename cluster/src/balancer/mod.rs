@@ -70,21 +70,8 @@ pub async fn run(listener: TcpListener, options: Options, stop: CancellationToke
 
 async fn serve(listener: TcpListener, servers: watch::Receiver<Servers>, probe: &dyn Probe) {
     let (chosen, refused) = (watch::Sender::new(None), Arc::new(Notify::new()));
-    let accept = async {
-        let mut connections = JoinSet::new();
-        loop {
-            tokio::select! {
-                Some(_) = connections.join_next() => {}
-                accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
-                    Ok((client, _)) => drop(connections.spawn(forward(client, chosen.subscribe(), refused.clone()))),
-                    Err(error) => {
-                        tracing::warn!(%error, "accept a connection to the API");
-                        tokio::time::sleep(RETRY).await;
-                    }
-                },
-            }
-        }
-    };
+    let handle = |(client, _)| forward(client, chosen.subscribe(), refused.clone());
+    let accept = keelson_net::serve_bounded(CONNECTIONS_MAX, || listener.accept(), handle);
     tokio::select! {
         () = accept => {}
         () = choose::run(servers, probe, &chosen, &refused) => {}

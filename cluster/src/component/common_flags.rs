@@ -7,7 +7,6 @@ pub const GATES: &str = "features are as Kubernetes 1.35 has them by default";
 const LOGS: &str = "the log is unbuffered text on standard error; KEELSON_LOG sets the levels of its parts";
 const METRICS: &str = "the set of metrics is fixed";
 const PROFILES: &str = "there are no Go profiles";
-const TLS: &str = "the port serves TLS 1.2 and 1.3, with ECDHE and AEAD ciphers only";
 const HTTP2: &str = "the port serves HTTP/1.1, and HTTP/2 with 16 streams";
 const SOCKET: &str = "the port always has SO_REUSEADDR and never SO_REUSEPORT";
 
@@ -30,8 +29,6 @@ impl Flags for Table {
         ("show-hidden-metrics-for-version", false, Idle(METRICS)),
         ("contention-profiling", true, Idle(PROFILES)),
         ("profiling", true, Idle(PROFILES)),
-        ("tls-cipher-suites", false, Idle(TLS)),
-        ("tls-min-version", false, Idle(TLS)),
         ("disable-http2-serving", true, Idle(HTTP2)),
         ("http2-max-streams-per-connection", false, Idle(HTTP2)),
         ("permit-address-sharing", true, Idle(SOCKET)),

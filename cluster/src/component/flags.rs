@@ -1,7 +1,36 @@
 //! Values of flags in the forms that Go's flags have.
 
+use crate::fail::Context;
+use keelson_net::tls::Policy;
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::PathBuf;
+
+/// What a component's port offers.
+#[derive(clap::Args)]
+pub struct TlsArgs {
+    /// Oldest version of TLS on this port: VersionTLS12 or VersionTLS13
+    #[arg(long, value_name = "VERSION", default_value = "VersionTLS12")]
+    tls_min_version: String,
+    /// Cipher suites of TLS 1.2 on this port, by their IANA names (default: all with ECDHE and AEAD)
+    #[arg(long, value_name = "SUITE", value_delimiter = ',')]
+    tls_cipher_suites: Vec<String>,
+}
+
+impl TlsArgs {
+    pub fn policy(&self) -> crate::fail::Result<Policy> {
+        tls_policy(&self.tls_min_version, &self.tls_cipher_suites)
+    }
+}
+
+/// The policy of these two flags. It logs the suites that are left out.
+pub fn tls_policy(min_version: &str, suites: &[String]) -> crate::fail::Result<Policy> {
+    let suites = Vec::from_iter(suites.iter().filter(|name| !name.is_empty()).cloned());
+    let policy = Policy::with_minimum(min_version, &suites).context(|| "--tls-min-version and --tls-cipher-suites")?;
+    if let Some(warning) = policy.warning() {
+        tracing::warn!("{warning}");
+    }
+    Ok(policy)
+}
 
 /// The file that a flag names. An empty value names none: kubeadm writes such flags.
 pub fn file(flag: &Option<String>) -> Option<PathBuf> {

@@ -23,6 +23,7 @@ pub use controller_manager::ControllerManagerArgs;
 pub use scheduler::SchedulerArgs;
 
 use crate::fail::{Context, Failure, Result};
+use keelson_client::{Config, Connection, Kubeconfig};
 use keelson_controllers::MANAGER;
 use std::ffi::OsString;
 use std::path::Path;
@@ -59,21 +60,30 @@ fn normalize(arg: &mut OsString) {
 }
 
 /// The API server that `--kubeconfig` and `--master` name, or else the one of the pod.
-fn client_config(kubeconfig: &Option<String>, master: &Option<String>) -> Result<keelson_client::Config> {
-    use keelson_client::Config;
+fn client_config(kubeconfig: &Option<String>, master: &Option<String>) -> Result<Connection> {
     let master = master.clone().filter(|url| !url.is_empty());
-    let mut config = match (flags::file(kubeconfig), &master) {
-        (Some(path), _) => Config::from_kubeconfig_file(&path).context(|| "use --kubeconfig")?,
-        (None, Some(url)) => Config::new(url),
-        (None, None) => Config::in_cluster().context(|| "give --kubeconfig, or run in a pod")?,
+    let mut connection = match (flags::file(kubeconfig), &master) {
+        (Some(path), _) => Kubeconfig::read(&path)
+            .and_then(|file| file.connection(None))
+            .context(|| "use --kubeconfig")?,
+        (None, Some(url)) => Connection::from(Config::new(url)).with_environment_proxies(),
+        (None, None) => Config::in_cluster()
+            .context(|| "give --kubeconfig, or run in a pod")?
+            .into(),
     };
-    config.server = master.unwrap_or(config.server);
-    Ok(config)
+    connection.config.server = master.unwrap_or(connection.config.server);
+    Ok(connection)
 }
 
 /// The label `host` of a client's metrics.
-fn host_label(config: &keelson_client::Config) -> String {
-    config.server.split('/').nth(2).unwrap_or_default().to_owned()
+fn host_label(connection: &Connection) -> String {
+    connection
+        .config
+        .server
+        .split('/')
+        .nth(2)
+        .unwrap_or_default()
+        .to_owned()
 }
 
 /// Awaits `work`. A signal cancels `stop`, upon which the work has to end.

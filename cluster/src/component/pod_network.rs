@@ -63,7 +63,7 @@ fn clean_up(args: &PodNetworkArgs) -> Result<()> {
 
 async fn serve(args: PodNetworkArgs, stop: &CancellationToken) -> Result<()> {
     let config = super::client_config(&args.kubeconfig, &None)?;
-    let client = Client::from_config(config, "keelson-network").context(|| "use --kubeconfig")?;
+    let client = Client::from_connection(config, "keelson-network").context(|| "use --kubeconfig")?;
     let node_name = args.node_name.map_or_else(crate::state::host::hostname, Ok)?;
     let own = registered(&client, &node_name).await;
     kernel_settings::write(&kernel_settings::forwarding(&args.cluster_cidr)?)?;

@@ -125,7 +125,7 @@ pub async fn run(args: SchedulerArgs) -> Result<()> {
     // Each client has its own connection and its own limit, as upstream's have their own limits.
     let client = || -> Result<Client> {
         let mut transport: Arc<dyn Transport> =
-            Arc::new(NetTransport::new(config.clone()).context(|| "use --kubeconfig")?);
+            Arc::new(NetTransport::for_connection(config.clone()).context(|| "use --kubeconfig")?);
         if qps > 0.0 {
             transport = Arc::new(Throttled::new(transport, qps, burst.into()));
         }

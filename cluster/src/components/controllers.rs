@@ -10,7 +10,7 @@ pub fn start(ctx: &Context, master: &Master) {
     let Context { state, keys, .. } = ctx;
     let (current, ca, metrics) = (master.current.clone(), keys.ca(), master.controller_metrics.clone());
     // A master whose CA has no key here signs nothing.
-    let signer = Some(keys.pair("ca")).filter(|pair| pair.check().is_ok());
+    let signer = Some(keys.pair("ca")).filter(|pair| pair.read().is_ok());
     let signer = signer.map(|crate::pki::Pair { cert, key }| keelson_controllers::SigningFiles { cert, key });
     let with_keys = keelson_controllers::Options {
         signing: keelson_controllers::Signing::all(signer),

@@ -8,6 +8,7 @@ use crate::node_credentials::{ClientCredentials, ClientSettings, ServingCertific
 use crate::pki::{self, Pair, Pki};
 use crate::state::State;
 use crate::supervisor::Supervisor;
+use keelson_pki::{Certificate, KeyPair};
 use serde_json::json;
 use std::sync::Arc;
 
@@ -19,6 +20,8 @@ pub fn settings(layout: &Layout, state: &State) -> ClientSettings {
         bootstrap_kubeconfig: None,
         cert_dir: layout.pki(),
         rotate: true,
+        // A proxy in the environment is for images. The masters are reached directly.
+        uses_proxies: false,
     }
 }
 
@@ -29,13 +32,16 @@ fn client_file(layout: &Layout) -> std::path::PathBuf {
 /// Fails if the CA or the client certificate is missing or damaged. The serving certificate is requested again.
 pub fn check(layout: &Layout) -> Result<()> {
     let (cert, key) = (client_file(layout), client_file(layout));
-    let checked = pki::certificate(&Pki::of(layout).ca()).and_then(|_| Pair { cert, key }.check());
+    let checked = Certificate::read(&Pki::of(layout).ca()).and_then(|_| KeyPair::read(&cert, &key).map(drop));
     checked.map_err(|error| Failure::new(format!("{error}: put the file back, or {JOIN_AGAIN}")))
 }
 
 /// Fails if the client certificate has expired by this machine's clock.
 pub fn check_expiry(layout: &Layout) -> Result<()> {
-    let ([_, end], now) = (pki::validity(&client_file(layout))?, jiff::Timestamp::now());
+    let (end, now) = (
+        Certificate::read(&client_file(layout))?.not_after,
+        jiff::Timestamp::now(),
+    );
     if now < end {
         return Ok(());
     }

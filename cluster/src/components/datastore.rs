@@ -24,7 +24,7 @@ pub fn start(ctx: &Context, master: &Master) -> watch::Receiver<Option<Kv>> {
         async move {
             let mut options = Options::new(&ctx.state.node_name, ctx.layout.store()).serve_at(
                 (Ipv4Addr::LOCALHOST, ctx.state.etcd_port).into(),
-                Some(tls::server(&ctx.keys)?),
+                Some(tls::server(&ctx)?),
             );
             options.cache_bytes = STORE_CACHE_BYTES;
             options.raft.heartbeat = HEARTBEAT;

@@ -38,6 +38,8 @@ fn options(state: &State) -> Option<Options> {
             state.etcd_port.saturating_add(1),
             state.kubelet_port,
         ],
+        // The settings were validated when they were stored.
+        tls: cluster.tls_policy().unwrap_or_default(),
         node_name: state.node_name.clone(),
         proxy_user: IDENTITY.user.into(),
     })

@@ -33,7 +33,7 @@ pub fn start(ctx: &Context) {
 async fn serve(ctx: Context) -> Result<()> {
     let (listener, mut callers) = (listen(&requests::socket(&ctx.layout))?, JoinSet::new());
     loop {
-        let (mut caller, _) = listener.accept().await.context(|| "accept a request")?;
+        let (mut caller, _) = keelson_net::accept(|| listener.accept()).await;
         while callers.try_join_next().is_some() {}
         let ctx = ctx.clone();
         callers.spawn(async move {

@@ -74,7 +74,7 @@ fn finish(handover: Handover) {
 
 async fn serve(ctx: &Context, client: &Client, listener: &UnixListener) -> Result<()> {
     loop {
-        let (mut caller, _) = listener.accept().await.context(|| "accept a request to upgrade")?;
+        let (mut caller, _) = keelson_net::accept(|| listener.accept()).await;
         let admitted = timeout(CHECK_TIMEOUT, admit(ctx, client, &mut caller)).await;
         let failure = match admitted.context(|| "check the upgrade").flatten() {
             Ok(Some(exit)) => {

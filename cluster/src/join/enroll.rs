@@ -36,19 +36,14 @@ async fn while_greeting(
         listener.context(|| format!("listen on port {port}"))?,
         Connections::new(1),
     );
-    let greet = async {
-        loop {
-            let accepted = connections.accept(&listener).await;
-            let greeting = greeting.lock().clone();
-            // A master that misses the greeting says so in its decision.
-            let _ = accepted
-                .run(|mut stream, _| async move { stream.write_all(greeting.as_bytes()).await })
-                .await;
-        }
-    };
+    // A master that misses the greeting says so in its decision.
+    let greet = connections.serve(&listener, |mut stream, _| {
+        let greeting = greeting.lock().clone();
+        async move { stream.write_all(greeting.as_bytes()).await }
+    });
     tokio::select! {
         issued = in_time(request) => issued,
-        never = greet => never,
+        never = greet => match never {},
     }
 }
 

@@ -19,7 +19,9 @@ use serde_json::Value;
 /// Fails if the machine's CA is that of another cluster. One that cannot be read proves nothing.
 pub fn check_cluster(layout: &Layout, state: Option<&State>, token: &Token) -> Result<()> {
     let ca = Pki::of(layout).ca();
-    let pin = crate::pki::certificate(&ca).and_then(|_| token::pin(&std::fs::read(&ca).unwrap_or_default()));
+    let pin = keelson_pki::Certificate::read(&ca)
+        .map_err(Failure::new)
+        .and_then(|_| token::pin(&std::fs::read(&ca).unwrap_or_default()));
     let is_alone = state.is_some_and(State::is_master) && !masters::has_record(layout);
     if pin.map_or(!is_alone, |pin| pin == token.pin) {
         return Ok(());

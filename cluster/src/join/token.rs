@@ -2,12 +2,8 @@
 
 use crate::fail::{Context, Failure, Result};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
-use hmac::{Hmac, Mac};
 use rand::seq::IndexedRandom;
-use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject;
 use sha2::{Digest, Sha256};
-use x509_parser::prelude::{FromDer, X509Certificate};
 
 const ALPHABET: &[u8] = b"abcdefghijklmnopqrstuvwxyz0123456789";
 const ID_LEN: usize = 6;
@@ -37,13 +33,16 @@ pub fn id_of(text: &str) -> Result<&str> {
 
 /// The SHA-256 of the CA's public key in hex, as kubeadm's `--discovery-token-ca-cert-hash` has it.
 pub fn pin(ca_pem: &[u8]) -> Result<String> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(ca_pem).collect();
-    // A second certificate would be trusted without being pinned.
-    let [der] = &all.context(|| "read the cluster's CA")?[..] else {
-        return Err(Failure::new("the cluster's CA must be exactly one certificate"));
-    };
-    let (_, certificate) = X509Certificate::from_der(der).context(|| "parse the cluster's CA")?;
-    Ok(hex::encode(Sha256::digest(certificate.public_key().raw)))
+    let all = keelson_pki::Certificate::all_from_pem(ca_pem).context(|| "read the cluster's CA")?;
+    match &all[..] {
+        // A second certificate would be trusted without being pinned.
+        [
+            keelson_pki::Certificate {
+                public_key: Some(key), ..
+            },
+        ] if keelson_pki::pem::blocks(ca_pem).len() == 1 => Ok(hex::encode(Sha256::digest(key.to_der()))),
+        _ => Err(Failure::new("the cluster's CA must be exactly one certificate")),
+    }
 }
 
 impl Token {
@@ -94,16 +93,7 @@ impl Token {
 
     /// Whether `jws` is this token's detached HS256 signature of `content`.
     pub fn signed(&self, content: &str, jws: &str) -> bool {
-        let (Some((header, signature)), Ok(mut mac)) = (
-            jws.split_once(".."),
-            Hmac::<Sha256>::new_from_slice(self.secret.as_bytes()),
-        ) else {
-            return false;
-        };
-        mac.update(format!("{header}.{}", BASE64_URL_SAFE_NO_PAD.encode(content)).as_bytes());
-        BASE64_URL_SAFE_NO_PAD
-            .decode(signature)
-            .is_ok_and(|signature| mac.verify_slice(&signature).is_ok())
+        keelson_jwt::detached(self.secret.as_bytes(), &self.id, content.as_bytes()).is_ok_and(|own| own == jws)
     }
 }
 

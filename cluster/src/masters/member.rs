@@ -24,11 +24,11 @@ const ENROL_TIMEOUT: Duration = Duration::from_secs(20);
 /// How this member calls others and, if it has a record, is called.
 pub(super) fn peers(ctx: &Context, record: Option<&Record>) -> Result<Peers> {
     let mut peers = Peers {
-        client_tls: Some(tls::client(&ctx.keys)?),
+        client_tls: Some(tls::client(ctx)?),
         ..Peers::default()
     };
     if let Some(Record { peer_port, .. }) = record {
-        peers.server_tls = Some(tls::server(&ctx.keys)?);
+        peers.server_tls = Some(tls::server(ctx)?);
         peers.listeners = vec![ListenAddr::Tcp(SocketAddr::new(ctx.state.any_ip(), *peer_port))];
         peers.advertise_urls = vec![format!("https://{}", SocketAddr::new(ctx.state.node_ip(), *peer_port))];
     }

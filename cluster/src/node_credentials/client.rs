@@ -7,7 +7,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use keelson_client::config::{Auth, Source};
 use keelson_client::net::NetTransport;
 use keelson_client::transport::BoxError;
-use keelson_client::{Body, Client, Config, Transport};
+use keelson_client::{Body, Client, Config, Connection, Kubeconfig, Transport};
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -28,6 +28,8 @@ pub struct ClientSettings {
     pub cert_dir: PathBuf,
     /// Whether the certificate is renewed before it expires.
     pub rotate: bool,
+    /// Whether `HTTPS_PROXY` and `proxy-url` apply.
+    pub uses_proxies: bool,
 }
 
 /// A [`Transport`] that authenticates as the node, with the newest certificate.
@@ -40,24 +42,24 @@ pub struct ClientCredentials {
 
 /// A connection shows one certificate for its whole life, so each certificate gets connections of its own.
 struct Identity {
-    config: Config,
+    connection: Connection,
     transport: Arc<NetTransport>,
     /// `None` for a token, and for a certificate that is not rotated.
     pair: Option<Pair>,
 }
 
 impl Identity {
-    fn new(mut config: Config, pair: Option<Pair>) -> Result<Arc<Identity>> {
+    fn new(mut connection: Connection, pair: Option<Pair>) -> Result<Arc<Identity>> {
         if let Some(pair) = &pair {
             let key = Source::Bytes(pair.pem.clone());
-            config.auth = Auth::ClientCertificate {
+            connection = connection.with_auth(Auth::ClientCertificate {
                 certificate: key.clone(),
                 key,
-            };
+            });
         }
-        let transport = Arc::new(NetTransport::new(config.clone()).context(|| "use the kubeconfig")?);
+        let transport = Arc::new(NetTransport::for_connection(connection.clone()).context(|| "use the kubeconfig")?);
         Ok(Arc::new(Identity {
-            config,
+            connection,
             transport,
             pair,
         }))
@@ -85,14 +87,22 @@ impl ClientCredentials {
         Ok(Arc::new(credentials))
     }
 
+    fn read(&self, path: &std::path::Path) -> keelson_client::Result<Connection> {
+        let mut connection = Kubeconfig::read(path)?.connection(None)?;
+        if !self.settings.uses_proxies {
+            connection.proxies = Default::default();
+        }
+        Ok(connection)
+    }
+
     fn stored_identity(&self) -> Result<Arc<Identity>> {
-        let config = Config::from_kubeconfig_file(&self.settings.kubeconfig).context(|| "use the kubeconfig")?;
+        let config = self.read(&self.settings.kubeconfig).context(|| "use the kubeconfig")?;
         if self.settings.rotate
             && let Some(pair) = self.store.load()
         {
             return Identity::new(config, Some(pair));
         }
-        let Auth::ClientCertificate { certificate, key } = &config.auth else {
+        let Auth::ClientCertificate { certificate, key } = &config.config.auth else {
             return Identity::new(config, None);
         };
         let read = |source: &Source| source.read().context(|| "use the kubeconfig");
@@ -112,10 +122,7 @@ impl ClientCredentials {
         let Some(path) = &self.settings.bootstrap_kubeconfig else {
             return Err(Failure::new("no bootstrap kubeconfig is given"));
         };
-        Identity::new(
-            Config::from_kubeconfig_file(path).context(|| "use the bootstrap kubeconfig")?,
-            None,
-        )
+        Identity::new(self.read(path).context(|| "use the bootstrap kubeconfig")?, None)
     }
 
     /// Resolves at the next new certificate.
@@ -158,10 +165,10 @@ impl ClientCredentials {
         let pair = request::issue(&client, &self.settings.node_name, Purpose::Client, announce).await?;
         self.store.save(&pair)?;
         if bootstrapping {
-            self.write_kubeconfig(&requester.config)?;
+            self.write_kubeconfig(&requester.connection.config)?;
         }
         self.current
-            .send_replace(Some(Identity::new(requester.config.clone(), Some(pair))?));
+            .send_replace(Some(Identity::new(requester.connection.clone(), Some(pair))?));
         Ok(())
     }
 

@@ -13,7 +13,6 @@ mod store;
 
 pub use client::{ClientCredentials, ClientSettings};
 pub use serving::ServingCertificate;
-pub use store::alternative_names;
 
 use crate::fail::Failure;
 use keelson_stdx::Backoff;

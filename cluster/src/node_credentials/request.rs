@@ -5,8 +5,8 @@ use crate::fail::{Context, Failure, Result};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::Method;
 use keelson_client::Client;
+use keelson_pki::{AltName, Attribute, Name, PrivateKey, Request};
 use keelson_stdx::Backoff;
-use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -25,26 +25,22 @@ pub enum Purpose {
 
 /// Requests a certificate for the node and waits until it is issued. `announce` gets its `spec.request` before it is sent.
 pub async fn issue(client: &Client, node: &str, purpose: Purpose, announce: &(dyn Fn(&str) + Sync)) -> Result<Pair> {
-    let key = KeyPair::generate().context(|| "generate a key")?;
+    let key = PrivateKey::generate()?;
     let request = object(node, purpose, &key).context(|| "encode the certificate signing request")?;
     announce(request["spec"]["request"].as_str().unwrap_or_default());
     let submitted = tokio::time::timeout(DECISION_TIMEOUT, submit(client, request)).await;
     let certificate = submitted.context(|| "wait for approval")??;
-    Pair::parse([&certificate[..], b"\n", key.serialize_pem().as_bytes()].concat())
+    Pair::parse([&certificate[..], b"\n", key.to_pem().as_bytes()].concat())
 }
 
-fn object(node: &str, purpose: Purpose, key: &KeyPair) -> Result<Value, rcgen::Error> {
+fn object(node: &str, purpose: Purpose, key: &PrivateKey) -> Result<Value> {
     let (signer, usage, names) = match purpose {
         Purpose::Client => ("kubernetes.io/kube-apiserver-client-kubelet", "client auth", Vec::new()),
         Purpose::Serving(names) => ("kubernetes.io/kubelet-serving", "server auth", names),
     };
-    let mut params = CertificateParams::new(names)?;
-    params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::OrganizationName, "system:nodes");
-    params
-        .distinguished_name
-        .push(DnType::CommonName, format!("system:node:{node}"));
-    let request = BASE64_STANDARD.encode(params.serialize_request(key)?.pem()?);
+    let subject = Name::new(&format!("system:node:{node}")).with(Attribute::Organization, ["system:nodes"]);
+    let names = Vec::from_iter(names.iter().map(|host| AltName::for_host(host)));
+    let request = BASE64_STANDARD.encode(Request::create(&subject, &names, key)?);
     Ok(json!({
         "apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest",
         "metadata": {"generateName": "csr-"},

@@ -2,14 +2,9 @@
 
 use crate::fail::{Context, Result};
 use crate::layout::write_private;
-use rustls::sign::CertifiedKey;
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
 /// A certificate with its key.
 pub struct Pair {
@@ -24,16 +19,14 @@ pub struct Pair {
 impl Pair {
     /// Fails unless `pem` holds a certificate and the key that belongs to it.
     pub fn parse(pem: Vec<u8>) -> Result<Pair> {
-        let der = CertificateDer::from_pem_slice(&pem).context(|| "read the certificate")?;
-        let key = PrivateKeyDer::from_pem_slice(&pem).context(|| "read the key")?;
-        CertifiedKey::from_der(vec![der.clone()], key, &rustls::crypto::ring::default_provider())
-            .context(|| "match certificate and key")?;
-        let (_, certificate) = X509Certificate::from_der(&der).context(|| "parse the certificate")?;
-        let names = alternative_names(&certificate)?;
-        let validity = certificate.validity();
-        let not_after = validity.not_after.timestamp();
+        let certificate = keelson_pki::KeyPair::from_pem(&pem, &pem)?.certificate;
+        let (names, not_after) = (certificate.hosts(), certificate.not_after.as_second());
         // The hash spreads nodes that joined together, and gives the same moment after a restart.
-        let renew_at = renew_at(validity.not_before.timestamp(), not_after, Sha256::digest(&der)[0]);
+        let renew_at = renew_at(
+            certificate.not_before.as_second(),
+            not_after,
+            Sha256::digest(&certificate.der)[0],
+        );
         Ok(Pair {
             pem,
             names,
@@ -44,26 +37,6 @@ impl Pair {
 
     pub fn is_unexpired(&self) -> bool {
         super::now() < self.not_after
-    }
-}
-
-/// The host names and addresses in a certificate.
-pub fn alternative_names(certificate: &X509Certificate<'_>) -> Result<BTreeSet<String>> {
-    let extension = certificate.subject_alternative_name();
-    let extension = extension.context(|| "parse the certificate's names")?;
-    Ok(extension
-        .iter()
-        .flat_map(|e| &e.value.general_names)
-        .filter_map(name)
-        .collect())
-}
-
-fn name(name: &GeneralName<'_>) -> Option<String> {
-    match *name {
-        GeneralName::DNSName(host) => Some(host.to_owned()),
-        GeneralName::IPAddress(&[a, b, c, d]) => Some(IpAddr::from([a, b, c, d]).to_string()),
-        GeneralName::IPAddress(bytes) => Some(IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?).to_string()),
-        _ => None,
     }
 }
 

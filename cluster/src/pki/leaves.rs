@@ -1,15 +1,14 @@
 //! The certificates that a master signs for itself.
 
-use super::authority::{Authority, FIRST_YEAR, subject};
+use super::authority::{Authority, FIRST_DAY};
 use super::{ADMINISTRATORS, FRONT_PROXY_CLIENT, Pair, Pki, SUPER_ADMIN};
 use crate::fail::{Context, Failure, Result};
 use crate::layout::write_private;
 use crate::state::State;
 use jiff::{SignedDuration, Timestamp};
-use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, KeyPair, KeyUsagePurpose};
+use keelson_pki::{Attribute, Certificate, Name, PrivateKey, Template};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use x509_parser::parse_x509_certificate;
 
 const VALIDITY: SignedDuration = SignedDuration::from_hours(365 * 24);
 
@@ -93,14 +92,19 @@ impl Leaf {
     /// Signs it again if that is needed, and returns whether it did. One that still serves stays if signing fails.
     pub fn renew(&self, pki: &Pki, authority: &Authority) -> Result<bool> {
         let (files, now) = (pki.pair(self.file), Timestamp::now());
-        let validity = self
-            .fits(&files, authority)
-            .then(|| super::validity(&files.cert).ok())
-            .flatten();
-        let first = rcgen::date_time_ymd(FIRST_YEAR, 1, 1).unix_timestamp();
-        if validity.is_some_and(|[from, to]| from.as_second() <= first && to.duration_since(now) > VALIDITY / 2) {
+        let current = files
+            .read()
+            .ok()
+            .map(|pair| pair.certificate)
+            .filter(|leaf| self.fits(leaf, authority));
+        // Earlier releases did not name the CA's key, which strict verifiers demand.
+        let is_complete = |leaf: &Certificate| leaf.has_authority_key_id || authority.certificate.key_id.is_none();
+        let is_fresh =
+            |leaf: &Certificate| leaf.not_before <= FIRST_DAY && leaf.not_after.duration_since(now) > VALIDITY / 2;
+        if current.as_ref().is_some_and(|leaf| is_complete(leaf) && is_fresh(leaf)) {
             return Ok(false);
         }
+        let validity = current.map(|leaf| [leaf.not_before, leaf.not_after]);
         // A clock that is behind must not shorten it.
         let end = now
             .saturating_add(VALIDITY)
@@ -109,7 +113,7 @@ impl Leaf {
         let serves = validity.is_some_and(|[from, to]| (from..to).contains(&now));
         match self.sign(&files, authority, end) {
             // A full disk may have taken the key and not the certificate.
-            Err(error) if serves && files.check().is_ok() => {
+            Err(error) if serves && files.read().is_ok() => {
                 tracing::debug!(%error, "renew a certificate");
                 Ok(false)
             }
@@ -117,19 +121,15 @@ impl Leaf {
         }
     }
 
-    /// Whether the files hold this leaf under that authority, at whatever time it is valid.
-    fn fits(&self, files: &Pair, authority: &Authority) -> bool {
-        let compare = || {
-            let der = super::certificate(&files.cert).ok()?;
-            let (_, leaf) = parse_x509_certificate(&der).ok()?;
-            let (_, signer) = parse_x509_certificate(&authority.certificate).ok()?;
-            leaf.verify_signature(Some(signer.public_key())).ok()?;
-            let common_name = leaf.subject().iter_common_name().next()?.as_str().ok()?;
-            let organization = leaf.subject().iter_organization().next().and_then(|o| o.as_str().ok());
-            let names = crate::node_credentials::alternative_names(&leaf).ok()?;
-            Some(common_name == self.common_name && organization == self.organization && names == self.names)
-        };
-        files.check().is_ok() && compare() == Some(true)
+    /// Whether it is this leaf under that authority, at whatever time it is valid.
+    fn fits(&self, leaf: &Certificate, authority: &Authority) -> bool {
+        leaf.subject == self.subject() && leaf.hosts() == self.names && leaf.is_signed_by(&authority.certificate)
+    }
+
+    fn subject(&self) -> Name {
+        Name::default()
+            .with(Attribute::Organization, self.organization)
+            .with(Attribute::CommonName, [&*self.common_name])
     }
 
     fn sign(&self, files: &Pair, authority: &Authority, end: Timestamp) -> Result<()> {
@@ -138,15 +138,11 @@ impl Leaf {
             .issuer
             .as_ref()
             .map_err(|error| Failure::new(format!("{}: {error}", doing())))?;
-        let mut params = CertificateParams::new(Vec::from_iter(self.names.iter().cloned())).context(doing)?;
-        params.distinguished_name = subject(&self.common_name, self.organization);
-        params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
-        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        params.not_before = rcgen::date_time_ymd(FIRST_YEAR, 1, 1);
-        params.not_after = std::time::SystemTime::from(end).into();
-        let key = KeyPair::generate().context(doing)?;
-        let certificate = params.signed_by(&key, issuer).context(doing)?;
-        write_private(&files.key, key.serialize_pem().as_bytes())?;
-        write_private(&files.cert, certificate.pem().as_bytes())
+        let (key, names) = (PrivateKey::generate()?, self.names.iter().map(String::as_str));
+        let certificate = Template::leaf(self.subject(), names, [FIRST_DAY, end])
+            .sign(key.public(), issuer)
+            .context(doing)?;
+        write_private(&files.key, key.to_pem().as_bytes())?;
+        write_private(&files.cert, certificate.to_pem().as_bytes())
     }
 }

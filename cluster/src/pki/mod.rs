@@ -2,19 +2,18 @@
 //! under them. Keys are 0600 in a folder of 0700.
 //!
 //! The [`authority`] files and the ServiceAccount key are made at the first start and never again. The [`leaves`] are made
-//! again whenever they are damaged, lack a name, or have less than half of their time left.
+//! again whenever they are damaged, lack a name or an extension, or have less than half of their time left.
 
 mod authority;
 mod leaves;
 
-use crate::fail::{Context, Failure, Result};
+use crate::fail::{Failure, Result};
 use crate::layout::{Layout, write_private};
 use crate::state::{Role, State};
 use authority::Authority;
-use rustls::sign::CertifiedKey;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
+use keelson_pki::{Certificate, KeyPair, PrivateKey};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// File and common name of the API server's certificate toward other API servers.
 pub const FRONT_PROXY_CLIENT: &str = "front-proxy-client";
@@ -50,28 +49,9 @@ pub struct Pair {
 
 impl Pair {
     /// Fails unless the key belongs to the certificate.
-    pub fn check(&self) -> Result<()> {
-        let key = PrivateKeyDer::from_pem_file(&self.key).context(|| format!("read {}", self.key.display()))?;
-        let provider = rustls::crypto::ring::default_provider();
-        let matched = CertifiedKey::from_der(vec![certificate(&self.cert)?], key, &provider);
-        matched.map(drop).context(|| format!("use {}", self.key.display()))
+    pub fn read(&self) -> Result<KeyPair> {
+        Ok(KeyPair::read(&self.cert, &self.key)?)
     }
-}
-
-/// The first certificate in a file.
-pub fn certificate(path: &Path) -> Result<CertificateDer<'static>> {
-    let reading = || format!("read {}", path.display());
-    let der = CertificateDer::from_pem_file(path).context(reading)?;
-    x509_parser::parse_x509_certificate(&der).context(reading)?;
-    Ok(der)
-}
-
-/// When the first certificate in a file begins and ends to be valid.
-pub fn validity(path: &Path) -> Result<[jiff::Timestamp; 2]> {
-    let (der, reading) = (certificate(path)?, || format!("read {}", path.display()));
-    let (_, parsed) = x509_parser::parse_x509_certificate(&der).context(reading)?;
-    let time = |at: x509_parser::time::ASN1Time| jiff::Timestamp::from_second(at.timestamp()).context(reading);
-    Ok([time(parsed.validity().not_before)?, time(parsed.validity().not_after)?])
 }
 
 impl Pki {
@@ -112,7 +92,7 @@ impl Pki {
         let ends = self
             .in_use(role)
             .into_iter()
-            .filter_map(|path| Some(validity(&path).ok()?[1]));
+            .filter_map(|path| Some(Certificate::read(&path).ok()?.not_after));
         ends.min()
     }
     pub fn service_account_key(&self) -> PathBuf {
@@ -121,12 +101,11 @@ impl Pki {
     /// Whether one of the [`SHARED_FILES`] holds a certificate or a key, as its name says.
     pub fn check_shared(&self, name: &str) -> Result<()> {
         let path = self.dir.join(name);
-        if name.ends_with(".crt") {
-            return certificate(&path).map(drop);
-        }
-        let key = PrivateKeyDer::from_pem_file(&path).context(|| format!("read {}", path.display()))?;
-        let usable = rustls::crypto::ring::sign::any_supported_type(&key);
-        usable.map(drop).context(|| format!("use {}", path.display()))
+        Ok(if name.ends_with(".crt") {
+            Certificate::read(&path).map(drop)
+        } else {
+            PrivateKey::read(&path).map(drop)
+        }?)
     }
 }
 
@@ -197,8 +176,7 @@ pub fn prepare(layout: &Layout, state: &State) -> Result<Prepared> {
     }
     let accounts = pki.service_account_key();
     if is_new && fs::symlink_metadata(&accounts).is_err() {
-        let key = rcgen::KeyPair::generate().context(|| "make the ServiceAccount signing key")?;
-        write_private(&accounts, key.serialize_pem().as_bytes())?;
+        write_private(&accounts, PrivateKey::generate()?.to_pem().as_bytes())?;
     }
     Ok(prepared)
 }

@@ -21,6 +21,12 @@ pub struct Facts {
     pub disabled: BTreeSet<Part>,
     /// Further names and addresses in the API servers' certificates.
     pub tls_sans: Vec<String>,
+    /// The oldest version of TLS on every port. Empty is 1.2.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub tls_min_version: String,
+    /// The cipher suites of TLS 1.2 on every port. Empty is all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tls_cipher_suites: Vec<String>,
 }
 
 /// A built-in part that `--disable` turns off.
@@ -67,13 +73,19 @@ impl Facts {
         self.pod_cidrs.iter().filter_map(first).collect()
     }
 
+    /// What every port of TLS offers.
+    pub fn tls_policy(&self) -> Result<keelson_net::tls::Policy> {
+        crate::component::flags::tls_policy(&self.tls_min_version, &self.tls_cipher_suites)
+    }
+
     /// The pod and Service ranges.
     pub fn ranges(&self) -> impl Iterator<Item = &IpNet> {
         self.pod_cidrs.iter().chain(&self.service_cidrs)
     }
 
-    /// Fails unless a cluster can run with these ranges.
+    /// Fails unless a cluster can run with these settings.
     pub fn validate(&self) -> Result<()> {
+        self.tls_policy()?;
         let refuse = |text: String| Err(Failure::new(text));
         let families = |nets: &[IpNet]| nets.iter().map(|net| net.addr().is_ipv4()).collect::<Vec<_>>();
         if !matches!(families(&self.pod_cidrs)[..], [_] | [true, false] | [false, true]) {

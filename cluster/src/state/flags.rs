@@ -24,6 +24,12 @@ pub struct ClusterFlags {
     /// Further names and addresses for the API server's certificate; without a value, none
     #[arg(long, value_name = "NAME", value_delimiter = ',', num_args = 0..=1, value_parser = parse_san)]
     pub tls_san: Option<Vec<String>>,
+    /// Oldest version of TLS on every port: VersionTLS12 (the default) or VersionTLS13
+    #[arg(long, value_name = "VERSION")]
+    pub tls_min_version: Option<String>,
+    /// Cipher suites of TLS 1.2 on every port, by their IANA names; without a value, all with ECDHE and AEAD
+    #[arg(long, value_name = "SUITE", value_delimiter = ',', num_args = 0..=1)]
+    pub tls_cipher_suites: Option<Vec<String>>,
     /// Addresses on the nodes' link for Services of type LoadBalancer; without a value, the nodes' own
     #[arg(long, value_name = "CIDR", value_delimiter = ',', num_args = 0..=1)]
     pub load_balancer_range: Option<Vec<IpNet>>,
@@ -127,6 +133,12 @@ impl ClusterFlags {
         }
         if let Some(names) = &self.tls_san {
             facts.tls_sans.clone_from(names);
+        }
+        if let Some(version) = &self.tls_min_version {
+            facts.tls_min_version.clone_from(version);
+        }
+        if let Some(suites) = &self.tls_cipher_suites {
+            facts.tls_cipher_suites.clone_from(suites);
         }
         if let Some(ranges) = &self.load_balancer_range {
             facts.load_balancer_ranges.clone_from(ranges);

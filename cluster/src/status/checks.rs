@@ -113,7 +113,7 @@ fn certificates(layout: &Layout, state: &State) -> Check {
     };
     let finding = |path: std::path::PathBuf| {
         let file = path.display();
-        match pki::validity(&path) {
+        match keelson_pki::Certificate::read(&path).map(|c| [c.not_before, c.not_after]) {
             Err(error) => Some((Level::Failed, format!("{error}: {remedy}"))),
             Ok([from, to]) if !(from..to).contains(&now) => Some((
                 Level::Failed,

@@ -77,6 +77,7 @@ impl World {
         let options = apiserver::Options {
             listen: SocketAddr::from(([127, 0, 0, 1], 0)),
             advertise: SocketAddr::from(([192, 0, 2, 1], 6443)),
+            tls: Default::default(),
             tls_cert: file("tls.crt"),
             tls_key: file("tls.key"),
             client_ca: file("ca.crt"),

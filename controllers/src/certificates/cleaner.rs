@@ -7,7 +7,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::{Api, Store};
 use std::time::Duration;
-use x509_parser::prelude::Pem;
 
 const ANSWERED_SECONDS: i64 = 3600;
 const UNANSWERED_SECONDS: i64 = 24 * 3600;
@@ -48,8 +47,13 @@ pub(super) fn deadline(csr: &Csr) -> Option<i64> {
 }
 
 fn expiry(pem: &[u8]) -> Option<i64> {
-    let block = Pem::iter_from_buffer(pem).next()?.ok()?;
-    Some(block.parse_x509().ok()?.validity().not_after.timestamp())
+    Some(
+        keelson_pki::Certificate::all_from_pem(pem)
+            .ok()?
+            .first()?
+            .not_after
+            .as_second(),
+    )
 }
 
 impl Reconcile for Cleaner {

@@ -2,7 +2,6 @@
 pub mod approver;
 mod authority;
 pub mod cleaner;
-mod der;
 mod request;
 pub mod signer;
 #[cfg(test)]

@@ -2,84 +2,88 @@
 //!
 //! A certificate is written from a [`Request`] alone, so it cannot contain anything that the rules did not see.
 use super::Csr;
+use k8s_openapi::jiff::Timestamp;
+use keelson_pki::{AltName, Attribute, KeyUsage, Name, PublicKey, Purpose, Template};
 use std::collections::BTreeSet;
-use x509_parser::prelude::{FromDer, GeneralName, ParsedExtension, Pem, X509CertificationRequest, X509Error, X509Name};
 
 pub const KUBELET_SERVING: &str = "kubernetes.io/kubelet-serving";
 pub const KUBELET_CLIENT: &str = "kubernetes.io/kube-apiserver-client-kubelet";
 pub const CLIENT: &str = "kubernetes.io/kube-apiserver-client";
 pub const LEGACY_UNKNOWN: &str = "kubernetes.io/legacy-unknown";
 
-/// The attributes of a subject that are kept, by the last arc of 2.5.4.x.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Attribute {
-    CommonName = 3,
-    SerialNumber = 5,
-    Country = 6,
-    Locality = 7,
-    Province = 8,
-    Street = 9,
-    Organization = 10,
-    Unit = 11,
-    PostalCode = 17,
-}
+/// The API's names for the bits of the key usage.
+const KEY_USAGES: [(&str, u8); 10] = [
+    ("signing", 0),
+    ("digital signature", 0),
+    ("content commitment", 1),
+    ("key encipherment", 2),
+    ("data encipherment", 3),
+    ("key agreement", 4),
+    ("cert sign", 5),
+    ("crl sign", 6),
+    ("encipher only", 7),
+    ("decipher only", 8),
+];
 
-/// The kinds of alternative names that are kept, by their tag.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum AltName {
-    Email = 1,
-    Dns = 2,
-    Uri = 6,
-    Ip = 7,
-}
+/// The API's names for extended key usages.
+const PURPOSES: [(&str, &str); 13] = [
+    ("any", "2.5.29.37.0"),
+    ("server auth", "1.3.6.1.5.5.7.3.1"),
+    ("client auth", "1.3.6.1.5.5.7.3.2"),
+    ("code signing", "1.3.6.1.5.5.7.3.3"),
+    ("email protection", "1.3.6.1.5.5.7.3.4"),
+    ("s/mime", "1.3.6.1.5.5.7.3.4"),
+    ("ipsec end system", "1.3.6.1.5.5.7.3.5"),
+    ("ipsec tunnel", "1.3.6.1.5.5.7.3.6"),
+    ("ipsec user", "1.3.6.1.5.5.7.3.7"),
+    ("timestamping", "1.3.6.1.5.5.7.3.8"),
+    ("ocsp signing", "1.3.6.1.5.5.7.3.9"),
+    ("microsoft sgc", "1.3.6.1.4.1.311.10.3.3"),
+    ("netscape sgc", "2.16.840.1.113730.4.1"),
+];
 
 /// A request whose signature was verified.
 #[derive(Debug, Default)]
 pub struct Request {
-    pub subject: Vec<(Attribute, Vec<String>)>,
-    pub alt_names: Vec<(AltName, Vec<u8>)>,
-    /// The SubjectPublicKeyInfo, in DER.
-    pub public_key: Vec<u8>,
+    pub subject: Name,
+    pub alt_names: Vec<AltName>,
+    pub public_key: Option<PublicKey>,
     pub usages: BTreeSet<String>,
 }
 
 impl Request {
     /// Requested extensions other than alternative names are dropped.
     pub fn parse(csr: &Csr) -> Result<Self, String> {
-        let unparsable = |why: &dyn std::fmt::Display| format!("unable to parse certificate request: {why}");
-        let block = Pem::iter_from_buffer(&csr.spec.request.0).next();
-        let block = block
-            .ok_or_else(|| unparsable(&"no PEM block"))?
-            .map_err(|e| unparsable(&e))?;
-        let (_, parsed) = X509CertificationRequest::from_der(&block.contents).map_err(|e| unparsable(&e))?;
-        parsed
-            .verify_signature()
-            .map_err(|e| format!("unable to verify certificate request signature: {e}"))?;
-        let mut alt_names = Vec::new();
-        for extension in parsed.requested_extensions().into_iter().flatten() {
-            if let ParsedExtension::SubjectAlternativeName(names) = extension {
-                alt_names.extend(names.general_names.iter().filter_map(alt_name));
-            }
-        }
-        let info = &parsed.certification_request_info;
+        let parsed = keelson_pki::Request::from_pem(&csr.spec.request.0);
+        let parsed = parsed.map_err(|why| format!("unable to parse certificate request: {why}"))?;
+        let key = parsed
+            .verified_key()
+            .map_err(|why| format!("unable to verify certificate request signature: {why}"))?;
         Ok(Request {
-            subject: subject(&info.subject).map_err(|e| unparsable(&e))?,
-            alt_names,
-            public_key: info.subject_pki.raw.to_vec(),
+            public_key: Some(key.clone()),
+            subject: parsed.subject,
+            alt_names: parsed.alt_names,
             usages: csr.spec.usages.iter().flatten().cloned().collect(),
         })
     }
 
     /// The user that the certificate would authenticate.
     pub fn common_name(&self) -> &str {
-        self.values(Attribute::CommonName).first().map_or("", String::as_str)
+        self.subject.common_name()
     }
 
-    fn values(&self, attribute: Attribute) -> &[String] {
-        self.subject
-            .iter()
-            .find(|(a, _)| *a == attribute)
-            .map_or(&[], |(_, values)| values)
+    /// The certificate that it asks for. It is never a CA's.
+    pub fn template(&self, validity: [Timestamp; 2]) -> Template {
+        let key_usages = KEY_USAGES.iter().filter(|(name, _)| self.usages.contains(*name));
+        let purposes = PURPOSES.iter().filter(|(name, _)| self.usages.contains(*name));
+        let mut purposes = Vec::from_iter(purposes.map(|(_, oid)| Purpose(oid)));
+        purposes.dedup();
+        Template {
+            alt_names: self.alt_names.clone(),
+            key_usages: key_usages.map(|(_, bit)| KeyUsage(*bit)).collect(),
+            purposes,
+            ..Template::leaf(self.subject.clone(), [], validity)
+        }
     }
 
     /// Checks the request against the rules of `signer`.
@@ -93,18 +97,27 @@ impl Request {
     }
 
     fn check_kubelet(&self, serving: bool) -> Result<(), String> {
-        let has = |kind| self.alt_names.iter().any(|(k, _)| *k == kind);
-        let (dns, ip) = (has(AltName::Dns), has(AltName::Ip));
+        let has = |kind: fn(&AltName) -> bool| self.alt_names.iter().any(kind);
+        let (dns, ip) = (
+            has(|name| matches!(name, AltName::Dns(_))),
+            has(|name| matches!(name, AltName::Ip(_))),
+        );
         let faults = [
             (
-                self.values(Attribute::Organization) != ["system:nodes"],
+                self.subject.values(Attribute::Organization) != ["system:nodes"],
                 "subject organization is not system:nodes",
             ),
             (serving && !dns && !ip, "DNS or IP subjectAltName is required"),
             (!serving && dns, "DNS subjectAltNames are not allowed"),
-            (has(AltName::Email), "Email subjectAltNames are not allowed"),
+            (
+                has(|name| matches!(name, AltName::Email(_))),
+                "Email subjectAltNames are not allowed",
+            ),
             (!serving && ip, "IP subjectAltNames are not allowed"),
-            (has(AltName::Uri), "URI subjectAltNames are not allowed"),
+            (
+                has(|name| matches!(name, AltName::Uri(_))),
+                "URI subjectAltNames are not allowed",
+            ),
             (
                 !self.common_name().starts_with("system:node:"),
                 "subject common name does not begin with system:node:",
@@ -135,45 +148,5 @@ impl Request {
             None if self.usages.contains("client auth") => Ok(()),
             None => Err("missing required usage for client certificate: client auth".into()),
         }
-    }
-}
-
-fn subject(name: &X509Name<'_>) -> Result<Vec<(Attribute, Vec<String>)>, X509Error> {
-    use Attribute::*;
-    let mut subject = Vec::new();
-    for attribute in [
-        Country,
-        Province,
-        Locality,
-        Street,
-        PostalCode,
-        Organization,
-        Unit,
-        CommonName,
-        SerialNumber,
-    ] {
-        let oid = format!("2.5.4.{}", attribute as u8);
-        let mut values = Vec::new();
-        for found in name.iter_attributes().filter(|a| a.attr_type().to_id_string() == oid) {
-            // Of several, kubectl shows the last to the approver. Verifiers differ, so only that one is kept.
-            if matches!(attribute, CommonName | SerialNumber) {
-                values.clear();
-            }
-            values.push(found.as_str()?.to_owned());
-        }
-        if !values.is_empty() {
-            subject.push((attribute, values));
-        }
-    }
-    Ok(subject)
-}
-
-fn alt_name(name: &GeneralName<'_>) -> Option<(AltName, Vec<u8>)> {
-    match *name {
-        GeneralName::RFC822Name(email) => Some((AltName::Email, email.into())),
-        GeneralName::DNSName(host) => Some((AltName::Dns, host.into())),
-        GeneralName::URI(uri) => Some((AltName::Uri, uri.into())),
-        GeneralName::IPAddress(ip) => Some((AltName::Ip, ip.into())),
-        _ => None,
     }
 }

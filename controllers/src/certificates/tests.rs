@@ -1,10 +1,11 @@
 use super::authority::Authority;
-use super::request::{AltName, Attribute, CLIENT, KUBELET_CLIENT, KUBELET_SERVING, Request};
+use super::request::{CLIENT, KUBELET_CLIENT, KUBELET_SERVING, Request};
 use super::*;
 use crate::common::untyped::patched;
 use crate::{Signing, SigningFiles};
 use k8s_openapi::ByteString;
 use k8s_openapi::jiff::Timestamp;
+use keelson_pki::{AltName, Attribute, Name};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -90,9 +91,9 @@ fn the_lifetime_is_bounded_by_the_signer_and_the_authority() {
     let longest = ca.issue(&request, Duration::MAX, NOW).unwrap();
     assert_eq!(
         validity(longest.as_bytes())[1],
-        ca.not_after.as_second() - NOW.as_second()
+        ca.0.certificate.not_after.as_second() - NOW.as_second()
     );
-    assert!(ca.issue(&request, Duration::MAX, ca.not_after).is_err());
+    assert!(ca.issue(&request, Duration::MAX, ca.0.certificate.not_after).is_err());
 }
 
 #[test]
@@ -108,7 +109,7 @@ fn only_approved_and_authentic_requests_are_signed() {
     let mut corrupt = csr(json!({}));
     let mut der = block(&corrupt.spec.request.0).contents;
     *der.last_mut().unwrap() ^= 1;
-    corrupt.spec.request.0 = pem::encode(&pem::Pem::new("CERTIFICATE REQUEST", der)).into();
+    corrupt.spec.request.0 = keelson_pki::pem::encode("CERTIFICATE REQUEST", &der).into();
     let failed = answer(&corrupt, "p256").unwrap();
     assert!(has_condition(&failed, "Failed") && certificate(&failed).is_none());
     assert_eq!(answer(&failed, "p256"), None);
@@ -119,9 +120,9 @@ fn only_approved_and_authentic_requests_are_signed() {
 #[test]
 fn unusable_files_are_named() {
     for (cert, key, why) in [
-        ("rsa.crt", "p256.key", "does not match the key"),
-        ("rsa.key", "rsa.key", "expected 1 certificate, found 0"),
-        ("rsa.crt", "absent", "read private key"),
+        ("rsa.crt", "p256.key", "does not match public key"),
+        ("rsa.key", "rsa.key", "certificate input"),
+        ("rsa.crt", "absent", "absent: no such file"),
     ] {
         let (cert, key) = (file(cert), file(key));
         let error = signer::check_files(&Signing::all(Some(SigningFiles { cert, key }))).unwrap_err();
@@ -131,7 +132,12 @@ fn unusable_files_are_named() {
 
 #[test]
 fn rules_of_the_signers() {
-    use AltName::*;
+    let [dns, ip, uri, email] = [
+        || AltName::Dns("a".into()),
+        || AltName::for_host("::1"),
+        || AltName::Uri("a:b".into()),
+        || AltName::Email("a@b".into()),
+    ];
     let (node, client, server) = (
         "system:node:a/system:nodes",
         "client auth,digital signature",
@@ -147,23 +153,23 @@ fn rules_of_the_signers() {
             client,
             "organization",
         ),
-        (KUBELET_CLIENT, node, vec![Dns], client, "DNS"),
-        (KUBELET_CLIENT, node, vec![Ip], client, "IP"),
+        (KUBELET_CLIENT, node, vec![dns()], client, "DNS"),
+        (KUBELET_CLIENT, node, vec![ip()], client, "IP"),
         (KUBELET_CLIENT, node, vec![], server, "usages did not match"),
-        (KUBELET_SERVING, node, vec![Ip], server, "Ok"),
+        (KUBELET_SERVING, node, vec![ip()], server, "Ok"),
         (KUBELET_SERVING, node, vec![], server, "is required"),
-        (KUBELET_SERVING, node, vec![Dns, Uri], server, "URI"),
-        (KUBELET_SERVING, node, vec![Dns, Email], server, "Email"),
-        (KUBELET_SERVING, node, vec![Dns], client, "usages did not match"),
-        (CLIENT, "ann/dev", vec![Email], client, "Ok"),
+        (KUBELET_SERVING, node, vec![dns(), uri()], server, "URI"),
+        (KUBELET_SERVING, node, vec![dns(), email()], server, "Email"),
+        (KUBELET_SERVING, node, vec![dns()], client, "usages did not match"),
+        (CLIENT, "ann/dev", vec![email()], client, "Ok"),
         (CLIENT, "ann/dev", vec![], server, "invalid usage"),
         (CLIENT, "ann/dev", vec![], "digital signature", "missing required usage"),
     ] {
         let list = |text: &'static str| text.split(',').map(str::to_owned);
-        let attributes = [Attribute::CommonName, Attribute::Organization].into_iter();
+        let (name, groups) = subject.split_once('/').unwrap();
         let request = Request {
-            subject: attributes.zip(subject.split('/').map(|v| list(v).collect())).collect(),
-            alt_names: alt_names.into_iter().map(|kind| (kind, Vec::new())).collect(),
+            subject: Name::new(name).with(Attribute::Organization, groups.split(',')),
+            alt_names,
             usages: list(usages).collect(),
             ..Request::default()
         };

@@ -13,7 +13,6 @@ pub mod owned;
 pub mod owner;
 pub mod pod_control;
 pub mod pods;
-pub mod private_key;
 pub mod ranking;
 pub mod scale;
 pub mod selector;

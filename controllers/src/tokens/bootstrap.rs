@@ -1,6 +1,6 @@
 //! Bootstrap tokens. The signer lets a joining node verify `kube-public/cluster-info` with nothing but its token; the
 //! cleaner deletes tokens that have expired.
-use super::{data, jws};
+use super::data;
 use crate::common::keyed::{Reconcile, done, enqueue, enqueue_own, serve};
 use crate::common::metadata::Meta;
 use crate::common::{Context, Error, Outcome};
@@ -47,7 +47,7 @@ fn signed(map: &ConfigMap, tokens: &[Arc<Secret>], now: Timestamp) -> Result<Con
         for (id, secret) in tokens.iter().filter_map(|token| signing_key(token, now)) {
             data.insert(
                 format!("{SIGNATURE_PREFIX}{id}"),
-                jws::detached(&kubeconfig, id, secret)?,
+                keelson_jwt::detached(secret, id, kubeconfig.as_bytes())?,
             );
         }
     }

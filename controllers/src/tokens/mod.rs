@@ -1,6 +1,5 @@
 //! The controllers of tokens that are stored in Secrets: those of service accounts, and those with which nodes join.
 pub mod bootstrap;
-mod jws;
 pub mod legacy_cleaner;
 pub mod service_account;
 

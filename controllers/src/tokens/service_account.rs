@@ -1,13 +1,14 @@
 //! Fills the token Secrets that users create for service accounts, and deletes them with their account.
-use super::{data, jws};
+use super::data;
 use crate::common::keyed::{Reconcile, done, enqueue, enqueue_own, keys, serve};
 use crate::common::metadata::Meta;
-use crate::common::private_key::PrivateKey;
 use crate::common::{Context, Error, Outcome, key};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
 use keelson_client::informer::split_key;
 use keelson_client::{Api, Client, Event, Store, WorkQueue};
+use keelson_jwt::{Signer, jwk};
+use keelson_pki::PrivateKey;
 use serde_json::{Value, json};
 
 pub(super) const TYPE: &str = "kubernetes.io/service-account-token";
@@ -101,7 +102,14 @@ impl Reconcile for Tokens {
             return done(api.delete(secret.name(), &secret.if_unchanged()).await);
         };
         if !has_token {
-            let token = PrivateKey::read(key_file).and_then(|key| jws::token(&key, &claims(&secret, &account)));
+            let token = PrivateKey::read(key_file).and_then(|key| {
+                // The API server finds the key by its id.
+                let (signer, id) = (
+                    Signer::Key(key.public().key_type.scheme(), &key),
+                    jwk::Key::new(key.public().clone()).id,
+                );
+                signer.sign(("kid", &id), claims(&secret, &account).to_string().as_bytes())
+            });
             set(&mut filled, "token", &token.map_err(Error::Other)?);
         }
         filled.annotate(ACCOUNT_UID, account.uid());

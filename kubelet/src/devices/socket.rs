@@ -14,7 +14,6 @@ use tonic::service::Routes;
 
 const CONNECTIONS_MAX: usize = 256;
 const PIPE_BYTES: usize = 16 << 10;
-const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 
 /// Removes all sockets in `dir` first: that is how device plugins learn that they must register again.
 pub fn bind(dir: &Path) -> io::Result<UnixListener> {
@@ -32,17 +31,13 @@ pub fn bind(dir: &Path) -> io::Result<UnixListener> {
 
 /// Serves until `stop`, which also closes the connections.
 pub async fn serve(listener: UnixListener, routes: Routes, stop: CancellationToken) {
-    let mut connections = JoinSet::new();
-    loop {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            Some(ended) = connections.join_next() => tracing::debug!(?ended, "a connection to kubelet.sock ended"),
-            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
-                Ok((stream, _)) => drop(connections.spawn(connection(stream, routes.clone()))),
-                Err(_) => tokio::time::sleep(ACCEPT_RETRY).await,
-            },
-        }
-    }
+    let handle = |(stream, _)| connection(stream, routes.clone());
+    stop.run_until_cancelled(keelson_net::serve_bounded(
+        CONNECTIONS_MAX,
+        || listener.accept(),
+        handle,
+    ))
+    .await;
 }
 
 async fn connection(stream: UnixStream, routes: Routes) -> Result<(), BoxError> {

@@ -1,10 +1,10 @@
 //! An HTTP GET: 200 to 399 is success (upstream: pkg/probe/http).
-use super::{OUTPUT_BYTES_MAX, Outcome, tls};
+use super::{OUTPUT_BYTES_MAX, Outcome};
 use bytes::Bytes;
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper_util::rt::TokioIo;
+use http_body_util::{BodyExt, Limited};
+use keelson_net::client::{Route, authority, is_not_tls};
+use keelson_net::tls;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use url::Url;
 
 const REDIRECTS_MAX: usize = 10;
@@ -36,10 +36,7 @@ fn other(e: impl std::fmt::Display) -> Failure {
 
 impl HttpTarget {
     pub fn authority(&self) -> String {
-        match self.host.contains(':') {
-            true => format!("[{}]:{}", self.host, self.port),
-            false => format!("{}:{}", self.host, self.port),
-        }
+        authority(&self.host, self.port)
     }
     fn url(&self) -> String {
         format!(
@@ -112,35 +109,18 @@ fn follow(at: &HttpTarget, location: &str) -> Result<Option<HttpTarget>, Failure
 }
 
 async fn once(t: &HttpTarget) -> Result<(u16, Option<String>, Bytes), Failure> {
-    let tcp = TcpStream::connect((t.host.as_str(), t.port))
-        .await
-        .map_err(|e| Failure::Other(format!("dial tcp {}: {e}", t.authority())))?;
-    if !t.tls {
-        return exchange(t, tcp).await;
-    }
-    let config = tls::config().ok_or_else(|| other("TLS is not available"))?;
-    let name = rustls::pki_types::ServerName::try_from(t.host.clone()).map_err(other)?;
-    let connected = tokio_rustls::TlsConnector::from(config).connect(name, tcp).await;
-    exchange(t, connected.map_err(of_handshake)?).await
-}
-
-fn of_handshake(e: std::io::Error) -> Failure {
-    use rustls::{Error, InvalidMessage};
-    match e.get_ref().and_then(|e| e.downcast_ref::<Error>()) {
-        Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => Failure::NotTls,
-        _ => other(e),
-    }
-}
-
-async fn exchange<S>(t: &HttpTarget, stream: S) -> Result<(u16, Option<String>, Bytes), Failure>
-where
-    S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static,
-{
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
-        .await
-        .map_err(other)?;
-    let driver = tokio::spawn(connection);
-    let _end = AbortOnDrop(driver);
+    // As upstream: a container's certificate is its own affair, and no proxy is used.
+    let config = t
+        .tls
+        .then(|| tls::client_config(&Default::default(), None, tls::trust_anyone()));
+    let connected = Route::new(&t.host, t.port, config).connect_http1().await;
+    let mut sender = connected.map_err(|error| {
+        if is_not_tls(&error) {
+            Failure::NotTls
+        } else {
+            other(error)
+        }
+    })?;
     let mut request = http::Request::get(&t.path);
     let named = |n: &str| t.headers.iter().any(|(k, _)| k.eq_ignore_ascii_case(n));
     if !named("host") {
@@ -160,7 +140,7 @@ where
     {
         request = request.header(k, v);
     }
-    let request = request.body(Empty::<Bytes>::new()).map_err(other)?;
+    let request = request.body(keelson_client::transport::empty()).map_err(other)?;
     let answer = sender.send_request(request).await.map_err(other)?;
     let code = answer.status().as_u16();
     let location = answer
@@ -171,13 +151,6 @@ where
     // A body that is too long or cut off does not fail the probe.
     let body = Limited::new(answer.into_body(), OUTPUT_BYTES_MAX).collect().await;
     Ok((code, location, body.map(|body| body.to_bytes()).unwrap_or_default()))
-}
-
-struct AbortOnDrop<T>(tokio::task::JoinHandle<T>);
-impl<T> Drop for AbortOnDrop<T> {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
 }
 
 #[cfg(test)]

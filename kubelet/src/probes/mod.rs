@@ -7,8 +7,6 @@ mod grpc;
 mod http;
 pub mod results;
 mod tcp;
-pub(crate) mod tls;
-
 pub use http::{Failure as HttpFailure, HttpTarget, get as http_get};
 
 use crate::agent::Agent;

@@ -27,7 +27,6 @@ use crate::{Error, Options, Result};
 use auth::Auth;
 use keelson_client::transport::BoxError;
 use keelson_net::{Connection, Connections, EverySecond};
-use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,8 +34,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 
-/// How long a client may take to say who it is.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long requests under way have to end after a stop.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Connections at once. A further one takes the place of one of whoever holds the most.
@@ -98,15 +95,10 @@ impl Listener {
             agent,
             pods,
         });
-        let (connections, tls) = (Connections::new(CONNECTIONS_MAX), Arc::new(Mutex::new(self.tls)));
-        while let Some(accepted) = stop.run_until_cancelled(connections.accept(&self.socket)).await {
-            let (tls, shared) = (tls.clone(), state.clone());
-            state.tasks.spawn(async move {
-                if let Some(Err(error)) = accepted.run(|stream, c| serve(stream, c, tls, shared)).await {
-                    tracing::debug!(%error, "connection ended");
-                }
-            });
-        }
+        let (connections, tls) = (Connections::new(CONNECTIONS_MAX), Arc::new(self.tls));
+        let handle = |stream, connection| serve(stream, connection, tls.clone(), state.clone());
+        stop.run_until_cancelled(connections.serve_in(&self.socket, &state.tasks, handle))
+            .await;
         state.tasks.close();
         if tokio::time::timeout(DRAIN_TIMEOUT, state.tasks.wait()).await.is_err() {
             tracing::debug!("some requests did not end in time");
@@ -117,24 +109,17 @@ impl Listener {
 async fn serve(
     stream: TcpStream,
     connection: Arc<Connection>,
-    tls: Arc<Mutex<tls::Tls>>,
+    tls: Arc<tls::Tls>,
     state: Arc<State>,
 ) -> Result<(), BoxError> {
-    let Some(settings) = tls.lock().current(&state.agent.options) else {
-        tracing::warn!("no serving certificate available for the kubelet: approve its signing request");
-        return Ok(());
-    };
     stream.set_nodelay(true)?;
     // A peer that vanished without a word is noticed, however long its streams are silent.
     rustix::net::sockopt::set_socket_keepalive(&stream, true)?;
-    let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, settings.acceptor.accept(stream)).await??;
-    let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+    let stream = keelson_net::tls::accept(stream, |_| tls.config(&state.agent.options)).await?;
+    let chain = keelson_net::tls::client_chain(&stream);
     let (stop, verdict, shared) = (state.agent.stop.clone(), EverySecond::default(), connection.clone());
     let handle = move |request| {
-        let certificate = verdict.get(|| {
-            let current = tls.lock().current(&state.agent.options);
-            Arc::new(current.as_ref().unwrap_or(&settings).judge(&chain))
-        });
+        let certificate = verdict.get(|| Arc::new(tls.judge(&chain)));
         let (state, connection) = (state.clone(), shared.clone());
         async move { routes::handle(&state, &connection, &certificate, request).await }
     };

@@ -18,10 +18,8 @@ pub struct Serving {
     pub denied_ttl: Duration,
     /// Whether logs, exec, attach, port-forward and `/configz` are served.
     pub debugging_handlers: bool,
-    /// Whether TLS 1.2 is accepted beside 1.3.
-    pub tls12: bool,
-    /// The cipher suites of TLS 1.2, by their IANA names. Empty allows all that are built.
-    pub cipher_suites: Vec<String>,
+    /// The versions and cipher suites of the port.
+    pub tls: keelson_net::tls::Policy,
     /// The certificate may be missing at the start. Handshakes fail until it appears.
     pub certificate_pending: bool,
     /// The answer of `/configz`, in place of one made from the options.
@@ -38,8 +36,7 @@ impl Default for Serving {
             allowed_ttl: Duration::from_secs(300),
             denied_ttl: Duration::from_secs(30),
             debugging_handlers: true,
-            tls12: true,
-            cipher_suites: Vec::new(),
+            tls: Default::default(),
             certificate_pending: false,
             configz: None,
         }

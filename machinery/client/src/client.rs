@@ -45,11 +45,21 @@ impl Client {
         }
     }
     /// Over HTTP/2 and TLS, from a kubeconfig's bytes (current context). Relative file paths in it are
-    /// taken from the working directory; see [`Config::from_kubeconfig_file`] for paths beside the file.
+    /// taken from the working directory; see [`crate::Kubeconfig::read`] for paths beside the file.
     pub fn from_kubeconfig(yaml: &str, user_agent: &str) -> Result<Self> {
-        Self::from_config(Config::from_kubeconfig(yaml)?, user_agent)
+        Self::from_connection(
+            crate::Kubeconfig::parse(yaml.as_bytes(), "".as_ref())?.connection(None)?,
+            user_agent,
+        )
     }
-    /// Over the network with these settings. Connects at the first request.
+    /// Over the network with all that a kubeconfig can say. Connects at the first request.
+    pub fn from_connection(connection: crate::Connection, user_agent: &str) -> Result<Self> {
+        Ok(Self::new(
+            Arc::new(NetTransport::for_connection(connection)?),
+            user_agent,
+        ))
+    }
+    /// Over the network with these settings, without a proxy. Connects at the first request.
     pub fn from_config(config: Config, user_agent: &str) -> Result<Self> {
         Ok(Self::new(Arc::new(NetTransport::new(config)?), user_agent))
     }

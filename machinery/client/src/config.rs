@@ -1,7 +1,7 @@
 //! Settings of a connection over the network: from kubeconfig files, from a Pod's service account, or by hand.
-use crate::{Error, Result};
-use base64::Engine;
-use serde::Deserialize;
+use crate::net::ExecPlugin;
+use crate::{Error, Kubeconfig, Result};
+use keelson_net::client::Proxies;
 use std::path::{Path, PathBuf};
 
 /// Bytes in memory, or a file that is read again for each new connection, so that rotated files are taken up.
@@ -81,8 +81,7 @@ impl Config {
 
     /// The current context of a kubeconfig file; relative paths in it are beside the file, as in kubectl.
     pub fn from_kubeconfig_file(path: &Path) -> Result<Self> {
-        let text = std::fs::read_to_string(path).map_err(|e| Error::Config(format!("read {}: {e}", path.display())))?;
-        Self::from_kubeconfig_at(&text, path.parent().unwrap_or(Path::new("")), None)
+        Kubeconfig::read(path)?.connection(None)?.into_config()
     }
 
     /// As a Pod finds it: environment and mounted service account (client-go `rest.InClusterConfig`).
@@ -102,175 +101,66 @@ impl Config {
 
     /// `context` overrides the file's current one; relative paths are taken from `dir`.
     pub fn from_kubeconfig_at(yaml: &str, dir: &Path, context: Option<&str>) -> Result<Self> {
-        let tree = keelson_yaml::parse(yaml.as_bytes()).map_err(|e| Error::Config(format!("kubeconfig: {e}")))?;
-        let file: File =
-            serde_json::from_value(tree).map_err(|_| Error::Config("kubeconfig: a field has the wrong type".into()))?;
-        let current = context.map_or(file.current_context.as_deref().unwrap_or(""), |c| c);
-        let missing = |what: &str, name: &str| Error::Config(format!("kubeconfig: no {what} named {name:?}"));
-        let context = find(&file.contexts, current).ok_or_else(|| missing("context", current))?;
-        let context = context.context.clone().unwrap_or_default();
-        let cluster = find(&file.clusters, &context.cluster).ok_or_else(|| missing("cluster", &context.cluster))?;
-        let cluster = cluster.cluster.clone().unwrap_or_default();
-        // A context without a user is anonymous, as in client-go.
-        let user = match context.user.as_deref().unwrap_or("") {
-            "" => User::default(),
-            name => find(&file.users, name)
-                .ok_or_else(|| missing("user", name))?
-                .user
-                .clone()
-                .unwrap_or_default(),
-        };
-        let mut config = Config::new(cluster.server.clone().unwrap_or_default());
-        if config.server.is_empty() {
-            return Err(Error::Config(format!(
-                "kubeconfig: cluster {:?} has no server",
-                context.cluster
-            )));
-        }
-        if let Some(p) = cluster.proxy_url.filter(|p| !p.is_empty()) {
-            return Err(Error::Config(format!("kubeconfig: proxy-url {p:?} is not supported")));
-        }
-        config.ca = source(cluster.certificate_authority_data, cluster.certificate_authority, dir)?;
-        config.tls_server_name = cluster.tls_server_name.filter(|s| !s.is_empty());
-        config.insecure_skip_tls_verify = cluster.insecure_skip_tls_verify.unwrap_or(false);
-        config.auth = user.auth(dir)?;
-        if let Some(ns) = context.namespace.filter(|n| !n.is_empty()) {
-            config.namespace = ns;
-        }
-        Ok(config)
+        Kubeconfig::parse(yaml.as_bytes(), dir)?
+            .connection(context)?
+            .into_config()
     }
 }
 
-/// Inline data wins over a file, as in client-go.
-fn source(data: Option<String>, file: Option<String>, dir: &Path) -> Result<Option<Source>> {
-    if let Some(d) = data.filter(|d| !d.is_empty()) {
-        let bytes = base64::engine::general_purpose::STANDARD
-            .decode(d.split_ascii_whitespace().collect::<String>())
-            .map_err(|e| Error::Config(format!("kubeconfig: base64 data: {e}")))?;
-        return Ok(Some(Source::Bytes(bytes)));
-    }
-    Ok(file.filter(|f| !f.is_empty()).map(|f| Source::File(dir.join(f))))
+/// A [`Config`], and what a kubeconfig can say beyond it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Connection {
+    pub config: Config,
+    /// A token or password that is sent beside the client certificate.
+    pub second_auth: Auth,
+    pub exec: Option<ExecPlugin>,
+    /// The `Impersonate-` headers of every request.
+    pub impersonation: http::HeaderMap,
+    pub proxies: Proxies,
+    pub is_http1_only: bool,
 }
 
-trait Named {
-    fn name(&self) -> &str;
-}
-fn find<'a, T: Named>(all: &'a Option<Vec<T>>, name: &str) -> Option<&'a T> {
-    all.as_deref().unwrap_or_default().iter().find(|n| n.name() == name)
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "kebab-case")]
-struct File {
-    #[serde(default)]
-    current_context: Option<String>,
-    #[serde(default)]
-    clusters: Option<Vec<NamedCluster>>,
-    #[serde(default)]
-    contexts: Option<Vec<NamedContext>>,
-    #[serde(default)]
-    users: Option<Vec<NamedUser>>,
-}
-
-#[derive(Deserialize)]
-struct NamedCluster {
-    name: String,
-    cluster: Option<Cluster>,
-}
-#[derive(Deserialize)]
-struct NamedContext {
-    name: String,
-    context: Option<Context>,
-}
-#[derive(Deserialize)]
-struct NamedUser {
-    name: String,
-    user: Option<User>,
-}
-impl Named for NamedCluster {
-    fn name(&self) -> &str {
-        &self.name
-    }
-}
-impl Named for NamedContext {
-    fn name(&self) -> &str {
-        &self.name
-    }
-}
-impl Named for NamedUser {
-    fn name(&self) -> &str {
-        &self.name
+impl From<Config> for Connection {
+    /// Without a proxy.
+    fn from(config: Config) -> Self {
+        Connection {
+            config,
+            second_auth: Auth::None,
+            exec: None,
+            impersonation: Default::default(),
+            proxies: Proxies::default(),
+            is_http1_only: false,
+        }
     }
 }
 
-#[derive(Clone, Default, Deserialize)]
-#[serde(rename_all = "kebab-case", default)]
-struct Cluster {
-    server: Option<String>,
-    certificate_authority: Option<String>,
-    certificate_authority_data: Option<String>,
-    insecure_skip_tls_verify: Option<bool>,
-    tls_server_name: Option<String>,
-    proxy_url: Option<String>,
-}
+impl Connection {
+    /// The same, by the proxies that `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` name.
+    #[must_use]
+    pub fn with_environment_proxies(self) -> Self {
+        Connection {
+            proxies: Proxies::from_env(),
+            ..self
+        }
+    }
 
-#[derive(Clone, Default, Deserialize)]
-#[serde(default)]
-struct Context {
-    cluster: String,
-    user: Option<String>,
-    namespace: Option<String>,
-}
+    /// The same server and way to it, with these credentials alone.
+    #[must_use]
+    pub fn with_auth(self, auth: Auth) -> Self {
+        Connection {
+            proxies: self.proxies,
+            ..Config { auth, ..self.config }.into()
+        }
+    }
 
-#[derive(Clone, Default, Deserialize)]
-#[serde(rename_all = "kebab-case", default)]
-struct User {
-    client_certificate: Option<String>,
-    client_certificate_data: Option<String>,
-    client_key: Option<String>,
-    client_key_data: Option<String>,
-    token: Option<String>,
-    #[serde(rename = "tokenFile")]
-    token_file: Option<String>,
-    username: Option<String>,
-    password: Option<String>,
-    exec: Option<serde_json::Value>,
-    auth_provider: Option<serde_json::Value>,
-}
-
-impl User {
-    fn auth(self, dir: &Path) -> Result<Auth> {
-        let certificate = source(self.client_certificate_data, self.client_certificate, dir)?;
-        let key = source(self.client_key_data, self.client_key, dir)?;
-        // A token file wins over an inline token, as in client-go; certificates win over both here, since
-        // a connection has one identity.
-        match (certificate, key) {
-            (Some(certificate), Some(key)) => return Ok(Auth::ClientCertificate { certificate, key }),
-            (Some(_), None) | (None, Some(_)) => {
-                return Err(Error::Config(
-                    "kubeconfig: client certificate and key must come together".into(),
-                ));
-            }
-            (None, None) => {}
-        }
-        if let Some(f) = self.token_file.filter(|f| !f.is_empty()) {
-            return Ok(Auth::Token(Source::File(dir.join(f))));
-        }
-        if let Some(t) = self.token.filter(|t| !t.is_empty()) {
-            return Ok(Auth::Token(Source::Bytes(t.into_bytes())));
-        }
-        if let Some(username) = self.username.filter(|u| !u.is_empty()) {
-            return Ok(Auth::Basic {
-                username,
-                password: self.password.unwrap_or_default(),
-            });
-        }
-        if self.exec.is_some() || self.auth_provider.is_some() {
+    fn into_config(self) -> Result<Config> {
+        if self.exec.is_some() || !self.impersonation.is_empty() || self.proxies != Proxies::from_env() {
             return Err(Error::Config(
-                "kubeconfig: exec plugins and auth providers are not supported".into(),
+                "kubeconfig: a Config cannot hold exec, as or proxy-url: use Kubeconfig::connection".into(),
             ));
         }
-        Ok(Auth::None)
+        Ok(self.config)
     }
 }
 

@@ -10,7 +10,7 @@
 //! no answer and no file of the user's makes the crate panic; what repeats has a bound and a backoff.
 //!
 //! Entry points: [`Client`], [`Api`], [`DynamicApi`], [`Informer`], [`InformerFactory`], [`WorkQueue`],
-//! [`leader::LeaderElection`], [`EventRecorder`], [`Config`], [`Health`], and [`reflector::Reflector`] for a store of
+//! [`leader::LeaderElection`], [`EventRecorder`], [`Kubeconfig`], [`Config`], [`Health`], and [`reflector::Reflector`] for a store of
 //! one's own.
 //!
 //! A crash or a cancel leaves nothing but what the server has: copies and queues are rebuilt from a list, a
@@ -33,6 +33,7 @@ pub mod json;
     expect(dead_code, reason = "the compiler is to see it, and the tests call it")
 )]
 mod kinds;
+mod kubeconfig;
 pub mod leader;
 mod lines;
 mod metrics;
@@ -46,11 +47,12 @@ pub mod workqueue;
 
 pub use api::{Api, DeleteParams, ListParams, Patch, PatchParams, Propagation, WatchEvent};
 pub use client::Client;
-pub use config::Config;
+pub use config::{Config, Connection};
 pub use dynamic::{DynamicApi, DynamicObject, GroupVersionResource};
 pub use error::{Error, Result};
 pub use events::EventRecorder;
 pub use health::Health;
 pub use informer::{Event, Informer, InformerFactory, Store};
+pub use kubeconfig::Kubeconfig;
 pub use transport::{Body, Transport};
 pub use workqueue::WorkQueue;

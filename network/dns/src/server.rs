@@ -3,6 +3,7 @@
 use crate::Options;
 use crate::answer::Resolver;
 use futures::future::BoxFuture;
+use keelson_net::{Connection, Connections};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,10 +11,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
 /// Questions answered at once over UDP; more wait in the socket's buffer.
 const UDP_IN_FLIGHT_MAX: usize = 2048;
-const TCP_CONNECTIONS_MAX: usize = 256;
+pub const TCP_CONNECTIONS_MAX: usize = 256;
 const TCP_IDLE: Duration = Duration::from_secs(10);
 const UDP_QUERY_BYTES_MAX: usize = 4096;
 /// How long queries in flight may delay a stop.
@@ -32,14 +34,25 @@ pub fn bind(options: &Options, address: SocketAddr) -> std::io::Result<(UdpSocke
 
 /// Serves until `stop`, and finishes the queries in flight.
 pub async fn serve(udp: UdpSocket, tcp: TcpListener, resolver: &Arc<Resolver>, stop: &CancellationToken) {
-    let (mut queries, mut connections) = (Tasks::new(), Tasks::new());
-    let shared = resolver.clone();
+    let (mut queries, tasks, drained) = (Tasks::new(), TaskTracker::new(), CancellationToken::new());
+    let (connections, _guard) = (Connections::new(TCP_CONNECTIONS_MAX), drained.clone().drop_guard());
+    let handle = |stream, connection: Arc<Connection>| {
+        let served = drained
+            .clone()
+            .run_until_cancelled_owned(converse(stream, connection.remote(), resolver.clone()));
+        async { served.await.unwrap_or(Ok(())) }
+    };
     tokio::select! {
         () = serve_udp(udp, &mut queries, resolver) => {}
-        () = accept(tcp, &mut connections, move |stream, client| Box::pin(converse(stream, client, shared.clone()))) => {}
+        _ = connections.serve_in(&tcp, &tasks, handle) => {}
         () = stop.cancelled() => {}
     }
-    let drain = async { while queries.join_next().await.is_some() || connections.join_next().await.is_some() {} };
+    drop(tcp);
+    tasks.close();
+    let drain = async {
+        while queries.join_next().await.is_some() {}
+        tasks.wait().await;
+    };
     if tokio::time::timeout(DRAIN, drain).await.is_err() {
         queries.shutdown().await;
     }
@@ -62,21 +75,6 @@ async fn serve_udp(socket: UdpSocket, queries: &mut Tasks, resolver: &Arc<Resolv
             }
             Ok(())
         });
-    }
-}
-
-/// Runs `handle` for a bounded number of connections at a time. The address that holds the most makes room.
-pub async fn accept(
-    listener: TcpListener,
-    tasks: &mut Tasks,
-    handle: impl Fn(TcpStream, SocketAddr) -> BoxFuture<'static, std::io::Result<()>> + Send + Sync + 'static,
-) {
-    let (connections, handle) = (keelson_net::Connections::new(TCP_CONNECTIONS_MAX), Arc::new(handle));
-    loop {
-        let (accepted, handle) = (connections.accept(&listener).await, handle.clone());
-        while tasks.try_join_next().is_some() {}
-        let served = accepted.run(move |stream, connection| handle(stream, connection.remote()));
-        tasks.spawn(async move { served.await.unwrap_or(Ok(())) });
     }
 }
 

@@ -35,6 +35,8 @@ pub use serve::Listen;
 /// The settings of a proxy and of the controller.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
+    /// The versions and cipher suites that clients are offered.
+    pub tls: keelson_net::tls::Policy,
     /// Whether each Gateway gets an address of its own from a LoadBalancer Service. If not, Gateways share the
     /// addresses of the nodes.
     pub gateway_addresses: bool,

@@ -27,8 +27,9 @@ pub async fn run_proxy(options: Options, client: Client, listen: Listen, stop: C
         listen,
         open: BTreeMap::new(),
     };
+    let policy = options.tls.clone();
     let mut sources = Sources::new(options, client, Reader::Proxy);
-    let proxy = Proxy::new(sources.secrets.secrets.clone());
+    let proxy = Proxy::new(sources.secrets.secrets.clone(), policy);
     stop.run_until_cancelled(follow(&mut sources, &proxy, ports)).await;
     proxy.tasks.close();
     if tokio::time::timeout(DRAIN_TIMEOUT, proxy.tasks.wait()).await.is_err() {

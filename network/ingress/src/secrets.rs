@@ -4,9 +4,9 @@ use crate::htpasswd::Users;
 use k8s_openapi::api::core::v1::Secret;
 use keelson_client::informer::{InformerHandle, split_key};
 use keelson_client::{Api, Client, Event, Informer, ListParams};
+use keelson_net::tls::Identity;
+use keelson_pki::KeyPair;
 use parking_lot::RwLock;
-use rustls::sign::CertifiedKey;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -17,13 +17,13 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 pub struct Secrets(RwLock<HashMap<String, Contents>>);
 
 struct Contents {
-    certificate: Option<Arc<CertifiedKey>>,
+    certificate: Option<Identity>,
     users: Option<Arc<Users>>,
 }
 
 impl Secrets {
     /// The certificate of a Secret, if it is valid and matches the key.
-    pub fn certificate(&self, key: &str) -> Option<Arc<CertifiedKey>> {
+    pub fn certificate(&self, key: &str) -> Option<Identity> {
         self.0.read().get(key)?.certificate.clone()
     }
 
@@ -41,20 +41,11 @@ impl Secrets {
         let contents = Contents {
             certificate: file("tls.crt")
                 .zip(file("tls.key"))
-                .and_then(|(chain, key)| key_pair(chain, key)),
+                .and_then(|(chain, key)| Some(KeyPair::from_pem(chain, key).ok()?.into())),
             users: file("auth").and_then(Users::parse).map(Arc::new),
         };
         self.0.write().insert(key.to_owned(), contents);
     }
-}
-
-/// Parses a PEM certificate chain and its private key.
-pub fn key_pair(chain: &[u8], key: &[u8]) -> Option<Arc<CertifiedKey>> {
-    let chain = CertificateDer::pem_slice_iter(chain).collect::<Result<_, _>>().ok()?;
-    let key = PrivateKeyDer::from_pem_slice(key).ok()?;
-    CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider())
-        .ok()
-        .map(Arc::new)
 }
 
 /// Keeps [`Secrets`] current.

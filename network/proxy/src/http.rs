@@ -81,12 +81,13 @@ pub async fn bind_later(listen: Listen, address: SocketAddr) -> TcpListener {
 
 /// Dropping the future closes the port and its connections.
 pub async fn serve(listener: TcpListener, pages: Arc<dyn Pages>) -> Infallible {
-    let (connections, mut tasks) = (keelson_net::Connections::new(CONNECTIONS_MAX), JoinSet::new());
-    loop {
-        let (accepted, pages) = (connections.accept(&listener).await, pages.clone());
-        while tasks.try_join_next().is_some() {}
-        tasks.spawn(accepted.run(|stream, _| tokio::time::timeout(CONNECTION_TIMEOUT, exchange(stream, pages))));
-    }
+    let handle = |stream, _| {
+        let exchanged = tokio::time::timeout(CONNECTION_TIMEOUT, exchange(stream, pages.clone()));
+        async { exchanged.await.map(drop) }
+    };
+    keelson_net::Connections::new(CONNECTIONS_MAX)
+        .serve(&listener, handle)
+        .await
 }
 
 /// An error is the client's: it went away or sent no HTTP.

@@ -69,7 +69,9 @@ impl HttpExtender {
                 .path()
                 .trim_end_matches('/')
                 .to_owned(),
-            transport: NetTransport::new(settings.connection()?)?,
+            transport: NetTransport::for_connection(
+                keelson_client::Connection::from(settings.connection()?).with_environment_proxies(),
+            )?,
             timeout: settings.timeout()?,
             settings,
         })
@@ -77,7 +79,7 @@ impl HttpExtender {
 
     async fn exchange(&self, verb: &str, body: String) -> Result<Result<Value, u16>, BoxError> {
         let request = http::Request::post(format!("{}/{verb}", self.prefix)).header("content-type", "application/json");
-        let response = self.transport.send(request.body(full(body))?).await?;
+        let response = self.transport.call(request.body(body.into())?).await?;
         if response.status() != 200 {
             return Ok(Err(response.status().as_u16()));
         }

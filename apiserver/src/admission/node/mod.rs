@@ -13,7 +13,6 @@ use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{items, same, set, text};
 use serde_json::{Value, json};
 use std::sync::Arc;
-use x509_parser::prelude::{FromDer, Pem, X509CertificationRequest};
 
 const NOT_READY: &str = "node.kubernetes.io/not-ready";
 /// Signers of kubelets' certificates: a request names the node that asks.
@@ -173,13 +172,7 @@ fn common_name(request: &str) -> Result<String, String> {
     let pem = base64::engine::general_purpose::STANDARD
         .decode(request)
         .map_err(|e| e.to_string())?;
-    let block = Pem::iter_from_buffer(&pem).next();
-    let block = block.ok_or("PEM block type must be CERTIFICATE REQUEST")?;
-    let block = block.map_err(|e| e.to_string())?;
-    let (_, parsed) = X509CertificationRequest::from_der(&block.contents).map_err(|e| e.to_string())?;
-    let subject = &parsed.certification_request_info.subject;
-    let name = subject.iter_common_name().next().and_then(|n| n.as_str().ok());
-    Ok(name.unwrap_or_default().to_owned())
+    Ok(keelson_pki::Request::from_pem(&pem)?.subject.common_name().to_owned())
 }
 
 #[async_trait::async_trait]

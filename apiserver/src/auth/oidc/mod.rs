@@ -7,17 +7,21 @@ mod provider;
 pub(crate) use config::Anonymous;
 pub use flags::Flags;
 
-use super::jwt::{ALGORITHMS, Jwt};
 use super::{Options, UserInfo};
 use crate::config_file::{self, ensure};
 use crate::reload::{Apply, Reloader};
 use arc_swap::ArcSwap;
 use claims::Mapper;
 use config::{File, JwtAuthenticator};
+use keelson_jwt::Jwt;
 use provider::Provider;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+/// The algorithms that kube-apiserver accepts. All are asymmetric.
+pub const ALGORITHMS: [&str; 9] = [
+    "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512",
+];
 const RELOADS: &str = "apiserver_authentication_config_controller_automatic_reloads_total";
 
 type ByIssuer = HashMap<String, (Arc<Provider>, Mapper)>;

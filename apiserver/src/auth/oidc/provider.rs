@@ -1,11 +1,11 @@
 //! An OpenID provider: discovers its keys, follows their rotation, and verifies its tokens.
 use super::claims::string_or_list;
 use super::config::Issuer;
-use crate::auth::jwt::{Jwt, PublicKey};
 use crate::webhook_client::{WebhookClient, successful};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use keelson_client::config::{Auth, Config, Source};
+use keelson_client::config::{Auth, Config, Connection, Source};
+use keelson_jwt::{Jwt, jwk};
 use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 use std::sync::{Arc, Weak};
@@ -17,7 +17,6 @@ const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// A key that the provider has withdrawn is trusted for this long at most, if the provider answers.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
-const REDIRECTS_MAX: usize = 10;
 const NOT_BEFORE_LEEWAY_SECONDS: f64 = 60.0;
 
 /// When the last fetch began, and how it ended.
@@ -25,7 +24,7 @@ type Fetch = (Instant, Result<(), String>);
 
 pub(super) struct Provider {
     pub issuer: Issuer,
-    keys: ArcSwap<Vec<PublicKey>>,
+    keys: ArcSwap<Vec<jwk::Key>>,
     last_fetch: tokio::sync::Mutex<Option<Fetch>>,
 }
 
@@ -70,35 +69,19 @@ impl Provider {
         }
         let pem = &self.issuer.certificate_authority;
         let ca = (!pem.is_empty()).then(|| Source::Bytes(pem.clone().into()));
-        WebhookClient::new(Config {
-            ca,
-            auth,
-            ..Config::new(url)
-        })
+        WebhookClient::new(
+            Connection::from(Config {
+                ca,
+                auth,
+                ..Config::new(url)
+            })
+            .with_environment_proxies(),
+        )
     }
 
-    async fn get(&self, url: &str, mut auth: Auth) -> Result<Bytes, String> {
-        let mut url = url.to_owned();
-        for _ in 0..REDIRECTS_MAX {
-            // Credentials do not follow a redirect.
-            let client = self.client(&url, std::mem::take(&mut auth))?;
-            let response = client
-                .send(http::Method::GET, Bytes::new())
-                .await
-                .map_err(|e| format!("get {url}: {e}"))?;
-            let location = response
-                .headers()
-                .get(http::header::LOCATION)
-                .and_then(|value| value.to_str().ok());
-            url = match location.filter(|_| response.status().is_redirection()) {
-                Some(path) if path.starts_with('/') => {
-                    format!("https://{}{path}", url.split('/').nth(2).unwrap_or_default())
-                }
-                Some(other) => other.to_owned(),
-                None => return successful(response).map_err(|e| format!("get {url}: {e}")),
-            };
-        }
-        Err(format!("get {url}: too many redirects"))
+    async fn get(&self, url: &str, auth: Auth) -> Result<Bytes, String> {
+        let response = self.client(url, auth)?.send(http::Method::GET, Bytes::new()).await;
+        response.and_then(successful).map_err(|e| format!("get {url}: {e}"))
     }
 
     async fn document(&self, url: &str) -> Result<Value, String> {
@@ -124,7 +107,7 @@ impl Provider {
         let set = self.document(text(&discovery["jwks_uri"])).await?;
         let keys = items(set.get("keys").ok_or("the key set has no field `keys`")?);
         self.keys
-            .store(Arc::new(keys.iter().filter_map(PublicKey::from_jwk).collect()));
+            .store(Arc::new(keys.iter().filter_map(jwk::Key::from_json).collect()));
         Ok(())
     }
 
@@ -171,7 +154,7 @@ impl Provider {
         {
             return Err("current time is before the nbf (not before) time".into());
         }
-        let is_signed = || jwt.is_signed_by(&self.keys.load());
+        let is_signed = || jwt.is_signed_by_any(&self.keys.load());
         if is_signed() {
             return Ok(());
         }

@@ -3,8 +3,6 @@ use super::super::field::{Errors, Field};
 use super::super::webhooks;
 use super::asked::Asked;
 use keelson_machinery::tree;
-use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject;
 
 pub fn validate(conversion: &Field, asked: &Asked, errors: &mut Errors) {
     if !conversion.is_set() {
@@ -51,19 +49,9 @@ pub fn certificates(bundle: &str) -> Result<(), String> {
     let bytes = base64::engine::general_purpose::STANDARD
         .decode(bundle)
         .unwrap_or_default();
-    let mut is_any = false;
-    for certificate in CertificateDer::pem_slice_iter(&bytes) {
-        let Ok(certificate) = certificate else {
-            return Err("unable to parse bytes as PEM block".into());
-        };
-        if let Err(wrong) = x509_parser::parse_x509_certificate(&certificate) {
-            return Err(format!("failed to parse certificate: {wrong}"));
-        }
-        is_any = true;
-    }
-    if is_any {
-        Ok(())
-    } else {
-        Err("unable to parse bytes as PEM block".into())
+    match keelson_pki::Certificate::all_from_pem(&bytes) {
+        Ok(_) => Ok(()),
+        Err(wrong) if wrong.starts_with("x509") => Err(format!("failed to parse certificate: {wrong}")),
+        Err(_) => Err("unable to parse bytes as PEM block".into()),
     }
 }

@@ -1,25 +1,24 @@
-//! The accept loop's one step, and the limit on a server's connections.
+//! The connections of a server that anybody can reach.
 //!
 //! Invariant: a new connection is always accepted. A full server closes a connection of whoever holds the most, so
 //! holding connections keeps nobody else out. `table` chooses which.
 
 mod table;
 
+use crate::client::BoxError;
 use crate::http::Activity;
 use parking_lot::Mutex;
-use std::io::ErrorKind::{ConnectionAborted, ConnectionReset};
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 use table::{Owner, Table};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
 /// One server's connections take at most one in this many of the files that the process may open.
 const OPEN_FILES_DIVISOR: u64 = 4;
-/// The pause after a failed accept. The usual cause is that the process has no descriptor left.
-const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 
 /// The open connections of one server. Clones share them.
 #[derive(Clone)]
@@ -37,25 +36,52 @@ impl Connections {
         self.0.lock().capacity()
     }
 
-    /// Waits for the next connection. Dropping the future loses none.
-    pub async fn accept(&self, listener: &TcpListener) -> Accepted {
-        if self.0.lock().is_full() {
-            // The connection that made room for the last one closes its socket in a task of its own.
-            tokio::task::yield_now().await;
-        }
+    /// Serves each connection in a task of `tasks`, which outlives this future.
+    pub async fn serve_in<F, E>(
+        &self,
+        listener: &TcpListener,
+        tasks: &TaskTracker,
+        handle: impl Fn(TcpStream, Arc<Connection>) -> F,
+    ) -> Infallible
+    where
+        F: Future<Output = Result<(), E>> + Send + 'static,
+        E: Into<BoxError>,
+    {
         loop {
-            match listener.accept().await {
-                Ok((stream, remote)) => {
-                    let connection = self.admit(remote);
-                    return Accepted { stream, connection };
-                }
-                Err(error) if matches!(error.kind(), ConnectionAborted | ConnectionReset) => {}
-                Err(error) => {
-                    tracing::warn!(%error, "accept a connection");
-                    tokio::time::sleep(ACCEPT_RETRY).await;
-                }
+            if self.0.lock().is_full() {
+                // The connection that made room for the last one closes its socket in a task of its own.
+                tokio::task::yield_now().await;
             }
+            let (stream, remote) = crate::accept(|| listener.accept()).await;
+            let place = Place(self.admit(remote));
+            let served = Box::pin(handle(stream, place.0.clone()));
+            tasks.spawn(async move {
+                let place = place;
+                if let Some(Err(error)) = place.0.evicted.run_until_cancelled(served).await {
+                    let error: BoxError = error.into();
+                    tracing::debug!(%remote, error, "a connection ended");
+                }
+            });
         }
+    }
+
+    /// Like [`Connections::serve_in`], but dropping the future ends the connections.
+    pub async fn serve<F, E>(
+        &self,
+        listener: &TcpListener,
+        handle: impl Fn(TcpStream, Arc<Connection>) -> F,
+    ) -> Infallible
+    where
+        F: Future<Output = Result<(), E>> + Send + 'static,
+        E: Into<BoxError>,
+    {
+        let stop = CancellationToken::new();
+        let _guard = stop.clone().drop_guard();
+        let until_stop = |stream, connection| {
+            let served = stop.clone().run_until_cancelled_owned(handle(stream, connection));
+            async { served.await.unwrap_or(Ok(())) }
+        };
+        self.serve_in(listener, &TaskTracker::new(), until_stop).await
     }
 
     pub(crate) fn admit(&self, mut remote: SocketAddr) -> Arc<Connection> {
@@ -71,21 +97,6 @@ impl Connections {
             is_identified: AtomicBool::new(false),
             has_large_head: AtomicBool::new(false),
         })
-    }
-}
-
-/// A new connection.
-pub struct Accepted {
-    stream: TcpStream,
-    connection: Arc<Connection>,
-}
-
-impl Accepted {
-    /// Runs `serve` to its end. Returns `None` if the connection had to make room for another first.
-    pub async fn run<F: Future>(self, serve: impl FnOnce(TcpStream, Arc<Connection>) -> F) -> Option<F::Output> {
-        let _place = Place(self.connection.clone());
-        let evicted = self.connection.evicted.clone();
-        evicted.run_until_cancelled(serve(self.stream, self.connection)).await
     }
 }
 

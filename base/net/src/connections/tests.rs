@@ -90,13 +90,11 @@ async fn a_full_port_serves_the_next_client() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let server = tokio::spawn(async move {
-        let all = Connections::new(4);
-        loop {
-            tokio::spawn(all.accept(&listener).await.run(|mut stream, _| async move {
-                let byte = stream.read_u8().await?;
-                stream.write_u8(byte).await
-            }));
-        }
+        let echo = |mut stream: TcpStream, _| async move {
+            let byte = stream.read_u8().await?;
+            stream.write_u8(byte).await
+        };
+        Connections::new(4).serve(&listener, echo).await
     });
     let mut clients = Vec::new();
     for _ in 0..20 {

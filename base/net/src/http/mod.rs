@@ -8,6 +8,7 @@ pub use activity::{HEAD_TIMEOUT, IDLE_TIMEOUT};
 pub use metered::{Metered, TrackedBody};
 
 use crate::Connection;
+use crate::client::BoxError;
 use hyper::body::{Body, Incoming};
 use hyper::{Request, Response, StatusCode, Version};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -17,8 +18,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-
-type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The largest head of a request: Go's 1 MiB, and the slack that it adds.
 pub const HEAD_BYTES_MAX: u32 = (1 << 20) + 4096;

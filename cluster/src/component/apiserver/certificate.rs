@@ -4,11 +4,12 @@
 use crate::fail::{Context, Result};
 use crate::layout::write_private;
 use ipnet::IpNet;
+use jiff::Timestamp;
 use keelson_apiserver::bootstrap::kubernetes_service_ip;
-use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair, KeyUsagePurpose};
+use keelson_pki::{Certificate, Name, PrivateKey, Purpose, Template};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 const NAMES: [&str; 4] = [
     "kubernetes.default.svc",
@@ -71,19 +72,19 @@ impl SelfSigned {
         if self.cert.exists() && self.key.exists() && !is_due(&self.cert)? {
             return Ok(());
         }
-        let doing = || format!("make the certificate {}", self.cert.display());
-        let mut p = CertificateParams::new(self.names.clone()).context(doing)?;
-        let now = SystemTime::now();
-        let since = now.duration_since(SystemTime::UNIX_EPOCH).map_or(0, |t| t.as_secs());
-        p.distinguished_name = rcgen::DistinguishedName::new();
-        p.distinguished_name.push(DnType::CommonName, format!("{MARK}@{since}"));
-        p.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
-        p.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        (p.not_before, p.not_after) = ((now - DAY).into(), (now + VALIDITY).into());
-        let key = KeyPair::generate().context(doing)?;
-        let made = p.self_signed(&key).context(doing)?;
-        write_private(&self.key, key.serialize_pem().as_bytes())?;
-        write_private(&self.cert, made.pem().as_bytes())?;
+        let (now, names) = (Timestamp::now(), self.names.iter().map(String::as_str));
+        let template = Template::leaf(
+            Name::new(&format!("{MARK}@{}", now.as_second())),
+            names,
+            [now - DAY, now + VALIDITY],
+        );
+        let pair = Template {
+            purposes: vec![Purpose::SERVER],
+            ..template
+        }
+        .self_signed(PrivateKey::generate()?)?;
+        write_private(&self.key, pair.key.to_pem().as_bytes())?;
+        write_private(&self.cert, pair.certificate.to_pem().as_bytes())?;
         tracing::info!(certificate = %self.cert.display(), "made a certificate of our own");
         Ok(())
     }
@@ -91,13 +92,6 @@ impl SelfSigned {
 
 /// Whether the certificate is one of ours and near its end. Those of others are theirs to renew.
 fn is_due(cert: &Path) -> Result<bool> {
-    use rustls_pki_types::CertificateDer;
-    use rustls_pki_types::pem::PemObject;
-    use x509_parser::prelude::{FromDer, X509Certificate};
-    let der = CertificateDer::from_pem_file(cert).context(|| format!("read {}", cert.display()))?;
-    let (_, parsed) = X509Certificate::from_der(&der).context(|| format!("parse {}", cert.display()))?;
-    let name = parsed.subject().iter_common_name().next().and_then(|n| n.as_str().ok());
-    let left = parsed.validity().time_to_expiration();
-    let near = left.is_none_or(|left| left.whole_seconds() < RENEW_BEFORE.as_secs() as i64);
-    Ok(near && name.is_some_and(|n| n.starts_with(MARK)))
+    let certificate = Certificate::read(cert)?;
+    Ok(certificate.not_after < Timestamp::now() + RENEW_BEFORE && certificate.subject.common_name().starts_with(MARK))
 }

@@ -105,12 +105,15 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
     }
     let mut line: Vec<String> = state.apiserver_args.iter().map(|arg| format!("--{arg}")).collect();
     line.extend(own.iter().map(|(name, value)| format!("--{name}={value}")));
-    if state
-        .apiserver_args
-        .iter()
-        .all(|arg| name_of(arg) != "enable-bootstrap-token-auth")
-    {
-        line.push("--enable-bootstrap-token-auth=true".into());
+    let cluster = &state.cluster;
+    for (name, value) in [
+        ("enable-bootstrap-token-auth", "true"),
+        ("tls-min-version", &cluster.tls_min_version),
+        ("tls-cipher-suites", &cluster.tls_cipher_suites.join(",")),
+    ] {
+        if state.apiserver_args.iter().all(|arg| name_of(arg) != name) {
+            line.push(format!("--{name}={value}"));
+        }
     }
     // Last: an issuer of the user's signs, and the tokens that pods hold stay valid.
     line.push(format!(
@@ -130,7 +133,6 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
     }
     options.kubelet.serves_resource_metrics = true;
     options.access.administrators = Some(crate::pki::ADMINISTRATORS.into());
-    let cluster = &state.cluster;
     options.access.workers = Some(Workers {
         own_node: state.node_name.clone(),
         pod_ranges: cluster.pod_cidrs.clone(),

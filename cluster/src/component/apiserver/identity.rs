@@ -2,7 +2,7 @@
 
 use crate::component::flags;
 use clap::Args;
-use keelson_apiserver::auth::jwt::ALGORITHMS;
+use keelson_apiserver::auth::oidc::ALGORITHMS;
 use keelson_apiserver::auth::{Options, WebhookOptions, oidc};
 use keelson_stdx::duration;
 use std::path::PathBuf;

@@ -71,6 +71,8 @@ pub struct ApiserverArgs {
     /// Key of that certificate
     #[arg(long, requires = "tls_cert_file")]
     tls_private_key_file: Option<PathBuf>,
+    #[command(flatten)]
+    tls: flags::TlsArgs,
     /// Folder of `apiserver.crt` and `apiserver.key`, where no certificate is given
     #[arg(long, default_value = "/var/run/kubernetes")]
     cert_dir: PathBuf,
@@ -199,6 +201,7 @@ impl ApiserverArgs {
         let options = Options {
             listen: SocketAddr::new(flags::bind_address(self.bind_address, [advertise]), self.secure_port),
             advertise: SocketAddr::new(advertise, self.secure_port),
+            tls: self.tls.policy()?,
             tls_cert,
             tls_key,
             client_ca: self.access.client_ca_file,

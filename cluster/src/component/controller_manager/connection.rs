@@ -7,7 +7,7 @@ use crate::fail::{Context, Result};
 use clap::{ArgAction, Args};
 use keelson_client::config::Auth;
 use keelson_client::net::NetTransport;
-use keelson_client::{Client, Config, Transport};
+use keelson_client::{Client, Connection, Transport};
 use keelson_controllers::MANAGER;
 use keelson_metrics::Registry;
 use std::sync::Arc;
@@ -32,21 +32,20 @@ pub struct ConnectionArgs {
 }
 
 impl ConnectionArgs {
-    pub fn config(&self) -> Result<Config> {
+    pub fn config(&self) -> Result<Connection> {
         client_config(&self.kubeconfig, &self.master)
     }
 
     /// The function that gives the client of each account.
-    pub fn clients(self, config: Config, metrics: Registry) -> Result<impl Fn(&str) -> Client + Send + Sync> {
+    pub fn clients(self, config: Connection, metrics: Registry) -> Result<impl Fn(&str) -> Client + Send + Sync> {
         let connect = |config| -> Result<Arc<dyn Transport>> {
-            Ok(Arc::new(NetTransport::new(config).context(|| "use --kubeconfig")?))
+            Ok(Arc::new(
+                NetTransport::for_connection(config).context(|| "use --kubeconfig")?,
+            ))
         };
         let host = host_label(&config);
         // The accounts share connections that show no client certificate, which would win over their tokens.
-        let anonymous = connect(Config {
-            auth: Auth::None,
-            ..config.clone()
-        })?;
+        let anonymous = connect(config.clone().with_auth(Auth::None))?;
         let own = connect(config)?;
         let client = move |transport| Client::new(transport, MANAGER).measured(&metrics, &host);
         Ok(move |account: &str| {

@@ -69,7 +69,7 @@ pub async fn run(args: ControllerManagerArgs) -> Result<()> {
     }
     let mut options = args.options()?;
     let config = args.connection.config()?;
-    if let Some(ca) = config.ca.as_ref().filter(|_| options.root_ca_pem.is_empty()) {
+    if let Some(ca) = config.config.ca.as_ref().filter(|_| options.root_ca_pem.is_empty()) {
         options.root_ca_pem = settings::root_ca(ca).context(|| "use the kubeconfig's certificate authority")?;
     }
     let client_for = args.connection.clients(config, options.metrics.clone())?;

@@ -6,8 +6,6 @@ use clap::{ArgAction, Args};
 use keelson_client::config::Source;
 use keelson_controllers::{NodeEviction, NodeRanges, Options};
 use keelson_stdx::duration;
-use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject;
 use std::time::Duration;
 
 #[derive(Args)]
@@ -126,6 +124,6 @@ impl Nodes {
 /// The bundle that every namespace gets. It is checked, so that a key named by mistake is not published.
 pub fn root_ca(source: &Source) -> Result<String, String> {
     let pem = source.read().map_err(|e| e.to_string())?;
-    CertificateDer::from_pem_slice(&pem).map_err(|e| format!("it holds no certificate: {e}"))?;
+    keelson_pki::Roots::from_pem(&pem).map_err(|e| format!("it holds no certificate: {e}"))?;
     String::from_utf8(pem).map_err(|e| e.to_string())
 }

@@ -110,7 +110,7 @@ pub fn run(mut args: KubeProxyArgs) -> Result<()> {
     settings.apply()?;
     super::runtime()?.block_on(async {
         let host = super::host_label(&connection);
-        let transport = NetTransport::new(connection).context(|| "use the kubeconfig")?;
+        let transport = NetTransport::for_connection(connection).context(|| "use the kubeconfig")?;
         let client = Client::new(Arc::new(transport), NAME).measured(&options.metrics, &host);
         tracing::info!(node = options.node_name, "starting the proxy");
         let stop = CancellationToken::new();

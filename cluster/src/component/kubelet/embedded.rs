@@ -37,6 +37,7 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
     let endpoint = layout.containerd_socket().display().to_string();
     let mut options = Options::new(&state.node_name, state.node_ip(), endpoint);
     options.eviction = Eviction::for_shared_machine();
+    options.serving.tls = state.cluster.tls_policy()?;
     let Some(file) = &state.kubelet_config else {
         return Ok((options, Vec::new()));
     };

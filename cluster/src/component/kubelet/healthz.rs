@@ -23,10 +23,11 @@ pub async fn serve(address: SocketAddr) -> Result<()> {
         .context(|| format!("listen on {address}"))?;
     tokio::spawn(async move {
         let connections = keelson_net::Connections::new(CONNECTIONS_MAX);
-        loop {
-            let accepted = connections.accept(&listener).await;
-            tokio::spawn(accepted.run(|stream, _| tokio::time::timeout(CONNECTION_TIMEOUT, answer(stream))));
-        }
+        connections
+            .serve(&listener, |stream, _| {
+                tokio::time::timeout(CONNECTION_TIMEOUT, answer(stream))
+            })
+            .await;
     });
     Ok(())
 }

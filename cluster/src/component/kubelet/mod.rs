@@ -90,6 +90,7 @@ impl KubeletArgs {
         let credentials = ClientCredentials::open(ClientSettings {
             node_name: node_name.to_owned(),
             kubeconfig: absolute(&self.kubeconfig)?.ok_or_else(required)?,
+            uses_proxies: true,
             bootstrap_kubeconfig: absolute(&self.bootstrap_kubeconfig)?,
             cert_dir: self.cert_dir.clone(),
             rotate: config.get("rotateCertificates")?,

@@ -107,12 +107,10 @@ fn serving(c: &Configuration) -> Result<Serving> {
         allowed_ttl: c.duration("authorization.webhook.cacheAuthorizedTTL")?,
         denied_ttl: c.duration("authorization.webhook.cacheUnauthorizedTTL")?,
         debugging_handlers: c.get("enableDebuggingHandlers")?,
-        tls12: c.parse("tlsMinVersion", |version| match version {
-            "VersionTLS10" | "VersionTLS11" | "VersionTLS12" => Ok(true),
-            "VersionTLS13" => Ok(false),
-            _ => Err(format!("unknown tls version {version:?}")),
-        })?,
-        cipher_suites: c.get("tlsCipherSuites")?,
+        tls: crate::component::flags::tls_policy(
+            &c.get::<String>("tlsMinVersion")?,
+            &c.get::<Vec<String>>("tlsCipherSuites")?,
+        )?,
         certificate_pending: c.get("serverTLSBootstrap")?,
         configz: None,
     })

@@ -9,7 +9,7 @@ use keelson_apiserver::auth::UserInfo;
 use keelson_apiserver::auth::authenticate::{anonymous, authenticated};
 use keelson_apiserver::tls::Caller;
 use keelson_client::review::{AccessReviews, TokenReviews, User, bearer};
-use keelson_client::{Client, Config};
+use keelson_client::{Client, Kubeconfig};
 use keelson_stdx::duration;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -46,8 +46,10 @@ impl GuardArgs {
 }
 
 fn client(kubeconfig: &Option<String>, component: &str) -> keelson_client::Result<Option<Client>> {
-    let config = flags::file(kubeconfig).map(|path| Config::from_kubeconfig_file(&path));
-    config.map(|config| Client::from_config(config?, component)).transpose()
+    let config = flags::file(kubeconfig).map(|path| Kubeconfig::read(&path)?.connection(None));
+    config
+        .map(|config| Client::from_connection(config?, component))
+        .transpose()
 }
 
 /// Why a request is not served.
@@ -123,7 +125,8 @@ impl Guard {
                 .inspect_err(|error| tracing::warn!(%error, "review a caller's token"))
                 .ok()?;
         }
-        if caller.is_rejected {
+        if let Some(why) = &caller.rejection {
+            keelson_net::log_unauthenticated(why);
             return None;
         }
         let UserInfo {

@@ -25,7 +25,6 @@ use trust::{Trust, TrustArgs};
 /// Connections at once. A further one takes the place of one of whoever holds the most.
 const CONNECTIONS_MAX: usize = 256;
 const STREAMS_MAX: u32 = 16;
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
 
@@ -73,21 +72,13 @@ impl ServingArgs {
 
 impl Server {
     async fn accept(self: Arc<Self>, listener: TcpListener) {
-        let connections = Connections::new(CONNECTIONS_MAX);
-        loop {
-            let (accepted, server) = (connections.accept(&listener).await, self.clone());
-            tokio::spawn(async move {
-                if let Some(Err(error)) = accepted.run(|stream, c| server.connection(stream, c)).await {
-                    tracing::debug!(%error, "serve a connection");
-                }
-            });
-        }
+        let handle = |stream, connection| self.clone().connection(stream, connection);
+        Connections::new(CONNECTIONS_MAX).serve(&listener, handle).await;
     }
 
     async fn connection(self: Arc<Self>, stream: TcpStream, connection: Arc<Connection>) -> Result<(), BoxError> {
-        let handshake = tokio_rustls::TlsAcceptor::from(self.trust.current().0.config.clone()).accept(stream);
-        let stream = timeout(HANDSHAKE_TIMEOUT, handshake).await??;
-        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+        let stream = keelson_net::tls::accept(stream, |_| Ok(self.trust.current().0.config.clone())).await?;
+        let chain = keelson_net::tls::client_chain(&stream);
         let verdict = EverySecond::default();
         let handle = move |request: Request<_>| {
             let caller = verdict.get(|| {

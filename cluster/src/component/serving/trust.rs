@@ -6,9 +6,11 @@ use crate::fail::{Context, Failure, Result};
 use clap::{ArgAction, Args};
 use k8s_openapi::api::core::v1::ConfigMap;
 use keelson_apiserver::auth::front_proxy::FrontProxy;
-use keelson_apiserver::tls::{File, Serving};
+use keelson_apiserver::tls::Serving;
 use keelson_client::config::Source;
 use keelson_client::{Api, Client, Informer, ListParams, Store};
+use keelson_net::tls::{IdentitySource, Policy};
+use keelson_pki::{KeyPair, Roots};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,6 +27,8 @@ pub struct TrustArgs {
     /// Its private key
     #[arg(long, value_name = "FILE")]
     tls_private_key_file: Option<String>,
+    #[command(flatten)]
+    tls: flags::TlsArgs,
     /// Authorities of callers' certificates (default: the API server's)
     #[arg(long, value_name = "FILE")]
     client_ca_file: Option<String>,
@@ -61,20 +65,20 @@ pub struct Trust {
 
 struct Sources {
     args: TrustArgs,
-    cert: Source,
-    key: Source,
+    identity: IdentitySource,
+    policy: Policy,
     published: Store<ConfigMap>,
 }
 
 impl Trust {
     /// Fails if a file cannot be used. It does not wait for the API server.
     pub fn open(args: TrustArgs, lookup: Option<Client>, stop: CancellationToken) -> Result<Self> {
-        let (cert, key) = match (
+        let identity = match (
             flags::file(&args.tls_cert_file),
             flags::file(&args.tls_private_key_file),
         ) {
-            (Some(cert), Some(key)) => (Source::File(cert), Source::File(key)),
-            (None, None) => self_signed()?,
+            (Some(cert), Some(key)) => IdentitySource::watch(&cert, &key)?,
+            (None, None) => KeyPair::self_signed(&["localhost", "127.0.0.1"])?.into(),
             _ => return Err(Failure::new("--tls-cert-file and --tls-private-key-file go together")),
         };
         let complete = flags::file(&args.client_ca_file)
@@ -90,9 +94,9 @@ impl Trust {
             _ => Store::default(),
         };
         let sources = Sources {
+            policy: args.tls.policy()?,
             args,
-            cert,
-            key,
+            identity,
             published,
         };
         Ok(Trust {
@@ -119,28 +123,16 @@ impl Sources {
             .pop()
             .and_then(|map| map.data.clone())
             .unwrap_or_default();
-        let authority = |flag: &Option<String>, name: &str| match flags::file(flag) {
-            Some(path) => Source::File(path).read().map(Some).context(|| format!("use --{name}")),
-            None => Ok(published.get(name).map(|pem| pem.clone().into_bytes())),
+        let authority = |flag: &Option<String>, name: &str| {
+            let roots = flags::file(flag)
+                .map(|path| Roots::read(&path))
+                .or_else(|| Some(Roots::from_pem(published.get(name)?.as_bytes())));
+            roots.transpose().context(|| format!("use --{name}"))
         };
         let users = authority(&self.args.client_ca_file, "client-ca-file")?;
         let proxies = authority(&self.args.requestheader_client_ca_file, "requestheader-client-ca-file")?;
-        let cert = self.cert.read().context(|| "use --tls-cert-file")?;
-        let key = self.key.read().context(|| "use --tls-private-key-file")?;
-        let file = |name, pem| File { name, pem };
-        let serving = Serving::new(
-            &file("--tls-cert-file", &cert),
-            &file("--tls-private-key-file", &key),
-            users.as_deref().map(|pem| file("--client-ca-file", pem)).as_ref(),
-            proxies
-                .as_deref()
-                .map(|pem| file("--requestheader-client-ca-file", pem))
-                .as_ref(),
-        );
-        Ok((
-            Arc::new(serving.map_err(Failure::new)?),
-            Arc::new(self.front_proxy(&published)?),
-        ))
+        let serving = Serving::new(&self.policy, self.identity.clone(), users, proxies);
+        Ok((Arc::new(serving), Arc::new(self.front_proxy(&published)?)))
     }
 
     fn front_proxy(&self, published: &BTreeMap<String, String>) -> Result<FrontProxy> {
@@ -165,13 +157,4 @@ impl Sources {
             ..FrontProxy::default()
         })
     }
-}
-
-fn self_signed() -> Result<(Source, Source)> {
-    let names = ["localhost", "127.0.0.1"].map(str::to_owned);
-    let made = rcgen::generate_simple_self_signed(names).context(|| "make a certificate")?;
-    Ok((
-        Source::Bytes(made.cert.pem().into()),
-        Source::Bytes(made.signing_key.serialize_pem().into()),
-    ))
 }

@@ -10,7 +10,6 @@ use super::answer::Refusal;
 use http::{HeaderMap, StatusCode};
 use keelson_client::Client;
 use keelson_client::review::{AccessReviews, TokenReviews, bearer};
-use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// The user of a request without credentials.
 pub const ANONYMOUS: &str = "system:anonymous";
@@ -20,21 +19,17 @@ pub enum Certificate {
     /// There is none, or it names nobody.
     None,
     Valid(User),
-    /// It has expired, or its authority is no longer trusted. Its holder is not anonymous.
-    Rejected,
+    /// With the reason. Its holder is not anonymous.
+    Rejected(String),
 }
 
-/// The subject of a certificate that the TLS layer has verified; `None` when it names nobody.
-pub fn user_of_certificate(der: &[u8]) -> Option<User> {
-    let (_, certificate) = X509Certificate::from_der(der).ok()?;
-    let subject = certificate.subject();
-    let name = subject
-        .iter_common_name()
-        .next()?
-        .as_str()
-        .ok()
-        .filter(|n| !n.is_empty())?;
-    let organizations = subject.iter_organization().filter_map(|o| o.as_str().ok());
+/// The user of a verified certificate. `None` if it names nobody.
+pub fn user_of_certificate(certificate: &keelson_pki::Certificate) -> Option<User> {
+    let name = Some(certificate.subject.common_name()).filter(|name| !name.is_empty())?;
+    let organizations = certificate
+        .subject
+        .values(keelson_pki::Attribute::Organization)
+        .into_iter();
     Some(User {
         name: name.to_owned(),
         groups: organizations
@@ -98,6 +93,9 @@ impl Auth {
             return Some(user.clone());
         }
         let Some((reviews, token)) = self.tokens.as_ref().zip(bearer(headers)) else {
+            if let Certificate::Rejected(why) = certificate {
+                keelson_net::log_unauthenticated(why);
+            }
             let is_anonymous = self.anonymous && matches!(certificate, Certificate::None);
             return is_anonymous.then(|| User {
                 name: ANONYMOUS.to_owned(),

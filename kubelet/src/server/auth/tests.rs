@@ -107,10 +107,9 @@ fn certificate_subjects() {
     p.distinguished_name.push(rcgen::DnType::CommonName, "u");
     p.distinguished_name.push(rcgen::DnType::OrganizationName, "o");
     let cert = p.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
-    let user = user_of_certificate(cert.der()).unwrap();
+    let user = user_of_certificate(&keelson_pki::Certificate::from_der(cert.der()).unwrap()).unwrap();
     assert_eq!(
         (user.name.as_str(), user.groups.join(",")),
         ("u", "o,system:authenticated".into())
     );
-    assert_eq!(user_of_certificate(b"junk"), None);
 }

@@ -31,14 +31,12 @@ pub async fn upgrade(
     };
     let host = authority.host().trim_start_matches('[').trim_end_matches(']');
     let port = authority.port_u16().unwrap_or(80);
-    let connect = tokio::time::timeout(DIAL_TIMEOUT, TcpStream::connect((host, port))).await;
-    let stream = match connect {
-        Ok(Ok(s)) => s,
-        Ok(Err(e)) => return Err(Refusal::internal(format!("error dialing backend: {e}"))),
-        Err(_) => return Err(Refusal::internal("error dialing backend: i/o timeout")),
-    };
-    // Interactive streams are made of small writes.
-    stream.set_nodelay(true).map_err(Refusal::internal)?;
+    let mut route = keelson_net::client::Route::new(host, port, None);
+    route.connect_timeout = DIAL_TIMEOUT;
+    let mut sender = route
+        .connect_http1()
+        .await
+        .map_err(|e| Refusal::internal(format!("error dialing backend: {e}")))?;
     let mut request = Request::new(empty());
     *request.method_mut() = method;
     let path = uri.path_and_query().map_or("/", |p| p.as_str());
@@ -46,12 +44,7 @@ pub async fn upgrade(
     *request.headers_mut() = headers;
     let host = HeaderValue::from_str(authority.as_str()).map_err(Refusal::internal)?;
     request.headers_mut().insert(header::HOST, host);
-    let exchange = async {
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        tokio::spawn(connection.with_upgrades());
-        sender.send_request(request).await
-    };
-    let mut answer = match tokio::time::timeout(ANSWER_TIMEOUT, exchange).await {
+    let mut answer = match tokio::time::timeout(ANSWER_TIMEOUT, sender.send_request(request)).await {
         Ok(a) => a.map_err(|e| Refusal::internal(format!("error dialing backend: {e}")))?,
         Err(_) => return Err(Refusal::internal("the container runtime did not answer the upgrade")),
     };

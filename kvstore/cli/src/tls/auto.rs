@@ -4,15 +4,12 @@ use crate::logs;
 use crate::urls::Url;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan, Zoned};
+use keelson_pki::{Attribute, Certificate, Name, PrivateKey, Template};
 use keelson_stdx::{atomic, io_text};
-use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose};
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use std::fs::{DirBuilder, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
-use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// Longest validity, years: dates have four digits.
 const YEARS_MAX: u64 = 1000;
@@ -51,13 +48,7 @@ pub fn certificate(folder: &Path, urls: &[Url], years: u64) -> Result<Made, Stri
 
 /// It is there, and has not run out.
 fn is_good(cert: &Path) -> bool {
-    let Ok(certificate) = CertificateDer::from_pem_file(cert) else {
-        return false;
-    };
-    let Ok((_, parsed)) = X509Certificate::from_der(&certificate) else {
-        return false;
-    };
-    parsed.validity().not_after.timestamp() > Timestamp::now().as_second()
+    Certificate::read(cert).is_ok_and(|certificate| certificate.not_after > Timestamp::now())
 }
 
 fn make(cert: &Path, key: &Path, urls: &[Url], years: u64) -> Result<(), String> {
@@ -80,26 +71,20 @@ fn make(cert: &Path, key: &Path, urls: &[Url], years: u64) -> Result<(), String>
         .collect();
     hosts.sort();
     hosts.dedup();
-    let failed = |e: rcgen::Error| format!("generate a certificate: {e}");
-    let mut params = CertificateParams::new(hosts).map_err(failed)?;
-    params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::OrganizationName, "etcd");
-    params.is_ca = IsCa::ExplicitNoCa;
-    params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
-    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    let date = |day: &Zoned| {
-        let (month, date) = (day.month().unsigned_abs(), day.day().unsigned_abs());
-        rcgen::date_time_ymd(i32::from(day.year()), month, date)
-    };
-    (params.not_before, params.not_after) = (date(&now), date(&end));
-    let pair = KeyPair::generate().map_err(failed)?;
-    let made = params.self_signed(&pair).map_err(failed)?;
+    let subject = Name::default().with(Attribute::Organization, ["etcd"]);
+    let midnight = |day: &Zoned| day.start_of_day().map_or(day.timestamp(), |start| start.timestamp());
+    let template = Template::leaf(
+        subject,
+        hosts.iter().map(String::as_str),
+        [midnight(&now), midnight(&end)],
+    );
+    let pair = template.self_signed(PrivateKey::generate()?)?;
     // The key first: a certificate without its key would be taken for finished.
-    write(key, 0o600, &pair.serialize_pem())?;
+    write(key, 0o600, &pair.key.to_pem())?;
     logs::info("created key file")
         .with("path", key.display().to_string())
         .log();
-    write(cert, 0o644, &made.pem())?;
+    write(cert, 0o644, &pair.certificate.to_pem())?;
     logs::info("created cert file")
         .with("path", cert.display().to_string())
         .log();

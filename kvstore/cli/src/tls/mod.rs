@@ -1,4 +1,4 @@
-//! TLS of the client ports and the peer ports, by rustls.
+//! TLS of the client ports and the peer ports.
 //!
 //! What it is: configurations whose certificates, keys, authorities and revocation lists are looked at again at each
 //! handshake, by the files' times and sizes, so that they are renewed without a restart.
@@ -9,63 +9,17 @@
 //!   the last good content stays in use, with a warning.
 //! - Sessions are not resumed where callers show certificates: a revoked one is refused at the next connection.
 
-/// The methods of a verifier that a provider's algorithms answer by themselves, the same on both sides of a handshake.
-macro_rules! signatures_by_provider {
-    () => {
-        fn verify_tls12_signature(
-            &self,
-            message: &[u8],
-            cert: &rustls::pki_types::CertificateDer<'_>,
-            dss: &rustls::DigitallySignedStruct,
-        ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
-            rustls::crypto::verify_tls12_signature(
-                message,
-                cert,
-                dss,
-                &self.provider.signature_verification_algorithms,
-            )
-        }
-
-        fn verify_tls13_signature(
-            &self,
-            message: &[u8],
-            cert: &rustls::pki_types::CertificateDer<'_>,
-            dss: &rustls::DigitallySignedStruct,
-        ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
-            rustls::crypto::verify_tls13_signature(
-                message,
-                cert,
-                dss,
-                &self.provider.signature_verification_algorithms,
-            )
-        }
-
-        fn supported_verify_schemes(&self) -> Vec<rustls::SignatureScheme> {
-            self.provider
-                .signature_verification_algorithms
-                .supported_schemes()
-        }
-    };
-}
-
-mod allowed;
 mod auto;
-mod client;
-mod crl;
-mod roots;
+mod configs;
 mod san;
-mod server;
-mod suites;
 #[cfg(test)]
 mod tests;
 
 use crate::settings::{Settings, TlsSettings};
 use std::path::Path;
-use std::sync::Arc;
 
-pub use client::{client_config, discovery_config};
+pub use configs::{client_config, discovery_config, server_config};
 pub use san::caller_check;
-pub use server::server_config;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
@@ -87,7 +41,7 @@ pub fn identity(s: &Settings, tls: &TlsSettings, side: Side, data_dir: &Path) ->
         settings: tls.clone(),
         self_made: false,
     };
-    suites::provider(&s.cipher_suites)?;
+    configs::policy(s)?;
     let (word, urls) = match side {
         Side::Peer => ("peer", s.listen_peer_urls.clone()),
         Side::Client => (
@@ -133,19 +87,4 @@ fn check_pairs(tls: &TlsSettings) -> Result<(), String> {
         ));
     }
     Ok(())
-}
-
-type Provider = Arc<rustls::crypto::CryptoProvider>;
-
-/// The versions that the settings leave.
-fn versions(s: &Settings) -> Vec<&'static rustls::SupportedProtocolVersion> {
-    let (v2, v3) = (&rustls::version::TLS12, &rustls::version::TLS13);
-    let mut versions = Vec::new();
-    if s.tls_max_version != "TLS1.2" {
-        versions.push(v3);
-    }
-    if s.tls_min_version != "TLS1.3" {
-        versions.push(v2);
-    }
-    versions
 }

@@ -2,21 +2,17 @@
 //! belongs to the address.
 
 use super::Identity;
-use super::allowed::has_name;
 use hickory_resolver::TokioResolver;
 use keelson_kvstore::CallerCheck;
-use rustls::pki_types::CertificateDer;
+use keelson_pki::{AltName, Certificate};
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
 /// DNS that does not answer by then says no.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Host names of one certificate that are looked up.
 const NAMES_MAX: usize = 64;
-/// Addresses of a certificate that are listed when none of them is the caller's.
-const ADDRESSES_TOLD_MAX: usize = 100;
 
 /// The check for the peer ports; `None` when it is switched off.
 pub fn caller_check(identity: &Identity) -> Option<CallerCheck> {
@@ -28,59 +24,19 @@ pub fn caller_check(identity: &Identity) -> Option<CallerCheck> {
     }))
 }
 
-/// What a certificate is valid for.
-struct Names {
-    dns: Vec<String>,
-    addresses: Vec<IpAddr>,
-}
-
-fn address(bytes: &[u8]) -> Option<IpAddr> {
-    let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
-    v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
-}
-
-fn names(certificate: &CertificateDer<'_>) -> Result<Names, String> {
-    let (_, parsed) = X509Certificate::from_der(certificate).map_err(|e| format!("parse certificate: {e}"))?;
-    let san = parsed
-        .subject_alternative_name()
-        .map_err(|e| format!("parse certificate: {e}"))?;
-    let all = san.map(|san| san.value.general_names.as_slice()).unwrap_or_default();
-    let mut names = Names {
-        dns: Vec::new(),
-        addresses: Vec::new(),
-    };
-    for name in all {
-        match name {
-            GeneralName::DNSName(name) => names.dns.push((*name).to_owned()),
-            GeneralName::IPAddress(bytes) => names.addresses.extend(address(bytes)),
-            _ => {}
-        }
-    }
-    Ok(names)
-}
-
-/// In Go's words, which people look for.
-fn valid_for_others(addresses: &[IpAddr], ip: IpAddr) -> String {
-    if addresses.len() >= ADDRESSES_TOLD_MAX {
-        let count = addresses.len();
-        return format!("x509: certificate is valid for {count} IP SANs, but none matched {ip}");
-    }
-    let addresses: Vec<String> = addresses.iter().map(IpAddr::to_string).collect();
-    format!("x509: certificate is valid for {}, not {ip}", addresses.join(", "))
-}
-
-async fn check(certificate: &CertificateDer<'_>, ip: IpAddr) -> Result<(), String> {
-    let Names { dns, addresses } = names(certificate)?;
-    if dns.is_empty() && addresses.is_empty() {
-        return Ok(());
-    }
-    if !addresses.is_empty() {
-        if has_name(certificate, &ip.to_string()) {
-            return Ok(());
-        }
-        if dns.is_empty() {
-            return Err(valid_for_others(&addresses, ip));
-        }
+async fn check(der: &[u8], ip: IpAddr) -> Result<(), String> {
+    let certificate = Certificate::from_der(der)?;
+    let dns = Vec::from_iter(
+        certificate
+            .alt_names
+            .iter()
+            .filter(|name| matches!(name, AltName::Dns(_)))
+            .map(AltName::to_string),
+    );
+    match certificate.verify_host(&ip.to_string()) {
+        Err(_) if !dns.is_empty() => {}
+        Err(error) if !certificate.hosts().is_empty() => return Err(error.to_string()),
+        _ => return Ok(()),
     }
     let found = tokio::time::timeout(LOOKUP_TIMEOUT, is_host_of(&dns, ip)).await;
     let ip = ip.to_string();

@@ -2,6 +2,9 @@
 
 use super::flags::{self, Flag, switch, value};
 use super::outcome::{Failure, Outcome};
+use keelson_net::client::Route;
+use keelson_net::tls::{self, IdentitySource};
+use keelson_pki::Roots;
 use keelson_proto::etcdserverpb as pb;
 use pb::auth_client::AuthClient;
 use pb::maintenance_client::MaintenanceClient;
@@ -10,7 +13,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tonic::metadata::MetadataValue;
-use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
+use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
 const SAVE: &[Flag] = &[
@@ -31,11 +34,6 @@ const SILENCE_MAX: Duration = Duration::from_secs(600);
 pub fn run(args: &[String]) -> Outcome {
     let given = flags::parse(args, SAVE).map_err(Failure::Error)?;
     let path = PathBuf::from(given.only_argument("snapshot save").map_err(Failure::Arguments)?);
-    if given.is_on("insecure-skip-tls-verify").map_err(Failure::Error)? {
-        return Err(Failure::Error(
-            "--insecure-skip-tls-verify is not supported: give the server's authority with --cacert".to_owned(),
-        ));
-    }
     let endpoints: Vec<_> = given.or("endpoints", ENDPOINT_DEFAULT).split(',').collect();
     let [endpoint] = endpoints.as_slice() else {
         return Err(Failure::Error(format!(
@@ -59,10 +57,6 @@ pub fn run(args: &[String]) -> Outcome {
     })
 }
 
-fn read(path: &str) -> Result<Vec<u8>, Failure> {
-    std::fs::read(path).map_err(|e| Failure::Error(format!("read {path}: {}", keelson_stdx::io_text(&e))))
-}
-
 async fn connect(endpoint: &str, given: &flags::Given) -> Result<Channel, Failure> {
     let (cacert, cert, key) = (given.text("cacert"), given.text("cert"), given.text("key"));
     // A scheme decides, and without one the certificates do.
@@ -71,27 +65,27 @@ async fn connect(endpoint: &str, given: &flags::Given) -> Result<Channel, Failur
         None => (cacert.is_some() || cert.is_some(), endpoint),
     };
     let scheme = if secure { "https" } else { "http" };
-    let mut target = Endpoint::from_shared(format!("{scheme}://{address}"))
-        .map_err(|e| Failure::Error(format!("endpoint {endpoint:?}: {e}")))?
+    let identity = match (cert, key) {
+        (Some(cert), Some(key)) => Some(IdentitySource::watch(cert.as_ref(), key.as_ref()).map_err(Failure::Error)?),
+        (None, None) => None,
+        _ => return Err(Failure::Error("--cert and --key come together".to_owned())),
+    };
+    let check = match cacert {
+        _ if given.is_on("insecure-skip-tls-verify").map_err(Failure::Error)? => tls::trust_anyone(),
+        Some(cacert) => tls::trust_file(cacert.as_ref()).map_err(Failure::Error)?,
+        None => tls::trust_system(),
+    };
+    let failed =
+        |e: &dyn std::error::Error| Failure::Error(format!("connect to {endpoint}: {}", keelson_stdx::error_chain(e)));
+    let tls = tls::client_config(&Default::default(), identity, check);
+    let route = Route::for_url(&format!("{scheme}://{address}"), Some(tls)).map_err(|e| failed(&e))?;
+    let target = Endpoint::from_shared(format!("http://{address}"))
+        .map_err(|e| failed(&e))?
         .connect_timeout(DIAL_TIMEOUT);
-    if secure {
-        let mut tls = ClientTlsConfig::new();
-        if let Some(cacert) = cacert {
-            tls = tls.ca_certificate(Certificate::from_pem(read(cacert)?));
-        }
-        match (cert, key) {
-            (Some(cert), Some(key)) => tls = tls.identity(Identity::from_pem(read(cert)?, read(key)?)),
-            (None, None) => {}
-            _ => return Err(Failure::Error("--cert and --key come together".to_owned())),
-        }
-        target = target
-            .tls_config(tls)
-            .map_err(|e| Failure::Error(format!("TLS for {endpoint}: {e}")))?;
-    }
     target
-        .connect()
+        .connect_with_connector(route.grpc_connector())
         .await
-        .map_err(|e| Failure::Error(format!("connect to {endpoint}: {e}")))
+        .map_err(|e| failed(&e))
 }
 
 /// `user` may carry the password behind a colon, as etcdctl takes it.

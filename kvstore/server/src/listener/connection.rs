@@ -10,18 +10,14 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use rustls::AlertDescription;
-use std::error::Error as _;
+use keelson_net::tls::{self, ServerConfig};
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor};
 use tokio_util::sync::CancellationToken;
 use tower::{BoxError, ServiceExt};
 
-/// A client that has not finished its TLS handshake by then is dropped.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A client that has not said by then what it speaks is dropped.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(120);
 /// The head of an HTTP/1.1 request takes no longer than this, as etcd's.
@@ -65,7 +61,7 @@ impl ConnectionLimits {
                 .filter(|interval| !interval.is_zero() && !limits.keepalive_timeout.is_zero()),
             keepalive_timeout: limits.keepalive_timeout,
             patience: Patience {
-                handshake: HANDSHAKE_TIMEOUT,
+                handshake: tls::HANDSHAKE_TIMEOUT,
                 first_bytes: FIRST_BYTES_TIMEOUT,
                 header: HEADER_TIMEOUT,
             },
@@ -82,7 +78,7 @@ pub struct Remote(pub Arc<str>);
 pub struct Secure;
 
 pub struct Connection {
-    pub acceptor: Option<TlsAcceptor>,
+    pub tls: Option<Arc<ServerConfig>>,
     pub serves: Serves,
     pub service: Split,
     pub limits: ConnectionLimits,
@@ -117,17 +113,15 @@ impl Connection {
     }
 
     async fn open(&self, socket: Socket) -> Option<(Stream, Option<PeerCertificate>)> {
-        let Some(acceptor) = &self.acceptor else {
+        let Some(config) = &self.tls else {
             return Some((Stream::Plain(socket), None));
         };
-        // In two steps, so that a refusal can name the server that the client asked for.
         let mut server_name = String::new();
         let address = socket.peer_ip();
-        let handshake = async {
-            let start = LazyConfigAcceptor::new(Default::default(), socket).await?;
-            server_name = start.client_hello().server_name().unwrap_or_default().to_owned();
-            start.into_stream(acceptor.config().clone()).await
-        };
+        let handshake = tls::accept(socket, |name| {
+            name.clone_into(&mut server_name);
+            Ok(config.clone())
+        });
         let outcome = tokio::time::timeout(self.limits.patience.handshake, handshake).await;
         match outcome {
             Ok(Ok(stream)) => {
@@ -143,7 +137,7 @@ impl Connection {
                 None
             }
             Ok(Err(error)) => {
-                self.reject(&server_name, &in_words(&error));
+                self.reject(&server_name, &tls::describe(&error));
                 None
             }
             Err(_) => {
@@ -203,7 +197,7 @@ impl Connection {
         };
         let client = Client {
             remote: self.remote.clone(),
-            secure: self.acceptor.is_some(),
+            secure: self.tls.is_some(),
             certificate,
         };
         let outcome = front::serve(stream, client, self.service, terms, self.stop).await;
@@ -219,7 +213,7 @@ impl Connection {
             .max_headers(keelson_net::http::HEADERS_MAX);
         let drain = self.drain();
         let remote = self.remote.clone();
-        let secure = self.acceptor.is_some();
+        let secure = self.tls.is_some();
         let told = move |mut request: http::Request<Incoming>| {
             let extensions = request.extensions_mut();
             extensions.insert(remote.clone());
@@ -254,56 +248,4 @@ fn tell_end(remote: &Remote, outcome: Result<(), BoxError>) {
 fn is_end(error: &io::Error) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
     matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe)
-}
-
-/// Go's words where tools look for them; rustls' own otherwise.
-fn in_words(error: &io::Error) -> String {
-    use rustls::{CertificateError as Certificate, Error as Tls};
-    let tls = error.get_ref().and_then(|e| e.downcast_ref::<Tls>());
-    match tls {
-        Some(Tls::InvalidMessage(_)) => "tls: first record does not look like a TLS handshake".to_owned(),
-        Some(Tls::NoCertificatesPresented) => "tls: client didn't provide a certificate".to_owned(),
-        // Nobody but the list of those who are let in looks at the names of a caller.
-        Some(Tls::InvalidCertificate(Certificate::NotValidForName | Certificate::NotValidForNameContext { .. })) => {
-            "client certificate authentication failed".to_owned()
-        }
-        Some(Tls::AlertReceived(alert)) => format!("remote error: tls: {}", alert_in_words(*alert)),
-        Some(tls) => format!("tls: {tls}"),
-        None => match error.source() {
-            Some(source) => format!("{error}: {source}"),
-            None => error.to_string(),
-        },
-    }
-}
-
-/// As Go's `crypto/tls` names what the other side complains of.
-fn alert_in_words(alert: AlertDescription) -> String {
-    let words = match alert {
-        AlertDescription::UnexpectedMessage => "unexpected message",
-        AlertDescription::BadRecordMac => "bad record MAC",
-        AlertDescription::RecordOverflow => "record overflow",
-        AlertDescription::HandshakeFailure => "handshake failure",
-        AlertDescription::BadCertificate => "bad certificate",
-        AlertDescription::UnsupportedCertificate => "unsupported certificate",
-        AlertDescription::CertificateRevoked => "revoked certificate",
-        AlertDescription::CertificateExpired => "expired certificate",
-        AlertDescription::CertificateUnknown => "unknown certificate",
-        AlertDescription::IllegalParameter => "illegal parameter",
-        AlertDescription::UnknownCA => "unknown certificate authority",
-        AlertDescription::AccessDenied => "access denied",
-        AlertDescription::DecodeError => "error decoding message",
-        AlertDescription::DecryptError => "error decrypting message",
-        AlertDescription::ProtocolVersion => "protocol version not supported",
-        AlertDescription::InsufficientSecurity => "insufficient security level",
-        AlertDescription::InternalError => "internal error",
-        AlertDescription::InappropriateFallback => "inappropriate fallback",
-        AlertDescription::UserCanceled => "user canceled",
-        AlertDescription::MissingExtension => "missing extension",
-        AlertDescription::UnsupportedExtension => "unsupported extension",
-        AlertDescription::UnrecognisedName => "unrecognized name",
-        AlertDescription::CertificateRequired => "certificate required",
-        AlertDescription::NoApplicationProtocol => "no application protocol",
-        other => return format!("alert({})", u8::from(other)),
-    };
-    words.to_owned()
 }

@@ -18,11 +18,8 @@ pub use socket::Bound;
 
 use crate::CallerCheck;
 use crate::http::Split;
-use std::io;
 use std::sync::{Arc, LazyLock};
-use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -57,9 +54,6 @@ fn connections_max(descriptors: u64, audience: &Audience) -> usize {
     usize::try_from(share.max(CONNECTIONS_MIN)).unwrap_or(usize::MAX)
 }
 
-/// After a failed accept (out of file descriptors) the next one waits a little.
-const ACCEPT_RETRY: Duration = Duration::from_millis(50);
-
 /// Whom a port is for.
 #[derive(Clone)]
 pub enum Audience {
@@ -80,7 +74,7 @@ impl Audience {
 
 /// Serves until `stop`; then waits a moment for calls under way.
 pub async fn run(bound: Bound, service: Split, limits: ConnectionLimits, audience: Audience, stop: CancellationToken) {
-    let acceptor = bound.wanted.tls.clone().map(offer_http2).map(TlsAcceptor::from);
+    let tls = bound.wanted.tls.clone().map(offer_http2);
     let slots = match audience {
         Audience::Clients => &OF_CLIENTS,
         Audience::Members(_) => &OF_MEMBERS,
@@ -92,23 +86,11 @@ pub async fn run(bound: Bound, service: Split, limits: ConnectionLimits, audienc
             slot = Arc::clone(slots).acquire_owned() => slot,
         };
         let Ok(slot) = slot else { break };
-        let accepted = tokio::select! {
-            () = stop.cancelled() => break,
-            accepted = bound.accept() => accepted,
-        };
-        let (socket, remote) = match accepted {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                // The client's own doing is over with the connection; anything else passes with time.
-                if !is_the_clients(&error) {
-                    tracing::warn!(%error, "accept a {} connection", audience.endpoint());
-                    tokio::time::sleep(ACCEPT_RETRY).await;
-                }
-                continue;
-            }
+        let Some((socket, remote)) = stop.run_until_cancelled(keelson_net::accept(|| bound.accept())).await else {
+            break;
         };
         let connection = connection::Connection {
-            acceptor: acceptor.clone(),
+            tls: tls.clone(),
             serves: bound.wanted.serves,
             service: service.clone(),
             limits,
@@ -126,11 +108,6 @@ pub async fn run(bound: Bound, service: Split, limits: ConnectionLimits, audienc
     connections.close();
     // Each is bounded by its own wait.
     connections.wait().await;
-}
-
-fn is_the_clients(error: &io::Error) -> bool {
-    use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset};
-    matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset)
 }
 
 /// gRPC clients insist on `h2` in ALPN; probes and curl speak HTTP/1.1.

@@ -2,7 +2,6 @@
 
 use rustls_pki_types::CertificateDer;
 use std::sync::Arc;
-use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// The certificate that a client presented and the TLS configuration's verifier accepted. It is among the extensions of
 /// every request of the connection; requests of connections without one carry none.
@@ -36,11 +35,9 @@ impl PeerCertificate {
     }
 }
 
-/// The last one, as Go reads a name with several.
 fn common_name(leaf: &CertificateDer<'_>) -> Option<String> {
-    let (_, certificate) = X509Certificate::from_der(leaf.as_ref()).ok()?;
-    let name = certificate.subject().iter_common_name().last()?.as_str().ok()?;
-    (!name.is_empty()).then(|| name.to_owned())
+    let subject = keelson_pki::Certificate::from_der(leaf).ok()?.subject;
+    Some(subject.common_name().to_owned()).filter(|name| !name.is_empty())
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use super::*;
 use crate::{ClientListener, Limits, ListenAddr, Serves};
 use axum::Router;
 use std::net::SocketAddr;
+use std::time::Duration;
 use std::time::Instant;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

@@ -1,177 +1,196 @@
-//! [`Transport`] over the network: TLS, HTTP/2 where the server speaks it, HTTP/1.1 where it does not and for upgrades.
+//! [`Transport`] over the network: adds the server's address and the credentials to requests for `keelson-net`'s client.
 //!
-//! Invariants: a request is sent again only if the connection reports that it never left; a connection
-//! that failed is never picked again; certificates and tokens in files are read anew, so rotation needs no restart.
-mod body;
-mod connect;
+//! Invariants: certificates and tokens in files are read again, so rotation needs no restart. A plugin runs again when
+//! its credentials have expired or were refused.
+mod exec;
 mod token;
 
-use crate::config::Config;
+pub use exec::ExecPlugin;
+
+use crate::config::{Auth, Config, Connection};
 use crate::transport::{Body, BoxError, Transport};
 use crate::{Error, Result};
 use async_trait::async_trait;
-use body::{Guarded, Keep};
-use connect::{Connected, Target};
-use http::uri::{Authority, PathAndQuery, Scheme};
-use http::{HeaderValue, header};
-use hyper::client::conn::{http1, http2};
-use parking_lot::Mutex;
+use bytes::Bytes;
+use http::uri::{Authority, Scheme};
+use http::{Request, Response, StatusCode, Uri, header};
+use k8s_openapi::jiff::Timestamp;
+use keelson_net::client::{Client, Settings};
+use keelson_net::tls::{self, ClientConfig};
+use keelson_pki::{KeyPair, Roots};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-
-/// Streams put on one HTTP/2 connection before a second is opened: kube-apiserver allows 100.
-const STREAMS_PER_CONNECTION_MAX: usize = 90;
-/// Idle HTTP/1.1 connections kept.
-const IDLE_HTTP1_MAX: usize = 4;
-/// Connections tried for one request that never left.
-const SEND_TRIES_MAX: u32 = 3;
-
-type H2 = http2::SendRequest<Body>;
-type H1 = http1::SendRequest<Body>;
-
-struct Shared {
-    sender: H2,
-    streams: Arc<AtomicUsize>,
-}
+use token::Token;
 
 /// Connects at the first request, and again when a connection is lost.
 pub struct NetTransport {
-    target: Target,
-    token: token::Token,
-    h2: Mutex<Vec<Shared>>,
-    h1: Arc<Mutex<Vec<H1>>>,
-    /// Held while dialing, so that a burst of requests opens one connection and not one each.
-    dialing: tokio::sync::Mutex<()>,
+    connection: Connection,
+    scheme: Scheme,
+    authority: Authority,
+    /// The path before `/api`, without a slash at its end.
+    prefix: String,
+    /// The session of the settings themselves.
+    own: Arc<Session>,
+    /// The session of a plugin's credentials. Locked while the plugin runs, so that all requests share one run.
+    from_plugin: tokio::sync::Mutex<Option<Arc<Session>>>,
 }
 
-enum Lease {
-    H2(H2, Keep),
-    H1(H1),
+/// One set of credentials. A connection shows one certificate for its whole life, so each has a client of its own.
+struct Session {
+    client: Client,
+    token: Token,
+    expiry: Option<Timestamp>,
+}
+
+fn tls_config(config: &Config) -> Result<Arc<ClientConfig>> {
+    let check = match &config.ca {
+        _ if config.insecure_skip_tls_verify => tls::trust_anyone(),
+        Some(ca) => tls::trust(
+            Roots::from_pem(&ca.read()?)
+                .map_err(|e| config_error("certificate authority", e))?
+                .into(),
+        ),
+        None => tls::trust_system(),
+    };
+    let identity = match &config.auth {
+        Auth::ClientCertificate { certificate, key } => Some(
+            KeyPair::from_pem(&certificate.read()?, &key.read()?)
+                .map_err(|e| config_error("client certificate", e))?
+                .into(),
+        ),
+        _ => None,
+    };
+    Ok(tls::client_config(&Default::default(), identity, check))
+}
+
+impl Session {
+    fn new(connection: &Connection, config: Config, header: &Auth, expiry: Option<Timestamp>) -> Result<Arc<Session>> {
+        let client = Client::new(Settings {
+            server_name: config.tls_server_name.clone(),
+            proxies: connection.proxies.clone(),
+            is_http1_only: connection.is_http1_only,
+            tls: Box::new(move || Ok(tls_config(&config)?)),
+        });
+        Ok(Arc::new(Session {
+            client,
+            token: Token::new(header)?,
+            expiry,
+        }))
+    }
 }
 
 impl NetTransport {
+    /// Straight to the server, without a proxy.
     pub fn new(config: Config) -> Result<Self> {
-        Ok(NetTransport {
-            token: token::Token::new(&config.auth)?,
-            target: Target::new(config)?,
-            h2: Mutex::default(),
-            h1: Arc::default(),
-            dialing: tokio::sync::Mutex::default(),
-        })
+        NetTransport::for_connection(config.into())
     }
 
-    /// A place on a live HTTP/2 connection, counted until the answer's body is gone.
-    fn shared(&self) -> Option<Lease> {
-        let mut all = self.h2.lock();
-        all.retain(|c| !c.sender.is_closed());
-        let c = all
-            .iter()
-            .find(|c| c.streams.load(Ordering::Relaxed) < STREAMS_PER_CONNECTION_MAX)?;
-        Some(Lease::H2(c.sender.clone(), Keep::stream(&c.streams)))
-    }
-
-    async fn lease(&self) -> Result<Lease, BoxError> {
-        if let Some(l) = self.shared() {
-            return Ok(l);
+    /// Checks the settings, and sends nothing yet.
+    pub fn for_connection(connection: Connection) -> Result<Self> {
+        let config = &connection.config;
+        let scheme = if config.server.contains("://") { "" } else { "https://" };
+        let uri: Uri = format!("{scheme}{}", config.server)
+            .parse()
+            .map_err(|e| config_error("server URL", e))?;
+        let scheme = uri
+            .scheme()
+            .filter(|scheme| [Scheme::HTTP, Scheme::HTTPS].contains(scheme));
+        let scheme = scheme
+            .ok_or_else(|| config_error("server URL", "the scheme is not https or http"))?
+            .clone();
+        let authority = uri
+            .authority()
+            .and_then(|a| a.as_str().rsplit('@').next()?.parse().ok());
+        if scheme == Scheme::HTTPS {
+            // Bad certificates fail here, where somebody reads the message, and not at the first request.
+            tls_config(config)?;
         }
-        while let Some(mut idle) = { self.h1.lock().pop() } {
-            if idle.ready().await.is_ok() {
-                return Ok(Lease::H1(idle));
-            }
-        }
-        let _one = self.dialing.lock().await;
-        // Another request may have connected while this one waited.
-        if let Some(l) = self.shared() {
-            return Ok(l);
-        }
-        Ok(match self.target.connect(false).await? {
-            Connected::H1(s) => Lease::H1(s),
-            Connected::H2(sender) => {
-                let streams = Arc::new(AtomicUsize::new(0));
-                let keep = Keep::stream(&streams);
-                self.h2.lock().push(Shared {
-                    sender: sender.clone(),
-                    streams,
-                });
-                Lease::H2(sender, keep)
-            }
-        })
-    }
-
-    /// HTTP/2 carries scheme and authority in the URI, HTTP/1.1 the path alone and a `Host`.
-    fn address(&self, req: &mut http::Request<Body>, http2: bool) -> Result<(), BoxError> {
-        let mut parts = http::uri::Parts::default();
-        let own = req.uri().path_and_query().map_or("/", PathAndQuery::as_str);
-        parts.path_and_query = Some(
-            if self.target.prefix.is_empty() || own.starts_with(&self.target.prefix) {
-                PathAndQuery::try_from(own)?
-            } else {
-                PathAndQuery::try_from(format!("{}{own}", self.target.prefix))?
-            },
-        );
-        if http2 {
-            parts.scheme = Some(Scheme::HTTPS);
-            parts.authority = Some(Authority::try_from(self.target.authority.as_str())?);
-            req.headers_mut().remove(header::HOST);
+        let header = if connection.second_auth == Auth::None {
+            &config.auth
         } else {
-            let host = HeaderValue::from_str(&self.target.authority)?;
-            req.headers_mut().insert(header::HOST, host);
-        }
-        *req.uri_mut() = http::Uri::from_parts(parts)?;
-        Ok(())
+            &connection.second_auth
+        };
+        Ok(NetTransport {
+            own: Session::new(&connection, config.clone(), header, None)?,
+            from_plugin: Default::default(),
+            authority: authority.ok_or_else(|| config_error("server URL", "it has no host"))?,
+            prefix: uri.path().trim_end_matches('/').to_owned(),
+            scheme,
+            connection,
+        })
     }
 
-    async fn upgrade(&self, mut req: http::Request<Body>) -> Result<http::Response<Body>, BoxError> {
-        self.address(&mut req, false)?;
-        match self.target.connect(true).await? {
-            Connected::H1(mut sender) => {
-                let answer = sender.send_request(req).await?;
-                Ok(answer.map(|b| Guarded::boxed(b, Keep::connection(sender))))
-            }
-            Connected::H2(_) => Err("the server took HTTP/2 where HTTP/1.1 was asked".into()),
+    /// Like [`Transport::send`], for a request that may be repeated. It follows redirects.
+    pub async fn call(&self, mut request: Request<Bytes>) -> Result<Response<Body>, BoxError> {
+        let session = self.prepare(&mut request).await?;
+        self.finish(&session, session.client.call(request).await?).await
+    }
+
+    async fn session(&self) -> Result<Arc<Session>, BoxError> {
+        let Some(plugin) = &self.connection.exec else {
+            return Ok(self.own.clone());
+        };
+        let mut current = self.from_plugin.lock().await;
+        if let Some(session) = current
+            .as_ref()
+            .filter(|s| s.expiry.is_none_or(|end| Timestamp::now() < end))
+        {
+            return Ok(session.clone());
         }
+        let printed = Box::pin(plugin.run())
+            .await
+            .map_err(|error| format!("getting credentials: {error}"))?;
+        let config = Config {
+            auth: printed.certificate,
+            ..self.connection.config.clone()
+        };
+        Ok(current
+            .insert(Session::new(&self.connection, config, &printed.token, printed.expiry)?)
+            .clone())
+    }
+
+    async fn prepare<B>(&self, request: &mut Request<B>) -> Result<Arc<Session>, BoxError> {
+        let own = request.uri().path_and_query().map_or("/", |path| path.as_str());
+        let prefix = if own.starts_with(&self.prefix) {
+            ""
+        } else {
+            &self.prefix
+        };
+        let uri = Uri::builder()
+            .scheme(self.scheme.clone())
+            .authority(self.authority.clone());
+        *request.uri_mut() = uri.path_and_query(format!("{prefix}{own}")).build()?;
+        let (session, headers) = (self.session().await?, request.headers_mut());
+        if !headers.contains_key(header::AUTHORIZATION) {
+            headers.extend(
+                session
+                    .token
+                    .header()
+                    .await?
+                    .map(|value| (header::AUTHORIZATION, value)),
+            );
+        }
+        if !self.connection.impersonation.is_empty() && !headers.contains_key("impersonate-user") {
+            headers.extend(self.connection.impersonation.clone());
+        }
+        Ok(session)
+    }
+
+    async fn finish(&self, session: &Arc<Session>, response: Response<Body>) -> Result<Response<Body>, BoxError> {
+        if response.status() == StatusCode::UNAUTHORIZED {
+            self.from_plugin
+                .lock()
+                .await
+                .take_if(|current| Arc::ptr_eq(current, session));
+        }
+        Ok(response)
     }
 }
 
 #[async_trait]
 impl Transport for NetTransport {
-    async fn send(&self, mut req: http::Request<Body>) -> Result<http::Response<Body>, BoxError> {
-        if !req.headers().contains_key(header::AUTHORIZATION)
-            && let Some(v) = self.token.header().await?
-        {
-            req.headers_mut().insert(header::AUTHORIZATION, v);
-        }
-        if req.headers().contains_key(header::UPGRADE) {
-            return self.upgrade(req).await;
-        }
-        let mut tries = 0;
-        loop {
-            tries += 1;
-            let failed = match self.lease().await? {
-                Lease::H2(mut sender, keep) => {
-                    self.address(&mut req, true)?;
-                    match sender.try_send_request(req).await {
-                        Ok(r) => return Ok(r.map(|b| Guarded::boxed(b, keep))),
-                        Err(e) => e,
-                    }
-                }
-                Lease::H1(mut sender) => {
-                    self.address(&mut req, false)?;
-                    match sender.try_send_request(req).await {
-                        Ok(r) => {
-                            let keep = Keep::idle(sender, &self.h1);
-                            return Ok(r.map(|b| Guarded::boxed(b, keep)));
-                        }
-                        Err(e) => e,
-                    }
-                }
-            };
-            let mut failed = failed;
-            match failed.take_message() {
-                Some(unsent) if tries < SEND_TRIES_MAX => req = unsent,
-                _ => return Err(failed.into_error().into()),
-            }
-        }
+    async fn send(&self, mut request: Request<Body>) -> Result<Response<Body>, BoxError> {
+        let session = self.prepare(&mut request).await?;
+        self.finish(&session, session.client.send(request).await?).await
     }
 }
 

@@ -7,7 +7,9 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use parking_lot::Mutex;
 use std::convert::Infallible;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -189,7 +191,7 @@ async fn many_streams_take_more_connections() {
     let s = serve(&["h2"]).await;
     let t = NetTransport::new(s.config()).unwrap();
     let mut held = vec![];
-    for _ in 0..=STREAMS_PER_CONNECTION_MAX {
+    for _ in 0..100 {
         held.push(t.send(get("/")).await.unwrap());
     }
     assert_eq!(s.connections.load(Ordering::SeqCst), 2);

@@ -50,7 +50,11 @@ impl Token {
         {
             return Ok(Some(v.clone()));
         }
-        match tokio::fs::read_to_string(path).await {
+        match tokio::fs::read(path).await.and_then(|bytes| {
+            Ok(keelson_stdx::decode_text(&bytes)
+                .map_err(std::io::Error::other)?
+                .into_owned())
+        }) {
             Ok(text) if !text.trim().is_empty() => {
                 let v = secret(format!("Bearer {}", text.trim()))?;
                 *cached.lock() = Some((Instant::now(), v.clone()));

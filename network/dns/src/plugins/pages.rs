@@ -115,10 +115,10 @@ impl Metrics {
 
 /// Serves the pages that the current configuration puts on `port`, until the future is dropped.
 pub async fn serve(listener: TcpListener, port: u16, resolver: Arc<Resolver>) {
-    server::accept(listener, &mut server::Tasks::new(), move |stream, _| {
-        Box::pin(exchange(stream, port, resolver.clone()))
-    })
-    .await;
+    let connections = keelson_net::Connections::new(server::TCP_CONNECTIONS_MAX);
+    connections
+        .serve(&listener, |stream, _| exchange(stream, port, resolver.clone()))
+        .await;
 }
 
 async fn exchange(stream: TcpStream, port: u16, resolver: Arc<Resolver>) -> std::io::Result<()> {

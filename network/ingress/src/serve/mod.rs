@@ -33,7 +33,6 @@ use tokio_util::task::TaskTracker;
 const CONNECTIONS_MAX: usize = 16_384;
 const STREAMS_MAX: u32 = 128;
 const HEAD_BYTES_MAX: u32 = 64 * 1024;
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A connection is closed after a whole period without a request. This also bounds the time for a request's head.
 const IDLE_PERIOD: Duration = Duration::from_secs(75);
 /// How long a client may leave data unread.
@@ -81,7 +80,7 @@ impl Peer {
 
 impl Proxy {
     /// A proxy without routes or ports.
-    pub fn new(secrets: Arc<Secrets>) -> Arc<Proxy> {
+    pub fn new(secrets: Arc<Secrets>, policy: keelson_net::tls::Policy) -> Arc<Proxy> {
         let connections = Connections::new(CONNECTIONS_MAX);
         let limit = connections.capacity();
         Arc::new(Proxy {
@@ -91,7 +90,10 @@ impl Proxy {
             tasks: TaskTracker::new(),
             connections,
             requests: Arc::new(Semaphore::new(limit)),
-            tls: tls::Acceptor::default(),
+            tls: tls::Acceptor {
+                policy,
+                fallback: Default::default(),
+            },
         })
     }
 
@@ -116,16 +118,11 @@ impl Proxy {
     }
 
     async fn accept(self: Arc<Self>, listener: TcpListener, port: u16, stop: CancellationToken) {
-        loop {
-            let accepted = self.connections.accept(&listener).await;
-            let (proxy, stop) = (self.clone(), stop.child_token());
-            self.tasks.spawn(accepted.run(move |stream, connection| async move {
-                let remote = connection.remote();
-                if let Err(error) = proxy.connection(stream, remote, port, stop).await {
-                    tracing::debug!(%remote, %error, "ingress connection failed");
-                }
-            }));
-        }
+        let handle = |stream, connection: Arc<keelson_net::Connection>| {
+            self.clone()
+                .connection(stream, connection.remote(), port, stop.child_token())
+        };
+        self.connections.serve_in(&listener, &self.tasks, handle).await;
     }
 
     async fn connection(
@@ -138,7 +135,7 @@ impl Proxy {
         let local = SocketAddr::new(stream.local_addr()?.ip().to_canonical(), port);
         let tls = self.table.load().site(local).ok_or("no listener has this address")?.tls;
         let stream: Box<dyn Stream> = if tls {
-            timeout(HANDSHAKE_TIMEOUT, Box::pin(tls::accept(&self, local, stream))).await??
+            Box::pin(tls::accept(&self, local, stream)).await?
         } else {
             Box::new(stream)
         };

@@ -31,7 +31,7 @@ struct Fixture {
 
 impl Fixture {
     async fn new() -> Fixture {
-        let proxy = Proxy::new(Arc::default());
+        let proxy = Proxy::new(Arc::default(), Default::default());
         let ports = [80, 443].map(|port| {
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
             let address = listener.local_addr().unwrap();
@@ -40,6 +40,7 @@ impl Fixture {
             (port, (address, proxy.open(port, &listen).unwrap()))
         });
         let options = Options {
+            tls: Default::default(),
             reserved_ports: vec![6443],
             ..Options::default()
         };

@@ -4,8 +4,7 @@
 mod keys;
 mod options;
 
-use base64::Engine;
-use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use keelson_jwt::Jwt;
 use keys::Key;
 use options::JwtOptions;
 use serde::Deserialize;
@@ -18,11 +17,6 @@ const TOKEN_BYTES_MAX: usize = 16 << 10;
 pub struct JwtTokens {
     key: Key,
     ttl: Duration,
-}
-
-#[derive(Deserialize)]
-struct Header {
-    alg: String,
 }
 
 /// Times are numbers of seconds, whole or not.
@@ -38,16 +32,18 @@ fn now() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-fn read<T: for<'a> Deserialize<'a>>(part: &str) -> Option<T> {
-    serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(part).ok()?).ok()
-}
-
 impl JwtTokens {
     /// The options are what follows `jwt,` in etcd's `auth-token`; what is wrong with them is told in etcd's words.
     pub fn new(options: &str) -> Result<JwtTokens, String> {
         let options = JwtOptions::parse(options)?;
         Ok(JwtTokens {
-            key: Key::new(options.method, &options.private, &options.public)?,
+            key: Key::new(
+                options
+                    .method
+                    .ok_or("unsupported signing method: *jwt.signingMethodNone")?,
+                &options.private,
+                &options.public,
+            )?,
             ttl: options.ttl,
         })
     }
@@ -57,13 +53,13 @@ impl JwtTokens {
     }
 
     fn sign_at(&self, user: &str, auth_revision: u64, now: Duration) -> Result<String, Status> {
-        let header = serde_json::json!({ "alg": self.key.method().name(), "typ": "JWT" });
         let exp = (now + self.ttl).as_secs();
         let claims = serde_json::json!({ "exp": exp, "revision": auth_revision, "username": user });
-        let encode = |json: serde_json::Value| BASE64_URL_SAFE_NO_PAD.encode(json.to_string());
-        let signed = format!("{}.{}", encode(header), encode(claims));
-        let signature = self.key.sign(signed.as_bytes()).map_err(Status::unknown)?;
-        Ok(format!("{signed}.{}", BASE64_URL_SAFE_NO_PAD.encode(signature)))
+        let signed = self
+            .key
+            .signer()
+            .and_then(|signer| signer.sign(("typ", "JWT"), claims.to_string().as_bytes()));
+        signed.map_err(Status::unknown)
     }
 
     /// Whom the token names, and at which auth revision. `None`: it is not ours, or its time is over.
@@ -75,17 +71,8 @@ impl JwtTokens {
         if token.len() > TOKEN_BYTES_MAX {
             return None;
         }
-        let (signed, signature) = token.rsplit_once('.')?;
-        let (header, claims) = signed.split_once('.')?;
-        // The method is ours to say, not the token's.
-        if read::<Header>(header)?.alg != self.key.method().name() {
-            return None;
-        }
-        let signature = BASE64_URL_SAFE_NO_PAD.decode(signature).ok()?;
-        if !self.key.verify(signed.as_bytes(), &signature) {
-            return None;
-        }
-        let claims: Claims = read(claims)?;
+        let jwt = Jwt::parse(token).filter(|jwt| self.key.has_signed(jwt))?;
+        let claims = Claims::deserialize(&jwt.claims).ok()?;
         let now = now.as_secs_f64();
         let lives = claims.exp.is_none_or(|end| now < end) && claims.nbf.is_none_or(|begin| now >= begin);
         // Out of range becomes the nearest revision, of which there is none.

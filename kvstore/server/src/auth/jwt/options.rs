@@ -1,6 +1,6 @@
 //! `sign-method=,pub-key=,priv-key=,ttl=`, in any order; the keys are paths.
 
-use super::keys::Method;
+use keelson_jwt::Algorithm;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ const KEY_BYTES_MAX: u64 = 1 << 20;
 const KNOWN: [&str; 4] = ["sign-method", "pub-key", "priv-key", "ttl"];
 
 pub struct JwtOptions {
-    pub method: Method,
+    /// `None` for the method `none`, which etcd knows and refuses.
+    pub method: Option<Algorithm>,
     pub ttl: Duration,
     /// What is in the files; empty without one.
     pub private: Vec<u8>,
@@ -45,7 +46,10 @@ impl JwtOptions {
             text => Duration::from_nanos(keelson_stdx::duration::parse_nanos(text)?.max(0).cast_unsigned()),
         };
         let (public, private) = (read_key(given("pub-key"))?, read_key(given("priv-key"))?);
-        let method = Method::named(given("sign-method")).ok_or("auth: invalid auth signature method")?;
+        let method = match given("sign-method") {
+            "none" => None,
+            name => Some(Algorithm::from_name(name).ok_or("auth: invalid auth signature method")?),
+        };
         Ok(JwtOptions {
             method,
             ttl,

@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used)]
 
 use super::*;
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use std::path::Path;
 use std::process::Command;
 
@@ -129,12 +130,13 @@ fn claims_are_judged_as_gos_library_judges_them() {
     let dir = keys();
     let tokens = tokens(dir.path(), "sign-method=HS256,priv-key=secret").unwrap();
     let check = |claims: &str| {
-        let encode = |text: &str| BASE64_URL_SAFE_NO_PAD.encode(text);
-        let signed = format!("{}.{}", encode(r#"{"alg":"HS256"}"#), encode(claims));
-        let signature = BASE64_URL_SAFE_NO_PAD.encode(tokens.key.sign(signed.as_bytes()).unwrap());
-        tokens
-            .check_at(&format!("{signed}.{signature}"), NOW)
-            .map(|(_, revision)| revision)
+        let token = tokens
+            .key
+            .signer()
+            .unwrap()
+            .sign(("typ", "JWT"), claims.as_bytes())
+            .unwrap();
+        tokens.check_at(&token, NOW).map(|(_, revision)| revision)
     };
     assert_eq!(check(r#"{"username":"a","revision":3}"#), Some(3));
     assert_eq!(
