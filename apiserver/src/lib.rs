@@ -1,15 +1,17 @@
-//! The Kubernetes API server: one generic registry for every kind over a [`storage::Storage`].
+//! The Kubernetes API server: one generic registry for every kind over a [`keelson_storage::Storage`].
 //!
-//! What it is not: it runs no controller, and no component passes it by.
+//! It runs no controller, and no component bypasses it. Kinds, apply, storage, authentication, authorization and
+//! admission are crates of their own, in the directories beside `src/`.
 //!
-//! Layout: `storage/` (trait, embedded store, etcd client, watch cache), `registry/` (the generic
-//! create/get/list/watch/update/patch/delete), `kinds/` (per-kind strategy: prepare, validate, columns),
-//! `auth/` (authentication, RBAC, tokens), `admission/`, `definitions/` (custom resources), `aggregation/` (APIs of
-//! other servers), `bootstrap/` (the objects every cluster starts with), `endpoints/` (request parsing, content
-//! negotiation, discovery, OpenAPI), `streaming/` (logs, exec, attach, port-forward, proxy), `resource_metrics/` (usage of
-//! nodes and pods), `fairness/` (priority and fairness), `audit/`, `allocation/` (cluster IPs and node ports).
-//! `heavy/` keeps costly requests off the shared threads, within the bounds of `limits`.
-//! `objects` is how the server's own parts read and write stored objects.
+//! | module | job |
+//! |---|---|
+//! | `endpoints` | parses requests, negotiates content, serves discovery and OpenAPI |
+//! | `registry` | create, get, list, watch, update, patch and delete, for every kind |
+//! | `cacher` | the watch cache |
+//! | `catalogue`, `crd`, `aggregation` | the kinds served now: built in, custom, and of other servers |
+//! | `streaming`, `resource_metrics` | logs, exec, attach, port-forward, proxy; usage of nodes and pods |
+//! | `fairness`, `heavy` | priority and fairness; keeps costly requests off the shared threads |
+//! | `audit`, `allocation`, `bootstrap` | the audit log; cluster IPs and node ports; a cluster's first objects |
 
 // Proving that compiled CEL inside a persistent map is `Send` takes more steps than the default allows.
 #![recursion_limit = "256"]
@@ -17,34 +19,24 @@
 #[macro_use]
 mod seeded;
 
-pub mod admission;
 pub mod aggregation;
 pub mod audit;
-pub mod auth;
 pub mod bootstrap;
-pub mod config_file;
-mod conversion;
-mod definitions;
 pub mod endpoints;
-pub mod kinds;
-pub mod objects;
 pub mod registry;
-pub mod storage;
 pub mod streaming;
-pub mod webhook_client;
 
 mod allocation;
+mod cacher;
+mod catalogue;
 mod connection;
-mod expiring;
+mod crd;
 mod fairness;
 mod heavy;
-mod limits;
-mod opaque;
 mod options;
-mod reload;
 mod resource_metrics;
 mod server;
+mod service_resolver;
 pub mod tls;
-mod webhooks;
 pub use options::{Access, Limits, Options};
 pub use server::Server;

@@ -1,8 +1,8 @@
 //! How an API server is started.
 
-use crate::auth::front_proxy::FrontProxy;
-use crate::auth::modes::Mode;
-use crate::{aggregation, storage, streaming};
+use crate::{aggregation, streaming};
+use keelson_auth::front_proxy::FrontProxy;
+use keelson_auth::modes::Mode;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub struct Options {
     pub aggregation: aggregation::Options,
     /// Tokens of users, each with a name and groups, in upstream's form of `--token-auth-file`.
     pub token_file: Option<PathBuf>,
-    pub encryption: storage::encryption::Options,
+    pub encryption: keelson_storage::encryption::Options,
     pub access: Access,
     pub limits: Limits,
     pub audit: crate::audit::Options,
@@ -45,7 +45,7 @@ pub struct Options {
 pub struct Access {
     /// Asked in this order; the first that allows or denies decides.
     pub authorization: Vec<Mode>,
-    pub identity: crate::auth::Options,
+    pub identity: keelson_auth::Options,
     /// Whether requests without credentials are those of `system:anonymous`; else they get 401.
     pub anonymous: bool,
     /// Whether Secrets of the type `bootstrap.kubernetes.io/token` are credentials.
@@ -58,16 +58,16 @@ pub struct Access {
     pub audiences: Vec<String>,
     /// Whether the token that pods have by default lives for a year, with a warning after the hour.
     pub extends_tokens: bool,
-    /// Names of admission plugins that do not run, of [`PLUGINS`](crate::admission::PLUGINS).
+    /// Names of admission plugins that do not run, of [`PLUGINS`](keelson_admission::PLUGINS).
     pub disabled_plugins: Vec<String>,
     /// Optional admission plugins, and the configuration of plugins.
-    pub admission: crate::admission::Settings,
+    pub admission: keelson_admission::Settings,
     /// How long pods stay on a node that is not ready, and on one that is not reachable, unless they say otherwise.
     pub toleration_seconds: [i64; 2],
     /// A group that gets the rights of `system:masters` by objects, which can be deleted.
     pub administrators: Option<String>,
     /// Restricts nodes further than upstream does.
-    pub workers: Option<crate::admission::workers::Workers>,
+    pub workers: Option<keelson_admission::workers::Workers>,
 }
 
 impl Default for Access {
@@ -117,7 +117,7 @@ impl Default for Limits {
             priority_and_fairness: true,
             request_timeout: Duration::from_secs(60),
             event_ttl: Duration::from_secs(3600),
-            compaction_interval: storage::compactor::INTERVAL,
+            compaction_interval: keelson_storage::compactor::INTERVAL,
             repair_interval: Duration::from_secs(180),
         }
     }

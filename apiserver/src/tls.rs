@@ -1,7 +1,8 @@
 //! TLS of the server's own port: its certificate, and whose certificates callers may show.
-use crate::auth::front_proxy::FrontProxy;
-use crate::auth::{UserInfo, x509};
 use crate::options::Options;
+use keelson_api_common::UserInfo;
+use keelson_auth::front_proxy::FrontProxy;
+use keelson_auth::x509;
 use keelson_net::tls::{self, CertificateDer, Clients, IdentitySource, Policy, ServerConfig};
 use keelson_pki::{Purpose, Roots};
 use keelson_stdx::Watched;

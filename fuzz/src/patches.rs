@@ -1,8 +1,8 @@
 //! The four kinds of patches, on a Deployment.
 
 use crate::seeds::DEPLOYMENT;
-use keelson_machinery::managed::{self, BuiltIn, Reset, Write};
-use keelson_machinery::node::Node;
+use keelson_apply::managed::{self, BuiltIn, Reset, Write};
+use keelson_apply::schema_cursor::SchemaCursor;
 use keelson_machinery::schema::TypeId;
 use keelson_machinery::{patch, resources, strategic, strict};
 use serde_json::Value;
@@ -54,7 +54,7 @@ pub fn apply(input: &[u8]) {
     };
     let versions = BuiltIn("Deployment");
     let by = |manager| Write {
-        node: Node::of_type(deployments()),
+        node: SchemaCursor::of_type(deployments()),
         api_version: "apps/v1",
         kind: "Deployment",
         versions: &versions,

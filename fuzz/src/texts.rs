@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use keelson_cel::decl::Decl;
 use keelson_cel::{Env, Expression, from_json};
-use keelson_machinery::json_path::JsonPath;
+use keelson_kinds::json_path::JsonPath;
 use keelson_machinery::labels::{FieldSelector, Selector};
 use keelson_machinery::quantity::{self, Quantity};
 use keelson_machinery::structural::Schema;

@@ -12,12 +12,12 @@ mod envelope;
 mod json;
 mod list;
 mod parse;
-pub(crate) mod raw_json;
+pub mod raw_json;
 mod slim;
-pub(crate) mod text;
-pub(crate) mod time;
+pub mod text;
+pub mod time;
 mod tree;
-pub(crate) mod wire;
+pub mod wire;
 
 #[cfg(test)]
 mod tests;

@@ -7,20 +7,14 @@
 //! crates that carry the API. In-flight objects are `serde_json::Value` trees on the write path; stored
 //! and watched objects stay protobuf bytes and are transcoded from the table ([`codec`]).
 
-pub mod age;
 pub mod codec;
 pub mod convert;
 pub mod defaults;
-pub mod definitions;
 pub mod go_text;
-pub mod json_path;
 pub mod labels;
 pub mod limits;
-pub mod managed;
 pub mod meta;
 pub mod names;
-pub mod node;
-pub mod openapi;
 pub mod patch;
 pub mod quantity;
 pub mod regexp;

@@ -65,7 +65,7 @@ pub fn json_patch(object: &mut Value, patch: &[u8]) -> Result<(), Error> {
         )));
     }
     if operations.iter().any(looks_into_entries) {
-        if crate::managed::maps_in_sets(object) > MAPS_MAX {
+        if crate::codec::raw_json::maps_in_sets(object) > MAPS_MAX {
             return Err(Error::TooLarge(format!(
                 "Request entity too large: limit is {MAPS_MAX} JSON objects in the managedFields that a JSON patch reads; use a merge patch"
             )));

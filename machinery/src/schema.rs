@@ -167,7 +167,7 @@ mod table {
     use super::{Field, Kind, ListType, Shape, Type, TypeId};
     include!(concat!(env!("OUT_DIR"), "/table.rs"));
 }
-pub(crate) use table::{API_VERSION_DOC, JSON_SCHEMA_PROPS, KIND_DOC};
+pub use table::{API_VERSION_DOC, JSON_SCHEMA_PROPS, KIND_DOC};
 
 pub fn types() -> &'static [Type] {
     &table::TYPES
@@ -192,7 +192,7 @@ pub fn by_name(name: &str) -> Option<TypeId> {
 }
 
 /// The type of every object's `metadata`.
-pub(crate) fn object_meta() -> Option<TypeId> {
+pub fn object_meta() -> Option<TypeId> {
     static ID: LazyLock<Option<TypeId>> = LazyLock::new(|| by_name("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"));
     *ID
 }

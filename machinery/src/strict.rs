@@ -3,8 +3,8 @@
 mod check;
 mod parse;
 
-pub(crate) use crate::go_text::quote;
-pub(crate) use check::is_forgotten;
+pub use crate::go_text::quote;
+pub use check::is_forgotten;
 
 use crate::schema::TypeId;
 use serde_json::Value;

@@ -1,12 +1,12 @@
 //! What the server itself asks of the servers of APIServices.
 
 use super::{Aggregation, Remote, identity};
-use crate::auth::UserInfo;
 use crate::streaming::dial::Upstream;
 use bytes::Bytes;
 use http::header::{self, HeaderMap, HeaderValue};
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
+use keelson_api_common::UserInfo;
 use keelson_client::transport::empty;
 use rand::seq::IndexedRandom;
 use std::time::Duration;

@@ -2,9 +2,9 @@
 
 use super::ask::{Answer, Question};
 use super::{Aggregation, Remote};
-use crate::auth::UserInfo;
 use http::{StatusCode, header};
-use keelson_machinery::openapi::Part;
+use keelson_api_common::UserInfo;
+use keelson_kinds::openapi::Part;
 use keelson_machinery::tree::{items, text};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Who is asking, for servers that take our word for it (upstream: client-go/transport, SetAuthProxyHeaders).
 
-use crate::auth::UserInfo;
 use crate::streaming::target::percent_encode;
 use http::{HeaderMap, HeaderName, HeaderValue};
+use keelson_api_common::UserInfo;
 
 /// The headers that name the user; an error where a part of the name cannot stand in a header.
 pub(super) fn headers(user: &UserInfo) -> Result<HeaderMap, http::Error> {
@@ -31,7 +31,7 @@ const PLAIN: &[u8] = b"!#$&'*+-.^_`|~";
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::auth::front_proxy::FrontProxy;
+    use keelson_auth::front_proxy::FrontProxy;
 
     #[test]
     fn a_front_proxy_of_ours_reads_the_same_user() {

@@ -5,11 +5,11 @@
 //! of definitions always.
 
 use super::{Aggregation, kind};
-use crate::kinds::{self, CUSTOM_PRIORITY, Priority};
+use crate::catalogue::{CUSTOM_PRIORITY, Priority};
 use crate::registry::Registry;
-use crate::registry::delete::DeleteOptions;
 use futures::{StreamExt, stream};
-use keelson_machinery::definitions;
+use keelson_api_common::DeleteOptions;
+use keelson_kinds::crd;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::text;
 use serde_json::{Value, json};
@@ -67,12 +67,12 @@ fn wanted(registry: &Registry) -> BTreeMap<String, Value> {
         add(&group, &version, CUSTOM_PRIORITY, ALWAYS);
     }
     let catalogue = registry.catalogue();
-    let optional = kinds::optional()
+    let optional = keelson_kinds::optional()
         .iter()
         .filter(|k| catalogue.find(&k.group, &k.version, &k.plural).is_some());
-    for kind in kinds::built_in().iter().chain(optional) {
+    for kind in keelson_kinds::built_in().iter().chain(optional) {
         // APIServices themselves have none: without them there would be no way back.
-        let priority = kinds::built_in_priority(&kind.group, &kind.version);
+        let priority = crate::catalogue::built_in_priority(&kind.group, &kind.version);
         if let Some(priority) = priority.filter(|_| kind.group != "apiregistration.k8s.io") {
             add(&kind.group, &kind.version, priority, ON_START);
         }
@@ -123,7 +123,7 @@ impl Own {
             let there = current.get(&name).map(|o| &**o);
             let step = self.step(&name, wanted.remove(&name), there);
             // Those that are created have their condition already. What else is to be done about one comes first.
-            let is_unmarked = |o: &&Value| !o["spec"]["service"].is_object() && !definitions::is_true(o, "Available");
+            let is_unmarked = |o: &&Value| !o["spec"]["service"].is_object() && !crd::is_true(o, "Available");
             let step = match there.filter(is_unmarked) {
                 Some(object) if step == Step::Nothing => Step::Mark(object.clone()),
                 _ => step,
@@ -196,7 +196,7 @@ async fn take(registry: &Arc<Registry>, name: &str, step: Step) -> Result<(), Ap
         }
         Step::Mark(mut object) => {
             let now = keelson_machinery::time::format(jiff::Timestamp::now());
-            definitions::set_condition(&mut object, &kinds::local_condition(), &now);
+            crd::set_condition(&mut object, &keelson_kinds::local_condition(), &now);
             ask.subresource = "status".into();
             registry.update(&ask, object).await.map(drop)
         }

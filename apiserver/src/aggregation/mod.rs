@@ -21,16 +21,17 @@ mod upkeep;
 
 pub use documents::Documents;
 pub use remote::Remote;
-pub use service::Reference;
+pub use service::Lookup;
 
-use crate::auth::UserInfo;
-use crate::endpoints::unescape;
-use crate::kinds::{self, Catalogue, Kind};
-use crate::registry::{Registry, stored};
-use crate::storage::cacher::{Follower, Object};
+use crate::catalogue::Catalogue;
+use crate::registry::Registry;
 use crate::streaming::Places;
 use http::{Request, Response};
+use keelson_api_common::{UserInfo, unescape};
 use keelson_client::Body;
+use keelson_kinds::Kind;
+use keelson_kinds::objects::Follower;
+use keelson_kinds::stored::{self, Object};
 use keelson_machinery::status::ApiError;
 use keelson_net::tls::IdentitySource;
 use parking_lot::Mutex;
@@ -87,7 +88,7 @@ pub struct Aggregation {
 }
 
 fn kind() -> Result<&'static Arc<Kind>, ApiError> {
-    kinds::find("apiregistration.k8s.io", "v1", "apiservices")
+    keelson_kinds::find("apiregistration.k8s.io", "v1", "apiservices")
         .ok_or_else(|| ApiError::internal("no such resource: apiservices"))
 }
 
@@ -110,7 +111,7 @@ impl Aggregation {
             checks: Semaphore::new(CHECKS_MAX),
             stop: stop.clone(),
         });
-        cache.tell_first(Arc::new(Feed(this.clone())));
+        cache.add_follower(Arc::new(Feed(this.clone())));
         cache.caught_up().await?;
         let mut own = local::Own::new(&this);
         own.sync(&this, registry).await;

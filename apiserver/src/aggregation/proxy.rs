@@ -2,10 +2,10 @@
 
 use super::ask::Unreachable;
 use super::{Aggregation, Remote};
-use crate::auth::UserInfo;
 use crate::streaming::{body, headers, upgrade};
 use http::header::{self, HeaderName, HeaderValue};
 use http::{Request, Response, Uri};
+use keelson_api_common::UserInfo;
 use keelson_client::Body;
 use keelson_client::transport::full;
 use keelson_machinery::status::ApiError;

@@ -1,14 +1,14 @@
 //! A group version that another server serves, as an APIService says it.
 
 use super::documents::Documents;
-use super::service::{Place, Reference};
-use crate::kinds::Priority;
+use crate::catalogue::Priority;
 use arc_swap::ArcSwap;
 use base64::Engine;
-use keelson_machinery::definitions::is_true;
+use keelson_kinds::crd::is_true;
 use keelson_machinery::tree::text;
 use keelson_net::tls::{self, Check, ClientConfig, IdentitySource};
 use keelson_pki::Roots;
+use keelson_webhooks::{Place, Reference};
 use serde_json::Value;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

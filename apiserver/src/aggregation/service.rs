@@ -1,39 +1,18 @@
 //! Where the Service of an APIService is, and what is wrong with it
 //! (upstream: apiserver/pkg/util/proxy, kube-aggregator/pkg/controllers/status/remote).
 
-use keelson_machinery::definitions::Condition;
+use keelson_kinds::crd::Condition;
 use keelson_machinery::tree::{items, text};
+use keelson_webhooks::{Place, Reference};
 use serde_json::Value;
 
-/// What `spec.service` names.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reference {
-    pub namespace: String,
-    pub name: String,
-    pub port: u16,
-}
+/// Finds the places of a Service in its objects.
+pub struct Lookup<'a>(pub &'a Reference);
 
-/// An address or a name, and a port.
-pub type Place = (String, u16);
-
-impl Reference {
-    pub(crate) fn read(service: &Value) -> Self {
-        let port = service["port"].as_u64().and_then(|p| u16::try_from(p).ok());
-        Reference {
-            namespace: text(&service["namespace"]).to_owned(),
-            name: text(&service["name"]).to_owned(),
-            port: port.unwrap_or(443),
-        }
-    }
-
-    /// What the server's certificate has to be for.
-    pub(crate) fn host(&self) -> String {
-        format!("{}.{}.svc", self.name, self.namespace)
-    }
-
+impl Lookup<'_> {
     fn port_of<'a>(&self, service: &'a Value) -> Option<&'a Value> {
         let mut ports = items(&service["spec"]["ports"]).iter();
-        ports.find(|p| p["port"] == self.port)
+        ports.find(|p| p["port"] == self.0.port)
     }
 
     /// Every place where the Service can be called: its cluster IP, or its ready endpoints.
@@ -43,7 +22,7 @@ impl Reference {
         slices: &[Value],
         to_endpoints: bool,
     ) -> Result<Vec<Place>, String> {
-        let Reference { name, port, .. } = self;
+        let Reference { name, port, .. } = self.0;
         let service = service.ok_or_else(|| format!("service {name:?} not found"))?;
         let spec = &service["spec"];
         match text(&spec["type"]) {
@@ -73,7 +52,7 @@ impl Reference {
 
     /// What is wrong already before the server is asked.
     pub(super) fn fault(&self, service: Option<&Value>, slices: &[Value]) -> Option<Condition> {
-        let Reference { namespace, name, port } = self;
+        let Reference { namespace, name, port } = self.0;
         let Some(service) = service else {
             let message = format!("service/{name} in {namespace:?} is not present");
             return Some(unavailable("ServiceNotFound", message));
@@ -162,10 +141,10 @@ mod tests {
             ),
         ];
         for (service, to_endpoints, expected) in cases {
-            assert_eq!(at.places(Some(service), &slices, to_endpoints), expected);
+            assert_eq!(Lookup(&at).places(Some(service), &slices, to_endpoints), expected);
         }
-        assert_eq!(at.places(Some(&plain), &slices[..1], true), place("c", 8443));
-        let none = at.places(Some(&plain), &slices[2..], true).unwrap_err();
+        assert_eq!(Lookup(&at).places(Some(&plain), &slices[..1], true), place("c", 8443));
+        let none = Lookup(&at).places(Some(&plain), &slices[2..], true).unwrap_err();
         assert_eq!(none, "no endpoints available for service \"s\"");
 
         let other_port = Reference {
@@ -199,9 +178,9 @@ mod tests {
             ),
         ];
         for (at, service, slices, expected) in faults {
-            let fault = at.fault(service, slices).unwrap();
+            let fault = Lookup(&at).fault(service, slices).unwrap();
             assert_eq!(format!("{}: {}", fault.reason, fault.message), expected);
         }
-        assert_eq!(at.fault(Some(&plain), &slices), None);
+        assert_eq!(Lookup(&at).fault(Some(&plain), &slices), None);
     }
 }

@@ -1,17 +1,18 @@
 //! The task of one APIService: finds where its Service is, tells in its status whether the server answers, and reads what
 //! the server says of itself (upstream: kube-aggregator/pkg/controllers/status/remote).
 
+use super::Lookup;
 use super::ask::{Question, Unreachable, get};
 use super::service::unavailable;
 use super::{Aggregation, Remote, documents, kind};
-use crate::auth::UserInfo;
-use crate::kinds;
+use keelson_api_common::UserInfo;
+
+use crate::cacher::{ListOptions, WatchEvent, WatchOptions};
 use crate::registry::Registry;
-use crate::storage::cacher::{ListOptions, WatchEvent, WatchOptions};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use keelson_machinery::definitions::{self, Condition};
+use keelson_kinds::crd::{self, Condition};
 use keelson_machinery::labels::{FieldSelector, Selector};
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::text;
@@ -117,7 +118,7 @@ async fn changes(registry: &Arc<Registry>, remote: &Remote) -> BoxFuture<'static
             after_now(of_service(remote), FieldSelector::default()),
         ),
     ] {
-        let cache = kinds::find(group, "v1", plural).and_then(|k| registry.cacher(k).ok());
+        let cache = keelson_kinds::find(group, "v1", plural).and_then(|k| registry.cacher(k).ok());
         let Some(cache) = cache else { continue };
         // Without a watch the next look comes by the clock.
         if let Ok(mut events) = cache.watch(options).await {
@@ -172,8 +173,8 @@ async fn report(registry: &Arc<Registry>, remote: &Remote, found: Result<Conditi
 /// Finds where the Service is now. Returns what is wrong with it, if anything is.
 async fn find(all: &Aggregation, registry: &Arc<Registry>, remote: &Remote) -> Result<Option<Condition>, ApiError> {
     let missing = || ApiError::internal("no such resource: services");
-    let services = kinds::find("", "v1", "services").ok_or_else(missing)?;
-    let slices = kinds::find("discovery.k8s.io", "v1", "endpointslices").ok_or_else(missing)?;
+    let services = keelson_kinds::find("", "v1", "services").ok_or_else(missing)?;
+    let slices = keelson_kinds::find("discovery.k8s.io", "v1", "endpointslices").ok_or_else(missing)?;
     let at = &remote.service;
     let service = match registry
         .get(&Registry::internal(services, &at.namespace, &at.name))
@@ -190,9 +191,9 @@ async fn find(all: &Aggregation, registry: &Arc<Registry>, remote: &Remote) -> R
     };
     let page = registry.cacher(slices)?.list(&options).await?;
     let slices: Vec<Value> = page.items.iter().map(|s| s.tree(slices)).collect::<Result<_, _>>()?;
-    let places = at.places(service.as_ref(), &slices, all.options.to_endpoints);
+    let places = Lookup(&at).places(service.as_ref(), &slices, all.options.to_endpoints);
     remote.places.store(Arc::new(places));
-    Ok(at.fault(service.as_ref(), &slices))
+    Ok(Lookup(&at).fault(service.as_ref(), &slices))
 }
 
 /// Asks the server for what every such server must have.
@@ -250,7 +251,7 @@ async fn write(registry: &Arc<Registry>, remote: &Remote, condition: &Condition)
     let mut object = registry.get(&ask).await?;
     let now = keelson_machinery::time::format(jiff::Timestamp::now());
     let is_same = remote.uid == text(&object["metadata"]["uid"]);
-    if is_same && definitions::set_condition(&mut object, condition, &now) {
+    if is_same && crd::set_condition(&mut object, condition, &now) {
         tracing::info!(
             name = remote.name,
             reason = condition.reason,

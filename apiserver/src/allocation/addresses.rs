@@ -1,15 +1,16 @@
 //! Cluster IPs. An address is taken by creating the IPAddress of that name (KEP-1880).
 use super::{Allocation, ranges, services};
-use crate::kinds::service::{Family, is_headless, needs_cluster_ip};
-use crate::kinds::{self, Kind, ip};
-use crate::objects::Objects;
-use crate::registry::delete::DeleteOptions;
-use crate::registry::{Current, Registry, stored};
-use crate::storage::{Guarded, Revision, keys};
+use crate::registry::{Current, Registry};
 use ipnet::IpNet;
+use keelson_api_common::DeleteOptions;
+use keelson_kinds::objects::Objects;
+use keelson_kinds::service::{Family, is_headless, needs_cluster_ip};
+use keelson_kinds::stored::{self, keys};
+use keelson_kinds::{Kind, ip};
 use keelson_machinery::meta;
 use keelson_machinery::status::{ApiError, FieldError};
 use keelson_machinery::tree::{self, items, text};
+use keelson_storage::{Guarded, Revision};
 use serde_json::{Value, json};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ const MANAGED_BY: &str = "ipaddress.kubernetes.io/managed-by";
 const ALLOCATOR: &str = "ipallocator.k8s.io";
 
 pub fn kind() -> Result<&'static Arc<Kind>, ApiError> {
-    kinds::require("networking.k8s.io", "v1", "ipaddresses")
+    keelson_kinds::require("networking.k8s.io", "v1", "ipaddresses")
 }
 
 /// Whether an API server created this IPAddress.
@@ -81,7 +82,7 @@ pub struct Addresses<'a>(pub &'a Arc<Registry>);
 impl Addresses<'_> {
     /// The ranges of the default ServiceCIDR, then those of the others.
     pub async fn ranges(self) -> Result<Vec<Range>, ApiError> {
-        let kind = kinds::require("networking.k8s.io", "v1", "servicecidrs")?;
+        let kind = keelson_kinds::require("networking.k8s.io", "v1", "servicecidrs")?;
         let prefix = keys::prefix(kind).into_bytes();
         let mut listed = self.0.storage.list(&prefix, &keys::prefix_end(&prefix), 0, 0).await?;
         listed.items.sort_by_key(|kv| !kv.key.ends_with(b"/kubernetes"));
@@ -106,7 +107,7 @@ impl Addresses<'_> {
 
     /// Whether the stored Service has `ip`.
     pub async fn is_held(self, ip: IpAddr, owner: &Owner) -> Result<bool, ApiError> {
-        let service = Objects::get(self.0, services()?, &owner.namespace, &owner.name).await?;
+        let service = self.0.objects().get(services()?, &owner.namespace, &owner.name).await?;
         Ok(service.is_some_and(|service| held(&service).contains(&ip)))
     }
 
@@ -118,7 +119,7 @@ impl Addresses<'_> {
             "metadata": {"name": ip, "labels": labels},
             "spec": {"parentRef": {"resource": "services", "namespace": owner.namespace, "name": owner.name}},
         });
-        match Objects::create(self.0, kind()?, "", address).await {
+        match self.0.objects().create(kind()?, "", address).await {
             Ok(created) => meta::resource_version(&created)
                 .parse()
                 .map(Some)

@@ -1,12 +1,13 @@
 //! The node ports in use, as upstream stores them: one RangeAllocation, written by compare-and-swap. Its data is a
 //! big-endian number whose bit `n` stands for the range's port `n`.
-use crate::storage::{Guarded, Revision, Storage, keys};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use keelson_kinds::stored::keys;
 use keelson_machinery::codec;
 use keelson_machinery::schema::{self, TypeId};
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::text;
+use keelson_storage::{Guarded, Revision, Storage};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -8,14 +8,14 @@ mod ports;
 mod ranges;
 pub(crate) mod repair;
 
-use crate::kinds::service::{Family, settle_families};
-use crate::kinds::{self, Kind, names};
-use crate::registry::{Ask, Registry};
-use crate::storage::{Revision, Storage};
+use crate::registry::{Registry, WriteRequest};
 use addresses::{Addresses, Owner};
 use bitmap::{Bitmap, Ports};
 use futures::future::BoxFuture;
+use keelson_kinds::service::{Family, settle_families};
+use keelson_kinds::{Kind, names};
 use keelson_machinery::status::ApiError;
+use keelson_storage::{Revision, Storage};
 use serde_json::Value;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -169,14 +169,14 @@ fn is_service(kind: &Kind) -> bool {
 }
 
 fn services() -> Result<&'static Arc<Kind>, ApiError> {
-    kinds::require("", "v1", "services")
+    keelson_kinds::require("", "v1", "services")
 }
 
 impl Registry {
     /// Takes what a Service needs and writes it into `object`. `None` for other writes.
     pub(crate) fn allocate<'a>(
         &self,
-        ask: &Ask,
+        ask: &WriteRequest,
         object: &'a mut Value,
         old: Option<&'a Value>,
         reservation: &'a mut Reservation,

@@ -1,7 +1,7 @@
 //! Which node ports a Service gets.
 use super::bitmap::Ports;
 use super::{Allocation, ranges};
-use crate::kinds::service::{may_have_node_ports, needs_health_check, needs_node_port};
+use keelson_kinds::service::{may_have_node_ports, needs_health_check, needs_node_port};
 use keelson_machinery::meta;
 use keelson_machinery::status::{ApiError, FieldError};
 use keelson_machinery::tree::{self, items};

@@ -3,14 +3,14 @@
 use super::addresses::{self, Addresses, Owner};
 use super::bitmap::Ports;
 use super::{ports, ranges, services};
-use crate::kinds::{self, service::Family};
-use crate::objects::{Change, Objects};
+use crate::cacher::ListOptions;
 use crate::registry::Registry;
-use crate::storage::Revision;
-use crate::storage::cacher::ListOptions;
 use futures::{StreamExt, TryStreamExt, stream};
+use keelson_kinds::objects::{Change, Objects};
+use keelson_kinds::service::Family;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::{meta, time};
+use keelson_storage::Revision;
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -45,7 +45,7 @@ impl Repair {
     /// Makes the first pass.
     pub async fn start(registry: Arc<Registry>) -> Result<Repair, ApiError> {
         let mut repair = Repair {
-            changes: registry.watch(addresses::kind()?).await?,
+            changes: registry.objects().watch(addresses::kind()?).await?,
             registry,
             unused_addresses: HashMap::new(),
             unused_ports: HashMap::new(),
@@ -220,7 +220,12 @@ impl Repair {
 
     /// The Event's name follows from Service and reason, so that passes and servers do not repeat it.
     async fn create_event(&self, owner: &Owner, reason: &str, message: &str) -> Result<(), ApiError> {
-        let Some(service) = Objects::get(&self.registry, services()?, &owner.namespace, &owner.name).await? else {
+        let Some(service) = self
+            .registry
+            .objects()
+            .get(services()?, &owner.namespace, &owner.name)
+            .await?
+        else {
             return Ok(());
         };
         let (uid, now) = (meta::uid(&service), time::format(jiff::Timestamp::now()));
@@ -236,14 +241,11 @@ impl Repair {
             "type": "Warning", "reason": reason, "message": message, "source": {"component": component},
             "count": 1, "firstTimestamp": now, "lastTimestamp": now,
         });
-        Objects::create(
-            &self.registry,
-            kinds::require("", "v1", "events")?,
-            &owner.namespace,
-            event,
-        )
-        .await
-        .map(drop)
+        self.registry
+            .objects()
+            .create(keelson_kinds::require("", "v1", "events")?, &owner.namespace, event)
+            .await
+            .map(drop)
     }
 }
 

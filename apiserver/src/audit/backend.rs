@@ -3,9 +3,9 @@
 use super::event::Event;
 use super::options::{Batching, Delivery, LogOptions, Mode};
 use super::policy::Stage;
-use crate::webhook_client::WebhookClient;
 use keelson_metrics::Counter;
 use keelson_stdx::{LogFile, Retention};
+use keelson_webhooks::client::WebhookClient;
 use parking_lot::Mutex;
 use std::io::{self, Write};
 use std::sync::Arc;

@@ -5,37 +5,35 @@ use super::event::Event;
 use super::objects::{canonical, object_text};
 use super::policy::Level;
 use super::trail::Trail;
-use crate::auth::UserInfo;
+use keelson_api_common::UserInfo;
+use keelson_api_common::audit::{Annotated, CURRENT};
 use keelson_machinery::tree::text;
 use serde_json::Value;
+use std::any::Any;
 use std::sync::Arc;
 
-tokio::task_local! {
-    pub(super) static TRAIL: Arc<Trail>;
-}
-
-/// Changes the current event if it has at least that level, and returns whether it has.
-fn edit(level: Level, change: impl FnOnce(&mut Event)) -> bool {
-    let edited = TRAIL.try_with(|trail| {
-        let mut event = trail.event.lock();
+impl Trail {
+    /// Changes the event if it has at least that level, and returns whether it has.
+    fn edit(&self, level: Level, change: impl FnOnce(&mut Event)) -> bool {
+        let mut event = self.event.lock();
         (event.rule.level >= level).then(|| change(&mut event)).is_some()
-    });
-    edited.unwrap_or(false)
+    }
 }
 
-/// Whether the current request may be audited. Ask before building a value that is expensive.
-pub fn is_enabled() -> bool {
-    edit(Level::Metadata, |_| {})
+impl Annotated for Trail {
+    fn is_enabled(&self) -> bool {
+        self.edit(Level::Metadata, |_| {})
+    }
+
+    fn annotate(&self, key: String, value: String, reveals_body: bool) {
+        self.edit(if reveals_body { Level::Request } else { Level::Metadata }, |event| {
+            event.annotate(key, value)
+        });
+    }
 }
 
-/// Adds an annotation. The first value of a key stays.
-pub fn annotate(key: impl Into<String>, value: impl Into<String>) {
-    edit(Level::Metadata, |event| event.annotate(key.into(), value.into()));
-}
-
-/// Like [`annotate`], for a value that reveals the request's body, such as the patch of a webhook.
-pub fn annotate_with_body(key: impl Into<String>, value: impl Into<String>) {
-    edit(Level::Request, |event| event.annotate(key.into(), value.into()));
+fn edit(level: Level, change: impl FnOnce(&mut Event)) {
+    let _ = CURRENT.try_with(|current| Some((&**current as &dyn Any).downcast_ref::<Trail>()?.edit(level, change)));
 }
 
 /// Records the user whom the client impersonates.
@@ -75,7 +73,7 @@ pub fn record_status(response: &Value) {
 
 /// Delays the stage ResponseComplete until `connection` ends. For a task that serves an upgraded connection.
 pub fn extend<F: Future>(connection: F) -> impl Future<Output = F::Output> {
-    let trail = TRAIL.try_with(Arc::clone).ok();
+    let trail = CURRENT.try_with(Arc::clone).ok();
     async move {
         let _trail = trail;
         connection.await
@@ -84,10 +82,10 @@ pub fn extend<F: Future>(connection: F) -> impl Future<Output = F::Output> {
 
 /// Lets `serve` add to the current request's event from whichever thread polls it.
 pub fn carry<F: Future>(serve: F) -> impl Future<Output = F::Output> {
-    let trail = TRAIL.try_with(Arc::clone).ok();
+    let trail = CURRENT.try_with(Arc::clone).ok();
     async move {
         match trail {
-            Some(trail) => trail.scope(serve).await,
+            Some(trail) => CURRENT.scope(trail, serve).await,
             None => serve.await,
         }
     }

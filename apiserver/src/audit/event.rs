@@ -1,10 +1,9 @@
 //! An event of `audit.k8s.io/v1`, and its two formats.
 
 use super::policy::{Level, Stage, Verdict};
-use crate::auth::UserInfo;
-use crate::endpoints::Info;
 use http::{HeaderValue, Request};
 use jiff::Timestamp;
+use keelson_api_common::{RequestInfo, UserInfo};
 use keelson_client::Body;
 use keelson_machinery::{go_text, time, tree};
 use serde_json::{Map, Value, json};
@@ -79,7 +78,7 @@ fn user_json(user: &UserInfo) -> Value {
 }
 
 impl Event {
-    pub fn new(id: &HeaderValue, info: &Info, request: &Request<Body>, peer: IpAddr) -> Event {
+    pub fn new(id: &HeaderValue, info: &RequestInfo, request: &Request<Body>, peer: IpAddr) -> Event {
         let mut event = Event {
             // Authenticators annotate before the policy can be asked.
             rule: Verdict {

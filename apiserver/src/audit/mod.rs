@@ -11,17 +11,18 @@ mod options;
 mod policy;
 mod trail;
 
-pub use context::{annotate, annotate_with_body, carry, is_enabled};
+pub use context::carry;
 pub(crate) use context::{extend, record_body, record_impersonation, record_request, record_status};
+pub use keelson_api_common::audit::{annotate, is_enabled};
 pub use options::{Batching, Delivery, LogOptions, Mode, Options, Truncation, WebhookOptions};
 pub(crate) use trail::{Ending, Trail};
 
-use crate::endpoints::Info;
-use crate::webhook_client::WebhookClient;
 use backend::{Backend, Sink};
 use http::{HeaderName, HeaderValue, Request};
+use keelson_api_common::RequestInfo;
 use keelson_client::Body;
 use keelson_metrics::{Counter, Registry};
+use keelson_webhooks::client::WebhookClient;
 use parking_lot::Mutex;
 use policy::Policy;
 use std::net::IpAddr;
@@ -119,7 +120,13 @@ impl Audit {
     }
 
     /// Begins the audit of a request from `peer`.
-    pub fn open(self: &Arc<Self>, id: &HeaderValue, info: &Info, request: &Request<Body>, peer: IpAddr) -> Arc<Trail> {
+    pub fn open(
+        self: &Arc<Self>,
+        id: &HeaderValue,
+        info: &RequestInfo,
+        request: &Request<Body>,
+        peer: IpAddr,
+    ) -> Arc<Trail> {
         Arc::new(Trail {
             audit: self.clone(),
             event: Mutex::new(event::Event::new(id, info, request, peer)),

@@ -1,8 +1,6 @@
 //! The audit policy: how much of which request is recorded.
 
-use crate::auth::UserInfo;
-use crate::config_file;
-use crate::endpoints::Info;
+use keelson_api_common::{RequestInfo, UserInfo, config_file};
 use keelson_machinery::names;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -72,7 +70,7 @@ fn any<T>(list: &[T], matches: impl Fn(&T) -> bool) -> bool {
 }
 
 impl GroupResources {
-    fn matches(&self, info: &Info) -> bool {
+    fn matches(&self, info: &RequestInfo) -> bool {
         let is_resource = |pattern: &String| match pattern.split_once('/') {
             None => pattern == "*" || (*pattern == info.resource && info.subresource.is_empty()),
             Some((resource, "*")) => resource == info.resource,
@@ -91,7 +89,7 @@ impl Rule {
         !self.resources.is_empty() || !self.namespaces.is_empty()
     }
 
-    fn matches(&self, user: &UserInfo, info: &Info) -> bool {
+    fn matches(&self, user: &UserInfo, info: &RequestInfo) -> bool {
         let is_target = if info.is_resource {
             self.paths.is_empty()
                 && any(&self.namespaces, |name| *name == info.namespace)
@@ -156,7 +154,7 @@ impl Policy {
     }
 
     /// The first rule that matches decides.
-    pub fn evaluate(&self, user: &UserInfo, info: &Info) -> Verdict {
+    pub fn evaluate(&self, user: &UserInfo, info: &RequestInfo) -> Verdict {
         let rule = self.rules.iter().find(|rule| rule.matches(user, info));
         rule.map_or_else(Verdict::default, |rule| Verdict {
             level: rule.level.unwrap_or_default(),

@@ -2,14 +2,13 @@
 
 use super::Audit;
 use super::backend::Backend;
-use super::context::TRAIL;
 use super::event::Event;
 use super::objects::{decode, object_text};
 use super::policy::{Level, Stage};
-use crate::auth::UserInfo;
-use crate::endpoints::Info;
 use http::Response;
 use http_body_util::BodyExt;
+use keelson_api_common::audit::CURRENT;
+use keelson_api_common::{RequestInfo, UserInfo};
 use keelson_client::Body;
 use keelson_client::transport::full;
 use keelson_machinery::status::ApiError;
@@ -47,7 +46,7 @@ pub struct Trail {
 impl Trail {
     /// Lets the handlers in `serve` add to this request's event.
     pub fn scope<F: Future>(self: &Arc<Self>, serve: F) -> impl Future<Output = F::Output> + use<F> {
-        TRAIL.scope(self.clone(), serve)
+        CURRENT.scope(self.clone(), serve)
     }
 
     /// The event of a stage for each backend, unless the policy omits it.
@@ -80,7 +79,7 @@ impl Trail {
     }
 
     /// Applies the policy and writes RequestReceived. `user` is `None` if authentication failed.
-    pub async fn receive(&self, user: Option<&UserInfo>, info: &Info) -> Result<(), ApiError> {
+    pub async fn receive(&self, user: Option<&UserInfo>, info: &RequestInfo) -> Result<(), ApiError> {
         {
             let mut event = self.event.lock();
             event.user = user.cloned().unwrap_or_default();

@@ -4,8 +4,8 @@
 //! Namespace `kube-system`, written last, records that they were.
 
 use super::{Wanted, ensure};
-use crate::kinds::require;
-use crate::objects::Objects;
+use keelson_kinds::objects::Objects;
+use keelson_kinds::require;
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
 use serde_json::json;

@@ -1,9 +1,9 @@
 //! The Endpoints and the EndpointSlice of Service `default/kubernetes`.
 use super::resource;
-use crate::kinds::Kind;
-use crate::kinds::service::Family;
-use crate::objects::Objects;
 use crate::registry::Registry;
+use keelson_kinds::Kind;
+use keelson_kinds::objects::Objects;
+use keelson_kinds::service::Family;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::{meta, tree};
 use serde_json::{Value, json};
@@ -32,8 +32,8 @@ impl<'a> Published<'a> {
         let [endpoints, slices] = kinds()?;
         Ok(Published {
             registry,
-            endpoints: Objects::get(registry, endpoints, NAMESPACE, NAME).await?,
-            slice: Objects::get(registry, slices, NAMESPACE, NAME).await?,
+            endpoints: registry.objects().get(endpoints, NAMESPACE, NAME).await?,
+            slice: registry.objects().get(slices, NAMESPACE, NAME).await?,
         })
     }
 
@@ -54,7 +54,7 @@ impl<'a> Published<'a> {
         let listed: Value = addresses.iter().map(|ip| json!({"ip": ip})).collect();
         let fields = json!({"subsets": [{"addresses": listed, "ports": ports}]});
         let label = ("endpointslice.kubernetes.io/skip-mirror", "true");
-        write(registry, endpoints, self.endpoints, label, fields).await?;
+        write(&*registry.objects(), endpoints, self.endpoints, label, fields).await?;
 
         // The address type of a slice cannot change.
         if self.slice.take_if(|slice| slice["addressType"] != family).is_some() {
@@ -66,7 +66,7 @@ impl<'a> Published<'a> {
         let listed: Value = addresses.iter().map(ready).collect();
         let fields = json!({"addressType": family, "endpoints": listed, "ports": ports});
         write(
-            registry,
+            &*registry.objects(),
             slices,
             self.slice,
             ("kubernetes.io/service-name", NAME),

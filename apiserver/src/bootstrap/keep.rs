@@ -1,8 +1,8 @@
 //! What the running server makes again when it is taken away, and keeps in step with its files
 //! (upstream: pkg/controlplane/controller/{systemnamespaces,kubernetesservice,clusterauthenticationtrust}).
 use super::{Occasion, Options, ensure, ensure_service, namespaces, proxies, resource};
-use crate::auth::front_proxy::FrontProxy;
-use crate::objects::{Change, Objects};
+use keelson_auth::front_proxy::FrontProxy;
+use keelson_kinds::objects::{Change, Objects};
 use keelson_machinery::status::ApiError;
 use keelson_pki::{Certificate, pem};
 use serde_json::Value;

@@ -3,10 +3,12 @@
 //!
 //! The key is written once and then kept by keep-alives of its lease, so an idle server writes nothing.
 use super::{RACES_MAX, endpoints, resource};
-use crate::registry::{Registry, stored};
-use crate::storage::{Error, Revision, Storage, keys};
+use crate::registry::Registry;
+use keelson_kinds::stored;
+use keelson_kinds::stored::keys;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::text;
+use keelson_storage::{Error, Revision, Storage};
 use serde_json::json;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -3,10 +3,10 @@
 //! except the addresses of this server.
 //!
 //! A crash in between leaves some of them; the next start writes the rest.
-use crate::auth::front_proxy::FrontProxy;
-use crate::kinds::{Kind, require as resource};
-use crate::objects::Objects;
 use ipnet::IpNet;
+use keelson_auth::front_proxy::FrontProxy;
+use keelson_kinds::objects::Objects;
+use keelson_kinds::{Kind, require as resource};
 use keelson_machinery::status::ApiError;
 use serde_json::{Value, json};
 use std::collections::HashSet;
@@ -17,7 +17,6 @@ pub(crate) mod administrators;
 mod endpoints;
 pub mod keep;
 pub(crate) mod masters;
-pub mod policy;
 mod proxies;
 mod service;
 
@@ -62,7 +61,7 @@ fn namespaces() -> Result<Vec<Wanted>, ApiError> {
 
 fn wanted(options: &Options) -> Result<Vec<Wanted>, ApiError> {
     let mut rest = Vec::new();
-    for e in policy::entries() {
+    for e in keelson_auth::default_policy::entries() {
         rest.push(Wanted {
             resource: resource("rbac.authorization.k8s.io", "v1", e.plural)?,
             namespace: e.namespace,
@@ -105,7 +104,7 @@ fn wanted(options: &Options) -> Result<Vec<Wanted>, ApiError> {
         namespace: "kube-system",
         object: json!({"apiVersion": "v1", "kind": "ConfigMap",
             "metadata": {"name": "kube-apiserver-legacy-service-account-token-tracking", "namespace": "kube-system"},
-            "data": {"since": crate::auth::secret_tokens::today()}}),
+            "data": {"since": keelson_auth::secret_tokens::today()}}),
     });
     Ok(rest)
 }
@@ -168,10 +167,10 @@ async fn ensure(objects: &Arc<dyn Objects>, wanted: Vec<Wanted>) -> Result<(), A
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::auth::rbac::Rbac;
-    use crate::auth::{Attributes, UserInfo};
-    use crate::objects::Change;
-    use crate::objects::memory::Memory;
+    use keelson_api_common::{Attributes, UserInfo};
+    use keelson_auth::rbac::Rbac;
+    use keelson_kinds::objects::Change;
+    use keelson_kinds::objects::memory::Memory;
     use tokio_util::sync::CancellationToken;
 
     fn options(port: u16) -> Options {

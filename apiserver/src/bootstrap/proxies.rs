@@ -2,7 +2,7 @@
 //! `extension-apiserver-authentication` (upstream: pkg/controlplane/controller/clusterauthenticationtrust).
 
 use super::keep::united;
-use crate::auth::front_proxy::FrontProxy;
+use keelson_auth::front_proxy::FrontProxy;
 use serde_json::{Map, Value};
 
 const CA: &str = "requestheader-client-ca-file";

@@ -1,7 +1,7 @@
 //! The ServiceCIDR `kubernetes` and the Service `default/kubernetes`.
 use super::{Options, resource};
-use crate::objects::Objects;
 use ipnet::IpNet;
+use keelson_kinds::objects::Objects;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{self, items};
 use keelson_machinery::{meta, time};

@@ -1,19 +1,19 @@
 //! Request bodies: read within a bound, decoded to trees, checked for fields that do not exist.
 
 use super::negotiate::{self, Encoding};
-use super::{quantities, yaml};
+use super::yaml;
 use crate::heavy;
-use crate::kinds::custom::Custom;
-use crate::limits::{LIGHT_BYTES_MAX, UNMEASURED_BYTES_MAX};
 use bytes::Bytes;
 use http_body_util::BodyExt;
+use keelson_api_common::limits::{LIGHT_BYTES_MAX, UNMEASURED_BYTES_MAX};
 use keelson_client::Body;
+use keelson_kinds::custom::Custom;
+use keelson_kinds::decode::{Decoded, Fields, Validation, check};
 use keelson_machinery::limits::{MAPS_MAX, TEXT_BYTES_MAX, VALUES_MAX};
-use keelson_machinery::resources;
 use keelson_machinery::schema::TypeId;
 use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
-use keelson_machinery::{codec, strict};
+use keelson_machinery::{codec, resources, strict};
 use serde_json::Value;
 
 /// Largest request body, bytes (upstream: MaxRequestBodyBytes).
@@ -80,39 +80,6 @@ async fn discard(mut body: Body, bytes_max: usize) {
     }
 }
 
-/// `fieldValidation` of a write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Validation {
-    Ignore,
-    Warn,
-    Strict,
-}
-
-impl Validation {
-    pub fn parse(text: &str) -> Result<Self, ApiError> {
-        match text {
-            "" | "Warn" => Ok(Validation::Warn),
-            "Ignore" => Ok(Validation::Ignore),
-            "Strict" => Ok(Validation::Strict),
-            other => {
-                let e = keelson_machinery::status::FieldError::not_supported(
-                    "fieldValidation",
-                    &other.into(),
-                    &["", "Ignore", "Strict", "Warn"],
-                );
-                Err(ApiError::invalid("meta.k8s.io", "CreateOptions", "", &[e]))
-            }
-        }
-    }
-}
-
-/// A body as a tree, with what to warn of.
-#[derive(Debug)]
-pub struct Decoded {
-    pub value: Value,
-    pub warnings: Vec<String>,
-}
-
 /// Decodes a body of the expected kind (group, version, kind). Protobuf says its kind in the envelope.
 pub fn decode(
     bytes: &[u8],
@@ -146,7 +113,7 @@ pub fn decode(
     };
     let text = |k: &str| value.get(k).and_then(Value::as_str).unwrap_or("");
     check_kind(text("apiVersion"), text("kind"), expected)?;
-    let fields = Fields::Table(type_of(group, version, kind)?);
+    let fields = Fields::BuiltIn(type_of(group, version, kind)?);
     let mut decoded = check(value, fields, duplicates, validation).map_err(|why| refused(expected, &why))?;
     decoded.value["apiVersion"] = expected_version.into();
     decoded.value["kind"] = kind.into();
@@ -225,42 +192,6 @@ fn check_kind(api_version: &str, kind: &str, expected: (&str, &str, &str)) -> Re
     Err(ApiError::bad_request(format!(
         "{what}: converting ({sent_version}.{sent_kind}) to ({package}.{expected_kind}): unknown conversion"
     )))
-}
-
-/// Where the fields of a kind are listed.
-#[derive(Clone, Copy)]
-pub enum Fields<'a> {
-    /// In the table of built-in types.
-    Table(TypeId),
-    /// In the schema of its definition.
-    Custom(&'a Custom),
-}
-
-/// Removes fields that the kind does not have. Depending on `validation`, these and the `duplicates` are warnings or an
-/// error. The error does not name the object.
-pub fn check(
-    mut value: Value,
-    fields: Fields<'_>,
-    duplicates: Vec<String>,
-    validation: Validation,
-) -> Result<Decoded, String> {
-    let mut problems = match fields {
-        Fields::Table(id) => {
-            let unknown = strict::prune_unknown(id, &mut value)?;
-            quantities::read(id, &mut value)?;
-            unknown
-        }
-        Fields::Custom(custom) => custom.read_request(&mut value)?,
-    };
-    problems.extend(duplicates);
-    let warnings = match validation {
-        Validation::Strict if !problems.is_empty() => {
-            return Err(format!("strict decoding error: {}", problems.join(", ")));
-        }
-        Validation::Warn => problems,
-        _ => Vec::new(),
-    };
-    Ok(Decoded { value, warnings })
 }
 
 fn refused((_, version, kind): (&str, &str, &str), why: &str) -> ApiError {

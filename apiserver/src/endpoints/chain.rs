@@ -1,16 +1,16 @@
 //! The filters before dispatch, in upstream's order: audit id, panic guard, authentication, audit, impersonation,
 //! priority and fairness, deadline, authorization. From authorization on, a request may be heavy (`crate::heavy`).
 
-use super::{Api, Info, Peer, impersonate, metrics, resources, respond};
+use super::{Api, Peer, impersonate, metrics, resources, respond};
 use crate::aggregation::Aggregation;
 use crate::audit::{self, Ending, Trail};
-use crate::auth::UserInfo;
-use crate::auth::rbac::MASTERS;
 use crate::fairness::{Fairness, Schema, Seats, estimate};
 use crate::heavy;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Response};
+use keelson_api_common::{RequestInfo, UserInfo};
+use keelson_auth::rbac::MASTERS;
 use keelson_client::Body;
 use keelson_machinery::codec;
 use keelson_machinery::status::ApiError;
@@ -27,9 +27,9 @@ const QUEUE_TIME_DIVISOR: u32 = 4;
 const UNPACED_BYTES_MAX: usize = 16 << 10;
 
 /// One request on its way through the filters.
-struct Passage<'a> {
+struct FilterChain<'a> {
     api: &'a Arc<Api>,
-    info: &'a Arc<Info>,
+    info: &'a Arc<RequestInfo>,
     trail: Option<&'a Trail>,
     schema: Option<Arc<Schema>>,
     queued: Duration,
@@ -50,14 +50,14 @@ impl Api {
 
     /// Surrounds the filters with audit and metrics.
     async fn observed(self: &Arc<Self>, peer: &Peer, address: IpAddr, mut request: Request<Body>) -> Response<Body> {
-        let info = Arc::new(Info::parse(request.method(), request.uri()));
+        let info = Arc::new(RequestInfo::parse(request.method(), request.uri()));
         let (verb, began) = (metrics::verb(&info, request.headers()), Instant::now());
         let id = audit::identify(&mut request);
         let trail = self
             .audit
             .as_ref()
             .map(|audit| audit.open(&id, &info, &request, address));
-        let mut passage = Passage {
+        let mut passage = FilterChain {
             api: self,
             info: &info,
             trail: trail.as_deref(),
@@ -90,7 +90,7 @@ impl Api {
     }
 }
 
-impl Passage<'_> {
+impl FilterChain<'_> {
     fn is_long_running(&self) -> bool {
         // The subresources of aggregated APIs count too.
         let streams = matches!(
@@ -220,7 +220,7 @@ impl Passage<'_> {
 impl Api {
     async fn authorized(
         self: Arc<Self>,
-        info: Arc<Info>,
+        info: Arc<RequestInfo>,
         user: UserInfo,
         listed_bytes: usize,
         request: Request<Body>,

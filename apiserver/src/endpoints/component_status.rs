@@ -1,17 +1,18 @@
 //! ComponentStatus, for `kubectl get componentstatuses`. It has the one component that this server can ask: the datastore.
 
-use super::negotiate::Wanted;
-use super::{Api, Info, health, list, respond};
-use crate::kinds::Kind;
+use super::negotiate::Accept;
+use super::{Api, health, list, respond};
 use http::Response;
+use keelson_api_common::RequestInfo;
 use keelson_client::Body;
+use keelson_kinds::Kind;
 use keelson_machinery::status::ApiError;
 use serde_json::json;
 
 const NAME: &str = "etcd-0";
 
 /// Answers a get or a list.
-pub async fn respond(api: &Api, kind: &Kind, info: &Info, wanted: Wanted) -> Result<Response<Body>, ApiError> {
+pub async fn respond(api: &Api, kind: &Kind, info: &RequestInfo, wanted: Accept) -> Result<Response<Body>, ApiError> {
     let checked = health::check_store(api).await;
     let checked = match api.health.trouble.lock().clone() {
         Some(health::StoreTrouble::Full(why)) => checked.and(Err(why)),

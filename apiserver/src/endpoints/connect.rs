@@ -1,11 +1,11 @@
 //! Admission of exec, attach, port-forward and proxy requests, as the operation CONNECT.
 
-use super::{Api, Info, Query, resources, respond, unescape};
-use crate::auth::UserInfo;
-use crate::kinds::Kind;
-use crate::registry::{Ask, Registry};
+use super::{Api, resources, respond};
+use crate::registry::{Registry, WriteRequest};
 use http::{Request, Response};
+use keelson_api_common::{Query, RequestInfo, UserInfo, unescape};
 use keelson_client::Body;
+use keelson_kinds::Kind;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{entries, text};
 use serde_json::{Value, json};
@@ -15,14 +15,14 @@ use std::sync::Arc;
 pub async fn serve(
     api: &Api,
     kind: &Arc<Kind>,
-    info: &Info,
+    info: &RequestInfo,
     user: UserInfo,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     if info.subresource == "log" {
         return api.streaming.serve(info, request).await;
     }
-    let ask = Ask {
+    let ask = WriteRequest {
         subresource: info.subresource.clone(),
         user,
         internal: false,
@@ -39,7 +39,7 @@ pub async fn serve(
 }
 
 /// The request with the options that admission has left it.
-async fn admit(api: &Api, ask: &Ask, info: &Info) -> Result<Info, ApiError> {
+async fn admit(api: &Api, ask: &WriteRequest, info: &RequestInfo) -> Result<RequestInfo, ApiError> {
     let sent = options(info);
     let (mut options, mut info) = (sent.clone(), info.clone());
     api.registry.admit_connect(ask, &mut options).await?;
@@ -55,7 +55,7 @@ async fn admit(api: &Api, ask: &Ask, info: &Info) -> Result<Info, ApiError> {
 }
 
 /// The PodExecOptions, or its like, that the URL stands for.
-fn options(info: &Info) -> Value {
+fn options(info: &RequestInfo) -> Value {
     let query = &info.query;
     match info.subresource.as_str() {
         "proxy" => {

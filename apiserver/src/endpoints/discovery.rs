@@ -1,8 +1,9 @@
 //! What is served: aggregated discovery (KEP-3352) and the older documents.
 
-use crate::kinds::{Catalogue, Group, Kind, Subresource, Version};
+use crate::catalogue::{Catalogue, Group, Version};
 use http::{HeaderMap, Response};
 use keelson_client::Body;
+use keelson_kinds::{Kind, Subresource};
 use keelson_machinery::status::ApiError;
 use serde_json::{Value, json};
 

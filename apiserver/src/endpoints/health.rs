@@ -1,9 +1,8 @@
 //! `/healthz`, `/livez`, `/readyz`, `/metrics/slis`, `/version`.
 
-use super::Api;
-use super::request::Info;
-use super::respond;
+use super::{Api, respond};
 use http::Response;
+use keelson_api_common::RequestInfo;
 use keelson_client::Body;
 use keelson_metrics::{CONTENT_TYPE, Counter, Family, Gauge, Registry};
 use serde_json::json;
@@ -92,7 +91,7 @@ pub async fn check_store(api: &Api) -> Result<(), String> {
 }
 
 /// Answers the health paths; `None` when the path is none of them.
-pub async fn respond(api: &Api, info: &Info) -> Option<Response<Body>> {
+pub async fn respond(api: &Api, info: &RequestInfo) -> Option<Response<Body>> {
     let mut parts = info.path.trim_matches('/').splitn(2, '/');
     let kind = parts.next().filter(|k| matches!(*k, "healthz" | "livez" | "readyz"))?;
     let only = parts.next();

@@ -1,9 +1,10 @@
 //! Acting as somebody else (`kubectl --as`): asked of the authorizer piece by piece
 //! (upstream: apiserver/pkg/endpoints/filters/impersonation).
 
-use crate::auth::{Attributes, Authorizer, UserInfo, forbidden};
-use crate::kinds::names::{dns_label, dns_subdomain};
 use http::HeaderMap;
+use keelson_api_common::{Attributes, UserInfo};
+use keelson_auth::{Authorizer, forbidden};
+use keelson_kinds::names::{dns_label, dns_subdomain};
 use keelson_machinery::status::ApiError;
 
 const USER: &str = "impersonate-user";
@@ -22,7 +23,7 @@ pub async fn apply(authorizer: &dyn Authorizer, user: UserInfo, headers: &Header
     for (k, v) in headers {
         if let Some(key) = k.as_str().strip_prefix(EXTRA) {
             extra
-                .entry(super::request::unescape(key, false))
+                .entry(keelson_api_common::unescape(key, false))
                 .or_default()
                 .push(text(v));
         }

@@ -1,15 +1,16 @@
 //! Lists: from cached bytes to an answer, item by item, without trees where the form allows.
 
-use super::negotiate::{Encoding, Form, Wanted};
-use super::pieces::{self, Pieces};
-use super::request::Info;
+use super::list_stream::{self, Pieces};
+use super::negotiate::{Accept, Encoding, Form};
 use super::{respond, tree_list};
+use crate::cacher::{ListOptions, Page};
 use crate::heavy;
-use crate::kinds::Kind;
-use crate::limits::{LIGHT_BYTES_MAX, SELECTOR_TERMS_MAX};
-use crate::storage::cacher::{ListOptions, Object, Page};
 use http::Response;
+use keelson_api_common::RequestInfo;
+use keelson_api_common::limits::{LIGHT_BYTES_MAX, SELECTOR_TERMS_MAX};
 use keelson_client::Body;
+use keelson_kinds::Kind;
+use keelson_kinds::stored::Object;
 use keelson_machinery::codec::{self, ListMeta};
 use keelson_machinery::labels::{FieldSelector, Selector};
 use keelson_machinery::schema::TypeId;
@@ -18,7 +19,7 @@ use keelson_machinery::work;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-pub fn selectors(info: &Info) -> Result<(Selector, FieldSelector), ApiError> {
+pub fn selectors(info: &RequestInfo) -> Result<(Selector, FieldSelector), ApiError> {
     let bad = |what: &str, text: &str, e: String| ApiError::bad_request(format!("invalid {what} {text:?}: {e}"));
     let (l, f) = (info.query.text("labelSelector"), info.query.text("fieldSelector"));
     let labels = Selector::parse(l).map_err(|e| bad("label selector", l, e))?;
@@ -59,12 +60,12 @@ pub fn unknown_field(path: &str) -> ApiError {
 
 /// Whether damaged objects appear as placeholders: on request, and in a table or metadata of a whole collection. A
 /// client that expects whole objects might act on the fields that a placeholder lacks.
-pub fn includes_damaged(info: &Info, wanted: Wanted) -> bool {
+pub fn includes_damaged(info: &RequestInfo, wanted: Accept) -> bool {
     let is_whole = info.query.text("labelSelector").is_empty() && info.query.text("fieldSelector").is_empty();
     info.query.flag(keelson_machinery::meta::INCLUDE_DAMAGED_PARAMETER) || is_whole && wanted.form != Form::Object
 }
 
-pub fn options(r: &Kind, info: &Info) -> Result<ListOptions, ApiError> {
+pub fn options(r: &Kind, info: &RequestInfo) -> Result<ListOptions, ApiError> {
     let (labels, fields) = selectors(info)?;
     check_fields(r, &fields)?;
     let limit = match info.query.text("limit") {
@@ -113,7 +114,7 @@ fn meta_json(page: &Page) -> Value {
     m
 }
 
-pub async fn respond(r: &Arc<Kind>, page: Page, wanted: Wanted) -> Result<Response<Body>, ApiError> {
+pub async fn respond(r: &Arc<Kind>, page: Page, wanted: Accept) -> Result<Response<Body>, ApiError> {
     let is_streamed = wanted.form == Form::Object
         && wanted.encoding != Encoding::Yaml
         && (r.served_as_stored().is_some() || r.custom().is_some());
@@ -125,7 +126,7 @@ pub async fn respond(r: &Arc<Kind>, page: Page, wanted: Wanted) -> Result<Respon
     encode(r, page, wanted)
 }
 
-fn encode(r: &Kind, page: Page, wanted: Wanted) -> Result<Response<Body>, ApiError> {
+fn encode(r: &Kind, page: Page, wanted: Accept) -> Result<Response<Body>, ApiError> {
     match (wanted.form, wanted.encoding, r.served_as_stored(), r.custom()) {
         (Form::Object, Encoding::Protobuf, Some(_), _) => proto(r, page)?.respond(wanted.encoding),
         (Form::Object, Encoding::Json, Some(id), _) => plain(r, id, page).respond(wanted.encoding),
@@ -140,7 +141,7 @@ pub fn of_trees(
     r: &Kind,
     items: impl IntoIterator<Item = Result<Value, ApiError>>,
     metadata: Value,
-    wanted: Wanted,
+    wanted: Accept,
 ) -> Result<Response<Body>, ApiError> {
     let items = items.into_iter();
     match wanted.form {
@@ -173,17 +174,17 @@ pub fn of_trees(
 fn proto(r: &Kind, page: Page) -> Result<Pieces, ApiError> {
     let mut len = 0;
     for o in &page.items {
-        len += codec::list_proto_item_len(o.raw(), o.revision).map_err(pieces::damaged)?;
+        len += codec::list_proto_item_len(o.raw(), o.revision).map_err(list_stream::damaged)?;
     }
     let mut head = Vec::new();
     codec::list_proto_begin(&r.api_version(), &r.list_kind, &meta(&page), len, &mut head);
-    Ok(Pieces::new(pieces::Form::Protobuf, head, page.items))
+    Ok(Pieces::new(list_stream::Form::Protobuf, head, page.items))
 }
 
 fn plain(r: &Kind, type_id: TypeId, page: Page) -> Pieces {
     let mut head = Vec::new();
     codec::list_json_begin(&r.api_version(), &r.list_kind, &meta(&page), &mut head);
-    Pieces::new(pieces::Form::Json(type_id), head, page.items)
+    Pieces::new(list_stream::Form::Json(type_id), head, page.items)
 }
 
 fn custom_meta(page: &Page) -> Value {
@@ -199,5 +200,5 @@ fn custom(r: &Kind, page: Page) -> Pieces {
     let head = format!("{{\"apiVersion\":{},\"items\":[", json!(r.api_version()));
     let metadata = custom_meta(&page);
     let end = format!("],\"kind\":{},\"metadata\":{metadata}}}", json!(r.list_kind));
-    Pieces::new(pieces::Form::Custom(end), head.into(), page.items)
+    Pieces::new(list_stream::Form::Custom(end), head.into(), page.items)
 }

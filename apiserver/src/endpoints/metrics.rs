@@ -3,9 +3,10 @@
 //! A request updates one counter and one histogram. Everything else is read at the time of a scrape.
 
 use super::health::{GIT_VERSION, PLATFORM};
-use super::{Api, Info, respond};
-use crate::kinds::Catalogue;
+use super::{Api, respond};
+use crate::catalogue::Catalogue;
 use http::{HeaderMap, Response, StatusCode, header};
+use keelson_api_common::RequestInfo;
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
 use keelson_metrics::{CONTENT_TYPE, Counter, Family, Gauge, Histogram, Page, Registry};
@@ -103,7 +104,7 @@ impl Metrics {
 }
 
 /// The label `verb` of a request.
-pub fn verb(info: &Info, headers: &HeaderMap) -> &'static str {
+pub fn verb(info: &RequestInfo, headers: &HeaderMap) -> &'static str {
     if matches!(
         info.subresource.as_str(),
         "log" | "exec" | "attach" | "portforward" | "proxy"
@@ -124,13 +125,13 @@ pub fn verb(info: &Info, headers: &HeaderMap) -> &'static str {
     }
 }
 
-fn is_served(catalogue: &Catalogue, info: &Info) -> bool {
+fn is_served(catalogue: &Catalogue, info: &RequestInfo) -> bool {
     let kind = catalogue.find(&info.group, &info.version, &info.resource);
     kind.is_some_and(|k| info.subresource.is_empty() || k.subresources.iter().any(|s| *s.name == *info.subresource))
 }
 
 /// Counts an answered request.
-pub fn record(api: &Api, info: &Info, verb: &'static str, status: StatusCode, took: Duration) {
+pub fn record(api: &Api, info: &RequestInfo, verb: &'static str, status: StatusCode, took: Duration) {
     let code = status.as_str();
     // Only what is served becomes a label, so that made-up paths create no series.
     let labels = if info.is_resource && (status.is_success() || is_served(&api.registry.catalogue(), info)) {
@@ -169,7 +170,7 @@ pub fn record(api: &Api, info: &Info, verb: &'static str, status: StatusCode, to
 }
 
 /// The server's own page, or with `?component=` that of another component in this process.
-pub fn respond(api: &Api, info: &Info) -> Result<Response<Body>, ApiError> {
+pub fn respond(api: &Api, info: &RequestInfo) -> Result<Response<Body>, ApiError> {
     let text = match info.query.get("component") {
         None => api.metrics.registry.render() + &state(api),
         Some(name) => {

@@ -7,19 +7,17 @@ mod chain;
 mod component_status;
 mod connect;
 mod discovery;
+mod document_cache;
 mod health;
 mod impersonate;
-mod kept;
 mod list;
+mod list_stream;
 mod metrics;
 mod negotiate;
 mod open_watches;
 mod openapi;
 pub(crate) mod pacing;
 mod peer;
-mod pieces;
-mod quantities;
-mod request;
 mod resource_metrics;
 mod resources;
 mod respond;
@@ -30,21 +28,22 @@ pub(crate) mod websocket;
 pub(crate) mod yaml;
 
 pub use health::{GIT_VERSION, StoreTrouble};
+use keelson_api_common::RequestInfo;
 pub use metrics::component_registry;
 pub use peer::Peer;
-pub use request::{Info, Query, unescape};
 
 use crate::aggregation::Aggregation;
 use crate::audit::Audit;
-use crate::auth::tokens::Tokens;
-use crate::auth::{Attributes, Authenticator, Authorizer, UserInfo};
-use crate::definitions::Definitions;
+use crate::crd::Definitions;
 use crate::fairness::Fairness;
 use crate::options::Options;
 use crate::registry::Registry;
 use crate::resource_metrics::ResourceMetrics;
 use crate::streaming::Streaming;
 use http::{Request, Response};
+use keelson_api_common::{Attributes, UserInfo};
+use keelson_auth::tokens::Tokens;
+use keelson_auth::{Authenticator, Authorizer};
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
 use negotiate::{Form, Include};
@@ -135,7 +134,12 @@ impl Api {
         answer.require(&attributes)
     }
 
-    async fn dispatch(&self, info: &Info, user: UserInfo, request: Request<Body>) -> Result<Response<Body>, ApiError> {
+    async fn dispatch(
+        &self,
+        info: &RequestInfo,
+        user: UserInfo,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, ApiError> {
         let resource = match Route::find(self, info, request.method()).await? {
             Route::Remote(remote) => return self.aggregation.serve(&remote, &user, request).await,
             Route::NonResource => return self.other(info, &request).await,
@@ -179,7 +183,7 @@ impl Api {
         }
     }
 
-    async fn other(&self, info: &Info, request: &Request<Body>) -> Result<Response<Body>, ApiError> {
+    async fn other(&self, info: &RequestInfo, request: &Request<Body>) -> Result<Response<Body>, ApiError> {
         let read_only = matches!(info.verb.as_str(), "get" | "head");
         if !read_only {
             return Err(route::wrong_method());

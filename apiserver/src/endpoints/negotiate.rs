@@ -56,7 +56,7 @@ impl Include {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wanted {
+pub struct Accept {
     pub encoding: Encoding,
     pub form: Form,
     pub include: Include,
@@ -117,12 +117,12 @@ fn accepted(headers: &HeaderMap) -> Vec<Media<'_>> {
 }
 
 /// The best form that this server has.
-pub fn accept(headers: &HeaderMap) -> Result<Wanted, ApiError> {
+pub fn accept(headers: &HeaderMap) -> Result<Accept, ApiError> {
     accept_of(headers, true)
 }
 
 /// The best form that this server has of a kind, whose objects may have none in protobuf.
-pub fn accept_of(headers: &HeaderMap, has_protobuf: bool) -> Result<Wanted, ApiError> {
+pub fn accept_of(headers: &HeaderMap, has_protobuf: bool) -> Result<Accept, ApiError> {
     let accepted = accepted(headers);
     for m in &accepted {
         let Some(encoding) = encoding(m.kind) else { continue };
@@ -141,7 +141,7 @@ pub fn accept_of(headers: &HeaderMap, has_protobuf: bool) -> Result<Wanted, ApiE
             continue;
         }
         let include = Include::default();
-        return Ok(Wanted {
+        return Ok(Accept {
             encoding,
             form,
             include,
@@ -157,7 +157,7 @@ pub fn accept_of(headers: &HeaderMap, has_protobuf: bool) -> Result<Wanted, ApiE
             "only the following media types are accepted: {all}"
         )));
     }
-    Ok(Wanted {
+    Ok(Accept {
         encoding: Encoding::Json,
         form: Form::Object,
         include: Include::default(),

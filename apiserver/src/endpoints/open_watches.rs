@@ -1,13 +1,13 @@
 //! The limit on one tenant's open watches. A watch has no seat once it has begun, but it holds memory, and each write
 //! of its resource is matched against it.
 
-use crate::auth::UserInfo;
-use crate::auth::rbac::MASTERS;
-use crate::limits::{TENANT_WATCHES_MAX, TENANT_WATCHES_PER_NODE};
+use crate::heavy;
 use crate::registry::Registry;
-use crate::{heavy, kinds};
 use http::Response;
 use http_body_util::BodyExt;
+use keelson_api_common::UserInfo;
+use keelson_api_common::limits::{TENANT_WATCHES_MAX, TENANT_WATCHES_PER_NODE};
+use keelson_auth::rbac::MASTERS;
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
 use parking_lot::Mutex;
@@ -47,7 +47,7 @@ impl OpenWatches {
 }
 
 async fn count_nodes(registry: &Registry) -> Option<usize> {
-    let cache = registry.cacher(kinds::find("", "v1", "nodes")?).ok()?;
+    let cache = registry.cacher(keelson_kinds::find("", "v1", "nodes")?).ok()?;
     cache.loaded().await.ok()?;
     cache.count()
 }

@@ -1,14 +1,14 @@
 //! `/openapi/v3` (an index with hashes, a document a group version) and `/openapi/v2`.
 
-use super::kept::Kept;
+use super::document_cache::Kept;
 use super::respond;
-use crate::kinds::custom::Custom;
-use crate::kinds::{self, Catalogue, Version};
+use crate::catalogue::{Catalogue, Version};
 use http::header::{CACHE_CONTROL, CONTENT_ENCODING, VARY};
 use http::{HeaderMap, HeaderValue, Response};
 use keelson_client::Body;
-use keelson_machinery::definitions::CustomKind;
-use keelson_machinery::openapi::{self, Part};
+use keelson_kinds::crd::CustomKind;
+use keelson_kinds::custom::Custom;
+use keelson_kinds::openapi::{self, Part};
 use keelson_machinery::status::ApiError;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
@@ -93,7 +93,7 @@ impl Documents {
         // What another server says of a version that is built in here too has no place: the paths are there.
         let remotes = catalogue
             .remotes()
-            .filter(|r| kinds::built_in_priority(&r.group, &r.version).is_none());
+            .filter(|r| crate::catalogue::built_in_priority(&r.group, &r.version).is_none());
         let others: Vec<(String, Arc<Part>)> = remotes.filter_map(|r| r.documents().openapi_v2.clone()).collect();
         let tags: Vec<&str> = std::iter::once(kind)
             .chain(others.iter().map(|(tag, _)| tag.as_str()))

@@ -1,12 +1,12 @@
 //! The other end of a request's connection, and its authentication.
 
-use super::{Access, Info};
-use crate::admission::workers::SOURCE_ADDRESS;
-use crate::auth::authenticate::ANONYMOUS;
-use crate::auth::rbac::MASTERS;
-use crate::auth::{Attributes, UserInfo};
+use super::Access;
 use crate::tls::Caller;
 use http::HeaderMap;
+use keelson_admission::workers::SOURCE_ADDRESS;
+use keelson_api_common::{Attributes, RequestInfo, UserInfo};
+use keelson_auth::authenticate::ANONYMOUS;
+use keelson_auth::rbac::MASTERS;
 use keelson_machinery::status::ApiError;
 use keelson_net::Connection;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ impl Peer {
         &self,
         access: &Access,
         headers: &HeaderMap,
-        info: &Info,
+        info: &RequestInfo,
     ) -> Result<UserInfo, ApiError> {
         let certified = self.caller.user.as_ref();
         let mut user = match (
@@ -44,7 +44,7 @@ impl Peer {
                 let is_administrator = !connection.is_identified() && is_administrator(access, &user).await;
                 connection.identify(&user.name, is_administrator);
                 let claims_addresses = matches!(&*info.resource, "nodes" | "certificatesigningrequests");
-                if access.restricts_workers && claims_addresses && crate::auth::node::name_of(&user).is_some() {
+                if access.restricts_workers && claims_addresses && keelson_auth::node::name_of(&user).is_some() {
                     let source = vec![connection.remote().ip().to_string()];
                     user.extra.insert(SOURCE_ADDRESS.into(), source);
                 }

@@ -1,10 +1,11 @@
 //! GET and LIST of NodeMetrics and PodMetrics, and their entries in discovery.
 
 use super::negotiate::{self, Form, Include};
-use super::{Info, list, respond};
+use super::{list, respond};
+use crate::cacher::ListOptions;
 use crate::resource_metrics::{GROUP, Measured, RESOURCES, Resource, ResourceMetrics, VERBS, VERSION};
-use crate::storage::cacher::ListOptions;
 use http::{HeaderMap, Response};
+use keelson_api_common::RequestInfo;
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
 use serde_json::{Value, json};
@@ -37,7 +38,7 @@ pub fn resource_list() -> Value {
 pub async fn serve(
     metrics: &ResourceMetrics,
     resource: &'static Resource,
-    info: &Info,
+    info: &RequestInfo,
     headers: &HeaderMap,
 ) -> Result<Response<Body>, ApiError> {
     if !VERBS.contains(&info.verb.as_str()) {
@@ -73,7 +74,7 @@ pub async fn serve(
     respond::value(200, &answer, wanted.encoding)
 }
 
-fn selection(info: &Info) -> Result<ListOptions, ApiError> {
+fn selection(info: &RequestInfo) -> Result<ListOptions, ApiError> {
     let (labels, mut fields) = list::selectors(info)?;
     let mut paths = fields.terms.iter().map(|(path, ..)| path.as_str());
     if let Some(path) = paths.find(|path| !matches!(*path, "metadata.name" | "metadata.namespace")) {

@@ -1,43 +1,40 @@
 //! Requests about resources: from a verb to the registry and back.
 
-use super::body::{self, Fields, Validation};
-use super::negotiate::{self, Encoding, Form, Wanted};
-use super::request::Info;
-use super::respond;
+use super::negotiate::{self, Accept, Encoding, Form};
 use super::route::no_route;
-use super::{Api, component_status, list, watch, yaml};
-use crate::admission;
-use crate::audit;
-use crate::auth::UserInfo;
-use crate::auth::reviews::Reviews;
-use crate::heavy;
-use crate::kinds::{self, Kind, Subresource};
-use crate::limits::LIGHT_BYTES_MAX;
-use crate::registry::delete::{DeleteOptions, Deleted};
-use crate::registry::{Ask, Patch, PatchType, Updated, Warnings, Written, size, storage_error};
-use crate::storage::keys;
+use super::{Api, body, component_status, list, respond, watch, yaml};
+use keelson_api_common::RequestInfo;
+use keelson_kinds::decode::{Fields, Validation};
+
+use crate::registry::delete::Deleted;
+use crate::registry::{Patch, PatchType, Updated, WriteRequest, Written, size, storage_error};
+use crate::{audit, heavy};
 use bytes::Bytes;
 use http::{HeaderMap, Response};
+use keelson_api_common::limits::LIGHT_BYTES_MAX;
+use keelson_api_common::{DeleteOptions, UserInfo, Warnings};
+use keelson_apply::managed;
+use keelson_auth::reviews::Reviews;
 use keelson_client::Body;
-use keelson_machinery::managed;
-use keelson_machinery::resources;
+use keelson_kinds::stored::keys;
+use keelson_kinds::{Kind, Subresource};
 use keelson_machinery::status::{ApiError, FieldError};
-use keelson_machinery::strict;
+use keelson_machinery::{resources, strict};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// One request, authorized.
 pub struct Call<'a> {
     pub api: &'a Api,
-    pub info: &'a Info,
+    pub info: &'a RequestInfo,
     pub user: UserInfo,
     pub headers: &'a HeaderMap,
     pub resource: Arc<Kind>,
-    pub wanted: Wanted,
+    pub wanted: Accept,
     pub warnings: Warnings,
 }
 
-fn dry_run(info: &Info, body: Option<&Value>) -> Result<bool, ApiError> {
+fn dry_run(info: &RequestInfo, body: Option<&Value>) -> Result<bool, ApiError> {
     let mut asked: Vec<&str> = info.query.all("dryRun").filter(|v| !v.is_empty()).collect();
     if let Some(list) = body.and_then(|b| b["dryRun"].as_array()) {
         asked.extend(list.iter().filter_map(Value::as_str));
@@ -53,8 +50,8 @@ fn dry_run(info: &Info, body: Option<&Value>) -> Result<bool, ApiError> {
 }
 
 impl Call<'_> {
-    fn ask(&self, dry_run: bool) -> Ask {
-        Ask {
+    fn ask(&self, dry_run: bool) -> WriteRequest {
+        WriteRequest {
             resource: self.resource.clone(),
             namespace: self.info.namespace.clone(),
             name: self.info.name.clone(),
@@ -64,7 +61,7 @@ impl Call<'_> {
             internal: false,
             manager: self.manager(),
             warnings: self.warnings.clone(),
-            options: admission::Options {
+            options: keelson_admission::Options {
                 field_manager: self.info.query.text("fieldManager").to_owned(),
                 field_validation: self.info.query.text("fieldValidation").to_owned(),
                 of_collection: self.info.verb == "deletecollection",
@@ -100,10 +97,14 @@ impl Call<'_> {
             .add(self.resource.deprecation.as_ref().map(ToString::to_string));
         let answer = self.answer(body).await;
         if answer.is_ok()
-            && self.resource.group == admission::GROUP
+            && self.resource.group == keelson_admission::GROUP
             && !matches!(&*self.info.verb, "get" | "list" | "watch")
         {
-            admission::await_in_force(&self.api.registry, &self.resource).await;
+            // A webhook or policy that was just written applies to the next request.
+            if let Err(error) = async { self.api.registry.cacher(&self.resource)?.caught_up().await }.await {
+                // The write itself has succeeded.
+                tracing::warn!(kind = ?self.resource, %error, "a change of admission is not in force yet");
+            }
         }
         let mut response = answer.unwrap_or_else(|e| respond::error(&e, self.wanted.encoding));
         respond::warn(&mut response, &self.warnings.take());
@@ -129,7 +130,7 @@ impl Call<'_> {
                 component_status::respond(self.api, &self.resource, self.info, self.wanted).await
             }
             "get" => {
-                let ask = Ask {
+                let ask = WriteRequest {
                     subresource: self.read_subresource(),
                     ..self.ask(false)
                 };
@@ -182,7 +183,7 @@ impl Call<'_> {
     }
 
     /// GET of a stored object, or of a subresource that shows all of it.
-    async fn read(&self, ask: &Ask) -> Result<Response<Body>, ApiError> {
+    async fn read(&self, ask: &WriteRequest) -> Result<Response<Body>, ApiError> {
         let r = &*self.resource;
         let key = keys::object(r, &ask.namespace, &ask.name);
         let (found, _) = self
@@ -193,7 +194,7 @@ impl Call<'_> {
             .await
             .map_err(storage_error)?;
         let found = found.ok_or_else(|| ApiError::not_found(&r.group, &r.plural, &ask.name))?;
-        crate::storage::encryption::require_plain(&found)?;
+        keelson_storage::encryption::require_plain(&found)?;
         if found.value.len() > LIGHT_BYTES_MAX {
             size::before_decoding(&found.value).await?;
         }
@@ -303,11 +304,11 @@ impl Call<'_> {
             None if self.resource.is("", "bindings") => {
                 // Admitted under both names, so that this older path cannot evade a rule about `pods/binding`.
                 registry.admit_virtual(&ask, &mut object).await?;
-                let pods = kinds::find("", "v1", "pods").ok_or_else(no_route)?.clone();
+                let pods = keelson_kinds::find("", "v1", "pods").ok_or_else(no_route)?.clone();
                 let name = keelson_machinery::meta::name(&object).to_owned();
                 registry
                     .bind(
-                        &Ask {
+                        &WriteRequest {
                             resource: pods,
                             name,
                             ..ask
@@ -402,11 +403,11 @@ impl Call<'_> {
             Some(custom) => Fields::Custom(custom),
             None => {
                 let (group, version, name) = self.body_kind(sub);
-                Fields::Table(resources::type_of(group, version, name).ok_or_else(no_route)?)
+                Fields::BuiltIn(resources::type_of(group, version, name).ok_or_else(no_route)?)
             }
         };
         let check = |tree: &mut Value| {
-            let checked = body::check(std::mem::take(tree), fields, duplicates.clone(), validation)?;
+            let checked = keelson_kinds::decode::check(std::mem::take(tree), fields, duplicates.clone(), validation)?;
             *tree = checked.value;
             self.warnings.add(checked.warnings);
             Ok(())
@@ -416,7 +417,7 @@ impl Call<'_> {
         self.updated(sub, done)
     }
 
-    fn delete_options(&self, body: &[u8]) -> Result<(DeleteOptions, Ask), ApiError> {
+    fn delete_options(&self, body: &[u8]) -> Result<(DeleteOptions, WriteRequest), ApiError> {
         let tree = body::decode_options(body, self.headers)?;
         if !body.is_empty() {
             audit::record_body(|| tree.clone());

@@ -1,17 +1,15 @@
 //! Answers: single objects, Status errors, Tables, metadata only; JSON, YAML and protobuf.
 
-use super::negotiate::{Encoding, Form, Include, JSON, Wanted};
-use crate::kinds::Kind;
-use crate::kinds::printers;
-use crate::registry::{Written, stored};
-use crate::storage::Revision;
+use super::negotiate::{Accept, Encoding, Form, Include, JSON};
+use crate::registry::Written;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use keelson_client::Body;
 use keelson_client::transport::full;
-use keelson_machinery::codec;
-use keelson_machinery::resources;
+use keelson_kinds::{Kind, printers, stored};
 use keelson_machinery::status::ApiError;
+use keelson_machinery::{codec, resources};
+use keelson_storage::Revision;
 use serde_json::{Value, json};
 
 pub fn bytes(code: u16, content_type: &str, body: impl Into<Bytes>) -> Response<Body> {
@@ -109,7 +107,7 @@ pub fn proto(value: &Value) -> Result<Option<Vec<u8>>, ApiError> {
 }
 
 /// One object in the form that was asked for.
-pub fn object(code: u16, r: &Kind, o: &Value, wanted: Wanted) -> Result<Response<Body>, ApiError> {
+pub fn object(code: u16, r: &Kind, o: &Value, wanted: Accept) -> Result<Response<Body>, ApiError> {
     match wanted.form {
         Form::Object if r.custom().is_some() => text(code, custom_text(o), wanted.encoding),
         Form::Object => value(code, o, wanted.encoding),
@@ -123,7 +121,7 @@ pub fn object(code: u16, r: &Kind, o: &Value, wanted: Wanted) -> Result<Response
 }
 
 /// One object as a write left it.
-pub fn written(code: u16, r: &Kind, o: &Written, wanted: Wanted) -> Result<Response<Body>, ApiError> {
+pub fn written(code: u16, r: &Kind, o: &Written, wanted: Accept) -> Result<Response<Body>, ApiError> {
     match o {
         Written::Stored { bytes, revision } => stored_object(code, r, bytes, *revision, wanted),
         Written::Tree(tree) => object(code, r, tree, wanted),
@@ -136,7 +134,7 @@ pub fn stored_object(
     r: &Kind,
     value: &Bytes,
     revision: Revision,
-    wanted: Wanted,
+    wanted: Accept,
 ) -> Result<Response<Body>, ApiError> {
     let is_plain = wanted.form == Form::Object && wanted.encoding != Encoding::Yaml;
     let type_id = r
@@ -161,7 +159,7 @@ pub fn stored_object(
 }
 
 /// The Scale of an object, in the form that was asked for.
-pub fn scale(code: u16, r: &Kind, scale: &Value, wanted: Wanted) -> Result<Response<Body>, ApiError> {
+pub fn scale(code: u16, r: &Kind, scale: &Value, wanted: Accept) -> Result<Response<Body>, ApiError> {
     match wanted.form {
         Form::Object => value(code, scale, wanted.encoding),
         Form::PartialMetadata => value(code, &partial(scale), wanted.encoding),

@@ -3,11 +3,12 @@
 //! A request is authorized by its path: a RoleBinding grants everything below its namespace, and `resourceNames` grant
 //! one name. So a handler must never get a path that says less than it would touch (CVE-2019-11247).
 
-use super::{Api, Info};
+use super::Api;
 use crate::aggregation::{Aggregation, Remote};
-use crate::kinds::Kind;
 use crate::resource_metrics::{self, Resource};
 use http::Method;
+use keelson_api_common::RequestInfo;
+use keelson_kinds::Kind;
 use keelson_machinery::status::ApiError;
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ pub(super) enum Route {
 
 impl Route {
     /// The route of a request, or upstream's 404 or 405 for a path that does not fit its resource.
-    pub(super) async fn find(api: &Api, info: &Info, method: &Method) -> Result<Route, ApiError> {
+    pub(super) async fn find(api: &Api, info: &RequestInfo, method: &Method) -> Result<Route, ApiError> {
         let route = Route::by_name(api, info).await?;
         if route.is_namespaced(info) == Some(false) && !info.namespace.is_empty() && !info.is_of_namespace() {
             return Err(no_route());
@@ -42,7 +43,7 @@ impl Route {
         Ok(route)
     }
 
-    async fn by_name(api: &Api, info: &Info) -> Result<Route, ApiError> {
+    async fn by_name(api: &Api, info: &RequestInfo) -> Result<Route, ApiError> {
         let catalogue = api.registry.catalogue();
         if let Some(remote) = Aggregation::target(&catalogue, &info.path) {
             return Ok(Route::Remote(remote));
@@ -73,7 +74,7 @@ impl Route {
     }
 
     /// `None` if the path names no resource, or one that the other server's discovery does not list.
-    fn is_namespaced(&self, info: &Info) -> Option<bool> {
+    fn is_namespaced(&self, info: &RequestInfo) -> Option<bool> {
         match self {
             Route::NonResource => None,
             Route::Remote(remote) => remote.documents().is_namespaced(&info.resource),
@@ -84,7 +85,7 @@ impl Route {
 }
 
 /// Whether the path lacks the name that its verb needs, or has one that its verb would ignore.
-fn is_name_misplaced(info: &Info) -> bool {
+fn is_name_misplaced(info: &RequestInfo) -> bool {
     match info.verb.as_str() {
         "create" => info.has_name_in_path && info.subresource.is_empty(),
         "update" | "patch" => !info.has_name_in_path,
@@ -93,7 +94,7 @@ fn is_name_misplaced(info: &Info) -> bool {
 }
 
 /// Upstream registers the paths that a built-in resource's `verbs` need. Others get 404, and a wrong method 405.
-fn check_shape(info: &Info, method: &Method, is_namespaced: bool, verbs: &[&str]) -> Result<(), ApiError> {
+fn check_shape(info: &RequestInfo, method: &Method, is_namespaced: bool, verbs: &[&str]) -> Result<(), ApiError> {
     let is_across_namespaces = is_namespaced && info.namespace.is_empty();
     let is_unregistered = (is_across_namespaces && (info.has_name_in_path || !verbs.contains(&"list")))
         || (info.has_name_in_path && !verbs.contains(&"get"))
@@ -108,7 +109,7 @@ fn check_shape(info: &Info, method: &Method, is_namespaced: bool, verbs: &[&str]
 }
 
 /// The same for a custom resource, whose paths upstream does not register but examines.
-fn check_custom_shape(info: &Info, method: &Method, is_namespaced: bool) -> Result<(), ApiError> {
+fn check_custom_shape(info: &RequestInfo, method: &Method, is_namespaced: bool) -> Result<(), ApiError> {
     let is_collection_read = !info.has_name_in_path && matches!(&*info.verb, "list" | "watch");
     if is_namespaced && info.namespace.is_empty() && !is_collection_read {
         return Err(no_route());
@@ -123,7 +124,7 @@ fn check_custom_shape(info: &Info, method: &Method, is_namespaced: bool) -> Resu
 }
 
 /// A watch of one name is authorized for that name, so its selector cannot choose another.
-fn check_watch(info: &Info, method: &Method) -> Result<(), ApiError> {
+fn check_watch(info: &RequestInfo, method: &Method) -> Result<(), ApiError> {
     if info.is_below_watch && (method != Method::GET || !info.subresource.is_empty()) {
         return Err(wrong_method());
     }
@@ -139,10 +140,14 @@ fn check_watch(info: &Info, method: &Method) -> Result<(), ApiError> {
 }
 
 /// Another server decodes and cleans the path before it splits it, and must not arrive at other segments.
-fn check_segments(info: &Info) -> Result<(), ApiError> {
+fn check_segments(info: &RequestInfo) -> Result<(), ApiError> {
     let name = if info.has_name_in_path { &*info.name } else { "" };
     let has_slash = [&*info.namespace, &*info.resource, name, &*info.subresource].map(|part| part.contains('/'));
-    match has_slash.contains(&true) || super::unescape(&info.path, false).split('/').any(|part| part == "..") {
+    match has_slash.contains(&true)
+        || keelson_api_common::unescape(&info.path, false)
+            .split('/')
+            .any(|part| part == "..")
+    {
         true => Err(no_route()),
         false => Ok(()),
     }

@@ -1,21 +1,21 @@
 //! Watches: events framed as JSON lines or length-prefixed protobuf.
 
 use super::list::{check_fields, selectors};
-use super::negotiate::{Encoding, Form, Wanted};
-use super::request::Info;
+use super::negotiate::{Accept, Encoding, Form};
 use super::respond;
+use crate::cacher::{EventType, WatchEvent, WatchOptions};
 use crate::heavy::{self, Tenant};
-use crate::kinds::Kind;
-use crate::registry::Registry;
-use crate::registry::size;
-use crate::storage::cacher::{EventType, Object, WatchEvent, WatchOptions};
+use crate::registry::{Registry, size};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::Response;
 use http_body::Frame;
 use http_body_util::BodyExt;
+use keelson_api_common::RequestInfo;
 use keelson_client::Body;
 use keelson_client::transport::BoxError;
+use keelson_kinds::Kind;
+use keelson_kinds::stored::Object;
 use keelson_machinery::codec;
 use keelson_machinery::status::ApiError;
 use parking_lot::Mutex;
@@ -31,7 +31,7 @@ use tokio_util::sync::WaitForCancellationFutureOwned;
 /// (upstream: min-request-timeout).
 const TIMEOUT_MIN: Duration = Duration::from_secs(1800);
 
-pub fn options(r: &Kind, info: &Info) -> Result<WatchOptions, ApiError> {
+pub fn options(r: &Kind, info: &RequestInfo) -> Result<WatchOptions, ApiError> {
     let (labels, mut fields) = selectors(info)?;
     check_fields(r, &fields)?;
     // `/watch/…/name`, the old form, names one object. The route has made sure that a selector names the same.
@@ -71,7 +71,7 @@ pub fn options(r: &Kind, info: &Info) -> Result<WatchOptions, ApiError> {
 #[derive(Clone)]
 struct Framer {
     resource: Arc<Kind>,
-    wanted: Wanted,
+    wanted: Accept,
     /// A Table's columns are told once.
     columns_told: bool,
 }
@@ -194,8 +194,8 @@ fn proto_frame(name: &str, enveloped: &[u8]) -> Bytes {
 pub async fn respond(
     registry: &Registry,
     r: &Arc<Kind>,
-    info: &Info,
-    mut wanted: Wanted,
+    info: &RequestInfo,
+    mut wanted: Accept,
 ) -> Result<Response<Body>, ApiError> {
     // Lines of YAML would have no end: upstream refuses it for streams.
     if wanted.encoding == Encoding::Yaml {

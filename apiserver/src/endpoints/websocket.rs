@@ -1,6 +1,5 @@
 //! Watches and pod logs over WebSocket, which browsers need. A watch sends one message for each event.
 
-use crate::auth::authenticate::without_token_protocol;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use futures::{SinkExt, StreamExt};
 use http::header::{self, HeaderMap, HeaderValue};
@@ -8,6 +7,7 @@ use http::{Response, StatusCode};
 use http_body_util::BodyExt;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
+use keelson_auth::authenticate::without_token_protocol;
 use keelson_client::Body;
 use keelson_client::transport::empty;
 use keelson_machinery::status::ApiError;

@@ -1,14 +1,13 @@
 //! The FlowSchemas and PriorityLevelConfigurations in force.
 
 use super::borrowing::Allowance;
-use super::defaults::{self, CATCH_ALL, Specs};
 use super::level::Level;
 use super::metrics::Series;
 use super::queues::Overflow;
 use super::rules::Rule;
-use crate::auth::UserInfo;
-use crate::endpoints::Info;
 use http::{HeaderMap, HeaderName, HeaderValue};
+use keelson_api_common::{RequestInfo, UserInfo};
+use keelson_kinds::flow_defaults::{self, CATCH_ALL, Specs};
 use keelson_machinery::meta;
 use keelson_machinery::tree::{items, text};
 use serde_json::{Value, json};
@@ -34,7 +33,7 @@ pub struct Schema {
 
 impl Schema {
     /// What tells the flows of this schema apart.
-    pub(super) fn distinguisher<'a>(&self, user: &'a str, info: &'a Info) -> &'a str {
+    pub(super) fn distinguisher<'a>(&self, user: &'a str, info: &'a RequestInfo) -> &'a str {
         match self.distinguisher_method.as_str() {
             "ByUser" => user,
             "ByNamespace" => &info.namespace,
@@ -117,7 +116,7 @@ fn with_defaults(stored: &[Value], defaults: Specs) -> BTreeMap<&str, Value> {
 impl Config {
     /// The configuration that the objects describe. Levels that stay keep their requests.
     pub fn updated(&self, seats: usize, levels: &[Value], schemas: &[Value]) -> Config {
-        let objects = with_defaults(levels, defaults::levels());
+        let objects = with_defaults(levels, flow_defaults::levels());
         let all_shares = objects.values().map(shares).sum();
         let mut next = Config::default();
         for (name, object) in &objects {
@@ -134,7 +133,7 @@ impl Config {
                 .parse()
                 .unwrap_or(HeaderValue::from_static(""))
         };
-        for (name, object) in with_defaults(schemas, defaults::schemas()) {
+        for (name, object) in with_defaults(schemas, flow_defaults::schemas()) {
             let spec = &object["spec"];
             let level = text(&spec["priorityLevelConfiguration"]["name"]);
             let Some((level, level_object)) = next.levels.get(level).zip(objects.get(level)) else {
@@ -155,7 +154,7 @@ impl Config {
         next
     }
 
-    pub fn classify(&self, user: &UserInfo, info: &Info) -> Option<&Arc<Schema>> {
+    pub fn classify(&self, user: &UserInfo, info: &RequestInfo) -> Option<&Arc<Schema>> {
         let matching = self
             .schemas
             .iter()

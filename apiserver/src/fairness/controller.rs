@@ -1,12 +1,12 @@
 //! Maintains the default objects, puts the stored objects in force, and sets the condition `Dangling`.
 
 use super::Fairness;
-use super::defaults::{self, Specs};
-use crate::kinds::{self, Kind};
-use crate::objects::Objects;
-use crate::registry::delete::DeleteOptions;
-use crate::registry::{Ask, Registry};
+use crate::registry::{Registry, WriteRequest};
 use futures::{StreamExt, stream};
+use keelson_api_common::DeleteOptions;
+use keelson_kinds::Kind;
+use keelson_kinds::flow_defaults::{self, Specs};
+use keelson_kinds::objects::Objects;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{self, items, text};
 use keelson_machinery::{meta, time};
@@ -31,8 +31,8 @@ enum Write {
 }
 
 /// The kinds of levels and of schemas.
-fn kinds() -> Result<(&'static Arc<Kind>, &'static Arc<Kind>), ApiError> {
-    let find = |plural| kinds::find("flowcontrol.apiserver.k8s.io", "v1", plural);
+fn keelson_kinds() -> Result<(&'static Arc<Kind>, &'static Arc<Kind>), ApiError> {
+    let find = |plural| keelson_kinds::find("flowcontrol.apiserver.k8s.io", "v1", plural);
     find("prioritylevelconfigurations")
         .zip(find("flowschemas"))
         .ok_or_else(|| ApiError::internal("flow control is not served"))
@@ -57,11 +57,12 @@ fn repairs(kind: &Kind, stored: &[Value], defaults: &Specs) -> Vec<(Write, Value
             writes.push((Write::Create, object));
             continue;
         };
-        let is_ours = defaults::is_mandatory(name) || auto_update(have).unwrap_or(have["metadata"]["generation"] == 1);
+        let is_ours =
+            flow_defaults::is_mandatory(name) || auto_update(have).unwrap_or(have["metadata"]["generation"] == 1);
         let mut wanted = have.clone();
         wanted["metadata"]["annotations"][AUTO_UPDATE] = is_ours.to_string().into();
         if is_ours {
-            wanted["spec"] = defaults::expected(spec, &have["spec"]);
+            wanted["spec"] = flow_defaults::expected(spec, &have["spec"]);
         }
         if !tree::same(&wanted, have) {
             writes.push((Write::Update, wanted));
@@ -113,7 +114,7 @@ pub struct Controller {
 impl Controller {
     async fn write(&self, kind: &Arc<Kind>, write: Write, object: Value) -> Result<(), ApiError> {
         let registry: &Registry = &self.registry;
-        let mut ask = Ask {
+        let mut ask = WriteRequest {
             manager: SPEC_MANAGER.to_owned(),
             ..Registry::internal(kind, "", meta::name(&object))
         };
@@ -151,20 +152,20 @@ impl Controller {
     }
 
     async fn repair(&self, kind: &Arc<Kind>, defaults: Specs) -> Result<(), ApiError> {
-        let stored = self.registry.list(kind, "").await?;
+        let stored = self.registry.objects().list(kind, "").await?;
         self.write_all(kind, repairs(kind, &stored, &defaults)).await
     }
 
     /// Brings the objects and the configuration up to date. A failed write does not hold back the configuration.
     pub async fn sync(&self) -> Result<(), ApiError> {
-        let (level_kind, schema_kind) = kinds()?;
+        let (level_kind, schema_kind) = keelson_kinds()?;
         let repaired = tokio::join!(
-            self.repair(level_kind, defaults::levels()),
-            self.repair(schema_kind, defaults::schemas())
+            self.repair(level_kind, flow_defaults::levels()),
+            self.repair(schema_kind, flow_defaults::schemas())
         );
         if let Some(fairness) = &self.fairness {
-            let schemas = self.registry.list(schema_kind, "").await?;
-            let levels = self.registry.list(level_kind, "").await?;
+            let schemas = self.registry.objects().list(schema_kind, "").await?;
+            let levels = self.registry.objects().list(level_kind, "").await?;
             fairness.configure(&levels, &schemas);
             let changed = schemas.iter().filter_map(|schema| with_condition(schema, &levels));
             let writes = changed.map(|schema| (Write::UpdateStatus, schema)).collect();
@@ -182,9 +183,9 @@ impl Controller {
     }
 
     async fn follow(&self) -> Result<(), ApiError> {
-        let (level_kind, schema_kind) = kinds()?;
-        let mut levels = self.registry.watch(level_kind).await?;
-        let mut schemas = self.registry.watch(schema_kind).await?;
+        let (level_kind, schema_kind) = keelson_kinds()?;
+        let mut levels = self.registry.objects().watch(level_kind).await?;
+        let mut schemas = self.registry.objects().watch(schema_kind).await?;
         loop {
             tokio::select! {
                 Some(_) = levels.recv() => {}

@@ -3,7 +3,7 @@
 use super::config::Config;
 use super::level::State;
 use super::queues::ESTIMATED_SECONDS;
-use crate::endpoints::Info;
+use keelson_api_common::RequestInfo;
 use std::time::Instant;
 
 const LEVEL_COLUMNS: &str = "PriorityLevelName ActiveQueues IsIdle IsQuiescing WaitingRequests ExecutingRequests \
@@ -104,7 +104,7 @@ fn request_rows(name: &str, State { set, .. }: &State) -> Rows {
 }
 
 /// The page at the request's path, if there is one.
-pub fn page(config: &Config, info: &Info) -> Option<String> {
+pub fn page(config: &Config, info: &RequestInfo) -> Option<String> {
     let details = if info.query.text("includeRequestDetails").is_empty() {
         ""
     } else {

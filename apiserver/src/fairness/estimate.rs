@@ -1,8 +1,8 @@
 //! How much work a request is, before it runs.
 
-use crate::endpoints::Info;
+use crate::cacher::Cacher;
 use crate::registry::Registry;
-use crate::storage::cacher::Cacher;
+use keelson_api_common::RequestInfo;
 use std::sync::Arc;
 
 const BYTES_PER_SEAT: usize = 100_000;
@@ -10,14 +10,14 @@ const BYTES_PER_SEAT: usize = 100_000;
 const WATCHERS_PER_SEAT: usize = 50;
 const SEATS_MAX: usize = 10;
 
-fn cache(registry: &Registry, info: &Info) -> Option<Arc<Cacher>> {
+fn cache(registry: &Registry, info: &RequestInfo) -> Option<Arc<Cacher>> {
     registry
         .cacher(registry.catalogue().find(&info.group, &info.version, &info.resource)?)
         .ok()
 }
 
 /// The stored bytes that a list or the start of a watch reads, up to the size that takes the most seats.
-pub fn listed_bytes(registry: &Registry, info: &Info) -> usize {
+pub fn listed_bytes(registry: &Registry, info: &RequestInfo) -> usize {
     let query = &info.query;
     let lists = match info.verb.as_str() {
         "list" => true,
@@ -48,7 +48,7 @@ pub fn read_seats(bytes: usize) -> usize {
 }
 
 /// The seats of a write, by the watchers that it wakes.
-pub fn write_seats(registry: &Registry, info: &Info) -> usize {
+pub fn write_seats(registry: &Registry, info: &RequestInfo) -> usize {
     let cache = cache(registry, info).filter(|_| info.subresource != "token");
     (1 + cache.map_or(0, |cache| cache.unindexed_watchers()) / WATCHERS_PER_SEAT).min(SEATS_MAX)
 }

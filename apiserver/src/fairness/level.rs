@@ -3,7 +3,7 @@
 use super::borrowing::Allowance;
 use super::config::Schema;
 use super::queues::{Arrival, Overflow, QueueSet};
-use crate::endpoints::Info;
+use keelson_api_common::RequestInfo;
 use parking_lot::Mutex;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ const RETRY_AFTER_SECONDS_MAX: u32 = 32;
 /// What the debug pages show of a request, and the task to wake when it may start.
 pub struct Detail {
     pub schema: Arc<Schema>,
-    pub info: Arc<Info>,
+    pub info: Arc<RequestInfo>,
     pub user: String,
     waker: Option<Waker>,
 }
@@ -87,7 +87,14 @@ impl Level {
         state.dispatch(Instant::now());
     }
 
-    pub fn arrive(&self, schema: &Arc<Schema>, user: &str, info: &Arc<Info>, seats: usize, now: Instant) -> Arrival {
+    pub fn arrive(
+        &self,
+        schema: &Arc<Schema>,
+        user: &str,
+        info: &Arc<RequestInfo>,
+        seats: usize,
+        now: Instant,
+    ) -> Arrival {
         let mut flow = DefaultHasher::new();
         (&schema.name, schema.distinguisher(user, info)).hash(&mut flow);
         let detail = Detail {

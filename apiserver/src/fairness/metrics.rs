@@ -2,7 +2,7 @@
 
 use super::config::{Config, Schema};
 use super::level::State;
-use crate::endpoints::Info;
+use keelson_api_common::RequestInfo;
 use keelson_metrics::{Counter, Family, Histogram, Page, Registry};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -72,7 +72,7 @@ impl Series {
         self.wait.observe_seconds(waited);
     }
 
-    pub fn finished(&self, info: &Info, took: Duration) {
+    pub fn finished(&self, info: &RequestInfo, took: Duration) {
         let series = if info.verb == "watch" {
             &self.watch
         } else {

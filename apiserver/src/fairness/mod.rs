@@ -8,7 +8,6 @@ mod borrowing;
 mod config;
 mod controller;
 mod debug;
-pub mod defaults;
 pub mod estimate;
 mod level;
 mod metrics;
@@ -19,10 +18,9 @@ pub use config::Schema;
 pub use controller::Controller;
 pub use level::Seats;
 
-use crate::auth::UserInfo;
-use crate::endpoints::Info;
 use arc_swap::ArcSwap;
 use config::Config;
+use keelson_api_common::{RequestInfo, UserInfo};
 use keelson_machinery::status::ApiError;
 use keelson_metrics::{Page, Registry};
 use metrics::{Families, Series};
@@ -71,7 +69,7 @@ impl Fairness {
     }
 
     /// The first schema that matches the request.
-    pub fn classify(&self, user: &UserInfo, info: &Info) -> Result<Arc<Schema>, ApiError> {
+    pub fn classify(&self, user: &UserInfo, info: &RequestInfo) -> Result<Arc<Schema>, ApiError> {
         let schema = self.config.load().classify(user, info).cloned();
         schema.ok_or_else(|| ApiError::internal("no FlowSchema matches the request"))
     }
@@ -81,7 +79,7 @@ impl Fairness {
         &self,
         schema: &Arc<Schema>,
         user: &str,
-        info: &Arc<Info>,
+        info: &Arc<RequestInfo>,
         seats: usize,
         wait_max: Duration,
     ) -> Result<(Seats, Duration), ApiError> {
@@ -144,7 +142,7 @@ impl Fairness {
     }
 
     /// The debug page at the request's path, if there is one.
-    pub fn debug_page(&self, info: &Info) -> Option<String> {
+    pub fn debug_page(&self, info: &RequestInfo) -> Option<String> {
         debug::page(&self.config.load(), info)
     }
 }

@@ -1,7 +1,6 @@
 //! Which requests a FlowSchema matches.
 
-use crate::auth::UserInfo;
-use crate::endpoints::Info;
+use keelson_api_common::{RequestInfo, UserInfo};
 use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 
@@ -66,7 +65,7 @@ struct ResourceRule {
 }
 
 impl ResourceRule {
-    fn matches(&self, info: &Info) -> bool {
+    fn matches(&self, info: &RequestInfo) -> bool {
         let is_resource =
             |name: &str| name.split_once('/').unwrap_or((name, "")) == (&info.resource, &info.subresource);
         let in_scope = if info.namespace.is_empty() {
@@ -112,7 +111,7 @@ impl Rule {
         }
     }
 
-    pub fn matches(&self, user: &UserInfo, info: &Info) -> bool {
+    pub fn matches(&self, user: &UserInfo, info: &RequestInfo) -> bool {
         if !self.subjects.iter().any(|subject| subject.matches(user)) {
             return false;
         }

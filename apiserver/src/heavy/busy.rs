@@ -2,7 +2,7 @@
 //!
 //! The runtime runs whatever is ready in order, so each step of another tenant's request would wait for all of them. They
 //! take turns instead. This is asked at every poll, so it takes no lock: tenants share slots by their hash.
-use crate::limits::{SHORT_POLL_MAX, UNPACED_TIME_DIVISOR};
+use keelson_api_common::limits::{SHORT_POLL_MAX, UNPACED_TIME_DIVISOR};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};

@@ -4,7 +4,7 @@
 use super::Terms;
 use super::busy::Busy;
 use crate::endpoints::pacing::Pacer;
-use crate::limits::{
+use keelson_api_common::limits::{
     LIGHT_POLL_MAX, SHARED_TIME_DIVISOR, SLOW_TIME_MAX, TENANT_BYTES_MAX, TENANT_THREADS_MAX, TENANT_TREE_BYTES_MAX,
     TENANTS_AT_ONCE,
 };

@@ -3,8 +3,8 @@
 //! A request waits only while it holds no tree, so no two wait for each other. Nobody waits to read a body: in HTTP/2 an
 //! unread body would use up the connection's window, which the admitted requests need.
 use super::{Job, Lane, STRETCH, move_off, overloaded};
-use crate::limits::{LIGHT_BYTES_MAX, LIGHT_TREE_BYTES_MAX, TENANT_TREE_BYTES_MAX};
 use bytes::Bytes;
+use keelson_api_common::limits::{LIGHT_BYTES_MAX, LIGHT_TREE_BYTES_MAX, TENANT_TREE_BYTES_MAX};
 use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;
 use std::sync::Arc;

@@ -17,9 +17,9 @@ pub use lanes::Lanes;
 pub use memory::{hold, make_room, resize, until_sent};
 
 use crate::audit;
-use crate::limits::{LIGHT_POLL_MAX, TENANT_REQUESTS_MAX};
 use clock::Clock;
 use futures::future::BoxFuture;
+use keelson_api_common::limits::{LIGHT_POLL_MAX, TENANT_REQUESTS_MAX};
 use keelson_machinery::status::ApiError;
 use keelson_machinery::work;
 use lanes::Lane;

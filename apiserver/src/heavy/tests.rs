@@ -1,6 +1,6 @@
 #![allow(clippy::unwrap_used)]
 use super::*;
-use crate::limits::{TENANT_BYTES_MAX, TENANT_TREE_BYTES_MAX};
+use keelson_api_common::limits::{TENANT_BYTES_MAX, TENANT_TREE_BYTES_MAX};
 use keelson_machinery::size::Size;
 use keelson_metrics::Registry;
 use tokio::sync::oneshot;
@@ -155,7 +155,7 @@ async fn another_tenant_passes_a_flood_of_light_requests() {
         .find(|name| lanes.busy.slot(name) != lanes.busy.slot("a"));
     let light = |served: Arc<Mutex<usize>>| async move {
         let began = Instant::now();
-        while began.elapsed() <= crate::limits::SHORT_POLL_MAX {
+        while began.elapsed() <= keelson_api_common::limits::SHORT_POLL_MAX {
             std::hint::spin_loop();
         }
         *served.lock() += 1;

@@ -1,7 +1,7 @@
 //! The registry's calls of admission. The server's own writes skip it.
 
-use super::{Ask, Registry};
-use crate::admission::{self, Operation};
+use super::{Registry, WriteRequest};
+use keelson_admission::Operation;
 use keelson_machinery::status::ApiError;
 use serde_json::Value;
 
@@ -9,7 +9,7 @@ impl Registry {
     /// Returns whether a webhook or a policy changed the object. Then its metadata must be checked again.
     pub(super) async fn mutate(
         &self,
-        ask: &Ask,
+        ask: &WriteRequest,
         operation: Operation,
         object: &mut Value,
         old: Option<&Value>,
@@ -22,7 +22,7 @@ impl Registry {
 
     pub(super) async fn admit(
         &self,
-        ask: &Ask,
+        ask: &WriteRequest,
         operation: Operation,
         object: &Value,
         old: Option<&Value>,
@@ -36,7 +36,7 @@ impl Registry {
     /// Both phases at once, for what is not stored as it is sent: a deletion (`Null`), or the body of an action.
     pub(super) async fn admit_whole(
         &self,
-        ask: &Ask,
+        ask: &WriteRequest,
         operation: Operation,
         object: &mut Value,
         old: Option<&Value>,
@@ -46,12 +46,12 @@ impl Registry {
     }
 
     /// Admission of a created object that the registry does not store: a review, or a request for a token.
-    pub async fn admit_virtual(&self, ask: &Ask, object: &mut Value) -> Result<(), ApiError> {
+    pub async fn admit_virtual(&self, ask: &WriteRequest, object: &mut Value) -> Result<(), ApiError> {
         self.admit_whole(ask, Operation::Create, object, None).await
     }
 
     /// Whether who updates what is not there may create it.
-    pub(super) async fn authorize_create(&self, ask: &Ask) -> Result<(), ApiError> {
+    pub(super) async fn authorize_create(&self, ask: &WriteRequest) -> Result<(), ApiError> {
         match self.admission.get().filter(|_| !ask.internal) {
             Some(chain) => {
                 chain
@@ -63,13 +63,17 @@ impl Registry {
     }
 
     /// Admission of exec, attach, port-forward and proxy. `options` is the PodExecOptions or its like.
-    pub async fn admit_connect(&self, ask: &Ask, options: &mut Value) -> Result<(), ApiError> {
+    pub async fn admit_connect(&self, ask: &WriteRequest, options: &mut Value) -> Result<(), ApiError> {
         self.admit_whole(ask, Operation::Connect, options, None).await
     }
 }
 
-fn admission_request<'a>(ask: &'a Ask, operation: Operation, old: Option<&'a Value>) -> admission::Request<'a> {
-    admission::Request {
+fn admission_request<'a>(
+    ask: &'a WriteRequest,
+    operation: Operation,
+    old: Option<&'a Value>,
+) -> keelson_admission::Request<'a> {
+    keelson_admission::Request {
         operation,
         resource: &ask.resource,
         subresource: &ask.subresource,

@@ -1,8 +1,9 @@
 //! The watch caches of custom kinds, which come and go with their definitions.
 
-use crate::kinds::{Catalogue, Kind};
-use crate::storage::Storage;
-use crate::storage::cacher::Cacher;
+use crate::cacher::Cacher;
+use crate::catalogue::Catalogue;
+use keelson_kinds::Kind;
+use keelson_storage::Storage;
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;

@@ -1,9 +1,10 @@
 //! POST.
 
-use super::{Ask, Registry, Written, owners, put_bytes, size, stored};
-use crate::admission::Operation;
+use super::{Registry, WriteRequest, Written, managed_fields, put_bytes, size};
 use crate::allocation::Reservation;
-use crate::kinds;
+use keelson_admission::Operation;
+use keelson_kinds::stored;
+
 use keelson_machinery::meta;
 use keelson_machinery::status::{ApiError, FieldError};
 use serde_json::Value;
@@ -34,12 +35,17 @@ fn generate(base: &str) -> String {
 }
 
 impl Registry {
-    pub async fn create(&self, ask: &Ask, object: Value) -> Result<Written, ApiError> {
+    pub async fn create(&self, ask: &WriteRequest, object: Value) -> Result<Written, ApiError> {
         self.create_owned(ask, object, false).await
     }
 
     /// `applied`: the object says already who owns its fields.
-    pub(super) async fn create_owned(&self, ask: &Ask, mut object: Value, applied: bool) -> Result<Written, ApiError> {
+    pub(super) async fn create_owned(
+        &self,
+        ask: &WriteRequest,
+        mut object: Value,
+        applied: bool,
+    ) -> Result<Written, ApiError> {
         if ask.resource.custom().is_some_and(|c| c.definition.is_terminating) {
             let r = &ask.resource;
             let mut e = ApiError::method_not_allowed(&r.group, &r.plural, "create");
@@ -50,10 +56,10 @@ impl Registry {
         size::check_containers(&ask.resource, &object)?;
         let mut ask = ask.clone();
         ask.name = meta::name(&object).to_owned();
-        kinds::default(&ask.resource, &mut object);
+        keelson_kinds::default(&ask.resource, &mut object);
         size::check(&object, None).await?;
         if !applied {
-            owners::record(&ask, None, &mut object).await?;
+            managed_fields::record(&ask, None, &mut object).await?;
         }
         let entries = object["metadata"].get("managedFields").cloned();
         // Before there is a name or a uid, as upstream: a refusal then has the same words each time, and events of it
@@ -62,9 +68,9 @@ impl Registry {
             check_metadata(&ask, &mut object)?;
             ask.name = meta::name(&object).to_owned();
         }
-        owners::after_admission(&ask, entries, &mut object);
+        managed_fields::after_admission(&ask, entries, &mut object);
         // Admission may add what has defaults of its own (volumes, tolerations).
-        kinds::default(&ask.resource, &mut object);
+        keelson_kinds::default(&ask.resource, &mut object);
         let generated = meta::name(&object).is_empty();
         meta::set(&mut object, "uid", uuid::Uuid::new_v4().to_string());
         meta::set(
@@ -86,7 +92,7 @@ impl Registry {
         Err(ApiError::internal("no name could be generated"))
     }
 
-    async fn create_named(&self, ask: &Ask, object: Value) -> Result<Written, ApiError> {
+    async fn create_named(&self, ask: &WriteRequest, object: Value) -> Result<Written, ApiError> {
         let mut reservation = Reservation::default();
         let written = self.create_reserved(ask, object, &mut reservation).await;
         reservation.finish().await;
@@ -95,19 +101,19 @@ impl Registry {
 
     async fn create_reserved(
         &self,
-        ask: &Ask,
+        ask: &WriteRequest,
         mut object: Value,
         reservation: &mut Reservation,
     ) -> Result<Written, ApiError> {
         let r = &*ask.resource;
         let context = ask.context();
         // Only now: a Job's selector is made of its uid and its name.
-        kinds::prepare_for_create(&context, &mut object);
+        keelson_kinds::prepare_for_create(&context, &mut object);
         size::check(&object, None).await?;
         if let Some(allocation) = self.allocate(ask, &mut object, None, reservation) {
             allocation.await?;
         }
-        let errors = kinds::validate_create(&context, &object);
+        let errors = keelson_kinds::validate_create(&context, &object);
         if !errors.is_empty() {
             return Err(ApiError::invalid(&r.group, &r.kind, &ask.name, &errors));
         }
@@ -136,7 +142,7 @@ impl Registry {
     }
 }
 
-fn check_metadata(ask: &Ask, object: &mut Value) -> Result<(), ApiError> {
+fn check_metadata(ask: &WriteRequest, object: &mut Value) -> Result<(), ApiError> {
     let r = &*ask.resource;
     if !object.is_object() {
         return Err(ApiError::bad_request("the request's body is not an object"));
@@ -156,7 +162,7 @@ fn check_metadata(ask: &Ask, object: &mut Value) -> Result<(), ApiError> {
 }
 
 /// The body's namespace is the request's, or absent.
-pub(super) fn check_namespace(ask: &Ask, object: &mut Value) -> Result<(), ApiError> {
+pub(super) fn check_namespace(ask: &WriteRequest, object: &mut Value) -> Result<(), ApiError> {
     if !ask.resource.namespaced {
         meta::unset(object, "namespace");
         return Ok(());

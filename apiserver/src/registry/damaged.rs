@@ -1,42 +1,21 @@
-//! Stored values that cannot be read: what stands in their place, and how they are deleted.
+//! Deletes stored values that cannot be read.
 
-use super::delete::{DeleteOptions, Deleted, check_preconditions};
-use super::{Ask, Current, Registry, storage_error, stored};
-use crate::admission::Operation;
-use crate::kinds::Kind;
-use crate::storage::{KeyValue, encryption, keys};
+use super::delete::{Deleted, check_preconditions};
+use super::{Current, Registry, WriteRequest, storage_error};
+use keelson_admission::Operation;
+use keelson_api_common::DeleteOptions;
+use keelson_kinds::stored::{self, damaged::placeholder};
+use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
-use keelson_machinery::{codec, meta};
-use serde_json::{Value, json};
-
-/// The tree that stands for a damaged value: the name in its key, its uid and owners if they can be read, and `why` in
-/// the annotation [`meta::DAMAGED_ANNOTATION`].
-pub fn placeholder(kind: &Kind, kv: &KeyValue, why: &str) -> Value {
-    let (namespace, name) = keys::split(&kv.key, &keys::prefix(kind), kind.namespaced).unwrap_or_default();
-    let mut tree = json!({"metadata": {"name": name, "resourceVersion": kv.mod_revision.to_string()}});
-    if kind.namespaced {
-        meta::set(&mut tree, "namespace", namespace);
-    }
-    let envelope = codec::unwrap_envelope(&kv.value).ok();
-    let salvaged = envelope
-        .and_then(|e| codec::metadata_to_value(e.raw))
-        .unwrap_or_default();
-    for field in ["uid", "ownerReferences"] {
-        if let Some(value) = salvaged.get(field) {
-            meta::set(&mut tree, field, value.clone());
-        }
-    }
-    meta::set_annotation(&mut tree, meta::DAMAGED_ANNOTATION, why);
-    stored::set_gvk(kind, &mut tree);
-    tree
-}
+use keelson_storage::encryption;
+use serde_json::Value;
 
 impl Registry {
     /// Deletes an object that could not be read with `error`, which is returned unless the stored value is damaged. It
     /// goes at once: neither its finalizers nor its grace period are known. `None` when the race was lost.
     pub(super) async fn delete_damaged(
         &self,
-        ask: &Ask,
+        ask: &WriteRequest,
         options: &DeleteOptions,
         error: ApiError,
     ) -> Result<Option<Deleted>, ApiError> {

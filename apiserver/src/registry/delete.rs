@@ -1,12 +1,13 @@
 //! DELETE of one object and of collections: preconditions, grace, finalizers, propagation
 //! (upstream: apiserver/pkg/registry/rest/delete.go and registry/generic/registry/store.go).
 
-use super::{Ask, Current, RACE_RETRIES_MAX, Registry, put, storage_error};
-use crate::admission::Operation;
-use crate::storage::Guarded;
-use crate::storage::cacher::ListOptions;
+use super::{Current, RACE_RETRIES_MAX, Registry, WriteRequest, put, storage_error};
+use crate::cacher::ListOptions;
+use keelson_admission::Operation;
+use keelson_api_common::DeleteOptions;
 use keelson_machinery::meta;
 use keelson_machinery::status::{ApiError, FieldError};
+use keelson_storage::Guarded;
 use serde_json::{Value, json};
 
 const ORPHAN: &str = "orphan";
@@ -18,65 +19,6 @@ const COLLECTION_PAGE: u64 = 500;
 /// Objects of a collection that are deleted at once, so that they share an fsync.
 const COLLECTION_DELETES_MAX: usize = 50;
 
-/// `metav1.DeleteOptions`, what is used of it.
-#[derive(Clone, Debug, Default)]
-pub struct DeleteOptions {
-    pub grace_period_seconds: Option<i64>,
-    pub uid: Option<String>,
-    pub resource_version: Option<String>,
-    pub propagation: Option<String>,
-    pub orphan_dependents: Option<bool>,
-}
-
-impl DeleteOptions {
-    pub fn parse(v: &Value) -> Result<Self, ApiError> {
-        let text = |v: &Value| v.as_str().map(str::to_owned);
-        let o = DeleteOptions {
-            grace_period_seconds: v["gracePeriodSeconds"].as_i64(),
-            uid: text(&v["preconditions"]["uid"]),
-            resource_version: text(&v["preconditions"]["resourceVersion"]),
-            propagation: text(&v["propagationPolicy"]),
-            orphan_dependents: v["orphanDependents"].as_bool(),
-        };
-        o.validate()?;
-        Ok(o)
-    }
-
-    pub fn validate(&self) -> Result<(), ApiError> {
-        let mut errors = Vec::new();
-        if let Some(p) = &self.propagation {
-            if self.orphan_dependents.is_some() {
-                errors.push(FieldError::invalid(
-                    "propagationPolicy",
-                    &p.as_str().into(),
-                    "orphanDependents and deletionPropagation cannot be both set",
-                ));
-            }
-            if !matches!(p.as_str(), "Foreground" | "Background" | "Orphan") {
-                errors.push(FieldError::not_supported(
-                    "propagationPolicy",
-                    &p.as_str().into(),
-                    &["Foreground", "Background", "Orphan", "nil"],
-                ));
-            }
-        }
-        if errors.is_empty() {
-            Ok(())
-        } else {
-            Err(ApiError::invalid("meta.k8s.io", "DeleteOptions", "", &errors))
-        }
-    }
-
-    fn policy(&self) -> Option<&str> {
-        match (&self.propagation, self.orphan_dependents) {
-            (Some(p), _) => Some(p),
-            (None, Some(true)) => Some("Orphan"),
-            (None, Some(false)) => Some("Background"),
-            (None, None) => None,
-        }
-    }
-}
-
 /// What a deletion came to.
 #[derive(Debug)]
 pub enum Deleted {
@@ -87,7 +29,7 @@ pub enum Deleted {
 }
 
 impl Registry {
-    pub async fn delete(&self, ask: &Ask, options: &DeleteOptions) -> Result<Deleted, ApiError> {
+    pub async fn delete(&self, ask: &WriteRequest, options: &DeleteOptions) -> Result<Deleted, ApiError> {
         if options.policy().is_none() && ask.resource.is("batch", "jobs") {
             ask.warnings.add([JOB_ORPHANS_PODS.to_owned()]);
         }
@@ -115,7 +57,7 @@ impl Registry {
 
     async fn delete_current(
         &self,
-        ask: &Ask,
+        ask: &WriteRequest,
         options: &DeleteOptions,
         current: Current,
     ) -> Result<Option<Deleted>, ApiError> {
@@ -162,7 +104,7 @@ impl Registry {
     }
 
     /// Takes the key away; `None` when the race was lost.
-    pub(super) async fn remove(&self, ask: &Ask, current: &Current) -> Result<Option<()>, ApiError> {
+    pub(super) async fn remove(&self, ask: &WriteRequest, current: &Current) -> Result<Option<()>, ApiError> {
         if ask.dry_run {
             return Ok(Some(()));
         }
@@ -184,7 +126,7 @@ impl Registry {
     /// An update took the last finalizer off a deleted object: it goes now. Watchers see its state before.
     pub(super) async fn remove_finished(
         &self,
-        ask: &Ask,
+        ask: &WriteRequest,
         current: &Current,
         last: Value,
     ) -> Result<Option<Value>, ApiError> {
@@ -194,7 +136,7 @@ impl Registry {
     /// Deletes what the selectors choose; returns the last states, as text: all trees together could be too large.
     pub async fn delete_collection(
         &self,
-        ask: &Ask,
+        ask: &WriteRequest,
         options: &DeleteOptions,
         mut list: ListOptions,
     ) -> Result<Vec<String>, ApiError> {
@@ -210,7 +152,7 @@ impl Registry {
             let at_once = match page
                 .items
                 .iter()
-                .any(|o| o.value.len() > crate::limits::LIGHT_BYTES_MAX)
+                .any(|o| o.value.len() > keelson_api_common::limits::LIGHT_BYTES_MAX)
             {
                 true => 1,
                 false => (page.items.len() / 8).clamp(1, COLLECTION_DELETES_MAX),
@@ -218,7 +160,7 @@ impl Registry {
             for batch in page.items.chunks(at_once) {
                 let mut deletions = Vec::with_capacity(batch.len());
                 for o in batch {
-                    let one = Ask {
+                    let one = WriteRequest {
                         name: o.meta.name.clone(),
                         namespace: o.meta.namespace.clone(),
                         ..ask.clone()
@@ -242,7 +184,7 @@ impl Registry {
     }
 }
 
-pub(super) fn check_preconditions(ask: &Ask, current: &Current, o: &DeleteOptions) -> Result<(), ApiError> {
+pub(super) fn check_preconditions(ask: &WriteRequest, current: &Current, o: &DeleteOptions) -> Result<(), ApiError> {
     // Here upstream's error names the kind, not the resource.
     let conflict = |why: String| {
         let r = &ask.resource;

@@ -4,12 +4,12 @@
 //! The disruption controller keeps a budget's status; an eviction spends one of `disruptionsAllowed` and leaves the
 //! pod's name in `disruptedPods`, until the controller has seen the pod go.
 
-use super::delete::DeleteOptions;
 use super::pods::set_condition;
-use super::{Ask, Current, MODIFIED, RACE_RETRIES_MAX, Registry, put};
-use crate::admission::Operation;
-use crate::kinds;
-use crate::storage::cacher::ListOptions;
+use super::{Current, MODIFIED, RACE_RETRIES_MAX, Registry, WriteRequest, put};
+use keelson_admission::Operation;
+use keelson_api_common::DeleteOptions;
+
+use crate::cacher::ListOptions;
 use keelson_machinery::labels::Selector;
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
@@ -29,7 +29,7 @@ enum Verdict {
 
 impl Registry {
     /// Deletes a pod unless a PodDisruptionBudget forbids it now.
-    pub async fn evict(&self, ask: &Ask, eviction: &Value) -> Result<(), ApiError> {
+    pub async fn evict(&self, ask: &WriteRequest, eviction: &Value) -> Result<(), ApiError> {
         let mut eviction = eviction.clone();
         self.mutate(ask, Operation::Create, &mut eviction, None).await?;
         if meta::name(&eviction) != ask.name {
@@ -41,7 +41,7 @@ impl Registry {
         let dry_run = dry_run(ask, &eviction["deleteOptions"])?;
         self.admit(ask, Operation::Create, &eviction, None).await?;
         // What follows was admitted as an eviction.
-        let ask = &Ask {
+        let ask = &WriteRequest {
             dry_run,
             internal: true,
             subresource: String::new(),
@@ -66,7 +66,7 @@ impl Registry {
         Err(ask.conflict(MODIFIED))
     }
 
-    async fn evict_guarded(&self, ask: &Ask, options: &DeleteOptions, pod: Current) -> Result<(), ApiError> {
+    async fn evict_guarded(&self, ask: &WriteRequest, options: &DeleteOptions, pod: Current) -> Result<(), ApiError> {
         match self.ask_budget(ask, &pod.value).await? {
             Verdict::Free => self.condition_and_delete(ask, options).await,
             Verdict::WhileUnready(budget) => {
@@ -83,7 +83,7 @@ impl Registry {
     }
 
     /// Tells the pod's owner and its containers' judges why it goes, then deletes it.
-    async fn condition_and_delete(&self, ask: &Ask, options: &DeleteOptions) -> Result<(), ApiError> {
+    async fn condition_and_delete(&self, ask: &WriteRequest, options: &DeleteOptions) -> Result<(), ApiError> {
         let mut options = options.clone();
         let mut marked = ask.dry_run;
         for _ in 0..RACE_RETRIES_MAX {
@@ -112,8 +112,8 @@ impl Registry {
         self.delete(ask, &options).await.map(drop)
     }
 
-    async fn ask_budget(&self, ask: &Ask, pod: &Value) -> Result<Verdict, ApiError> {
-        let kind = kinds::find("policy", "v1", "poddisruptionbudgets")
+    async fn ask_budget(&self, ask: &WriteRequest, pod: &Value) -> Result<Verdict, ApiError> {
+        let kind = keelson_kinds::find("policy", "v1", "poddisruptionbudgets")
             .ok_or_else(|| ApiError::internal("no such resource: poddisruptionbudgets"))?;
         let labels = entries(&pod["metadata"]["labels"]);
         let labels = labels.map(|(k, v)| (k.clone(), v.as_str().unwrap_or_default().to_owned()));
@@ -147,7 +147,7 @@ impl Registry {
                 "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.",
             ));
         }
-        let one = Ask {
+        let one = WriteRequest {
             resource: kind.clone(),
             name: meta::name(&budget).to_owned(),
             ..ask.clone()
@@ -163,7 +163,7 @@ impl Registry {
     }
 
     /// Takes one disruption off the budget.
-    async fn spend(&self, budget: &Ask, pod: &str) -> Result<(), ApiError> {
+    async fn spend(&self, budget: &WriteRequest, pod: &str) -> Result<(), ApiError> {
         for _ in 0..RACE_RETRIES_MAX {
             let current = self.current(budget).await?.ok_or_else(|| budget.not_found())?;
             let mut new = current.value;
@@ -190,7 +190,7 @@ impl Registry {
 }
 
 /// The request's query and the eviction's own options may each ask for a dry run; if both say something, the same.
-fn dry_run(ask: &Ask, options: &Value) -> Result<bool, ApiError> {
+fn dry_run(ask: &WriteRequest, options: &Value) -> Result<bool, ApiError> {
     match items(&options["dryRun"]) {
         [] => Ok(ask.dry_run),
         list if list.iter().all(|v| v == "All") => Ok(true),

@@ -1,10 +1,10 @@
 //! The registry as the server's own parts use it.
 
-use super::{Ask, Registry};
-use crate::auth::UserInfo;
-use crate::kinds::Kind;
-use crate::objects::{Change, Labels, LazyList, Objects};
-use crate::storage::cacher::{EventType, ListOptions, WatchEvent, WatchOptions};
+use super::{Registry, WriteRequest};
+use crate::cacher::{EventType, ListOptions, WatchEvent, WatchOptions};
+use keelson_api_common::UserInfo;
+use keelson_kinds::Kind;
+use keelson_kinds::objects::{Caches, Change, Follower, Labels, LazyList, Objects, Served};
 use keelson_machinery::labels::{FieldSelector, Selector};
 use keelson_machinery::status::ApiError;
 use serde_json::Value;
@@ -27,8 +27,13 @@ pub(crate) fn system_user() -> UserInfo {
 }
 
 impl Registry {
-    pub(crate) fn internal(resource: &Arc<Kind>, namespace: &str, name: &str) -> Ask {
-        Ask {
+    /// Reads and writes as the server itself, without admission.
+    pub(crate) fn objects(self: &Arc<Self>) -> Arc<dyn Objects> {
+        Arc::new(Internal(self.clone()))
+    }
+
+    pub(crate) fn internal(resource: &Arc<Kind>, namespace: &str, name: &str) -> WriteRequest {
+        WriteRequest {
             resource: resource.clone(),
             namespace: namespace.to_owned(),
             name: name.to_owned(),
@@ -59,17 +64,20 @@ impl Registry {
     }
 }
 
+struct Internal(Arc<Registry>);
+
 #[async_trait::async_trait]
-impl Objects for Arc<Registry> {
+impl Objects for Internal {
     async fn get(&self, resource: &Arc<Kind>, namespace: &str, name: &str) -> Result<Option<Value>, ApiError> {
         Ok(self
+            .0
             .current(&Registry::internal(resource, namespace, name))
             .await?
             .map(|c| c.value))
     }
 
     async fn list(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError> {
-        self.all(resource, namespace).await
+        self.0.all(resource, namespace).await
     }
 
     async fn list_known_in(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError> {
@@ -78,11 +86,11 @@ impl Objects for Arc<Registry> {
             resource_version: "0".to_owned(),
             ..ListOptions::default()
         };
-        self.list_trees(resource, o).await
+        self.0.list_trees(resource, o).await
     }
 
     async fn create(&self, resource: &Arc<Kind>, namespace: &str, object: Value) -> Result<Value, ApiError> {
-        let made = Registry::create(self, &Registry::internal(resource, namespace, ""), object).await?;
+        let made = Registry::create(&self.0, &Registry::internal(resource, namespace, ""), object).await?;
         made.into_tree(resource)
     }
 
@@ -91,7 +99,7 @@ impl Objects for Arc<Registry> {
             namespace: namespace.to_owned(),
             ..ListOptions::default()
         };
-        let (page, resource) = (self.cacher(resource)?.list(&options).await?, resource.clone());
+        let (page, resource) = (self.0.cacher(resource)?.list(&options).await?, resource.clone());
         Ok(Box::new(
             page.items.into_iter().map(move |object| object.tree(&resource)),
         ))
@@ -103,7 +111,7 @@ impl Objects for Arc<Registry> {
         name: &str,
         keys: &[&'static str],
     ) -> Result<Option<Labels>, ApiError> {
-        let cache = self.cacher(resource)?;
+        let cache = self.0.cacher(resource)?;
         let object = match cache.get("", name, "0").await? {
             None => cache.get("", name, "").await?,
             known => known,
@@ -122,7 +130,7 @@ impl Objects for Arc<Registry> {
         name: &str,
         object: Value,
     ) -> Result<Value, ApiError> {
-        let updated = Registry::update(self, &Registry::internal(resource, namespace, name), object).await?;
+        let updated = Registry::update(&self.0, &Registry::internal(resource, namespace, name), object).await?;
         updated.object.into_tree(resource)
     }
 
@@ -135,12 +143,15 @@ impl Objects for Arc<Registry> {
     ) -> Result<Value, ApiError> {
         let mut ask = Registry::internal(resource, namespace, name);
         ask.subresource = "status".into();
-        Registry::update(self, &ask, object).await?.object.into_tree(resource)
+        Registry::update(&self.0, &ask, object)
+            .await?
+            .object
+            .into_tree(resource)
     }
 
     async fn watch(&self, resource: &Arc<Kind>) -> Result<mpsc::Receiver<Change>, ApiError> {
         let (tx, rx) = mpsc::channel(FEED_LEN);
-        let (this, resource) = (self.clone(), resource.clone());
+        let (this, resource) = (self.0.clone(), resource.clone());
         // The first read is the caller's to see fail.
         let mut first = Some(this.cacher(&resource)?.list(&ListOptions::default()).await?);
         tokio::spawn(async move {
@@ -157,7 +168,7 @@ impl Objects for Arc<Registry> {
                     if tx.send(Change::Reset(all)).await.is_err() {
                         return;
                     }
-                    if this.follow(&resource, page.revision, &tx).await.is_none() {
+                    if this.forward(&resource, page.revision, &tx).await.is_none() {
                         return;
                     }
                 }
@@ -172,9 +183,48 @@ impl Objects for Arc<Registry> {
     }
 }
 
+#[async_trait::async_trait]
+impl Caches for Registry {
+    fn served(&self) -> Arc<dyn Served> {
+        self.catalogue()
+    }
+
+    fn follow(&self, kind: &Arc<Kind>, follower: Arc<dyn Follower>) -> Result<(), ApiError> {
+        self.cacher(kind).map(|cache| cache.add_follower(follower))
+    }
+
+    async fn caught_up(&self, kind: &Arc<Kind>) -> Result<(), ApiError> {
+        self.cacher(kind)?.caught_up().await
+    }
+
+    async fn select(
+        &self,
+        kind: &Arc<Kind>,
+        namespace: &str,
+        name: &str,
+        labels: Selector,
+    ) -> Result<Vec<Value>, ApiError> {
+        let mut options = ListOptions {
+            namespace: namespace.to_owned(),
+            labels,
+            resource_version: "0".into(),
+            ..ListOptions::default()
+        };
+        options
+            .fields
+            .terms
+            .extend((!name.is_empty()).then(|| ("metadata.name".into(), true, name.into())));
+        self.list_trees(kind, options).await
+    }
+
+    async fn read(&self, kind: &Arc<Kind>, name: &str) -> Result<Value, ApiError> {
+        self.get(&Registry::internal(kind, "", name)).await
+    }
+}
+
 impl Registry {
     /// Hands changes on until the watch is cut (`Some`) or nobody listens (`None`).
-    async fn follow(&self, resource: &Arc<Kind>, from: u64, tx: &mpsc::Sender<Change>) -> Option<()> {
+    async fn forward(&self, resource: &Arc<Kind>, from: u64, tx: &mpsc::Sender<Change>) -> Option<()> {
         let mut revision = from;
         loop {
             let o = WatchOptions {

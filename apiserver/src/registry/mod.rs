@@ -6,34 +6,35 @@
 mod admit;
 mod caches;
 mod create;
-pub mod damaged;
+mod damaged;
 pub mod delete;
 mod eviction;
 mod internal;
-mod owners;
+mod managed_fields;
 mod patch;
 mod pods;
 mod scale;
 pub(crate) mod size;
-pub mod stored;
 mod update;
 
-use crate::limits::WARNINGS_MAX;
 use caches::CustomCaches;
-pub use owners::SERVER;
+use keelson_api_common::Warnings;
+use keelson_kinds::stored;
+pub use keelson_kinds::stored::Written;
+pub use managed_fields::SERVER;
 pub use patch::{Patch, PatchType};
-pub use stored::Written;
 pub use update::Updated;
 
-use crate::admission;
 use crate::allocation::{Allocators, Reservation};
-use crate::auth::UserInfo;
-use crate::kinds::{self, Catalogue, Kind, Name, Sources};
-use crate::opaque::Opaque;
-use crate::storage::cacher::Cacher;
-use crate::storage::{self, Guarded, Revision, Storage, keys};
+use crate::cacher::Cacher;
+use crate::catalogue::{Catalogue, Sources};
 use arc_swap::ArcSwap;
+use keelson_api_common::UserInfo;
+use keelson_api_common::opaque::Opaque;
+use keelson_kinds::stored::keys;
+use keelson_kinds::{Kind, Name};
 use keelson_machinery::status::ApiError;
+use keelson_storage::{Guarded, Revision, Storage};
 use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::{BTreeSet, HashMap};
@@ -47,7 +48,7 @@ const RACE_RETRIES_MAX: usize = 16;
 
 /// What a write is about and who asks for it.
 #[derive(Clone, Debug)]
-pub struct Ask {
+pub struct WriteRequest {
     pub resource: Arc<Kind>,
     pub namespace: String,
     pub name: String,
@@ -61,39 +62,18 @@ pub struct Ask {
     /// What the client is warned of, whatever becomes of the write.
     pub warnings: Warnings,
     /// What only webhooks and policies are told.
-    pub options: admission::Options,
+    pub options: keelson_admission::Options,
 }
 
-/// Warnings for a client, from wherever something notices them; each text once, and at most [`WARNINGS_MAX`].
-#[derive(Clone, Debug, Default)]
-pub struct Warnings(Arc<Mutex<Vec<String>>>);
-
-impl Warnings {
-    pub fn add(&self, texts: impl IntoIterator<Item = String>) {
-        let mut all = self.0.lock();
-        for text in texts {
-            if all.len() >= WARNINGS_MAX {
-                break;
-            }
-            if !text.is_empty() && !all.contains(&text) {
-                all.push(text);
-            }
-        }
-    }
-    pub fn take(&self) -> Vec<String> {
-        std::mem::take(&mut self.0.lock())
-    }
-}
-
-impl Ask {
+impl WriteRequest {
     fn not_found(&self) -> ApiError {
         ApiError::not_found(&self.resource.group, &self.resource.plural, &self.name)
     }
     fn conflict(&self, why: &str) -> ApiError {
         ApiError::conflict(&self.resource.group, &self.resource.plural, &self.name, why)
     }
-    fn context(&self) -> kinds::Context<'_> {
-        kinds::Context {
+    fn context(&self) -> keelson_kinds::Context<'_> {
+        keelson_kinds::Context {
             resource: &self.resource,
             subresource: &self.subresource,
             dry_run: self.dry_run,
@@ -138,7 +118,7 @@ pub struct Registry {
     watching: Mutex<CancellationToken>,
     /// The server's metrics.
     pub(crate) metrics: keelson_metrics::Registry,
-    admission: OnceLock<admission::Chain>,
+    admission: OnceLock<keelson_admission::Chain>,
     event_ttl: Duration,
     stop: CancellationToken,
 }
@@ -152,9 +132,9 @@ impl Registry {
         stop: CancellationToken,
     ) -> Arc<Self> {
         let mut cachers = HashMap::new();
-        for kind in kinds::built_in()
+        for kind in keelson_kinds::built_in()
             .iter()
-            .chain(kinds::optional())
+            .chain(keelson_kinds::optional())
             .filter(|k| k.is_stored() && k.is_stored_version())
         {
             cachers.insert(
@@ -192,7 +172,7 @@ impl Registry {
     }
 
     /// Admission looks at objects through the registry, so it comes after it.
-    pub fn set_admission(&self, chain: admission::Chain) {
+    pub fn set_admission(&self, chain: keelson_admission::Chain) {
         let _ = self.admission.set(chain);
     }
 
@@ -231,10 +211,10 @@ impl Registry {
     }
 
     /// The object as it is stored now; a linearizable read.
-    pub(crate) async fn current(&self, ask: &Ask) -> Result<Option<Current>, ApiError> {
+    pub(crate) async fn current(&self, ask: &WriteRequest) -> Result<Option<Current>, ApiError> {
         let (kv, _) = self.storage.get(&ask.key()).await.map_err(storage_error)?;
         let Some(kv) = kv else { return Ok(None) };
-        storage::encryption::require_plain(&kv)?;
+        keelson_storage::encryption::require_plain(&kv)?;
         size::before_decoding(&kv.value).await?;
         let served = Written::read(&ask.resource, kv.value.clone(), kv.mod_revision).await?;
         Ok(Some(Current {
@@ -246,7 +226,7 @@ impl Registry {
     }
 
     /// GET of one object.
-    pub async fn get(&self, ask: &Ask) -> Result<Value, ApiError> {
+    pub async fn get(&self, ask: &WriteRequest) -> Result<Value, ApiError> {
         if ask.subresource == "scale" {
             return self.get_scale(ask).await;
         }
@@ -264,9 +244,9 @@ impl Registry {
 }
 
 /// What a failed store is to who reads or writes one object.
-pub fn storage_error(e: storage::Error) -> ApiError {
+pub fn storage_error(e: keelson_storage::Error) -> ApiError {
     match e {
-        storage::Error::Future => ApiError::timeout("Too large resource version", 1),
+        keelson_storage::Error::Future => ApiError::timeout("Too large resource version", 1),
         other => other.into(),
     }
 }
@@ -274,7 +254,7 @@ pub fn storage_error(e: storage::Error) -> ApiError {
 /// Writes bytes under the guard; `None` when the race was lost.
 async fn put_bytes(
     registry: &Registry,
-    ask: &Ask,
+    ask: &WriteRequest,
     bytes: Vec<u8>,
     expected: Revision,
     reservation: &mut Reservation,
@@ -285,9 +265,8 @@ async fn put_bytes(
     let written = registry.storage.put(&ask.key(), bytes.clone(), expected, ttl).await;
     match &written {
         Ok(Guarded::Done(revision)) => reservation.stored(*revision),
-        Ok(Guarded::Conflict { .. }) | Err(storage::Error::TooLarge | storage::Error::Unavailable(_)) => {
-            reservation.refused()
-        }
+        Ok(Guarded::Conflict { .. })
+        | Err(keelson_storage::Error::TooLarge | keelson_storage::Error::Unavailable(_)) => reservation.refused(),
         Err(_) => {}
     }
     match written.map_err(storage_error)? {
@@ -297,7 +276,12 @@ async fn put_bytes(
 }
 
 /// Writes a tree under the guard, and gives it as readers get it: see [`put_bytes`].
-async fn put(registry: &Registry, ask: &Ask, value: &Value, expected: Revision) -> Result<Option<Value>, ApiError> {
+async fn put(
+    registry: &Registry,
+    ask: &WriteRequest,
+    value: &Value,
+    expected: Revision,
+) -> Result<Option<Value>, ApiError> {
     let bytes = stored::encode(&ask.resource, value.clone()).await?;
     let written = put_bytes(registry, ask, bytes, expected, &mut Reservation::default()).await?;
     written.map(|w| w.into_tree(&ask.resource)).transpose()

@@ -2,7 +2,7 @@
 
 use super::create::check_namespace;
 use super::update::{Updated, check_name};
-use super::{Ask, MODIFIED, RACE_RETRIES_MAX, Registry, Written, owners, size};
+use super::{MODIFIED, RACE_RETRIES_MAX, Registry, WriteRequest, Written, managed_fields, size};
 use bytes::Bytes;
 use keelson_machinery::patch::{Error, json_patch, merge_patch};
 use keelson_machinery::status::{ApiError, FieldError};
@@ -40,7 +40,7 @@ impl Patch {
     }
 
     /// The object as the patch makes it; with who owns its fields if it was applied.
-    async fn on(&self, ask: &Ask, before: &Value) -> Result<Value, ApiError> {
+    async fn on(&self, ask: &WriteRequest, before: &Value) -> Result<Value, ApiError> {
         let mut after = match self.kind {
             PatchType::Apply { .. } => Value::Null,
             _ => before.clone(),
@@ -58,14 +58,14 @@ impl Patch {
                 })?;
                 strategic::apply(id, &mut after, &self.tree).map_err(refused)?;
             }
-            PatchType::Apply { force } => after = owners::apply(ask, Some(before), &self.tree, force).await?,
+            PatchType::Apply { force } => after = managed_fields::apply(ask, Some(before), &self.tree, force).await?,
         }
         Ok(after)
     }
 
     /// The error for a patch whose outcome does not fit the kind. As upstream's, it shows that outcome, but of a strategic
     /// patch the patch itself.
-    async fn unfit_outcome(&self, ask: &Ask, before: &Value, why: &str) -> ApiError {
+    async fn unfit_outcome(&self, ask: &WriteRequest, before: &Value, why: &str) -> ApiError {
         let shown = match self.kind {
             PatchType::Apply { .. } => return ApiError::bad_request(why),
             PatchType::Strategic => go_text::plain(&self.tree),
@@ -90,7 +90,7 @@ impl Registry {
     /// `check` looks at the patched tree (unknown fields) before it is written.
     pub async fn patch(
         &self,
-        ask: &Ask,
+        ask: &WriteRequest,
         patch: &Patch,
         check: impl Fn(&mut Value) -> Result<(), String>,
     ) -> Result<Updated, ApiError> {
@@ -143,7 +143,7 @@ impl Registry {
     /// Applies what is not there yet.
     async fn apply_new(
         &self,
-        ask: &Ask,
+        ask: &WriteRequest,
         patch: &Patch,
         check: &impl Fn(&mut Value) -> Result<(), String>,
     ) -> Result<Updated, ApiError> {
@@ -155,7 +155,7 @@ impl Registry {
         }
         self.authorize_create(ask).await?;
         let force = matches!(patch.kind, PatchType::Apply { force: true });
-        let mut object = owners::apply(ask, None, &patch.tree, force).await?;
+        let mut object = managed_fields::apply(ask, None, &patch.tree, force).await?;
         check(&mut object).map_err(ApiError::bad_request)?;
         if meta::name(&object).is_empty() {
             meta::set(&mut object, "name", ask.name.as_str());

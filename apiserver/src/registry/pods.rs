@@ -1,16 +1,17 @@
 //! Binding of a pod to a node, and the conditions that the server itself writes.
 
-use super::{Ask, RACE_RETRIES_MAX, Registry, put_bytes, stored};
-use crate::admission::Operation;
+use super::{RACE_RETRIES_MAX, Registry, WriteRequest, put_bytes};
+use keelson_admission::Operation;
+use keelson_kinds::stored;
 use keelson_machinery::meta;
 use keelson_machinery::status::{ApiError, FieldError};
 use serde_json::{Value, json};
 
 impl Registry {
     /// Assigns a pod to a node (upstream: pkg/registry/core/pod/storage.BindingREST).
-    pub async fn bind(&self, ask: &Ask, binding: &Value) -> Result<(), ApiError> {
+    pub async fn bind(&self, ask: &WriteRequest, binding: &Value) -> Result<(), ApiError> {
         // A Binding that is posted to `bindings` is the older way to the same.
-        let ask = &Ask {
+        let ask = &WriteRequest {
             subresource: "binding".into(),
             ..ask.clone()
         };
@@ -68,7 +69,7 @@ impl Registry {
     }
 }
 
-fn target<'a>(ask: &Ask, binding: &'a Value) -> Result<&'a str, ApiError> {
+fn target<'a>(ask: &WriteRequest, binding: &'a Value) -> Result<&'a str, ApiError> {
     let target = &binding["target"];
     let (kind, node) = (target["kind"].as_str(), target["name"].as_str());
     let invalid = |e: FieldError| Err(ApiError::invalid("", "Binding", &ask.name, &[e]));

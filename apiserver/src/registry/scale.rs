@@ -1,9 +1,9 @@
 //! The `scale` subresource of workloads, and of custom kinds that say where their replicas stand.
 
-use super::{Ask, MODIFIED, RACE_RETRIES_MAX, Registry, owners};
-use crate::admission::Operation;
-use crate::kinds::Kind;
-use keelson_machinery::definitions::Scale;
+use super::{MODIFIED, RACE_RETRIES_MAX, Registry, WriteRequest, managed_fields};
+use keelson_admission::Operation;
+use keelson_kinds::Kind;
+use keelson_kinds::crd::Scale;
 use keelson_machinery::labels::Selector;
 use keelson_machinery::schema::TypeId;
 use keelson_machinery::status::{ApiError, FieldError};
@@ -47,7 +47,7 @@ pub(super) fn scale_to_change(kind: &Kind, o: &Value) -> Result<Value, ApiError>
             })
         }
     };
-    owners::show_scale(kind, o, &mut scale);
+    managed_fields::show_scale(kind, o, &mut scale);
     Ok(scale)
 }
 
@@ -83,16 +83,16 @@ fn set_replicas(kind: &Kind, object: &mut Value, replicas: i64) -> Result<(), Ap
 }
 
 impl Registry {
-    pub(super) async fn get_scale(&self, ask: &Ask) -> Result<Value, ApiError> {
+    pub(super) async fn get_scale(&self, ask: &WriteRequest) -> Result<Value, ApiError> {
         let current = self.current(ask).await?.ok_or_else(|| ask.not_found())?;
         scale_of(&ask.resource, &current.value).map(plain)
     }
 
     /// `owned`: the Scale says already who owns its fields.
-    pub(super) async fn update_scale(&self, ask: &Ask, scale: &Value, owned: bool) -> Result<Value, ApiError> {
+    pub(super) async fn update_scale(&self, ask: &WriteRequest, scale: &Value, owned: bool) -> Result<Value, ApiError> {
         let wanted = meta::resource_version(scale);
         // Admission sees the Scale, not the workload.
-        let main = Ask {
+        let main = WriteRequest {
             subresource: String::new(),
             internal: true,
             ..ask.clone()
@@ -101,7 +101,7 @@ impl Registry {
             let current = self.current(&main).await?.ok_or_else(|| ask.not_found())?;
             let (mut scale, old) = (scale.clone(), scale_to_change(&ask.resource, &current.value)?);
             if !owned {
-                owners::record(ask, Some(&old), &mut scale).await?;
+                managed_fields::record(ask, Some(&old), &mut scale).await?;
             }
             self.admit_whole(ask, Operation::Update, &mut scale, Some(&old)).await?;
             let replicas = scale["spec"]["replicas"].as_i64().unwrap_or(0);
@@ -117,7 +117,7 @@ impl Registry {
             }
             let mut new = current.value.clone();
             set_replicas(&ask.resource, &mut new, replicas)?;
-            owners::keep_scale(&ask.resource, &scale, &mut new);
+            managed_fields::keep_scale(&ask.resource, &scale, &mut new);
             if let Some(written) = self.write(&main, &current, new, true).await? {
                 let object = written.into_tree(&ask.resource)?;
                 return scale_of(&ask.resource, &object).map(plain);

@@ -1,9 +1,9 @@
 //! Objects are measured before a tree is built of them, and again after each step that can enlarge them.
 
 use crate::heavy;
-use crate::kinds::Kind;
-use crate::limits::{LIGHT_BYTES_MAX, POD_CONTAINERS_MAX, POLICIES_TREE_BYTES_MAX, UNMEASURED_BYTES_MAX};
-use crate::storage::cacher::Object;
+use keelson_api_common::limits::{LIGHT_BYTES_MAX, POD_CONTAINERS_MAX, POLICIES_TREE_BYTES_MAX, UNMEASURED_BYTES_MAX};
+use keelson_kinds::Kind;
+use keelson_kinds::stored::Object;
 use keelson_machinery::schema::TypeId;
 use keelson_machinery::size::Size;
 use keelson_machinery::status::ApiError;

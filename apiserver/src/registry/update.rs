@@ -1,11 +1,11 @@
 //! PUT, and the part of PATCH that writes.
 
 use super::create::check_namespace;
-use super::{Ask, Current, MODIFIED, RACE_RETRIES_MAX, Registry, Written, owners, put_bytes, size, stored};
-use crate::admission::Operation;
+use super::{Current, MODIFIED, RACE_RETRIES_MAX, Registry, WriteRequest, Written, managed_fields, put_bytes, size};
 use crate::allocation::Reservation;
-use crate::kinds::{self, Kind};
-use crate::storage::keys;
+use keelson_admission::Operation;
+use keelson_kinds::Kind;
+use keelson_kinds::stored::{self, keys};
 use keelson_machinery::meta;
 use keelson_machinery::status::{ApiError, FieldError};
 use serde_json::Value;
@@ -19,7 +19,7 @@ pub struct Updated {
 
 impl Registry {
     /// Replaces an object, or one of its subresources.
-    pub async fn update(&self, ask: &Ask, mut object: Value) -> Result<Updated, ApiError> {
+    pub async fn update(&self, ask: &WriteRequest, mut object: Value) -> Result<Updated, ApiError> {
         check_name(ask, &object)?;
         if ask.subresource == "scale" {
             let scale = self.update_scale(ask, &object, false).await?;
@@ -73,7 +73,7 @@ impl Registry {
     /// already who owns its fields.
     pub(super) async fn write(
         &self,
-        ask: &Ask,
+        ask: &WriteRequest,
         current: &Current,
         new: Value,
         owned: bool,
@@ -86,7 +86,7 @@ impl Registry {
 
     async fn write_reserved(
         &self,
-        ask: &Ask,
+        ask: &WriteRequest,
         current: &Current,
         mut new: Value,
         owned: bool,
@@ -96,10 +96,10 @@ impl Registry {
         // An unconditional update is one of what is there now.
         meta::set(&mut new, "resourceVersion", current.revision.to_string());
         keep_system_fields(ask, &mut new, old)?;
-        kinds::default(r, &mut new);
+        keelson_kinds::default(r, &mut new);
         size::check(&new, Some(old)).await?;
         if !owned {
-            owners::record(ask, Some(old), &mut new).await?;
+            managed_fields::record(ask, Some(old), &mut new).await?;
         }
         let entries = new["metadata"].get("managedFields").cloned();
         // Admission first: what it adds must not escape the strategy (upstream: rest.DefaultUpdatedObjectInfo).
@@ -107,25 +107,25 @@ impl Registry {
             check_namespace(ask, &mut new)?;
             keep_system_fields(ask, &mut new, old)?;
         }
-        owners::after_admission(ask, entries, &mut new);
-        kinds::default(r, &mut new);
-        kinds::prepare_for_update(&ask.context(), &mut new, old);
+        managed_fields::after_admission(ask, entries, &mut new);
+        keelson_kinds::default(r, &mut new);
+        keelson_kinds::prepare_for_update(&ask.context(), &mut new, old);
         size::check(&new, Some(old)).await?;
         let context = ask.context();
         if let Some(allocation) = self.allocate(ask, &mut new, Some(old), reservation) {
             allocation.await?;
         }
-        let errors = kinds::validate_update(&context, &new, old);
+        let errors = keelson_kinds::validate_update(&context, &new, old);
         // An object that an earlier build accepted may be invalid as it stands. Its finalizers must still come off.
         let is_no_worse =
-            || meta::deletion_timestamp(old).is_some() && errors == kinds::validate_update(&context, old, old);
+            || meta::deletion_timestamp(old).is_some() && errors == keelson_kinds::validate_update(&context, old, old);
         if !errors.is_empty() && !is_no_worse() {
             return Err(ApiError::invalid(&r.group, &r.kind, &ask.name, &errors));
         }
         ask.warnings.add(r.strategy().warnings(&context, &new, Some(old)));
         self.admit(ask, Operation::Update, &new, Some(old)).await?;
         stored::set_gvk(r, &mut new);
-        owners::settle(r, old, &mut new)?;
+        managed_fields::settle(r, old, &mut new)?;
         let last = is_finished(r, &new, old).then(|| new.clone());
         let bytes = stored::encode(r, new).await?;
         if let Some(last) = last.filter(|_| !ask.dry_run) {
@@ -140,7 +140,7 @@ impl Registry {
 }
 
 /// The request was authorized for the name in its URL: the body may have no other.
-pub(super) fn check_name(ask: &Ask, object: &Value) -> Result<(), ApiError> {
+pub(super) fn check_name(ask: &WriteRequest, object: &Value) -> Result<(), ApiError> {
     match meta::name(object) {
         "" => Err(ApiError::bad_request(format!(
             "the name of the object ({} based on URL) was undeterminable: name must be provided",
@@ -155,7 +155,7 @@ pub(super) fn check_name(ask: &Ask, object: &Value) -> Result<(), ApiError> {
 }
 
 /// Fields that only the server writes.
-fn keep_system_fields(ask: &Ask, new: &mut Value, old: &Value) -> Result<(), ApiError> {
+fn keep_system_fields(ask: &WriteRequest, new: &mut Value, old: &Value) -> Result<(), ApiError> {
     let (had, has) = (meta::uid(old), meta::uid(new));
     if !has.is_empty() && has != had {
         let key = String::from_utf8_lossy(&ask.key()).into_owned();

@@ -8,11 +8,13 @@
 mod reading;
 mod scraper;
 
-use crate::kinds::{self, Kind, Priority};
+use crate::cacher::ListOptions;
+use crate::catalogue::Priority;
 use crate::registry::Registry;
-use crate::storage::cacher::{ListOptions, Object};
 use crate::streaming::Streaming;
 use futures::future::join_all;
+use keelson_kinds::Kind;
+use keelson_kinds::stored::Object;
 use keelson_machinery::quantity::{Format, Quantity};
 use keelson_machinery::status::ApiError;
 use keelson_machinery::{codec, resources, time};
@@ -123,7 +125,7 @@ impl ResourceMetrics {
 }
 
 fn core_kind(plural: &str) -> Result<&'static Arc<Kind>, ApiError> {
-    kinds::find("", "v1", plural).ok_or_else(|| ApiError::internal(format!("no such resource: {plural}")))
+    keelson_kinds::find("", "v1", plural).ok_or_else(|| ApiError::internal(format!("no such resource: {plural}")))
 }
 
 impl Measured {

@@ -1,23 +1,23 @@
 //! Puts the parts of a server together from its options.
 
 use super::{failed, start, store_failed};
-use crate::admission::Chain;
 use crate::aggregation::Aggregation;
 use crate::allocation::Allocators;
 use crate::allocation::repair::Repair;
-use crate::auth::authenticate::Authentication;
-use crate::auth::modes::{Mode, Modes};
-use crate::auth::rbac::Rbac;
-use crate::auth::static_tokens::StaticTokens;
-use crate::auth::tokens::Tokens;
-use crate::definitions::Definitions;
+use crate::crd::Definitions;
 use crate::endpoints::{self, Api};
-use crate::objects::Objects;
 use crate::options::Options;
 use crate::registry::Registry;
-use crate::reload::Reloader;
-use crate::storage::{Storage, encryption};
 use crate::streaming::Streaming;
+use keelson_admission::{Chain, ChainOptions};
+use keelson_api_common::reload::Reloader;
+use keelson_auth::authenticate::Authentication;
+use keelson_auth::modes::{Mode, Modes};
+use keelson_auth::rbac::Rbac;
+use keelson_auth::static_tokens::StaticTokens;
+use keelson_auth::tokens::{self, Tokens};
+use keelson_kinds::objects::{Caches, Objects};
+use keelson_storage::{Storage, encryption};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
@@ -35,7 +35,7 @@ pub(super) async fn compose(
     let storage = encryption::wrap(storage, &options.encryption, &reloader)
         .map_err(|e| failed("set up encryption at rest")(&e))?;
     let registry = Registry::new(storage, allocators, options.limits.event_ttl, metrics, stop.clone());
-    let objects: Arc<dyn Objects> = Arc::new(registry.clone());
+    let objects = registry.objects();
     let (rbac, repair) = tokio::join!(
         Rbac::start(objects.clone(), stop.clone()),
         Repair::start(registry.clone())
@@ -49,17 +49,38 @@ pub(super) async fn compose(
     let (keys, files) = service_account_keys(options)?;
     let tokens = Tokens::new(&keys, &options.service_account_issuer, objects.clone())
         .map_err(|e| failed(format!("use {files}"))(&e))?;
-    let tokens = Arc::new(tokens.with_access(&options.access));
+    let access = &options.access;
+    let tokens = Arc::new(tokens.with_settings(&tokens::Settings {
+        former_issuers: &access.former_issuers,
+        audiences: &access.audiences,
+        extends: access.extends_tokens,
+        jwks_uri: access.identity.jwks_uri.as_ref(),
+    }));
     let users = match &options.token_file {
         Some(path) => StaticTokens::read(path).map_err(|e| failed(format!("use {}", path.display()))(&e))?,
         None => StaticTokens::default(),
     };
-    let access = &options.access;
-    let authorizer =
-        Modes::start(access, &registry, rbac.clone(), &reloader).map_err(|e| failed("set up authorization")(&e))?;
-    let chain = Chain::standard(objects.clone(), rbac, authorizer.clone(), access);
-    let dialer = crate::webhooks::Dialer::new(&registry, options.aggregation.to_endpoints);
-    let chain = chain.with_dynamic(&registry, &dialer, access).await;
+    let caches: Arc<dyn Caches> = registry.clone();
+    let authorizer = Modes::start(
+        &access.authorization,
+        &access.identity,
+        &caches,
+        rbac.clone(),
+        &reloader,
+    )
+    .map_err(|e| failed("set up authorization")(&e))?;
+    let plugins = ChainOptions {
+        disabled_plugins: access.disabled_plugins.clone(),
+        settings: access.admission.clone(),
+        toleration_seconds: access.toleration_seconds,
+        workers: access.workers.clone(),
+    };
+    if access.admission.mutating_policies {
+        registry.serve(|sources| sources.optional = keelson_kinds::optional());
+    }
+    let chain = Chain::standard(objects.clone(), rbac, authorizer.clone(), &plugins);
+    let dialer = crate::service_resolver::dialer(&registry, options.aggregation.to_endpoints);
+    let chain = chain.with_dynamic(&caches, &dialer, &plugins).await;
     registry.set_admission(chain.map_err(|e| store_failed("load admission webhooks and policies")(&e))?);
     let streaming = Streaming::new(&options.kubelet, objects.clone(), stop.clone())
         .map_err(|e| failed("set up the way to kubelets")(&e))?;

@@ -2,23 +2,21 @@
 
 mod compose;
 
-use crate::auth::UserInfo;
-use crate::bootstrap;
 use crate::bootstrap::masters::MasterLease;
-use crate::connection;
 use crate::endpoints::{Api, Peer, StoreTrouble};
-use crate::fairness;
-use crate::objects::Objects;
 use crate::options::Options;
 use crate::registry::Registry;
-use crate::storage::{Storage, compactor};
 use crate::tls::{Caller, Tls};
+use crate::{bootstrap, connection, fairness};
 use async_trait::async_trait;
 use compose::compose;
 use futures::future::BoxFuture;
 use http::{Request, Response};
+use keelson_api_common::UserInfo;
 use keelson_client::transport::BoxError;
 use keelson_client::{Body, Transport};
+use keelson_kinds::objects::Objects;
+use keelson_storage::{Storage, compactor};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -123,7 +121,7 @@ impl Server {
             start_fairness(&api, &tasks, &stop),
             acquire(lease.as_deref())
         )?;
-        let objects: Arc<dyn Objects> = Arc::new(api.registry.clone());
+        let objects = api.registry.objects();
         let client_ca = options.client_ca.clone();
         tasks.spawn(bootstrap::keep::run(objects, wanted, client_ca, stop.clone()));
         let lease = lease.map(|lease| {
@@ -242,7 +240,7 @@ async fn bootstrap_objects(options: &Options, registry: &Arc<Registry>) -> start
         client_ca: read(&options.client_ca)?,
         front_proxy,
     };
-    let objects: Arc<dyn Objects> = Arc::new(registry.clone());
+    let objects = registry.objects();
     bootstrap::run(objects.clone(), &wanted)
         .await
         .map_err(|e| store_failed("write the bootstrap objects")(&e))?;

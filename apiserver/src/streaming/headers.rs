@@ -1,7 +1,7 @@
 //! Which headers travel (RFC 9110 section 7.6.1; upstream: apimachinery/pkg/util/proxy).
 
-use crate::auth::authenticate::without_token_protocol;
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
+use keelson_auth::authenticate::without_token_protocol;
 
 /// Headers about one connection. `Upgrade` and `Connection` are kept by who upgrades.
 const HOP_BY_HOP: [HeaderName; 9] = [

@@ -34,11 +34,11 @@ mod tests;
 pub(crate) use places::{Lease, Places};
 pub use tls::Error;
 
-use crate::endpoints::Info;
-use crate::kinds::{self, Kind};
-use crate::objects::Objects;
 use http::{Request, Response};
+use keelson_api_common::RequestInfo;
 use keelson_client::Body;
+use keelson_kinds::Kind;
+use keelson_kinds::objects::Objects;
 use keelson_machinery::status::ApiError;
 use serde_json::Value;
 use std::net::IpAddr;
@@ -93,7 +93,7 @@ impl Streaming {
     }
 
     /// Whether the request is of the kinds that end at a kubelet or a pod.
-    pub fn handles(&self, info: &Info) -> bool {
+    pub fn handles(&self, info: &RequestInfo) -> bool {
         info.is_resource
             && !info.is_deeper
             && info.group.is_empty()
@@ -104,7 +104,7 @@ impl Streaming {
     }
 
     /// Answers one authorized request. An upgrade is answered 101 and goes on in the background.
-    pub async fn serve(&self, info: &Info, request: Request<Body>) -> Result<Response<Body>, ApiError> {
+    pub async fn serve(&self, info: &RequestInfo, request: Request<Body>) -> Result<Response<Body>, ApiError> {
         let lease = self.places.take(&info.namespace)?;
         let call = Call { streaming: self, info };
         match (info.resource.as_str(), info.subresource.as_str()) {
@@ -123,7 +123,7 @@ impl Streaming {
 /// One request, and what it may look at.
 struct Call<'a> {
     streaming: &'a Streaming,
-    info: &'a Info,
+    info: &'a RequestInfo,
 }
 
 impl Call<'_> {
@@ -140,7 +140,7 @@ impl Call<'_> {
 }
 
 fn row(group: &str, version: &str, plural: &str) -> Result<&'static Arc<Kind>, ApiError> {
-    kinds::find(group, version, plural)
+    keelson_kinds::find(group, version, plural)
         .ok_or_else(|| ApiError::internal(format!("no resource {group}/{version} {plural}")))
 }
 

@@ -6,8 +6,8 @@ use super::*;
 use base64::Engine;
 use http::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
-use keelson_apiserver::auth::front_proxy::FrontProxy;
 use keelson_apiserver::{Options, aggregation};
+use keelson_auth::front_proxy::FrontProxy;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 pub const SERVICES: &str = "/apis/apiregistration.k8s.io/v1/apiservices";

@@ -2,7 +2,8 @@
 use super::harness::{Answer, Cluster, Store, User, until};
 use super::*;
 use futures::future::join_all;
-use keelson_apiserver::storage::{Storage, keys};
+use keelson_kinds::stored::keys;
+use keelson_storage::Storage;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -2,8 +2,8 @@
 use super::harness::{Cluster, User, write};
 use super::identity_mocks::*;
 use super::*;
-use keelson_apiserver::auth::keys::Keys;
-use keelson_apiserver::auth::{WebhookOptions, oidc};
+use keelson_auth::keys::Keys;
+use keelson_auth::{WebhookOptions, oidc};
 use parking_lot::Mutex;
 use rsa::pkcs8::EncodePrivateKey;
 use std::sync::Arc;

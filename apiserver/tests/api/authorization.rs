@@ -2,7 +2,8 @@
 use super::harness::{Cluster, User};
 use super::identity_mocks::*;
 use super::*;
-use keelson_apiserver::auth::{WebhookOptions, modes::Mode};
+use keelson_auth::WebhookOptions;
+use keelson_auth::modes::Mode;
 use std::sync::Arc;
 use std::time::Duration;
 

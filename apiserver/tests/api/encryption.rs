@@ -6,7 +6,8 @@ use super::peer::Peer;
 use super::*;
 use base64::Engine;
 use keelson_apiserver::Server;
-use keelson_apiserver::storage::{encryption::Options, prefixed::prefixed};
+use keelson_storage::encryption::Options;
+use keelson_storage::prefixed::prefixed;
 
 const SECRETS: &str = "/api/v1/namespaces/default/secrets";
 const SECRET: &str = "/api/v1/namespaces/default/secrets/s";

@@ -1,11 +1,10 @@
 //! A server over the embedded store, in a folder of its own, and the ways in.
 use http::{Method, Request};
 use http_body_util::BodyExt;
-use keelson_apiserver::storage::embedded::Embedded;
-use keelson_apiserver::storage::{Storage, etcd};
 use keelson_apiserver::{Access, Limits, Options, Server, streaming};
 use keelson_client::Transport;
 use keelson_proto::etcdserverpb::RangeRequest;
+use keelson_storage::{Storage, etcd_client};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -268,10 +267,10 @@ impl Cluster {
         };
         change(&mut options);
         let storage: Arc<dyn Storage> = match store.client_addr().filter(|_| kind == Store::Remote) {
-            None => Arc::new(Embedded::new(store.kv())),
+            None => Arc::new(keelson_embedded_storage::new(store.kv())),
             Some(at) => {
                 let endpoints = vec![format!("http://{at}")];
-                let client = etcd::connect(&etcd::Options {
+                let client = etcd_client::connect(&etcd_client::Options {
                     endpoints,
                     ..Default::default()
                 });
@@ -297,13 +296,13 @@ impl Cluster {
 
     /// Another server over the same store.
     pub async fn second_server(&self) -> Server {
-        let storage = Arc::new(Embedded::new(self.store.kv()));
+        let storage = Arc::new(keelson_embedded_storage::new(self.store.kv()));
         Server::start(self.options.clone(), storage).await.unwrap()
     }
 
     /// The store, past the API server.
     pub fn storage(&self) -> Arc<dyn Storage> {
-        Arc::new(Embedded::new(self.store.kv()))
+        Arc::new(keelson_embedded_storage::new(self.store.kv()))
     }
 
     /// The URL of a [`Store::Remote`].

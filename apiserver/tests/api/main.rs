@@ -46,6 +46,7 @@ mod rules;
 mod scope;
 mod scripts;
 mod steps;
+mod storage;
 mod storm;
 mod tls;
 mod unreadable;

@@ -1,7 +1,7 @@
 //! What `keelson up` adds to upstream's rules: the restriction of workers, and the administrators' group.
 use super::harness::{Cluster, Store, User, until};
+use keelson_admission::workers::Workers;
 use keelson_apiserver::Options;
-use keelson_apiserver::admission::workers::Workers;
 use keelson_machinery::patch::merge_patch;
 use serde_json::{Value, json};
 

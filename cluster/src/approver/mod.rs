@@ -15,7 +15,7 @@ use crate::join::api::{self, NODES};
 use crate::state::State;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use k8s_openapi::api::core::v1::{Node, NodeStatus};
-use keelson_apiserver::admission::workers::{REMOVED_NAMESPACE, SOURCE_ADDRESS, removed_node_record};
+use keelson_admission::workers::{REMOVED_NAMESPACE, SOURCE_ADDRESS, removed_node_record};
 use keelson_client::config::Source;
 use keelson_client::{Api, Client, Config, DynamicApi, GroupVersionResource, Informer, ListParams, Store, WorkQueue};
 use keelson_machinery::tree::{items, text};

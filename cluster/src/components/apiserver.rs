@@ -34,7 +34,7 @@ pub fn start(
             let Some(store) = store else {
                 return Err(Failure::new("the datastore is gone"));
             };
-            let storage = Arc::new(apiserver::storage::embedded::embedded(store));
+            let storage = Arc::new(keelson_embedded_storage::new(store));
             let listener = crate::listeners::tcp(options.listen).context(|| format!("listen on {}", options.listen));
             let started = apiserver::Server::start_on(options, storage, supervisor.local_step(NAME, listener)?).await;
             let server = match started {

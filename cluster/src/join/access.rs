@@ -25,7 +25,7 @@ pub async fn install(admin: &Client) -> Result<()> {
     let of_workers = json!([
         // For `keelson leave`. NodeRestriction allows only the node's own.
         rule("", "nodes", &["delete"]),
-        // A worker provisions its own volumes. `keelson_apiserver::admission::workers` keeps it to those.
+        // A worker provisions its own volumes. `keelson_admission::workers` keeps it to those.
         rule(
             "",
             "persistentvolumes",

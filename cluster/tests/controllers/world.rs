@@ -94,7 +94,7 @@ impl World {
             access: Default::default(),
             limits: Default::default(),
         };
-        let storage = Arc::new(apiserver::storage::embedded::Embedded::new(store.kv()));
+        let storage = Arc::new(keelson_embedded_storage::new(store.kv()));
         let server = Arc::new(apiserver::Server::start(options, storage).await.unwrap());
         let stop = CancellationToken::new();
         let admin = Client::new(
@@ -150,8 +150,8 @@ impl World {
 
     /// Stores a value under `key` that is no object.
     pub async fn damage(&self, key: &str) {
-        use apiserver::storage::{Guarded, Storage, embedded::Embedded};
-        let storage = Embedded::new(self.store.as_ref().unwrap().kv());
+        use keelson_storage::{Guarded, Storage};
+        let storage = keelson_embedded_storage::new(self.store.as_ref().unwrap().kv());
         until("the value is written", || async {
             let revision = storage
                 .get(key.as_bytes())

@@ -8,7 +8,7 @@
 //! a NUL ([`original_key`]), or a list of texts for a list of such values. An original counts only as long as it
 //! means the same as the value beside it, so that whoever changes a value need not know of it.
 //!
-//! The sets of `managedFields` are large, and nobody but [`crate::managed`] looks into them. A tree has only their
+//! The sets of `managedFields` are large, and nobody but server-side apply looks into them. A tree has only their
 //! original, and no value beside it. A value that a client's patch puts there counts, until it is stored.
 use super::{check_json, parse_tree, text};
 use crate::schema::{Field, Kind, Shape};
@@ -69,7 +69,7 @@ pub(crate) fn insert(map: &mut Map<String, Value>, field: &Field, json: &str) ->
 }
 
 /// The text of the set of an entry of `managedFields`.
-pub(crate) fn fields_text(entry: &Value) -> Cow<'_, str> {
+pub fn fields_text(entry: &Value) -> Cow<'_, str> {
     if let Some(value) = entry.get(FIELDS_V1).filter(|v| !v.is_null()) {
         let mut out = Vec::new();
         put_canonical(value, &mut out);
@@ -79,8 +79,20 @@ pub(crate) fn fields_text(entry: &Value) -> Cow<'_, str> {
     Cow::Borrowed(text.unwrap_or("{}"))
 }
 
+/// At least the number of maps with members in the text of a set. Its keys hold JSON too.
+pub fn maps_in(text: &str) -> usize {
+    let opened = text.as_bytes().windows(2);
+    opened.filter(|pair| pair[0] == b'{' && pair[1] != b'}').count()
+}
+
+/// At least the number of maps with members that [`expand_fields`] makes.
+pub(crate) fn maps_in_sets(object: &Value) -> usize {
+    let entries = crate::tree::items(&object["metadata"]["managedFields"]);
+    entries.iter().map(|entry| maps_in(&fields_text(entry))).sum()
+}
+
 /// Sets it.
-pub(crate) fn set_fields_text(entry: &mut Map<String, Value>, text: String) {
+pub fn set_fields_text(entry: &mut Map<String, Value>, text: String) {
     entry.remove(FIELDS_V1);
     entry.insert(FIELDS_V1_TEXT.to_owned(), text.into());
 }
@@ -140,7 +152,7 @@ pub(super) fn text_of(map: &Map<String, Value>, field: &Field, item: Option<usiz
 }
 
 /// Appends JSON as Go's encoder writes it.
-pub(crate) fn put_canonical(value: &Value, out: &mut Vec<u8>) {
+pub fn put_canonical(value: &Value, out: &mut Vec<u8>) {
     match value {
         Value::Null => out.extend_from_slice(b"null"),
         Value::Bool(b) => out.extend_from_slice(if *b { b"true" } else { b"false" }),
@@ -178,7 +190,7 @@ pub(crate) fn put_canonical(value: &Value, out: &mut Vec<u8>) {
 }
 
 /// A string with the escapes of Go's encoder, which also writes `<`, `>` and `&` for browsers.
-pub(crate) fn put_string(value: &str, out: &mut Vec<u8>) {
+pub fn put_string(value: &str, out: &mut Vec<u8>) {
     let at = out.len();
     text::put_string(value.as_bytes(), out);
     if out.get(at..).is_some_and(|s| s.iter().any(|b| may_need_escape(*b))) {

@@ -3,7 +3,7 @@ use base64::Engine;
 use std::borrow::Cow;
 
 /// Appends a JSON string. Bytes that are not UTF-8 become U+FFFD, as in Go.
-pub(crate) fn put_string(bytes: &[u8], out: &mut Vec<u8>) {
+pub fn put_string(bytes: &[u8], out: &mut Vec<u8>) {
     let text = match std::str::from_utf8(bytes) {
         Ok(text) => Cow::Borrowed(text),
         Err(_) => String::from_utf8_lossy(bytes),
@@ -37,13 +37,13 @@ pub(crate) fn put_string(bytes: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
 }
 
-pub(crate) fn put_int(value: i64, out: &mut Vec<u8>) {
+pub fn put_int(value: i64, out: &mut Vec<u8>) {
     out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
 }
 
 /// As Go: no fraction where there is none, an exponent only for very small and very large numbers.
 /// JSON has neither NaN nor infinity; Go refuses them, and here they become null.
-pub(crate) fn put_double(value: f64, out: &mut Vec<u8>) {
+pub fn put_double(value: f64, out: &mut Vec<u8>) {
     if !value.is_finite() {
         out.extend_from_slice(b"null");
         return;

@@ -25,7 +25,7 @@ pub(crate) fn parse_any_year(text: &str) -> Option<(i64, u32)> {
 }
 
 /// Seconds and nanoseconds of RFC 3339 text, with any offset and fraction.
-pub(crate) fn parse(text: &str) -> Option<(i64, u32)> {
+pub fn parse(text: &str) -> Option<(i64, u32)> {
     let b = text.as_bytes();
     let digits = |range: std::ops::Range<usize>| -> Option<i64> {
         let part = b.get(range)?;

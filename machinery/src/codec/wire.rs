@@ -12,7 +12,7 @@ fn cut_short() -> Error {
 
 /// What a record holds.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Payload<'a> {
+pub enum Payload<'a> {
     Varint(u64),
     Fixed64(u64),
     Fixed32,
@@ -20,7 +20,7 @@ pub(crate) enum Payload<'a> {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Record<'a> {
+pub struct Record<'a> {
     pub tag: u32,
     pub payload: Payload<'a>,
     /// Where the record begins and ends in the message.
@@ -29,7 +29,7 @@ pub(crate) struct Record<'a> {
 }
 
 /// Reads a message record by record; anything malformed is an error.
-pub(crate) struct Records<'a> {
+pub struct Records<'a> {
     data: &'a [u8],
     at: usize,
 }
@@ -149,12 +149,12 @@ pub(crate) fn varint_len(value: u64) -> usize {
 pub(crate) fn put_key(tag: u32, wire: u8, out: &mut Vec<u8>) {
     put_varint((u64::from(tag) << 3) | u64::from(wire), out);
 }
-pub(crate) fn put_bytes(tag: u32, bytes: &[u8], out: &mut Vec<u8>) {
+pub fn put_bytes(tag: u32, bytes: &[u8], out: &mut Vec<u8>) {
     put_key(tag, BYTES, out);
     put_varint(bytes.len() as u64, out);
     out.extend_from_slice(bytes);
 }
-pub(crate) fn put_int(tag: u32, value: i64, out: &mut Vec<u8>) {
+pub fn put_int(tag: u32, value: i64, out: &mut Vec<u8>) {
     put_key(tag, VARINT, out);
     put_varint(value as u64, out);
 }
@@ -165,11 +165,7 @@ pub(crate) fn record_len(tag: u32, len: usize) -> usize {
 
 /// Writes a length-delimited record whose body `write` appends. One byte is kept for the length, and
 /// the body moves when it needs more, which few do.
-pub(crate) fn put_nested<E>(
-    tag: u32,
-    out: &mut Vec<u8>,
-    write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
-) -> Result<(), E> {
+pub fn put_nested<E>(tag: u32, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>) -> Result<(), E> {
     put_key(tag, BYTES, out);
     let at = out.len();
     out.push(0);

@@ -37,7 +37,7 @@ struct State {
 }
 
 /// Whether Go's type cannot tell the value from an absent one, so that objects compare as upstream's do.
-pub(crate) fn is_forgotten(field: &Field, value: &Value) -> bool {
+pub fn is_forgotten(field: &Field, value: &Value) -> bool {
     let can_tell = field.pointer || !field.omit_empty || field.shape != Shape::Single;
     match (field.kind, value) {
         (_, Value::Null) => true,

@@ -1,7 +1,5 @@
 //! What the tests stand on: certificates, a backend that does as a test says, and a server in front.
 
-use crate::endpoints::Info;
-use crate::objects::memory::Memory;
 use crate::streaming::{Options, Streaming};
 use bytes::Bytes;
 use http::{Method, Request, Response};
@@ -9,8 +7,10 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use keelson_api_common::RequestInfo;
 use keelson_client::Body;
 use keelson_client::transport::empty;
+use keelson_kinds::objects::memory::Memory;
 use parking_lot::Mutex;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::server::WebPkiClientVerifier;
@@ -217,7 +217,7 @@ impl Bed {
         let service = service_fn(move |r: Request<Incoming>| {
             let streaming = streaming.clone();
             async move {
-                let info = Info::parse(r.method(), r.uri());
+                let info = RequestInfo::parse(r.method(), r.uri());
                 assert!(streaming.handles(&info), "{}", info.path);
                 let r = r.map(|b| b.map_err(Into::into).boxed());
                 Ok::<_, Infallible>(match streaming.serve(&info, r).await {

@@ -175,7 +175,7 @@ async fn work_grows_with_the_length_of_every_list_and_not_faster() {
     for kind in &kinds {
         let api_version = kind.object["apiVersion"].as_str().unwrap();
         let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-        let served = keelson_apiserver::kinds::find(group, version, kind.path.rsplit('/').next().unwrap()).unwrap();
+        let served = keelson_kinds::find(group, version, kind.path.rsplit('/').next().unwrap()).unwrap();
         let mut cases = Vec::new();
         collect(served.type_id().unwrap(), &mut Vec::new(), &mut seen, &mut cases);
         for case in cases {

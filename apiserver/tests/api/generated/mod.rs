@@ -107,7 +107,7 @@ async fn generated_objects_get_the_answers_of_upstream() {
     for kind in alike::kinds() {
         let api_version = kind.object["apiVersion"].as_str().unwrap();
         let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-        let served = keelson_apiserver::kinds::find(group, version, kind.path.rsplit('/').next().unwrap()).unwrap();
+        let served = keelson_kinds::find(group, version, kind.path.rsplit('/').next().unwrap()).unwrap();
         if !seen.insert(served.id) {
             continue;
         }
@@ -135,7 +135,7 @@ async fn generated_objects_get_the_answers_of_upstream() {
         }
     }
     assert!(wrong.is_empty(), "{} of {count}\n{}", wrong.len(), wrong.join("\n"));
-    let mut stored = keelson_apiserver::kinds::built_in()
+    let mut stored = keelson_kinds::built_in()
         .iter()
         .filter(|k| k.is_stored() && k.version == "v1");
     let missed = stored.find(|kind| !seen.contains(&kind.id));

@@ -257,7 +257,7 @@ async fn whatever_is_accepted_is_read_and_deleted() {
     for kind in alike::kinds() {
         let api_version = kind.object["apiVersion"].as_str().unwrap();
         let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-        let served = keelson_apiserver::kinds::find(group, version, kind.path.rsplit('/').next().unwrap()).unwrap();
+        let served = keelson_kinds::find(group, version, kind.path.rsplit('/').next().unwrap()).unwrap();
         if seen.insert(served.id) {
             let schemas = schemas(&pair.peer, api_version).await;
             let changes =

@@ -3,8 +3,8 @@
 use crate::fail::{Failure, Result};
 use clap::{ArgAction, Args};
 use keelson_apiserver::Access;
-use keelson_apiserver::auth::front_proxy::FrontProxy;
-use keelson_apiserver::auth::modes::Mode;
+use keelson_auth::front_proxy::FrontProxy;
+use keelson_auth::modes::Mode;
 use std::path::PathBuf;
 
 #[derive(Args)]

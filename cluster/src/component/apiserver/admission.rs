@@ -2,8 +2,8 @@
 
 use crate::fail::{Failure, Result};
 use clap::Args;
-use keelson_apiserver::admission::{OPTIONAL_PLUGINS, PLUGINS, Settings};
-use keelson_apiserver::kinds;
+use keelson_admission::{OPTIONAL_PLUGINS, PLUGINS, Settings};
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -82,7 +82,7 @@ impl AdmissionArgs {
         let apis = switches("runtime-config", &self.runtime_config)?;
         for (name, wanted) in &apis {
             let is_served = matches!(*name, "api/all" | "api/ga" | "api/v1")
-                || kinds::built_in()
+                || keelson_kinds::built_in()
                     .iter()
                     .any(|k| k.api_version() == *name || format!("{}/{}", k.api_version(), k.plural) == *name);
             if *wanted != is_served && !matches!(*name, BETA_API | "api/beta") {

@@ -8,9 +8,9 @@ use crate::layout::Layout;
 use crate::pki::{FRONT_PROXY_CLIENT, Pki};
 use crate::state::State;
 use clap::{Args, Command, FromArgMatches, ValueHint};
+use keelson_admission::workers::Workers;
 use keelson_apiserver::Options;
-use keelson_apiserver::admission::workers::Workers;
-use keelson_apiserver::auth::modes::Mode;
+use keelson_auth::modes::Mode;
 use std::path::PathBuf;
 
 /// Flags that `up` does not pass, and that cannot have their effect under it.

@@ -2,8 +2,8 @@
 
 use crate::component::flags;
 use clap::Args;
-use keelson_apiserver::auth::oidc::ALGORITHMS;
-use keelson_apiserver::auth::{Options, WebhookOptions, oidc};
+use keelson_auth::oidc::ALGORITHMS;
+use keelson_auth::{Options, WebhookOptions, oidc};
 use keelson_stdx::duration;
 use std::path::PathBuf;
 use std::time::Duration;

@@ -13,9 +13,9 @@ mod store;
 use super::flags;
 use crate::fail::{Context, Failure, Result};
 use clap::{ArgAction, Args};
-use keelson_apiserver::storage::{Storage, encryption, etcd};
 use keelson_apiserver::{Limits, Options, Server, aggregation, streaming};
 use keelson_stdx::duration;
+use keelson_storage::{Storage, encryption, etcd_client};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -161,7 +161,7 @@ impl ApiserverArgs {
     fn store(&self) -> store::Options {
         match &self.data_dir {
             Some(folder) => store::Options::Own(folder.clone()),
-            None => store::Options::Etcd(etcd::Options {
+            None => store::Options::Etcd(etcd_client::Options {
                 endpoints: self.etcd_servers.clone(),
                 ca: self.etcd_cafile.clone(),
                 identity: self.etcd_certfile.clone().zip(self.etcd_keyfile.clone()),

@@ -1,13 +1,14 @@
 //! Where the API server keeps its objects: an etcd, or a datastore in this process.
 
 use crate::fail::{Context, Result};
-use keelson_apiserver::storage::{Storage, embedded, etcd, prefixed::prefixed};
 use keelson_kvstore as kvstore;
+use keelson_storage::prefixed::prefixed;
+use keelson_storage::{Storage, etcd_client};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 pub enum Options {
-    Etcd(etcd::Options),
+    Etcd(etcd_client::Options),
     /// The folder of the datastore.
     Own(PathBuf),
 }
@@ -24,7 +25,7 @@ impl Store {
         match options {
             Options::Etcd(options) => Ok(Store {
                 storage: prefixed(
-                    Arc::new(etcd::connect(&options).context(|| "use --etcd-servers")?),
+                    Arc::new(etcd_client::connect(&options).context(|| "use --etcd-servers")?),
                     prefix,
                 ),
                 own: None,
@@ -34,7 +35,7 @@ impl Store {
                 let server = kvstore::Server::start(kvstore::Options::new("default", folder)).await;
                 let server = server.context(|| format!("start the datastore in {shown}"))?;
                 Ok(Store {
-                    storage: prefixed(Arc::new(embedded::embedded(server.kv())), prefix),
+                    storage: prefixed(Arc::new(keelson_embedded_storage::new(server.kv())), prefix),
                     own: Some(server),
                 })
             }

@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used)]
 use super::*;
 use clap::Parser;
-use keelson_apiserver::auth::modes::Mode;
+use keelson_auth::modes::Mode;
 
 #[derive(Parser)]
 struct Line {

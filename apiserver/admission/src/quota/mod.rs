@@ -1,0 +1,95 @@
+//! ResourceQuota: a write is charged to the quotas of its namespace before it is stored, or it is refused.
+//!
+//! A charge is a guarded update of `status.used`, so several servers cannot spend the same amount twice. If the write
+//! fails afterwards, the quota controller takes the charge back.
+mod batch;
+
+use super::policies::Policies;
+use super::{Operation, Plugin, Request};
+use batch::{Batches, Verdict};
+use keelson_kinds::objects::Objects;
+use keelson_machinery::meta;
+use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::entries;
+use keelson_quota::{CLAIMS, PODS, is_only_counted, resource_of};
+use serde_json::Value;
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::time::Duration;
+
+const DECISION_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub struct ResourceQuota {
+    quotas: Policies,
+    batches: Arc<Batches>,
+}
+
+impl ResourceQuota {
+    pub fn new(objects: Arc<dyn Objects>) -> Self {
+        ResourceQuota {
+            quotas: Policies::new(objects.clone(), "resourcequotas"),
+            batches: Batches::new(objects),
+        }
+    }
+}
+
+/// The resource with its group, if the request can consume quota.
+fn consumer<'a>(r: &Request<'a>) -> Option<Cow<'a, str>> {
+    let kind = r.resource;
+    if !kind.namespaced || !kind.is_stored() {
+        return None;
+    }
+    let resource = match &*kind.group {
+        "" => Cow::Borrowed(&*kind.plural),
+        group => Cow::Owned(format!("{}.{group}", kind.plural)),
+    };
+    let consumes = match (r.operation, r.subresource) {
+        (Operation::Create, "") => true,
+        (Operation::Update, "") => !is_only_counted(&resource),
+        (Operation::Update, "resize") => resource == PODS,
+        (Operation::Update, "status") => resource == CLAIMS,
+        _ => false,
+    };
+    consumes.then_some(resource)
+}
+
+/// The spec counts too, because the cached status may be older than the stored one.
+fn limits(quota: &Value, resource: &str) -> bool {
+    let mut names = entries(&quota["spec"]["hard"]).chain(entries(&quota["status"]["hard"]));
+    names.any(|(name, _)| resource_of(name) == Some(resource))
+}
+
+#[async_trait::async_trait]
+impl Plugin for ResourceQuota {
+    fn name(&self) -> &'static str {
+        "ResourceQuota"
+    }
+
+    async fn validate(&self, r: &Request<'_>, object: &Value) -> Result<(), ApiError> {
+        self.quotas.observe(r);
+        let Some(resource) = consumer(r) else { return Ok(()) };
+        let namespace = meta::namespace(object);
+        let quotas = self.quotas.of(namespace).await?;
+        let names: Vec<String> = quotas
+            .iter()
+            .filter(|quota| limits(quota, &resource))
+            .map(|quota| meta::name(quota).to_owned())
+            .collect();
+        if names.is_empty() {
+            return Ok(());
+        }
+        let Some(mut request) = keelson_quota::Request::new(&resource, object, r.old, jiff::Timestamp::now()) else {
+            return Ok(());
+        };
+        request.may_exceed = r.subresource == "status";
+        let verdict = self
+            .batches
+            .submit(self.quotas.kind()?, namespace, names, request, r.dry_run);
+        match tokio::time::timeout(DECISION_TIMEOUT, verdict).await {
+            Ok(Ok(Verdict::Admitted)) => Ok(()),
+            Ok(Ok(Verdict::Refused(why))) => Err(r.forbidden(object, &why)),
+            Ok(Ok(Verdict::Failed(error))) => Err(error),
+            Ok(Err(_)) | Err(_) => Err(ApiError::internal("resource quota evaluation timed out")),
+        }
+    }
+}

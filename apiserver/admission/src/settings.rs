@@ -1,0 +1,106 @@
+//! What flags and the AdmissionConfiguration file say about admission.
+use super::pod_security;
+use keelson_api_common::config_file;
+use keelson_machinery::tree::{entries, items};
+use keelson_webhooks::Credentials;
+use serde::Deserialize;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+const VERSION: &str = "apiserver.config.k8s.io/v1";
+
+/// Optional plugins, and the configuration of plugins.
+#[derive(Clone, Debug, Default)]
+pub struct Settings {
+    /// Which of [`OPTIONAL_PLUGINS`](super::OPTIONAL_PLUGINS) run.
+    pub enabled_plugins: Vec<String>,
+    /// Whether MutatingAdmissionPolicies are served and enforced.
+    pub mutating_policies: bool,
+    configurations: BTreeMap<String, Value>,
+    pub(super) pod_security: pod_security::Config,
+    pub(super) mutating_credentials: Credentials,
+    pub(super) validating_credentials: Credentials,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct File {
+    #[serde(default)]
+    plugins: Vec<Section>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Section {
+    name: String,
+    #[serde(default)]
+    path: String,
+    configuration: Option<Value>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+struct WebhookConfiguration {
+    kube_config_file: PathBuf,
+}
+
+impl Settings {
+    /// Reads an AdmissionConfiguration and the files that it names.
+    pub fn read_file(&mut self, path: &Path) -> Result<(), String> {
+        let file: File = config_file::read(path, "AdmissionConfiguration", &[VERSION, "apiserver.k8s.io/v1alpha1"])?;
+        for section in file.plugins {
+            let name = section.name.clone();
+            self.add(section, path.parent().unwrap_or(path))
+                .map_err(|e| format!("{}: plugin {name}: {e}", path.display()))?;
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, section: Section, folder: &Path) -> Result<(), String> {
+        let configuration = match section.configuration {
+            // As upstream, the first section of a plugin counts.
+            _ if self.configurations.contains_key(&section.name) => return Ok(()),
+            Some(embedded) => embedded,
+            None if section.path.is_empty() => return Ok(()),
+            None => config_file::tree(&config_file::contents(&folder.join(&section.path))?)?,
+        };
+        match section.name.as_str() {
+            "MutatingAdmissionWebhook" => self.mutating_credentials = credentials(&configuration)?,
+            "ValidatingAdmissionWebhook" => self.validating_credentials = credentials(&configuration)?,
+            "ResourceQuota" if !items(&configuration["limitedResources"]).is_empty() => {
+                return Err("limitedResources are not supported".into());
+            }
+            "PodNodeSelector" => {
+                let selectors = &configuration["podNodeSelectorPluginConfig"];
+                if !selectors.is_object() || entries(selectors).any(|(_, v)| !v.is_string() && !v.is_null()) {
+                    return Err("podNodeSelectorPluginConfig must be a map of strings".into());
+                }
+            }
+            "PodSecurity" => self.pod_security = pod_security::Config::parse(&configuration)?,
+            "ResourceQuota" => {}
+            plugin => tracing::warn!(plugin, "no admission plugin reads this section of the configuration"),
+        }
+        self.configurations.insert(section.name, configuration);
+        Ok(())
+    }
+
+    /// A plugin's section of the file, with its `apiVersion` and `kind`.
+    pub fn configuration(&self, plugin: &str) -> Option<&Value> {
+        self.configurations.get(plugin)
+    }
+}
+
+fn credentials(configuration: &Value) -> Result<Credentials, String> {
+    let (kind, version) = match configuration["kind"].as_str() {
+        Some("WebhookAdmission") => ("WebhookAdmission", "apiserver.config.k8s.io/v1alpha1"),
+        _ => ("WebhookAdmissionConfiguration", VERSION),
+    };
+    let WebhookConfiguration { kube_config_file } = config_file::from_value(configuration.clone(), kind, &[version])?;
+    if !kube_config_file.is_absolute() {
+        return Err(format!(
+            "kubeConfigFile: Invalid value: {kube_config_file:?}: must be an absolute file path"
+        ));
+    }
+    Credentials::read(&kube_config_file)
+}

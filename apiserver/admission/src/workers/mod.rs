@@ -1,0 +1,103 @@
+//! What a worker of `keelson up` may write, beyond upstream's NodeRestriction.
+//!
+//! A worker is trusted with its own pods only. NodeRestriction keeps it to its own objects. This plugin limits the values
+//! in them by which it could draw the pods, the volumes or the traffic of others to itself.
+//!
+//! Invariant: only a value that a request changes is judged, so what an administrator wrote never locks a node out.
+
+mod addresses;
+mod node;
+mod pods;
+mod removed;
+mod volumes;
+
+pub use removed::{REMOVED_NAMESPACE, removed_node_record};
+
+use super::{Operation, Plugin, Request};
+use ipnet::IpNet;
+use keelson_auth::node::name_of;
+use keelson_kinds::objects::Objects;
+use keelson_machinery::status::ApiError;
+use serde_json::Value;
+use std::sync::Arc;
+
+/// The key in a node's `extra` for the address that its request came from. Only requests about Nodes and
+/// certificate requests have it.
+pub const SOURCE_ADDRESS: &str = "keelson.io/source-address";
+
+/// What the plugin knows of the cluster.
+#[derive(Clone, Debug, Default)]
+pub struct Workers {
+    /// The node of this server's own machine. It has the cluster's keys, so nothing is kept from it.
+    pub own_node: String,
+    pub pod_ranges: Vec<IpNet>,
+    /// The ranges of Services and of load balancers.
+    pub service_ranges: Vec<IpNet>,
+}
+
+pub(super) struct Restriction {
+    pub objects: Arc<dyn Objects>,
+    pub cluster: Workers,
+}
+
+/// A worker's request.
+struct Write<'a> {
+    request: &'a Request<'a>,
+    node: &'a str,
+    /// `Null` on delete.
+    new: &'a Value,
+    /// `Null` on create.
+    old: &'a Value,
+}
+
+impl Write<'_> {
+    fn refuse(&self, what: impl std::fmt::Display) -> Result<(), ApiError> {
+        let why = format!("node {:?} is not allowed to {what}", self.node);
+        Err(self.request.forbidden(self.new, &why))
+    }
+}
+
+impl Restriction {
+    fn worker<'a>(&self, request: &Request<'a>) -> Option<&'a str> {
+        name_of(request.user).filter(|node| *node != self.cluster.own_node)
+    }
+}
+
+#[async_trait::async_trait]
+impl Plugin for Restriction {
+    fn name(&self) -> &'static str {
+        "WorkerRestriction"
+    }
+
+    async fn mutate(&self, r: &Request<'_>, object: &mut Value) -> Result<(), ApiError> {
+        match self.worker(r) {
+            Some(node) if r.is("", "nodes", "") && r.operation == Operation::Create => {
+                removed::restore(&self.objects, node, object).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn validate(&self, r: &Request<'_>, object: &Value) -> Result<(), ApiError> {
+        let (worker, old) = (self.worker(r), r.old.unwrap_or(&Value::Null));
+        if r.is("", "nodes", "") && r.operation == Operation::Delete && !r.dry_run {
+            return removed::record(&self.objects, old, worker.is_some()).await;
+        }
+        let Some(node) = worker.filter(|_| r.resource.group.is_empty()) else {
+            return Ok(());
+        };
+        let write = Write {
+            request: r,
+            node,
+            new: object,
+            old,
+        };
+        match (&*r.resource.plural, r.subresource, r.operation) {
+            ("persistentvolumes", ..) => self.volume(&write).await,
+            ("nodes", _, Operation::Create | Operation::Update) => self.node(&write).await,
+            ("pods", "", Operation::Create) => self.mirror_pod(&write).await,
+            ("pods", "status", Operation::Update) => self.pod_addresses(&write).await,
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! A worker and PersistentVolumes. It provisions local ones, and a claim that binds to one draws its pods to the worker.
+
+use super::{Restriction, Write};
+use crate::{Operation, core_object};
+use keelson_machinery::meta;
+use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::{same, text};
+use serde_json::{Value, json};
+
+const PROVISIONER: &str = "keelson.io/local";
+const LOCAL_NODE: &str = "keelson.io/local-node";
+const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
+const STORAGE_PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
+
+/// Any other source could name a Secret, which the Node authorizer would then let the node read.
+fn is_local_to(volume: &Value, node: &str) -> bool {
+    let here = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": [node]});
+    let affinity = json!({"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}});
+    volume["spec"]["local"].is_object()
+        && meta::annotation(volume, LOCAL_NODE) == Some(node)
+        && same(&volume["spec"]["nodeAffinity"], &affinity)
+}
+
+impl Restriction {
+    pub(super) async fn volume(&self, w: &Write<'_>) -> Result<(), ApiError> {
+        let operation = w.request.operation;
+        if !is_local_to(if operation == Operation::Create { w.new } else { w.old }, w.node) {
+            return w.refuse("write this volume: a node may only write its own local volumes");
+        }
+        match operation {
+            Operation::Create => self.new_volume(w).await,
+            Operation::Update => {
+                let [new, old] = [w.new, w.old].map(|volume| {
+                    let metadata = &volume["metadata"];
+                    json!([volume["spec"], metadata["labels"], metadata["annotations"]])
+                });
+                match same(&new, &old) {
+                    true => Ok(()),
+                    false => w.refuse("modify anything of a volume but its finalizers"),
+                }
+            }
+            Operation::Delete | Operation::Connect => Ok(()),
+        }
+    }
+
+    /// The reference has the claim's UID, so the volume never binds to a later claim of that name.
+    async fn new_volume(&self, w: &Write<'_>) -> Result<(), ApiError> {
+        let reference = &w.new["spec"]["claimRef"];
+        let claim = match [text(&reference["namespace"]), text(&reference["name"])] {
+            ["", _] | [_, ""] => None,
+            [namespace, name] => core_object(&self.objects, "persistentvolumeclaims", namespace, name).await?,
+        };
+        let is_for = |claim: &Value| {
+            meta::uid(claim) == text(&reference["uid"])
+                && meta::name(w.new) == format!("pvc-{}", meta::uid(claim))
+                && meta::annotation(claim, SELECTED_NODE) == Some(w.node)
+                && meta::annotation(claim, STORAGE_PROVISIONER) == Some(PROVISIONER)
+        };
+        match claim.as_ref().is_some_and(is_for) {
+            true => Ok(()),
+            false => w.refuse("create a volume, except for a claim for which the scheduler has selected it"),
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! Who sends a request, and what they ask for.
+
+use keelson_machinery::labels::{FieldSelector, Selector};
+
+/// An authenticated user (upstream: authentication/user.Info).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UserInfo {
+    pub name: String,
+    pub uid: String,
+    pub groups: Vec<String>,
+    pub extra: std::collections::BTreeMap<String, Vec<String>>,
+}
+
+/// What is asked for (upstream: authorization/authorizer.Attributes).
+#[derive(Clone, Debug, Default)]
+pub struct Attributes {
+    pub user: UserInfo,
+    /// get, list, watch, create, update, patch, delete, deletecollection; lower-cased method for non-resource paths
+    pub verb: String,
+    pub namespace: String,
+    pub group: String,
+    pub version: String,
+    pub resource: String,
+    pub subresource: String,
+    pub name: String,
+    pub is_resource: bool,
+    pub path: String,
+    /// What a list, watch or deletecollection is limited to.
+    pub fields: FieldSelector,
+    pub labels: Selector,
+}

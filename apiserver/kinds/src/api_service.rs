@@ -1,0 +1,105 @@
+//! APIServices (upstream: kube-aggregator, pkg/apis/apiregistration/validation).
+use super::field::{Errors, Field};
+use super::{Context, Strategy, names, standard};
+use crate::crd::{self, Condition};
+use serde_json::Value;
+
+pub struct ApiService;
+
+/// Of an APIService without a Service.
+pub fn local_condition() -> Condition {
+    Condition {
+        kind: "Available",
+        is_true: true,
+        reason: "Local",
+        message: "Local APIServices are always available".into(),
+    }
+}
+
+impl Strategy for ApiService {
+    fn prepare_for_create(&self, c: &Context<'_>, object: &mut Value) {
+        standard::prepare_for_create(c, object);
+        if !object["spec"]["service"].is_object() {
+            let now = keelson_machinery::time::format(jiff::Timestamp::now());
+            crd::set_condition(object, &local_condition(), &now);
+        }
+    }
+    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
+        let mut errors = Errors::new();
+        let (root, e) = (Field::root(object), &mut errors);
+        let (metadata, spec) = (root.at("metadata"), root.at("spec"));
+        let (group, version) = (spec.at("group"), spec.at("version"));
+        let (name, expected) = (metadata.at("name"), format!("{}.{}", version.text(), group.text()));
+        if names::path_segment(name.text(), false).is_empty() && name.text() != expected {
+            name.invalid(&format!("must be `spec.version+\".\"+spec.group`: {expected:?}"), e);
+        }
+        if !group.text().is_empty() {
+            group.each(names::dns_subdomain(group.text()), e);
+        } else if version.text() != "v1" {
+            let why = "only v1 may have an empty group and it better be legacy kube";
+            group.required(why, e);
+        }
+        version.each(names::dns_1035_label(version.text()), e);
+        for (key, max) in [("groupPriorityMinimum", 20_000), ("versionPriority", 1_000)] {
+            let n = spec.at(key).int().unwrap_or(0);
+            if !(1..=max).contains(&n) {
+                let why = format!("must be positive and less than {max}");
+                spec.at(key).invalid_as(&n.into(), &why, e);
+            }
+        }
+        service(&spec, e);
+        errors
+    }
+    fn validate_update(&self, c: &Context<'_>, object: &Value, _old: &Value) -> Errors {
+        if c.subresource.is_empty() {
+            return self.validate(c, object);
+        }
+        let mut errors = Errors::new();
+        let root = Field::root(object);
+        for condition in root.at("status").at("conditions").items() {
+            let status = condition.at("status");
+            if !["True", "False", "Unknown"].contains(&status.text()) {
+                status.not_supported(&["True", "False", "Unknown"], &mut errors);
+            }
+        }
+        errors
+    }
+    fn name_rule(&self) -> names::Rule {
+        names::Rule::PathSegment
+    }
+    fn allow_unconditional_update(&self) -> bool {
+        false
+    }
+}
+
+fn service(spec: &Field, errors: &mut Errors) {
+    let (service, ca, insecure) = (
+        spec.at("service"),
+        spec.at("caBundle"),
+        spec.at("insecureSkipTLSVerify"),
+    );
+    let has_ca = !ca.text().is_empty();
+    if !service.is_set() {
+        if has_ca {
+            let bytes = ca.text().trim_end_matches('=').len() * 3 / 4;
+            let shown = format!("{bytes} bytes").into();
+            ca.invalid_as(&shown, "local APIServices may not have a caBundle", errors);
+        }
+        if insecure.is_true() {
+            insecure.invalid("local APIServices may not have insecureSkipTLSVerify", errors);
+        }
+        return;
+    }
+    for key in ["namespace", "name"] {
+        if service.at(key).text().is_empty() {
+            service.at(key).required("", errors);
+        }
+    }
+    let port = service.at("port");
+    for why in names::port_number(port.int().unwrap_or(0)) {
+        port.invalid(&format!("port is not valid: {why}"), errors);
+    }
+    if insecure.is_true() && has_ca {
+        insecure.invalid("may not be true if caBundle is present", errors);
+    }
+}

@@ -1,0 +1,175 @@
+//! ResourceClaims and their templates: which devices are asked for.
+use super::{ITEMS_MAX, allocation, configuration, label, list, qualified_name, selectors, set};
+use crate::field::{Errors, Field};
+use crate::{Context, Strategy, claims, names, standard};
+use keelson_machinery::tree::items;
+use serde_json::Value;
+
+const ALTERNATIVES_MAX: usize = 8;
+
+pub struct ResourceClaim;
+
+impl Strategy for ResourceClaim {
+    fn returns_deleted(&self) -> bool {
+        true
+    }
+    fn disabled_fields(&self) -> &'static [&'static str] {
+        &[
+            "spec.devices.constraints.*.distinctAttribute",
+            "spec.devices.requests.*.exactly.capacity",
+            "spec.devices.requests.*.exactly.tolerations",
+            "spec.devices.requests.*.firstAvailable.*.capacity",
+            "spec.devices.requests.*.firstAvailable.*.tolerations",
+            "status.allocation.devices.results.*.bindingConditions",
+            "status.allocation.devices.results.*.bindingFailureConditions",
+            "status.allocation.devices.results.*.consumedCapacity",
+            "status.allocation.devices.results.*.shareID",
+            "status.devices.*.shareID",
+        ]
+    }
+    fn prepare_for_update(&self, c: &Context<'_>, object: &mut Value, old: &Value) {
+        standard::prepare_for_update(c, object, old);
+        allocation::drop_deallocated(object, old);
+    }
+    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
+        let mut errors = Errors::new();
+        let root = Field::root(object);
+        claim(&root.at("spec"), &mut errors);
+        errors
+    }
+    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
+        let mut errors = Errors::new();
+        if c.subresource.is_empty() {
+            Field::root(object)
+                .at("spec")
+                .immutable_type("resource.v1.ResourceClaimSpec", &old["spec"], &mut errors);
+        } else {
+            allocation::validate(object, old, &mut errors);
+        }
+        errors
+    }
+}
+
+pub struct ResourceClaimTemplate;
+
+impl Strategy for ResourceClaimTemplate {
+    fn returns_deleted(&self) -> bool {
+        true
+    }
+    fn disabled_fields(&self) -> &'static [&'static str] {
+        &[
+            "spec.spec.devices.constraints.*.distinctAttribute",
+            "spec.spec.devices.requests.*.exactly.capacity",
+            "spec.spec.devices.requests.*.exactly.tolerations",
+            "spec.spec.devices.requests.*.firstAvailable.*.capacity",
+            "spec.spec.devices.requests.*.firstAvailable.*.tolerations",
+        ]
+    }
+    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
+        let mut errors = Errors::new();
+        let root = Field::root(object);
+        claims::template_metadata(&root.at("spec").at("metadata"), &mut errors);
+        claim(&root.at("spec").at("spec"), &mut errors);
+        errors
+    }
+    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
+        let mut errors = self.validate(c, object);
+        Field::root(object).at("spec").immutable_type(
+            "resource.v1.ResourceClaimTemplateSpec",
+            &old["spec"],
+            &mut errors,
+        );
+        errors
+    }
+}
+
+fn claim(spec: &Field, errors: &mut Errors) {
+    let devices = spec.at("devices");
+    let requests = devices.at("requests");
+    set(&requests, "name", ITEMS_MAX, errors, &request);
+    list(&devices.at("constraints"), ITEMS_MAX, errors, &|constraint, errors| {
+        request_names(constraint, requests.value, errors);
+        let attribute = constraint.at("matchAttribute");
+        if !attribute.is_set() {
+            return attribute.required("", errors);
+        }
+        qualified_name(attribute.text(), &attribute, errors);
+        if !attribute.text().contains('/') {
+            let why = "a fully qualified name must be a domain and a name separated by a slash";
+            attribute.invalid(why, errors);
+        }
+    });
+    list(&devices.at("config"), ITEMS_MAX, errors, &|config, errors| {
+        request_names(config, requests.value, errors);
+        configuration(config, errors);
+    });
+}
+
+/// The requests that a constraint or a configuration applies to.
+pub fn request_names(owner: &Field, requests: &Value, errors: &mut Errors) {
+    set(&owner.at("requests"), "", ITEMS_MAX, errors, &|name, errors| {
+        request_name(name, requests, errors)
+    });
+}
+
+/// Names one of `requests`, as `request` or `request/alternative`.
+pub fn request_name(name: &Field, requests: &Value, errors: &mut Errors) {
+    let parts = name.text().split('/');
+    if parts.clone().count() <= 2 {
+        parts.clone().for_each(|part| label(&name.with(&part.into()), errors));
+    }
+    let found = parts.into_iter().try_fold(requests, |list, part| {
+        let request = items(list)
+            .iter()
+            .take(ITEMS_MAX)
+            .find(|request| request["name"] == part)?;
+        Some(&request["firstAvailable"])
+    });
+    if found.is_none() {
+        let why =
+            "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'";
+        name.invalid_as(&name.text().into(), why, errors);
+    }
+}
+
+fn request(request: &Field, errors: &mut Errors) {
+    label(&request.at("name"), errors);
+    let (exactly, first) = (request.at("exactly"), request.at("firstAvailable"));
+    match (exactly.is_set(), first.len() > 0) {
+        (false, false) => {
+            let why = "exactly one of `exactly` or `firstAvailable` is required";
+            request.required(why, errors);
+        }
+        (true, true) => {
+            let why = "exactly one of `exactly` or `firstAvailable` is required, but multiple fields are set";
+            request.invalid_as(&Value::Null, why, errors);
+        }
+        (true, false) => device(&exactly, errors),
+        (false, true) => set(&first, "name", ALTERNATIVES_MAX, errors, &|alternative, errors| {
+            label(&alternative.at("name"), errors);
+            device(alternative, errors);
+        }),
+    }
+}
+
+fn device(asked: &Field, errors: &mut Errors) {
+    let (class, mode, count) = (
+        asked.at("deviceClassName"),
+        asked.at("allocationMode"),
+        asked.at("count"),
+    );
+    if class.text().is_empty() {
+        class.required("", errors);
+    } else {
+        class.each(names::dns_subdomain(class.text()), errors);
+    }
+    selectors(&asked.at("selectors"), errors);
+    let n = count.int().unwrap_or(0);
+    match mode.text() {
+        "All" if n != 0 => count.invalid("must not be specified when allocationMode is 'All'", errors),
+        "All" => {}
+        "ExactCount" if n <= 0 => count.invalid_as(&n.into(), "must be greater than zero", errors),
+        "ExactCount" => {}
+        _ => mode.not_supported(&["All", "ExactCount"], errors),
+    }
+}

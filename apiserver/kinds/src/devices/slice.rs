@@ -1,0 +1,138 @@
+//! ResourceSlices: the devices that a driver publishes.
+use super::{ITEMS_MAX, label, pool_name, qualified_name, set};
+use crate::field::{Errors, Field};
+use crate::{Context, Strategy, names, pod};
+use keelson_machinery::tree;
+use serde_json::Value;
+
+const DEVICES_MAX: usize = 128;
+const ATTRIBUTE_BYTES_MAX: usize = 64;
+const ONE_PLACE: &str = "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required";
+
+pub struct ResourceSlice;
+
+impl Strategy for ResourceSlice {
+    fn disabled_fields(&self) -> &'static [&'static str] {
+        &[
+            "spec.perDeviceNodeSelection",
+            "spec.sharedCounters",
+            "spec.devices.*.allNodes",
+            "spec.devices.*.allowMultipleAllocations",
+            "spec.devices.*.bindingConditions",
+            "spec.devices.*.bindingFailureConditions",
+            "spec.devices.*.bindsToNode",
+            "spec.devices.*.capacity.*.requestPolicy",
+            "spec.devices.*.consumesCounters",
+            "spec.devices.*.nodeName",
+            "spec.devices.*.nodeSelector",
+            "spec.devices.*.taints",
+        ]
+    }
+    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
+        let mut errors = Errors::new();
+        let (root, e) = (Field::root(object), &mut errors);
+        let spec = root.at("spec");
+        names::csi_driver(&spec.at("driver"), e);
+        pool(&spec.at("pool"), e);
+        nodes(&spec, e);
+        set(&spec.at("devices"), "name", DEVICES_MAX, e, &device);
+        errors
+    }
+    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
+        let mut errors = self.validate(c, object);
+        let (root, e) = (Field::root(object), &mut errors);
+        let (spec, old) = (root.at("spec"), &old["spec"]);
+        spec.at("pool").at("name").immutable_text(&old["pool"]["name"], e);
+        spec.at("driver").immutable_text(&old["driver"], e);
+        spec.at("nodeName").immutable(&old["nodeName"], e);
+        errors
+    }
+    fn warnings(&self, _c: &Context<'_>, object: &Value, _old: Option<&Value>) -> Vec<String> {
+        let driver = tree::text(&object["spec"]["driver"]);
+        Vec::from_iter(driver.contains(char::is_uppercase).then(|| {
+            format!("spec.driver: driver names should be lowercase; {driver:?} contains uppercase characters")
+        }))
+    }
+    fn selectable_fields(&self) -> &'static [&'static str] {
+        &["spec.nodeName", "spec.driver"]
+    }
+    fn indexed_field(&self) -> Option<&'static str> {
+        Some("spec.nodeName")
+    }
+    fn returns_deleted(&self) -> bool {
+        true
+    }
+}
+
+fn pool(pool: &Field, errors: &mut Errors) {
+    pool_name(&pool.at("name"), errors);
+    let (count, generation) = (pool.at("resourceSliceCount"), pool.at("generation"));
+    if let n @ ..=0 = count.int().unwrap_or(0) {
+        count.invalid_as(&n.into(), "must be greater than zero", errors);
+    }
+    if generation.int().is_some_and(|n| n < 0) {
+        generation.invalid("must be greater than or equal to zero", errors);
+    }
+}
+
+/// Which nodes reach the devices.
+fn nodes(spec: &Field, errors: &mut Errors) {
+    let [name, selector, all] = ["nodeName", "nodeSelector", "allNodes"].map(|key| spec.at(key));
+    let mut given = Vec::new();
+    if !name.text().is_empty() {
+        given.push("`nodeName`");
+        name.each(names::dns_subdomain(name.text()), errors);
+    } else if name.is_set() {
+        name.invalid("must be either unset or set to a non-empty string", errors);
+    }
+    if selector.is_set() {
+        given.push("`nodeSelector`");
+        pod::affinity::node_selector(&selector, errors);
+        let terms = selector.at("nodeSelectorTerms");
+        if terms.len() != 1 {
+            terms.invalid("must have exactly one node selector term", errors);
+        }
+    }
+    if all.is_true() {
+        given.push("`allNodes`");
+    } else if all.is_set() {
+        all.invalid("must be either unset or set to true", errors);
+    }
+    if given.is_empty() {
+        spec.required(ONE_PLACE, errors);
+    } else if given.len() > 1 {
+        let why = format!("{ONE_PLACE}, but multiple fields are set");
+        spec.invalid_as(&format!("{{{}}}", given.join(", ")).into(), &why, errors);
+    }
+}
+
+fn device(device: &Field, errors: &mut Errors) {
+    label(&device.at("name"), errors);
+    let (attributes, capacity) = (device.at("attributes"), device.at("capacity"));
+    let count = attributes.len() + capacity.len();
+    if count > ITEMS_MAX {
+        let why = format!("the total number of attributes and capacities must not exceed {ITEMS_MAX}");
+        device.invalid_as(&count.into(), &why, errors);
+    }
+    for (name, field) in attributes.entries().chain(capacity.entries()) {
+        qualified_name(name, &field, errors);
+    }
+    attributes.entries().for_each(|(_, field)| attribute(&field, errors));
+}
+
+fn attribute(attribute: &Field, errors: &mut Errors) {
+    let values = ["bool", "int", "string", "version"].map(|key| attribute.at(key));
+    values
+        .iter()
+        .for_each(|value| value.at_most_bytes(ATTRIBUTE_BYTES_MAX, errors));
+    let [.., version] = values;
+    if version.is_set() && semver::Version::parse(version.text()).is_err() {
+        version.invalid("must be a string compatible with semver.org spec 2.0.0", errors);
+    }
+    let why = "exactly one value must be specified";
+    match values.into_iter().filter(Field::is_set).count() {
+        0 => attribute.invalid_as(&"".into(), why, errors),
+        1 => {}
+        _ => attribute.invalid(why, errors),
+    }
+}
