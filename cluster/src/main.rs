@@ -1,50 +1,19 @@
 //! `keelson`: the one binary. Every component is a subcommand; `up` composes them all on one machine.
 //!
-//! What it is not: no component's logic lives here, only composition, the machine's set-up and its removal.
+//! [`commands`] are what a person types. [`components`] are what the cluster's process runs. [`host`] changes the machine,
+//! [`state`] is the data directory, and [`masters`] manages the datastore's members.
+//!
 //! Invariants: a failed first `up` leaves nothing behind; no later start, restart or failure touches a container or
-//! deletes data (see [`data`]); `down` leaves nothing in the kernel.
+//! deletes data (see [`state::data`]); `down` leaves nothing in the kernel.
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-mod addons;
-mod approver;
-mod backup;
-mod balancer;
-mod cgroups;
-mod cli;
-mod component;
+mod commands;
 mod components;
-mod containerd;
-mod control;
-mod data;
-mod down;
-mod explain;
-mod fail;
-mod images;
-mod join;
-mod kubeconfig;
-mod layout;
-mod listeners;
-mod local_volumes;
-mod lock;
-mod logs;
+mod host;
 mod masters;
-mod memory;
-mod network;
-mod node_credentials;
-mod pki;
-mod pods;
-mod preflight;
-mod requests;
-mod standard_paths;
 mod state;
-mod status;
-mod supervisor;
-mod switch;
-mod systemd;
-mod up;
-mod upgrade;
 
 use keelson_print::eprintln;
 use std::process::ExitCode;
@@ -53,12 +22,17 @@ fn main() -> ExitCode {
     #[cfg(feature = "seeded-bugs")]
     keelson_bugs::planted();
     keelson_net::raise_open_files();
-    preflight::complete_path();
-    let code = cli::datastore().unwrap_or_else(|| match cli::run() {
+    host::preflight::complete_path();
+    let code = commands::datastore().unwrap_or_else(|| match commands::run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {
-            eprintln!("{}keelson: {e}", logs::journal_priority("ERROR"));
-            e.exit_code()
+            eprintln!("{}keelson: {e}", keelson_process::logs::journal_priority("ERROR"));
+            let is_service = std::env::var_os("INVOCATION_ID").is_some();
+            if e.is_permanent() && is_service {
+                host::systemd::EXIT_FOR_GOOD.into()
+            } else {
+                ExitCode::FAILURE
+            }
         }
     });
     if keelson_print::lost_output() {

@@ -25,6 +25,7 @@ mod garbagecollector;
 mod job;
 mod manager;
 mod namespace;
+pub mod nodeapprover;
 mod nodeipam;
 mod nodelifecycle;
 mod nodettl;

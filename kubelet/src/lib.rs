@@ -24,6 +24,7 @@ mod addresses;
 mod admission;
 mod agent;
 mod cgroups;
+pub mod credentials;
 mod cri;
 mod dbus;
 mod devices;

@@ -27,4 +27,5 @@ pub mod strict;
 pub mod structural;
 pub mod time;
 pub mod tree;
+pub mod well_known;
 pub mod work;

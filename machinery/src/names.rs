@@ -250,6 +250,11 @@ pub fn port_number(n: i64) -> Vec<String> {
     }
 }
 
+/// Whether this is a DNS subdomain whose labels are short enough for a resolver.
+pub fn is_host_name(text: &str) -> bool {
+    text.len() <= DNS_SUBDOMAIN_LENGTH_MAX && text.split('.').all(|label| dns_label(label).is_empty())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,7 +3,6 @@
 //! Start reading at [`authenticate`] and [`modes`]. Stored objects are read through `keelson_kinds::objects` alone.
 
 use keelson_api_common::{Attributes, UserInfo};
-use keelson_machinery::labels::{FieldSelector, Selector};
 use keelson_machinery::status::ApiError;
 use std::path::PathBuf;
 

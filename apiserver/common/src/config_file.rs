@@ -2,7 +2,6 @@
 //! that is silently dropped may be the one that keeps somebody out.
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use std::io::Read;
 use std::path::Path;
 
 const FILE_BYTES_MAX: u64 = 16 << 20;

@@ -3,7 +3,6 @@ use super::{Allocation, ranges, services};
 use crate::registry::{Current, Registry};
 use ipnet::IpNet;
 use keelson_api_common::DeleteOptions;
-use keelson_kinds::objects::Objects;
 use keelson_kinds::service::{Family, is_headless, needs_cluster_ip};
 use keelson_kinds::stored::{self, keys};
 use keelson_kinds::{Kind, ip};

@@ -6,7 +6,7 @@ use super::{ports, ranges, services};
 use crate::cacher::ListOptions;
 use crate::registry::Registry;
 use futures::{StreamExt, TryStreamExt, stream};
-use keelson_kinds::objects::{Change, Objects};
+use keelson_kinds::objects::Change;
 use keelson_kinds::service::Family;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::{meta, time};

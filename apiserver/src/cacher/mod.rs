@@ -11,7 +11,6 @@ use keelson_machinery::status::ApiError;
 use keelson_storage::too_large;
 use keelson_storage::{Error, KeyValue, Revision, Storage};
 use parking_lot::Mutex;
-use serde_json::json;
 use std::ops::Bound;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
@@ -31,7 +30,7 @@ mod token;
 mod watch;
 
 pub use keelson_kinds::objects::Follower;
-pub use keelson_kinds::stored::object::{EncodingKey, Encodings, Object};
+pub use keelson_kinds::stored::object::{Encodings, Object};
 
 /// The waits that tests shorten.
 #[derive(Clone, Copy, Debug)]

@@ -12,7 +12,6 @@ use http::{HeaderValue, Request, Response};
 use keelson_api_common::{RequestInfo, UserInfo};
 use keelson_auth::rbac::MASTERS;
 use keelson_client::Body;
-use keelson_machinery::codec;
 use keelson_machinery::status::ApiError;
 use keelson_stdx::duration;
 use std::net::IpAddr;

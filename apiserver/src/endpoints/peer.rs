@@ -3,11 +3,11 @@
 use super::Access;
 use crate::tls::Caller;
 use http::HeaderMap;
-use keelson_admission::workers::SOURCE_ADDRESS;
 use keelson_api_common::{Attributes, RequestInfo, UserInfo};
 use keelson_auth::authenticate::ANONYMOUS;
 use keelson_auth::rbac::MASTERS;
 use keelson_machinery::status::ApiError;
+use keelson_machinery::well_known::SOURCE_ADDRESS;
 use keelson_net::Connection;
 use std::sync::Arc;
 

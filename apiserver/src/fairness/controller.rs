@@ -6,7 +6,6 @@ use futures::{StreamExt, stream};
 use keelson_api_common::DeleteOptions;
 use keelson_kinds::Kind;
 use keelson_kinds::flow_defaults::{self, Specs};
-use keelson_kinds::objects::Objects;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{self, items, text};
 use keelson_machinery::{meta, time};

@@ -6,7 +6,7 @@ use crate::cacher::ListOptions;
 use keelson_admission::Operation;
 use keelson_api_common::DeleteOptions;
 use keelson_machinery::meta;
-use keelson_machinery::status::{ApiError, FieldError};
+use keelson_machinery::status::ApiError;
 use keelson_storage::Guarded;
 use serde_json::{Value, json};
 

@@ -16,7 +16,7 @@ use keelson_auth::modes::{Mode, Modes};
 use keelson_auth::rbac::Rbac;
 use keelson_auth::static_tokens::StaticTokens;
 use keelson_auth::tokens::{self, Tokens};
-use keelson_kinds::objects::{Caches, Objects};
+use keelson_kinds::objects::Caches;
 use keelson_storage::{Storage, encryption};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;

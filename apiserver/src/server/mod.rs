@@ -15,7 +15,6 @@ use http::{Request, Response};
 use keelson_api_common::UserInfo;
 use keelson_client::transport::BoxError;
 use keelson_client::{Body, Transport};
-use keelson_kinds::objects::Objects;
 use keelson_storage::{Storage, compactor};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;

@@ -2,6 +2,7 @@
 //!
 //! A crash may leave a file beside it whose name ends in `.part`.
 
+use crate::failure::Failure;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
@@ -60,6 +61,19 @@ fn replace(path: &Path, bytes: &[u8], mode: u32, syncs: bool) -> io::Result<()> 
             _ => Err(error),
         }
     })
+}
+
+/// Writes a file of mode 0600 whole or not at all: a crash leaves the old one. A file that has this content is left alone,
+/// so a start needs no free space. The owner stays.
+pub fn write_private(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    let old = path.metadata().ok().filter(std::fs::Metadata::is_file);
+    let is_alike = old
+        .as_ref()
+        .is_some_and(|old| old.len() == bytes.len() as u64 && std::os::unix::fs::MetadataExt::mode(old) & 0o077 == 0);
+    if is_alike && std::fs::read(path).is_ok_and(|content| content == bytes) {
+        return Ok(());
+    }
+    write(path, bytes, PRIVATE).map_err(|error| Failure::of_file(format!("write {}", path.display()), &error))
 }
 
 #[cfg(test)]

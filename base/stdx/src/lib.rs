@@ -6,6 +6,7 @@ pub mod atomic;
 mod backoff;
 pub mod duration;
 mod errors;
+pub mod failure;
 mod log_file;
 mod text;
 mod watched;

@@ -17,7 +17,10 @@ pub fn start(ctx: &Context, master: &Master) {
             drop(current.subscribe().wait_for(Option::is_some).await);
             let mut install = std::pin::pin!(async {
                 identity::install(&admin, &identities).await?;
-                tokio::try_join!(crate::addons::ensure(&admin), dns_objects::install(&admin, &ctx.state))
+                tokio::try_join!(
+                    crate::components::addon_objects::ensure(&admin),
+                    dns_objects::install(&admin, &ctx.state)
+                )
             });
             let in_time = tokio::time::timeout(GRANT_WAIT, &mut install).await;
             ctx.granted.send_replace(true);

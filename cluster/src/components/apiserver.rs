@@ -1,9 +1,9 @@
 //! A master's API server. It ends with the datastore, but not the other way round.
 
 use super::{Context, Exit, Master};
-use crate::component::embedded_apiserver;
-use crate::fail::{Context as _, Failure};
+use crate::components::apiserver_options;
 use keelson_apiserver as apiserver;
+use keelson_stdx::failure::{Context as _, Failure};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -35,13 +35,14 @@ pub fn start(
                 return Err(Failure::new("the datastore is gone"));
             };
             let storage = Arc::new(keelson_embedded_storage::new(store));
-            let listener = crate::listeners::tcp(options.listen).context(|| format!("listen on {}", options.listen));
+            let listener =
+                keelson_process::listeners::tcp(options.listen).context(|| format!("listen on {}", options.listen));
             let started = apiserver::Server::start_on(options, storage, supervisor.local_step(NAME, listener)?).await;
             let server = match started {
                 // Another attempt does not help unless a person changes a flag or a file.
                 Err(error) if !error.of_store => {
                     let error = Failure::new(format!("start the API server: {error}"));
-                    return supervisor.local_step(NAME, Err(embedded_apiserver::explain(error, &state)));
+                    return supervisor.local_step(NAME, Err(apiserver_options::explain(error, &state)));
                 }
                 started => started.context(|| "start the API server")?,
             };

@@ -1,16 +1,26 @@
 //! The approver of other machines' certificates.
 
-use super::{Context, Master};
+use super::{CLUSTER_DOMAIN, Context, Master};
+use crate::commands::join::access::JOINING;
+use keelson_client::Config;
+use keelson_client::config::Source;
+use keelson_controllers::nodeapprover::{self, Options};
 
 pub fn start(ctx: &Context, master: &Master) {
     let admin = ctx.reporting("approver", master.admin.clone());
-    let (state, ca) = (ctx.state.clone(), ctx.keys.ca());
+    let (state, mut trust) = (&ctx.state, Config::new(""));
+    trust.ca = Some(Source::File(ctx.keys.ca()));
+    let options = Options {
+        master: state.node_name.clone(),
+        master_ips: state.node_ips.clone(),
+        ranges: state.cluster.ranges().copied().collect(),
+        load_balancer_ranges: state.cluster.load_balancer_ranges.clone(),
+        api_names: state.cluster.tls_sans.clone(),
+        domain: CLUSTER_DOMAIN.into(),
+        joining_group: JOINING.into(),
+        trust,
+    };
     ctx.keep_on_one_master("approver", "keelson-approver", move |leading| {
-        crate::approver::run(
-            leading.guard(admin.clone()),
-            state.clone(),
-            ca.clone(),
-            leading.lost().clone(),
-        )
+        nodeapprover::run(leading.guard(admin.clone()), options.clone(), leading.lost().clone())
     });
 }

@@ -1,12 +1,12 @@
 //! A worker's way to the API servers.
 
-use crate::balancer;
-use crate::fail::{Context as _, Result};
-use crate::layout::Layout;
-use crate::node_credentials::ClientCredentials;
+use crate::components::api_balancer;
+use crate::components::supervisor::Supervisor;
 use crate::state::State;
-use crate::supervisor::Supervisor;
+use crate::state::layout::Layout;
 use keelson_client::Config;
+use keelson_kubelet::credentials::ClientCredentials;
+use keelson_stdx::failure::{Context as _, Result};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
@@ -19,9 +19,10 @@ pub fn start(
 ) -> Result<()> {
     let port = state.api_port;
     let socket = Arc::new(
-        crate::listeners::tcp((Ipv4Addr::LOCALHOST, port).into()).context(|| format!("listen on port {port}"))?,
+        keelson_process::listeners::tcp((Ipv4Addr::LOCALHOST, port).into())
+            .context(|| format!("listen on port {port}"))?,
     );
-    let options = balancer::Options {
+    let options = api_balancer::Options {
         file: layout.data.join("api-servers.json"),
         seed: state.joined.clone().unwrap_or_default(),
         credentials: Config::from_kubeconfig_file(&layout.node_kubeconfig())
@@ -35,7 +36,7 @@ pub fn start(
                 let round = stop.child_token();
                 let _end = round.clone().drop_guard();
                 tokio::select! {
-                    ended = balancer::run(listener.context(|| "use the listener")?, options.clone(), round) => return ended,
+                    ended = api_balancer::run(listener.context(|| "use the listener")?, options.clone(), round) => return ended,
                     // This also closes the connections that were made with the old certificate.
                     () = credentials.renewed() => {}
                 }

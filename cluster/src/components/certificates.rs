@@ -1,12 +1,11 @@
 //! Keeps a master's certificates valid, and its kubeconfigs current. Who uses them reads the files again.
 
 use super::{Context, Master};
-use crate::fail::{Context as _, Result};
-use crate::kubeconfig::targets;
-use crate::layout::Layout;
-use crate::pki;
-use crate::state::State;
-use crate::supervisor::Trouble;
+use crate::components::supervisor::Trouble;
+use crate::host::kubeconfig::targets;
+use crate::state::layout::Layout;
+use crate::state::{State, pki};
+use keelson_stdx::failure::{Context as _, Result};
 use std::time::Duration;
 
 const NAME: &str = "certificates";

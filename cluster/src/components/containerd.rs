@@ -1,10 +1,11 @@
 //! Keeps containerd running, with its log and Keelson's own images.
 
 use super::Context;
-use crate::fail::{Context as _, Result};
-use crate::layout::Layout;
-use crate::supervisor::Trouble;
-use crate::{containerd, images, logs};
+use crate::components::supervisor::Trouble;
+use crate::host::{containerd, images};
+use crate::state::layout::Layout;
+use keelson_process::logs;
+use keelson_stdx::failure::{Context as _, Result};
 use std::time::Duration;
 
 const NAME: &str = "containerd";

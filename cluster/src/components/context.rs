@@ -1,11 +1,11 @@
 //! What every component is started with.
 
 use super::identity::{Identity, Transport as AsIdentity};
-use crate::layout::Layout;
-use crate::pki::Pki;
+use crate::components::loopback::{Current, LoopbackTransport};
+use crate::components::supervisor::Supervisor;
 use crate::state::State;
-use crate::supervisor::Supervisor;
-use crate::switch::{Current, Switch};
+use crate::state::layout::Layout;
+use crate::state::pki::Pki;
 use keelson_client::{Client, Health, Transport};
 use keelson_metrics::Registry;
 use parking_lot::Mutex;
@@ -26,7 +26,7 @@ pub struct Context {
     /// Lets a component end or restart the process.
     pub exit: watch::Sender<Option<super::Exit>>,
     /// Lets the kubelet be stopped while all else runs.
-    pub(super) kubelet: Arc<super::kubelet::Switch>,
+    pub(super) kubelet: Arc<super::kubelet::LoopbackTransport>,
     /// Authenticates as `system:node:NAME`.
     pub(super) node: Arc<dyn Transport>,
     /// The identities in use, whose roles a master installs.
@@ -48,7 +48,7 @@ pub struct Master {
     /// The datastore's members, once it has started.
     pub members: watch::Sender<Option<keelson_kvstore::membership::Membership>>,
     /// The room in it, while it runs.
-    pub store: watch::Sender<Option<crate::control::StoreReport>>,
+    pub store: watch::Sender<Option<crate::host::control::StoreReport>>,
     pub controller_metrics: Registry,
     pub scheduler_metrics: Registry,
 }
@@ -62,8 +62,8 @@ impl Context {
         let transport = match &self.master {
             Some(master) => AsIdentity::InProcess {
                 inner: match identity.service_account() {
-                    Some(name) => Switch::service_account(&master.current, name),
-                    None => Switch::transport(&master.current, identity.user, &[]),
+                    Some(name) => LoopbackTransport::service_account(&master.current, name),
+                    None => LoopbackTransport::transport(&master.current, identity.user, &[]),
                 },
                 granted: self.granted.subscribe(),
             },

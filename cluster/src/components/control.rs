@@ -1,8 +1,9 @@
 //! Answers `keelson status`.
 
 use super::Context;
-use crate::control::{self, ComponentReport, Report};
-use crate::{containerd, status};
+use crate::commands::status;
+use crate::host::containerd;
+use crate::host::control::{self, ComponentReport, Report};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

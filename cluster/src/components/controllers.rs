@@ -1,17 +1,17 @@
 //! The controller manager.
 
 use super::{Context, IN_PROCESS, Master};
-use crate::fail::Context as _;
+use crate::components::loopback::LoopbackTransport;
 use crate::state::comma_separated;
-use crate::switch::Switch;
 use keelson_client::Client;
+use keelson_stdx::failure::Context as _;
 
 pub fn start(ctx: &Context, master: &Master) {
     let Context { state, keys, .. } = ctx;
     let (current, ca, metrics) = (master.current.clone(), keys.ca(), master.controller_metrics.clone());
     // A master whose CA has no key here signs nothing.
     let signer = Some(keys.pair("ca")).filter(|pair| pair.read().is_ok());
-    let signer = signer.map(|crate::pki::Pair { cert, key }| keelson_controllers::SigningFiles { cert, key });
+    let signer = signer.map(|crate::state::pki::Pair { cert, key }| keelson_controllers::SigningFiles { cert, key });
     let with_keys = keelson_controllers::Options {
         signing: keelson_controllers::Signing::all(signer),
         service_account_key_file: Some(keys.service_account_key()),
@@ -39,9 +39,9 @@ pub fn start(ctx: &Context, master: &Master) {
             };
             let client_for = move |name: &str| {
                 let transport = if name == "kube-controller-manager" {
-                    Switch::transport(&current, "system:kube-controller-manager", &[])
+                    LoopbackTransport::transport(&current, "system:kube-controller-manager", &[])
                 } else {
-                    Switch::service_account(&current, name)
+                    LoopbackTransport::service_account(&current, name)
                 };
                 // Upstream's controllers are one program: tools know the fields that it owns by its name.
                 leading

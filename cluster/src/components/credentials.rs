@@ -1,14 +1,14 @@
 //! A worker's certificates, which the cluster signs. A master signs its own.
 
 use super::Context;
-use crate::data::survey::JOIN_AGAIN;
-use crate::fail::{Context as _, Failure, Result};
-use crate::layout::Layout;
-use crate::node_credentials::{ClientCredentials, ClientSettings, ServingCertificate};
-use crate::pki::{self, Pair, Pki};
+use crate::components::supervisor::Supervisor;
 use crate::state::State;
-use crate::supervisor::Supervisor;
+use crate::state::data::survey::JOIN_AGAIN;
+use crate::state::layout::Layout;
+use crate::state::pki::{Pair, Pki};
+use keelson_kubelet::credentials::{ClientCredentials, ClientSettings, ServingCertificate};
 use keelson_pki::{Certificate, KeyPair};
+use keelson_stdx::failure::{Context as _, Failure, Result};
 use serde_json::json;
 use std::sync::Arc;
 
@@ -54,7 +54,7 @@ pub fn check_expiry(layout: &Layout) -> Result<()> {
 /// A client of the master at `HOST:PORT` with the node's certificate, for a command while no balancer runs.
 pub fn direct_client(layout: &Layout, server: &str) -> Result<keelson_client::Client> {
     let (cert, key) = (client_file(layout), client_file(layout));
-    crate::balancer::client_of(
+    crate::components::api_balancer::client_of(
         server,
         &crate::masters::credentials(Pki::of(layout).ca(), Pair { cert, key }),
     )
@@ -65,8 +65,9 @@ pub fn client(supervisor: &Supervisor, layout: &Layout, state: &State) -> Result
     // The balancer's port may have changed.
     let cluster = json!({"server": state.server(), "certificate-authority": Pki::of(layout).ca()});
     let pem = client_file(layout);
-    let kubeconfig = crate::join::api::kubeconfig(&cluster, &json!({"client-certificate": pem, "client-key": pem}));
-    crate::kubeconfig::save(&layout.node_kubeconfig(), &kubeconfig)?;
+    let kubeconfig =
+        crate::commands::join::api::kubeconfig(&cluster, &json!({"client-certificate": pem, "client-key": pem}));
+    keelson_kubelet::credentials::save_kubeconfig(&layout.node_kubeconfig(), &kubeconfig)?;
     let credentials = ClientCredentials::open(settings(layout, state));
     let credentials = credentials.context(|| format!("{} is unusable; {JOIN_AGAIN}", pem.display()))?;
     let renewed = credentials.clone();

@@ -1,7 +1,7 @@
 //! The node's DNS server.
 
 use super::{CLUSTER_DOMAIN, Context, Identity};
-use crate::fail::Context as _;
+use keelson_stdx::failure::Context as _;
 use std::net::SocketAddr;
 
 /// `dns_objects` adds its rights in `kube-system`.
@@ -22,8 +22,8 @@ pub fn start(ctx: &Context) {
             .into_iter()
             .map(|ip| SocketAddr::new(ip, 53))
             .collect(),
-        bind_udp: crate::listeners::udp,
-        bind_tcp: crate::listeners::tcp,
+        bind_udp: keelson_process::listeners::udp,
+        bind_tcp: keelson_process::listeners::tcp,
         node_name: ctx.state.node_name.clone(),
         last_good: ctx.layout.data.join("dns.json"),
         cluster_domain: CLUSTER_DOMAIN.into(),

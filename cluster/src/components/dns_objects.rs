@@ -5,12 +5,12 @@
 
 use super::CLUSTER_DOMAIN;
 use super::dns::IDENTITY;
-use crate::addons::{RBAC, binding, create, set};
-use crate::fail::{Context as _, Result};
+use crate::components::addon_objects::{RBAC, binding, create, set};
 use crate::state::State;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use keelson_client::{Api, Client, DeleteParams, Informer, ListParams};
+use keelson_stdx::failure::{Context as _, Result};
 use serde_json::{Value, json};
 use std::net::IpAddr;
 use std::sync::Arc;

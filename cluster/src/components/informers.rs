@@ -1,7 +1,7 @@
 //! What the components' informers cannot list or read, for `keelson status`.
 
 use super::Context;
-use crate::control::{ComponentReport, UnreadableObject};
+use crate::host::control::{ComponentReport, UnreadableObject};
 use keelson_client::{Client, Health};
 
 /// How many unreadable objects the status names for one component. It counts all.

@@ -52,7 +52,7 @@ pub fn start(ctx: &Context) {
     ctx.supervisor.keep("ingress", move |stop| {
         let (options, client) = (options.clone(), client.clone());
         async move {
-            run_proxy(options, client, Arc::new(crate::listeners::tcp), stop).await;
+            run_proxy(options, client, Arc::new(keelson_process::listeners::tcp), stop).await;
             Ok(())
         }
     });

@@ -1,10 +1,10 @@
 //! The node agent.
 
 use super::{CLUSTER_DOMAIN, Context};
-use crate::fail::Failure;
+use crate::components::supervisor::Trouble;
+use crate::host::{containerd, standard_paths};
 use crate::state::comma_separated;
-use crate::supervisor::Trouble;
-use crate::{containerd, standard_paths};
+use keelson_stdx::failure::Failure;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::{Mutex, MutexGuard, Notify, watch};
@@ -13,13 +13,13 @@ const NAME: &str = "kubelet";
 
 /// Stops the kubelet for a while, so that it does not start again the pods that a caller ends.
 #[derive(Default)]
-pub struct Switch {
+pub struct LoopbackTransport {
     /// Held by the kubelet while it runs.
     turn: Mutex<()>,
     wanted: Notify,
 }
 
-impl Switch {
+impl LoopbackTransport {
     /// Returns when the kubelet has stopped. It starts again when the result is dropped.
     pub async fn hold(&self) -> MutexGuard<'_, ()> {
         // The lock is fair, and this is in its queue before the kubelet hears of it.
@@ -53,7 +53,7 @@ pub fn start(
     options.cluster_domain = CLUSTER_DOMAIN.into();
     options.cgroup_parent = layout.cgroup_parent();
     options.listen = SocketAddr::from((state.any_ip(), state.kubelet_port));
-    options.bind = crate::listeners::tcp;
+    options.bind = keelson_process::listeners::tcp;
     options.tls_cert = pair.cert;
     options.tls_key = pair.key;
     options.serving.certificate_pending = !state.is_master();
@@ -74,7 +74,7 @@ pub fn start(
                 let handle = ctx
                     .supervisor
                     .local_step(NAME, started.map_err(|error| cannot_start(&ctx, &error)))?;
-                if let Err(error) = crate::cgroups::weigh_like_pods(&ctx.layout.cgroup_parent()) {
+                if let Err(error) = crate::host::cgroups::weigh_like_pods(&ctx.layout.cgroup_parent()) {
                     tracing::warn!(%error, "give the pods their share of the processors");
                 }
                 let run = async {

@@ -1,12 +1,12 @@
 //! Services of type LoadBalancer.
 
 use super::{Context, Master};
-use crate::fail::Context as _;
+use crate::components::loopback::LoopbackTransport;
 use crate::state::Part;
-use crate::switch::Switch;
 use k8s_openapi::api::core::v1::Service;
 use keelson_client::{Api, Client, ListParams};
 use keelson_load_balancer::{announcer, controller, ports};
+use keelson_stdx::failure::Context as _;
 use serde_json::json;
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const AUTHORIZATION_CHECKS_MAX: usize = 100;
 
 /// Starts the controller. It is no [`super::Identity`], because nodes must not write Services.
 pub fn start_controller(ctx: &Context, master: &Master) {
-    let client = Client::new(Switch::service_account(&master.current, ACCOUNT), ACCOUNT);
+    let client = Client::new(LoopbackTransport::service_account(&master.current, ACCOUNT), ACCOUNT);
     let client = ctx.reporting("load-balancer", client);
     let (state, admin) = (ctx.state.clone(), master.admin.clone());
     ctx.keep_on_one_master("load-balancer", ACCOUNT, move |leading| {
@@ -55,7 +55,7 @@ async fn wait_until_authorized(client: &Client) {
     }
 }
 
-async fn grant(admin: &Client) -> crate::fail::Result<()> {
+async fn grant(admin: &Client) -> keelson_stdx::failure::Result<()> {
     let role = json!({"metadata": {"name": ROLE}, "rules": [
         {"apiGroups": [""], "resources": ["nodes", "services"], "verbs": ["list", "watch"]},
         {"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": ["list", "watch"]},
@@ -63,7 +63,7 @@ async fn grant(admin: &Client) -> crate::fail::Result<()> {
         {"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]},
     ]});
     let subject = json!({"kind": "ServiceAccount", "namespace": "kube-system", "name": ACCOUNT});
-    crate::addons::grant(admin, role, subject).await
+    crate::components::addon_objects::grant(admin, role, subject).await
 }
 
 /// Starts a node's part: it announces addresses of the ranges or, without ranges, publishes the ports that it needs.
@@ -75,7 +75,7 @@ pub fn start_on_node(ctx: &Context, reader: Client) {
     let reader = ctx.reporting("announcer", reader);
     let layout = ctx.layout.clone();
     ctx.supervisor.keep("announcer", move |stop| {
-        let mut needed = crate::network::tcp_ports(&state);
+        let mut needed = crate::host::network::tcp_ports(&state);
         needed.push(crate::masters::peer_port(&layout));
         let (state, node, reader) = (state.clone(), node.clone(), reader.clone());
         async move {

@@ -2,12 +2,12 @@
 //! and the CNI configuration. Other programs and people undo such things.
 
 use super::Context;
-use crate::fail::{Context as _, Result};
-use crate::layout::Layout;
-use crate::network::{self, kernel_settings};
-use crate::state::{State, host};
-use crate::supervisor::Trouble;
-use crate::{cgroups, standard_paths};
+use crate::components::supervisor::Trouble;
+use crate::host::{cgroups, kernel_settings, network, standard_paths};
+use crate::state::State;
+use crate::state::layout::Layout;
+use keelson_process::machine;
+use keelson_stdx::failure::{Context as _, Result};
 use std::time::Duration;
 
 const NAME: &str = "machine";
@@ -41,7 +41,7 @@ fn repair(layout: &Layout, state: &State) -> Result<()> {
 /// What the node lacks while it waits for its address.
 pub fn waiting_for_address(state: &State) -> Option<String> {
     let ip = state.absent_address()?;
-    let other = host::default_address(ip.is_ipv4()).map_or("ADDRESS".into(), |other| other.to_string());
+    let other = machine::default_address(ip.is_ipv4()).map_or("ADDRESS".into(), |other| other.to_string());
     Some(format!(
         "waiting for the node's address {ip}: bring its link up, or run `keelson up --node-ip {other}`"
     ))

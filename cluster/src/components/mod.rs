@@ -1,11 +1,15 @@
 //! The components of a machine, by role. Each has a file with a function `start`, which takes the shared [`Context`]
 //! and leaves a supervised task.
 
+pub mod addon_objects;
 mod addons;
+pub mod api_balancer;
 mod apiserver;
+pub mod apiserver_options;
 mod approver;
 mod balancer;
 mod certificates;
+pub mod cluster_settings;
 mod containerd;
 mod context;
 mod control;
@@ -14,12 +18,14 @@ pub mod credentials;
 pub mod datastore;
 mod dns;
 mod dns_objects;
-pub mod facts;
 pub mod identity;
 mod informers;
 mod ingress;
 mod kubelet;
+pub mod kubelet_options;
 mod load_balancer;
+pub mod local_volumes;
+pub mod loopback;
 pub mod machine;
 mod network_policy;
 mod pod_network;
@@ -31,21 +37,22 @@ mod scheduler;
 mod snapshots;
 mod space;
 mod storage;
+pub mod supervisor;
 mod upgrade;
 
 pub use context::{Context, Master};
 pub use identity::Identity;
 pub use running::{Cluster, Ended, Exit, RESTARTED, has_restarted, signalled};
 
-use crate::fail::Result;
-use crate::layout::Layout;
-use crate::pki::Pki;
 use crate::state::State;
-use crate::supervisor::Supervisor;
-use crate::switch::Switch;
+use crate::state::layout::Layout;
+use crate::state::pki::Pki;
 use keelson_apiserver::endpoints::component_registry;
 use keelson_client::Client;
+use keelson_stdx::failure::Result;
+use loopback::LoopbackTransport;
 use std::sync::Arc;
+use supervisor::Supervisor;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -71,7 +78,7 @@ pub fn start(layout: &Layout, state: &State, settings: Settings) -> Result<Clust
     let ready = control::start(&ctx);
     upgrade::start(&ctx, &ready);
     requests::start(&ctx);
-    facts::start(&ctx);
+    cluster_settings::start(&ctx);
     match &ctx.master {
         Some(master) => addons::start(&ctx, master),
         None => removal::start(&ctx),
@@ -114,7 +121,7 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State) -> Result<Con
         let current = Arc::new(watch::Sender::new(None));
         Master {
             admin: Client::new(
-                Switch::transport(&current, "kubernetes-admin", &["system:masters"]),
+                LoopbackTransport::transport(&current, "kubernetes-admin", &["system:masters"]),
                 "keelson",
             ),
             current,
@@ -126,7 +133,7 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State) -> Result<Con
         }
     });
     let node = match &master {
-        Some(master) => Switch::transport(
+        Some(master) => LoopbackTransport::transport(
             &master.current,
             &format!("system:node:{}", state.node_name),
             &["system:nodes"],

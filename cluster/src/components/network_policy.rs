@@ -1,12 +1,12 @@
 //! NetworkPolicy for the node's pods.
 
 use super::{Context, Identity};
-use crate::fail::Context as _;
 use crate::state::Part;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::Pod;
 use keelson_kubelet::NetworkGate;
 use keelson_network_policy::{DnsServer, Gate, Options};
+use keelson_stdx::failure::Context as _;
 use std::net::IpAddr;
 use std::sync::Arc;
 

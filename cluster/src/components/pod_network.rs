@@ -1,8 +1,8 @@
 //! Routes to the pods of other nodes, and the exceptions for pods in other programs' firewalls.
 
 use super::{Context, Identity};
-use crate::fail::Context as _;
-use crate::network;
+use crate::host::network;
+use keelson_stdx::failure::Context as _;
 
 /// The load balancer's announcer uses it too.
 static IDENTITY: Identity = Identity {

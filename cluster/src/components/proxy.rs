@@ -1,8 +1,8 @@
 //! The Service proxy.
 
 use super::{Context, Identity};
-use crate::fail::Context as _;
 use keelson_proxy::{Family, Options, PodTraffic};
+use keelson_stdx::failure::Context as _;
 
 /// Upstream's role `system:node-proxier` is bound to this user too.
 static IDENTITY: Identity = Identity {
@@ -25,7 +25,7 @@ pub fn start(ctx: &Context) {
         localhost_node_ports: true,
         host_ports: true,
         local_dns: state.link_ips(),
-        listen: crate::listeners::tcp,
+        listen: keelson_process::listeners::tcp,
         ..Options::new(state.node_name.clone(), ctx.layout.nft_table())
     };
     let client = ctx.reporting("proxy", ctx.client(&IDENTITY));

@@ -1,10 +1,10 @@
 //! Ends a worker whose Node was deleted: its pod range may be given to another machine at any moment.
 
 use super::{Context, Exit};
-use crate::fail::{Context as _, Result};
 use crate::state::comma_separated;
 use k8s_openapi::api::core::v1::Node;
 use keelson_client::{Api, Informer, ListParams};
+use keelson_stdx::failure::{Context as _, Result};
 use std::sync::Arc;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -37,7 +37,7 @@ async fn follow(ctx: &Context, stop: CancellationToken) -> Result<()> {
         // The cache may be behind, so the API server is asked too.
         if !is_own(nodes.store().get(name).as_deref())
             && !is_own(api.get_opt(name).await.context(|| "read the Node")?.as_ref())
-            && !crate::join::leave::marker(&ctx.layout).exists()
+            && !crate::commands::join::leave::marker(&ctx.layout).exists()
         {
             ctx.exit.send_replace(Some(Exit::Removed));
         }

@@ -1,10 +1,10 @@
-//! Answers the [requests](crate::requests) of `keelson up`, `restart` and `down`.
+//! Answers the [requests](crate::host::requests) of `keelson up`, `restart` and `down`.
 
 use super::{Context, Exit};
-use crate::fail::{Context as _, Result};
-use crate::requests::{self, Request};
-use crate::upgrade::handover::Handover;
-use crate::upgrade::{Answer, LINE_BYTES_MAX};
+use crate::commands::upgrade::handover::Handover;
+use crate::commands::upgrade::{Answer, LINE_BYTES_MAX};
+use crate::host::requests::{self, Request};
+use keelson_stdx::failure::{Context as _, Result};
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 /// Listens at `path`, in the place of an earlier process.
 pub fn listen(path: &Path) -> Result<UnixListener> {
-    crate::data::delete::scratch(path)?;
+    crate::state::data::delete::scratch(path)?;
     UnixListener::bind(path).context(|| format!("listen on {}", path.display()))
 }
 

@@ -1,12 +1,12 @@
 //! A started machine: waiting until it is ready, serving, and stopping.
 
 use super::Context;
-use crate::fail::{Context as _, Failure, Result};
-use crate::supervisor::Trouble;
-use crate::upgrade::handover::{self, Handover};
-use crate::{network, pods, systemd};
+use crate::commands::upgrade::handover::{self, Handover};
+use crate::components::supervisor::Trouble;
+use crate::host::{network, pods, systemd};
 use k8s_openapi::api::core::v1::Node;
 use keelson_client::Api;
+use keelson_stdx::failure::{Failure, Result};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -56,13 +56,7 @@ pub struct Cluster {
 
 /// Resolves at SIGTERM or SIGINT.
 pub async fn signalled() -> Result<()> {
-    use tokio::signal::unix::{SignalKind, signal};
-    let mut term = signal(SignalKind::terminate()).context(|| "listen for SIGTERM")?;
-    let mut int = signal(SignalKind::interrupt()).context(|| "listen for SIGINT")?;
-    tokio::select! {
-        _ = term.recv() => {}
-        _ = int.recv() => {}
-    }
+    keelson_process::signalled().await?;
     // A stop during an upgrade must not bring the previous program back.
     drop(handover::take());
     Ok(())
@@ -156,7 +150,7 @@ impl Cluster {
     pub async fn run(&self, failure: impl Future<Output = Failure>) -> Result<Ended> {
         let release = async {
             tokio::time::sleep(RELEASE_AFTER).await;
-            if let Err(error) = crate::memory::release_start_up() {
+            if let Err(error) = keelson_process::memory::release_start_up() {
                 tracing::warn!(%error, "give memory of the start back");
             }
             std::future::pending::<()>().await;

@@ -1,14 +1,14 @@
 //! The scheduler.
 
 use super::{Context, IN_PROCESS, Master};
-use crate::fail::Context as _;
-use crate::switch::Switch;
+use crate::components::loopback::LoopbackTransport;
 use keelson_client::Client;
+use keelson_stdx::failure::Context as _;
 
 pub fn start(ctx: &Context, master: &Master) {
     let metrics = master.scheduler_metrics.clone();
     let scheduler = Client::new(
-        Switch::transport(&master.current, "system:kube-scheduler", &[]),
+        LoopbackTransport::transport(&master.current, "system:kube-scheduler", &[]),
         "kube-scheduler",
     );
     let scheduler = ctx.reporting("scheduler", scheduler);

@@ -12,7 +12,7 @@ pub fn start(ctx: &Context) {
         async move {
             state
                 .snapshots
-                .run(&layout, &crate::status::etcd_access(&layout, &state))
+                .run(&layout, &crate::commands::status::etcd_access(&layout, &state))
                 .await
         }
     });

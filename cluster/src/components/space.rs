@@ -4,11 +4,11 @@
 //! given up when room gets scarce. The alarm NOSPACE is cleared as soon as there is room again.
 
 use super::{Context, Master};
-use crate::control::StoreReport;
-use crate::data::{Disk, store};
-use crate::layout::Layout;
+use crate::components::supervisor::Trouble;
+use crate::host::control::StoreReport;
 use crate::state::State;
-use crate::supervisor::Trouble;
+use crate::state::data::{Disk, store};
+use crate::state::layout::Layout;
 use keelson_apiserver::endpoints::StoreTrouble;
 use keelson_kvstore::{Kv, Server};
 use keelson_proto::etcdserverpb::alarm_request::AlarmAction;

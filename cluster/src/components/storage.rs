@@ -1,8 +1,8 @@
 //! The provisioner of the default StorageClass.
 
 use super::Context;
-use crate::local_volumes;
-use crate::switch::Switch;
+use crate::components::local_volumes;
+use crate::components::loopback::LoopbackTransport;
 use keelson_client::Client;
 
 pub fn start(ctx: &Context) {
@@ -19,7 +19,7 @@ pub fn start(ctx: &Context) {
         });
     };
     let own = Client::new(
-        Switch::service_account(&master.current, local_volumes::ACCOUNT),
+        LoopbackTransport::service_account(&master.current, local_volumes::ACCOUNT),
         local_volumes::ACCOUNT,
     );
     let own = ctx.reporting("storage", own);

@@ -1,11 +1,11 @@
 //! Answers `keelson upgrade`: as the old program before the handover, and as the new one after it.
 
 use super::{Context, Exit, Identity};
-use crate::fail::{Context as _, Failure, Result};
-use crate::upgrade::handover::{self, Handover};
-use crate::upgrade::version::{self, Version};
-use crate::upgrade::{Answer, Request, order, socket};
+use crate::commands::upgrade::handover::{self, Handover};
+use crate::commands::upgrade::version::{self, Version};
+use crate::commands::upgrade::{Answer, Request, order, socket};
 use keelson_client::Client;
+use keelson_stdx::failure::{Context as _, Failure, Result};
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::Arc;
@@ -68,7 +68,7 @@ fn finish(handover: Handover) {
     handover.finish();
     tokio::spawn(async {
         sleep(CLAIM_TIME).await;
-        crate::listeners::close_unclaimed();
+        keelson_process::listeners::close_unclaimed();
     });
 }
 

@@ -2,12 +2,12 @@
 
 use super::record::Record;
 use crate::components::Context;
-use crate::fail::Result;
-use crate::layout::Layout;
+use crate::state::layout::Layout;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use keelson_client::Client;
 use keelson_client::leader::{LeaderElection, Leadership};
+use keelson_stdx::failure::Result;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{RwLock, watch};
@@ -135,7 +135,7 @@ impl Context {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::switch::Switch;
+    use crate::components::loopback::LoopbackTransport;
 
     #[tokio::test(start_paused = true)]
     async fn a_task_has_ended_when_elections_begin_and_does_not_run_without_a_lease() {
@@ -145,7 +145,7 @@ mod tests {
             data: dir.path().into(),
             run: dir.path().into(),
         });
-        let no_server = Client::new(Switch::transport(&watch::Sender::new(None), "t", &[]), "t");
+        let no_server = Client::new(LoopbackTransport::transport(&watch::Sender::new(None), "t", &[]), "t");
         let (tell, runs) = watch::channel(false);
         let task = move |leading: Leadership| {
             let tell = tell.clone();

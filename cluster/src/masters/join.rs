@@ -3,9 +3,9 @@
 pub use super::keys::Shared;
 use super::record::{Pending, Record};
 use super::{peers, roster};
-use crate::fail::{Context, Failure, Result};
-use crate::layout::Layout;
-use crate::state::{Facts, MachineFlags, Role, State};
+use crate::state::layout::Layout;
+use crate::state::{ClusterSettings, MachineFlags, Role, State};
+use keelson_stdx::failure::{Context, Failure, Result};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(60);
 const LOOK: Duration = Duration::from_millis(50);
 
 /// The state of a new master, whose API server must agree with the others. Nothing is written.
-pub fn state(shared: &Shared, cluster: Facts, flags: &MachineFlags, peers: &[IpAddr]) -> Result<State> {
+pub fn state(shared: &Shared, cluster: ClusterSettings, flags: &MachineFlags, peers: &[IpAddr]) -> Result<State> {
     shared.check_files()?;
     let api_port = shared.api_port;
     if ![0, api_port].contains(&flags.api_port) {
@@ -39,8 +39,8 @@ pub fn state(shared: &Shared, cluster: Facts, flags: &MachineFlags, peers: &[IpA
 /// The machine's Node exists already.
 pub async fn prepare(layout: &Layout, state: &State, server: &str, shared: &Shared) -> Result<()> {
     shared.install(layout)?;
-    crate::pki::prepare(layout, state)?;
-    let keys = crate::pki::Pki::of(layout);
+    crate::state::pki::prepare(layout, state)?;
+    let keys = crate::state::pki::Pki::of(layout);
     let admin = super::admin_at(server, &keys)?;
     let mut record = Record::new(state)?;
     let listed = async {

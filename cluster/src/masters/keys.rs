@@ -1,15 +1,16 @@
 //! What all masters share, sealed in a Secret by a key that only a master's token carries.
 
-use crate::addons::{self, RBAC};
-use crate::fail::{Context, Failure, Result};
-use crate::layout::{Layout, write_private};
-use crate::pki::SHARED_FILES as FILES;
+use crate::components::addon_objects::{self, RBAC};
 use crate::state::State;
+use crate::state::layout::Layout;
+use crate::state::pki::SHARED_FILES as FILES;
 use aes_gcm::aead::consts::U12;
 use aes_gcm::aead::{Aead, KeyInit};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::Method;
 use keelson_client::Client;
+use keelson_stdx::atomic::write_private;
+use keelson_stdx::failure::{Context, Failure, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -45,7 +46,7 @@ fn digest(arg: &str) -> Result<Option<String>> {
 
 impl Shared {
     fn of(layout: &Layout, state: &State) -> Result<Shared> {
-        crate::pki::check_to_share(layout, FILES.into_iter())?;
+        crate::state::pki::check_to_share(layout, FILES.into_iter())?;
         let mut shared = Shared {
             api_port: state.api_port,
             apiserver_args: state.apiserver_args.clone(),
@@ -107,7 +108,7 @@ impl Shared {
     pub fn install(&self, layout: &Layout) -> Result<()> {
         for (path, content) in FILES.map(|name| layout.pki().join(name)).iter().zip(&self.keys) {
             if std::fs::read(path).is_ok_and(|old| old != content.as_bytes()) {
-                crate::data::keep_damaged(path)?;
+                crate::state::data::keep_damaged(path)?;
             }
             write_private(path, content.as_bytes())?;
         }
@@ -139,14 +140,14 @@ pub async fn share(admin: &Client, layout: &Layout, state: &State, token_id: &st
         "subjects": [{"kind": "User", "name": format!("system:bootstrap:{token_id}")}],
     });
     let rbac = format!("{RBAC}/namespaces/kube-system");
-    addons::set(
+    addon_objects::set(
         admin,
         &format!("{rbac}/roles"),
         json!({"metadata": metadata, "rules": [rule]}),
     )
     .await?;
-    addons::set(admin, &format!("{rbac}/rolebindings"), binding).await?;
-    addons::set(
+    addon_objects::set(admin, &format!("{rbac}/rolebindings"), binding).await?;
+    addon_objects::set(
         admin,
         SECRETS,
         json!({"metadata": metadata, "data": {"sealed": sealed}}),

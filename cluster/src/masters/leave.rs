@@ -2,13 +2,13 @@
 
 use super::record::Record;
 use super::roster;
-use crate::fail::{Context, Failure, Result};
-use crate::layout::Layout;
-use crate::pki::Pki;
 use crate::state::State;
+use crate::state::layout::Layout;
+use crate::state::pki::Pki;
 use futures::FutureExt;
 use k8s_openapi::api::core::v1::Node;
 use keelson_client::{Api, DeleteParams};
+use keelson_stdx::failure::{Context, Failure, Result};
 use std::time::Duration;
 use tokio::time::timeout;
 

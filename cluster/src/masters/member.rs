@@ -7,10 +7,10 @@ use super::roster::{self, Entry};
 use super::{reconnect, tls};
 use crate::components::datastore::NAME;
 use crate::components::{Context, Exit, Master};
-use crate::data::{delete, store};
-use crate::fail::{Context as _, Failure, Result};
+use crate::state::data::{delete, store};
 use keelson_kvstore::membership::{ids_of, prepare_join};
 use keelson_kvstore::{Ended, Error, ListenAddr, Options, Peers, Server, archive};
+use keelson_stdx::failure::{Context as _, Failure, Result};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -94,7 +94,7 @@ fn cannot_start(ctx: &Context, error: &Error) -> Failure {
 
 /// Stops this machine, unless `keelson leave` is doing so.
 fn removed(ctx: &Context) -> Failure {
-    if !crate::join::leave::marker(&ctx.layout).exists() {
+    if !crate::commands::join::leave::marker(&ctx.layout).exists() {
         ctx.exit.send_replace(Some(Exit::Removed));
     }
     Failure::new("this master was removed from the cluster")

@@ -4,14 +4,14 @@
 use super::join::Shared;
 use super::record::Record;
 use super::roster;
-use crate::data::{self, store};
-use crate::fail::{Context, Failure, Result};
-use crate::layout::Layout;
-use crate::pki::{self, Pki};
 use crate::state::State;
+use crate::state::data::{self, store};
+use crate::state::layout::Layout;
+use crate::state::pki::{self, Pki};
 use keelson_client::Client;
 use keelson_kvstore::membership::ids_of;
 use keelson_print::println;
+use keelson_stdx::failure::{Context, Failure, Result};
 use std::time::{Duration, Instant};
 
 /// How long the other masters may take to elect a leader once this one has stopped.
@@ -24,7 +24,7 @@ pub fn keys(layout: &Layout, state: &State, server: &str, shared: &Shared) -> Re
     shared.install(layout)?;
     pki::prepare(layout, state)?;
     let keys = Pki::of(layout);
-    crate::balancer::client_of(server, &super::credentials(keys.ca(), keys.pair("kubelet")))
+    crate::components::api_balancer::client_of(server, &super::credentials(keys.ca(), keys.pair("kubelet")))
 }
 
 /// Fails unless the other masters serve without this one, which is stopped. Only then can its data be done without.

@@ -26,42 +26,42 @@ mod withdraw;
 
 pub use keys::share;
 
-use crate::fail::Result;
-use crate::pki::Pki;
+use crate::state::pki::Pki;
 use keelson_client::config::{Auth, Source};
 use keelson_client::{Client, Config};
+use keelson_stdx::failure::Result;
 use std::path::PathBuf;
 
 /// Whether this machine is one of several masters.
-pub fn has_others(layout: &crate::layout::Layout, state: &crate::state::State) -> Result<bool> {
+pub fn has_others(layout: &crate::state::layout::Layout, state: &crate::state::State) -> Result<bool> {
     Ok(record::Record::load(layout)?.is_some_and(|record| !record.others(state).is_empty()))
 }
 
 /// Whether this master has, or had, others. The record may be damaged.
-pub fn has_record(layout: &crate::layout::Layout) -> bool {
+pub fn has_record(layout: &crate::state::layout::Layout) -> bool {
     record::Record::exists(layout)
 }
 
 /// Whether other masters are there to mend this one, as far as the record tells.
-pub fn has_record_of_others(layout: &crate::layout::Layout) -> bool {
+pub fn has_record_of_others(layout: &crate::state::layout::Layout) -> bool {
     record::Record::load(layout).map_or(true, |record| {
         record.is_some_and(|record| record.masters.len() > 1 || record.pending.is_some())
     })
 }
 
 /// Whether a join or a recovery is under way, during which the datastore's folder may be incomplete.
-pub fn is_changing(layout: &crate::layout::Layout) -> Result<bool> {
+pub fn is_changing(layout: &crate::state::layout::Layout) -> Result<bool> {
     Ok(record::Record::load(layout)?.is_some_and(|record| record.pending.is_some()))
 }
 
 /// The port for other masters, or the usual one while none is chosen. The datastore's start reports a damaged record.
-pub fn peer_port(layout: &crate::layout::Layout) -> u16 {
+pub fn peer_port(layout: &crate::state::layout::Layout) -> u16 {
     let record = record::Record::load(layout).ok().flatten();
     record.map_or(record::PEER_PORT, |record| record.peer_port)
 }
 
 /// A client's settings, without a server.
-pub fn credentials(ca: PathBuf, pair: crate::pki::Pair) -> Config {
+pub fn credentials(ca: PathBuf, pair: crate::state::pki::Pair) -> Config {
     let mut config = Config::new("");
     config.ca = Some(Source::File(ca));
     config.auth = Auth::ClientCertificate {
@@ -73,5 +73,8 @@ pub fn credentials(ca: PathBuf, pair: crate::pki::Pair) -> Config {
 
 /// An administrator's client of the API server at `HOST:PORT`.
 fn admin_at(server: &str, keys: &Pki) -> Result<Client> {
-    crate::balancer::client_of(server, &credentials(keys.ca(), keys.pair(crate::pki::SUPER_ADMIN)))
+    crate::components::api_balancer::client_of(
+        server,
+        &credentials(keys.ca(), keys.pair(crate::state::pki::SUPER_ADMIN)),
+    )
 }

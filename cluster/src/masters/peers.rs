@@ -1,10 +1,10 @@
 //! Asks other masters on their peer ports which cluster they belong to. That needs no quorum.
 
 use super::roster::Entry;
-use crate::fail::{Context, Failure, Result};
-use crate::pki::Pki;
+use crate::state::pki::Pki;
 use http_body_util::{BodyExt, Limited};
 use keelson_client::Client;
+use keelson_stdx::failure::{Context, Failure, Result};
 use serde::Deserialize;
 use std::time::Duration;
 

@@ -6,14 +6,15 @@
 use super::record::Record;
 use super::roster::Entry;
 use super::{peers, status};
-use crate::cli::NameArgs;
-use crate::data::survey;
-use crate::fail::{Context, Failure, Result};
-use crate::layout::{Layout, write_private};
-use crate::pki::Pki;
+use crate::commands::{NameArgs, up};
+use crate::host::{control, lock};
 use crate::state::State;
-use crate::{control, lock, up};
+use crate::state::data::survey;
+use crate::state::layout::Layout;
+use crate::state::pki::Pki;
 use keelson_print::println;
+use keelson_stdx::atomic::write_private;
+use keelson_stdx::failure::{Context, Failure, Result};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -101,8 +102,9 @@ fn hint(layout: &Layout, state: &State, given: &[(String, IpAddr)]) -> Result<()
         &serde_json::to_vec(&hints).context(|| "encode the addresses")?,
     )?;
     let keys = Pki::of(layout);
-    let answers =
-        crate::join::api::block_on(async { Ok(peers::ask_all(others(layout, &record, state), &keys).await) })?;
+    let answers = crate::commands::join::api::block_on(async {
+        Ok(peers::ask_all(others(layout, &record, state), &keys).await)
+    })?;
     for (Entry { node, peer, .. }, answer) in answers {
         match answer {
             Ok(_) => println!("  master {node} answers at {peer}"),

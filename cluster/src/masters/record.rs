@@ -1,9 +1,10 @@
 //! The file `masters.json`. A master that has always been alone has none.
 
 use super::roster::Entry;
-use crate::fail::{Context, Failure, Result};
-use crate::layout::{Layout, write_private};
 use crate::state::State;
+use crate::state::layout::Layout;
+use keelson_stdx::atomic::write_private;
+use keelson_stdx::failure::{Context, Failure, Result};
 use serde::{Deserialize, Serialize};
 use std::net::{SocketAddr, TcpListener};
 

@@ -3,12 +3,13 @@
 
 use super::record::{Pending, Record};
 use super::{member, peers, status};
-use crate::fail::{Failure, Result};
-use crate::layout::Layout;
-use crate::pki::Pki;
+use crate::commands::up;
+use crate::host::{control, lock};
 use crate::state::State;
-use crate::{control, lock, up};
+use crate::state::layout::Layout;
+use crate::state::pki::Pki;
 use keelson_print::println;
+use keelson_stdx::failure::{Failure, Result};
 use std::time::{Duration, Instant};
 
 /// A large datastore takes a while to copy.
@@ -18,7 +19,7 @@ const LOOK: Duration = Duration::from_millis(100);
 #[derive(clap::Args)]
 pub struct RecoverArgs {
     #[command(flatten)]
-    name: crate::cli::NameArgs,
+    name: crate::commands::NameArgs,
     /// Recover; without this the command only says what it would do
     #[arg(long)]
     yes: bool,
@@ -78,7 +79,7 @@ fn check(layout: &Layout, state: &State, record: &Record) -> Result<u64> {
     let ids = member::ids(&layout.store())?;
     let (cluster_id, own) = ids.ok_or_else(|| Failure::new("this master has no data: recover on another one"))?;
     let others = super::reconnect::others(layout, record, state);
-    let answers = crate::join::api::block_on(async { Ok(peers::ask_all(others, &Pki::of(layout)).await) })?;
+    let answers = crate::commands::join::api::block_on(async { Ok(peers::ask_all(others, &Pki::of(layout)).await) })?;
     if let Some((witness, _)) = peers::successor(&answers, cluster_id) {
         return Err(Failure::new(format!(
             "the cluster was recovered already, and {} serves it: `keelson up` joins this master to it",

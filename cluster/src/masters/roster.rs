@@ -2,9 +2,9 @@
 //!
 //! An entry asks for membership. A missing entry means nothing, so deleting the ConfigMap removes no member.
 
-use crate::fail::{Context, Result};
 use k8s_openapi::api::core::v1::{ConfigMap, Node};
 use keelson_client::{Api, Client, Patch, PatchParams};
+use keelson_stdx::failure::{Context, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::net::SocketAddr;
@@ -63,7 +63,7 @@ pub async fn read(client: &Client) -> Result<Vec<Entry>> {
 
 /// Creates the ConfigMap, at which a single master opens its peer port.
 pub async fn create(client: &Client) -> Result<()> {
-    crate::addons::create(api(client), json!({"metadata": {"name": NAME}})).await
+    crate::components::addon_objects::create(api(client), json!({"metadata": {"name": NAME}})).await
 }
 
 /// Writes or removes one entry.

@@ -4,9 +4,9 @@
 //! member's certificate is therefore not tied to its address, which may change.
 
 use crate::components::Context;
-use crate::fail::Result;
 use keelson_net::tls::{self, ClientConfig, Clients, IdentitySource, ServerConfig};
 use keelson_pki::{Purpose, Roots};
+use keelson_stdx::failure::Result;
 use std::sync::Arc;
 
 /// The name in every member's certificate.

@@ -1,11 +1,11 @@
 //! Takes away what a lost or removed master holds, so that nobody waits for it to expire.
 
 use super::roster::Entry;
-use crate::fail::{Context, Result};
 use k8s_openapi::api::coordination::v1::Lease;
 use keelson_client::{Api, Client, ListParams};
 use keelson_kvstore::Kv;
 use keelson_proto::etcdserverpb::DeleteRangeRequest;
+use keelson_stdx::failure::{Context, Result};
 
 /// Takes the master out of Service `kubernetes`. An API server that is alive puts its key back.
 pub async fn endpoint(store: &Kv, master: &Entry) -> Result<()> {

@@ -1,11 +1,12 @@
 //! The flags that make or change a [`State`].
 
-use super::{Facts, Part, Role, State, comma_separated, host, overlap};
-use crate::fail::{Context, Failure, Result};
-use crate::layout::Layout;
+use super::{ClusterSettings, Part, Role, State, comma_separated, overlap};
+use crate::state::layout::Layout;
 use clap::Args;
 use ipnet::IpNet;
 use keelson_machinery::names;
+use keelson_process::machine;
+use keelson_stdx::failure::{Context, Failure, Result};
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -66,7 +67,7 @@ pub struct MachineFlags {
 
 /// Accepts a DNS subdomain.
 pub fn parse_name(text: &str) -> Result<String, &'static str> {
-    (text.len() <= names::DNS_SUBDOMAIN_LENGTH_MAX && text.split('.').all(|label| names::dns_label(label).is_empty()))
+    names::is_host_name(text)
         .then(|| text.to_owned())
         .ok_or("use a DNS name in lowercase")
 }
@@ -87,14 +88,14 @@ fn other_clusters() -> Vec<State> {
 
 /// Routes of this machine, and ranges of its clusters.
 fn used_ranges() -> Vec<IpNet> {
-    let mut used = host::local_networks();
+    let mut used = machine::local_networks();
     used.extend(other_clusters().iter().flat_map(|other| other.cluster.ranges()));
     used
 }
 
 impl ClusterFlags {
     /// The facts of a new cluster.
-    fn choose(&self) -> Result<Facts> {
+    fn choose(&self) -> Result<ClusterSettings> {
         let mut used = used_ranges();
         used.extend(self.cluster_cidr.iter().chain(&self.service_cidr));
         let or_default = |given: &[IpNet], second: u8| match given {
@@ -109,17 +110,17 @@ impl ClusterFlags {
             .ok_or_else(|| Failure::new(format!(
                 "no free address range: all {CLUSTERS_MAX} pairs from 10.244.0.0/16 and 10.96.0.0/16 on are taken; pass --cluster-cidr and --service-cidr, or free one with `keelson down --purge --name X`"
             )))?;
-        let mut facts = Facts {
+        let mut facts = ClusterSettings {
             pod_cidrs,
             service_cidrs,
-            ..Facts::default()
+            ..ClusterSettings::default()
         };
         self.apply(&mut facts)?;
         Ok(facts)
     }
 
     /// Changes what was given, and refuses what cannot change.
-    pub fn apply(&self, facts: &mut Facts) -> Result<()> {
+    pub fn apply(&self, facts: &mut ClusterSettings) -> Result<()> {
         for (flag, given, fixed) in [
             ("--cluster-cidr", &self.cluster_cidr, &facts.pod_cidrs),
             ("--service-cidr", &self.service_cidr, &facts.service_cidrs),
@@ -177,7 +178,7 @@ impl MachineFlags {
         }
         for ip in &self.node_ip {
             // A service names its address at every start, also before the link is up.
-            let is_here = state.node_ips.contains(ip) || host::has_address(*ip);
+            let is_here = state.node_ips.contains(ip) || machine::has_address(*ip);
             if ip.is_loopback() || ip.is_unspecified() || ip.is_multicast() || !is_here {
                 return Err(Failure::new(format!(
                     "--node-ip {ip}: use an address that `ip address show scope global` lists"
@@ -223,7 +224,7 @@ impl State {
 
     /// A new machine of `cluster`, with the addresses that reach `peers`. It has the first node's pod ranges; a
     /// machine that joins replaces them with its own.
-    pub fn for_machine(cluster: Facts, role: Role, flags: &MachineFlags, peers: &[IpAddr]) -> Result<State> {
+    pub fn for_machine(cluster: ClusterSettings, role: Role, flags: &MachineFlags, peers: &[IpAddr]) -> Result<State> {
         for used in used_ranges() {
             // A wider route, such as a company's 10.0.0.0/8, would lose these addresses too.
             if let Some(range) = cluster.ranges().find(|range| overlap(range, &used)) {
@@ -232,7 +233,7 @@ impl State {
                 )));
             }
         }
-        let node_name = flags.node_name.clone().map_or_else(host::hostname, Ok)?;
+        let node_name = flags.node_name.clone().map_or_else(machine::hostname, Ok)?;
         // The name is the value of the label kubernetes.io/hostname.
         let fits = if node_name.len() > 63 {
             Err("use at most 63 characters")
@@ -249,8 +250,8 @@ impl State {
             ..State::default()
         };
         state.node_ips = state.link_ips();
-        let defaults = [true, false].into_iter().filter_map(host::default_address);
-        for ip in defaults.chain(peers.iter().rev().copied().filter_map(host::source_towards)) {
+        let defaults = [true, false].into_iter().filter_map(machine::default_address);
+        for ip in defaults.chain(peers.iter().rev().copied().filter_map(machine::source_towards)) {
             state.set_node_ip(ip);
         }
         flags.apply(&mut state)?;

@@ -1,16 +1,20 @@
-//! What a machine remembers between starts: the cluster's [`Facts`], and its own role, addresses and ports.
+//! What a machine remembers between starts: the cluster's [`ClusterSettings`], and its own role, addresses and ports.
 
-mod facts;
+pub mod data;
 mod flags;
-pub mod host;
+pub mod layout;
+pub mod pki;
+mod settings;
+use keelson_process::machine;
 mod ports;
 
-pub use facts::{Facts, Part, comma_separated, nth, overlap};
-pub use flags::{ClusterFlags, MachineFlags, parse_name};
+pub use flags::{ClusterFlags, MachineFlags};
+pub use settings::{ClusterSettings, Part, comma_separated, nth, overlap};
 
-use crate::fail::{Context, Failure, Result};
-use crate::layout::{Layout, write_private};
 use ipnet::IpNet;
+use keelson_stdx::atomic::write_private;
+use keelson_stdx::failure::{Context, Failure, Result};
+use layout::Layout;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fs;
@@ -31,7 +35,7 @@ pub enum Role {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct State {
-    pub cluster: Facts,
+    pub cluster: ClusterSettings,
     #[serde(default)]
     pub role: Role,
     /// `HOST:PORT` of the API server that this machine joined through; `None` where the cluster was created.
@@ -54,7 +58,7 @@ pub struct State {
     pub kubeconfig: Option<std::path::PathBuf>,
     /// The one of the user who ran `sudo keelson up`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub user_kubeconfig: Option<crate::kubeconfig::targets::UserKubeconfig>,
+    pub user_kubeconfig: Option<crate::host::kubeconfig::targets::UserKubeconfig>,
     /// The datastore's quota. Without one it follows the disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_bytes: Option<u64>,
@@ -65,7 +69,7 @@ pub struct State {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubelet_config: Option<std::path::PathBuf>,
     #[serde(default)]
-    pub snapshots: crate::backup::Schedule,
+    pub snapshots: crate::commands::backup::Schedule,
 }
 
 /// `nth` in the primary range. `State::parse` refuses empty lists.
@@ -90,7 +94,7 @@ impl State {
         })?;
         // An earlier version did not say. It would not have found an address that is not the default route's.
         let is_named = |ip: &&IpAddr| {
-            host::has_address(**ip) && host::default_address(ip.is_ipv4()).is_some_and(|found| found != **ip)
+            machine::has_address(**ip) && machine::default_address(ip.is_ipv4()).is_some_and(|found| found != **ip)
         };
         state
             .named_ips
@@ -197,15 +201,15 @@ impl State {
     /// An address of the node that the machine does not have now.
     pub fn absent_address(&self) -> Option<IpAddr> {
         let mut own = self.node_ips.iter().filter(|ip| !self.link_ips().contains(ip));
-        own.find(|ip| !host::has_address(**ip)).copied()
+        own.find(|ip| !machine::has_address(**ip)).copied()
     }
 
     fn replacement(&self, ip: IpAddr) -> Option<IpAddr> {
-        if self.named_ips.iter().flatten().any(|named| *named == ip) || host::has_address(ip) {
+        if self.named_ips.iter().flatten().any(|named| *named == ip) || machine::has_address(ip) {
             return None;
         }
         // The route to the old address serves on a network without a gateway.
-        let found = host::source_towards(ip).or_else(|| host::default_address(ip.is_ipv4()));
+        let found = machine::source_towards(ip).or_else(|| machine::default_address(ip.is_ipv4()));
         found.filter(|new| !self.cluster.ranges().any(|net| net.contains(new)))
     }
 

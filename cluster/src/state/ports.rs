@@ -1,7 +1,7 @@
 //! The ports that a machine listens on.
 
 use super::State;
-use crate::fail::{Failure, Result};
+use keelson_stdx::failure::{Failure, Result};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 /// How many ports past the usual one are tried before giving up.

@@ -3,7 +3,6 @@ use super::Context;
 use super::metadata::Meta;
 use keelson_client::informer::InformerHandle;
 use keelson_client::{Client, DynamicApi, DynamicObject, GroupVersionResource, Informer, ListParams, Result, json};
-use keelson_machinery::tree::{items, text};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde_json::Value;
 

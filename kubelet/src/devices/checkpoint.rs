@@ -3,10 +3,9 @@ use crate::{Error, Result};
 use keelson_stdx::atomic;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Serialize, de::DeserializeOwned};
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::io;
+use std::path::PathBuf;
 
 pub struct Checkpoint<T> {
     path: PathBuf,

@@ -3,7 +3,7 @@ use super::manifest;
 use crate::pod::PodExt;
 use k8s_openapi::api::core::v1::Pod;
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 

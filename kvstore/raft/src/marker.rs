@@ -9,12 +9,9 @@ use keelson_mvcc::AppliedState;
 use keelson_stdx::atomic;
 use keelson_wal::EntryId;
 use openraft::StoredMembership;
-use std::{
-    collections::BTreeMap,
-    fs::{self, File},
-    io::{self, Write},
-    path::{Path, PathBuf},
-};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 const NAME: &str = "INSTALLING";
 

@@ -5,7 +5,7 @@ use keelson_raft::{Member, Start};
 use keelson_stdx::atomic;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::path::Path;
 
 pub const FILE: &str = "identity.json";

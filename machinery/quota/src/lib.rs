@@ -19,5 +19,3 @@ pub use amounts::Amounts;
 pub use footprint::Footprint;
 pub use names::{CLAIMS, PODS, is_only_counted, resource_of};
 pub use quota::{Quota, Request};
-
-use serde_json::Value;

@@ -2,7 +2,6 @@
 
 use crate::Options;
 use crate::answer::Resolver;
-use futures::future::BoxFuture;
 use keelson_net::{Connection, Connections};
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -13,7 +13,6 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
 
 /// Connections to one port at once. A further one takes the place of one from the address that holds the most.
 const CONNECTIONS_MAX: usize = 64;

@@ -7,7 +7,7 @@ use crate::framework::{Candidate, Cluster, Extender, NodeInfo, PodInfo, Rejectio
 use async_trait::async_trait;
 use http_body_util::{BodyExt, Limited};
 use keelson_client::net::NetTransport;
-use keelson_client::transport::{BoxError, Transport, full};
+use keelson_client::transport::BoxError;
 use keelson_machinery::status::FieldError;
 use keelson_machinery::tree::items;
 use serde_json::{Value, json};

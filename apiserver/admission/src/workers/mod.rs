@@ -11,8 +11,6 @@ mod pods;
 mod removed;
 mod volumes;
 
-pub use removed::{REMOVED_NAMESPACE, removed_node_record};
-
 use super::{Operation, Plugin, Request};
 use ipnet::IpNet;
 use keelson_auth::node::name_of;
@@ -20,10 +18,6 @@ use keelson_kinds::objects::Objects;
 use keelson_machinery::status::ApiError;
 use serde_json::Value;
 use std::sync::Arc;
-
-/// The key in a node's `extra` for the address that its request came from. Only requests about Nodes and
-/// certificate requests have it.
-pub const SOURCE_ADDRESS: &str = "keelson.io/source-address";
 
 /// What the plugin knows of the cluster.
 #[derive(Clone, Debug, Default)]

@@ -1,9 +1,10 @@
 //! A worker and its own Node.
 
-use super::{Restriction, SOURCE_ADDRESS, Write, addresses};
+use super::{Restriction, Write, addresses};
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{items, same, text};
+use keelson_machinery::well_known::SOURCE_ADDRESS;
 use serde_json::Value;
 
 /// Each address of a node is copied into load balancers and Ingresses, and from there into every node's rules.

@@ -8,25 +8,13 @@ use keelson_kinds::require;
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{entries, items, set, text};
+use keelson_machinery::well_known::{REMOVED_NAMESPACE, removed_node_record};
 use serde_json::{Map, Value, json};
-use sha2::{Digest, Sha256};
 use std::sync::Arc;
 
-/// Where the records are.
-pub const REMOVED_NAMESPACE: &str = "kube-system";
 const KEY: &str = "node";
 /// Taints with these prefixes follow the node's conditions, and come and go by themselves.
 const AUTOMATIC_TAINTS: [&str; 2] = ["node.kubernetes.io/", "node.cloudprovider.kubernetes.io/"];
-/// A longer name leaves no room for the prefix.
-const PLAIN_NAME_BYTES_MAX: usize = 200;
-
-/// The name of the ConfigMap that holds what a deleted Node had.
-pub fn removed_node_record(node: &str) -> String {
-    match node.len() > PLAIN_NAME_BYTES_MAX {
-        true => format!("keelson-removed-node-{}", hex::encode(Sha256::digest(node))),
-        false => format!("keelson-removed-node.{node}"),
-    }
-}
 
 async fn read(objects: &Arc<dyn Objects>, node: &str) -> Result<Option<Value>, ApiError> {
     core_object(objects, "configmaps", REMOVED_NAMESPACE, &removed_node_record(node)).await

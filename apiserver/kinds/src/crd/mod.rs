@@ -18,7 +18,5 @@ pub use names::{establish, settle_names};
 pub use scale::{Scale, UNSET};
 pub use versions::{by_priority, remember_stored};
 
-use serde_json::Value;
-
 /// The finalizer that a definition gets when its deletion begins, and loses when its objects are gone.
 pub const CLEANUP_FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";

@@ -7,7 +7,6 @@ use hyper_util::rt::TokioIo;
 use keelson_client::Body;
 use keelson_client::transport::empty;
 use std::time::Duration;
-use tokio::net::TcpStream;
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The runtime answers an upgrade when it has found the container.

@@ -2,7 +2,7 @@
 use crate::agent::Agent;
 use http::Method;
 use keelson_client::Result;
-use keelson_machinery::tree::{items, text};
+use keelson_machinery::tree::text;
 use serde_json::Value;
 use std::collections::BTreeMap;
 

@@ -3,8 +3,8 @@ use super::plugin::Kind;
 use crate::volumes::{mounts, pod_dir, pods_on_disk};
 use keelson_stdx::atomic;
 use serde::{Deserialize, Serialize};
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 const DIRECTORY: &str = "volume-records";

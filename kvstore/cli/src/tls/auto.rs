@@ -6,9 +6,8 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan, Zoned};
 use keelson_pki::{Attribute, Certificate, Name, PrivateKey, Template};
 use keelson_stdx::{atomic, io_text};
-use std::fs::{DirBuilder, OpenOptions};
-use std::io::Write;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 /// Longest validity, years: dates have four digits.

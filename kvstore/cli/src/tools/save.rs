@@ -4,7 +4,6 @@ use super::flags::{self, Flag, switch, value};
 use super::outcome::{Failure, Outcome};
 use keelson_net::client::Route;
 use keelson_net::tls::{self, IdentitySource};
-use keelson_pki::Roots;
 use keelson_proto::etcdserverpb as pb;
 use pb::auth_client::AuthClient;
 use pb::maintenance_client::MaintenanceClient;

@@ -1,0 +1,36 @@
+//! What every long-running process of the `keelson` binary needs of its machine, under `up` and run alone.
+//!
+//! It knows no cluster, no data directory and no API object.
+
+pub mod listeners;
+pub mod logs;
+pub mod machine;
+pub mod memory;
+
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::process::Command;
+
+/// Runs a tool of the system; its standard error becomes the failure.
+pub fn tool(program: &str, args: &[&str]) -> Result<String> {
+    let out = Command::new(program)
+        .args(args)
+        .output()
+        .context(|| format!("run {program}"))?;
+    if out.status.success() {
+        return Ok(String::from_utf8_lossy(&out.stdout).into_owned());
+    }
+    let text = String::from_utf8_lossy(&out.stderr);
+    Err(Failure::new(format!("{program} {}: {}", args.join(" "), text.trim())))
+}
+
+/// Resolves at SIGTERM or SIGINT.
+pub async fn signalled() -> Result<()> {
+    use tokio::signal::unix::{SignalKind, signal};
+    let mut term = signal(SignalKind::terminate()).context(|| "listen for SIGTERM")?;
+    let mut int = signal(SignalKind::interrupt()).context(|| "listen for SIGINT")?;
+    tokio::select! {
+        _ = term.recv() => {}
+        _ = int.recv() => {}
+    }
+    Ok(())
+}

@@ -1,0 +1,148 @@
+//! Everything in a backup but the snapshot. It is one line of JSON, which the snapshot follows.
+
+use crate::state::State;
+use crate::state::layout::{Layout, private_dir};
+use keelson_stdx::atomic::write_private;
+use keelson_stdx::failure::{Context, Failure, Result};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{BufRead, Read};
+use std::path::Path;
+
+const BYTES_MAX: u64 = 64 << 20;
+/// The folders of the cluster that are saved.
+const FOLDERS: [&str; 2] = ["pki", "manifests"];
+/// Where the files that flags of the API server name are restored, each under the name of its flag.
+const FLAG_FILES: &str = "apiserver-files";
+
+#[derive(Serialize, Deserialize)]
+pub struct Manifest {
+    /// The version of Keelson that made the backup.
+    pub version: String,
+    pub created: String,
+    pub state: State,
+    /// Contents in hexadecimal, by `FOLDER/NAME`.
+    files: BTreeMap<String, String>,
+}
+
+/// The flag and the file that an argument of the API server makes it read. Without the encryption configuration, for
+/// example, the Secrets in a snapshot are lost.
+pub fn input_file(arg: &str) -> Option<(&str, &Path)> {
+    let (flag, value) = arg.split_once('=')?;
+    let is_input = flag.ends_with("-file") || flag.ends_with("-config");
+    (is_input && value.starts_with('/')).then_some((flag, Path::new(value)))
+}
+
+fn is_allowed(name: &str) -> bool {
+    name.split_once('/').is_some_and(|(folder, file)| {
+        (FOLDERS.contains(&folder) || folder == FLAG_FILES) && Path::new(file).file_name() == Some(file.as_ref())
+    })
+}
+
+impl Manifest {
+    /// Collects a master's settings and files, and encodes them.
+    pub fn collect(layout: &Layout, state: State) -> Result<Vec<u8>> {
+        // The backup may replace the last one that has them whole. A CA's key may be kept elsewhere on purpose.
+        let is_expected = |name: &&str| !name.ends_with("ca.key") || layout.pki().join(name).exists();
+        crate::state::pki::check_to_share(layout, crate::state::pki::SHARED_FILES.into_iter().filter(is_expected))?;
+        let mut files = BTreeMap::new();
+        let mut add = |name: String, path: &Path| {
+            let content = fs::read(path).context(|| format!("read {}", path.display()));
+            content.map(|content| drop(files.insert(name, hex::encode(content))))
+        };
+        for folder in FOLDERS {
+            let listing = || format!("list {}/{folder}", layout.data.display());
+            for entry in fs::read_dir(layout.data.join(folder)).context(listing)? {
+                let entry = entry.context(listing)?;
+                if entry.path().is_file() {
+                    add(format!("{folder}/{}", entry.file_name().display()), &entry.path())?;
+                }
+            }
+        }
+        for (index, (flag, path)) in state
+            .apiserver_args
+            .iter()
+            .enumerate()
+            .filter_map(|(i, arg)| Some((i, input_file(arg)?)))
+        {
+            add(format!("{FLAG_FILES}/{index}-{flag}"), path)?;
+        }
+        let created = format!("{:.0}", jiff::Timestamp::now());
+        let manifest = Manifest {
+            version: env!("CARGO_PKG_VERSION").into(),
+            created,
+            state,
+            files,
+        };
+        let mut line = serde_json::to_vec(&manifest).context(|| "encode the manifest")?;
+        line.push(b'\n');
+        // A backup that cannot be restored must fail now.
+        Manifest::read(&mut line.as_slice()).map(|_| line)
+    }
+
+    pub fn read(input: &mut dyn BufRead) -> Result<Manifest> {
+        let mut line = Vec::new();
+        input
+            .take(BYTES_MAX)
+            .read_until(b'\n', &mut line)
+            .context(|| "read the backup")?;
+        let manifest: Manifest = serde_json::from_slice(&line).context(|| "parse the backup's manifest")?;
+        manifest.state.cluster.validate()?;
+        match manifest.files.keys().find(|name| !is_allowed(name)) {
+            Some(name) => Err(Failure::new(format!("the backup has the unexpected file {name:?}"))),
+            None => Ok(manifest),
+        }
+    }
+
+    /// The content of a file, by `FOLDER/NAME`.
+    pub fn file(&self, name: &str) -> Option<Vec<u8>> {
+        hex::decode(self.files.get(name)?).ok()
+    }
+
+    /// Writes the files for whose names `is_wanted` holds. One that differs is kept beside its replacement.
+    pub fn write_files(&self, data: &Path, is_wanted: impl Fn(&str) -> bool) -> Result<()> {
+        for (name, content) in self.files.iter().filter(|(name, _)| is_wanted(name)) {
+            let (path, content) = (
+                data.join(name),
+                hex::decode(content).context(|| format!("decode {name}"))?,
+            );
+            private_dir(path.parent().unwrap_or(data))?;
+            if fs::read(&path).is_ok_and(|old| old != content) {
+                crate::state::data::keep_damaged(&path)?;
+            }
+            write_private(&path, &content)?;
+        }
+        Ok(())
+    }
+
+    /// The API server's flags, naming the restored copies of their files.
+    pub fn apiserver_args(&self, data: &Path) -> Vec<String> {
+        let restored = |(index, arg): (usize, &String)| match input_file(arg) {
+            Some((flag, _)) => format!("{flag}={}/{FLAG_FILES}/{index}-{flag}", data.display()),
+            None => arg.clone(),
+        };
+        self.state.apiserver_args.iter().enumerate().map(restored).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_stay_in_their_folders() {
+        assert!(is_allowed("pki/ca.key"));
+        for name in [
+            "/etc/x",
+            "pki/../../x",
+            "pki/..",
+            "pki/",
+            "pki//x",
+            "store/x",
+            "cluster.json",
+        ] {
+            assert!(!is_allowed(name), "{name}");
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! `keelson logs`.
+
+use crate::commands::NameArgs;
+use crate::state::layout::Layout;
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::fs::{self, File};
+use std::io::{self, Read, Seek, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::Duration;
+
+const POLL: Duration = Duration::from_millis(200);
+
+#[derive(clap::Args)]
+pub struct LogsArgs {
+    #[command(flatten)]
+    name: NameArgs,
+    /// Go on printing what is written
+    #[arg(short, long)]
+    follow: bool,
+    /// Print only this many lines from the end
+    #[arg(short = 'n', long, visible_alias = "lines", value_name = "COUNT")]
+    tail: Option<usize>,
+    /// Print containerd's log instead
+    #[arg(long)]
+    containerd: bool,
+}
+
+/// Prints the log, with the part that was rotated last.
+pub fn run(args: &LogsArgs) -> Result<()> {
+    crate::host::preflight::root()?;
+    let layout = Layout::new(&args.name.name)?;
+    let path = if args.containerd {
+        layout.containerd_log()
+    } else {
+        layout.log_file()
+    };
+    let file = File::open(&path).map_err(|error| {
+        Failure::new(format!(
+            "cluster {:?} has no log ({}: {error}): `keelson up` starts it",
+            layout.name,
+            path.display()
+        ))
+    })?;
+    match print(args, &path, file) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        printed => printed.context(|| format!("print {}", path.display())),
+    }
+}
+
+fn print(args: &LogsArgs, path: &Path, mut file: File) -> io::Result<()> {
+    let (mut text, mut out) = (
+        fs::read(path.with_added_extension("1")).unwrap_or_default(),
+        io::stdout().lock(),
+    );
+    file.read_to_end(&mut text)?;
+    let lines: Vec<_> = text.split_inclusive(|byte| *byte == b'\n').collect();
+    let skipped = args.tail.map_or(0, |count| lines.len().saturating_sub(count));
+    out.write_all(&lines[skipped..].concat()).and_then(|()| out.flush())?;
+    if !args.follow {
+        return Ok(());
+    }
+    loop {
+        std::thread::sleep(POLL);
+        let named = fs::metadata(path).ok();
+        io::copy(&mut file, &mut out).and_then(|_| out.flush())?;
+        let (open, at) = (file.metadata()?, file.stream_position()?);
+        // Ours is rotated by renaming, and containerd's by truncation.
+        if named.is_some_and(|named| named.ino() != open.ino() || open.len() < at) {
+            file = File::open(path)?;
+        }
+    }
+}

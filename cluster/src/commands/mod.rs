@@ -1,0 +1,278 @@
+//! The command line, and a module for each command or family of commands.
+
+pub mod backup;
+pub mod down;
+pub mod explain;
+pub mod join;
+pub mod logs;
+pub mod pod_network;
+pub mod status;
+pub mod up;
+pub mod upgrade;
+
+use crate::state::layout::Layout;
+use crate::state::{ClusterFlags, MachineFlags};
+use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
+use keelson_print::{print, println};
+use keelson_standalone::Component;
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+#[derive(Parser)]
+#[command(
+    name = "keelson",
+    version,
+    about = "Kubernetes from scratch, storage first: one command, a whole cluster"
+)]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Start a cluster on this machine, or change the settings of the running one; containers keep running
+    Up(Box<UpArgs>),
+    /// Stop the cluster: processes, containers, mounts, network, cgroups
+    Down(down::DownArgs),
+    /// Replace the cluster's process, which reads its files again; containers keep running
+    Restart(NameArgs),
+    /// Create, list and delete the tokens with which machines join
+    Token(join::tokens::TokenArgs),
+    /// Make this machine a node of a cluster, with the line that `keelson token create` prints, or mend one
+    Join(join::JoinArgs),
+    /// Drain this machine, take it out of its cluster, and delete the cluster's data on it
+    Leave(join::leave::LeaveArgs),
+    /// Make this master the only one, after a majority of the masters was lost
+    Recover(crate::masters::recover::RecoverArgs),
+    /// Tell this machine where the masters are, after all of them got new addresses
+    Reconnect(crate::masters::reconnect::ReconnectArgs),
+    /// Prepare a cluster from an earlier release for more machines
+    Convert(join::convert::ConvertArgs),
+    /// Check that this machine serves, and name the remedy for each failure
+    Status(status::StatusArgs),
+    /// Print the log of the cluster's process or of its containerd
+    Logs(logs::LogsArgs),
+    /// Print the versions of Keelson and Kubernetes, and the commit
+    Version {
+        /// Form of the answer
+        #[arg(short, long, value_enum, default_value_t = Output::Text)]
+        output: Output,
+    },
+    /// Show why the scheduler puts a pod where it does, or nowhere
+    #[command(subcommand)]
+    Explain(explain::Subject),
+    /// Write the datastore, keys and settings into one encrypted file, or check such a file
+    Backup(backup::BackupArgs),
+    /// Make the running machine change to this program, without refusing requests
+    Upgrade(upgrade::UpgradeArgs),
+    /// Images of the cluster's own containerd
+    Images(ImagesArgs),
+    /// Print a systemd unit that runs the cluster as a service
+    SystemdUnit(UnitArgs),
+    /// Print a completion script for a shell
+    Completions { shell: clap_complete::Shell },
+    /// Write the manual pages into a folder
+    Manual { folder: PathBuf },
+    /// Run the pod network alone, on a node with a stock kubelet
+    PodNetwork(pod_network::PodNetworkArgs),
+    /// Run the API server alone on an etcd, with kube-apiserver's flags
+    KubeApiserver(Box<keelson_standalone::ApiserverArgs>),
+    /// Run the controllers alone, with kube-controller-manager's flags
+    KubeControllerManager(Box<keelson_standalone::ControllerManagerArgs>),
+    /// Run the scheduler alone, with kube-scheduler's flags
+    KubeScheduler(Box<keelson_standalone::SchedulerArgs>),
+    /// Run the Service proxy alone, with kube-proxy's flags and configuration file
+    KubeProxy(Box<keelson_standalone::kube_proxy::KubeProxyArgs>),
+    /// Run the node agent alone, with the kubelet's flags and configuration file
+    Kubelet(Box<keelson_standalone::kubelet::KubeletArgs>),
+    /// Run the datastore alone, with etcd's flags, or one of its tools (`keelson kvstore --help`)
+    #[command(disable_help_flag = true)]
+    Kvstore {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<OsString>,
+    },
+}
+
+/// Runs the datastore, if it is that which was started: under the name `etcd`, or as `keelson kvstore`. Its command line
+/// is not clap's.
+pub fn datastore() -> Option<std::process::ExitCode> {
+    let mut args = std::env::args_os();
+    let program = args.next()?.to_string_lossy().into_owned();
+    if !keelson_kvstore_cli::is_etcd(&program) && args.next()? != "kvstore" {
+        return None;
+    }
+    Some(keelson_kvstore_cli::main(&program, args.collect()))
+}
+
+#[derive(Args)]
+pub struct NameArgs {
+    /// Name of the cluster, and of its kubeconfig context
+    #[arg(long, default_value = "keelson", global = true)]
+    pub name: String,
+}
+
+#[derive(Args)]
+pub struct UpArgs {
+    #[command(flatten)]
+    pub name: NameArgs,
+    /// Stay in the foreground, logging to standard error (for service managers)
+    #[arg(long)]
+    pub foreground: bool,
+    /// Start the cluster's process directly, also where systemd runs; it then does not start with the machine
+    #[arg(long)]
+    pub no_systemd: bool,
+    #[command(flatten)]
+    pub cluster: ClusterFlags,
+    #[command(flatten)]
+    pub machine: MachineFlags,
+    /// Kubeconfig to merge the context into (default: $KUBECONFIG, else ~/.kube/config)
+    #[arg(long)]
+    pub kubeconfig: Option<PathBuf>,
+    /// A flag of `keelson kube-apiserver`; may be repeated. Later starts remember it, until NAME- removes it
+    #[arg(long, value_name = "NAME=VALUE", allow_hyphen_values = true, value_parser = crate::components::apiserver_options::parse_arg)]
+    pub kube_apiserver_arg: Vec<String>,
+    #[command(flatten)]
+    pub snapshots: backup::Schedule,
+    /// Size of a master's datastore at which it takes no new data, such as 4Gi; 0 for half of its disk, at most 8Gi
+    #[arg(long, value_name = "SIZE", value_parser = parse_quota)]
+    pub quota_backend_bytes: Option<u64>,
+    /// First restore a backup on an empty or damaged machine, or a local snapshot on a master that is down
+    #[arg(long, value_name = "FILE")]
+    pub restore: Option<PathBuf>,
+    /// File whose first line is the backup's passphrase (default: ask at the terminal)
+    #[arg(long, value_name = "FILE", requires = "restore")]
+    pub passphrase_file: Option<PathBuf>,
+    /// Log to the file alone (used by `up` on the process it leaves behind)
+    #[arg(long, hide = true)]
+    pub report: bool,
+}
+
+/// A new cluster has a few megabytes, and the datastore counts its buffers too.
+const QUOTA_BYTES_MIN: u64 = 16 << 20;
+
+fn parse_quota(text: &str) -> Result<u64, String> {
+    let bytes = keelson_machinery::quantity::Quantity::parse(text)
+        .ok()
+        .and_then(|size| u64::try_from(size.value()).ok());
+    let bytes = bytes.filter(|bytes| *bytes == 0 || *bytes >= QUOTA_BYTES_MIN);
+    bytes.ok_or_else(|| format!("use a size of at least {}Mi, such as 4Gi, or 0", QUOTA_BYTES_MIN >> 20))
+}
+
+#[derive(Args)]
+struct UnitArgs {
+    #[command(flatten)]
+    name: NameArgs,
+    /// The program that the unit starts (default: this one)
+    #[arg(long)]
+    program: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+pub enum Output {
+    Text,
+    Json,
+}
+
+#[derive(Args)]
+struct ImagesArgs {
+    #[command(flatten)]
+    name: NameArgs,
+    #[command(subcommand)]
+    command: ImagesCommand,
+}
+
+#[derive(Subcommand)]
+enum ImagesCommand {
+    /// Import an archive that `docker save` or an OCI builder wrote
+    Import { file: PathBuf },
+    /// List names and sizes
+    List,
+    /// Remove an image by name
+    Remove { image: String },
+}
+
+/// Parses the arguments and runs what they ask for.
+pub fn run() -> Result<()> {
+    match Cli::parse_from(keelson_standalone::command_line(std::env::args_os().collect())).command {
+        Command::Up(args) if args.foreground => up::process::run(&Layout::new(&args.name.name)?, &args),
+        Command::Up(args) => up::run(&Layout::new(&args.name.name)?, &args),
+        Command::Down(args) => down::run(&args),
+        Command::Restart(args) => up::restart(&Layout::new(&args.name)?),
+        Command::Reconnect(args) => crate::masters::reconnect::run(&args),
+        Command::Logs(args) => logs::run(&args),
+        Command::Version { output } => {
+            upgrade::version::print(output);
+            Ok(())
+        }
+        Command::Token(args) => join::tokens::run(&args),
+        Command::Join(args) => join::run(&args),
+        Command::Recover(args) => crate::masters::recover::run(&args),
+        Command::Leave(args) => join::leave::run(&args),
+        Command::Convert(args) => join::convert::run(&args),
+        Command::Status(args) => status::run(&args),
+        Command::Explain(subject) => explain::run(subject),
+        Command::Backup(args) => backup::run(&args),
+        Command::Upgrade(args) => upgrade::run(&args),
+        Command::Images(args) => images(&Layout::new(&args.name.name)?, args.command),
+        Command::PodNetwork(args) => pod_network::run(args),
+        Command::KubeApiserver(args) => keelson_standalone::run(Component::Apiserver(args)),
+        Command::KubeControllerManager(args) => keelson_standalone::run(Component::ControllerManager(args)),
+        Command::KubeScheduler(args) => keelson_standalone::run(Component::Scheduler(args)),
+        Command::KubeProxy(args) => keelson_standalone::kube_proxy::run(*args),
+        Command::Kubelet(args) => keelson_standalone::kubelet::run(&args),
+        Command::SystemdUnit(args) => {
+            let program = match args.program {
+                Some(p) => p,
+                None => std::env::current_exe().context(|| "find this program's path")?,
+            };
+            let layout = Layout::new(&args.name.name)?;
+            print!("{}", crate::host::systemd::unit(&program, &layout));
+            Ok(())
+        }
+        Command::Completions { shell } => {
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut Cli::command(), "keelson", &mut script);
+            print!("{}", String::from_utf8_lossy(&script));
+            Ok(())
+        }
+        Command::Manual { folder } => std::fs::create_dir_all(&folder)
+            .and_then(|()| clap_mangen::generate_to(Cli::command(), &folder))
+            .context(|| format!("write the manual pages to {}", folder.display())),
+        // `datastore` has taken it before; clap knows the command for the list that it prints.
+        Command::Kvstore { args } => Err(Failure::new(format!(
+            "`kvstore` has to be the first argument (before {args:?})"
+        ))),
+    }
+}
+
+fn images(layout: &Layout, command: ImagesCommand) -> Result<()> {
+    crate::host::preflight::root()?;
+    if crate::host::containerd::running(layout).is_none() {
+        return Err(Failure::new(format!(
+            "cluster {:?} is not up, so its containerd is not running: start it with `keelson up --name {}`",
+            layout.name, layout.name
+        )));
+    }
+    match command {
+        ImagesCommand::Import { file } => {
+            for name in crate::host::images::import(layout, &file)? {
+                println!("imported {name}");
+            }
+        }
+        ImagesCommand::List => {
+            let rows = crate::host::images::list(layout)?;
+            let width = rows.iter().map(|(n, _)| n.len()).max().unwrap_or(0).max("IMAGE".len());
+            println!("{:width$}  SIZE", "IMAGE");
+            for (name, size) in rows {
+                println!("{name:width$}  {size}");
+            }
+        }
+        ImagesCommand::Remove { image } => {
+            crate::host::images::remove(layout, &image)?;
+            println!("removed {image}");
+        }
+    }
+    Ok(())
+}

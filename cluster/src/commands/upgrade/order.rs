@@ -1,0 +1,140 @@
+//! The order of upgrades in a cluster: masters one at a time and only while all are ready, then workers.
+
+use super::version::{self, Version};
+use crate::state::{Role, State};
+use http::Method;
+use jiff::Timestamp;
+use keelson_client::Client;
+use keelson_stdx::failure::{Context, Failure, Result};
+use serde_json::{Value, json};
+
+/// Annotations of the Nodes that Keelson runs.
+const VERSION: &str = "keelson.io/version";
+const ROLE: &str = "keelson.io/role";
+const MASTER_LABEL: &str = "node-role.kubernetes.io/control-plane";
+/// Held by the master that is being upgraded.
+const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/keelson-upgrade";
+const LEASE_SECONDS: i64 = 600;
+
+/// Writes this machine's version and role on its Node.
+pub async fn announce(client: &Client, state: &State) -> Result<()> {
+    let patch = json!({"metadata": {"annotations": {VERSION: version::own()?.to_string(), ROLE: state.role}}});
+    let (path, body) = (
+        format!("/api/v1/nodes/{}", state.node_name),
+        Some(patch.to_string().into()),
+    );
+    let sent = client.exchange(
+        Method::PATCH,
+        &path,
+        "application/merge-patch+json",
+        "application/json",
+        body,
+    );
+    sent.await.map(drop).context(|| "write the version on the Node")
+}
+
+/// Fails unless the other nodes allow this machine to change to `new`.
+pub async fn check_nodes(client: &Client, state: &State, new: Version) -> Result<()> {
+    let mut token = String::new();
+    loop {
+        let path = format!("/api/v1/nodes?limit=200&continue={token}");
+        let page: Value = client
+            .json(Method::GET, &path, None)
+            .await
+            .context(|| "list the Nodes")?;
+        page["items"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .try_for_each(|node| check_node(node, state, new))?;
+        token = page["metadata"]["continue"].as_str().unwrap_or_default().into();
+        if token.is_empty() {
+            return Ok(());
+        }
+    }
+}
+
+fn check_node(node: &Value, state: &State, new: Version) -> Result<()> {
+    let (name, annotations) = (
+        node["metadata"]["name"].as_str().unwrap_or_default(),
+        &node["metadata"]["annotations"],
+    );
+    let Some(other) = annotations[VERSION].as_str().filter(|_| name != state.node_name) else {
+        return Ok(());
+    };
+    // A node writes its own annotations, but not this label.
+    let role = if annotations[ROLE] == json!(Role::Master) && node["metadata"]["labels"][MASTER_LABEL].is_string() {
+        Role::Master
+    } else {
+        Role::Worker
+    };
+    let mut conditions = node["status"]["conditions"].as_array().into_iter().flatten();
+    if state.is_master() && role == Role::Master && !conditions.any(|c| c["type"] == "Ready" && c["status"] == "True") {
+        return Err(not_ready(name));
+    }
+    match other.parse::<Version>() {
+        Err(_) if role == Role::Worker => Ok(()),
+        other => version::check_skew(
+            (state.role, new),
+            name,
+            (role, other.context(|| format!("node {name:?}"))?),
+        ),
+    }
+}
+
+/// The refusal for a master that is away.
+pub fn not_ready(master: &str) -> Failure {
+    Failure::new(format!(
+        "master {master:?} is not ready: start it, or remove it with `kubectl delete node {master}`"
+    ))
+}
+
+async fn lease(admin: &Client) -> Result<Value> {
+    match admin.json(Method::GET, LEASE, None).await {
+        Err(error) if error.is_not_found() => Ok(Value::Null),
+        lease => lease.context(|| "read the Lease of upgrades"),
+    }
+}
+
+/// Takes the Lease, unless another master has it.
+pub async fn acquire(admin: &Client, node: &str) -> Result<()> {
+    let (old, now) = (lease(admin).await?, Timestamp::now());
+    let since = old["spec"]["renewTime"]
+        .as_str()
+        .and_then(|time| time.parse::<Timestamp>().ok());
+    let holder = &old["spec"]["holderIdentity"];
+    if holder != node && since.is_some_and(|since| now.duration_since(since).as_secs() < LEASE_SECONDS) {
+        return Err(Failure::new(format!(
+            "master {holder} is being upgraded: try again when it is ready"
+        )));
+    }
+    let (collection, name) = LEASE.rsplit_once('/').unwrap_or_default();
+    let new = json!({
+        "metadata": {"name": name, "resourceVersion": old["metadata"]["resourceVersion"]},
+        "spec": {"holderIdentity": node, "leaseDurationSeconds": LEASE_SECONDS, "renewTime": format!("{now:.6}")},
+    });
+    let (method, path) = if old.is_null() {
+        (Method::POST, collection)
+    } else {
+        (Method::PUT, LEASE)
+    };
+    match admin.json::<Value>(method, path, Some(new.to_string().into())).await {
+        Err(error) if error.code() == 409 => Err(Failure::new(
+            "another master is being upgraded: try again when it is ready",
+        )),
+        written => written.map(drop).context(|| "take the Lease of upgrades"),
+    }
+}
+
+/// Deletes the Lease, if this master has it.
+pub async fn release(admin: &Client, node: &str) -> Result<()> {
+    let held = lease(admin).await?;
+    if held["spec"]["holderIdentity"] != node {
+        return Ok(());
+    }
+    let options = json!({"preconditions": {"resourceVersion": held["metadata"]["resourceVersion"]}});
+    let deleted = admin
+        .json::<Value>(Method::DELETE, LEASE, Some(options.to_string().into()))
+        .await;
+    deleted.map(drop).context(|| "release the Lease of upgrades")
+}

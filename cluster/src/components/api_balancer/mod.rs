@@ -1,0 +1,114 @@
+//! The API balancer: a TCP port on loopback that leads to an API server which works.
+//!
+//! A machine uses one server at a time, chosen by chance, and probes only that one, so the masters answer one probe a
+//! second for each machine. A machine that knows a single server probes nothing. TLS passes through untouched.
+//!
+//! Invariant: connections are closed only when another server is ready to take their clients.
+
+mod choose;
+mod servers;
+#[cfg(test)]
+mod tests;
+
+use choose::{Chosen, Https, Probe};
+use keelson_client::{Client, Config};
+use keelson_stdx::failure::{Context, Result};
+use servers::Servers;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Notify, watch};
+use tokio_util::sync::CancellationToken;
+
+/// How long a new connection is held while no server answers. Go's clients give a handshake ten seconds.
+const HOLD_MAX: Duration = Duration::from_secs(9);
+const RETRY: Duration = Duration::from_millis(100);
+/// Further connections wait in the listener's backlog.
+const CONNECTIONS_MAX: usize = 1024;
+/// A name that the certificate of every API server has, whatever its address is.
+pub const SERVER_NAME: &str = "kubernetes";
+
+/// How the balancer finds API servers.
+#[derive(Clone)]
+pub struct Options {
+    /// Where the list of servers is kept between starts.
+    pub file: PathBuf,
+    /// `HOST:PORT` of the server that the machine joined through.
+    pub seed: String,
+    /// The cluster's CA and an identity that may read EndpointSlice `default/kubernetes`. Its server is not used.
+    pub credentials: Config,
+}
+
+/// A client of the API server at `HOST:PORT`.
+pub fn client_of(server: &str, credentials: &Config) -> Result<Client> {
+    client_named(server, SERVER_NAME, credentials)
+}
+
+/// A client of the server at `HOST:PORT`, which must have a certificate for `name`.
+pub fn client_named(server: &str, name: &str, credentials: &Config) -> Result<Client> {
+    let mut config = credentials.clone();
+    config.server = format!("https://{server}");
+    config.tls_server_name = Some(name.into());
+    Client::from_config(config, "keelson").context(|| format!("set up a client of {server}"))
+}
+
+/// Forwards the connections of `listener` until `stop`.
+pub async fn run(listener: TcpListener, options: Options, stop: CancellationToken) -> Result<()> {
+    let own = listener.local_addr().context(|| "read the API balancer's address")?;
+    let client = client_of(&own.to_string(), &options.credentials)?;
+    let servers = watch::Sender::new(Servers::load(&options.file, &options.seed));
+    let probe = Https::new(options.credentials);
+    tokio::select! {
+        () = stop.cancelled() => {}
+        () = servers::follow(client, &options.file, &options.seed, &servers, stop.clone()) => {}
+        () = serve(listener, servers.subscribe(), &probe) => {}
+    }
+    Ok(())
+}
+
+async fn serve(listener: TcpListener, servers: watch::Receiver<Servers>, probe: &dyn Probe) {
+    let (chosen, refused) = (watch::Sender::new(None), Arc::new(Notify::new()));
+    let handle = |(client, _)| forward(client, chosen.subscribe(), refused.clone());
+    let accept = keelson_net::serve_bounded(CONNECTIONS_MAX, || listener.accept(), handle);
+    tokio::select! {
+        () = accept => {}
+        () = choose::run(servers, probe, &chosen, &refused) => {}
+    }
+}
+
+async fn forward(mut client: TcpStream, chosen: watch::Receiver<Option<Chosen>>, refused: Arc<Notify>) {
+    let Ok(Some((mut server, abandoned))) = tokio::time::timeout(HOLD_MAX, connect(chosen, &refused)).await else {
+        tracing::warn!("no API server answers");
+        return;
+    };
+    let copy = async {
+        client.set_nodelay(true)?;
+        server.set_nodelay(true)?;
+        // Without this a connection that its client closed would wait for a vanished server for ever.
+        nix::sys::socket::setsockopt(&server, nix::sys::socket::sockopt::KeepAlive, &true)?;
+        tokio::io::copy_bidirectional(&mut client, &mut server).await
+    };
+    if let Some(Err(error)) = abandoned.run_until_cancelled(copy).await {
+        tracing::debug!(%error, "forward a connection to the API");
+    }
+}
+
+/// Tries until the chosen server accepts. `None` when the balancer has stopped.
+async fn connect(
+    mut chosen: watch::Receiver<Option<Chosen>>,
+    refused: &Notify,
+) -> Option<(TcpStream, CancellationToken)> {
+    loop {
+        let Chosen { server, abandoned } = chosen.wait_for(Option::is_some).await.ok()?.clone()?;
+        match abandoned.run_until_cancelled(TcpStream::connect(&server)).await {
+            Some(Ok(stream)) => return Some((stream, abandoned)),
+            Some(Err(error)) => {
+                tracing::debug!(%error, server, "connect to the API server");
+                refused.notify_one();
+                tokio::time::sleep(RETRY).await;
+            }
+            None => {}
+        }
+    }
+}

@@ -1,0 +1,95 @@
+use super::*;
+use keelson_stdx::failure::Failure;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::sleep;
+
+/// The version of each server that answers. The others are silent.
+#[derive(Default)]
+struct Answering(Mutex<BTreeMap<String, u64>>);
+
+impl Answering {
+    fn set(&self, servers: &[(&str, u64)]) {
+        *self.0.lock() = servers.iter().map(|(s, v)| ((*s).to_owned(), *v)).collect();
+    }
+}
+
+#[async_trait::async_trait]
+impl Probe for Answering {
+    async fn ready(&self, server: &str, version_min: u64) -> Result<()> {
+        let version = self.0.lock().get(server).copied();
+        match version {
+            Some(version) if version >= version_min => Ok(()),
+            Some(_) => Err(Failure::new("older")),
+            None => std::future::pending().await,
+        }
+    }
+}
+
+#[test]
+fn former_servers_and_the_seed_are_remembered() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("servers.json");
+    std::fs::write(&file, "{").unwrap();
+    let first = Servers::load(&file, "a");
+    assert_eq!(first.candidates(), [("a".into(), 0)]);
+    let both = first.updated(vec!["a".into(), "b".into()], 5, "a");
+    assert!(both.former.is_empty());
+    let last = both.updated(vec!["c".into()], 9, "a");
+    assert_eq!(last.candidates(), [("c".into(), 0), ("b".into(), 9), ("a".into(), 9)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_is_abandoned_only_for_a_better_one() {
+    let servers = watch::Sender::new(Servers::default().updated(vec!["a".into(), "b".into()], 7, "former"));
+    let (probe, chosen, refused) = (Answering::default(), watch::Sender::new(None::<Chosen>), Notify::new());
+    let steps: [(&[_], u64, &str); 6] = [
+        (&[("a", 7)], 10, "a"),
+        (&[], 30, "a"),
+        (&[("a", 7), ("b", 7)], 30, "a"),
+        (&[("b", 7)], 4, "b"),
+        (&[("former", 6)], 30, "b"),
+        (&[("former", 8)], 4, "former"),
+    ];
+    let script = async {
+        for (answering, seconds, expected) in steps {
+            probe.set(answering);
+            sleep(Duration::from_secs(seconds)).await;
+            assert_eq!(chosen.borrow().as_ref().unwrap().server, expected, "{answering:?}");
+        }
+    };
+    tokio::select! {
+        () = script => {}
+        () = choose::run(servers.subscribe(), &probe, &chosen, &refused) => panic!("ended"),
+    }
+}
+
+#[tokio::test]
+async fn connections_to_a_silent_server_are_closed_and_new_ones_reach_another() {
+    let bind = async || {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        (listener.local_addr().unwrap().to_string(), listener)
+    };
+    let ((front, listener), a, b) = (bind().await, bind().await, bind().await);
+    let servers = watch::Sender::new(Servers::default().updated(vec![a.0.clone(), b.0.clone()], 1, &a.0));
+    let probe = Answering::default();
+    probe.set(&[(&a.0, 1)]);
+    let reach = async |server: &TcpListener| {
+        let mut near = TcpStream::connect(&front).await.unwrap();
+        let (mut far, _) = server.accept().await.unwrap();
+        far.write_u8(7).await.unwrap();
+        assert_eq!(near.read_u8().await.unwrap(), 7);
+        (near, far)
+    };
+    let script = async {
+        let (mut near, _far) = reach(&a.1).await;
+        probe.set(&[(&b.0, 1)]);
+        assert!(near.read_u8().await.is_err());
+        reach(&b.1).await;
+    };
+    tokio::select! {
+        done = tokio::time::timeout(Duration::from_secs(120), script) => done.unwrap(),
+        () = serve(listener, servers.subscribe(), &probe) => panic!("ended"),
+    }
+}

@@ -1,0 +1,162 @@
+//! The API server of `keelson up`. Its options come from a command line too: the flags that `up` owns, and those of
+//! `--kube-apiserver-arg`.
+
+use crate::components::CLUSTER_DOMAIN;
+use crate::state::State;
+use crate::state::layout::Layout;
+use crate::state::pki::{FRONT_PROXY_CLIENT, Pki};
+use clap::{Args, Command, FromArgMatches, ValueHint};
+use keelson_admission::workers::Workers;
+use keelson_apiserver::Options;
+use keelson_auth::modes::Mode;
+use keelson_standalone::apiserver::ApiserverArgs;
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::path::PathBuf;
+
+/// Flags that `up` does not pass, and that cannot have their effect under it.
+const NOT_APPLICABLE: [&str; 8] = [
+    "endpoint-reconciler-type",
+    "etcd-servers",
+    "etcd-cafile",
+    "etcd-certfile",
+    "etcd-keyfile",
+    "etcd-prefix",
+    "cert-dir",
+    "v",
+];
+
+fn command() -> Command {
+    ApiserverArgs::augment_args(Command::new("kube-apiserver").no_binary_name(true))
+}
+
+/// The name in `NAME`, `NAME=VALUE` or `NAME-`.
+fn name_of(arg: &str) -> &str {
+    arg.split_once('=')
+        .map_or(arg.strip_suffix('-').unwrap_or(arg), |(name, _)| name)
+}
+
+/// Parses one `--kube-apiserver-arg`. A path becomes absolute, because the next start may be in another folder.
+pub fn parse_arg(text: &str) -> Result<String, String> {
+    let arg = text.trim_start_matches('-');
+    let (command, name) = (command(), name_of(arg));
+    let flag = command.get_arguments().find(|flag| flag.get_long() == Some(name));
+    let flag = flag.ok_or("there is no such flag; `keelson kube-apiserver --help` lists them")?;
+    match arg.split_once('=') {
+        Some((_, path)) if flag.get_value_hint() == ValueHint::AnyPath && path != "-" => Ok(format!(
+            "{name}={}",
+            std::path::absolute(path).map_err(|e| e.to_string())?.display()
+        )),
+        _ => Ok(arg.to_owned()),
+    }
+}
+
+/// A flag that is given replaces the remembered values of its name, and `NAME-` removes them. All others stay: adding
+/// an audit log must not turn encryption off.
+pub fn merge(remembered: &[String], given: &[String]) -> Vec<String> {
+    let kept = remembered
+        .iter()
+        .filter(|old| given.iter().all(|new| name_of(new) != name_of(old)));
+    let added = given.iter().filter(|new| new.contains('=') || !new.ends_with('-'));
+    let mut all: Vec<String> = kept.chain(added).cloned().collect();
+    all.sort_by(|a, b| name_of(a).cmp(name_of(b)));
+    all
+}
+
+fn own_flags(layout: &Layout, state: &State) -> Vec<(&'static str, String)> {
+    let keys = Pki::of(layout);
+    let [serving, kubelet, proxy] =
+        ["apiserver", "apiserver-kubelet-client", FRONT_PROXY_CLIENT].map(|name| keys.pair(name));
+    let path = |path: PathBuf| path.display().to_string();
+    vec![
+        ("data-dir", path(layout.store())),
+        ("bind-address", state.any_ip().to_string()),
+        ("secure-port", state.api_port.to_string()),
+        ("advertise-address", state.node_ip().to_string()),
+        (
+            "service-cluster-ip-range",
+            crate::state::comma_separated(&state.cluster.service_cidrs),
+        ),
+        ("tls-cert-file", path(serving.cert)),
+        ("tls-private-key-file", path(serving.key)),
+        ("client-ca-file", path(keys.ca())),
+        ("service-account-signing-key-file", path(keys.service_account_key())),
+        ("kubelet-client-certificate", path(kubelet.cert)),
+        ("kubelet-client-key", path(kubelet.key)),
+        ("kubelet-certificate-authority", path(keys.ca())),
+        ("proxy-client-cert-file", path(proxy.cert)),
+        ("proxy-client-key-file", path(proxy.key)),
+        ("requestheader-client-ca-file", path(keys.front_proxy_ca())),
+        ("requestheader-allowed-names", FRONT_PROXY_CLIENT.into()),
+        ("requestheader-username-headers", "X-Remote-User".into()),
+        ("requestheader-uid-headers", "X-Remote-Uid".into()),
+        ("requestheader-group-headers", "X-Remote-Group".into()),
+        ("requestheader-extra-headers-prefix", "X-Remote-Extra-".into()),
+    ]
+}
+
+/// The server's options, and warnings about flags without effect.
+pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)> {
+    let own = own_flags(layout, state);
+    let is_owned = |name: &&str| NOT_APPLICABLE.contains(name) || own.iter().any(|(owned, _)| owned == name);
+    if let Some(name) = state.apiserver_args.iter().map(|arg| name_of(arg)).find(is_owned) {
+        return Err(Failure::new(format!(
+            "--kube-apiserver-arg: `keelson up` owns --{name}"
+        )));
+    }
+    let mut line: Vec<String> = state.apiserver_args.iter().map(|arg| format!("--{arg}")).collect();
+    line.extend(own.iter().map(|(name, value)| format!("--{name}={value}")));
+    let cluster = &state.cluster;
+    for (name, value) in [
+        ("enable-bootstrap-token-auth", "true"),
+        ("tls-min-version", &cluster.tls_min_version),
+        ("tls-cipher-suites", &cluster.tls_cipher_suites.join(",")),
+    ] {
+        if state.apiserver_args.iter().all(|arg| name_of(arg) != name) {
+            line.push(format!("--{name}={value}"));
+        }
+    }
+    // Last: an issuer of the user's signs, and the tokens that pods hold stay valid.
+    line.push(format!(
+        "--service-account-issuer=https://kubernetes.default.svc.{CLUSTER_DOMAIN}"
+    ));
+    let args = command()
+        .try_get_matches_from(line)
+        .and_then(|matches| ApiserverArgs::from_arg_matches(&matches));
+    let args = args.map_err(without_usage).context(|| "--kube-apiserver-arg")?;
+    let warnings = args.unsupported.warnings.clone();
+    let (mut options, _) = args.options()?;
+    let has = |mode| options.access.authorization.contains(&mode);
+    if !(has(Mode::AlwaysAllow) || (has(Mode::Node) && has(Mode::Rbac))) {
+        return Err(Failure::new(
+            "--authorization-mode: the cluster's components need Node and RBAC",
+        ));
+    }
+    options.kubelet.serves_resource_metrics = true;
+    options.access.administrators = Some(crate::state::pki::ADMINISTRATORS.into());
+    options.access.workers = Some(Workers {
+        own_node: state.node_name.clone(),
+        pod_ranges: cluster.pod_cidrs.clone(),
+        service_ranges: [&cluster.service_cidrs[..], &cluster.load_balancer_ranges].concat(),
+    });
+    Ok((options, warnings))
+}
+
+fn without_usage(error: clap::Error) -> String {
+    let text = error.to_string();
+    let lines = text
+        .trim_start_matches("error: ")
+        .lines()
+        .take_while(|line| !line.is_empty());
+    lines.map(str::trim).collect::<Vec<_>>().join(" ")
+}
+
+/// Adds the remembered flags to the failure of a start, since the user may not see them on the command line.
+pub fn explain(failure: Failure, state: &State) -> Failure {
+    if state.apiserver_args.is_empty() {
+        return failure;
+    }
+    let flags = state.apiserver_args.join(" ");
+    Failure::new(format!(
+        "{failure} (flags of the API server: {flags}; --kube-apiserver-arg=NAME- removes one)"
+    ))
+}

@@ -1,0 +1,82 @@
+//! Keeps the cluster's [`ClusterSettings`] the same on every machine, through a ConfigMap that the first token creates.
+//!
+//! A master whose facts are of a later generation publishes them. Any other machine that differs restarts with the
+//! published ones.
+
+use super::{Context, Exit};
+use crate::state::{ClusterSettings, State};
+use k8s_openapi::api::core::v1::ConfigMap;
+use keelson_client::{Api, Client, Informer, ListParams};
+use keelson_stdx::failure::{Context as _, Result};
+use serde_json::json;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+/// The ConfigMap in `kube-system`.
+pub const NAME: &str = "keelson-cluster";
+const CONFIG_MAPS: &str = "/api/v1/namespaces/kube-system/configmaps";
+
+/// The ConfigMap's path in the API.
+pub fn path() -> String {
+    format!("{CONFIG_MAPS}/{NAME}")
+}
+
+/// Writes the ConfigMap.
+pub async fn publish(admin: &Client, facts: &ClusterSettings) -> Result<()> {
+    let facts = serde_json::to_string(facts).context(|| "encode the cluster's settings")?;
+    let map = json!({"metadata": {"name": NAME}, "data": {"facts": facts, "version": env!("CARGO_PKG_VERSION")}});
+    crate::components::addon_objects::set(admin, CONFIG_MAPS, map).await
+}
+
+/// Reads its key `facts`.
+pub fn parse(text: &str) -> Result<ClusterSettings> {
+    let facts: ClusterSettings =
+        serde_json::from_str(text).context(|| format!("parse ConfigMap kube-system/{NAME}"))?;
+    facts.validate().map(|()| facts)
+}
+
+pub fn start(ctx: &Context) {
+    let own = ctx.clone();
+    ctx.supervisor.keep("settings", move |stop| {
+        let ctx = own.clone();
+        async move {
+            stop.run_until_cancelled(follow(&ctx, stop.clone()))
+                .await
+                .unwrap_or(Ok(()))
+        }
+    });
+}
+
+async fn follow(ctx: &Context, stop: CancellationToken) -> Result<()> {
+    let client = ctx
+        .master
+        .as_ref()
+        .map_or_else(|| ctx.node_client("keelson"), |master| master.admin.clone());
+    let api = Api::<ConfigMap>::namespaced(ctx.reporting("settings", client.clone()), "kube-system");
+    let maps = Informer::new(api, ListParams::fields(format!("metadata.name={NAME}"))).run(stop);
+    let (sender, mut published) = watch::channel(String::new());
+    maps.on_event(move |event| {
+        let text = event.object().data.as_ref().and_then(|data| data.get("facts"));
+        sender.send_replace(text.cloned().unwrap_or_default());
+    });
+    let own = &ctx.state.cluster;
+    while published.changed().await.is_ok() {
+        let parsed = parse(&published.borrow_and_update()).ok();
+        // The ranges never change, so others are a mistaken edit.
+        match parsed.filter(|facts| facts.generation >= own.generation && facts.ranges().eq(own.ranges())) {
+            Some(facts) if facts == *own => {}
+            Some(cluster) => {
+                State {
+                    cluster,
+                    ..(*ctx.state).clone()
+                }
+                .save(&ctx.layout)?;
+                ctx.exit
+                    .send_replace(Some(Exit::Restart("the cluster's settings have changed".into())));
+            }
+            None if ctx.state.is_master() => publish(&client, own).await?,
+            None => tracing::warn!("ignoring ConfigMap kube-system/{NAME}, which is outdated or invalid"),
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,15 @@
+//! What Keelson makes and checks on the machine, and how a command reaches the cluster's process.
+
+pub mod cgroups;
+pub mod containerd;
+pub mod control;
+pub mod images;
+pub mod kernel_settings;
+pub mod kubeconfig;
+pub mod lock;
+pub mod network;
+pub mod pods;
+pub mod preflight;
+pub mod requests;
+pub mod standard_paths;
+pub mod systemd;

@@ -1,0 +1,207 @@
+//! The cluster's own link and what the kernel must allow for pods to be routed.
+
+use crate::host::kernel_settings;
+
+use crate::state::State;
+use crate::state::layout::Layout;
+use keelson_pod_network::{Peer, cni, firewall, links};
+use keelson_process::{machine, tool};
+use keelson_stdx::atomic::write_private;
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::net::IpAddr;
+use std::path::Path;
+use std::time::Duration;
+
+const CNI_RESULTS: &str = "/var/lib/cni/results";
+/// The name of the CNI configuration in its folder.
+pub const CNI_FILE: &str = "10-keelson.conflist";
+
+/// A bridge without ports: an address of the cluster's own on the host, where DNS listens. Pods are routed
+/// one by one (CNI `ptp`), so that the node translates Service addresses on both ways of every packet.
+pub fn create(layout: &Layout, state: &State) -> Result<()> {
+    let link = layout.link();
+    if links::index(&link).is_none() {
+        tool("ip", &["link", "add", &link, "up", "type", "bridge"])?;
+    } else {
+        tool("ip", &["link", "set", &link, "up"])?;
+    }
+    for (ip, services) in state.link_ips().iter().zip(&state.cluster.service_cidrs) {
+        let address = ip.to_string();
+        let mut args = vec!["address", "replace", &address, "dev", &link];
+        args.extend(ip.is_ipv6().then_some("nodad"));
+        tool("ip", &args)?;
+        // Programs on the host reach Services by this route, even without a default route. The proxy's rules translate
+        // the destination before a packet leaves.
+        tool("ip", &["route", "replace", &services.to_string(), "dev", &link])?;
+    }
+    Ok(())
+}
+
+/// Whether all is there that [`create`] makes. A link that is down has no routes.
+pub fn is_whole(layout: &Layout, state: &State) -> bool {
+    let routes = machine::local_networks();
+    links::index(&layout.link()).is_some()
+        && state.link_ips().into_iter().all(machine::has_address)
+        && state.cluster.service_cidrs.iter().all(|range| routes.contains(range))
+}
+
+/// The name of the VXLAN link. It is as long as that of the cluster's own link.
+pub fn tunnel(layout: &Layout) -> String {
+    layout
+        .link()
+        .strip_prefix("kls-")
+        .map_or("keelson-vxlan".into(), |name| format!("klv-{name}"))
+}
+
+/// The name of the pod network's table. A cluster's name has no dot, so no other cluster has this table.
+pub fn table(layout: &Layout) -> String {
+    format!("{}.network", layout.nft_table())
+}
+
+/// The TCP ports at which nodes and pods reach this machine.
+pub fn tcp_ports(state: &State) -> Vec<u16> {
+    let mut ports = vec![state.kubelet_port];
+    if state.is_master() {
+        ports.push(state.api_port);
+    }
+    ports
+}
+
+/// What a firewall on this machine must let pass.
+pub fn firewall_needs(state: &State) -> firewall::Needs {
+    firewall::Needs {
+        ranges: state.cluster.pod_cidrs.clone(),
+        tcp_ports: tcp_ports(state),
+    }
+}
+
+/// One warning for each active firewall that may block the cluster, with the commands that open it.
+pub fn firewall_advice(layout: &Layout, state: &State) -> Vec<String> {
+    let mut needs = firewall_needs(state);
+    needs
+        .tcp_ports
+        .extend(state.is_master().then(|| crate::masters::peer_port(layout)));
+    firewall::obstacles(&needs).unwrap_or_else(|error| vec![format!("cannot check the firewall: {error}")])
+}
+
+/// How often it is looked whether the node still has its address: two system calls.
+const ADDRESS_CHECK: Duration = Duration::from_secs(5);
+
+/// Returns the machine's address once it is another one than the node's.
+pub async fn moved(state: &State) -> IpAddr {
+    loop {
+        tokio::time::sleep(ADDRESS_CHECK).await;
+        if let Some(ip) = state.new_address() {
+            return ip;
+        }
+    }
+}
+
+/// Removes the cluster's links, routes, nftables tables and exceptions in firewalls.
+pub fn remove(layout: &Layout) -> Result<()> {
+    let link = layout.link();
+    if links::index(&link).is_some() {
+        tool("ip", &["link", "delete", &link])?;
+    }
+    // `down` must also work when the state file is damaged.
+    let ranges = State::load_or_copy(layout)
+        .map(|state| state.cluster.pod_cidrs)
+        .unwrap_or_default();
+    keelson_pod_network::remove(&ranges, &tunnel(layout), &table(layout)).context(|| "remove the pod network")?;
+    let main = layout.nft_table();
+    firewall::remove(&main).context(|| "remove the firewall's exceptions")?;
+    for table in tool("nft", &["list", "tables"])?
+        .lines()
+        .filter_map(|line| line.strip_prefix("table inet "))
+    {
+        if table.split('.').next() == Some(&main) {
+            tool("nft", &["delete", "table", "inet", table])?;
+        }
+    }
+    kernel_settings::restore(layout)
+}
+
+/// Deletes the links of sandboxes that containerd left half made. The kernel would do so too, but only some time after
+/// their namespaces are unmounted.
+pub fn remove_pod_links(layout: &Layout) {
+    let namespaces = layout.containerd_state().join("io.containerd.grpc.v1.cri/netns");
+    for namespace in std::fs::read_dir(namespaces).into_iter().flatten().flatten() {
+        let enter = format!("--net={}", namespace.path().display());
+        if let Err(error) = tool("nsenter", &[&enter, "ip", "link", "delete", "eth0"]) {
+            tracing::debug!(%error, "a sandbox had no link yet");
+        }
+    }
+}
+
+/// Writes the CNI configuration for the cluster's containerd.
+pub fn write_cni(layout: &Layout, state: &State) -> Result<()> {
+    let own = Peer {
+        addresses: state.node_ips.clone(),
+        ranges: state.node_cidrs.clone(),
+        ..Peer::default()
+    };
+    write_cni_file(&layout.cni_conf(), &layout.nft_table(), &own, &layout.cni_state())
+}
+
+/// Removes the results of CNI plugins that a power cut has left incomplete. containerd caches them without a sync, and can
+/// never remove a sandbox whose result it cannot read.
+pub fn drop_torn_results(layout: &Layout) -> Result<()> {
+    let networks = [layout.nft_table(), "cni-loopback".into()];
+    let is_torn = |path: &std::path::PathBuf| {
+        let is_ours = networks
+            .iter()
+            .any(|network| crate::state::data::name(path).starts_with(network));
+        let is_garbage = |bytes: Vec<u8>| serde_json::from_slice::<serde::de::IgnoredAny>(&bytes).is_err();
+        is_ours && std::fs::read(path).is_ok_and(is_garbage)
+    };
+    let mut torn = crate::state::data::entries(CNI_RESULTS.as_ref())
+        .into_iter()
+        .filter(is_torn);
+    torn.try_for_each(|path| crate::state::data::delete::scratch(&path))
+}
+
+/// Writes the configuration of the network `name` on the node `own` into `folder`.
+pub fn write_cni_file(folder: &Path, name: &str, own: &Peer, address_store: &Path) -> Result<()> {
+    let ip = own
+        .tunnel_end()
+        .ok_or_else(|| Failure::new("the node has no address"))?;
+    let mtu = cni::mtu(ip, &own.ranges).context(|| format!("read the MTU of the link with {ip}"))?;
+    let configuration = cni::configuration(name, &own.ranges, mtu, address_store);
+    write_private(&folder.join(CNI_FILE), format!("{configuration:#}").as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use rustix::thread::{UnshareFlags, unshare_unsafe};
+
+    /// In a network of its own, where a lease ends and another one begins.
+    #[tokio::test(start_paused = true)]
+    async fn a_new_lease_is_noticed_and_a_second_address_is_not_a_new_one() {
+        // SAFETY: a new network namespace for this thread changes neither memory nor open files.
+        unsafe { unshare_unsafe(UnshareFlags::NEWNET) }.unwrap();
+        let ip = |args: &str| tool("ip", &args.split(' ').collect::<Vec<_>>()).unwrap();
+        ip("link add lan type bridge");
+        ip("link set lan up");
+        ip("address add 192.0.2.1/24 dev lan");
+        let state = State {
+            node_ips: vec![[192, 0, 2, 1].into()],
+            ..State::example()
+        };
+        ip("address add 198.51.100.1/24 dev lan");
+        assert_eq!(state.new_address(), None);
+        ip("address delete 192.0.2.1/24 dev lan");
+        assert_eq!(state.new_address(), None, "no way to the outside");
+        ip("address add 192.0.2.2/24 dev lan");
+        let named = State {
+            named_ips: Some(state.node_ips.clone()),
+            ..state.clone()
+        };
+        assert_eq!(
+            (named.new_address(), named.absent_address()),
+            (None, Some(state.node_ip()))
+        );
+        assert_eq!(moved(&state).await.to_string(), "192.0.2.2");
+    }
+}

@@ -1,0 +1,171 @@
+//! What must hold before anything is started; each failure is one line that says how to mend it.
+
+use keelson_stdx::failure::{Failure, Result};
+use std::path::{Path, PathBuf};
+
+/// Free space that a first start wants below the data folder, bytes: images, the log's prewritten segments.
+const DISK_FREE_MIN_BYTES: u64 = 1 << 30;
+
+/// Programs from Debian's packages, and the package of each.
+const TOOLS: [(&str, &str); 8] = [
+    ("containerd", "containerd"),
+    ("containerd-shim-runc-v2", "containerd"),
+    ("ctr", "containerd"),
+    ("runc", "runc"),
+    ("nft", "nftables"),
+    ("ip", "iproute2"),
+    ("catatonit", "catatonit"),
+    ("busybox", "busybox-static"),
+];
+const CNI_DIR: &str = "/usr/lib/cni";
+const CNI_PLUGINS: [&str; 3] = ["ptp", "host-local", "loopback"];
+
+/// Adds the system's folders to the PATH, which `su` and cron leave out. Call it before any thread starts.
+pub fn complete_path() {
+    let mut folders = Vec::from_iter(std::env::var_os("PATH").iter().flat_map(std::env::split_paths));
+    for folder in [
+        "/usr/local/sbin",
+        "/usr/local/bin",
+        "/usr/sbin",
+        "/usr/bin",
+        "/sbin",
+        "/bin",
+    ]
+    .map(PathBuf::from)
+    {
+        if !folders.contains(&folder) {
+            folders.push(folder);
+        }
+    }
+    if let Ok(path) = std::env::join_paths(folders) {
+        // SAFETY: there is no other thread yet.
+        unsafe { std::env::set_var("PATH", path) };
+    }
+}
+
+/// Where a program of the PATH is.
+pub fn find(program: &str) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH")?;
+    let folders = std::env::split_paths(&path);
+    folders.map(|folder| folder.join(program)).find(|path| path.is_file())
+}
+
+/// The programs and the kernel's features that a cluster needs.
+pub fn machine() -> Result<()> {
+    programs().and_then(|()| kernel())
+}
+
+/// Whether a program is there. One that goes into an image has to be static: Debian's package `busybox` has one of the same
+/// name that is not, and only one of the two packages can be installed.
+fn usable(program: &str, package: &str) -> bool {
+    find(program).is_some_and(|path| !package.ends_with("-static") || is_static(&path))
+}
+
+/// Whether a file is a 64-bit ELF program that asks for no interpreter (elf(5)).
+fn is_static(path: &Path) -> bool {
+    /// Type of the program header that names the dynamic linker.
+    const PT_INTERP: [u8; 4] = 3u32.to_le_bytes();
+    let headers = |bytes: &[u8]| -> Option<Vec<[u8; 4]>> {
+        bytes.starts_with(b"\x7fELF\x02").then_some(())?;
+        let word = |at: usize| Some(u16::from_le_bytes(*bytes.get(at..)?.first_chunk()?) as usize);
+        let start = u64::from_le_bytes(*bytes.get(32..)?.first_chunk()?) as usize;
+        let (size, count) = (word(54)?, word(56)?);
+        let kind = |i| bytes.get(start.checked_add(i * size)?..)?.first_chunk().copied();
+        (0..count).map(kind).collect()
+    };
+    let bytes = std::fs::read(path).unwrap_or_default();
+    headers(&bytes).is_some_and(|kinds| !kinds.contains(&PT_INTERP))
+}
+
+pub fn root() -> Result<()> {
+    if rustix::process::geteuid().is_root() {
+        return Ok(());
+    }
+    Err(Failure::new(
+        "keelson must run as root: it starts containerd, mounts volumes, makes cgroups, network namespaces and nftables rules; run it with sudo",
+    ))
+}
+
+fn programs() -> Result<()> {
+    let mut missing: Vec<&str> = TOOLS
+        .iter()
+        .filter(|(program, package)| !usable(program, package))
+        .map(|(_, package)| *package)
+        .collect();
+    if CNI_PLUGINS.iter().any(|p| !Path::new(CNI_DIR).join(p).is_file()) {
+        missing.push("containernetworking-plugins");
+    }
+    missing.sort_unstable();
+    missing.dedup();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "missing from this machine: apt-get install {}",
+        missing.join(" ")
+    )))
+}
+
+/// Kernel features, tried rather than guessed from a version.
+fn kernel() -> Result<()> {
+    let filesystems = std::fs::read_to_string("/proc/filesystems").unwrap_or_default();
+    if !filesystems.lines().any(|l| l.ends_with("overlay")) && keelson_process::tool("modprobe", &["overlay"]).is_err()
+    {
+        return Err(Failure::new(
+            "the kernel has no overlayfs (CONFIG_OVERLAY_FS), which containers' file systems need",
+        ));
+    }
+    // `-c` only checks: nothing is changed.
+    let table = "table inet keelson-check {\nchain c {\ntype nat hook prerouting priority dstnat;\nct state new counter\n}\n}\n";
+    let mut child = std::process::Command::new("nft")
+        .args(["-c", "-f", "-"])
+        .stdin(std::process::Stdio::piped())
+        .stdout(std::process::Stdio::null())
+        .stderr(std::process::Stdio::piped())
+        .spawn()
+        .map_err(|e| Failure::new(format!("run nft: {e}")))?;
+    if let Some(mut input) = child.stdin.take() {
+        use std::io::Write;
+        input
+            .write_all(table.as_bytes())
+            .map_err(|e| Failure::new(format!("write to nft: {e}")))?;
+    }
+    let out = child
+        .wait_with_output()
+        .map_err(|e| Failure::new(format!("run nft: {e}")))?;
+    if out.status.success() {
+        return Ok(());
+    }
+    let text = String::from_utf8_lossy(&out.stderr);
+    let first = text.lines().next().unwrap_or("no reason given");
+    Err(Failure::new(format!(
+        "the kernel cannot do address translation with nftables (CONFIG_NF_TABLES_INET, CONFIG_NFT_NAT): {first}"
+    )))
+}
+
+/// Space below `dir` (or its nearest existing parent).
+pub fn disk(dir: &Path) -> Result<()> {
+    let free = crate::state::data::Disk::of(dir).map_or(u64::MAX, |disk| disk.free_bytes);
+    if free >= DISK_FREE_MIN_BYTES {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "{} has {} MiB free and needs {} MiB: free some space there",
+        dir.display(),
+        free >> 20,
+        DISK_FREE_MIN_BYTES >> 20
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_program_that_needs_a_linker_is_not_static() {
+        assert!(!is_static(Path::new("/bin/sh")));
+        assert!(!is_static(Path::new("/etc/passwd")), "no program at all");
+        let busybox = find("busybox").expect("busybox-static is among the packages that the tests need");
+        assert!(is_static(&busybox));
+    }
+}

@@ -1,0 +1,71 @@
+//! What commands ask of the running process, on a socket that only root reaches: a line of JSON each way.
+
+use crate::commands::upgrade::{Answer, LINE_BYTES_MAX};
+use crate::host::lock::CommandLock;
+use crate::state::layout::Layout;
+use keelson_stdx::failure::{Context, Failure, Result};
+use serde::{Deserialize, Serialize};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// How long the kubelet may take to stop.
+const HOLD_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// A request. Its [`Answer`] comes when it is done.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Request {
+    /// Start this program again, with the sockets kept open. If the node does not become Ready, `may_go_back` returns to
+    /// the settings in the state file.
+    Restart { may_go_back: bool },
+    /// Stop the kubelet until the connection ends, so that the caller can end the pods while all else serves.
+    HoldPods,
+}
+
+pub fn socket(layout: &Layout) -> PathBuf {
+    layout.run.join("requests.sock")
+}
+
+fn send(layout: &Layout, request: &Request, patience: Duration) -> io::Result<UnixStream> {
+    let mut stream = UnixStream::connect(socket(layout))?;
+    stream.set_read_timeout(Some(patience))?;
+    writeln!(stream, "{}", serde_json::to_string(request)?)?;
+    Ok(stream)
+}
+
+/// Reads the answer to a request.
+pub fn answer(stream: &UnixStream) -> io::Result<Answer> {
+    let mut line = String::new();
+    match BufReader::new(stream.take(LINE_BYTES_MAX)).read_line(&mut line)? {
+        0 => Err(io::Error::other("it has ended, or was being replaced already")),
+        _ => Ok(serde_json::from_str(&line)?),
+    }
+}
+
+/// Returns when the node is Ready again. A start that keeps trying may take long, so it does not keep `lock`.
+pub fn restart(layout: &Layout, may_go_back: bool, mut lock: Option<CommandLock>) -> Result<()> {
+    let asking = || "the cluster's process did not answer (see `keelson status`)";
+    // Time to stop, to fail, and to start again as before.
+    let stream = send(
+        layout,
+        &Request::Restart { may_go_back },
+        3 * crate::commands::up::READY_TIMEOUT,
+    )
+    .context(asking)?;
+    if !may_go_back {
+        crate::commands::up::request::wait_until_taken(layout);
+        drop(lock.take());
+    }
+    answer(&stream)
+        .context(asking)?
+        .failure
+        .map_or(Ok(()), |why| Err(Failure::new(why)))
+}
+
+/// The kubelet stands still while the result lives. `None` if the process does not do that.
+pub fn hold_pods(layout: &Layout) -> Option<UnixStream> {
+    let stream = send(layout, &Request::HoldPods, HOLD_TIMEOUT).ok()?;
+    answer(&stream).ok().map(|_| stream)
+}

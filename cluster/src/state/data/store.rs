@@ -1,0 +1,154 @@
+//! The datastore's folder: whether it is whole, and how another takes its place.
+
+use super::{entries, name, survey};
+use crate::state::layout::{Layout, private_dir};
+use keelson_kvstore::{archive, membership};
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::path::{Path, PathBuf};
+
+/// The size at which the datastore creates each file of its log. A shorter one has lost its end, which the log itself
+/// would take for a crash before an acknowledgement.
+const SEGMENT_BYTES: u64 = 64 << 20;
+const IDENTITY: &str = "identity.json";
+
+/// Adds the remedy to what is wrong with the datastore.
+pub fn damaged(layout: &Layout, what: impl std::fmt::Display) -> Failure {
+    let remedy = if crate::masters::has_record_of_others(layout) {
+        "run the line of another master's `keelson token create --master` here, which refills it".to_owned()
+    } else if let Some(snapshot) = crate::commands::backup::newest_snapshot(layout) {
+        format!("run `keelson up --restore {}`", snapshot.display())
+    } else {
+        "run `keelson up --restore FILE` with a backup or a snapshot".to_owned()
+    };
+    Failure::new(format!(
+        "the datastore in {} is missing or damaged ({what}): mount its disk or put the file back; otherwise {remedy}",
+        layout.store().display()
+    ))
+}
+
+/// Fails if a start would create an empty datastore in the place of one that existed.
+pub fn check_identity(layout: &Layout) -> Result<()> {
+    let found = membership::ids_of(&layout.store()).map_err(|error| damaged(layout, error))?;
+    if found.is_none() && (survey::has_run(layout) || !entries(&layout.store()).is_empty()) {
+        let file = layout.store().join(IDENTITY);
+        return Err(damaged(layout, format!("{} does not exist", file.display())));
+    }
+    Ok(())
+}
+
+/// Fails if a start on the stopped datastore would fail or lose writes. Nothing is changed.
+pub fn check(layout: &Layout) -> Result<()> {
+    check_identity(layout)?;
+    let (store, log) = (layout.store(), layout.store().join("log"));
+    if !store.join(IDENTITY).exists() {
+        return Ok(());
+    }
+    if let Some(file) = keelson_kubelet::mounts_below(&store.join("state"))
+        .iter()
+        .find(|point| point.is_file())
+    {
+        let file = file.display();
+        return Err(Failure::new(format!(
+            "the datastore must replace {file}: run `umount {file}`"
+        )));
+    }
+    let is_short =
+        |file: &PathBuf| name(file).ends_with(".wal") && file.metadata().is_ok_and(|m| m.len() < SEGMENT_BYTES);
+    if let Some(file) = entries(&log).into_iter().find(is_short) {
+        return Err(damaged(layout, format!("{} is truncated", file.display())));
+    }
+    let report = archive::check(&store).map_err(|error| damaged(layout, error))?;
+    if report.segments == 0 && !report.installing && survey::has_run(layout) {
+        return Err(damaged(layout, format!("{} has no .wal file", log.display())));
+    }
+    Ok(())
+}
+
+/// Like [`check`], and reads every value too.
+pub fn verify(layout: &Layout) -> Result<()> {
+    check(layout)?;
+    let verified = archive::verify(&layout.store(), None).map_err(|error| damaged(layout, error))?;
+    verified
+        .problems
+        .first()
+        .map_or(Ok(()), |what| Err(damaged(layout, what)))
+}
+
+/// A folder of this name on the datastore's disk: inside a folder that is a mount point or a link, else beside it.
+pub fn neighbour(store: &Path, name: &str) -> PathBuf {
+    if store.is_symlink() || keelson_kubelet::is_mounted(store) {
+        store.join(name)
+    } else {
+        store.with_extension(name)
+    }
+}
+
+fn rename(from: &Path, to: &Path) -> Result<()> {
+    let sync = |path: &Path| std::fs::File::open(path.parent().unwrap_or(path))?.sync_all();
+    let renamed = std::fs::rename(from, to)
+        .and_then(|()| sync(to))
+        .and_then(|()| sync(from));
+    renamed.context(|| format!("move {} to {}", from.display(), to.display()))
+}
+
+/// A datastore's files, its identity first. A folder without that is never started.
+fn parts(folder: &Path) -> Vec<PathBuf> {
+    let mut parts = entries(folder);
+    parts.retain(|path| [IDENTITY, "log", "state"].contains(&name(path)) || name(path).starts_with("state."));
+    parts
+}
+
+/// Moves the datastore into `aside`. The folder itself stays, since it may be a disk. It can be repeated after a crash.
+pub fn set_aside(store: &Path, aside: &Path) -> Result<()> {
+    if store.exists() && !store.is_dir() {
+        rename(store, aside)?;
+    }
+    for part in parts(store) {
+        private_dir(aside)?;
+        rename(&part, &aside.join(name(&part)))?;
+    }
+    private_dir(store)
+}
+
+/// Moves the datastore into `aside`, and the complete one in `new` into its place. It can be repeated after a crash.
+pub fn replace(store: &Path, new: &Path, aside: &Path) -> Result<()> {
+    // The state moves first. While it has not, all that is in `store` is old.
+    if new.join("state").exists() {
+        set_aside(store, aside)?;
+    }
+    for part in parts(new).iter().rev() {
+        rename(part, &store.join(name(part)))?;
+    }
+    super::delete::if_empty(new);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    #[test]
+    fn a_replacement_goes_on_after_a_crash_at_any_move() {
+        let old = ["identity.json", "log", "state", "state.2"].map(|part| ("store", "aside", part));
+        let new = ["state", "log", "identity.json"].map(|part| ("new", "store", part));
+        let moves = [&old[..], &new[..]].concat();
+        for done in 0..=moves.len() {
+            let root = tempfile::tempdir().unwrap();
+            let at = |folder: &str, part: &str| root.path().join(folder).join(part);
+            for (from, to, part) in &moves {
+                fs::create_dir_all(at(from, ""))
+                    .and(fs::create_dir_all(at(to, "")))
+                    .unwrap();
+                fs::write(at(from, part), from).unwrap();
+            }
+            for (from, to, part) in &moves[..done] {
+                fs::rename(at(from, part), at(to, part)).unwrap();
+            }
+            replace(&at("store", ""), &at("new", ""), &at("aside", "")).unwrap();
+            for (from, to, part) in &moves {
+                assert_eq!(fs::read_to_string(at(to, part)).unwrap(), *from, "after {done} moves");
+            }
+        }
+    }
+}

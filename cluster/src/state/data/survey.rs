@@ -1,0 +1,105 @@
+//! Looks at the data folder before a start, and changes nothing. Each failure names the file and the remedy.
+
+use super::{entries, name, store};
+use crate::commands::upgrade::version;
+use crate::host::containerd;
+use crate::state::layout::Layout;
+use crate::state::{State, pki};
+use keelson_stdx::failure::{Failure, Result};
+use std::path::PathBuf;
+
+/// Files that a machine writes only after its keys and its datastore exist.
+const OF_A_STARTED_MACHINE: [&str; 3] = ["version", "admin.kubeconfig", "super-admin.kubeconfig"];
+/// Files that nobody puts there before a first start, as one may a CA or static pods.
+const OF_A_CLUSTER: [&str; 5] = [
+    "cluster.json.copy",
+    "masters.json",
+    "node.kubeconfig",
+    "pki/apiserver.crt",
+    "pki/kubelet-client-current.pem",
+];
+
+/// What mends a worker's files.
+pub const JOIN_AGAIN: &str = "run the line of `keelson token create` here, which keeps containers and volumes";
+
+/// Whether the machine's keys and datastore have existed. From then on nothing creates them.
+pub fn has_run(layout: &Layout) -> bool {
+    OF_A_STARTED_MACHINE.iter().any(|name| layout.data.join(name).exists())
+}
+
+/// Something that shows that the folder is a cluster's.
+pub fn trace(layout: &Layout) -> Option<PathBuf> {
+    let files = OF_A_STARTED_MACHINE.iter().chain(&OF_A_CLUSTER);
+    let mut found = files.map(|name| layout.data.join(name)).filter(|path| path.exists());
+    let set_aside = entries(&layout.data)
+        .into_iter()
+        .find(|path| name(path).starts_with("store."));
+    (entries(&layout.store()).pop())
+        .or_else(|| found.next())
+        .or_else(|| crate::components::local_volumes::paths(layout).ok()?.pop())
+        .or_else(|| crate::commands::backup::newest_snapshot(layout))
+        .or(set_aside)
+}
+
+/// The machine's state; `None` if there is no cluster of this name here.
+pub fn state(layout: &Layout) -> Result<Option<State>> {
+    if let Some(state) = State::load(layout)? {
+        return Ok(Some(state));
+    }
+    let file = layout.state_file();
+    if let Some(trace) = trace(layout) {
+        return Err(Failure::new(format!(
+            "{} is missing, but {} belongs to a cluster: {}",
+            file.display(),
+            trace.display(),
+            State::remedy(layout)
+        )));
+    }
+    if !containerd::shims(layout).is_empty() {
+        return Err(Failure::new(format!(
+            "{} is missing, but the cluster's containers run: mount its disk again, or end them with `keelson down`",
+            file.display()
+        )));
+    }
+    Ok(None)
+}
+
+/// The state of a cluster that must exist.
+pub fn existing(layout: &Layout) -> Result<State> {
+    crate::host::preflight::root()?;
+    state(layout)?.ok_or_else(|| {
+        Failure::new(format!(
+            "there is no cluster {0:?} on this machine: `keelson up --name {0}` creates it",
+            layout.name
+        ))
+    })
+}
+
+/// Fails unless a first start or a join may write into the folder.
+pub fn check_new(layout: &Layout) -> Result<()> {
+    match super::mounts::missing(layout).first() {
+        Some(point) => Err(Failure::new(format!(
+            "/etc/fstab names a disk for {0}, which is not mounted: run `mount {0}`, or remove that line",
+            point.display()
+        ))),
+        None => crate::host::preflight::disk(&layout.data),
+    }
+}
+
+/// Fails if a file is missing or damaged that a start cannot make again. It is safe while the cluster runs, because it
+/// opens no datastore: [`store::check`] does.
+pub fn check_files(layout: &Layout, state: &State) -> Result<()> {
+    version::check_start(layout)?;
+    if !state.is_master() {
+        return crate::components::credentials::check(layout);
+    }
+    let is_changing = crate::masters::is_changing(layout)?;
+    if has_run(layout) || !entries(&layout.store()).is_empty() {
+        pki::check(layout)?;
+    }
+    if is_changing {
+        Ok(())
+    } else {
+        store::check_identity(layout)
+    }
+}

@@ -1,0 +1,157 @@
+//! What is the same on every machine of a cluster.
+
+use ipnet::IpNet;
+use keelson_stdx::failure::{Failure, Result};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+/// The cluster's settings. Lists of ranges hold one for each address family, the primary family first.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ClusterSettings {
+    /// Counts the changes, so that machines can tell which facts are newer.
+    pub generation: u64,
+    pub pod_cidrs: Vec<IpNet>,
+    pub service_cidrs: Vec<IpNet>,
+    /// Addresses for Services of type LoadBalancer. Without any, they get the nodes' addresses.
+    pub load_balancer_ranges: Vec<IpNet>,
+    /// Pod traffic between nodes uses the tunnel on one subnet too.
+    pub vxlan: bool,
+    pub disabled: BTreeSet<Part>,
+    /// Further names and addresses in the API servers' certificates.
+    pub tls_sans: Vec<String>,
+    /// The oldest version of TLS on every port. Empty is 1.2.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub tls_min_version: String,
+    /// The cipher suites of TLS 1.2 on every port. Empty is all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tls_cipher_suites: Vec<String>,
+}
+
+/// A built-in part that `--disable` turns off.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum Part {
+    Ingress,
+    LoadBalancer,
+    NetworkPolicy,
+}
+
+/// The address at offset `n` in `net`.
+pub fn nth(net: &IpNet, n: u32) -> IpAddr {
+    match net.network() {
+        IpAddr::V4(ip) => IpAddr::V4(u32::from(ip).saturating_add(n).into()),
+        IpAddr::V6(ip) => IpAddr::V6(u128::from(ip).saturating_add(n.into()).into()),
+    }
+}
+
+/// Whether two ranges share an address.
+pub fn overlap(a: &IpNet, b: &IpNet) -> bool {
+    a.contains(b) || b.contains(a)
+}
+
+/// A list as upstream's flags take it.
+pub fn comma_separated<T: ToString>(items: &[T]) -> String {
+    items.iter().map(T::to_string).collect::<Vec<_>>().join(",")
+}
+
+/// The prefix length of one node's part of `net`.
+fn node_prefix(net: &IpNet) -> u8 {
+    if net.addr().is_ipv4() { 24 } else { 64 }
+}
+
+impl ClusterSettings {
+    /// Whether a built-in part runs.
+    pub fn is_enabled(&self, part: Part) -> bool {
+        !self.disabled.contains(&part)
+    }
+
+    /// The pod ranges of the node that creates the cluster. They are reserved, so it need not wait for them.
+    pub fn first_node_cidrs(&self) -> Vec<IpNet> {
+        let first = |net: &IpNet| IpNet::new(net.network(), node_prefix(net)).ok();
+        self.pod_cidrs.iter().filter_map(first).collect()
+    }
+
+    /// What every port of TLS offers.
+    pub fn tls_policy(&self) -> Result<keelson_net::tls::Policy> {
+        keelson_standalone::flags::tls_policy(&self.tls_min_version, &self.tls_cipher_suites)
+    }
+
+    /// The pod and Service ranges.
+    pub fn ranges(&self) -> impl Iterator<Item = &IpNet> {
+        self.pod_cidrs.iter().chain(&self.service_cidrs)
+    }
+
+    /// Fails unless a cluster can run with these settings.
+    pub fn validate(&self) -> Result<()> {
+        self.tls_policy()?;
+        let refuse = |text: String| Err(Failure::new(text));
+        let families = |nets: &[IpNet]| nets.iter().map(|net| net.addr().is_ipv4()).collect::<Vec<_>>();
+        if !matches!(families(&self.pod_cidrs)[..], [_] | [true, false] | [false, true]) {
+            return refuse("--cluster-cidr takes one range, or one of each address family".into());
+        }
+        if families(&self.pod_cidrs) != families(&self.service_cidrs) {
+            return refuse("--cluster-cidr and --service-cidr need the same address families in the same order".into());
+        }
+        for net in &self.pod_cidrs {
+            let (shortest, longest) = (node_prefix(net) - 16, node_prefix(net));
+            if !(shortest..=longest).contains(&net.prefix_len()) {
+                return refuse(format!(
+                    "--cluster-cidr {net}: use a /{shortest} to /{longest}, since each node gets a /{longest}"
+                ));
+            }
+        }
+        if let Some(net) = self.service_cidrs.iter().find(|net| !net.contains(&nth(net, 15))) {
+            return refuse(format!("--service-cidr {net}: use a range of at least 16 addresses"));
+        }
+        let all: Vec<&IpNet> = self.ranges().chain(&self.load_balancer_ranges).collect();
+        for (i, net) in all.iter().enumerate() {
+            if net.trunc() != **net {
+                return refuse(format!(
+                    "the range {net} has host bits set: did you mean {}?",
+                    net.trunc()
+                ));
+            }
+            if let Some(other) = all.iter().take(i).find(|other| overlap(net, other)) {
+                return refuse(format!("the ranges {other} and {net} overlap"));
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranges_are_validated() {
+        for (pods, services, expected) in [
+            ("10.244.0.0/16", "10.96.0.0/16", "10.244.0.0/24"),
+            (
+                "fd00::/48,10.0.0.0/8",
+                "fd01::/112,11.0.0.0/28",
+                "fd00::/64,10.0.0.0/24",
+            ),
+            ("10.1.0.0/16,10.2.0.0/16", "10.96.0.0/16", "one of each"),
+            ("fd00::/48", "10.96.0.0/16", "same address families"),
+            ("10.1.0.0/25", "10.96.0.0/16", "/8 to /24"),
+            ("10.1.0.0/16", "10.96.0.0/29", "at least 16"),
+            ("10.1.0.1/16", "10.96.0.0/16", "did you mean 10.1.0.0/16"),
+            ("10.0.0.0/8", "10.96.0.0/16", "overlap"),
+        ] {
+            let [pod_cidrs, service_cidrs] =
+                [pods, services].map(|l| l.split(',').map(|n| n.parse().unwrap()).collect());
+            let facts = ClusterSettings {
+                pod_cidrs,
+                service_cidrs,
+                ..ClusterSettings::default()
+            };
+            let got = facts
+                .validate()
+                .map_or_else(|e| e.to_string(), |()| comma_separated(&facts.first_node_cidrs()));
+            assert!(got.contains(expected), "{pods} {services}: {got}");
+        }
+    }
+}

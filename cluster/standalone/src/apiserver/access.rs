@@ -1,0 +1,137 @@
+//! Flags about who is let in, and what is looked at before a write.
+
+use clap::{ArgAction, Args};
+use keelson_apiserver::Access;
+use keelson_auth::front_proxy::FrontProxy;
+use keelson_auth::modes::Mode;
+use keelson_stdx::failure::{Failure, Result};
+use std::path::PathBuf;
+
+#[derive(Args)]
+pub struct AccessArgs {
+    /// CA of clients' certificates: common name is the user, organizations are groups
+    #[arg(long)]
+    pub client_ca_file: PathBuf,
+    /// File with a line `token,user,uid,"group1,group2"` for each token
+    #[arg(long)]
+    pub token_auth_file: Option<PathBuf>,
+    /// Whether requests without credentials are those of system:anonymous (default: true)
+    #[arg(long, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+    anonymous_auth: Option<bool>,
+    #[command(flatten)]
+    identity: super::identity::IdentityArgs,
+    /// Take Secrets of the type bootstrap.kubernetes.io/token in kube-system as credentials
+    #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+    enable_bootstrap_token_auth: bool,
+    /// Modes of authorization, asked in this order until one decides: Node, RBAC, Webhook, AlwaysAllow, AlwaysDeny
+    #[arg(long, value_delimiter = ',', default_value = "Node,RBAC")]
+    authorization_mode: Vec<String>,
+    /// CA of the certificates of proxies that name users in headers
+    #[arg(long)]
+    requestheader_client_ca_file: Option<PathBuf>,
+    /// Common names of those certificates (default: any)
+    #[arg(long, value_delimiter = ',')]
+    requestheader_allowed_names: Vec<String>,
+    /// Headers with the user's name
+    #[arg(long, value_delimiter = ',')]
+    requestheader_username_headers: Vec<String>,
+    /// Headers with the user's uid
+    #[arg(long, value_delimiter = ',')]
+    requestheader_uid_headers: Vec<String>,
+    /// Headers with the user's groups
+    #[arg(long, value_delimiter = ',')]
+    requestheader_group_headers: Vec<String>,
+    /// Beginnings of headers with more about the user
+    #[arg(long, value_delimiter = ',')]
+    requestheader_extra_headers_prefix: Vec<String>,
+    /// Issuer of ServiceAccount tokens; may be repeated: the first signs, the tokens of all are good
+    #[arg(long, required = true)]
+    pub service_account_issuer: Vec<String>,
+    /// What tokens are for that do not say (default: the issuers)
+    #[arg(long, value_delimiter = ',')]
+    api_audiences: Vec<String>,
+    /// Whether the token that pods have by default lives for a year, with a warning after the hour
+    #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+    service_account_extend_token_expiration: bool,
+    #[command(flatten)]
+    admission: super::admission::AdmissionArgs,
+    /// How long pods stay on a node that is not ready, unless they say otherwise
+    #[arg(long, default_value_t = 300)]
+    default_not_ready_toleration_seconds: i64,
+    /// How long pods stay on a node that is not reachable, unless they say otherwise
+    #[arg(long, default_value_t = 300)]
+    default_unreachable_toleration_seconds: i64,
+}
+
+fn modes(names: &[String]) -> Result<Vec<Mode>> {
+    let mut modes = Vec::new();
+    for name in names {
+        let mode = match name.as_str() {
+            "Node" => Mode::Node,
+            "RBAC" => Mode::Rbac,
+            "AlwaysAllow" => Mode::AlwaysAllow,
+            "AlwaysDeny" => Mode::AlwaysDeny,
+            "Webhook" => Mode::Webhook,
+            "ABAC" => {
+                return Err(Failure::new(format!(
+                    "--authorization-mode {name}: this mode is not built"
+                )));
+            }
+            _ => {
+                return Err(Failure::new(format!(
+                    "--authorization-mode {name:?} is not a valid mode"
+                )));
+            }
+        };
+        if modes.contains(&mode) {
+            return Err(Failure::new(format!(
+                "--authorization-mode {names:?} has mode specified more than once"
+            )));
+        }
+        modes.push(mode);
+    }
+    Ok(modes)
+}
+
+impl AccessArgs {
+    pub fn access(&self) -> Result<Access> {
+        let authorization = modes(&self.authorization_mode)?;
+        let mut anonymous = self.anonymous_auth.unwrap_or(true);
+        if anonymous && authorization.contains(&Mode::AlwaysAllow) {
+            tracing::warn!("--anonymous-auth is not allowed with the mode AlwaysAllow, and is off");
+            anonymous = false;
+        }
+        Ok(Access {
+            authorization,
+            anonymous,
+            identity: self.identity.options(self.anonymous_auth.is_some()),
+            bootstrap_tokens: self.enable_bootstrap_token_auth,
+            front_proxy: self.front_proxy(),
+            former_issuers: self.service_account_issuer.iter().skip(1).cloned().collect(),
+            audiences: self.api_audiences.clone(),
+            extends_tokens: self.service_account_extend_token_expiration,
+            disabled_plugins: self.admission.disabled_plugins()?,
+            admission: self.admission.settings()?,
+            toleration_seconds: [
+                self.default_not_ready_toleration_seconds,
+                self.default_unreachable_toleration_seconds,
+            ],
+            ..Access::default()
+        })
+    }
+
+    fn front_proxy(&self) -> Option<FrontProxy> {
+        let proxy = FrontProxy {
+            ca: self.requestheader_client_ca_file.clone().unwrap_or_default(),
+            allowed_names: self.requestheader_allowed_names.clone(),
+            username_headers: self.requestheader_username_headers.clone(),
+            uid_headers: self.requestheader_uid_headers.clone(),
+            group_headers: self.requestheader_group_headers.clone(),
+            extra_prefixes: self.requestheader_extra_headers_prefix.clone(),
+        };
+        if self.requestheader_client_ca_file.is_none() && !proxy.username_headers.is_empty() {
+            tracing::warn!("--requestheader-username-headers has no effect without --requestheader-client-ca-file");
+        }
+        self.requestheader_client_ca_file.is_some().then_some(proxy)
+    }
+}

@@ -1,0 +1,182 @@
+//! The `--audit-*` flags.
+
+use clap::{ArgAction, Args};
+use keelson_apiserver::audit::{
+    API_VERSION, Batching, Delivery, LogOptions, Mode, Options, Truncation, WebhookOptions,
+};
+use keelson_stdx::duration;
+use std::path::PathBuf;
+use std::time::Duration;
+
+const DAY: Duration = Duration::from_secs(24 * 3600);
+
+/// Declares the flags that both backends have, each under its own prefix and with its own defaults.
+macro_rules! delivery_args {
+    ($name:ident, $prefix:literal, mode: $mode:literal, batch: $size:literal, $wait:literal, throttle: $on:literal) => {
+        #[derive(Args)]
+        struct $name {
+            /// Whether requests wait for their events; with blocking-strict they fail if the first cannot be written
+            #[arg(id = concat!($prefix, "mode"), long = concat!($prefix, "mode"))]
+            #[arg(value_name = "MODE", default_value = $mode)]
+            #[arg(value_parser = ["batch", "blocking", "blocking-strict"])]
+            mode: String,
+            /// Events that the mode batch buffers; more are lost
+            #[arg(id = concat!($prefix, "batch-buffer-size"), long = concat!($prefix, "batch-buffer-size"))]
+            #[arg(value_name = "EVENTS", default_value = "10000")]
+            buffer: usize,
+            /// Events in a full batch
+            #[arg(id = concat!($prefix, "batch-max-size"), long = concat!($prefix, "batch-max-size"))]
+            #[arg(value_name = "EVENTS", default_value = $size)]
+            size: usize,
+            /// How long a batch waits to become full
+            #[arg(id = concat!($prefix, "batch-max-wait"), long = concat!($prefix, "batch-max-wait"))]
+            #[arg(value_name = "DURATION", default_value = $wait)]
+            #[arg(value_parser = duration::parse)]
+            wait: Duration,
+            /// Whether the rate of batches is limited
+            #[arg(id = concat!($prefix, "batch-throttle-enable"), long = concat!($prefix, "batch-throttle-enable"))]
+            #[arg(value_name = "BOOL", default_value = $on)]
+            #[arg(default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+            throttles: bool,
+            /// Batches a second on average
+            #[arg(id = concat!($prefix, "batch-throttle-qps"), long = concat!($prefix, "batch-throttle-qps"))]
+            #[arg(value_name = "RATE", default_value = "10")]
+            qps: f64,
+            /// Batches at once after a pause
+            #[arg(id = concat!($prefix, "batch-throttle-burst"), long = concat!($prefix, "batch-throttle-burst"))]
+            #[arg(value_name = "BATCHES", default_value = "15")]
+            burst: u32,
+            /// Whether the sizes of events and batches are limited
+            #[arg(id = concat!($prefix, "truncate-enabled"), long = concat!($prefix, "truncate-enabled"))]
+            #[arg(value_name = "BOOL", default_value = "false")]
+            #[arg(default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+            truncates: bool,
+            /// A larger event loses its bodies, and is dropped if it is still too large
+            #[arg(id = concat!($prefix, "truncate-max-event-size"), long = concat!($prefix, "truncate-max-event-size"))]
+            #[arg(value_name = "BYTES")]
+            #[arg(default_value = "102400")]
+            event_bytes: usize,
+            /// A larger batch is split
+            #[arg(id = concat!($prefix, "truncate-max-batch-size"), long = concat!($prefix, "truncate-max-batch-size"))]
+            #[arg(value_name = "BYTES")]
+            #[arg(default_value = "10485760")]
+            batch_bytes: usize,
+            /// API version of the events
+            #[arg(id = concat!($prefix, "version"), long = concat!($prefix, "version"))]
+            #[arg(value_name = "VERSION", value_parser = [API_VERSION])]
+            _version: Option<String>,
+        }
+
+        impl $name {
+            fn delivery(&self) -> Result<Delivery, String> {
+                let throttle = self.throttles.then_some((self.qps, self.burst));
+                let mode = match self.mode.as_str() {
+                    "batch" => batching(self.buffer, self.size, self.wait, throttle).map(Mode::Batch),
+                    "blocking" => Ok(Mode::Blocking),
+                    _ => Ok(Mode::BlockingStrict),
+                };
+                let truncation = self
+                    .truncates
+                    .then(|| truncation(self.event_bytes, self.batch_bytes));
+                let named = |why| format!("--{}{why}", $prefix);
+                Ok(Delivery {
+                    mode: mode.map_err(named)?,
+                    truncation: truncation.transpose().map_err(named)?,
+                })
+            }
+        }
+    };
+}
+
+delivery_args!(LogDelivery, "audit-log-", mode: "blocking", batch: "1", "0", throttle: "false");
+delivery_args!(WebhookDelivery, "audit-webhook-", mode: "batch", batch: "400", "30s", throttle: "true");
+
+fn batching(
+    buffer: usize,
+    size: usize,
+    wait_max: Duration,
+    throttle: Option<(f64, u32)>,
+) -> Result<Batching, &'static str> {
+    let (qps, burst) = throttle.unwrap_or((f64::INFINITY, 1));
+    match (buffer, size, burst, Duration::try_from_secs_f64(qps.recip())) {
+        (0, ..) => Err("batch-buffer-size must be a positive number"),
+        (_, 0, ..) => Err("batch-max-size must be a positive number"),
+        (.., 0, _) => Err("batch-throttle-burst must be a positive number"),
+        (.., Err(_)) => Err("batch-throttle-qps must be a positive number"),
+        (.., Ok(interval)) => Ok(Batching {
+            buffered_events_max: buffer,
+            events_max: size,
+            wait_max,
+            interval,
+            burst,
+        }),
+    }
+}
+
+fn truncation(event_bytes_max: usize, batch_bytes_max: usize) -> Result<Truncation, &'static str> {
+    if event_bytes_max == 0 || event_bytes_max > batch_bytes_max {
+        return Err("truncate-max-event-size must be positive, and at most the size of a batch");
+    }
+    Ok(Truncation {
+        event_bytes_max,
+        batch_bytes_max,
+    })
+}
+
+#[derive(Args)]
+pub struct AuditArgs {
+    /// File with the audit Policy; without it nothing is audited
+    #[arg(long)]
+    audit_policy_file: Option<PathBuf>,
+    /// File that audit events are written to; - is standard output
+    #[arg(long)]
+    audit_log_path: Option<PathBuf>,
+    /// Format of the audit log
+    #[arg(long, default_value = "json", value_parser = ["json", "legacy"])]
+    audit_log_format: String,
+    /// Megabytes at which the audit log is rotated; 0 is 100
+    #[arg(long, default_value_t = 0)]
+    audit_log_maxsize: u32,
+    /// Rotated audit logs that are kept; 0 is all
+    #[arg(long, default_value_t = 0)]
+    audit_log_maxbackup: usize,
+    /// Days for which rotated audit logs are kept; 0 is no limit
+    #[arg(long, default_value_t = 0)]
+    audit_log_maxage: u32,
+    /// Whether rotated audit logs are compressed with gzip
+    #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+    audit_log_compress: bool,
+    #[command(flatten)]
+    log: LogDelivery,
+    /// Kubeconfig of the server that audit events are sent to
+    #[arg(long)]
+    audit_webhook_config_file: Option<PathBuf>,
+    /// Wait before the first retry of a failed call
+    #[arg(long, alias = "audit-webhook-batch-initial-backoff", default_value = "10s", value_parser = duration::parse)]
+    audit_webhook_initial_backoff: Duration,
+    #[command(flatten)]
+    webhook: WebhookDelivery,
+}
+
+impl AuditArgs {
+    pub fn options(self) -> Result<Options, String> {
+        let (log, webhook) = (self.log.delivery()?, self.webhook.delivery()?);
+        Ok(Options {
+            policy: self.audit_policy_file,
+            log: self.audit_log_path.map(|path| LogOptions {
+                path,
+                is_legacy: self.audit_log_format == "legacy",
+                bytes_max: u64::from(self.audit_log_maxsize) << 20,
+                backups_max: self.audit_log_maxbackup,
+                age_max: DAY * self.audit_log_maxage,
+                compresses: self.audit_log_compress,
+                delivery: log,
+            }),
+            webhook: self.audit_webhook_config_file.map(|kubeconfig| WebhookOptions {
+                kubeconfig,
+                initial_backoff: self.audit_webhook_initial_backoff,
+                delivery: webhook,
+            }),
+        })
+    }
+}

@@ -1,0 +1,292 @@
+//! `keelson kube-apiserver`: the API server on any etcd, or on a datastore in its own process.
+
+mod access;
+mod admission;
+mod audit;
+pub mod certificate;
+mod identity;
+mod ranges;
+mod store;
+mod unsupported_flags;
+
+use super::flags;
+use clap::{ArgAction, Args};
+use keelson_apiserver::{Limits, Options, Server, aggregation, streaming};
+use keelson_stdx::duration;
+use keelson_stdx::failure::{Context, Failure, Result};
+use keelson_storage::{Storage, encryption, etcd_client};
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a start waits for the store before the process gives up, as upstream's.
+const STORE_WAIT_MAX: Duration = Duration::from_secs(60);
+const STORE_RETRY: Duration = Duration::from_millis(500);
+/// Upstream's.
+const MASTER_LEASE_TTL: Duration = Duration::from_secs(15);
+
+#[derive(Args)]
+pub struct ApiserverArgs {
+    /// URLs of the members of the etcd, with commas between
+    #[arg(long, value_delimiter = ',', required_unless_present = "data_dir")]
+    etcd_servers: Vec<String>,
+    /// Folder of a datastore in this process, which takes the place of an etcd (not a flag of upstream's)
+    #[arg(long, conflicts_with = "etcd_servers")]
+    data_dir: Option<PathBuf>,
+    /// CA of the etcd's certificates
+    #[arg(long)]
+    etcd_cafile: Option<PathBuf>,
+    /// Certificate shown to the etcd
+    #[arg(long, requires = "etcd_keyfile")]
+    etcd_certfile: Option<PathBuf>,
+    /// Key of that certificate
+    #[arg(long, requires = "etcd_certfile")]
+    etcd_keyfile: Option<PathBuf>,
+    /// Prefix of all keys in the etcd; clusters with different prefixes can share one etcd
+    #[arg(long, default_value = "/registry")]
+    etcd_prefix: String,
+    /// Time between two compactions of the etcd; 0 leaves them to others
+    #[arg(long, default_value = "5m", value_parser = duration::parse)]
+    etcd_compaction_interval: Duration,
+    /// EncryptionConfiguration: which resources are encrypted in the etcd, and with which keys
+    #[arg(long)]
+    encryption_provider_config: Option<PathBuf>,
+    /// Whether changes of that file apply without a restart
+    #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set, requires_if("true", "encryption_provider_config"))]
+    encryption_provider_config_automatic_reload: bool,
+    /// Address to listen on
+    #[arg(long, default_value = "0.0.0.0")]
+    bind_address: IpAddr,
+    /// Port to listen on
+    #[arg(long, default_value_t = 6443)]
+    secure_port: u16,
+    /// Address that clients are told (default: that of --bind-address, or the machine's if that is none for others)
+    #[arg(long)]
+    advertise_address: Option<IpAddr>,
+    /// Certificate of this server (default: one that it makes and renews in --cert-dir)
+    #[arg(long, requires = "tls_private_key_file")]
+    tls_cert_file: Option<PathBuf>,
+    /// Key of that certificate
+    #[arg(long, requires = "tls_cert_file")]
+    tls_private_key_file: Option<PathBuf>,
+    #[command(flatten)]
+    tls: flags::TlsArgs,
+    /// Folder of `apiserver.crt` and `apiserver.key`, where no certificate is given
+    #[arg(long, default_value = "/var/run/kubernetes")]
+    cert_dir: PathBuf,
+    #[command(flatten)]
+    access: access::AccessArgs,
+    /// Private key that signs ServiceAccount tokens
+    #[arg(long)]
+    service_account_signing_key_file: PathBuf,
+    /// Keys that verify ServiceAccount tokens; may be repeated
+    #[arg(long)]
+    service_account_key_file: Vec<PathBuf>,
+    /// Range of Services' addresses; for dual stack one of each IP family, with a comma between
+    #[arg(long, default_value = "10.0.0.0/24", value_parser = ranges::parse)]
+    service_cluster_ip_range: ranges::ServiceRanges,
+    /// How the endpoints of Service kubernetes are kept: by a lease of each server, or not at all
+    #[arg(long, default_value = "lease", value_parser = ["lease", "none"])]
+    endpoint_reconciler_type: String,
+    /// Range of Services' node ports
+    #[arg(long, default_value = "30000-32767", value_parser = flags::port_range)]
+    service_node_port_range: (u16, u16),
+    /// Certificate shown to kubelets
+    #[arg(long, requires = "kubelet_client_key")]
+    kubelet_client_certificate: Option<PathBuf>,
+    /// Key of that certificate
+    #[arg(long, requires = "kubelet_client_certificate")]
+    kubelet_client_key: Option<PathBuf>,
+    /// CA of kubelets' certificates (default: they are not verified)
+    #[arg(long)]
+    kubelet_certificate_authority: Option<PathBuf>,
+    /// Which of a node's addresses is called, the best first
+    #[arg(long, value_delimiter = ',', value_parser = ["Hostname", "InternalDNS", "InternalIP", "ExternalDNS", "ExternalIP"])]
+    kubelet_preferred_address_types: Vec<String>,
+    /// Certificate shown to the servers of APIServices, which take this server's word for who is asking
+    #[arg(long, requires = "proxy_client_key_file")]
+    proxy_client_cert_file: Option<PathBuf>,
+    /// Key of that certificate
+    #[arg(long, requires = "proxy_client_cert_file")]
+    proxy_client_key_file: Option<PathBuf>,
+    /// Whether those servers are called at endpoints of their Services and not at cluster IPs
+    #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+    enable_aggregator_routing: bool,
+    /// Whether a redirect by such a server is an error and not the client's answer
+    #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+    aggregator_reject_forwarding_redirect: bool,
+    /// Requests that read, under way at once; 0 is no limit
+    #[arg(long, default_value_t = 400)]
+    max_requests_inflight: usize,
+    /// Requests that write, under way at once; 0 is no limit
+    #[arg(long, default_value_t = 200)]
+    max_mutating_requests_inflight: usize,
+    /// Whether requests queue by FlowSchemas for the sum of those two limits
+    #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+    enable_priority_and_fairness: bool,
+    #[command(flatten)]
+    audit: audit::AuditArgs,
+    /// Deadline of requests that do not stream
+    #[arg(long, default_value = "1m", value_parser = duration::parse)]
+    request_timeout: Duration,
+    /// How long Events are kept
+    #[arg(long, default_value = "1h", value_parser = duration::parse)]
+    event_ttl: Duration,
+    /// How much is logged: 4 and more is for debugging
+    #[arg(short, long = "v", default_value_t = 0, action = ArgAction::Set)]
+    v: u8,
+    #[command(flatten)]
+    pub unsupported: crate::unsupported_flags::Others<unsupported_flags::Table>,
+}
+
+/// The address that clients on other machines use (upstream: apimachinery/pkg/util/net, ResolveBindAddress).
+fn advertised(asked: Option<IpAddr>, bound: IpAddr) -> Result<IpAddr> {
+    match asked {
+        Some(address) if !address.is_unspecified() => Ok(address),
+        _ if !bound.is_unspecified() && !bound.is_loopback() => Ok(bound),
+        _ => keelson_process::machine::default_address(true).ok_or_else(|| {
+            Failure::new("this machine has no address that others reach: give --advertise-address or --bind-address")
+        }),
+    }
+}
+
+impl ApiserverArgs {
+    /// Verbosity of the logs, as klog counts it.
+    pub fn verbosity(&self) -> u8 {
+        self.v
+    }
+
+    fn store(&self) -> store::Options {
+        match &self.data_dir {
+            Some(folder) => store::Options::Own(folder.clone()),
+            None => store::Options::Etcd(etcd_client::Options {
+                endpoints: self.etcd_servers.clone(),
+                ca: self.etcd_cafile.clone(),
+                identity: self.etcd_certfile.clone().zip(self.etcd_keyfile.clone()),
+            }),
+        }
+    }
+
+    /// The server's options, and the certificate that has to be renewed, if it is one of ours.
+    pub fn options(self) -> Result<(Options, Option<certificate::SelfSigned>)> {
+        let access = self.access.access()?;
+        let advertise = advertised(self.advertise_address, self.bind_address)?;
+        let (ranges, has_lease) = (self.service_cluster_ip_range, self.endpoint_reconciler_type == "lease");
+        if has_lease && ranges.primary.addr().is_ipv4() != advertise.is_ipv4() {
+            tracing::warn!(
+                "pods cannot reach Service kubernetes: its range {} and the advertised address {advertise} differ in IP family",
+                ranges.primary
+            );
+        }
+        let mut service_account_keys = vec![self.service_account_signing_key_file];
+        service_account_keys.extend(self.service_account_key_file);
+        let mut kubelet = streaming::Options {
+            identity: self.kubelet_client_certificate.zip(self.kubelet_client_key),
+            ca: self.kubelet_certificate_authority,
+            ..Default::default()
+        };
+        if !self.kubelet_preferred_address_types.is_empty() {
+            kubelet.address_types = self.kubelet_preferred_address_types;
+        }
+        let (own, tls_cert, tls_key) = match self.tls_cert_file.zip(self.tls_private_key_file) {
+            Some((cert, key)) => (None, cert, key),
+            None => {
+                let own = certificate::SelfSigned::open(&self.cert_dir, advertise, &ranges.primary)?;
+                let (cert, key) = own.paths();
+                (Some(own), cert, key)
+            }
+        };
+        let options = Options {
+            listen: SocketAddr::new(flags::bind_address(self.bind_address, [advertise]), self.secure_port),
+            advertise: SocketAddr::new(advertise, self.secure_port),
+            tls: self.tls.policy()?,
+            tls_cert,
+            tls_key,
+            client_ca: self.access.client_ca_file,
+            service_account_keys,
+            service_account_issuer: self.access.service_account_issuer.first().cloned().unwrap_or_default(),
+            service_cidrs: std::iter::once(ranges.primary).chain(ranges.secondary).collect(),
+            master_lease_ttl: has_lease.then_some(MASTER_LEASE_TTL),
+            node_port_range: self.service_node_port_range,
+            kubelet,
+            aggregation: aggregation::Options {
+                identity: self.proxy_client_cert_file.zip(self.proxy_client_key_file),
+                to_endpoints: self.enable_aggregator_routing,
+                rejects_redirects: self.aggregator_reject_forwarding_redirect,
+            },
+            encryption: encryption::Options {
+                config: self.encryption_provider_config,
+                reloads: self.encryption_provider_config_automatic_reload,
+            },
+            token_file: self.access.token_auth_file,
+            access,
+            audit: self.audit.options().map_err(Failure::new)?,
+            limits: Limits {
+                reads_in_flight: self.max_requests_inflight,
+                writes_in_flight: self.max_mutating_requests_inflight,
+                priority_and_fairness: self.enable_priority_and_fairness,
+                request_timeout: self.request_timeout,
+                event_ttl: self.event_ttl,
+                compaction_interval: self.etcd_compaction_interval,
+                repair_interval: Limits::default()
+                    .repair_interval
+                    .max(self.request_timeout.saturating_mul(2)),
+            },
+        };
+        Ok((options, own))
+    }
+}
+
+pub async fn run(args: ApiserverArgs) -> Result<()> {
+    for warning in &args.unsupported.warnings {
+        tracing::warn!("{warning}");
+    }
+    let (store, prefix) = (args.store(), args.etcd_prefix.clone());
+    let (options, own) = args.options()?;
+    let store = store::Store::open(store, &prefix).await?;
+    let ended = serve(options, own, &store).await;
+    store.close().await;
+    ended
+}
+
+/// Serves until a signal comes or the store fails.
+async fn serve(options: Options, own: Option<certificate::SelfSigned>, store: &store::Store) -> Result<()> {
+    let listen = options.listen;
+    let server = tokio::select! {
+        server = start(options, store.storage()) => server?,
+        stopped = keelson_process::signalled() => return stopped,
+    };
+    tracing::info!(%listen, "the API server serves");
+    let renewal = async {
+        match own {
+            Some(own) => own.renew().await,
+            None => std::future::pending().await,
+        }
+    };
+    let stopped = tokio::select! {
+        stopped = keelson_process::signalled() => stopped,
+        why = store.failed() => Err(Failure::new(why)),
+        () = renewal => Ok(()),
+    };
+    server.shutdown().await;
+    stopped
+}
+
+/// Starts the server, waiting for a store that does not answer yet.
+async fn start(options: Options, storage: Arc<dyn Storage>) -> Result<Server> {
+    let deadline = tokio::time::Instant::now() + STORE_WAIT_MAX;
+    loop {
+        match Server::start(options.clone(), storage.clone()).await {
+            Ok(server) => return Ok(server),
+            Err(e) if e.of_store && tokio::time::Instant::now() < deadline => {
+                tracing::warn!(error = %e, "not started yet; trying again");
+                tokio::time::sleep(STORE_RETRY).await;
+            }
+            Err(e) => return Err(e).context(|| "start the API server"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

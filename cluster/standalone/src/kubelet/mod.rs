@@ -1,0 +1,176 @@
+//! `keelson kubelet`: the node agent on a machine of any cluster, with upstream's flags and KubeletConfiguration.
+
+mod healthz;
+mod node;
+pub mod options;
+#[cfg(test)]
+mod tests;
+mod unsupported_flags;
+
+use super::apiserver::certificate::SelfSigned;
+use super::configuration::{Configuration, absolute, invalid};
+use super::fields;
+use super::throttle::Throttled;
+use crate::unsupported_flags::Others;
+use clap::Args;
+use keelson_client::{Client, Transport};
+use keelson_kubelet::credentials::{ClientCredentials, ClientSettings, ServingCertificate};
+use keelson_kubelet::{CgroupDriver, Kubelet, Options};
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+#[derive(Args)]
+#[command(args_override_self = true)]
+pub struct KubeletArgs {
+    /// A KubeletConfiguration file (`kubelet.config.k8s.io/v1beta1`)
+    #[arg(long, value_name = "FILE")]
+    config: Option<String>,
+    /// A folder whose `.conf` files override that file, in the order of their names
+    #[arg(long, value_name = "DIR")]
+    config_dir: Option<String>,
+    /// Kubeconfig of the API server and of the node's identity
+    #[arg(long, value_name = "FILE")]
+    kubeconfig: Option<String>,
+    /// Kubeconfig that requests the node's certificate while --kubeconfig is missing or expired
+    #[arg(long, value_name = "FILE")]
+    bootstrap_kubeconfig: Option<String>,
+    /// Folder of requested and self-signed certificates
+    #[arg(long, value_name = "DIR", default_value = "/var/lib/kubelet/pki", value_parser = folder)]
+    cert_dir: PathBuf,
+    /// Folder of volumes, plugins' sockets and checkpoints
+    #[arg(long, value_name = "DIR", default_value = "/var/lib/kubelet", value_parser = folder)]
+    root_dir: PathBuf,
+    /// Print the version of Kubernetes that this kubelet implements
+    #[arg(long)]
+    version: bool,
+    #[command(flatten)]
+    node: node::NodeArgs,
+    #[command(flatten)]
+    overrides: fields::Overrides<Schema>,
+    #[command(flatten)]
+    unsupported: Others<unsupported_flags::Kubelet>,
+}
+
+fn folder(text: &str) -> std::io::Result<PathBuf> {
+    std::path::absolute(text)
+}
+
+pub struct Schema;
+
+impl fields::Schema for Schema {
+    const API_VERSION: &str = "kubelet.config.k8s.io/v1beta1";
+    const KIND: &str = "KubeletConfiguration";
+    const CONFIGZ: &str = "kubeletconfig";
+    const FIELDS: &str = include_str!("fields.txt");
+    // Before there were Leases, the one period also said how often the status is written.
+    const FALLBACKS: &[(&str, &str)] = &[("nodeStatusReportFrequency", "nodeStatusUpdateFrequency")];
+}
+
+impl KubeletArgs {
+    fn configuration(&self) -> Result<Configuration> {
+        let (file, dir) = (absolute(&self.config)?, absolute(&self.config_dir)?);
+        Configuration::load(file.as_deref(), dir.as_deref(), &self.overrides)
+    }
+
+    fn options(&self, config: &Configuration) -> Result<Options> {
+        let mut options = self.node.options(config)?;
+        options.root_dir.clone_from(&self.root_dir);
+        options.container_logs_dir = Some("/var/log/containers".into());
+        options::apply(config, &mut options)?;
+        Ok(options)
+    }
+
+    /// The node's client. Its certificate is requested and renewed in the background.
+    fn client(&self, config: &Configuration, node_name: &str) -> Result<Client> {
+        let required = || Failure::new("give --kubeconfig: there is no standalone mode");
+        let credentials = ClientCredentials::open(ClientSettings {
+            node_name: node_name.to_owned(),
+            kubeconfig: absolute(&self.kubeconfig)?.ok_or_else(required)?,
+            uses_proxies: true,
+            bootstrap_kubeconfig: absolute(&self.bootstrap_kubeconfig)?,
+            cert_dir: self.cert_dir.clone(),
+            rotate: config.get("rotateCertificates")?,
+        })?;
+        tokio::spawn(credentials.clone().maintain());
+        let mut transport: Arc<dyn Transport> = credentials;
+        if let rate @ 1.. = config.get::<u32>("kubeAPIQPS")? {
+            transport = Arc::new(Throttled::new(
+                transport,
+                rate.into(),
+                config.get::<u32>("kubeAPIBurst")?.into(),
+            ));
+        }
+        Ok(Client::new(transport, "kubelet"))
+    }
+
+    /// Chooses between a certificate of the cluster, the configured one and a self-signed one, and keeps it valid.
+    fn serving_certificate(&self, options: &mut Options, client: &Client) -> Result<()> {
+        let names = [vec![options.node_name.clone()], options.node_ips()].concat();
+        if options.serving.certificate_pending {
+            let issued = ServingCertificate::new(&self.cert_dir, &options.node_name, names.into_iter().collect());
+            (options.tls_cert, options.tls_key) = (issued.path(), issued.path());
+            tokio::spawn(issued.rotate(client.clone()));
+        } else if options.tls_cert.as_os_str().is_empty() {
+            let own = SelfSigned::named(&self.cert_dir, "kubelet", names)?;
+            (options.tls_cert, options.tls_key) = own.paths();
+            tokio::spawn(own.renew());
+        }
+        Ok(())
+    }
+}
+
+/// Runs the kubelet until a signal comes. Containers keep running after it.
+pub fn run(args: &KubeletArgs) -> Result<()> {
+    if args.version {
+        // kubeadm parses this line.
+        keelson_print::println!("Kubernetes {}", keelson_kubelet::VERSION);
+        return Ok(());
+    }
+    let config = args.configuration()?;
+    keelson_process::logs::init_verbose(config.get("logging.verbosity")?);
+    for warning in config.warnings.iter().chain(&args.unsupported.warnings) {
+        tracing::warn!("{warning}");
+    }
+    let stop = CancellationToken::new();
+    super::runtime()?.block_on(super::until_signal("the kubelet", serve(args, config, &stop), &stop))
+}
+
+async fn serve(args: &KubeletArgs, mut config: Configuration, stop: &CancellationToken) -> Result<()> {
+    let mut options = args.options(&config)?;
+    let health = SocketAddr::new(
+        config.parse("healthzBindAddress", str::parse)?,
+        config.get("healthzPort")?,
+    );
+    prepare_process(&config)?;
+    let client = args.client(&config, &options.node_name)?;
+    args.serving_certificate(&mut options, &client)?;
+    let Some(driver) = stop
+        .run_until_cancelled(CgroupDriver::of_runtime(&options.cri_endpoint))
+        .await
+    else {
+        return Ok(());
+    };
+    if let Some(driver) = driver.context(|| "ask the runtime for its cgroup driver")? {
+        tracing::info!(driver = driver.as_str(), "using the runtime's cgroup driver");
+        options.cgroup_driver = driver;
+        config.set("cgroupDriver", driver.as_str().into());
+    }
+    options.serving.configz = Some(config.document());
+    keelson_kubelet::share_mount(&options.root_dir).context(|| "prepare --root-dir")?;
+    let kubelet = Kubelet::start(options, client, stop.clone())
+        .await
+        .context(|| "start")?;
+    healthz::serve(health).await?;
+    kubelet.wait_stopped().await;
+    Ok(())
+}
+
+fn prepare_process(config: &Configuration) -> Result<()> {
+    if config.get("failCgroupV1")? && !Path::new("/sys/fs/cgroup/cgroup.controllers").exists() {
+        return Err(invalid("failCgroupV1", "this machine uses cgroup v1"));
+    }
+    config.adjust_oom_score()
+}

@@ -1,0 +1,144 @@
+//! `keelson kube-scheduler`: the scheduler as a process, on Keelson's API server or on a stock one.
+
+use super::election::ElectionArgs;
+use super::flags;
+use super::serving::{Pages, ServingArgs};
+use super::throttle::Throttled;
+use crate::unsupported_flags::Others;
+use clap::Args;
+use keelson_apiserver::endpoints::{GIT_VERSION, component_registry};
+use keelson_client::net::NetTransport;
+use keelson_client::{Client, Transport};
+use keelson_scheduler::{Options, Resolved};
+use keelson_stdx::duration;
+use keelson_stdx::failure::{Context, Result};
+use serde_json::{Value, json};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+const NAME: &str = "kube-scheduler";
+
+/// The feature gates that concern the scheduler and are on in Kubernetes 1.35.
+const GATES_ON: &str = "ClearingNominatedNodeNameAfterBinding DRAAdminAccess DRAPrioritizedList \
+    DRAResourceClaimDeviceStatus DRASchedulerFilterTimeout DynamicResourceAllocation InPlacePodVerticalScaling \
+    MatchLabelKeysInPodTopologySpread NominatedNodeNameForExpectation OpportunisticBatching PodLevelResources \
+    SchedulerAsyncPreemption SchedulerPopFromBackoffQ SchedulerQueueingHints";
+/// Those that are off.
+const GATES_OFF: &str = "AllAlpha DRAConsumableCapacity DRADeviceBindingConditions DRADeviceTaints DRAExtendedResource \
+    DRAPartitionableDevices GangScheduling GenericWorkload NodeDeclaredFeatures SchedulerAsyncAPICalls \
+    StorageCapacityScoring TaintTolerationComparisonOperators VolumeLimitScaling";
+
+#[derive(Args)]
+#[command(version = GIT_VERSION, args_override_self = true, allow_negative_numbers = true)]
+pub struct SchedulerArgs {
+    /// Verbosity of the log: 4 is debug, 6 is trace
+    #[arg(short, long = "v", default_value_t = 0)]
+    pub(super) verbosity: u8,
+    /// A KubeSchedulerConfiguration file (`kubescheduler.config.k8s.io/v1`)
+    #[arg(long, value_name = "FILE")]
+    config: Option<String>,
+    /// Write the configuration in force to this file, and exit
+    #[arg(long, value_name = "FILE")]
+    write_config_to: Option<PathBuf>,
+    /// Kubeconfig of the API server (default: that of --config, else the pod's service account)
+    #[arg(long, value_name = "FILE")]
+    kubeconfig: Option<String>,
+    /// URL of the API server, in place of the kubeconfig's
+    #[arg(long, value_name = "URL")]
+    master: Option<String>,
+    /// Requests per second; 0 or less is no limit (default: as in --config, else no limit)
+    #[arg(long)]
+    kube_api_qps: Option<f64>,
+    /// Requests that may be sent at once under that limit (default: as in --config, else 100)
+    #[arg(long)]
+    kube_api_burst: Option<u32>,
+    /// An unschedulable pod is tried again after this time, even if nothing has changed
+    #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = duration::parse)]
+    pod_max_in_unschedulable_pods_duration: Duration,
+    /// Only the defaults of Kubernetes 1.35 are accepted
+    #[arg(long, value_name = "NAME=BOOL", value_delimiter = ',', value_parser = default_gate)]
+    feature_gates: Vec<String>,
+    #[command(flatten, next_help_heading = "Leader election")]
+    election: ElectionArgs,
+    /// Port of health, /metrics and /configz; 0 serves none
+    #[arg(long, default_value_t = 10259, help_heading = "Serving")]
+    secure_port: u16,
+    #[command(flatten, next_help_heading = "Serving")]
+    serving: ServingArgs,
+    #[command(flatten)]
+    common: Others<super::common_flags::Table>,
+}
+
+fn default_gate(setting: &str) -> Result<String, String> {
+    let (name, value) = setting.trim().split_once('=').unwrap_or((setting, ""));
+    let mut defaults = [(GATES_ON, "true"), (GATES_OFF, "false")].into_iter();
+    match defaults.find(|(gates, _)| gates.split(' ').any(|gate| gate == name)) {
+        None if !setting.is_empty() => Err(format!("unrecognized feature gate: {name}")),
+        Some((_, fixed)) if !value.eq_ignore_ascii_case(fixed) => Err(format!("{name} can only be {fixed}")),
+        _ => Ok(setting.to_owned()),
+    }
+}
+
+/// The page `/configz`, without the private keys of extenders.
+fn configz(mut document: Value) -> Value {
+    let extenders = document.get_mut("extenders").and_then(Value::as_array_mut);
+    for key in extenders
+        .into_iter()
+        .flatten()
+        .filter_map(|e| e.pointer_mut("/tlsConfig/keyData"))
+    {
+        *key = json!("REDACTED");
+    }
+    json!({"componentconfig": document})
+}
+
+pub async fn run(args: SchedulerArgs) -> Result<()> {
+    for warning in &args.common.warnings {
+        tracing::warn!("{warning}");
+    }
+    let metrics = component_registry();
+    let mut options = Options {
+        leader_election: args.election.election(NAME)?,
+        config: flags::file(&args.config),
+        metrics: metrics.clone(),
+        unschedulable_timeout: args.pod_max_in_unschedulable_pods_duration,
+        ..Options::default()
+    };
+    let Resolved {
+        connection,
+        mut document,
+    } = options.resolve().context(|| "run the scheduler")?;
+    let kubeconfig = args.kubeconfig.or(Some(connection.kubeconfig));
+    let qps = args.kube_api_qps.unwrap_or(connection.qps);
+    let burst = Some(args.kube_api_burst.unwrap_or(connection.burst))
+        .filter(|n| *n > 0)
+        .unwrap_or(100);
+    document["clientConnection"] = json!({"kubeconfig": kubeconfig, "qps": qps, "burst": burst});
+    if let Some(path) = args.write_config_to {
+        return std::fs::write(&path, format!("{document:#}\n")).context(|| format!("write {}", path.display()));
+    }
+
+    let config = super::client_config(&kubeconfig, &args.master)?;
+    let host = super::host_label(&config);
+    // Each client has its own connection and its own limit, as upstream's have their own limits.
+    let client = || -> Result<Client> {
+        let mut transport: Arc<dyn Transport> =
+            Arc::new(NetTransport::for_connection(config.clone()).context(|| "use --kubeconfig")?);
+        if qps > 0.0 {
+            transport = Arc::new(Throttled::new(transport, qps, burst.into()));
+        }
+        Ok(Client::new(transport, NAME).measured(&metrics, &host))
+    };
+    (options.event_client, options.election_client) = (Some(client()?), Some(client()?));
+    let stop = CancellationToken::new();
+    let _end = stop.clone().drop_guard();
+    let work = keelson_scheduler::run(options, client()?, stop.clone());
+    let pages = Pages {
+        metrics,
+        configz: Some(configz(document)),
+    };
+    args.serving.serve(NAME, args.secure_port, pages, stop.clone()).await?;
+    super::until_signal("the scheduler", work, &stop).await
+}
