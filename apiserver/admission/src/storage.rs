@@ -1,5 +1,6 @@
 //! The rules for volumes and their claims (upstream: plugin/pkg/admission/storage).
 use super::{Operation, Plugin, Request, stored_object};
+use keelson_machinery::well_known::{DEFAULT_STORAGE_CLASS, STORAGE_CLASS};
 
 use keelson_kinds::objects::Objects;
 use keelson_machinery::status::ApiError;
@@ -12,10 +13,6 @@ use std::sync::Arc;
 const GROUP: &str = "storage.k8s.io";
 const CLAIMS: &str = "persistentvolumeclaims";
 const CLASSES: &str = "storageclasses";
-const DEFAULT_MARKS: [&str; 2] = [
-    "storageclass.kubernetes.io/is-default-class",
-    "storageclass.beta.kubernetes.io/is-default-class",
-];
 /// Group, resource and finalizer.
 const PROTECTED: [(&str, &str, &str); 3] = [
     ("", CLAIMS, "kubernetes.io/pvc-protection"),
@@ -25,7 +22,7 @@ const PROTECTED: [(&str, &str, &str); 3] = [
 
 /// The class that a claim names. The empty name asks for no class, which differs from naming none.
 fn class_of(claim: &Value) -> Option<&str> {
-    meta::annotation(claim, "volume.beta.kubernetes.io/storage-class").or(claim["spec"]["storageClassName"].as_str())
+    meta::annotation(claim, STORAGE_CLASS).or(claim["spec"]["storageClassName"].as_str())
 }
 
 /// Gives the default class to a new claim that names none.
@@ -46,7 +43,11 @@ impl Plugin for DefaultClass {
         let classes = self.0.list(kind, "").await?;
         let newest = classes
             .iter()
-            .filter(|c| DEFAULT_MARKS.iter().any(|m| meta::annotation(c, m) == Some("true")))
+            .filter(|c| {
+                DEFAULT_STORAGE_CLASS
+                    .iter()
+                    .any(|m| meta::annotation(c, m) == Some("true"))
+            })
             .max_by_key(|c| (text(&c["metadata"]["creationTimestamp"]), Reverse(meta::name(c))));
         if let Some(class) = newest {
             set(claim, "spec", "storageClassName", meta::name(class).into());

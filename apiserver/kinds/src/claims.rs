@@ -4,10 +4,10 @@ use super::field::{Errors, Field};
 use super::{Context, Strategy, diff, internal, meta, names, resource_names, standard, warnings};
 use keelson_machinery::quantity::Quantity;
 use keelson_machinery::tree::{self, same, text};
+use keelson_machinery::well_known::STORAGE_CLASS;
 use serde_json::{Value, json};
 
 const ACCESS_MODES: [&str; 4] = ["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod"];
-const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
 const RESIZE_STATES: [&str; 5] = [
     "ControllerResizeInProgress",
     "ControllerResizeInfeasible",
@@ -197,10 +197,10 @@ impl Strategy for PersistentVolumeClaim {
         if !c.subresource.is_empty() {
             return found;
         }
-        if annotations.key(CLASS_ANNOTATION).is_set() {
+        if annotations.key(STORAGE_CLASS).is_set() {
             found.push(format!(
                 "{}: deprecated since v1.8; use \"storageClassName\" attribute instead",
-                annotations.key(CLASS_ANNOTATION)
+                annotations.key(STORAGE_CLASS)
             ));
         }
         warnings::of_claim_spec(&root.at("spec"), &mut found);
@@ -216,19 +216,19 @@ fn changes(object: &Value, old: &Value, errors: &mut Errors) {
         tree::keep(&mut compared, before, "volumeName");
     }
     let (class, annotations) = (&spec.value["storageClassName"], &object["metadata"]["annotations"]);
-    let annotated = &old["metadata"]["annotations"][CLASS_ANNOTATION];
+    let annotated = &old["metadata"]["annotations"][STORAGE_CLASS];
     let named_late =
         before["storageClassName"].is_null() && !class.is_null() && (annotated.is_null() || class == annotated);
     if named_late {
         tree::keep(&mut compared, before, "storageClassName");
     }
-    let moved = named_late && !annotated.is_null() && annotations[CLASS_ANNOTATION].is_null();
-    if !moved && annotations[CLASS_ANNOTATION] != *annotated {
+    let moved = named_late && !annotated.is_null() && annotations[STORAGE_CLASS].is_null();
+    if !moved && annotations[STORAGE_CLASS] != *annotated {
         let metadata = root.at("metadata");
-        let shown = text(&annotations[CLASS_ANNOTATION]).into();
+        let shown = text(&annotations[STORAGE_CLASS]).into();
         metadata
             .at("annotations")
-            .at(CLASS_ANNOTATION)
+            .at(STORAGE_CLASS)
             .invalid_as(&shown, "field is immutable", errors);
     }
     if text(&object["status"]["phase"]) == "Bound" {

@@ -1,11 +1,10 @@
 //! Deletes a request an hour after its answer, after a day without one, or when its certificate expires.
 use super::{Csr, certificate, conditions, follow};
 use crate::common::keyed::{Reconcile, done, serve};
-use crate::common::metadata::Meta;
 use crate::common::{Context, Outcome};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::{Api, Store};
+use keelson_client::{Api, ObjectExt, Store};
 use std::time::Duration;
 
 const ANSWERED_SECONDS: i64 = 3600;

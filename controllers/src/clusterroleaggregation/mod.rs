@@ -1,9 +1,8 @@
 //! Gives a ClusterRole with an `aggregationRule` the rules of all ClusterRoles that it selects.
 use crate::common::keyed::{Reconcile, done, enqueue, serve};
-use crate::common::metadata::Meta;
 use crate::common::untyped::{Resource, field};
 use crate::common::{Context, Error, Outcome};
-use keelson_client::{DynamicApi, DynamicObject, Patch, PatchParams, Store, WorkQueue};
+use keelson_client::{DynamicApi, DynamicObject, ObjectExt, Patch, PatchParams, Store, WorkQueue};
 use keelson_machinery::labels::Selector;
 use keelson_machinery::tree::items;
 use serde_json::{Value, json};

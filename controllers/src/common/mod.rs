@@ -8,7 +8,6 @@ pub mod history;
 pub mod keyed;
 pub mod limits;
 pub mod mapper;
-pub mod metadata;
 pub mod owned;
 pub mod owner;
 pub mod pod_control;

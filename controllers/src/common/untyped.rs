@@ -1,8 +1,9 @@
 //! Kinds that are handled as JSON: a generated type costs compile time, and few of their fields are read.
 use super::Context;
-use super::metadata::Meta;
 use keelson_client::informer::InformerHandle;
-use keelson_client::{Client, DynamicApi, DynamicObject, GroupVersionResource, Informer, ListParams, Result, json};
+use keelson_client::{
+    Client, DynamicApi, DynamicObject, GroupVersionResource, Informer, ListParams, ObjectExt, Result, json,
+};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde_json::Value;
 

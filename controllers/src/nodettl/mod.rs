@@ -2,10 +2,9 @@
 //!
 //! A node gets a new value with its next update, so that a growing cluster does not write all nodes at once.
 use crate::common::keyed::{Reconcile, done, enqueue_own, serve};
-use crate::common::metadata::Meta;
 use crate::common::{Context, Outcome};
 use k8s_openapi::api::core::v1::Node;
-use keelson_client::{Api, Patch, PatchParams, Store, WorkQueue};
+use keelson_client::{Api, ObjectExt, Patch, PatchParams, Store, WorkQueue};
 use parking_lot::Mutex;
 use serde_json::json;
 use std::ops::RangeInclusive;

@@ -2,11 +2,10 @@
 use super::{CLAIMS, consumers, is_allocated, is_done};
 use crate::common::Outcome;
 use crate::common::keyed::{Reconcile, done};
-use crate::common::metadata::Meta;
 use crate::common::owner::owner_key;
 use crate::common::untyped::field;
 use k8s_openapi::api::core::v1::Pod;
-use keelson_client::{Api, Client, DynamicObject, Result, Store};
+use keelson_client::{Api, Client, DynamicObject, ObjectExt, Result, Store};
 use keelson_machinery::tree::text;
 use serde_json::Value;
 

@@ -4,11 +4,10 @@ mod claims;
 mod pods;
 
 use crate::common::keyed::{enqueue, enqueue_own, keys, serve};
-use crate::common::metadata::Meta;
 use crate::common::untyped::{Resource, field};
 use crate::common::{self, Context, key};
 use k8s_openapi::api::core::v1::Pod;
-use keelson_client::{DynamicObject, WorkQueue};
+use keelson_client::{DynamicObject, ObjectExt, WorkQueue};
 use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 

@@ -2,12 +2,11 @@
 use super::{BY_POD, CLAIMS, consumers, is_allocated, is_done};
 use crate::common::keyed::{Reconcile, done};
 use crate::common::limits::{self, Exceeded, RESOURCE_CLAIMS_MAX};
-use crate::common::metadata::Meta;
 use crate::common::untyped::field;
 use crate::common::{Context, Error, Outcome, key, pods};
 use k8s_openapi::api::core::v1::{Pod, PodResourceClaim, PodResourceClaimStatus};
 use keelson_client::events::object_ref;
-use keelson_client::{Api, DynamicObject, Patch, PatchParams, Store};
+use keelson_client::{Api, DynamicObject, ObjectExt, Patch, PatchParams, Store};
 use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::{BTreeSet, HashMap};

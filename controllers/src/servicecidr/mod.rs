@@ -1,12 +1,11 @@
 //! Marks ServiceCIDRs ready, and keeps a deleted one while an allocated address lies in no other range (KEP-1880).
 use crate::common::keyed::{Reconcile, done, enqueue, enqueue_own, keys, serve};
-use crate::common::metadata::Meta;
 use crate::common::time::{now, remaining};
 use crate::common::untyped::{Resource, field};
 use crate::common::{Context, Outcome};
 use ipnet::IpNet;
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::{Client, DynamicObject, ListParams, Store, WorkQueue};
+use keelson_client::{Client, DynamicObject, ListParams, ObjectExt, Store, WorkQueue};
 use keelson_machinery::tree::{items, text};
 use serde_json::json;
 use std::net::IpAddr;

@@ -1,10 +1,9 @@
 //! Removes API servers whose identity Lease is gone from StorageVersions (KEP-2339). The API is alpha.
 use crate::common::keyed::{Reconcile, done, enqueue_own, serve};
-use crate::common::metadata::Meta;
 use crate::common::time::now;
 use crate::common::untyped::{Resource, field};
 use crate::common::{Context, Outcome};
-use keelson_client::{Client, DynamicObject, Event, ListParams, Store, WorkQueue};
+use keelson_client::{Client, DynamicObject, Event, ListParams, ObjectExt, Store, WorkQueue};
 use keelson_machinery::tree::{items, text};
 use serde_json::{Value, json};
 

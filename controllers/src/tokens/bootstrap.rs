@@ -2,11 +2,10 @@
 //! cleaner deletes tokens that have expired.
 use super::data;
 use crate::common::keyed::{Reconcile, done, enqueue, enqueue_own, serve};
-use crate::common::metadata::Meta;
 use crate::common::{Context, Error, Outcome};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::{Api, Informer, ListParams, Store, WorkQueue};
+use keelson_client::{Api, Informer, ListParams, ObjectExt, Store, WorkQueue};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -2,11 +2,12 @@
 //! used for one period is invalidated, and deleted after a second. The API server records each use in a label.
 use super::service_account::{TYPE, account_key, belongs_to, lists};
 use crate::common::keyed::{Reconcile, done, serve};
-use crate::common::metadata::Meta;
 use crate::common::{Context, Error, Outcome};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, ServiceAccount};
-use k8s_openapi::jiff::{Timestamp, civil::Date, tz::Offset};
-use keelson_client::{Api, Patch, PatchParams, Store, WorkQueue};
+use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::civil::Date;
+use k8s_openapi::jiff::tz::Offset;
+use keelson_client::{Api, ObjectExt, Patch, PatchParams, Store, WorkQueue};
 use keelson_machinery::tree::items;
 use serde_json::{Value, json};
 use std::time::Duration;

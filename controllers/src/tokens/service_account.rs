@@ -1,12 +1,11 @@
 //! Fills the token Secrets that users create for service accounts, and deletes them with their account.
 use super::data;
 use crate::common::keyed::{Reconcile, done, enqueue, enqueue_own, keys, serve};
-use crate::common::metadata::Meta;
 use crate::common::{Context, Error, Outcome, key};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
 use keelson_client::informer::split_key;
-use keelson_client::{Api, Client, Event, Store, WorkQueue};
+use keelson_client::{Api, Client, Event, ObjectExt, Store, WorkQueue};
 use keelson_jwt::{Signer, jwk};
 use keelson_pki::PrivateKey;
 use serde_json::{Value, json};

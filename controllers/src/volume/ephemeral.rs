@@ -1,13 +1,12 @@
 //! Creates the claims of generic ephemeral volumes (KEP-1698). The garbage collector deletes them with their pod.
-use super::objects::Claim;
 use super::{BY_CLAIM, claim_name, pod_volumes};
 use crate::common::keyed::{Reconcile, enqueue, keys, serve};
-use crate::common::metadata::Meta;
 use crate::common::{Context, Error, Outcome, key};
 use k8s_openapi::api::core::v1::{Pod, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::events::{controller_ref, object_ref};
-use keelson_client::{Api, Store, WorkQueue};
+use keelson_client::{Api, ObjectExt, Store, WorkQueue};
+use keelson_volumes::Claim;
 
 /// Runs the controller until it is dropped.
 pub async fn run(ctx: Context) {

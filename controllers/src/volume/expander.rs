@@ -1,9 +1,9 @@
 //! Reports that a grown claim waits for its driver's resizer. There is no built-in plugin that could expand a volume.
-use super::objects::{Claim, ClaimExt, storage};
 use crate::common::Context;
 use keelson_client::Event;
 use keelson_client::events::object_ref;
 use keelson_machinery::quantity::Quantity;
+use keelson_volumes::{Claim, ClaimExt, storage};
 
 /// Runs the controller until it is dropped.
 pub async fn run(ctx: Context) {

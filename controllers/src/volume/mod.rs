@@ -5,15 +5,14 @@ pub mod binder;
 pub mod ephemeral;
 pub mod expander;
 pub mod local;
-mod objects;
 pub mod protection;
 
 use crate::common::Context;
-use crate::common::metadata::Meta;
 use k8s_openapi::api::core::v1::{self, Pod};
+use keelson_client::ObjectExt;
 use keelson_client::informer::InformerHandle;
 use keelson_pods::volumes::claim_name;
-use objects::{Claim, Volume};
+use keelson_volumes::{Claim, StorageClass, Volume};
 
 /// Finds pods and volumes by the key of a claim that they name.
 const BY_CLAIM: &str = "volume-claim";
@@ -55,4 +54,11 @@ async fn claims(ctx: &Context) -> InformerHandle<Claim> {
     let claims = ctx.factory.informer::<Claim>();
     claims.wait_synced().await;
     claims
+}
+
+/// The shared class informer, synced.
+async fn classes(ctx: &Context) -> InformerHandle<StorageClass> {
+    let classes = ctx.factory.informer::<StorageClass>();
+    classes.wait_synced().await;
+    classes
 }

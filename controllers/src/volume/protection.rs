@@ -1,19 +1,18 @@
 //! Keeps claims, volumes and VolumeAttributesClasses from being deleted while they are in use. Admission adds the
 //! finalizers; these controllers remove them, and add them to objects that were created without.
-use super::objects::{Claim, ClaimExt, Volume};
 use super::{BY_CLAIM, claim_keys, uses};
 use crate::common::keyed::{Reconcile, done, enqueue, enqueue_own, serve};
-use crate::common::metadata::Meta;
 use crate::common::untyped::Resource;
 use crate::common::{Context, Error, Outcome, pods};
 use k8s_openapi::api::core::v1::Pod;
-use keelson_client::{Api, Client, DynamicObject, ListParams, Store, WorkQueue};
+use keelson_client::{Api, Client, DynamicObject, ListParams, ObjectExt, Store, WorkQueue};
+use keelson_volumes::{Claim, ClaimExt, Volume};
 
 const ATTRIBUTES_CLASSES: Resource = Resource("storage.k8s.io", "v1", "volumeattributesclasses");
 const BY_ATTRIBUTES_CLASS: &str = "attributes-class";
 
 /// The object with its finalizer added or removed, if either is due.
-fn plan<K: Meta + Clone>(object: Option<&K>, finalizer: &str, in_use: impl FnOnce(&K) -> bool) -> Option<K> {
+fn plan<K: ObjectExt + Clone>(object: Option<&K>, finalizer: &str, in_use: impl FnOnce(&K) -> bool) -> Option<K> {
     let object = object?;
     match (object.is_deleting(), object.has_finalizer(finalizer)) {
         (false, false) => Some(object.with_finalizer(finalizer, true)),

@@ -8,6 +8,7 @@ use k8s_openapi::jiff::Timestamp;
 use keelson_machinery::meta;
 use keelson_machinery::quantity::Quantity;
 use keelson_machinery::tree::{items, text};
+use keelson_machinery::well_known::STORAGE_CLASS;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -71,7 +72,7 @@ impl Footprint {
         if let Some((size, format)) = sizes.max_by_key(|size| size.0) {
             self.usage.add(STORAGE, (Quantity::from_units(size.value()), format));
         }
-        let class = meta::annotation(claim, "volume.beta.kubernetes.io/storage-class");
+        let class = meta::annotation(claim, STORAGE_CLASS);
         let class = class.unwrap_or(text(&spec["storageClassName"]));
         for name in [CLAIMS, STORAGE] {
             if let Some(amount) = self.usage.get(name).filter(|_| !class.is_empty()) {

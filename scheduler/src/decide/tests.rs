@@ -176,7 +176,7 @@ fn a_removal_that_makes_a_pod_fit_wakes_it() {
                 let event = ClusterEvent::AssignedPodRemoved(other.clone());
                 let mut plugins = diagnosis.plugins.iter().map(|name| profile.plugin(name).unwrap());
                 assert!(
-                    plugins.any(|plugin| plugin.may_help(&pod, &event)),
+                    plugins.any(|plugin| plugin.queueing_hint(&pod, &event)),
                     "seed {seed}: {json}"
                 );
                 woken += 1;

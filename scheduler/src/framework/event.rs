@@ -3,7 +3,7 @@ use super::{Node, PodInfo};
 use std::any::Any;
 use std::sync::Arc;
 
-/// A change that may wake pods. Plugins judge it in [`super::Plugin::may_help`].
+/// A change that may wake pods. Plugins judge it in [`super::Plugin::queueing_hint`].
 #[derive(Clone, Debug)]
 pub enum ClusterEvent {
     NodeAdded(Arc<Node>),

@@ -18,6 +18,8 @@ pub trait Kind: DeserializeOwned + PartialEq + Send + Sync + 'static {
     const KIND: &'static str;
     /// The collection in all namespaces, for example `/apis/storage.k8s.io/v1/storageclasses`.
     const PATH: &'static str;
+    /// Drops what no plugin reads, before the object is stored.
+    fn trim(&mut self) {}
 }
 
 /// One is shared by all profiles.
@@ -57,7 +59,11 @@ impl Handle {
             let feed = Arc::new(Feed {
                 kind: K::KIND,
                 path: K::PATH,
-                decode: |json| Ok(Arc::new(keelson_client::json::from_slice::<K>(json.as_bytes())?)),
+                decode: |json| {
+                    let mut object = keelson_client::json::from_slice::<K>(json.as_bytes())?;
+                    object.trim();
+                    Ok(Arc::new(object))
+                },
                 equal: |a, b| a.downcast_ref::<K>() == b.downcast_ref::<K>(),
                 objects: RwLock::default(),
                 handlers: RwLock::default(),

@@ -38,11 +38,6 @@ impl NodeSelector {
     pub fn matches(&self, node: &Node) -> bool {
         self.0.iter().any(|term| matches(term, node))
     }
-
-    /// As [`NodeSelector::matches`], but ignores `matchFields`, as upstream does for volumes.
-    pub fn matches_labels(&self, labels: &Labels) -> bool {
-        self.0.iter().any(|term| matches_labels(term, labels))
-    }
 }
 
 /// What a pod demands of and prefers in a node.

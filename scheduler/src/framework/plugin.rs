@@ -97,7 +97,7 @@ pub trait Plugin: Send + Sync + 'static {
 
     /// Whether `event` may help a pod that this plugin rejected or held back (KEP-4247, queueing hints).
     /// Pods without claims that have equal class and labels are asked about once.
-    fn may_help(&self, _pod: &PodInfo, _event: &ClusterEvent) -> bool {
+    fn queueing_hint(&self, _pod: &PodInfo, _event: &ClusterEvent) -> bool {
         true
     }
 

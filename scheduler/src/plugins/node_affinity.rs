@@ -23,7 +23,7 @@ impl Plugin for NodeAffinity {
         NAME
     }
 
-    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
+    fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
         event.opens_node(|node| self.added.allows(node) && pod.class.node_affinity.allows(node))
     }
 

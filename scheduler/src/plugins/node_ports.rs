@@ -15,7 +15,7 @@ impl Plugin for NodePorts {
         NAME
     }
 
-    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
+    fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
         match event {
             ClusterEvent::NodeAdded(_) => true,
             ClusterEvent::AssignedPodRemoved(other) => clash(pod, other),

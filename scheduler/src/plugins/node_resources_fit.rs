@@ -94,7 +94,7 @@ impl Plugin for NodeResourcesFit {
         NAME
     }
 
-    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
+    fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
         let fits_empty = |node| self.fits(pod, node, 0, &Resources::default()).is_ok();
         match event {
             ClusterEvent::NodeAdded(node) => fits_empty(node),

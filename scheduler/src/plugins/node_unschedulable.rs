@@ -19,7 +19,7 @@ impl Plugin for NodeUnschedulable {
         NAME
     }
 
-    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
+    fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
         event.opens_node(|node| allows(pod, node))
     }
 

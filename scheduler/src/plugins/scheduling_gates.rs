@@ -10,7 +10,7 @@ impl Plugin for SchedulingGates {
     }
 
     /// Only an update of the pod itself removes a gate.
-    fn may_help(&self, _: &PodInfo, _: &ClusterEvent) -> bool {
+    fn queueing_hint(&self, _: &PodInfo, _: &ClusterEvent) -> bool {
         false
     }
 

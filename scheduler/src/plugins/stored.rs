@@ -1,6 +1,7 @@
 //! What the plugins for volumes and devices share: metadata, indexes over stores, and conditional writes.
 use crate::framework::{ClusterEvent, Kind, PodInfo, Store};
 use http::Method;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::Client;
 use parking_lot::RwLock;
 use serde::Deserialize;
@@ -71,12 +72,13 @@ impl Meta {
         {
             return Ok(());
         }
-        Err(format!(
-            "{kind} {} was not created for pod {} (pod is not owner)",
-            self.key(),
-            pod.key()
-        ))
+        Err(not_owned(kind, &self.key(), pod))
     }
+}
+
+/// Upstream's error for an object of a pod that another one controls.
+pub fn not_owned(kind: &str, key: &str, pod: &PodInfo) -> String {
+    format!("{kind} {key} was not created for pod {} (pod is not owner)", pod.key())
 }
 
 /// Reads `null`, which Go writes for an empty list without `omitempty`, as empty.
@@ -135,9 +137,34 @@ impl<K: Kind> Index<K> {
     }
 }
 
+/// Which object it is, and which version of it.
+pub struct Identity<'a> {
+    pub name: &'a str,
+    pub uid: &'a str,
+    pub resource_version: &'a str,
+}
+
+impl Identity<'_> {
+    pub fn version(&self) -> u64 {
+        self.resource_version.parse().unwrap_or(0)
+    }
+}
+
+impl<'a> From<&'a ObjectMeta> for Identity<'a> {
+    fn from(meta: &'a ObjectMeta) -> Self {
+        let [name, uid, resource_version] =
+            [&meta.name, &meta.uid, &meta.resource_version].map(|field| field.as_deref().unwrap_or_default());
+        Identity {
+            name,
+            uid,
+            resource_version,
+        }
+    }
+}
+
 /// An object that the scheduler writes.
 pub trait Writable: Kind {
-    fn meta(&self) -> &Meta;
+    fn identity(&self) -> Identity<'_>;
     fn path(&self) -> String;
 }
 
@@ -170,11 +197,11 @@ impl Writer {
     /// The object as the server has it now.
     pub async fn refresh<K: Writable>(&self, object: &K) -> Result<Arc<K>, String> {
         let fresh: Arc<K> = decode(&self.send(&object.path(), None).await?.unwrap_or_default())?;
-        if fresh.meta().uid != object.meta().uid {
+        if fresh.identity().uid != object.identity().uid {
             return Err(format!(
                 "{} {:?} got deleted in the meantime",
                 K::KIND,
-                object.meta().name
+                object.identity().name
             ));
         }
         Ok(fresh)
@@ -193,13 +220,13 @@ impl Writer {
             let Some(mut patch) = change(&object)? else {
                 return Ok(object);
             };
-            patch["metadata"]["resourceVersion"] = object.meta().resource_version.as_str().into();
+            patch["metadata"]["resourceVersion"] = object.identity().resource_version.into();
             if let Some(json) = self.send(&path, Some(patch)).await? {
                 return decode(&json);
             }
             object = self.refresh(&*object).await?;
         }
-        Err(format!("{} {:?} keeps being modified", K::KIND, object.meta().name))
+        Err(format!("{} {:?} keeps being modified", K::KIND, object.identity().name))
     }
 }
 

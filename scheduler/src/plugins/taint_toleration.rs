@@ -11,7 +11,7 @@ impl Plugin for TaintToleration {
         NAME
     }
 
-    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
+    fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
         event.opens_node(|node| pod.class.tolerates_all(&node.taints))
     }
 

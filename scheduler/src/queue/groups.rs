@@ -94,7 +94,7 @@ impl Groups {
     pub fn helped_by(&self, event: &ClusterEvent, nominees_too: bool) -> Vec<u64> {
         let helps = |Group { sample, cause, .. }: &Group| {
             (nominees_too || !cause.nominated)
-                && (cause.plugins.is_empty() || cause.plugins.iter().any(|p| p.may_help(sample, event)))
+                && (cause.plugins.is_empty() || cause.plugins.iter().any(|p| p.queueing_hint(sample, event)))
         };
         let helped = self.groups.iter().filter(|(_, group)| helps(group));
         let by_age: BTreeMap<_, _> = helped.map(|(key, group)| (group.members.keys().next(), *key)).collect();

@@ -5,11 +5,11 @@ use crate::{Operation, core_object};
 use keelson_machinery::meta;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{same, text};
+use keelson_machinery::well_known::SELECTED_NODE;
 use serde_json::{Value, json};
 
 const PROVISIONER: &str = "keelson.io/local";
 const LOCAL_NODE: &str = "keelson.io/local-node";
-const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 const STORAGE_PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 
 /// Any other source could name a Secret, which the Node authorizer would then let the node read.

@@ -1,13 +1,8 @@
 //! Volumes, claims, classes and devices.
 use super::{Row, created_since, items, name, or, text};
 use jiff::Timestamp;
+use keelson_machinery::well_known::{DEFAULT_STORAGE_CLASS, STORAGE_CLASS};
 use serde_json::Value;
-
-const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
-const DEFAULT_CLASS_ANNOTATIONS: [&str; 2] = [
-    "storageclass.kubernetes.io/is-default-class",
-    "storageclass.beta.kubernetes.io/is-default-class",
-];
 
 /// `RWO,ROX,RWX,RWOP`, each once and in this order.
 fn modes(v: &Value) -> String {
@@ -30,7 +25,7 @@ fn phase(o: &Value) -> &str {
 }
 
 fn class_of(o: &Value) -> Value {
-    let annotated = text(&o["metadata"]["annotations"][CLASS_ANNOTATION]);
+    let annotated = text(&o["metadata"]["annotations"][STORAGE_CLASS]);
     match annotated {
         "" => text(&o["spec"]["storageClassName"]).into(),
         class => class.into(),
@@ -86,7 +81,7 @@ pub(super) fn claim(o: &Value, now: Timestamp) -> Row {
 
 pub(super) fn class(o: &Value, now: Timestamp) -> Row {
     let annotations = &o["metadata"]["annotations"];
-    let is_default = DEFAULT_CLASS_ANNOTATIONS.iter().any(|a| annotations[*a] == "true");
+    let is_default = DEFAULT_STORAGE_CLASS.iter().any(|a| annotations[*a] == "true");
     let shown = if is_default {
         format!("{} (default)", text(&o["metadata"]["name"])).into()
     } else {

@@ -6,15 +6,14 @@ mod objects;
 mod plan;
 mod reconcile;
 
-use super::objects::Volume;
 use super::{BY_CLAIM, claim_keys};
 use crate::common::keyed::{enqueue, serve};
-use crate::common::metadata::Meta;
 use crate::common::untyped::Resource;
 use crate::common::{Context, key, pods};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use keelson_client::informer::InformerHandle;
-use keelson_client::{Event, Store, WorkQueue};
+use keelson_client::{Event, ObjectExt, Store, WorkQueue};
+use keelson_volumes::Volume;
 use objects::{NodeView, source, split_unique_name, unique_name};
 
 const ATTACHMENTS: Resource = Resource("storage.k8s.io", "v1", "volumeattachments");

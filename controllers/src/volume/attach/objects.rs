@@ -1,11 +1,10 @@
 //! What the attach-detach controller reads from volumes, attachments, nodes and pods.
 use super::plan::Attachment;
-use crate::common::metadata::Meta;
 use crate::common::pods;
 use crate::common::untyped::field;
-use crate::volume::objects::Volume;
 use k8s_openapi::api::core::v1::{AttachedVolume, Node, Pod};
-use keelson_client::DynamicObject;
+use keelson_client::{DynamicObject, ObjectExt};
+use keelson_volumes::Volume;
 use sha2::{Digest, Sha256};
 
 const PREFIX: &str = "kubernetes.io/csi/";

@@ -3,15 +3,14 @@ use super::objects::{NodeView, attachment_name, is_shareable, needs_volumes, spl
 use super::plan::{Facts, Step, step};
 use super::{ATTACHMENTS, BY_SOURCE, BY_UNIQUE_NAME};
 use crate::common::keyed::{Reconcile, done};
-use crate::common::metadata::Meta;
 use crate::common::untyped::field;
 use crate::common::{Context, Error, Outcome, key, pods};
-use crate::volume::objects::{Claim, ClaimExt, Volume};
 use crate::volume::{BY_CLAIM, uses};
 use k8s_openapi::api::core::v1::{AttachedVolume, Node, Pod};
 use keelson_client::events::object_ref;
-use keelson_client::{Api, DeleteParams, DynamicObject, Patch, PatchParams, Store};
+use keelson_client::{Api, DeleteParams, DynamicObject, ObjectExt, Patch, PatchParams, Store};
 use keelson_machinery::tree::text;
+use keelson_volumes::{Claim, ClaimExt, Volume};
 use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::{BTreeMap, HashMap};

@@ -1,16 +1,16 @@
 //! Carries out the step for a claim.
-use super::plan::{BIND_COMPLETED, BOUND_BY_CONTROLLER, ClaimStep, claim_status, claim_step};
+use super::UNBOUND_BY_CLASS;
+use super::plan::{ClaimStep, claim_status, claim_step};
 use super::volumes::set_phase;
-use super::{CLASSES, UNBOUND_BY_CLASS};
 use crate::common::keyed::{Reconcile, done};
-use crate::common::metadata::Meta;
 use crate::common::status::write_status;
 use crate::common::{Context, Error, Outcome, pods};
 use crate::volume::BY_CLAIM;
-use crate::volume::objects::{Claim, ClaimExt, Volume};
 use k8s_openapi::api::core::v1::Pod;
 use keelson_client::events::object_ref;
-use keelson_client::{Api, DynamicObject, ListParams, Result, Store};
+use keelson_client::{Api, ListParams, ObjectExt, Result, Store};
+use keelson_machinery::well_known::{BIND_COMPLETED, BOUND_BY_CONTROLLER};
+use keelson_volumes::{Claim, ClaimExt, StorageClass, Volume};
 use std::sync::Arc;
 
 const PROVISIONER_ANNOTATIONS: [&str; 2] = [
@@ -24,7 +24,7 @@ pub struct Claims {
     pub claims: Store<Claim>,
     pub volumes: Store<Volume>,
     pub pods: Store<Pod>,
-    pub classes: Store<DynamicObject>,
+    pub classes: Store<StorageClass>,
 }
 
 impl Reconcile for Claims {
@@ -46,8 +46,10 @@ impl Reconcile for Claims {
         // A class that was created together with the claim may delay the binding, and a binding cannot be undone.
         let is_unknown = |name: &str| !name.is_empty() && classes.iter().all(|c| c.name() != name);
         if claim.volume_name().is_none() && !volumes.is_empty() && claim.class().is_some_and(is_unknown) {
-            let (live, _) = CLASSES.api(&self.ctx.client, "").list(&ListParams::default()).await?;
-            classes = live.into_iter().map(Arc::new).collect();
+            let live = Api::<StorageClass>::all(self.ctx.client.clone())
+                .list(&ListParams::default())
+                .await?;
+            classes = live.items.into_iter().map(Arc::new).collect();
         }
         match claim_step(&claim, &volumes, &classes) {
             ClaimStep::Bind(volume) => done(self.bind(&claim, volume).await),

@@ -3,22 +3,18 @@
 //! A binding takes four writes: the volume's `claimRef`, its phase, the claim's `volumeName`, its phase. The first
 //! decides, since it conflicts with any rival. After a crash the next reconcile makes the remaining ones.
 mod claims;
-mod matching;
 mod plan;
 #[cfg(test)]
 mod tests;
 mod volumes;
 
-use super::objects::{Claim, ClaimExt, Volume};
 use super::{BY_CLAIM, claim_keys};
-use crate::common::Context;
 use crate::common::keyed::{enqueue, enqueue_own, keys, serve};
-use crate::common::metadata::Meta;
 use crate::common::untyped::Resource;
-use crate::common::{key, pods};
-use keelson_client::{Event, WorkQueue};
+use crate::common::{Context, key, pods};
+use keelson_client::{Event, ObjectExt, WorkQueue};
+use keelson_volumes::{Claim, ClaimExt, Volume};
 
-const CLASSES: Resource = Resource("storage.k8s.io", "v1", "storageclasses");
 /// Finds free volumes, and claims without a volume, by class.
 const UNBOUND_BY_CLASS: &str = "unbound-class";
 /// Finds claims by the volume that they name.
@@ -30,7 +26,7 @@ pub async fn run(ctx: Context) {
         super::claims(&ctx),
         super::volumes(&ctx),
         super::pods(&ctx),
-        CLASSES.informer(&ctx)
+        super::classes(&ctx)
     );
     claims
         .store()
@@ -49,7 +45,7 @@ pub async fn run(ctx: Context) {
     let (store, queue) = (claims.store(), claim_queue.clone());
     volumes.on_event(move |event| {
         let volume = event.object();
-        if matching::is_free(volume) && !matches!(event, Event::Deleted(_)) {
+        if volume.is_free() && !matches!(event, Event::Deleted(_)) {
             let waiting = store.by_index(UNBOUND_BY_CLASS, volume.class());
             waiting.iter().for_each(|claim| queue.add(key(&claim.metadata)));
         }
@@ -99,5 +95,5 @@ fn class_of_unbound_claim(claim: &Claim) -> Vec<String> {
 }
 
 fn class_of_free_volume(volume: &Volume) -> Vec<String> {
-    Vec::from_iter(matching::is_free(volume).then(|| volume.class().to_owned()))
+    Vec::from_iter(volume.is_free().then(|| volume.class().to_owned()))
 }

@@ -1,20 +1,15 @@
 //! The next step for a claim or a volume.
-use super::matching::{best_volume, default_class, mismatch, same_mode};
-use crate::common::metadata::Meta;
 use crate::common::untyped::field;
-use crate::volume::objects::{Claim, ClaimExt, Volume};
 use k8s_openapi::api::core::v1::PersistentVolumeClaimStatus;
 use k8s_openapi::apimachinery::pkg::api::resource;
-use keelson_client::DynamicObject;
+use keelson_client::ObjectExt;
 use keelson_machinery::quantity::Quantity;
 use keelson_machinery::tree::text;
+use keelson_machinery::well_known::{BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE};
+use keelson_volumes::matching::{best_volume, default_class, mismatch, same_mode};
+use keelson_volumes::{Claim, ClaimExt, StorageClass, Volume};
 use std::sync::Arc;
 
-/// Marks a claim that has been bound. From then on it is Bound or Lost.
-pub const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
-/// Marks a reference that the user did not set, and that may therefore be removed.
-pub const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
-const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
 const MIGRATED_TO: &str = "pv.kubernetes.io/migrated-to";
 const PRE_RESIZE_CAPACITY: &str = "volume.alpha.kubernetes.io/pre-resize-capacity";
@@ -38,7 +33,7 @@ pub enum ClaimStep<'a> {
 }
 
 /// `volumes` must include the one that the claim names, or else all that might match it.
-pub fn claim_step<'a>(claim: &Claim, volumes: &'a [Arc<Volume>], classes: &'a [Arc<DynamicObject>]) -> ClaimStep<'a> {
+pub fn claim_step<'a>(claim: &Claim, volumes: &'a [Arc<Volume>], classes: &'a [Arc<StorageClass>]) -> ClaimStep<'a> {
     use ClaimStep::{AwaitNamedVolume, Bind, Lost, Pending};
     let was_bound = claim.annotation(BIND_COMPLETED).is_some();
     let Some(name) = claim.volume_name() else {
@@ -67,15 +62,15 @@ pub fn claim_step<'a>(claim: &Claim, volumes: &'a [Arc<Volume>], classes: &'a [A
             Pending("Warning", "FailedBinding", message)
         }
         (Some(v), false) => mismatch(v, claim).map_or(Bind(v), |why| {
-            let message = format!("Cannot bind to requested volume {name:?}: {why}");
+            let message = format!("Cannot bind to requested volume {name:?}: {}", why.message(name));
             Pending("Warning", "VolumeMismatch", message)
         }),
     }
 }
 
-fn find_volume<'a>(claim: &Claim, volumes: &'a [Arc<Volume>], classes: &'a [Arc<DynamicObject>]) -> ClaimStep<'a> {
+fn find_volume<'a>(claim: &Claim, volumes: &'a [Arc<Volume>], classes: &'a [Arc<StorageClass>]) -> ClaimStep<'a> {
     let class = classes.iter().find(|c| Some(c.name()) == claim.class());
-    let delayed = class.is_some_and(|c| field(c, "volumeBindingMode") == "WaitForFirstConsumer");
+    let delayed = class.is_some_and(|c| c.waits_for_consumer());
     if let Some(volume) = best_volume(claim, volumes, delayed) {
         return ClaimStep::Bind(volume);
     }
@@ -86,7 +81,7 @@ fn find_volume<'a>(claim: &Claim, volumes: &'a [Arc<Volume>], classes: &'a [Arc<
         return ClaimStep::AwaitConsumer;
     }
     let failed = |message| ClaimStep::Pending("Warning", "ProvisioningFailed", message);
-    let provisioner = class.map(|c| text(field(c, "provisioner")));
+    let provisioner = class.map(|c| c.provisioner.as_str());
     match (claim.class().unwrap_or_default(), provisioner) {
         ("", _) => {
             let message = "no persistent volumes available for this claim and no storage class is set";

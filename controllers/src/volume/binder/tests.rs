@@ -1,7 +1,8 @@
 use super::plan::*;
 use super::*;
 use crate::common::untyped::patched;
-use keelson_client::DynamicObject;
+use keelson_machinery::well_known::{BIND_COMPLETED, BOUND_BY_CONTROLLER};
+use keelson_volumes::StorageClass;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -119,7 +120,7 @@ fn the_newest_default_class_goes_to_claims_that_name_none() {
         ("c", 2025, true),
         ("d", 2026, false),
     ];
-    let classes: [Arc<DynamicObject>; 4] = classes.map(|(name, year, default)| {
+    let classes: [Arc<StorageClass>; 4] = classes.map(|(name, year, default)| {
         let metadata = json!({"name": name, "creationTimestamp": format!("{year}-01-01T00:00:00Z"),
             "annotations": {"storageclass.kubernetes.io/is-default-class": default.to_string()}});
         Arc::new(patched(json!({"metadata": metadata}), &json!({})))

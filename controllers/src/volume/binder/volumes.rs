@@ -1,12 +1,12 @@
 //! Carries out the step for a volume.
-use super::plan::{BOUND_BY_CONTROLLER, VolumeStep, volume_step};
+use super::plan::{VolumeStep, volume_step};
 use crate::common::keyed::{Reconcile, done};
-use crate::common::metadata::Meta;
 use crate::common::{Context, Outcome};
-use crate::volume::objects::{Claim, Volume};
 use keelson_client::events::object_ref;
 use keelson_client::informer::split_key;
-use keelson_client::{Api, Result, Store};
+use keelson_client::{Api, ObjectExt, Result, Store};
+use keelson_machinery::well_known::BOUND_BY_CONTROLLER;
+use keelson_volumes::{Claim, Volume};
 use std::sync::Arc;
 
 /// The half of the binder that reconciles volumes.

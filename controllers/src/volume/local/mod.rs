@@ -6,13 +6,12 @@ mod plan;
 
 pub use plan::{Claims, LOCAL_PROVISIONER};
 
-use super::objects::{Claim, ClaimExt, Volume};
-use crate::common::metadata::Meta;
 use crate::common::{Context, Error, Outcome};
 use crate::manager::triggers::Triggers;
 use futures::future::BoxFuture;
 use keelson_client::events::object_ref;
-use keelson_client::{Api, Client, EventRecorder, InformerFactory, Store, WorkQueue};
+use keelson_client::{Api, Client, EventRecorder, InformerFactory, ObjectExt, Store, WorkQueue};
+use keelson_volumes::{Claim, ClaimExt, Volume};
 use plan::Reclaim;
 use serde_json::Value;
 use std::io;
@@ -154,7 +153,7 @@ impl Provisioner {
     async fn provision(&self, claim: &Claim, name: &str) -> Result<(), Error> {
         let class = percent_encoding::utf8_percent_encode(claim.class().unwrap_or_default(), NOT_IN_NAMES);
         let path = format!("/apis/storage.k8s.io/v1/storageclasses/{class}");
-        let class: Value = self.ctx.client.json(http::Method::GET, &path, None).await?;
+        let class: keelson_volumes::StorageClass = self.ctx.client.json(http::Method::GET, &path, None).await?;
         let volume = plan::volume(claim, &class, &self.node, &self.directories.path(name));
         let Some(volume) = volume.map_err(Error::Other)? else {
             return Ok(());

@@ -1,7 +1,8 @@
 //! Which claims get a local volume, what it looks like, and when its data is deleted.
-use crate::common::metadata::Meta;
-use crate::volume::objects::{Claim, ClaimExt, Volume};
+use keelson_client::ObjectExt;
 use keelson_client::events::object_ref;
+use keelson_machinery::well_known::SELECTED_NODE;
+use keelson_volumes::{Claim, ClaimExt, StorageClass, Volume};
 use serde_json::{Value, json};
 use std::path::Path;
 
@@ -10,7 +11,6 @@ pub const LOCAL_PROVISIONER: &str = "keelson.io/local";
 /// Names the node that has the volume's directory.
 pub const NODE: &str = "keelson.io/local-node";
 pub const FINALIZER: &str = "keelson.io/local-volume";
-const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 const STORAGE_PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 
 /// Which claims a node provisions.
@@ -36,9 +36,9 @@ pub fn waits_for(claim: &Claim, node: &str, claims: Claims) -> bool {
 }
 
 /// The volume for `claim`, `None` while the scheduler has to choose a node, or why there can be none.
-pub fn volume(claim: &Claim, class: &Value, node: &str, path: &Path) -> Result<Option<Volume>, String> {
+pub fn volume(claim: &Claim, class: &StorageClass, node: &str, path: &Path) -> Result<Option<Volume>, String> {
     let placed = claim.annotation(SELECTED_NODE).is_some();
-    if class["provisioner"] != LOCAL_PROVISIONER || (!placed && class["volumeBindingMode"] == "WaitForFirstConsumer") {
+    if class.provisioner != LOCAL_PROVISIONER || (!placed && class.waits_for_consumer()) {
         return Ok(None);
     }
     let spec = claim.spec();
@@ -57,12 +57,9 @@ pub fn volume(claim: &Claim, class: &Value, node: &str, path: &Path) -> Result<O
             spec.volume_attributes_class_name.iter().any(|n| !n.is_empty()),
             "a VolumeAttributesClass",
         ),
+        (!class.parameters.is_empty(), "parameters"),
         (
-            class["parameters"].as_object().is_some_and(|p| !p.is_empty()),
-            "parameters",
-        ),
-        (
-            !placed && !class["allowedTopologies"][0].is_null(),
+            !placed && class.has_topologies(),
             "allowedTopologies without WaitForFirstConsumer",
         ),
     ];
@@ -81,9 +78,9 @@ pub fn volume(claim: &Claim, class: &Value, node: &str, path: &Path) -> Result<O
             "capacity": {"storage": spec.resources.as_ref().and_then(|r| r.requests.as_ref()?.get("storage"))},
             "claimRef": object_ref(claim),
             "local": {"path": path.to_string_lossy()},
-            "mountOptions": class["mountOptions"],
+            "mountOptions": class.mount_options,
             "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}},
-            "persistentVolumeReclaimPolicy": class["reclaimPolicy"],
+            "persistentVolumeReclaimPolicy": class.reclaim_policy,
             "storageClassName": claim.class(),
         },
     });

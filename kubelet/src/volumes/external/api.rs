@@ -1,4 +1,4 @@
-//! Reads and patches storage objects as JSON. The kubelet needs few of their fields, and may not watch them.
+//! Reads and patches storage objects one by one: the kubelet may not watch them.
 use crate::agent::Agent;
 use http::Method;
 use keelson_client::Result;
@@ -57,9 +57,4 @@ pub async fn patch(agent: &Agent, path: &str, patch: Value) -> Result<Value> {
 pub fn strings(value: &Value) -> BTreeMap<String, String> {
     let pairs = value.as_object().into_iter().flatten();
     pairs.map(|(k, v)| (k.clone(), text(v).to_owned())).collect()
-}
-
-/// The bytes of `storage` in a list of resources, or zero.
-pub fn storage_bytes(resources: &Value) -> i64 {
-    keelson_machinery::quantity::Quantity::parse(text(&resources["storage"])).map_or(0, |q| q.value())
 }

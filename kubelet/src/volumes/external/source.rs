@@ -4,25 +4,23 @@ use super::record::{Phase, Record};
 use super::{api, csi};
 use crate::agent::Agent;
 use crate::pod::PodExt;
+use http::Method;
 use k8s_openapi::api::core::v1::{Node, NodeSelector, Pod, Volume};
 use keelson_client::{Api, json};
 use keelson_machinery::tree::{items, text};
 use keelson_pods::affinity::Term;
 use keelson_pods::volumes::claim_name;
+use keelson_volumes::{Claim, ClaimExt, Volume as PersistentVolume};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-const GROUP_ANNOTATION: &str = "pv.beta.kubernetes.io/gid";
-/// The older way to give mount options. It wins over `mountOptions`.
-const OPTIONS_ANNOTATION: &str = "volume.beta.kubernetes.io/mount-options";
-
-/// What the API says about a volume. Objects that do not apply are null.
+/// What the API says about a volume. Objects that do not apply are empty.
 #[derive(Default)]
 pub struct Source {
     /// The field of the volume's kind, such as `csi`, from the PersistentVolume or from the pod.
     pub fields: Value,
-    pub claim: Value,
-    pub volume: Value,
+    pub claim: Claim,
+    pub volume: Option<PersistentVolume>,
     /// The spec of the CSIDriver.
     pub driver: Value,
     /// What the driver returned when it attached the volume.
@@ -30,31 +28,31 @@ pub struct Source {
 }
 
 impl Source {
+    pub fn access_modes(&self) -> &[String] {
+        self.volume.as_ref().map_or(&[], |volume| &volume.spec.access_modes)
+    }
+
     pub fn has_mode(&self, mode: &str) -> bool {
-        items(&self.volume["spec"]["accessModes"]).iter().any(|m| m == mode)
+        self.access_modes().iter().any(|m| m == mode)
     }
 
     pub fn mount_options(&self) -> Vec<String> {
-        match self.volume["metadata"]["annotations"][OPTIONS_ANNOTATION].as_str() {
-            Some(list) => list.split(',').filter(|o| !o.is_empty()).map(str::to_owned).collect(),
-            None => items(&self.volume["spec"]["mountOptions"])
-                .iter()
-                .map(|o| text(o).to_owned())
-                .collect(),
-        }
+        self.volume
+            .as_ref()
+            .map(PersistentVolume::mount_options)
+            .unwrap_or_default()
     }
 
     /// Fails if the volume is not accessible from this node. A pod may have been bound without the scheduler.
     pub async fn check_affinity(&self, agent: &Agent) -> Result<(), String> {
-        let Some(required) = self.volume.pointer("/spec/nodeAffinity/required") else {
+        let Some(terms) = self.volume.as_ref().and_then(PersistentVolume::node_terms) else {
             return Ok(());
         };
-        let selector: NodeSelector = json::from_value(required.clone()).map_err(|e| e.to_string())?;
         let node = Api::<Node>::all(agent.client.clone())
             .get(&agent.options.node_name)
             .await;
         let node = node.map_err(|e| e.to_string())?;
-        match selector.node_selector_terms.iter().any(|t| Term::new(t).matches(&node)) {
+        match terms.iter().any(|term| term.matches(&node)) {
             true => Ok(()),
             false => Err("no matching NodeSelectorTerms".into()),
         }
@@ -95,9 +93,10 @@ pub async fn resolve<'a>(agent: &'a Agent, pod: &'a Pod, volume: &Volume, holds:
     let spec = match claim_name(pod, volume) {
         Some(name) => {
             let found = bound_pair(agent, pod, volume, &name, holds).await;
-            (source.claim, source.volume) =
-                found.map_err(|e| format!("error processing PVC {}/{name}: {e}", pod.namespace()))?;
-            source.volume["spec"].clone()
+            let (claim, bound) = found.map_err(|e| format!("error processing PVC {}/{name}: {e}", pod.namespace()))?;
+            let spec = Value::Object(bound.spec.rest.clone());
+            (source.claim, source.volume) = (claim, Some(bound));
+            spec
         }
         None => json::to_value(volume).map_err(|e| e.to_string())?,
     };
@@ -136,30 +135,30 @@ async fn bound_pair(
     volume: &Volume,
     name: &str,
     holds: bool,
-) -> Result<(Value, Value), String> {
+) -> Result<(Claim, PersistentVolume), String> {
     let namespace = pod.namespace();
-    let claim = api::get(agent, &api::claim_path(namespace, name)).await;
-    let claim = claim.map_err(|e| format!("failed to fetch PVC from API server: {e}"))?;
-    let meta = &claim["metadata"];
-    let owned = items(&meta["ownerReferences"])
-        .iter()
-        .any(|o| o["controller"] == true && o["uid"] == pod.uid());
+    let claim = agent
+        .client
+        .json(Method::GET, &api::claim_path(namespace, name), None)
+        .await;
+    let claim: Claim = claim.map_err(|e| format!("failed to fetch PVC from API server: {e}"))?;
+    let owned = keelson_client::ObjectExt::is_controlled_by(&claim, &pod.metadata);
     if volume.ephemeral.is_some() && !owned {
         let pod = pod.name();
         return Err(format!(
             "PVC {namespace}/{name} was not created for pod {namespace}/{pod} (pod is not owner)"
         ));
     }
-    if !holds && !meta["deletionTimestamp"].is_null() {
+    if !holds && claim.metadata.deletion_timestamp.is_some() {
         return Err("PVC is being deleted".into());
     }
-    let name = text(&claim["spec"]["volumeName"]);
-    if claim["status"]["phase"] != "Bound" || name.is_empty() {
-        return Err("PVC is not bound".into());
-    }
-    let bound = api::get(agent, &api::volume_path(name)).await;
-    let bound = bound.map_err(|e| format!("failed to fetch PV {name} from API server: {e}"))?;
-    let (actual, expected) = (text(&bound["spec"]["claimRef"]["uid"]), text(&meta["uid"]));
+    let name = claim
+        .volume_name()
+        .filter(|_| claim.phase() == "Bound")
+        .ok_or("PVC is not bound")?;
+    let bound = agent.client.json(Method::GET, &api::volume_path(name), None).await;
+    let bound: PersistentVolume = bound.map_err(|e| format!("failed to fetch PV {name} from API server: {e}"))?;
+    let [actual, expected] = [bound.claim_uid(), claim.metadata.uid.as_deref()].map(Option::unwrap_or_default);
     if actual != expected {
         return Err(format!(
             "found PV object {name} but its pv.Spec.ClaimRef.UID {actual} does not point to claim.UID {expected}"
@@ -169,8 +168,10 @@ async fn bound_pair(
 }
 
 fn describe(pod: &Pod, volume: &Volume, kind: Kind, source: &Source) -> Record {
-    let (claim, meta) = (claim_name(pod, volume), &source.volume["metadata"]);
-    let name = meta["name"].as_str().unwrap_or(&volume.name);
+    let (claim, bound) = (claim_name(pod, volume), source.volume.as_ref());
+    let name = bound
+        .and_then(|bound| bound.metadata.name.as_deref())
+        .unwrap_or(&volume.name);
     let driver = text(&source.fields["driver"]);
     let handle = match (kind, &claim) {
         (Kind::Csi, Some(_)) => text(&source.fields["volumeHandle"]).to_owned(),
@@ -196,11 +197,11 @@ fn describe(pod: &Pod, volume: &Volume, kind: Kind, source: &Source) -> Record {
         kind,
         driver: driver.to_owned(),
         handle,
-        block: source.volume["spec"]["volumeMode"] == "Block",
+        block: bound.is_some_and(PersistentVolume::is_block),
         read_only: source.fields["readOnly"] == true || sharing.all(claimed_read_only),
         attachable: kind == Kind::Csi && claim.is_some() && source.driver["attachRequired"] != false,
-        group: text(&meta["annotations"][GROUP_ANNOTATION]).parse().ok(),
-        size_bytes: api::storage_bytes(&source.claim["status"]["capacity"]),
+        group: bound.and_then(PersistentVolume::group),
+        size_bytes: source.claim.capacity().value(),
         claim,
         phase: Phase::Reserved,
     }

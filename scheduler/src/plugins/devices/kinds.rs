@@ -1,6 +1,6 @@
 //! The fields of resource.k8s.io's objects that allocation reads. What it only passes on stays JSON.
 use crate::framework::NodeSelector;
-use crate::plugins::stored::{Meta, Writable, api_structs, kinds, or_empty};
+use crate::plugins::stored::{Identity, Meta, Writable, api_structs, kinds, or_empty};
 use k8s_openapi::api::core::v1;
 use serde_json::Value;
 
@@ -135,8 +135,18 @@ impl ResourceClaim {
 }
 
 impl Writable for ResourceClaim {
-    fn meta(&self) -> &Meta {
-        &self.metadata
+    fn identity(&self) -> Identity<'_> {
+        let Meta {
+            name,
+            uid,
+            resource_version,
+            ..
+        } = &self.metadata;
+        Identity {
+            name,
+            uid,
+            resource_version,
+        }
     }
     fn path(&self) -> String {
         let Meta { namespace, name, .. } = &self.metadata;

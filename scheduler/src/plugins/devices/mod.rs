@@ -116,7 +116,7 @@ impl Plugin for DynamicResources {
         NAME
     }
 
-    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
+    fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
         if let Some((old, new)) = event.object::<ResourceClaim>() {
             let is_own = |claim: &ResourceClaim| {
                 let mut names = pod.resource_claims().iter().flat_map(|entry| &entry.claim_name);

@@ -99,7 +99,7 @@ impl Plugin for InterPodAffinity {
         NAME
     }
 
-    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
+    fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
         let selects = |kind, a: &PodInfo, b: &PodInfo| self.matcher.selecting(kind, a, b).next().is_some();
         // When the last pod that attracts it goes, the pod may be the first of its group.
         let hindered = |other| {

@@ -93,7 +93,7 @@ impl Plugin for PodTopologySpread {
         NAME
     }
 
-    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
+    fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
         let selects = |other: &PodInfo| {
             other.namespace() == pod.namespace() && self.constraints(pod).hard.iter().any(|c| c.selects(pod, other))
         };

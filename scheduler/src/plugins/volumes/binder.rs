@@ -2,13 +2,15 @@
 //!
 //! A choice is assumed from Reserve until the stores show it, or it fails. Every write is conditional, so a forgotten
 //! choice costs another attempt and never gives a volume away twice.
-use super::Storage;
-use super::kinds::{
-    CSIDriver, CSIStorageCapacity, PersistentVolume, PersistentVolumeClaim, SELECTED_NODE, StorageClass,
-};
-use super::matching::{Waiting, suits};
+use super::kinds::{CSIDriver, CSIStorageCapacity, Size};
+use super::matching::Waiting;
+use super::{Storage, key_of};
 use crate::framework::{Handle, Node, Store};
-use crate::plugins::stored::{Index, Writer};
+use crate::plugins::stored::{Index, Writable, Writer};
+use keelson_client::ObjectExt;
+use keelson_machinery::well_known::{BOUND_BY_CONTROLLER, SELECTED_NODE};
+use keelson_volumes::matching::Matcher;
+use keelson_volumes::{Claim, ClaimExt, StorageClass, Volume};
 use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::{HashMap, HashSet};
@@ -19,9 +21,9 @@ use tokio::sync::Notify;
 type Assumed = Arc<Mutex<HashMap<String, Vec<Arc<Choice>>>>>;
 
 struct Choice {
-    claim: Arc<PersistentVolumeClaim>,
+    claim: Arc<Claim>,
     /// `None` to provision one.
-    volume: Option<Arc<PersistentVolume>>,
+    volume: Option<Arc<Volume>>,
     node: Arc<Node>,
     /// Notified when the claim or its volume changes.
     changed: Notify,
@@ -32,7 +34,7 @@ pub struct Reservation(Arc<Choice>, Assumed);
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let (key, mut assumed) = (self.0.claim.metadata.key(), self.1.lock());
+        let (key, mut assumed) = (key_of(&self.0.claim), self.1.lock());
         let mut choices = assumed.remove(&key).unwrap_or_default();
         choices.retain(|choice| !Arc::ptr_eq(choice, &self.0));
         if !choices.is_empty() {
@@ -45,7 +47,7 @@ impl Drop for Reservation {
 pub(super) struct Binder {
     pub storage: Storage,
     /// By [`group_of`].
-    volumes: Index<PersistentVolume>,
+    volumes: Index<Volume>,
     /// By class.
     capacities: Index<CSIStorageCapacity>,
     drivers: Store<CSIDriver>,
@@ -54,11 +56,8 @@ pub(super) struct Binder {
 }
 
 /// The key of the volume's claim, or else its class.
-fn group_of(volume: &PersistentVolume) -> String {
-    match &volume.spec.claim_ref {
-        Some(claim) => format!("{}/{}", claim.namespace, claim.name),
-        None => volume.class().to_owned(),
-    }
+fn group_of(volume: &Volume) -> String {
+    volume.claim_key().unwrap_or_else(|| volume.class().to_owned())
 }
 
 impl Binder {
@@ -91,16 +90,9 @@ impl Binder {
     }
 
     /// Collects what an unbound claim could get.
-    pub fn offers(&self, claim: Arc<PersistentVolumeClaim>, class: Arc<StorageClass>) -> Waiting {
-        let mut choices = self
-            .assumed
-            .lock()
-            .get(&claim.metadata.key())
-            .cloned()
-            .unwrap_or_default();
-        let choice = choices
-            .pop()
-            .filter(|choice| choice.claim.metadata.uid == claim.metadata.uid);
+    pub fn offers(&self, claim: Arc<Claim>, class: Arc<StorageClass>) -> Waiting {
+        let mut choices = self.assumed.lock().get(&key_of(&claim)).cloned().unwrap_or_default();
+        let choice = choices.pop().filter(|choice| choice.claim.uid() == claim.uid());
         let (selected_node, volumes) = match (choice.as_deref(), claim.selected_node()) {
             (
                 Some(Choice {
@@ -117,8 +109,8 @@ impl Binder {
             .get(&class.provisioner)
             .filter(|driver| driver.spec.storage_capacity);
         let capacities = reporting.map(|_| {
-            let mut all = self.capacities.get(claim.class());
-            all.retain(|c| c.maximum_volume_size.or(c.capacity) >= Some(claim.size()));
+            let mut all = self.capacities.get(claim.class().unwrap_or_default());
+            all.retain(|c| c.maximum_volume_size.or(c.capacity) >= Some(Size(claim.request().value())));
             all
         });
         Waiting {
@@ -130,27 +122,28 @@ impl Binder {
         }
     }
 
-    fn volumes_for(&self, claim: &PersistentVolumeClaim) -> Vec<Arc<PersistentVolume>> {
+    fn volumes_for(&self, claim: &Claim) -> Vec<Arc<Volume>> {
+        let matcher = Matcher::new(claim);
         if let Some(reserved) = self
             .volumes
-            .get(&claim.metadata.key())
+            .get(&key_of(&claim))
             .into_iter()
-            .find(|v| suits(v, claim))
+            .find(|v| matcher.may_schedule_on(v))
         {
             return vec![reserved];
         }
         let assumed = self.assumed.lock();
-        let mut free = self.volumes.get(claim.class());
+        let mut free = self.volumes.get(claim.class().unwrap_or_default());
         if !free.is_empty() {
             let taken = assumed.values().flatten().filter_map(|choice| choice.volume.as_ref());
-            let taken: HashSet<_> = taken.map(|volume| &volume.metadata.name).collect();
-            free.retain(|volume| suits(volume, claim) && !taken.contains(&volume.metadata.name));
-            free.sort_by_key(|volume| volume.spec.capacity.storage);
+            let taken: HashSet<_> = taken.map(|volume| volume.name()).collect();
+            free.retain(|volume| matcher.takes_free(volume) && !taken.contains(volume.name()));
+            free.sort_by_cached_key(|volume| volume.size());
         }
         free
     }
 
-    pub fn assume(&self, waiting: &Waiting, volume: Option<&Arc<PersistentVolume>>, node: &Arc<Node>) -> Reservation {
+    pub fn assume(&self, waiting: &Waiting, volume: Option<&Arc<Volume>>, node: &Arc<Node>) -> Reservation {
         let choice = Arc::new(Choice {
             claim: waiting.claim.clone(),
             volume: volume.cloned(),
@@ -159,7 +152,7 @@ impl Binder {
         });
         self.assumed
             .lock()
-            .entry(waiting.claim.metadata.key())
+            .entry(key_of(&waiting.claim))
             .or_default()
             .push(choice.clone());
         Reservation(choice, self.assumed.clone())
@@ -177,14 +170,10 @@ impl Binder {
         Ok(())
     }
 
-    async fn write_claim_ref(
-        &self,
-        volume: &Arc<PersistentVolume>,
-        claim: &PersistentVolumeClaim,
-    ) -> Result<u64, String> {
-        let change = |volume: &PersistentVolume| {
-            if !suits(volume, claim) {
-                return Err(format!("pv {:?} is no longer available", volume.metadata.name));
+    async fn write_claim_ref(&self, volume: &Arc<Volume>, claim: &Claim) -> Result<u64, String> {
+        let change = |volume: &Volume| {
+            if !Matcher::new(claim).may_schedule_on(volume) {
+                return Err(format!("pv {:?} is no longer available", volume.name()));
             }
             let meta = &claim.metadata;
             let mut patch = json!({"spec": {"claimRef": {"apiVersion": "v1", "kind": "PersistentVolumeClaim",
@@ -193,7 +182,7 @@ impl Binder {
             match &volume.spec.claim_ref {
                 Some(to) if to.uid == meta.uid => return Ok(None),
                 Some(_) => {}
-                None => patch["metadata"]["annotations"]["pv.kubernetes.io/bound-by-controller"] = "yes".into(),
+                None => patch["metadata"]["annotations"][BOUND_BY_CONTROLLER] = "yes".into(),
             }
             Ok(Some(patch))
         };
@@ -201,20 +190,20 @@ impl Binder {
             .writer
             .update(volume.clone(), "", &change)
             .await?
-            .metadata
+            .identity()
             .version())
     }
 
     async fn write_selected_node(&self, choice: &Choice) -> Result<u64, String> {
         let patch = json!({"metadata": {"annotations": {SELECTED_NODE: choice.node.name}}});
-        let change = |claim: &PersistentVolumeClaim| {
-            Ok((claim.selected_node().is_none() && claim.spec.volume_name.is_empty()).then(|| patch.clone()))
+        let change = |claim: &Claim| {
+            Ok((claim.selected_node().is_none() && claim.volume_name().is_none()).then(|| patch.clone()))
         };
         Ok(self
             .writer
             .update(choice.claim.clone(), "", &change)
             .await?
-            .metadata
+            .identity()
             .version())
     }
 
@@ -225,29 +214,30 @@ impl Binder {
         let claim = self
             .storage
             .claims
-            .get(&meta.key())
+            .get(&key_of(&choice.claim))
             .filter(|claim| claim.metadata.uid == meta.uid);
-        let claim = claim.ok_or_else(|| gone("persistentvolumeclaim", &meta.name))?;
-        if let Some(name) = choice.volume.as_ref().map(|volume| &volume.metadata.name) {
+        let claim = claim.ok_or_else(|| gone("persistentvolumeclaim", choice.claim.name()))?;
+        if let Some(name) = choice.volume.as_ref().map(|volume| volume.name()) {
             let volume = self
                 .storage
                 .volumes
                 .get(name)
                 .ok_or_else(|| gone("persistentvolume", name))?;
-            if volume.metadata.version() < written {
+            if volume.identity().version() < written {
                 return Ok(false);
             }
             if volume.spec.claim_ref.as_ref().is_none_or(|to| to.uid != meta.uid) {
                 return Err(format!("ClaimRef got reset for pv {name:?}"));
             }
-        } else if claim.metadata.version() >= written && claim.selected_node() != Some(&node.name) {
+        } else if claim.identity().version() >= written && claim.selected_node() != Some(&node.name) {
             // A provisioner removes the annotation to ask for another node.
-            return Err(format!("provisioning failed for PVC {:?}", meta.name));
+            return Err(format!("provisioning failed for PVC {:?}", claim.name()));
         }
-        match self.storage.volumes.get(&claim.spec.volume_name) {
-            Some(volume) if !volume.reaches(&node.labels) => Err(format!(
+        match self.storage.volumes.get(claim.volume_name().unwrap_or_default()) {
+            Some(volume) if !volume.reaches(|key| node.labels.get(key)) => Err(format!(
                 "pv {:?} node affinity doesn't match node {:?}: no matching NodeSelectorTerms",
-                volume.metadata.name, node.name
+                volume.name(),
+                node.name
             )),
             volume => Ok(volume.is_some() && claim.is_bound()),
         }

@@ -1,14 +1,17 @@
 //! VolumeBinding: keeps a pod near its volumes, and binds the claims that wait for their first consumer.
 use super::binder::{Binder, Reservation};
-use super::kinds::{CSIDriver, CSIStorageCapacity, PersistentVolume, PersistentVolumeClaim, StorageClass};
+use super::kinds::{CSIDriver, CSIStorageCapacity};
 use super::matching::{Choices, Demands};
-use super::{changes_own_claim, claims_of, frees_volumes};
+use super::{changes_own_claim, claims_of, frees_volumes, key_of};
 use crate::framework::{
     Candidates, Cluster, ClusterEvent, Code, CycleState, Feasible, Handle, NodeInfo, Plugin, PodInfo, Rejection,
     Verdict,
 };
-use crate::plugins::stored::{changes_topology, written};
+use crate::plugins::stored::{changes_topology, not_owned, written};
 use async_trait::async_trait;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use keelson_client::ObjectExt;
+use keelson_volumes::{Claim, ClaimExt, StorageClass, Volume};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,7 +30,7 @@ impl VolumeBinding {
         }
     }
 
-    fn usable_claim(&self, pod: &PodInfo, name: &str, ephemeral: bool) -> Result<Arc<PersistentVolumeClaim>, String> {
+    fn usable_claim(&self, pod: &PodInfo, name: &str, ephemeral: bool) -> Result<Arc<Claim>, String> {
         let claim = self
             .binder
             .storage
@@ -36,17 +39,21 @@ impl VolumeBinding {
                 true => format!("waiting for ephemeral volume controller to create the persistentvolumeclaim {name:?}"),
                 false => not_found,
             })?;
-        if claim.status.phase == "Lost" {
-            let volume = &claim.spec.volume_name;
+        if claim.phase() == "Lost" {
+            let volume = claim.volume_name().unwrap_or_default();
             return Err(format!(
                 "persistentvolumeclaim {name:?} bound to non-existent persistentvolume {volume:?}"
             ));
         }
-        if claim.metadata.deletion_timestamp.is_some() {
+        if claim.is_deleting() {
             return Err(format!("persistentvolumeclaim {name:?} is being deleted"));
         }
-        if ephemeral {
-            claim.metadata.check_owner("PVC", pod)?;
+        let owner = ObjectMeta {
+            uid: Some(pod.uid().to_owned()),
+            ..ObjectMeta::default()
+        };
+        if ephemeral && !claim.is_controlled_by(&owner) {
+            return Err(not_owned("PVC", &key_of(&claim), pod));
         }
         Ok(claim)
     }
@@ -56,23 +63,21 @@ impl VolumeBinding {
         let (storage, mut demands) = (&self.binder.storage, Demands::default());
         for claim in claims.collect::<Result<Vec<_>, _>>()? {
             if claim.is_bound() {
-                demands.bound.push(storage.volumes.get(&claim.spec.volume_name));
-            } else if demands
-                .waiting
-                .iter()
-                .all(|known| known.claim.metadata.name != claim.metadata.name)
-            {
+                demands
+                    .bound
+                    .push(storage.volumes.get(claim.volume_name().unwrap_or_default()));
+            } else if demands.waiting.iter().all(|known| known.claim.name() != claim.name()) {
                 let class = storage
                     .classes
-                    .get(claim.class())
-                    .filter(|class| class.waits_for_consumer() && claim.spec.volume_name.is_empty())
+                    .get(claim.class().unwrap_or_default())
+                    .filter(|class| class.waits_for_consumer() && claim.volume_name().is_none())
                     .ok_or("pod has unbound immediate PersistentVolumeClaims")?;
                 demands.waiting.push(self.binder.offers(claim, class));
             }
         }
         demands
             .waiting
-            .sort_by_key(|w| w.selected_node.is_none().then(|| w.claim.size()));
+            .sort_by_key(|w| w.selected_node.is_none().then(|| w.claim.request()));
         Ok(demands)
     }
 }
@@ -91,10 +96,13 @@ impl Plugin for VolumeBinding {
         NAME
     }
 
-    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
-        if let Some((old, new)) = event.object::<PersistentVolume>() {
+    fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
+        if let Some((old, new)) = event.object::<Volume>() {
             return old.into_iter().chain(new).any(|volume| match &volume.spec.claim_ref {
-                Some(to) => to.namespace == pod.namespace() && claims_of(pod).any(|(name, _)| name == to.name),
+                Some(to) => {
+                    to.namespace.as_deref() == Some(pod.namespace())
+                        && claims_of(pod).any(|(name, _)| Some(name) == to.name.as_deref())
+                }
                 None => true,
             });
         }

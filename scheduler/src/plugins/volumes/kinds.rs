@@ -1,20 +1,14 @@
 //! The fields of storage objects that scheduling reads.
-use crate::framework::{Labels, NodeSelector};
-use crate::plugins::stored::{Meta, Writable, api_structs, kinds, or_empty};
+use crate::framework::Kind;
+use crate::plugins::stored::{Identity, Writable, api_structs, kinds, or_empty};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use keelson_client::ObjectExt;
 use keelson_machinery::labels::Selector;
 use keelson_machinery::quantity::Quantity;
+use keelson_volumes::{Claim, StorageClass, Volume};
 use serde::Deserialize;
 
-/// On a claim: tells the provisioner where the volume is needed.
-pub const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
-const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
-/// Overrides `spec.storageClassName`.
-const LEGACY_CLASS: &str = "volume.beta.kubernetes.io/storage-class";
-
 kinds! {
-    PersistentVolumeClaim at "/api/v1/persistentvolumeclaims",
-    PersistentVolume at "/api/v1/persistentvolumes",
     StorageClass at "/apis/storage.k8s.io/v1/storageclasses",
     CSIDriver at "/apis/storage.k8s.io/v1/csidrivers",
     CSINode at "/apis/storage.k8s.io/v1/csinodes",
@@ -23,81 +17,6 @@ kinds! {
 }
 
 api_structs! {
-    pub struct PersistentVolumeClaim {
-        pub metadata: Meta,
-        pub spec: ClaimSpec,
-        pub status: Status,
-    }
-
-    pub struct ClaimSpec {
-        pub access_modes: Vec<String>,
-        pub resources: Resources,
-        pub selector: Option<Matcher>,
-        storage_class_name: String,
-        pub volume_attributes_class_name: String,
-        pub volume_mode: Mode,
-        pub volume_name: String,
-    }
-
-    pub struct Resources {
-        pub requests: Amounts,
-    }
-
-    pub struct Amounts {
-        pub storage: Size,
-    }
-
-    pub struct Status {
-        pub phase: String,
-    }
-
-    pub struct PersistentVolume {
-        pub metadata: Meta,
-        pub spec: VolumeSpec,
-        pub status: Status,
-    }
-
-    pub struct VolumeSpec {
-        pub access_modes: Vec<String>,
-        pub capacity: Amounts,
-        pub claim_ref: Option<ClaimRef>,
-        pub csi: Option<CsiSource>,
-        node_affinity: Affinity,
-        storage_class_name: String,
-        pub volume_attributes_class_name: String,
-        pub volume_mode: Mode,
-    }
-
-    pub struct ClaimRef {
-        pub namespace: String,
-        pub name: String,
-        pub uid: String,
-    }
-
-    pub struct CsiSource {
-        pub driver: String,
-        pub volume_handle: String,
-    }
-
-    struct Affinity {
-        required: Option<NodeSelector>,
-    }
-
-    pub struct StorageClass {
-        pub provisioner: String,
-        volume_binding_mode: String,
-        allowed_topologies: Vec<Topology>,
-    }
-
-    struct Topology {
-        match_label_expressions: Vec<Expression>,
-    }
-
-    struct Expression {
-        key: String,
-        values: Vec<String>,
-    }
-
     pub struct CSIDriver {
         pub spec: DriverSpec,
     }
@@ -146,17 +65,10 @@ api_structs! {
     }
 }
 
-#[derive(Debug, Default, PartialEq, Deserialize)]
-pub enum Mode {
-    Block,
-    #[default]
-    Filesystem,
-}
-
 /// A quantity in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "String")]
-pub struct Size(i64);
+pub struct Size(pub i64);
 
 impl TryFrom<String> for Size {
     type Error = String;
@@ -182,84 +94,41 @@ impl Matcher {
     }
 }
 
-impl PersistentVolumeClaim {
-    pub fn class(&self) -> &str {
-        self.metadata
-            .annotations
-            .get(LEGACY_CLASS)
-            .unwrap_or(&self.spec.storage_class_name)
-    }
-
-    pub fn size(&self) -> Size {
-        self.spec.resources.requests.storage
-    }
-
-    pub fn is_bound(&self) -> bool {
-        !self.spec.volume_name.is_empty() && self.metadata.annotations.contains_key(BIND_COMPLETED)
-    }
-
-    pub fn selected_node(&self) -> Option<&str> {
-        self.metadata.annotations.get(SELECTED_NODE).map(String::as_str)
+impl Kind for Claim {
+    const KIND: &'static str = "PersistentVolumeClaim";
+    const PATH: &'static str = "/api/v1/persistentvolumeclaims";
+    fn trim(&mut self) {
+        self.metadata.managed_fields = None;
     }
 }
 
-impl Writable for PersistentVolumeClaim {
-    fn meta(&self) -> &Meta {
-        &self.metadata
+impl Kind for Volume {
+    const KIND: &'static str = "PersistentVolume";
+    const PATH: &'static str = "/api/v1/persistentvolumes";
+    fn trim(&mut self) {
+        self.metadata.managed_fields = None;
+    }
+}
+
+impl Writable for Claim {
+    fn identity(&self) -> Identity<'_> {
+        Identity::from(&self.metadata)
     }
     fn path(&self) -> String {
-        let Meta { namespace, name, .. } = &self.metadata;
-        format!("/api/v1/namespaces/{namespace}/persistentvolumeclaims/{name}")
+        format!(
+            "/api/v1/namespaces/{}/persistentvolumeclaims/{}",
+            self.namespace(),
+            self.name()
+        )
     }
 }
 
-impl PersistentVolume {
-    pub fn class(&self) -> &str {
-        self.metadata
-            .annotations
-            .get(LEGACY_CLASS)
-            .unwrap_or(&self.spec.storage_class_name)
-    }
-
-    /// Whether a node with these labels can use the volume.
-    pub fn reaches(&self, node: &Labels) -> bool {
-        self.spec
-            .node_affinity
-            .required
-            .as_ref()
-            .is_none_or(|terms| terms.matches_labels(node))
-    }
-
-    pub fn is_reserved_for(&self, claim: &Meta) -> bool {
-        self.spec.claim_ref.as_ref().is_some_and(|to| {
-            to.name == claim.name && to.namespace == claim.namespace && (to.uid.is_empty() || to.uid == claim.uid)
-        })
-    }
-}
-
-impl Writable for PersistentVolume {
-    fn meta(&self) -> &Meta {
-        &self.metadata
+impl Writable for Volume {
+    fn identity(&self) -> Identity<'_> {
+        Identity::from(&self.metadata)
     }
     fn path(&self) -> String {
-        format!("/api/v1/persistentvolumes/{}", self.metadata.name)
-    }
-}
-
-impl StorageClass {
-    pub fn waits_for_consumer(&self) -> bool {
-        self.volume_binding_mode == "WaitForFirstConsumer"
-    }
-
-    /// Whether the class can make a volume for a node with these labels.
-    pub fn provisions_for(&self, node: &Labels) -> bool {
-        let holds = |e: &Expression| {
-            node.get(&e.key)
-                .is_some_and(|value| e.values.iter().any(|v| v == value))
-        };
-        let mut terms = self.allowed_topologies.iter().map(|term| &term.match_label_expressions);
-        !matches!(self.provisioner.as_str(), "" | "kubernetes.io/no-provisioner")
-            && (self.allowed_topologies.is_empty() || terms.any(|all| !all.is_empty() && all.iter().all(holds)))
+        format!("/api/v1/persistentvolumes/{}", self.name())
     }
 }
 

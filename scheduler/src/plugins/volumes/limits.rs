@@ -1,10 +1,12 @@
 //! NodeVolumeLimits: a CSI driver attaches only so many volumes to a node.
-use super::kinds::{CSINode, PersistentVolumeClaim, VolumeAttachment};
-use super::{Storage, changes_own_claim, claims_of, frees_volumes};
+use super::kinds::{CSINode, VolumeAttachment};
+use super::{Storage, changes_own_claim, claims_of, frees_volumes, key_of};
 use crate::framework::{
     Candidates, Cluster, ClusterEvent, CycleState, Handle, NodeInfo, Plugin, PodInfo, Rejection, Store, Verdict,
 };
 use crate::plugins::stored::Index;
+use keelson_client::ObjectExt;
+use keelson_volumes::{Claim, ClaimExt};
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -40,18 +42,23 @@ impl NodeVolumeLimits {
         }
     }
 
-    fn claimed(&self, claim: &PersistentVolumeClaim) -> Option<Disk> {
-        let Some(volume) = self.storage.volumes.get(&claim.spec.volume_name) else {
-            let driver = self.storage.classes.get(claim.class())?.provisioner.clone();
+    fn claimed(&self, claim: &Claim) -> Option<Disk> {
+        let Some(volume) = self.storage.volumes.get(claim.volume_name().unwrap_or_default()) else {
+            let driver = self
+                .storage
+                .classes
+                .get(claim.class().unwrap_or_default())?
+                .provisioner
+                .clone();
             return Some(Disk {
                 driver,
-                id: DiskId::Claim(claim.metadata.key()),
+                id: DiskId::Claim(key_of(&claim)),
             });
         };
-        let csi = volume.spec.csi.as_ref()?;
+        let (driver, handle) = volume.csi()?;
         Some(Disk {
-            driver: csi.driver.clone(),
-            id: DiskId::Handle(csi.volume_handle.clone()),
+            driver: driver.to_owned(),
+            id: DiskId::Handle(handle.to_owned()),
         })
     }
 
@@ -62,7 +69,7 @@ impl NodeVolumeLimits {
             .get(&attachment.spec.source.persistent_volume_name)?;
         Some(Disk {
             driver: attachment.spec.attacher.clone(),
-            id: DiskId::Handle(volume.spec.csi.as_ref()?.volume_handle.clone()),
+            id: DiskId::Handle(volume.csi()?.1.to_owned()),
         })
     }
 
@@ -76,7 +83,7 @@ impl Plugin for NodeVolumeLimits {
         NAME
     }
 
-    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
+    fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
         changes_own_claim(pod, event)
             || frees_volumes(event)
             || event.object::<CSINode>().is_some()

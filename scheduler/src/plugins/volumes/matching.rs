@@ -1,6 +1,8 @@
 //! Decides where a pod's claims get their volumes from on one node. It reads no store.
-use super::kinds::{CSIStorageCapacity, PersistentVolume, PersistentVolumeClaim, StorageClass};
+use super::kinds::CSIStorageCapacity;
 use crate::framework::Node;
+use keelson_client::ObjectExt;
+use keelson_volumes::{Claim, ClaimExt, StorageClass, Volume};
 use smallvec::SmallVec;
 use std::sync::Arc;
 
@@ -13,46 +15,30 @@ const NO_VOLUME: &str = "node(s) unavailable due to one or more pvc(s) bound to 
 #[derive(Default)]
 pub struct Demands {
     /// The volume of each bound claim, if it exists.
-    pub bound: Vec<Option<Arc<PersistentVolume>>>,
+    pub bound: Vec<Option<Arc<Volume>>>,
     /// Those with a selected node come first, then the smallest.
     pub waiting: Vec<Waiting>,
 }
 
 /// A claim that waits for its first consumer.
 pub struct Waiting {
-    pub claim: Arc<PersistentVolumeClaim>,
+    pub claim: Arc<Claim>,
     pub class: Arc<StorageClass>,
     pub selected_node: Option<String>,
     /// The volumes that suit the claim, smallest first.
-    pub volumes: Vec<Arc<PersistentVolume>>,
+    pub volumes: Vec<Arc<Volume>>,
     /// The capacities that are large enough; `None` if the driver reports none.
     pub capacities: Option<Vec<Arc<CSIStorageCapacity>>>,
 }
 
 /// For each waiting claim an existing volume, or `None` to provision one.
-pub type Choices<'a> = SmallVec<[Option<&'a Arc<PersistentVolume>>; 2]>;
-
-/// Whether the claim may be bound to the volume, wherever that is.
-pub fn suits(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> bool {
-    let (offer, wish) = (&volume.spec, &claim.spec);
-    let label = |key: &str| volume.metadata.labels.get(key).map(String::as_str);
-    let is_on_offer = offer.claim_ref.is_none()
-        && volume.status.phase == "Available"
-        && wish.selector.as_ref().is_none_or(|selector| selector.matches(label))
-        && wish.access_modes.iter().all(|mode| offer.access_modes.contains(mode));
-    (is_on_offer || volume.is_reserved_for(&claim.metadata))
-        && volume.class() == claim.class()
-        && offer.capacity.storage >= claim.size()
-        && offer.volume_mode == wish.volume_mode
-        && offer.volume_attributes_class_name == wish.volume_attributes_class_name
-        && volume.metadata.deletion_timestamp.is_none()
-}
+pub type Choices<'a> = SmallVec<[Option<&'a Arc<Volume>>; 2]>;
 
 impl Demands {
     /// Fails with the reasons why the node does not do.
     pub fn on(&self, node: &Node) -> Result<Choices<'_>, [Option<&'static str>; 2]> {
         let conflict = self.bound.iter().find_map(|volume| match volume {
-            Some(volume) => (!volume.reaches(&node.labels)).then_some(NODE_CONFLICT),
+            Some(volume) => (!volume.reaches(|key| node.labels.get(key))).then_some(NODE_CONFLICT),
             None => Some(NO_VOLUME),
         });
         match (conflict, self.choose(node)) {
@@ -72,11 +58,11 @@ impl Demands {
         }
         let mut choices = Choices::new();
         for waiting in &self.waiting {
-            let is_taken = |name: &str| choices.iter().flatten().any(|taken| taken.metadata.name == name);
+            let is_taken = |name: &str| choices.iter().flatten().any(|taken| taken.name() == name);
             let volume = waiting
                 .volumes
                 .iter()
-                .find(|v| v.reaches(&node.labels) && !is_taken(&v.metadata.name));
+                .find(|v| v.reaches(|key| node.labels.get(key)) && !is_taken(v.name()));
             if volume.is_none() {
                 waiting.check_provisioning(node)?;
             }
@@ -88,7 +74,7 @@ impl Demands {
 
 impl Waiting {
     fn check_provisioning(&self, node: &Node) -> Result<(), &'static str> {
-        if !self.class.provisions_for(&node.labels) {
+        if !self.class.provisions_for(|key| node.labels.get(key)) {
             return Err(BIND_CONFLICT);
         }
         let Some(capacities) = &self.capacities else {

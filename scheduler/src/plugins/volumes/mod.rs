@@ -9,14 +9,15 @@ pub mod zone;
 
 use super::stored::written;
 use crate::framework::{ClusterEvent, Handle, PodInfo, PodVolume, Store};
-use kinds::{PersistentVolume, PersistentVolumeClaim, StorageClass};
+use keelson_client::ObjectExt;
+use keelson_volumes::{Claim, ClaimExt, StorageClass, Volume};
 use std::sync::Arc;
 
 /// The objects that all of them read.
 #[derive(Clone)]
 struct Storage {
-    claims: Store<PersistentVolumeClaim>,
-    volumes: Store<PersistentVolume>,
+    claims: Store<Claim>,
+    volumes: Store<Volume>,
     classes: Store<StorageClass>,
 }
 
@@ -29,7 +30,7 @@ impl Storage {
         }
     }
 
-    fn claim(&self, pod: &PodInfo, name: &str) -> Result<Arc<PersistentVolumeClaim>, String> {
+    fn claim(&self, pod: &PodInfo, name: &str) -> Result<Arc<Claim>, String> {
         let claim = self.claims.get(&format!("{}/{name}", pod.namespace()));
         claim.ok_or_else(|| format!("persistentvolumeclaim {name:?} not found"))
     }
@@ -49,11 +50,15 @@ fn named_claims(pod: &PodInfo) -> impl Iterator<Item = &str> {
 }
 
 fn changes_own_claim(pod: &PodInfo, event: &ClusterEvent) -> bool {
-    written::<PersistentVolumeClaim>(event).is_some_and(|claim| {
-        claim.metadata.namespace == pod.namespace() && claims_of(pod).any(|(name, _)| name == claim.metadata.name)
+    written::<Claim>(event).is_some_and(|claim| {
+        claim.namespace() == pod.namespace() && claims_of(pod).any(|(name, _)| name == claim.name())
     })
 }
 
 fn frees_volumes(event: &ClusterEvent) -> bool {
     matches!(event, ClusterEvent::AssignedPodRemoved(other) if !other.volumes().is_empty())
+}
+
+fn key_of(claim: &Claim) -> String {
+    claim.sibling(claim.name())
 }

@@ -4,6 +4,8 @@ use crate::framework::{
     Candidates, Cluster, ClusterEvent, CycleState, Handle, NodeInfo, Plugin, PodInfo, PodVolume, Rejection, Verdict,
 };
 use k8s_openapi::api::core::v1::Volume;
+use keelson_client::ObjectExt;
+use keelson_volumes::ClaimExt;
 
 pub const NAME: &str = "VolumeRestrictions";
 const IN_USE: &str =
@@ -61,7 +63,7 @@ impl Plugin for VolumeRestrictions {
         NAME
     }
 
-    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
+    fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
         changes_own_claim(pod, event) || frees_volumes(event) || matches!(event, ClusterEvent::NodeAdded(_))
     }
 
@@ -72,9 +74,7 @@ impl Plugin for VolumeRestrictions {
                 .0
                 .claim(pod, name)
                 .map_err(|why| Rejection::unresolvable(NAME, why))?;
-            if claim.spec.access_modes.iter().any(|mode| mode == "ReadWriteOncePod")
-                && !exclusive.claims.contains(&claim.metadata.name)
-            {
+            if claim.has_mode("ReadWriteOncePod") && exclusive.claims.iter().all(|known| known != name) {
                 exclusive.claims.push(name.to_owned());
                 exclusive.uses += isize::from(cluster.claim_users(pod.namespace(), name) > 0);
             }

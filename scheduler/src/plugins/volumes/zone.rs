@@ -1,10 +1,11 @@
 //! VolumeZone: keeps a pod in the zones and regions that the labels of its volumes name.
-use super::kinds::{PersistentVolume, StorageClass};
 use super::{Storage, changes_own_claim, named_claims};
 use crate::framework::{
     Candidates, Cluster, ClusterEvent, CycleState, Handle, NodeInfo, Plugin, PodInfo, Rejection, Verdict,
 };
 use crate::plugins::stored::{changes_topology, written};
+use keelson_client::ObjectExt;
+use keelson_volumes::{ClaimExt, StorageClass, Volume};
 use std::sync::Arc;
 
 pub const NAME: &str = "VolumeZone";
@@ -32,9 +33,12 @@ impl VolumeZone {
     }
 
     /// A claim that waits for its first consumer has none.
-    fn volume(&self, pod: &PodInfo, claim: &str) -> Result<Option<Arc<PersistentVolume>>, String> {
+    fn volume(&self, pod: &PodInfo, claim: &str) -> Result<Option<Arc<Volume>>, String> {
         let claim = self.0.claim(pod, claim)?;
-        match (claim.spec.volume_name.as_str(), claim.class()) {
+        match (
+            claim.volume_name().unwrap_or_default(),
+            claim.class().unwrap_or_default(),
+        ) {
             ("", "") => Err("PersistentVolumeClaim had no pv name and storageClass name".into()),
             ("", class) => match self.0.classes.get(class) {
                 Some(class) if class.waits_for_consumer() => Ok(None),
@@ -51,15 +55,9 @@ impl VolumeZone {
     }
 }
 
-fn constraints(volume: &PersistentVolume) -> impl Iterator<Item = Constraint> {
+fn constraints(volume: &Volume) -> impl Iterator<Item = Constraint> {
     LABELS.into_iter().filter_map(|(key, fallback)| {
-        let values: Vec<_> = volume
-            .metadata
-            .labels
-            .get(key)?
-            .split("__")
-            .map(str::to_owned)
-            .collect();
+        let values: Vec<_> = volume.label(key)?.split("__").map(str::to_owned).collect();
         (!values.iter().any(String::is_empty)).then_some(Constraint { key, fallback, values })
     })
 }
@@ -69,10 +67,10 @@ impl Plugin for VolumeZone {
         NAME
     }
 
-    fn may_help(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
+    fn queueing_hint(&self, pod: &PodInfo, event: &ClusterEvent) -> bool {
         changes_own_claim(pod, event)
             || changes_topology(event)
-            || written::<PersistentVolume>(event).is_some()
+            || written::<Volume>(event).is_some()
             || written::<StorageClass>(event).is_some()
     }
 

@@ -2,12 +2,13 @@
 use super::{TIMEOUT, is_final, requests};
 use crate::plugins::within;
 use crate::pod::PodExt;
-use crate::volumes::external::api::{self, storage_bytes};
+use crate::volumes::external::api;
 use crate::volumes::external::plugin::Job;
 use crate::{Error, Result};
 use k8s_openapi::api::core::v1::ObjectReference;
-use keelson_machinery::tree::{items, text};
+use k8s_openapi::api::core::v1::PersistentVolumeClaimCondition;
 use keelson_proto_node::csi::Feature;
+use keelson_volumes::{Claim, ClaimExt};
 use serde_json::{Value, json};
 use tonic::Code;
 
@@ -25,29 +26,39 @@ enum Due {
     Expand,
 }
 
-fn due(claim: &Value, volume_bytes: i64, node_bytes: i64) -> Due {
-    let status = &claim["status"];
-    let reported = storage_bytes(&status["capacity"]) >= volume_bytes;
-    let shared = items(&claim["spec"]["accessModes"])
-        .iter()
-        .any(|m| m == "ReadWriteMany");
-    let required = claim["metadata"]["annotations"][NOT_REQUIRED].is_null();
-    match text(&status["allocatedResourceStatuses"]["storage"]) {
+fn due(claim: &Claim, volume_bytes: i64, node_bytes: i64) -> Due {
+    let reported = claim.capacity().value() >= volume_bytes;
+    let shared = claim.has_mode("ReadWriteMany");
+    let required = keelson_client::ObjectExt::annotation(claim, NOT_REQUIRED).is_none();
+    let state = claim
+        .status
+        .as_ref()
+        .and_then(|status| status.allocated_resource_statuses.as_ref()?.get("storage"));
+    match state.map_or("", String::as_str) {
         "NodeResizePending" | IN_PROGRESS => Due::ExpandAndReport,
         // Older resizers only set the condition.
-        "" if !reported && items(&status["conditions"]).iter().any(|c| c["type"] == PENDING) => Due::ExpandAndReport,
+        "" if !reported && conditions(claim).any(|c| c.type_ == PENDING) => Due::ExpandAndReport,
         "" if reported && shared && required && node_bytes < volume_bytes => Due::Expand,
         _ => Due::Nothing,
     }
 }
 
-fn conditions_without(claim: &Value, types: &[&str]) -> Vec<Value> {
-    let all = items(&claim["status"]["conditions"]).iter();
-    all.filter(|c| !types.contains(&text(&c["type"]))).cloned().collect()
+fn conditions(claim: &Claim) -> impl Iterator<Item = &PersistentVolumeClaimCondition> {
+    claim
+        .status
+        .iter()
+        .flat_map(|status| status.conditions.iter().flatten())
+}
+
+fn conditions_without(claim: &Claim, types: &[&str]) -> Vec<Value> {
+    conditions(claim)
+        .filter(|c| !types.contains(&c.type_.as_str()))
+        .map(|c| json!(c))
+        .collect()
 }
 
 /// The change of the claim's status after a final error.
-fn failed(claim: &Value, error: &Error) -> Value {
+fn failed(claim: &Claim, error: &Error) -> Value {
     let infeasible =
         matches!(error, Error::Cri(s) if [Code::InvalidArgument, Code::OutOfRange, Code::NotFound].contains(&s.code()));
     let mut conditions = conditions_without(claim, &[FAILED]);
@@ -67,8 +78,8 @@ fn failed(claim: &Value, error: &Error) -> Value {
 
 /// Expands the volume if that is due.
 pub async fn run(job: &mut Job<'_>) -> Result<()> {
-    let capacity = job.source.volume["spec"]["capacity"].clone();
-    let bytes = storage_bytes(&capacity);
+    let capacity = job.source.volume.as_ref().map(|volume| volume.spec.capacity.clone());
+    let bytes = keelson_volumes::storage(capacity.as_ref()).value();
     let report = match due(&job.source.claim, bytes, job.record.size_bytes) {
         Due::Nothing => return Ok(()),
         due => due == Due::ExpandAndReport,
@@ -125,10 +136,14 @@ pub async fn run(job: &mut Job<'_>) -> Result<()> {
 
 /// Patches the claim's status, unless the claim has changed since it was read.
 async fn write(job: &mut Job<'_>, status: Value) -> Result<()> {
-    let meta = &job.source.claim["metadata"];
-    let path = format!("{}/status", api::claim_path(job.pod.namespace(), text(&meta["name"])));
-    let patch = json!({"metadata": {"resourceVersion": meta["resourceVersion"]}, "status": status});
-    job.source.claim = api::patch(job.agent, &path, patch).await?;
+    let meta = &job.source.claim.metadata;
+    let path = format!(
+        "{}/status",
+        api::claim_path(job.pod.namespace(), meta.name.as_deref().unwrap_or_default())
+    );
+    let patch = json!({"metadata": {"resourceVersion": meta.resource_version}, "status": status});
+    let written = api::patch(job.agent, &path, patch).await?;
+    job.source.claim = keelson_client::json::decode(&path, written.to_string().as_bytes())?;
     Ok(())
 }
 
@@ -143,7 +158,7 @@ fn announce(job: &Job<'_>, kind: &str, reason: &str, outcome: &str, detail: &str
         kind: Some("PersistentVolumeClaim".into()),
         namespace: Some(job.pod.namespace().to_owned()),
         name: job.record.claim.clone(),
-        uid: Some(text(&job.source.claim["metadata"]["uid"]).to_owned()),
+        uid: job.source.claim.metadata.uid.clone(),
         ..Default::default()
     };
     job.agent.event(job.pod, None, kind, reason, &message);
@@ -169,7 +184,8 @@ mod tests {
         ] {
             let claim = json!({"spec": {"accessModes": [mode]}, "status": {"capacity": {"storage": reported},
                 "conditions": [{"type": condition}], "allocatedResourceStatuses": {"storage": state}}});
-            assert_eq!(due(&claim, 2, on_node), expected, "{claim}");
+            let typed = keelson_client::json::from_value(claim.clone()).unwrap_or_default();
+            assert_eq!(due(&typed, 2, on_node), expected, "{claim}");
         }
     }
 }

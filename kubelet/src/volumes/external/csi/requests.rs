@@ -38,7 +38,7 @@ pub fn check_lifecycle(record: &Record, driver: &Value) -> Result<(), String> {
 
 /// Applies the driver's `fsGroupPolicy`.
 pub fn ownership(source: &Source, features: &[Feature]) -> Ownership {
-    let exclusive = source.volume.is_null() || source.has_mode("ReadWriteOnce") || source.has_mode("ReadWriteOncePod");
+    let exclusive = source.volume.is_none() || source.has_mode("ReadWriteOnce") || source.has_mode("ReadWriteOncePod");
     match text(&source.driver["fsGroupPolicy"]) {
         _ if features.contains(&Feature::VolumeMountGroup) => Ownership::Unchanged,
         "None" => Ownership::Unchanged,
@@ -60,7 +60,7 @@ fn access_mode(mode: &str, features: &[Feature]) -> Mode {
 
 fn capability(job: &Job<'_>, features: &[Feature]) -> pb::VolumeCapability {
     let group = fs_group(job.pod).filter(|_| features.contains(&Feature::VolumeMountGroup));
-    let mode = access_mode(text(&job.source.volume["spec"]["accessModes"][0]), features);
+    let mode = access_mode(job.source.access_modes().first().map_or("", String::as_str), features);
     pb::VolumeCapability {
         block: job.record.block.then_some(pb::Empty {}),
         mount: (!job.record.block).then(|| pb::MountVolume {
@@ -198,7 +198,7 @@ mod tests {
         ] {
             let source = Source {
                 fields: json!({"fsType": fs_type}),
-                volume: json!({"spec": {"accessModes": [mode]}}),
+                volume: serde_json::from_value(json!({"spec": {"accessModes": [mode]}})).ok(),
                 driver: json!({"fsGroupPolicy": policy}),
                 ..Default::default()
             };

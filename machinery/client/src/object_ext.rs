@@ -1,16 +1,19 @@
 //! Short forms for reading and changing metadata.
+use crate::DeleteParams;
+use crate::informer::HasMeta;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use keelson_client::DeleteParams;
-use keelson_client::informer::HasMeta;
 
 /// Accessors for any object. An absent name, namespace or uid is the empty string.
-pub trait Meta: HasMeta {
+pub trait ObjectExt: HasMeta {
+    /// `metadata.name`.
     fn name(&self) -> &str {
         self.meta().name.as_deref().unwrap_or_default()
     }
+    /// `metadata.namespace`.
     fn namespace(&self) -> &str {
         self.meta().namespace.as_deref().unwrap_or_default()
     }
+    /// `metadata.uid`.
     fn uid(&self) -> &str {
         self.meta().uid.as_deref().unwrap_or_default()
     }
@@ -18,22 +21,31 @@ pub trait Meta: HasMeta {
     fn sibling(&self, name: &str) -> String {
         format!("{}/{name}", self.namespace())
     }
+    /// Whether its deletion has begun.
     fn is_deleting(&self) -> bool {
         self.meta().deletion_timestamp.is_some()
     }
+    /// Whether `owner` is its controller.
     fn is_controlled_by(&self, owner: &ObjectMeta) -> bool {
-        super::owner::controller_of(self.meta()).is_some_and(|r| Some(&r.uid) == owner.uid.as_ref())
+        let mut owners = self.meta().owner_references.iter().flatten();
+        owners
+            .find(|r| r.controller == Some(true))
+            .is_some_and(|r| Some(&r.uid) == owner.uid.as_ref())
     }
+    /// The value of a label.
     fn label(&self, key: &str) -> Option<&str> {
         self.meta().labels.as_ref()?.get(key).map(String::as_str)
     }
+    /// The value of an annotation.
     fn annotation(&self, key: &str) -> Option<&str> {
         self.meta().annotations.as_ref()?.get(key).map(String::as_str)
     }
+    /// Sets an annotation.
     fn annotate(&mut self, key: &str, value: &str) {
         let annotations = self.meta_mut().annotations.get_or_insert_default();
         annotations.insert(key.to_owned(), value.to_owned());
     }
+    /// Whether it has this finalizer.
     fn has_finalizer(&self, finalizer: &str) -> bool {
         self.meta().finalizers.iter().flatten().any(|f| f == finalizer)
     }
@@ -58,4 +70,4 @@ pub trait Meta: HasMeta {
     }
 }
 
-impl<K: HasMeta> Meta for K {}
+impl<K: HasMeta> ObjectExt for K {}
