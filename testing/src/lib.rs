@@ -1,6 +1,6 @@
-//! Fixtures for tests of packets: threads with a network namespace of their own, and a mock API.
+//! Fixtures for tests: an API server in memory, and threads with a network namespace of their own.
 //!
-//! Only tests depend on this crate, so it panics on every failure. It needs root. The namespaces have no names: a killed
+//! Only tests depend on this crate, so it panics on every failure. The namespaces need root. They have no names: a killed
 //! test leaves nothing behind.
 #![allow(clippy::unwrap_used)]
 

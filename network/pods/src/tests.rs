@@ -4,7 +4,6 @@ use crate::{Options, Task, cni, firewall, tool};
 use keelson_testing::{Api, Machine, PATIENCE, eventually};
 use serde_json::{Value, json};
 use std::io::{Read, Write};
-use std::sync::Arc;
 use std::thread::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -113,7 +112,7 @@ impl Node {
         Node { n, host, pod }
     }
 
-    fn start(&self, api: &Arc<Api>) -> Running {
+    fn start(&self, api: &Api) -> Running {
         Running::on(&self.host, |stop| crate::run(options(self.n), api.client(), stop))
     }
 
@@ -161,8 +160,8 @@ impl Node {
     }
 }
 
-fn network() -> (Machine, Arc<Api>, [Node; 3]) {
-    let (router, api) = (machine(), Arc::<Api>::default());
+fn network() -> (Machine, Api, [Node; 3]) {
+    let (router, api) = (machine(), Api::default());
     router.ip("link add lan address 02:00:00:00:00:01 type bridge\nlink set lan up");
     let nodes = [1, 2, 3].map(|n| Node::new(&router, &api, n));
     (router, api, nodes)
@@ -236,13 +235,13 @@ fn what_others_delete_is_written_again() {
 fn a_deleted_node_loses_its_routes_and_its_way_into_the_tunnel() {
     let (_router, api, [a, _b, c]) = network();
     // Node 3 has an API of its own, so it goes on sending after its deletion.
-    let stale = Arc::<Api>::default();
+    let stale = Api::default();
     for (api, n) in [(&stale, 1), (&stale, 3), (&api, 4), (&api, 5)] {
         api.put("nodes", &format!("n{n}"), node_object(n));
     }
     let (running, _stale) = (a.start(&api), c.start(&stale));
     a.answers(&c.pod);
-    api.delete("nodes", "n3");
+    api.remove("nodes", "n3");
     for trace in ["10.244.3.0", "fd00:0:0:3:", "198.51.100.3", "0e:00:0a:f4:03:00"] {
         a.wait_for(trace, false);
     }
@@ -254,12 +253,12 @@ fn a_deleted_node_loses_its_routes_and_its_way_into_the_tunnel() {
     assert!(server.recv(&mut [0; 4]).is_err());
 
     drop(running);
-    api.delete("nodes", "n4");
+    api.remove("nodes", "n4");
     let running = a.start(&api);
     for trace in ["10.244.4.0", "fd00:0:0:4:", "198.51.100.4"] {
         a.wait_for(trace, false);
     }
-    api.delete("nodes", "n5");
+    api.remove("nodes", "n5");
     a.wait_for("tunnel", false);
     a.wait_for("keelson", false);
     api.put("nodes", "n3", node_object(3));
@@ -288,7 +287,7 @@ fn pods_pass_a_foreign_chain_that_drops_and_its_owner_gets_it_back_unchanged() {
         add table inet host
         add chain inet host routed { type filter hook forward priority 0; policy drop; }\n";
     let (_router, api, [a, b, _c]) = network();
-    api.delete("nodes", "n3");
+    api.remove("nodes", "n3");
     let _running = [a.start(&api), b.start(&api)];
     a.host.nft(FOREIGN);
     let before = a.host.nft("list ruleset");

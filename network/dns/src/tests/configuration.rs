@@ -56,7 +56,7 @@ fn plugins_apply_live_and_end_with_their_configmap() {
         assert!(get(8080, "/metrics").await.contains("404"));
         assert!(get(9153, "/metrics").await.contains(r#"rcode="REFUSED""#));
 
-        s.api.delete("configmaps", "coredns");
+        s.api.remove("configmaps", "coredns");
         s.expect(&[("shop.test. A", "NXDomain")]).await;
         assert_ne!(s.lookup("counter.example. A").await, first);
         until("a closed port", async || {

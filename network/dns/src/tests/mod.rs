@@ -118,7 +118,7 @@ async fn upstream(udp: UdpSocket, tcp: TcpListener) {
 /// A server on loopback, with another one upstream at 127.0.0.2.
 struct Served {
     address: SocketAddr,
-    api: Arc<keelson_testing::Api>,
+    api: keelson_testing::Api,
     options: Options,
     running: Option<(CancellationToken, tokio::task::JoinHandle<Result<(), Error>>)>,
 }
@@ -194,7 +194,7 @@ fn with_server(test: impl AsyncFnOnce(Served) + Send + 'static) {
             tokio::spawn(upstream(udp, tcp));
             let mut served = Served {
                 address: options.listen[0],
-                api: Arc::default(),
+                api: Default::default(),
                 options,
                 running: None,
             };

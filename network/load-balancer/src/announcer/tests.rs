@@ -9,7 +9,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 const ADDRESSES: [&str; 2] = ["192.0.2.200", "2001:db8::200"];
 
-fn node(client: &Machine, api: &Arc<Api>, n: usize) -> (Machine, DropGuard) {
+fn node(client: &Machine, api: &Api, n: usize) -> (Machine, DropGuard) {
     let machine = Machine::new();
     client.ip(&format!(
         "link add port{n} type veth peer name eth0 netns {}\nlink set port{n} master lan up",
@@ -100,6 +100,6 @@ fn an_address_has_one_holder_and_moves_when_that_is_cut_off() {
     wait_until_holding(&second, false);
     wait_until_holding(&first, true);
 
-    api.delete("services", "web");
+    api.remove("services", "web");
     wait_until_holding(&first, false);
 }

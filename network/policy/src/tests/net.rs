@@ -42,7 +42,7 @@ pub struct Net {
     machines: [Machine; 4],
     /// Each client gets a new port, so that it continues no earlier connection.
     last_port: Cell<u16>,
-    pub api: Arc<Api>,
+    pub api: Api,
     pub gate: Arc<Gate>,
 }
 
@@ -52,7 +52,7 @@ impl Net {
             engine: None,
             machines: Default::default(),
             last_port: Cell::new(20_000),
-            api: Arc::default(),
+            api: Default::default(),
             gate: Arc::default(),
         };
         net.machines

@@ -121,8 +121,8 @@ fn rules_outlast_the_engine_and_a_flush_and_go_with_the_last_policy() {
     net.host(NODE).nft("flush ruleset");
     net.wait_for_rules(|rules| rules.contains("10.244.0.2"));
     net.expect(&[(B, A, 1)], &[(C, A, 1)]);
-    net.api.delete("networkpolicies", "a");
-    net.api.delete("networkpolicies", "marker");
+    net.api.remove("networkpolicies", "a");
+    net.api.remove("networkpolicies", "marker");
     eventually("no watch of pods", || (!net.api.is_watched("pods")).then_some(()));
     eventually("no table", || {
         net.host(NODE).nft("list tables").is_empty().then_some(())
@@ -162,6 +162,6 @@ fn an_unreadable_policy_closes_its_own_namespace_only() {
     net.api.put("networkpolicies", "unreadable", unreadable);
     net.policy("a", json!({"ingress": []}));
     net.expect(&[], &[(B, C, 1), (A, B, 1)]);
-    net.api.delete("networkpolicies", "unreadable");
+    net.api.remove("networkpolicies", "unreadable");
     net.expect(&[(B, C, 1), (A, B, 1)], &[(B, A, 1)]);
 }

@@ -86,11 +86,11 @@ impl Net {
         net
     }
 
-    pub fn proxy(&self, api: &Arc<Api>) -> Running {
+    pub fn proxy(&self, api: &Api) -> Running {
         self.proxy_with(api, options())
     }
 
-    pub fn proxy_with(&self, api: &Arc<Api>, options: Options) -> Running {
+    pub fn proxy_with(&self, api: &Api, options: Options) -> Running {
         let stop = CancellationToken::new();
         let work = crate::run(options.clone(), api.client(), stop.clone());
         let thread = self

@@ -28,7 +28,7 @@ fn comes_as(from: &Machine, to: &str, server: &UdpSocket, seen: &str) {
 
 #[test]
 fn ipv6_is_served_like_ipv4() {
-    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    let (net, api) = (Net::new(), Api::default());
     let pods = [0, 1].map(|i| net.pods[i].udp(&format!("[{}]:5514", PODS6[i])));
     let _proxy = net.proxy(&api);
     let mut spec = json!({"clusterIPs": ["10.96.0.5", "fd96::5"]});
@@ -56,7 +56,7 @@ fn ipv6_is_served_like_ipv4() {
 
 #[test]
 fn connections_are_spread_evenly_over_three_endpoints() {
-    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
     api.put("services", "syslog", syslog(json!({})));
     serve(&api, "syslog", &[0, 1, 2].map(|i| endpoint(i, true)));
@@ -80,7 +80,7 @@ fn connections_are_spread_evenly_over_three_endpoints() {
 
 #[test]
 fn the_node_and_service_cidrs_are_followed() {
-    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
     let hinted = [0, 1].map(|i| json!({"addresses": [PODS[i]], "hints": {"forZones": [{"name": format!("z{i}")}]}}));
     serve(&api, "syslog", &hinted);
@@ -127,7 +127,7 @@ fn the_node_and_service_cidrs_are_followed() {
 
 #[test]
 fn options_decide_who_is_masqueraded() {
-    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
     api.put("services", "syslog", syslog(json!({})));
     serve(&api, "syslog", &[endpoint(1, true)]);
@@ -164,7 +164,7 @@ fn options_decide_who_is_masqueraded() {
 
 #[test]
 fn dns_goes_to_the_own_server_until_its_service_has_a_selector() {
-    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    let (net, api) = (Net::new(), Api::default());
     let _proxy = net.proxy(&api);
     api.put(
         "endpointslices",
@@ -180,7 +180,7 @@ fn dns_goes_to_the_own_server_until_its_service_has_a_selector() {
 
 #[test]
 fn clients_of_a_lost_api_server_are_reset_and_closed_ports_refuse() {
-    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    let (net, api) = (Net::new(), Api::default());
     let _servers = [1, 2].map(|i| net.pods[i].listen("0.0.0.0:6443"));
     api.put(
         "services",
@@ -213,7 +213,7 @@ fn clients_of_a_lost_api_server_are_reset_and_closed_ports_refuse() {
 #[test]
 fn invalid_tcp_packets_of_pods_are_dropped_if_asked() {
     use rustix::net::{AddressFamily, SocketType, ipproto, socket};
-    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    let (net, api) = (Net::new(), Api::default());
     // One byte is no TCP header.
     let raw = || UdpSocket::from(socket(AddressFamily::INET, SocketType::RAW, Some(ipproto::TCP)).unwrap());
     let [from, to] = [0, 1].map(|i| net.pods[i].run(raw));

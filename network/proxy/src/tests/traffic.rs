@@ -68,7 +68,7 @@ fn is_refused(machine: &Machine, to: &str) -> bool {
 
 #[test]
 fn udp_clients_follow_the_pods_of_a_service() {
-    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
     let fronts = [
         "192.0.2.9:30514",
@@ -91,7 +91,7 @@ fn udp_clients_follow_the_pods_of_a_service() {
 
 #[test]
 fn udp_clients_follow_the_pod_of_a_host_port() {
-    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
     let client = net.client.udp(&format!("{CLIENT}:4001"));
     let _proxy = net.proxy(&api);
@@ -103,13 +103,13 @@ fn udp_clients_follow_the_pod_of_a_host_port() {
         });
         api.put("pods", &format!("p{i}"), pod);
         arrives(&client, "192.0.2.9:514", &pods[i]);
-        api.delete("pods", &format!("p{i}"));
+        api.remove("pods", &format!("p{i}"));
     }
 }
 
 #[test]
 fn a_client_keeps_its_pod_as_long_as_it_comes_back_in_time() {
-    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
     let proxy = net.proxy(&api);
     let sticky = |seconds: u32| {
@@ -184,7 +184,7 @@ fn milliseconds(text: &str) -> u64 {
 
 #[test]
 fn addresses_of_clients_are_kept_where_the_answer_finds_its_way() {
-    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
     let (outside, inside) = (net.client.udp("0.0.0.0:0"), net.pods[0].udp("0.0.0.0:0"));
     let _proxy = net.proxy(&api);
@@ -202,7 +202,7 @@ fn addresses_of_clients_are_kept_where_the_answer_finds_its_way() {
 
 #[test]
 fn policy_local_drops_outsiders_and_serves_the_cluster() {
-    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
     let (outside, inside) = (net.client.udp("0.0.0.0:0"), net.pods[0].udp("0.0.0.0:0"));
     let node = net.node.udp("0.0.0.0:0");
@@ -247,13 +247,13 @@ fn policy_local_drops_outsiders_and_serves_the_cluster() {
     // Nobody serves anywhere: said at once.
     serve(&api, "syslog", &[]);
     eventually("a refusal", || is_refused(&net.client, "192.0.2.9:30514").then_some(()));
-    api.delete("services", "syslog");
+    api.remove("services", "syslog");
     eventually("the health port to close", || health().is_none().then_some(()));
 }
 
 #[test]
 fn a_balancers_address_is_open_to_its_source_ranges_only() {
-    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
     let outside = net.client.udp("0.0.0.0:0");
     let _proxy = net.proxy(&api);
@@ -272,7 +272,7 @@ fn a_balancers_address_is_open_to_its_source_ranges_only() {
 
 #[test]
 fn a_ruleset_that_others_emptied_or_loaded_again_is_put_right() {
-    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
     let _proxy = net.proxy(&api);
     api.put("services", "syslog", syslog(json!({})));
@@ -295,7 +295,7 @@ fn a_ruleset_that_others_emptied_or_loaded_again_is_put_right() {
 
 #[test]
 fn two_services_with_one_address_leave_the_others_alone() {
-    let (net, api) = (Net::new(), Arc::new(Api::default()));
+    let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
     let client = net.client.udp("0.0.0.0:0");
     let _proxy = net.proxy(&api);
@@ -313,7 +313,7 @@ fn two_services_with_one_address_leave_the_others_alone() {
     arrives(&client, "10.96.0.7:514", &pods[1]);
     let stranger = net.client.udp("0.0.0.0:0");
     arrives(&stranger, "203.0.113.9:514", &pods[0]);
-    api.delete("services", "old");
+    api.remove("services", "old");
     let stranger = net.client.udp("0.0.0.0:0");
     arrives(&stranger, "203.0.113.9:514", &pods[1]);
 }
