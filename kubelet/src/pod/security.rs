@@ -1,6 +1,6 @@
 //! Security contexts for the runtime (upstream: pkg/kubelet/kuberuntime/security_context.go, pkg/securitycontext).
 use super::PodExt;
-use k8s_openapi::api::core::v1::{AppArmorProfile, Container, Pod, SeccompProfile, SecurityContext};
+use k8s_openapi::api::core::v1::{AppArmorProfile, Container, Pod, SELinuxOptions, SeccompProfile, SecurityContext};
 use keelson_proto::cri as pb;
 use std::path::Path;
 
@@ -74,6 +74,16 @@ fn apparmor(profile: Option<&AppArmorProfile>) -> Option<pb::SecurityProfile> {
     })
 }
 
+fn selinux(options: Option<&SELinuxOptions>) -> Option<pb::SeLinuxOption> {
+    let options = options?.clone();
+    Some(pb::SeLinuxOption {
+        user: options.user.unwrap_or_default(),
+        role: options.role.unwrap_or_default(),
+        r#type: options.type_.unwrap_or_default(),
+        level: options.level.unwrap_or_default(),
+    })
+}
+
 fn number(value: Option<i64>) -> Option<pb::Int64Value> {
     value.map(|value| pb::Int64Value { value })
 }
@@ -99,6 +109,7 @@ pub fn sandbox(pod: &Pod, users: Option<pb::UserNamespace>) -> pb::LinuxSandboxS
         namespace_options: Some(namespaces(pod, users)),
         run_as_user: number(sc.and_then(|s| s.run_as_user)),
         run_as_group: number(sc.filter(|s| s.run_as_user.is_some()).and_then(|s| s.run_as_group)),
+        selinux_options: selinux(sc.and_then(|s| s.se_linux_options.as_ref())),
         readonly_rootfs: false,
         supplemental_groups: supplemental_groups(pod),
         privileged,
@@ -198,6 +209,11 @@ pub fn container(
             false => seccomp(seccomp_profile, root_dir),
         }),
         apparmor: apparmor(apparmor_profile),
+        selinux_options: selinux(
+            sc.se_linux_options
+                .as_ref()
+                .or(pod_sc.and_then(|s| s.se_linux_options.as_ref())),
+        ),
         ..Default::default()
     }
 }
@@ -241,5 +257,21 @@ mod tests {
                 .unwrap_err()
                 .contains("non-numeric user (www)")
         );
+    }
+
+    #[test]
+    fn selinux_options_of_the_container_replace_those_of_the_pod() {
+        let pod: Pod = serde_json::from_value(serde_json::json!({"spec": {
+            "securityContext": {"seLinuxOptions": {"level": "s0:c1,c2", "user": "u", "role": "r"}},
+            "containers": [{"name": "a"}, {"name": "b", "securityContext": {"seLinuxOptions": {"type": "spc_t"}}}],
+        }}))
+        .unwrap();
+        let label = |options: Option<pb::SeLinuxOption>| options.map(|o| [o.user, o.role, o.r#type, o.level].join("/"));
+        let of = |i: usize| {
+            label(container(&pod, &pod.spec().containers[i], None, "", Path::new("/"), None).selinux_options)
+        };
+        assert_eq!(label(sandbox(&pod, None).selinux_options).unwrap(), "u/r//s0:c1,c2");
+        assert_eq!(of(0).unwrap(), "u/r//s0:c1,c2");
+        assert_eq!(of(1).unwrap(), "//spc_t/");
     }
 }
