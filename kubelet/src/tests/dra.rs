@@ -131,7 +131,7 @@ async fn a_new_agent_unprepares_the_claim_of_a_pod_that_is_gone() {
     let vendor = driver(&node, "v1.DRAPlugin").await;
     run(&node, "a", "");
     node.runtime.running("a").await;
-    node.api = crate::fixture::Api::new();
+    node.api = crate::fixture::Api::default();
     node.restart().await;
     vendor.called("Unprepare", 1).await;
     assert!(node.runtime.shared.state.lock().running("a").is_none());

@@ -1,6 +1,6 @@
 use super::*;
 use k8s_openapi::jiff::Timestamp;
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Also checks that both forms of a pod agree, and that each name leads back to the resource.
 fn footprint(resource: &str, object: &Value) -> Footprint {
