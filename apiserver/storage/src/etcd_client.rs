@@ -7,8 +7,8 @@
 //! their streams, and either side of an HTTP/2 connection closes it, with all calls on it, when there are too many.
 use super::Error;
 use super::etcd3::{Calls, Etcd3, WatchStream, was_not_sent};
-use futures::{TryFutureExt, TryStreamExt};
-use hyper_util::rt::TokioIo;
+use futures::TryStreamExt;
+use keelson_grpc::Dialer;
 use keelson_net::client::Route;
 use keelson_net::tls::{self, ClientConfig, IdentitySource};
 use keelson_proto::etcdserverpb as pb;
@@ -21,7 +21,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
-use tokio::net::UnixStream;
 use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint};
@@ -99,7 +98,6 @@ fn channel(url: &str, tls: &Arc<ClientConfig>) -> Result<Channel, String> {
     let url = if socket.is_some() { "http://localhost" } else { url };
     let route = Route::for_url(url, Some(tls.clone())).map_err(|e| e.to_string())?;
     let origin = url.parse().map_err(|e| format!("{url:?}: {e}"))?;
-    // TLS is ours: to the library the connection is a plain one.
     let endpoint = Endpoint::from_static("http://localhost")
         .origin(origin)
         .connect_timeout(CONNECT_TIMEOUT)
@@ -107,12 +105,7 @@ fn channel(url: &str, tls: &Arc<ClientConfig>) -> Result<Channel, String> {
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-    Ok(match socket {
-        Some(path) => endpoint.connect_with_connector_lazy(tower::service_fn(move |_| {
-            UnixStream::connect(path.clone()).map_ok(TokioIo::new)
-        })),
-        None => endpoint.connect_with_connector_lazy(route.grpc_connector()),
-    })
+    Ok(socket.map_or_else(|| Dialer::tcp(route), Dialer::unix).lazy(&endpoint))
 }
 
 /// The members of one etcd, of which one is asked until it fails.

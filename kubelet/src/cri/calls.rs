@@ -3,7 +3,6 @@ use super::view::{ContainerView, PodView, SandboxView};
 use super::{Abilities, RuntimeHealth};
 use crate::metrics::Metrics;
 use crate::{Error, Result};
-use hyper_util::rt::TokioIo;
 use keelson_proto::cri as pb;
 use pb::image_service_client::ImageServiceClient;
 use pb::runtime_service_client::RuntimeServiceClient;
@@ -11,7 +10,7 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tonic::transport::{Channel, Endpoint, Uri};
+use tonic::transport::Channel;
 
 /// As upstream's CRI client.
 const MESSAGE_BYTES_MAX: usize = 16 << 20;
@@ -70,12 +69,7 @@ impl Cri {
                 "container runtime endpoint {endpoint:?} is not the absolute path of a unix socket"
             )));
         }
-        let connector = tower::service_fn(move |_: Uri| {
-            let path = path.clone();
-            async move { Ok::<_, std::io::Error>(TokioIo::new(tokio::net::UnixStream::connect(path).await?)) }
-        });
-        // The authority is never resolved: the connector knows the way.
-        let channel = Endpoint::from_static("http://localhost").connect_with_connector_lazy(connector);
+        let channel = keelson_grpc::unix_channel(path);
         Ok(Cri {
             runtime: RuntimeServiceClient::new(channel.clone())
                 .max_decoding_message_size(MESSAGE_BYTES_MAX)

@@ -5,7 +5,6 @@
 mod sockets;
 
 use futures::future::BoxFuture;
-use hyper_util::rt::TokioIo;
 use keelson_proto_node::registration::{self as pb, registration_client::RegistrationClient};
 use keelson_stdx::Backoff;
 use sockets::{Identity, Sockets};
@@ -15,7 +14,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use tonic::transport::{Channel, Endpoint, Uri};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// A failed registration is repeated after this, doubled up to the maximum. A socket exists before it accepts calls.
@@ -42,17 +40,6 @@ pub trait Handler: Send + Sync {
 }
 
 type Handlers = Arc<[Arc<dyn Handler>]>;
-
-/// A gRPC channel to a Unix socket. It connects at the first call, and again after a loss.
-pub fn channel(socket: &Path) -> Channel {
-    let socket = socket.to_owned();
-    let connector = tower::service_fn(move |_: Uri| {
-        let socket = socket.clone();
-        async move { tokio::net::UnixStream::connect(socket).await.map(TokioIo::new) }
-    });
-    // The authority is never resolved.
-    Endpoint::from_static("http://localhost").connect_with_connector_lazy(connector)
-}
 
 /// Waits at most `timeout` for a plugin's answer.
 pub async fn within<T>(
@@ -122,7 +109,7 @@ async fn follow(socket: PathBuf, previous: Option<JoinHandle<()>>, handlers: Han
 }
 
 async fn register(socket: &Path, handlers: &Handlers) -> Result<(Arc<dyn Handler>, Plugin), String> {
-    let mut client = RegistrationClient::new(channel(socket));
+    let mut client = RegistrationClient::new(keelson_grpc::unix_channel(socket));
     let info = within(CALL_TIMEOUT, client.get_info(pb::InfoRequest {})).await;
     let info = info.map_err(|e| format!("failed to get plugin info: {e}"))?;
     let plugin = Plugin {

@@ -2,7 +2,7 @@
 use super::when;
 use crate::fixture::devices::Vendor;
 use crate::fixture::{Node, path};
-use crate::plugins::channel;
+use keelson_grpc::unix_channel;
 use keelson_proto_node::device_plugin::{RegisterRequest, registration_client::RegistrationClient};
 use keelson_proto_node::pod_resources::{Empty, pod_resources_lister_client::PodResourcesListerClient};
 use serde_json::{Value, json};
@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 const GPU: &str = "example.com/gpu";
 
 async fn register(node: &Node, version: &str, endpoint: &str, resource: &str) -> Result<(), String> {
-    let mut kubelet = RegistrationClient::new(channel(&node.options.root_dir.join("device-plugins/kubelet.sock")));
+    let mut kubelet = RegistrationClient::new(unix_channel(node.options.root_dir.join("device-plugins/kubelet.sock")));
     let request = RegisterRequest {
         version: version.into(),
         endpoint: endpoint.into(),
@@ -100,7 +100,8 @@ async fn devices_of_init_containers_are_reused_and_those_of_sidecars_are_not() {
             .any(|m| m.container_path == "/vendor" && m.readonly)
     );
 
-    let mut lister = PodResourcesListerClient::new(channel(&node.options.root_dir.join("pod-resources/kubelet.sock")));
+    let mut lister =
+        PodResourcesListerClient::new(unix_channel(node.options.root_dir.join("pod-resources/kubelet.sock")));
     let listed = lister
         .list(Empty {})
         .await

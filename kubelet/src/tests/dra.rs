@@ -71,7 +71,7 @@ async fn a_shared_claim_is_prepared_once_and_unprepared_after_its_last_pod() {
     assert_eq!(cdi_devices(&node, "b").await, ["nic"]);
     assert_eq!(vendor.calls("Prepare"), ["shared"]);
 
-    let channel = crate::plugins::channel(&node.options.root_dir.join("pod-resources/kubelet.sock"));
+    let channel = keelson_grpc::unix_channel(node.options.root_dir.join("pod-resources/kubelet.sock"));
     let (name, namespace) = ("b".into(), "x".into());
     let answer = PodResourcesListerClient::new(channel)
         .get(PodName { name, namespace })

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use http::Uri;
 use http_body_util::{BodyExt, Empty, Limited};
-use hyper_util::rt::TokioIo;
+use keelson_grpc::Dialer;
 pub use keelson_net::client::Io;
 use keelson_net::client::{Alpn, BoxError, Route, Stream, http1};
 use std::net::IpAddr;
@@ -67,11 +67,11 @@ pub fn channel_with(url: &str, caller: &Caller, tune: impl FnOnce(Endpoint) -> E
         None => endpoint,
     };
     let (url, tls, local) = (url.to_owned(), caller.tls.clone(), caller.local);
-    let connector = tower::service_fn(move |_: Uri| {
+    let dialer = Dialer::new(move || {
         let (url, tls) = (url.clone(), tls.clone());
-        async move { connect(&url, &tls, local, Alpn::Http2).await.map(TokioIo::new) }
+        async move { connect(&url, &tls, local, Alpn::Http2).await }
     });
-    Ok(endpoint.connect_with_connector_lazy(connector))
+    Ok(dialer.lazy(&endpoint))
 }
 
 /// The answer to a plain GET.

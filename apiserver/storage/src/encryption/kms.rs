@@ -9,7 +9,7 @@ use keelson_proto_kms::{Empty, Envelope, Message, Plain, SecretKind, Unwrap, Wra
 use parking_lot::Mutex;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(60);
 const PROBE_INTERVAL_UNHEALTHY: Duration = Duration::from_secs(10);
@@ -44,17 +44,12 @@ impl Kms {
         let socket = socket
             .strip_prefix("/@")
             .map_or(socket.to_owned(), |abstract_name| format!("\0{abstract_name}"));
-        let connector = tower::service_fn(move |_| {
-            let connecting = tokio::net::UnixStream::connect(socket.clone());
-            async move { connecting.await.map(hyper_util::rt::TokioIo::new) }
-        });
-        let channel = Endpoint::from_static("http://localhost").connect_with_connector_lazy(connector);
         let kms = Arc::new(Kms {
-            client: KeyManagementServiceClient::new(channel),
+            client: KeyManagementServiceClient::new(keelson_grpc::unix_channel(socket)),
             timeout,
             seed: Mutex::default(),
-            health: Cache::new(),
-            unwrapped: Cache::new(),
+            health: Cache::default(),
+            unwrapped: Cache::default(),
         });
         tokio::spawn(keep_probing(Arc::downgrade(&kms)));
         kms

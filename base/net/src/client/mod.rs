@@ -26,6 +26,9 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 /// The body of a request or response. It may stream.
 pub type Body = http_body_util::combinators::BoxBody<Bytes, BoxError>;
 
+/// A future that is compiled here. That of an `async fn` is compiled again in each crate that awaits it.
+pub type BoxFuture<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
 /// As in Go.
 const REDIRECTS_MAX: usize = 10;
 
@@ -95,24 +98,26 @@ impl Client {
     }
 
     /// Sends one request, whose URI is absolute. A redirect is returned like any response.
-    pub async fn send(&self, request: Request<Body>) -> Result<Response<Body>, BoxError> {
-        self.pool(&request)?.send(request, &self.settings, None).await
+    pub fn send(&self, request: Request<Body>) -> BoxFuture<'_, Result<Response<Body>, BoxError>> {
+        Box::pin(async move { self.pool(&request)?.send(request, &self.settings, None).await })
     }
 
     /// Sends a request that may be repeated, and follows redirects as Go does. It does not go from HTTPS to HTTP.
-    pub async fn call(&self, mut request: Request<Bytes>) -> Result<Response<Body>, BoxError> {
-        for _ in 0..REDIRECTS_MAX {
-            let copy = || request.clone().map(|body| Full::new(body).map_err(Into::into).boxed());
-            let response = self.pool(&request)?.send(copy(), &self.settings, Some(&copy)).await?;
-            let status = response.status().as_u16();
-            match response.headers().get(header::LOCATION) {
-                Some(location) if matches!(status, 301..=303 | 307 | 308) => {
-                    redirect(&mut request, status, location.to_str()?)?
+    pub fn call(&self, mut request: Request<Bytes>) -> BoxFuture<'_, Result<Response<Body>, BoxError>> {
+        Box::pin(async move {
+            for _ in 0..REDIRECTS_MAX {
+                let copy = || request.clone().map(|body| Full::new(body).map_err(Into::into).boxed());
+                let response = self.pool(&request)?.send(copy(), &self.settings, Some(&copy)).await?;
+                let status = response.status().as_u16();
+                match response.headers().get(header::LOCATION) {
+                    Some(location) if matches!(status, 301..=303 | 307 | 308) => {
+                        redirect(&mut request, status, location.to_str()?)?
+                    }
+                    _ => return Ok(response),
                 }
-                _ => return Ok(response),
             }
-        }
-        Err(format!("stopped after {REDIRECTS_MAX} redirects").into())
+            Err(format!("stopped after {REDIRECTS_MAX} redirects").into())
+        })
     }
 }
 

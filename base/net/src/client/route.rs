@@ -1,7 +1,7 @@
 //! One connection: TCP, a proxy's tunnel, and TLS. Errors have Go's wording.
 
 use super::proxy::Proxy;
-use super::{Body, BoxError};
+use super::{Body, BoxError, BoxFuture};
 use crate::tls::{self, ClientConfig, HANDSHAKE_TIMEOUT};
 use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
@@ -13,7 +13,6 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout, timeout_at};
-use tower::util::BoxService;
 
 /// Idle connections are probed, so that a follower of logs learns that its node is gone.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
@@ -91,11 +90,13 @@ impl Route {
     }
 
     /// Opens the connection. Also returns whether TLS has agreed on HTTP/2.
-    pub async fn connect(&self, alpn: Alpn) -> io::Result<(Stream, bool)> {
-        match &self.proxy {
-            Some(proxy) => self.secure(proxy.open(self).await?, alpn).await,
-            None => self.secure(Box::new(self.tcp().await?), alpn).await,
-        }
+    pub fn connect(&self, alpn: Alpn) -> BoxFuture<'_, io::Result<(Stream, bool)>> {
+        Box::pin(async move {
+            match &self.proxy {
+                Some(proxy) => self.secure(proxy.open(self).await?, alpn).await,
+                None => self.secure(Box::new(self.tcp().await?), alpn).await,
+            }
+        })
     }
 
     /// Opens a connection for HTTP/1.1.
@@ -103,48 +104,42 @@ impl Route {
         http1(self.connect(Alpn::Http1).await?.0).await
     }
 
-    /// For tonic's `connect_with_connector`. The endpoint's own URL must be `http`, and only names the authority.
-    pub fn grpc_connector(self) -> BoxService<http::Uri, TokioIo<Stream>, io::Error> {
-        BoxService::new(tower::service_fn(move |_| {
-            let route = self.clone();
-            async move { Ok(TokioIo::new(route.connect(Alpn::Http2).await?.0)) }
-        }))
-    }
-
     /// Adds this route's TLS, if it has any, to an open stream.
-    pub async fn secure(&self, stream: Stream, alpn: Alpn) -> io::Result<(Stream, bool)> {
-        let Some((name, config)) = &self.tls else {
-            return Ok((stream, false));
-        };
-        let mut config = ClientConfig::clone(config);
-        let offers = [(alpn != Alpn::Http1, "h2"), (alpn != Alpn::Http2, "http/1.1")];
-        config.alpn_protocols = offers
-            .iter()
-            .filter(|(is, _)| *is)
-            .map(|(_, name)| Vec::from(*name))
-            .collect();
-        let name = name
-            .clone()
-            .try_into()
-            .map_err(|_| io::Error::other(format!("tls: invalid server name {name:?}")))?;
-        match timeout(
-            HANDSHAKE_TIMEOUT,
-            tokio_rustls::TlsConnector::from(Arc::new(config)).connect(name, stream),
-        )
-        .await
-        {
-            Ok(Ok(stream)) => {
-                let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
-                Ok((Box::new(stream), is_http2))
-            }
-            Ok(Err(error)) => Err(match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-                Some(rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType)) => {
-                    io::Error::other(NOT_TLS)
+    pub fn secure(&self, stream: Stream, alpn: Alpn) -> BoxFuture<'_, io::Result<(Stream, bool)>> {
+        Box::pin(async move {
+            let Some((name, config)) = &self.tls else {
+                return Ok((stream, false));
+            };
+            let mut config = ClientConfig::clone(config);
+            let offers = [(alpn != Alpn::Http1, "h2"), (alpn != Alpn::Http2, "http/1.1")];
+            config.alpn_protocols = offers
+                .iter()
+                .filter(|(is, _)| *is)
+                .map(|(_, name)| Vec::from(*name))
+                .collect();
+            let name = name
+                .clone()
+                .try_into()
+                .map_err(|_| io::Error::other(format!("tls: invalid server name {name:?}")))?;
+            match timeout(
+                HANDSHAKE_TIMEOUT,
+                tokio_rustls::TlsConnector::from(Arc::new(config)).connect(name, stream),
+            )
+            .await
+            {
+                Ok(Ok(stream)) => {
+                    let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+                    Ok((Box::new(stream), is_http2))
                 }
-                _ => io::Error::new(error.kind(), tls::describe(&error)),
-            }),
-            Err(_) => Err(io::Error::new(ErrorKind::TimedOut, "net/http: TLS handshake timeout")),
-        }
+                Ok(Err(error)) => Err(match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+                    Some(rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType)) => {
+                        io::Error::other(NOT_TLS)
+                    }
+                    _ => io::Error::new(error.kind(), tls::describe(&error)),
+                }),
+                Err(_) => Err(io::Error::new(ErrorKind::TimedOut, "net/http: TLS handshake timeout")),
+            }
+        })
     }
 
     /// The TCP connection alone.
@@ -209,15 +204,17 @@ impl Route {
 }
 
 /// Speaks HTTP/1.1 on a stream. The connection lasts as long as the sender, a response's body, or an upgrade.
-pub async fn http1(stream: Stream) -> io::Result<SendRequest<Body>> {
-    let (sender, connection) = Builder::new()
-        .handshake(TokioIo::new(stream))
-        .await
-        .map_err(io::Error::other)?;
-    tokio::spawn(async move {
-        if let Err(error) = connection.with_upgrades().await {
-            tracing::debug!(%error, "an HTTP/1.1 connection ended");
-        }
-    });
-    Ok(sender)
+pub fn http1(stream: Stream) -> BoxFuture<'static, io::Result<SendRequest<Body>>> {
+    Box::pin(async move {
+        let (sender, connection) = Builder::new()
+            .handshake(TokioIo::new(stream))
+            .await
+            .map_err(io::Error::other)?;
+        tokio::spawn(async move {
+            if let Err(error) = connection.with_upgrades().await {
+                tracing::debug!(%error, "an HTTP/1.1 connection ended");
+            }
+        });
+        Ok(sender)
+    })
 }

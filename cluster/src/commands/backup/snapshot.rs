@@ -1,6 +1,7 @@
 //! Snapshots of the running datastore, as `etcdctl snapshot save` writes them.
 
 use crate::host::control::EtcdAccess;
+use keelson_grpc::Dialer;
 use keelson_net::client::Route;
 use keelson_net::tls::{self, IdentitySource};
 use keelson_proto::etcdserverpb::{
@@ -24,10 +25,7 @@ pub async fn save(access: &EtcdAccess, file: &File) -> Result<bool> {
     let asking = || format!("get a snapshot from the datastore at {}", access.endpoint);
     let route = Route::for_url(&access.endpoint, Some(tls)).context(asking)?;
     let endpoint = Endpoint::from_static("http://localhost").timeout(TIMEOUT);
-    let channel = endpoint
-        .connect_with_connector(route.grpc_connector())
-        .await
-        .context(asking)?;
+    let channel = Dialer::tcp(route).connect(endpoint).await.context(asking)?;
     // A linearizable read makes this member catch up. Without a majority it fails, but a snapshot is still valuable.
     let barrier = RangeRequest {
         key: "/".into(),

@@ -1,5 +1,5 @@
 //! The calls to one instance of a DRA driver.
-use crate::plugins::{self, Plugin, within};
+use crate::plugins::{Plugin, within};
 use keelson_proto_node::dra::{self as pb, dra_plugin_client::DraPluginClient};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -64,7 +64,7 @@ impl Driver {
         Ok(Driver {
             socket: plugin.endpoint.clone(),
             name: plugin.name.clone(),
-            client: DraPluginClient::new(MapRequest::new(plugins::channel(&plugin.endpoint), versioned)),
+            client: DraPluginClient::new(MapRequest::new(keelson_grpc::unix_channel(&plugin.endpoint), versioned)),
         })
     }
 

@@ -1,7 +1,7 @@
 //! Registers device plugins, by `kubelet.sock` or `plugins_registry`, and follows their lists of devices.
 use super::{CALL_TIMEOUT, DevicePluginClient, Endpoint, FOLDER, Resource};
 use crate::agent::Agent;
-use crate::plugins::{self, Handler, Plugin, within};
+use crate::plugins::{Handler, Plugin, within};
 use futures::future::BoxFuture;
 use keelson_machinery::labels::{Operator, Requirement};
 use keelson_proto_node::device_plugin as pb;
@@ -60,7 +60,7 @@ impl Registrar {
 
     async fn connect(&self, plugin: &Plugin) -> Result<(), String> {
         validate(plugin)?;
-        let mut client = DevicePluginClient::new(plugins::channel(&plugin.endpoint));
+        let mut client = DevicePluginClient::new(keelson_grpc::unix_channel(&plugin.endpoint));
         let started = Instant::now();
         let options = loop {
             match within(CALL_TIMEOUT, client.get_device_plugin_options(pb::Empty {})).await {

@@ -2,6 +2,7 @@
 
 use super::flags::{self, Flag, switch, value};
 use super::outcome::{Failure, Outcome};
+use keelson_grpc::Dialer;
 use keelson_net::client::Route;
 use keelson_net::tls::{self, IdentitySource};
 use keelson_proto::etcdserverpb as pb;
@@ -81,10 +82,7 @@ async fn connect(endpoint: &str, given: &flags::Given) -> Result<Channel, Failur
     let target = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|e| failed(&e))?
         .connect_timeout(DIAL_TIMEOUT);
-    target
-        .connect_with_connector(route.grpc_connector())
-        .await
-        .map_err(|e| failed(&e))
+    Dialer::tcp(route).connect(target).await.map_err(|e| failed(&e))
 }
 
 /// `user` may carry the password behind a colon, as etcdctl takes it.

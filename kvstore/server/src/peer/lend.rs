@@ -15,7 +15,7 @@ use crate::http::Split;
 use crate::listener::Remote;
 use bytes::Bytes;
 use futures::{SinkExt, Stream, StreamExt, stream};
-use hyper_util::rt::TokioIo;
+use keelson_grpc::Dialer;
 use keelson_proto::peer as pb;
 use keelson_proto::peer::peer_client::PeerClient;
 use parking_lot::Mutex;
@@ -61,16 +61,15 @@ pub fn borrow(
 ) -> (PeerClient<Channel>, impl Stream<Item = Bytes> + Send + 'static) {
     let (tx, rx) = mpsc::channel(WRITES_MAX);
     let once = Arc::new(Mutex::new(Some(connection(arriving, tx))));
-    let connector = tower::service_fn(move |_: http::Uri| {
-        let io = once.lock().take().map(TokioIo::new);
+    let dialer = Dialer::new(move || {
+        let io = once.lock().take().map(|io| Box::new(io) as _);
         // When it has ended there is no other: the next one is lent anew.
         std::future::ready(io.ok_or(io::Error::from(io::ErrorKind::NotConnected)))
     });
-    let channel = Endpoint::from_static("http://member.invalid")
+    let endpoint = Endpoint::from_static("http://member.invalid")
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .connect_with_connector_lazy(connector);
-    let client = PeerClient::new(channel)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+    let client = PeerClient::new(dialer.lazy(&endpoint))
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     (client, ReceiverStream::new(rx))

@@ -1,7 +1,7 @@
 //! The CSI drivers that are registered on this node.
 use super::{TIMEOUT, driver_spec, node_info};
 use crate::agent::Agent;
-use crate::plugins::{self, Handler, Plugin, within};
+use crate::plugins::{Handler, Plugin, within};
 use crate::volumes::external::record::Record;
 use crate::{Error, Result};
 use futures::future::BoxFuture;
@@ -26,7 +26,7 @@ pub struct Driver {
 impl Driver {
     /// A new connection: the driver's container may have restarted without its registrar.
     pub fn client(&self) -> NodeClient<Channel> {
-        NodeClient::new(plugins::channel(&self.plugin.endpoint))
+        NodeClient::new(keelson_grpc::unix_channel(&self.plugin.endpoint))
     }
 
     /// A new connection, and what the driver supports.
