@@ -39,7 +39,7 @@ pub fn create(files: &Pair, common_name: &str) -> Result<()> {
         return Ok(());
     }
     if !files.key.exists() {
-        write_private(&files.key, PrivateKey::generate()?.to_pem().as_bytes())?;
+        write_private(&files.key, PrivateKey::generate_pkcs8()?.as_bytes())?;
     }
     let pair = Template::authority(Name::new(common_name), [FIRST_DAY, LAST_DAY])
         .self_signed(PrivateKey::read(&files.key)?)?;

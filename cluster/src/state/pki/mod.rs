@@ -178,7 +178,7 @@ pub fn prepare(layout: &Layout, state: &State) -> Result<Prepared> {
     }
     let accounts = pki.service_account_key();
     if is_new && fs::symlink_metadata(&accounts).is_err() {
-        write_private(&accounts, PrivateKey::generate()?.to_pem().as_bytes())?;
+        write_private(&accounts, PrivateKey::generate_pkcs8()?.as_bytes())?;
     }
     Ok(prepared)
 }
