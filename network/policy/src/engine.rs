@@ -12,12 +12,12 @@ use keelson_client::events::object_ref;
 use keelson_client::informer::split_key;
 use keelson_client::{Client, EventRecorder};
 use keelson_nftables::{Table, UnusedChains};
+use keelson_stdx::Backoff;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-const RETRY_FIRST: Duration = Duration::from_millis(200);
-const RETRY_MAX: Duration = Duration::from_secs(10);
+const RETRY: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
 
 /// Runs until the future is dropped.
 pub async fn run(options: Options, client: Client, gate: Arc<Gate>) -> Result<(), Error> {
@@ -57,7 +57,7 @@ async fn enforce(
     let events = EventRecorder::new(client.clone(), "network-policy", &options.node_name);
     let foreign = table.watch().map_err(Error::Watch)?;
     let (mut planner, mut writer) = (Planner::new(options.dns.clone()), Writer::new(table));
-    let (mut planned, mut retry) = (None, RETRY_FIRST);
+    let (mut planned, mut retry) = (None, RETRY);
     while !policies.is_empty() {
         let generation = gate.generation();
         if planned.replace(generation) != Some(generation) {
@@ -88,11 +88,10 @@ async fn enforce(
         if let Err(error) = writer.write(&mut planner).await {
             tracing::warn!(%error, "write the rules of network policies; replacing the table");
             writer = Writer::new(table);
-            tokio::time::sleep(retry).await;
-            retry = RETRY_MAX.min(retry * 2);
+            tokio::time::sleep(retry.next_pause()).await;
             continue;
         }
-        retry = RETRY_FIRST;
+        retry.reset();
         gate.set_written(generation, planner.local_owners());
         tokio::select! {
             biased;

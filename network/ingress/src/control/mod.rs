@@ -12,6 +12,7 @@ use crate::{CLASS, COMPONENT, CONTROLLER, Options, ROLE};
 use addresses::NodeAddresses;
 use keelson_client::informer::split_key;
 use keelson_client::{Client, ListParams};
+use keelson_stdx::Backoff;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,8 +21,7 @@ use writer::Writer;
 
 const BINDINGS: Kind = Kind(ROLES.0, "v1", "rolebindings", "RoleBinding");
 const SERVICES: Kind = Kind("", "v1", "services", "Service");
-const RETRY_FIRST: Duration = Duration::from_millis(500);
-const RETRY_MAX: Duration = Duration::from_secs(30);
+const RETRY: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
 
 /// Runs the controller until `stop`. A cluster needs one.
 pub async fn run_controller(options: Options, client: Client, stop: CancellationToken) {
@@ -33,7 +33,7 @@ async fn control(options: Options, client: Client) {
     let mut warnings = Warnings::new(client.clone(), &options.node_name);
     let [roles, bindings] = [ROLES, BINDINGS].map(|kind| sources.watcher.watch_roles(kind));
     let (mut nodes, mut services) = (None, None);
-    let mut retry = RETRY_FIRST;
+    let mut retry = RETRY;
     loop {
         let (plan, complete) = sources
             .plan(&nodes.as_ref().map(NodeAddresses::list).unwrap_or_default())
@@ -73,13 +73,11 @@ async fn control(options: Options, client: Client) {
         drop(plan);
         tokio::select! {
             () = sources.watcher.wait() => {}
-            () = tokio::time::sleep(retry), if writer.failed => {}
+            () = tokio::time::sleep(retry.next_pause()), if writer.failed => {}
         }
-        retry = if writer.failed {
-            RETRY_MAX.min(retry * 2)
-        } else {
-            RETRY_FIRST
-        };
+        if !writer.failed {
+            retry.reset();
+        }
     }
 }
 
