@@ -6,6 +6,8 @@ pub mod explain;
 pub mod join;
 pub mod logs;
 pub mod pod_network;
+#[cfg(test)]
+mod reference;
 pub mod status;
 pub mod up;
 pub mod upgrade;

@@ -25,6 +25,7 @@ const GROUPS: [(Group, &str); 9] = [
     (Group::Unsafe, "Unsafe feature"),
 ];
 
+/// Every flag with its default and its meaning, by group.
 pub fn flags() -> String {
     let mut text = String::new();
     for (group, title) in GROUPS {

@@ -33,6 +33,8 @@ mod urls;
 mod validate;
 mod version;
 
+pub use help::flags as flag_help;
+
 use args::UsageError;
 use keelson_print::eprintln;
 use std::ffi::OsString;
