@@ -1,6 +1,7 @@
 //! The folders are the architecture: who may use whom, held against `cargo metadata`.
 #![allow(clippy::unwrap_used)]
 
+use regex::Regex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,158 +9,54 @@ use std::process::Command;
 /// The crate that only turns on features. No line of code names it or its dependencies.
 const TEST_FEATURES: &str = "keelson-test-features";
 
-/// Crate, and the crates of ours that it may use, with optional ones. What is not here may use none. `keelson-bugs` is
-/// used under the feature `seeded-bugs` alone: see `seeded_bugs_are_asked_for`.
-const ARROWS: &[(&str, &[&str])] = &[
-    ("keelson-proto", &[]),
-    ("keelson-net", &[]),
-    ("keelson-metrics", &[]),
-    ("keelson-wal", &["keelson-bugs"]),
-    ("keelson-mvcc", &["keelson-bugs", "keelson-proto"]),
+/// Texts that only one place of the product may have, with that place and those that are excused.
+const PLUMBING: &[(&str, &[&str])] = &[
     (
-        "keelson-raft",
-        &["keelson-bugs", "keelson-proto", "keelson-wal", "keelson-mvcc"],
+        r"Config::builder|\.dangerous\(\)|CertVerifier for|TlsConnector|TlsAcceptor",
+        &["base/net/src/"],
     ),
-    ("keelson-bolt", &["keelson-proto"]),
+    (r"x509_parser|rcgen|webpki", &["base/pki/"]),
+    (r"serde_saphyr|granit_parser|serde_yaml", &["base/yaml/"]),
+    (r"jsonwebtoken", &[]),
+    (r"connect_with_connector", &["base/grpc/"]),
     (
-        "keelson-kvstore",
+        r"client::conn::http|client::legacy",
         &[
-            "keelson-bugs",
-            "keelson-metrics",
-            "keelson-net",
-            "keelson-proto",
-            "keelson-wal",
-            "keelson-mvcc",
-            "keelson-raft",
-            "keelson-bolt",
+            "base/net/src/client/",
+            // HTTP/2 to other members and to backends, on connections that `base/net` has opened.
+            "kvstore/server/src/",
+            "network/ingress/src/",
         ],
     ),
     (
-        "keelson-kvstore-cli",
+        r"\.accept\(\)\s*\.await",
+        &["base/net/", "kvstore/server/src/listener/socket.rs"],
+    ),
+    (
+        r"(pause|delay|backoff|wait|retry)\w* (\* 2\b|\*= 2|<< )",
+        &["base/stdx/src/backoff.rs"],
+    ),
+    (
+        r"fn (text|items|strings)\(\w+: &Value\) -> (&str|&\[Value\]|Vec<String>)",
+        &["machinery/src/tree.rs"],
+    ),
+    (r#""µs"( \| "\w+")* =>"#, &["base/stdx/src/duration.rs"]),
+    (
+        r"fs::rename|\.persist\(",
         &[
-            "keelson-bugs",
-            "keelson-proto",
-            "keelson-wal",
-            "keelson-mvcc",
-            "keelson-bolt",
-            "keelson-kvstore",
-            "keelson-net",
-            "keelson-print",
+            "base/stdx/",
+            // These move directories, links, segments and streamed files.
+            "kvstore/wal/src/segment.rs",
+            "kvstore/mvcc/src/db/folder.rs",
+            "kvstore/cli/src/tools/save.rs",
+            "kubelet/src/logs/rotate.rs",
+            "kubelet/src/volumes/atomic.rs",
+            "kubelet/src/credentials/store.rs",
+            "cluster/src/commands/backup/",
+            "cluster/src/state/data/store.rs",
+            "cluster/src/host/containerd/database.rs",
         ],
     ),
-    (
-        "keelson-sim",
-        &[
-            "keelson-print",
-            "keelson-proto",
-            "keelson-wal",
-            "keelson-mvcc",
-            "keelson-raft",
-        ],
-    ),
-    ("keelson-pod-network", &["keelson-client", "keelson-nftables"]),
-    (
-        "keelson-load-balancer",
-        &["keelson-client", "keelson-nftables", "keelson-pod-network"],
-    ),
-    ("keelson-proto-kms", &[]),
-    ("keelson-print", &[]),
-    ("keelson-crate-source", &[]),
-    ("keelson-machinery", &["keelson-crate-source"]),
-    ("keelson-cron", &["keelson-machinery"]),
-    ("keelson-pods", &["keelson-machinery"]),
-    ("keelson-quota", &["keelson-machinery", "keelson-pods"]),
-    ("keelson-pod-security", &[]),
-    ("keelson-cel", &["keelson-machinery"]),
-    ("keelson-client", &["keelson-metrics", "keelson-machinery"]),
-    (
-        "keelson-apiserver",
-        &[
-            "keelson-bugs",
-            "keelson-machinery",
-            "keelson-cron",
-            "keelson-pods",
-            "keelson-quota",
-            "keelson-pod-security",
-            "keelson-cel",
-            "keelson-client",
-            "keelson-metrics",
-            "keelson-net",
-            "keelson-kvstore",
-            "keelson-proto",
-            "keelson-proto-kms",
-        ],
-    ),
-    (
-        "keelson-controllers",
-        &[
-            "keelson-cel",
-            "keelson-metrics",
-            "keelson-cron",
-            "keelson-pods",
-            "keelson-quota",
-            "keelson-machinery",
-            "keelson-client",
-        ],
-    ),
-    (
-        "keelson-scheduler",
-        &[
-            "keelson-cel",
-            "keelson-metrics",
-            "keelson-pods",
-            "keelson-machinery",
-            "keelson-client",
-        ],
-    ),
-    (
-        "keelson-kubelet",
-        &[
-            "keelson-machinery",
-            "keelson-client",
-            "keelson-metrics",
-            "keelson-net",
-            "keelson-pods",
-            "keelson-proto",
-            "keelson-proto-node",
-        ],
-    ),
-    ("keelson-proto-node", &[]),
-    ("keelson-nftables", &[]),
-    ("keelson-testing", &["keelson-client"]),
-    (
-        "keelson-proxy",
-        &["keelson-client", "keelson-metrics", "keelson-net", "keelson-nftables"],
-    ),
-    ("keelson-dns", &["keelson-client", "keelson-metrics", "keelson-net"]),
-    (
-        "keelson-network-policy",
-        &["keelson-machinery", "keelson-client", "keelson-nftables"],
-    ),
-    ("keelson-bench-load", &[]),
-    (
-        "keelson-ingress",
-        &["keelson-machinery", "keelson-client", "keelson-net"],
-    ),
-    (
-        "keelson-bench-kv",
-        &["keelson-bench-load", "keelson-print", "keelson-proto"],
-    ),
-    ("keelson-bench-apiserver", &["keelson-bench-load", "keelson-print"]),
-    (
-        "keelson-bench-controllers",
-        &["keelson-bench-apiserver", "keelson-bench-load", "keelson-print"],
-    ),
-    (
-        "keelson-bench-scheduler",
-        &["keelson-bench-apiserver", "keelson-bench-load", "keelson-print"],
-    ),
-    ("keelson-bugs", &[]),
-    ("keelson-jepsen", &["keelson-print", "keelson-proto", "keelson-bugs"]),
-    ("keelson-jepsen-clock", &[]),
-    (TEST_FEATURES, &[]),
-    ("keelson-fuzz", &["*"]),
-    ("keelson", &["*"]),
 ];
 
 /// What a deterministic core must not reach for: sockets, clocks and runtimes of others.
@@ -208,29 +105,146 @@ fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
         .collect()
 }
 
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
+}
+
+/// The directory of each crate, from the root.
+fn directories() -> BTreeMap<String, String> {
+    let directory = |package: &serde_json::Value| {
+        let manifest = Path::new(package["manifest_path"].as_str().unwrap());
+        let directory = manifest.parent().unwrap().strip_prefix(root()).unwrap();
+        (
+            package["name"].as_str().unwrap().to_owned(),
+            directory.display().to_string(),
+        )
+    };
+    metadata()["packages"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(directory)
+        .collect()
+}
+
+/// The files below `dir` with this extension, from the root, with their texts.
+fn files(dir: &Path, extension: &str) -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    for path in std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.is_dir() && !path.ends_with("target") && !path.ends_with(".git") {
+            found.extend(files(&path, extension));
+        } else if path.extension().is_some_and(|e| e == extension) {
+            let name = path.strip_prefix(root()).unwrap().display().to_string();
+            found.push((name, std::fs::read_to_string(path).unwrap()));
+        }
+    }
+    found
+}
+
+/// The product's files in which `pattern` occurs outside tests.
+fn occurrences(pattern: &str) -> Vec<String> {
+    let judges = Regex::new(r"^(bench|fuzz|jepsen|testing)/|/(tests?|fixture|examples|benches|build)(/|\.rs)").unwrap();
+    let (pattern, mut all) = (Regex::new(pattern).unwrap(), files(&root(), "rs"));
+    all.retain(|(name, text)| {
+        !judges.is_match(name) && pattern.is_match(text.split("#[cfg(test)]\nmod tests {").next().unwrap())
+    });
+    all.into_iter().map(|(name, _)| name).collect()
+}
+
 #[test]
 fn crates_use_only_what_the_arrows_allow() {
-    let found = dependencies();
-    let allowed: BTreeMap<&str, &[&str]> = ARROWS.iter().copied().collect();
+    let (page, directories) = (include_str!("../../ARCHITECTURE.md"), directories());
+    let arrows = Vec::from_iter(
+        page.lines()
+            .filter_map(|line| line.split_once(" ─► "))
+            .chain([("*", "base/*")]),
+    );
+    let covers = |list: &str, directory: &str| {
+        list.split(", ").any(|name| {
+            name.strip_suffix('*')
+                .map_or(name == directory, |start| directory.starts_with(start))
+        })
+    };
     let mut wrong = Vec::new();
-    for (name, used) in &found {
-        let Some(may) = allowed.get(name.as_str()) else {
-            wrong.push(format!("{name} has no arrows: add it to ARROWS and to ARCHITECTURE.md"));
-            continue;
-        };
-        for other in used.iter().filter(|u| found.contains_key(*u)) {
-            if !may.contains(&"*") && !may.contains(&other.as_str()) {
-                wrong.push(format!("{name} uses {other}"));
+    for (name, used) in dependencies() {
+        let from = &directories[&name];
+        for to in used.iter().filter_map(|other| directories.get(other)) {
+            if !arrows
+                .iter()
+                .any(|(left, right)| covers(left, from) && covers(right, to))
+            {
+                wrong.push(format!("{from} uses {to}"));
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    for name in allowed.keys() {
+    for name in arrows
+        .iter()
+        .flat_map(|(left, right)| left.split(", ").chain(right.split(", ")))
+    {
         assert!(
-            found.contains_key(*name),
-            "{name} is in ARROWS but not in the workspace"
+            directories.values().any(|directory| covers(name, directory)),
+            "there is no crate {name}"
         );
     }
+    assert!(wrong.is_empty(), "ARCHITECTURE.md has no arrow for {wrong:#?}");
+}
+
+#[test]
+fn plumbing_exists_once() {
+    let mut wrong = Vec::new();
+    for (pattern, places) in PLUMBING {
+        let elsewhere = occurrences(pattern)
+            .into_iter()
+            .filter(|name| !places.iter().any(|place| name.starts_with(place)));
+        wrong.extend(elsewhere.map(|name| format!("{name} has {pattern}, which belongs in {:?}", places.first())));
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn the_manual_leads_to_what_exists() {
+    let link = Regex::new(r"\]\(([\w./-]*)(?:#([\w-]+))?\)").unwrap();
+    let source = Regex::new(r"`(\w+/(?:[\w-]+/)*src/[\w/]+\.rs)`").unwrap();
+    let anchor = |heading: &str| {
+        heading
+            .to_lowercase()
+            .replace(' ', "-")
+            .replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
+    };
+    let mut wrong = Vec::new();
+    for (name, text) in files(&root(), "md") {
+        let page = root().join(&name);
+        for found in link.captures_iter(&text) {
+            let target = if found[1].is_empty() {
+                page.clone()
+            } else {
+                page.parent().unwrap().join(&found[1])
+            };
+            let has = |wanted: regex::Match| {
+                let text = std::fs::read_to_string(&target).unwrap();
+                text.lines()
+                    .filter_map(|line| line.strip_prefix('#')?.split_once(' '))
+                    .any(|(_, heading)| anchor(heading) == wanted.as_str())
+            };
+            if !target.exists() || !found.get(2).is_none_or(has) {
+                wrong.push(format!("{name}: {}", &found[0]));
+            }
+        }
+        let gone = source
+            .captures_iter(&text)
+            .filter(|found| !root().join(&found[1]).exists() && !page.with_file_name(&found[1]).exists());
+        wrong.extend(gone.map(|found| format!("{name}: {}", &found[0])));
+        if let Some(file) = name
+            .strip_prefix("docs/")
+            .filter(|file| !file.contains('/') && *file != "README.md")
+        {
+            assert!(
+                include_str!("../../docs/README.md").contains(&format!("({file})")),
+                "docs/README.md lacks {file}"
+            );
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 /// A build that does not name the feature must not know of the bugs.
@@ -276,24 +290,12 @@ fn sources(dir: &Path, others: &BTreeSet<PathBuf>, text: &mut String) {
     }
 }
 
-/// See `cluster/src/data/mod.rs`.
+/// See `cluster/src/state/data/mod.rs`.
 #[test]
 fn one_module_of_the_cluster_deletes_files() {
-    const CALLS: [&str; 6] = ["remove_file", "remove_dir", "remove_tree", "unlink", "rmdir", "\"rm\""];
-    let (mut pending, mut deleting) = (vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("src")], Vec::new());
-    while let Some(path) = pending.pop() {
-        if path.is_dir() {
-            pending.extend(std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
-        } else if !path.ends_with("tests.rs") {
-            let text = std::fs::read_to_string(&path).unwrap();
-            let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
-            deleting.extend(CALLS.iter().any(|call| product.contains(call)).then_some(path));
-        }
-    }
-    assert!(
-        matches!(&deleting[..], [only] if only.ends_with("data/delete.rs")),
-        "{deleting:#?}"
-    );
+    let mut deleting = occurrences(r#"remove_file|remove_dir|remove_tree|unlink|rmdir|"rm""#);
+    deleting.retain(|name| name.starts_with("cluster/"));
+    assert_eq!(deleting, ["cluster/src/state/data/delete.rs"]);
 }
 
 /// A dependency that no line names costs every build its time.
@@ -350,7 +352,15 @@ fn features(selection: &[&str]) -> BTreeSet<String> {
 #[test]
 fn one_crate_is_tested_with_the_features_of_the_workspace() {
     let workspace = features(&["--workspace"]);
-    for package in ["keelson", "keelson-apiserver", "keelson-kvstore", "keelson-machinery"] {
+    for package in [
+        "keelson",
+        "keelson-apiserver",
+        "keelson-admission",
+        "keelson-controllers",
+        "keelson-kubelet",
+        "keelson-kvstore",
+        "keelson-machinery",
+    ] {
         let alone = features(&["-p", package]);
         let fewer: Vec<_> = alone.difference(&workspace).collect();
         assert!(

@@ -37,7 +37,7 @@ pub fn remembered(c: &Cluster) {
         "cannot be used with",
     );
     // The flags are valid and are remembered, but the file is missing.
-    refused(&[&encryption, "event-ttl=2h"], "encryption.yaml: No such file");
+    refused(&[&encryption, "event-ttl=2h"], "encryption.yaml: no such file");
 
     std::fs::write(&file, CONFIG).unwrap();
     let printed = up(&["event-ttl-", "request-timeout=2m"]);

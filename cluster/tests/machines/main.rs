@@ -4,6 +4,8 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
 mod backup;
+#[path = "../certificates/mod.rs"]
+mod certificates;
 #[path = "../e2e/commands.rs"]
 mod commands;
 mod crowds;
@@ -24,6 +26,8 @@ mod repair;
 mod services;
 mod settings;
 mod starts;
+mod tls;
+mod tutorial;
 mod upgrade;
 mod vm;
 
@@ -40,6 +44,8 @@ fn main() -> std::process::ExitCode {
     cases.extend(policy::cases());
     cases.extend(masters::cases());
     cases.extend(services::cases());
+    cases.extend(tls::cases());
+    cases.extend(tutorial::cases());
     cases.extend(data::cases());
     cases.extend(starts::cases());
     cases.extend(settings::cases());

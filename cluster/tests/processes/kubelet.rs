@@ -17,14 +17,14 @@ failSwapOn: false
 maxPods: 7";
 
 /// A node without pods. Its cgroups go with it.
-struct Machine<'a> {
+pub struct Machine<'a> {
     plane: &'a Plane,
     cgroup: String,
     _containerd: Running,
 }
 
 impl<'a> Machine<'a> {
-    fn new(plane: &'a Plane) -> Self {
+    pub fn new(plane: &'a Plane) -> Self {
         let dir = plane.path("containerd").display().to_string();
         let config = format!(
             "version = 2\nroot = '{dir}/root'\nstate = '{dir}/state'\n\
@@ -46,7 +46,7 @@ impl<'a> Machine<'a> {
     }
 
     /// Returns when the kubelet is healthy, with its port. Its mounts end with its mount namespace.
-    fn kubelet(&self, flags: &str) -> (Running, u16) {
+    pub fn kubelet(&self, flags: &str) -> (Running, u16) {
         let (https, health) = (port(), port());
         let line = format!(
             "--mount env PATH=. ./kubelet --config=kubelet.yaml
@@ -67,6 +67,11 @@ impl<'a> Machine<'a> {
         );
         (running, https)
     }
+
+    /// Gives the kubelet credentials, so that it needs no signer to start.
+    pub fn act_as_administrator(&self) {
+        std::fs::copy(self.plane.path("admin.conf"), self.plane.path("kubelet.conf")).unwrap();
+    }
 }
 
 impl Drop for Machine<'_> {
@@ -81,7 +86,7 @@ impl Drop for Machine<'_> {
 }
 
 /// Writes the bootstrap kubeconfig, and has client certificates approved as kubeadm does.
-fn invite(plane: &Plane) {
+pub fn invite(plane: &Plane) {
     let header = plane.bearer("joiner");
     let mut kubeconfig: Value = serde_json::from_slice(&std::fs::read(plane.path("admin.conf")).unwrap()).unwrap();
     kubeconfig["users"][0]["user"] = json!({"token": header.rsplit(' ').next()});

@@ -2,9 +2,13 @@
 //! the controller manager with a kubeconfig, and a real kubectl.
 #![allow(clippy::unwrap_used)]
 
+#[path = "../certificates/mod.rs"]
+mod certificates;
 mod controller_manager;
 mod kubelet;
 mod plane;
+mod tls;
+mod yaml;
 
 use plane::{Plane, eventually, keelson, port};
 

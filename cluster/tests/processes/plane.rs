@@ -109,11 +109,13 @@ pub struct Plane {
     _server: Running,
     _store: Running,
     store_url: String,
+    /// The API server's.
+    pub port: u16,
     dir: tempfile::TempDir,
 }
 
 impl Plane {
-    /// Starts `apiserver`, ours or a stock one, and waits until it is ready.
+    /// Starts `apiserver`, ours or a stock one, and waits until it is ready. Its own flags replace the usual ones.
     pub fn start(apiserver: &mut Command) -> Plane {
         let dir = tempfile::tempdir().unwrap();
         let [client, peer] = [port(), port()].map(|port| format!("http://127.0.0.1:{port}"));
@@ -130,10 +132,15 @@ impl Plane {
              --service-account-signing-key-file=sa.key --service-account-key-file=sa.pub
              --kubelet-client-certificate=tls.pem --kubelet-client-key=tls.pem"
         );
+        let given = format!("{apiserver:?}").replace("--authorization-config=", "--authorization-mode=");
+        let defaults = server
+            .split_whitespace()
+            .filter(|flag| !given.contains(flag.split_inclusive('=').next().unwrap()));
         let plane = Plane {
             _store: start(dir.path(), "store", keelson().args(store.split_whitespace())),
-            _server: start(dir.path(), "apiserver", apiserver.args(server.split_whitespace())),
+            _server: start(dir.path(), "apiserver", apiserver.args(defaults)),
             store_url: client,
+            port: api,
             dir,
         };
         plane.until("get --raw=/readyz", "ok");
