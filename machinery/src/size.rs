@@ -160,7 +160,7 @@ impl Size {
         self.maps += usize::from(matches!(kind, Kind::Message(_)));
         let mut records = Records::new(raw);
         while !self.is_excessive()
-            && let Ok(Some(record)) = records.next()
+            && let Ok(Some(record)) = records.next_record()
         {
             match (kind, record.tag, record.payload) {
                 (Kind::Message(id), tag, payload) => {
@@ -202,7 +202,7 @@ impl Size {
             (Shape::List, Kind::Int32 | Kind::Int64, Payload::Bytes(packed)) => self.values += packed.len(),
             (Shape::Map, kind, Payload::Bytes(entry)) => {
                 let (mut records, mut value) = (Records::new(entry), &[][..]);
-                while let Ok(Some(record)) = records.next() {
+                while let Ok(Some(record)) = records.next_record() {
                     if let (2, Payload::Bytes(bytes)) = (record.tag, record.payload) {
                         value = bytes;
                     }

@@ -57,7 +57,7 @@ fn place(path: &str) -> Option<Place> {
         _ => (parts.next()?, parts.next()?),
     };
     let mut namespace = "";
-    if parts.next_if_eq(&"namespaces").is_some() {
+    if parts.clone().count() > 2 && parts.next_if_eq(&"namespaces").is_some() {
         namespace = parts.next()?;
     }
     let mut next = || parts.next().unwrap_or_default().to_owned();

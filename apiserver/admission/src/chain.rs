@@ -50,7 +50,7 @@ pub const OPTIONAL_PLUGINS: &[&str] = &[
 ];
 
 /// Which plugins run, and their settings.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct ChainOptions {
     /// Names from [`PLUGINS`].
     pub disabled_plugins: Vec<String>,
@@ -59,6 +59,17 @@ pub struct ChainOptions {
     pub toleration_seconds: [i64; 2],
     /// Restricts nodes further than upstream does.
     pub workers: Option<workers::Workers>,
+}
+
+impl Default for ChainOptions {
+    fn default() -> Self {
+        ChainOptions {
+            disabled_plugins: Vec::new(),
+            settings: super::Settings::default(),
+            toleration_seconds: [300, 300],
+            workers: None,
+        }
+    }
 }
 
 /// Whether a plugin runs. Rules that upstream has in its registries are in neither list, and always do.

@@ -96,7 +96,7 @@ async fn a_pod_gets_account_token_priority_and_tolerations() {
     assert_eq!(spec["preemptionPolicy"], "PreemptLowerPriority");
     assert_eq!(spec["tolerations"][1]["tolerationSeconds"], 300);
     let volume = &spec["volumes"][0];
-    assert!(volume["name"].as_str().unwrap().starts_with("kube-api-options-"));
+    assert!(volume["name"].as_str().unwrap().starts_with("kube-api-access-"));
     assert_eq!(
         volume["projected"]["sources"][0]["serviceAccountToken"]["expirationSeconds"],
         3607

@@ -46,7 +46,7 @@ impl ReviewClient {
             kind,
             options,
             timeout,
-            cache: Cache::new(),
+            cache: Cache::default(),
         })
     }
 

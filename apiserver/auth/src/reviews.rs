@@ -50,7 +50,7 @@ impl Reviews<'_> {
             "subjectaccessreviews" => self.access("SubjectAccessReview", spec, user_of(spec, "user")).await?,
             "localsubjectaccessreviews" => {
                 let asked = &spec["resourceAttributes"]["namespace"];
-                if text(asked).to_owned() != namespace {
+                if text(asked) != namespace {
                     return Err(ApiError::bad_request(format!(
                         "spec.resourceAttributes.namespace must match namespace: {namespace}"
                     )));

@@ -24,11 +24,13 @@ fn is_expired<V>(slot: &Slot<V>) -> bool {
 /// Keys are kept as digests: they may be long, or secret.
 pub struct Cache<V>(Mutex<HashMap<[u8; 32], Slot<V>>>);
 
-impl<V: Clone> Cache<V> {
-    pub fn new() -> Self {
+impl<V> Default for Cache<V> {
+    fn default() -> Self {
         Cache(Mutex::default())
     }
+}
 
+impl<V: Clone> Cache<V> {
     /// The cached value, or that of `fetch`, which also says how long to keep it.
     pub async fn get_or(&self, key: &[u8], fetch: impl Future<Output = (V, Duration)>) -> V {
         let slot = self.slot(Sha256::digest(key).into());

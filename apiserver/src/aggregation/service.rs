@@ -178,7 +178,7 @@ mod tests {
             ),
         ];
         for (at, service, slices, expected) in faults {
-            let fault = Lookup(&at).fault(service, slices).unwrap();
+            let fault = Lookup(at).fault(service, slices).unwrap();
             assert_eq!(format!("{}: {}", fault.reason, fault.message), expected);
         }
         assert_eq!(Lookup(&at).fault(Some(&plain), &slices), None);

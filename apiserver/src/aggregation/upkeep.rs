@@ -191,9 +191,9 @@ async fn find(all: &Aggregation, registry: &Arc<Registry>, remote: &Remote) -> R
     };
     let page = registry.cacher(slices)?.list(&options).await?;
     let slices: Vec<Value> = page.items.iter().map(|s| s.tree(slices)).collect::<Result<_, _>>()?;
-    let places = Lookup(&at).places(service.as_ref(), &slices, all.options.to_endpoints);
+    let places = Lookup(at).places(service.as_ref(), &slices, all.options.to_endpoints);
     remote.places.store(Arc::new(places));
-    Ok(Lookup(&at).fault(service.as_ref(), &slices))
+    Ok(Lookup(at).fault(service.as_ref(), &slices))
 }
 
 /// Asks the server for what every such server must have.

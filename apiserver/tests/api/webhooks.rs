@@ -85,7 +85,7 @@ async fn both_sides_show_a_certificate_and_webhooks_survive_a_restart() {
         webhook["clientConfig"][field] = wrong.into();
         register(&admin, webhook).await;
         let (_, message) = admin.post(CONFIG_MAPS, answered("{}")).await.err();
-        assert!(message.contains("invalid peer certificate"), "{message}");
+        assert!(message.contains("failed to verify certificate"), "{message}");
     }
     register(&admin, hook.webhook("check", &["configmaps"])).await;
     assert_eq!(admin.post(CONFIG_MAPS, answered("{allowed: false}")).await.code, 500);

@@ -1,6 +1,7 @@
 //! The downward API: fields and resources of a pod as text (upstream: pkg/fieldpath, pkg/api/v1/resource).
 use super::{PodExt, resources};
 use k8s_openapi::api::core::v1::{Container, Pod, ResourceFieldSelector, ResourceRequirements};
+use keelson_machinery::go_text::quote;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -28,32 +29,8 @@ fn lines(map: Option<&BTreeMap<String, String>>) -> String {
         if i > 0 {
             out.push('\n');
         }
-        let _ = write!(out, "{k}={}", quoted(v));
+        let _ = write!(out, "{k}={}", quote(v));
     }
-    out
-}
-
-/// Go's `%q` for what occurs in labels and annotations.
-fn quoted(text: &str) -> String {
-    let mut out = String::with_capacity(text.len() + 2);
-    out.push('"');
-    for c in text.chars() {
-        match c {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            c if c.is_ascii_control() => {
-                let _ = write!(out, "\\x{:02x}", u32::from(c));
-            }
-            c if c.is_control() || (c.is_whitespace() && c != ' ') => {
-                let _ = write!(out, "\\u{:04x}", u32::from(c));
-            }
-            c => out.push(c),
-        }
-    }
-    out.push('"');
     out
 }
 

@@ -30,11 +30,11 @@ pub fn unwrap_envelope(bytes: &[u8]) -> Result<Envelope<'_>, Error> {
         content_type: "",
     };
     let mut records = Records::new(body);
-    while let Some(record) = records.next()? {
+    while let Some(record) = records.next_record()? {
         match record.tag {
             1 => {
                 let mut meta = Records::new(record.payload.bytes()?);
-                while let Some(field) = meta.next()? {
+                while let Some(field) = meta.next_record()? {
                     match field.tag {
                         1 => envelope.api_version = text(field.payload.bytes()?)?,
                         2 => envelope.kind = text(field.payload.bytes()?)?,

@@ -134,7 +134,7 @@ impl Writer<'_> {
             return Err(Error::Decode("message is larger than 4 GiB".to_owned()));
         }
         let mut records = Records::new(raw);
-        while let Some(record) = records.next()? {
+        while let Some(record) = records.next_record()? {
             let Some(slot) = t.tag_index(record.tag).and_then(|i| slots.get_mut(i)) else {
                 continue;
             };
@@ -203,7 +203,7 @@ impl Writer<'_> {
             return Ok(());
         }
         let payload = if present {
-            Records::from(raw, slot.last as usize).next()?.map(|r| r.payload)
+            Records::from(raw, slot.last as usize).next_record()?.map(|r| r.payload)
         } else {
             None
         };
@@ -334,7 +334,7 @@ impl Writer<'_> {
     fn list(&mut self, field: &'static Field, mut records: Records, depth: usize) -> Result<(), Error> {
         self.out.push(b'[');
         let mut first = true;
-        while let Some(record) = records.next()? {
+        while let Some(record) = records.next_record()? {
             if record.tag != field.tag {
                 continue;
             }
@@ -371,13 +371,13 @@ impl Writer<'_> {
     fn map(&mut self, field: &'static Field, mut records: Records, depth: usize) -> Result<(), Error> {
         self.out.push(b'{');
         let mut first = true;
-        while let Some(record) = records.next()? {
+        while let Some(record) = records.next_record()? {
             if record.tag != field.tag {
                 continue;
             }
             let (mut key, mut value) = (&[][..], None);
             let mut entry = Records::new(record.payload.bytes()?);
-            while let Some(part) = entry.next()? {
+            while let Some(part) = entry.next_record()? {
                 match part.tag {
                     1 => key = part.payload.bytes()?,
                     2 => value = Some(part.payload),
@@ -407,7 +407,7 @@ impl Writer<'_> {
     fn time(&mut self, kind: Kind, body: &[u8]) -> Result<(), Error> {
         let (mut seconds, mut nanos) = (0_i64, 0_u64);
         let mut records = Records::new(body);
-        while let Some(record) = records.next()? {
+        while let Some(record) = records.next_record()? {
             match record.tag {
                 1 => seconds = record.payload.varint()? as i64,
                 2 => nanos = record.payload.varint()?,
@@ -429,7 +429,7 @@ impl Writer<'_> {
     fn int_or_string(&mut self, body: &[u8]) -> Result<(), Error> {
         let (mut is_string, mut number, mut string) = (false, 0, &[][..]);
         let mut records = Records::new(body);
-        while let Some(record) = records.next()? {
+        while let Some(record) = records.next_record()? {
             match record.tag {
                 1 => is_string = record.payload.varint()? == 1,
                 2 => number = record.payload.varint()? as i32,
@@ -472,7 +472,7 @@ impl Writer<'_> {
     ) -> Result<(), Error> {
         /// That of `metadata.managedFields[]`.
         const OWN: usize = 2;
-        let Some(record) = Records::from(raw, slot.last as usize).next()? else {
+        let Some(record) = Records::from(raw, slot.last as usize).next_record()? else {
             return Ok(());
         };
         let json = wire::last(record.payload.bytes()?, 1)?.map_or(Ok(&[][..]), Payload::bytes)?;
@@ -497,7 +497,7 @@ impl Writer<'_> {
     fn original(&mut self, field: &'static Field, raw: &[u8], slot: Slot, empty: &mut bool) -> Result<(), Error> {
         let mut texts = Vec::new();
         let mut records = Records::from(raw.get(..slot.end as usize).unwrap_or(raw), slot.start as usize);
-        while let Some(record) = records.next()? {
+        while let Some(record) = records.next_record()? {
             if record.tag == field.tag {
                 texts.push(wire::last(record.payload.bytes()?, 1)?.map_or(Ok(&[][..]), Payload::bytes)?);
             }
@@ -555,7 +555,7 @@ impl Writer<'_> {
         self.out.push(b'[');
         let mut first = true;
         let mut records = Records::new(body);
-        while let Some(record) = records.next()? {
+        while let Some(record) = records.next_record()? {
             if record.tag == tag {
                 self.comma(&mut first);
                 text::put_string(record.payload.bytes()?, self.out);
@@ -569,7 +569,7 @@ impl Writer<'_> {
         self.out.push(b'[');
         let mut first = true;
         let mut records = Records::new(body);
-        while let Some(record) = records.next()? {
+        while let Some(record) = records.next_record()? {
             if record.tag == 2 {
                 self.comma(&mut first);
                 self.object(JSON_SCHEMA_PROPS, record.payload.bytes()?, Place::Inside, depth + 1)?;

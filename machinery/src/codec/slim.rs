@@ -29,7 +29,7 @@ fn seam(raw: &[u8]) -> Result<Seam<'_>, Error> {
         version: (0, 0),
     };
     let mut records = Records::new(raw);
-    while let Some(record) = records.next()? {
+    while let Some(record) = records.next_record()? {
         if record.tag == METADATA {
             seam.metadata = record.payload.bytes()?;
             seam.record = (record.start, record.end);
@@ -38,7 +38,7 @@ fn seam(raw: &[u8]) -> Result<Seam<'_>, Error> {
         }
     }
     let mut fields = Records::new(seam.metadata);
-    while let Some(field) = fields.next()? {
+    while let Some(field) = fields.next_record()? {
         if field.tag == RESOURCE_VERSION {
             seam.version = (field.start, field.end);
             break;
@@ -106,7 +106,7 @@ pub fn slim_meta(raw: &[u8]) -> Result<SlimMeta, Error> {
         return Ok(meta);
     };
     let mut fields = Records::new(metadata.bytes()?);
-    while let Some(field) = fields.next()? {
+    while let Some(field) = fields.next_record()? {
         match field.tag {
             NAME => meta.name = text(field.payload)?,
             NAMESPACE => meta.namespace = text(field.payload)?,
@@ -115,7 +115,7 @@ pub fn slim_meta(raw: &[u8]) -> Result<SlimMeta, Error> {
             LABELS => {
                 let (mut key, mut value) = (String::new(), String::new());
                 let mut entry = Records::new(field.payload.bytes()?);
-                while let Some(part) = entry.next()? {
+                while let Some(part) = entry.next_record()? {
                     match part.tag {
                         1 => key = text(part.payload)?,
                         2 => value = text(part.payload)?,
@@ -139,7 +139,7 @@ pub fn metadata_to_value(raw: &[u8]) -> Option<serde_json::Value> {
 /// The first record of `tag`: enough for `metadata`, which every writer puts first and once.
 fn first(raw: &[u8], tag: u32) -> Result<Option<Payload<'_>>, Error> {
     let mut records = Records::new(raw);
-    while let Some(record) = records.next()? {
+    while let Some(record) = records.next_record()? {
         if record.tag == tag {
             return Ok(Some(record.payload));
         }

@@ -60,7 +60,8 @@ impl<'a> Records<'a> {
         self.at = end;
         Ok(bytes)
     }
-    pub fn next(&mut self) -> Result<Option<Record<'a>>, Error> {
+    /// The next record, or `None` at the end.
+    pub fn next_record(&mut self) -> Result<Option<Record<'a>>, Error> {
         if self.at >= self.data.len() {
             return Ok(None);
         }
@@ -127,7 +128,7 @@ pub(crate) fn varint(data: &[u8]) -> Result<(u64, usize), Error> {
 pub(crate) fn last(data: &[u8], tag: u32) -> Result<Option<Payload<'_>>, Error> {
     let mut records = Records::new(data);
     let mut found = None;
-    while let Some(record) = records.next()? {
+    while let Some(record) = records.next_record()? {
         if record.tag == tag {
             found = Some(record.payload);
         }

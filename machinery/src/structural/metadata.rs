@@ -63,11 +63,6 @@ fn read(schema: &Schema, object: &mut Value, malformed: Malformed) -> Result<Vec
     Ok(unknown)
 }
 
-/// Reads metadata strictly, in place; returns the paths of unknown fields, which are gone.
-pub fn read_metadata(metadata: &mut Value) -> Result<Vec<String>, String> {
-    metadata_of(metadata, Malformed::Refuse)
-}
-
 /// Reads the metadata of embedded resources; of the object itself too if it `is_resource`. Returns the paths of
 /// unknown fields, sorted; they are gone.
 pub fn read_embedded(schema: &Schema, object: &mut Value, is_resource: bool) -> Result<Vec<String>, FieldError> {

@@ -48,7 +48,7 @@ fn lists_of_built_in_kinds() {
         ("", "Pod", "metadata.managedFields", "atomic"),
         ("", "Service", "spec.ports", "port,protocol"),
         ("", "Service", "status.loadBalancer.ingress", "atomic"),
-        ("", "SchemaCursor", "spec.podCIDRs", "set"),
+        ("", "Node", "spec.podCIDRs", "set"),
         ("", "ServiceAccount", "secrets", "name"),
         ("apps", "Deployment", "status.conditions", "type"),
         ("apps", "StatefulSet", "spec.volumeClaimTemplates", "atomic"),

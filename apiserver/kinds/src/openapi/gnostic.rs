@@ -200,12 +200,12 @@ pub(super) fn count(document: &[u8]) -> Result<(usize, usize), keelson_machinery
     use keelson_machinery::codec::wire::{Payload, Records};
     let (mut paths, mut definitions) = (0, 0);
     let mut records = Records::new(document);
-    while let Some(record) = records.next()? {
+    while let Some(record) = records.next_record()? {
         let (Payload::Bytes(body), 8 | 9) = (record.payload, record.tag) else {
             continue;
         };
         let mut entries = Records::new(body);
-        while entries.next()?.is_some() {
+        while entries.next_record()?.is_some() {
             *(if record.tag == 8 { &mut paths } else { &mut definitions }) += 1;
         }
     }

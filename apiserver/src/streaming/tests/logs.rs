@@ -140,7 +140,7 @@ async fn a_kubelet_must_be_who_it_is_unless_that_is_waived() {
     std::fs::write(&ca, format!("{}\n", other.pem)).unwrap();
     let (code, reason, message) = bed.refusal(path).await;
     assert_eq!((code, reason.as_str()), (500, ""));
-    assert!(message.contains("tls: invalid peer certificate"), "{message}");
+    assert!(message.contains("tls: failed to verify certificate"), "{message}");
     let waived = bed.get(&format!("{path}?insecureSkipTLSVerifyBackend=true")).await;
     assert_eq!(waived, (200, "fine".into()));
     // Files that make no sense leave the last good ones in force, and good ones bring the kubelet back.

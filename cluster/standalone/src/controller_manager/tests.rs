@@ -60,7 +60,7 @@ fn flags_reach_the_options() {
 #[test]
 fn signers_have_a_common_authority_or_their_own() {
     let files = |flag: &str| {
-        let ca = "../controllers/testdata/p256";
+        let ca = "../../controllers/testdata/p256";
         format!("--{flag}-cert-file={ca}.crt --{flag}-key-file={ca}.key ")
     };
     let (common, own) = (files("cluster-signing"), files("cluster-signing-kubelet-client"));
@@ -92,7 +92,10 @@ fn mistakes_end_the_start() {
         ("--horizontal-pod-autoscaler-tolerance=NaN", "at least 0"),
         ("--cloud-provider=aws", "cloud-controller-manager"),
         ("--cluster-signing-key-file=a", "must be given together"),
-        ("--service-account-private-key-file=/dev/null", "read private key"),
+        (
+            "--service-account-private-key-file=/dev/null",
+            "/dev/null: failed to find any PEM data",
+        ),
         ("--root-ca-file=/dev/null", "no certificate"),
         ("--node-monitor-grace-period=9999999999h", "invalid duration"),
     ] {

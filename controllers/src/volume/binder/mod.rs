@@ -10,7 +10,6 @@ mod volumes;
 
 use super::{BY_CLAIM, claim_keys};
 use crate::common::keyed::{enqueue, enqueue_own, keys, serve};
-use crate::common::untyped::Resource;
 use crate::common::{Context, key, pods};
 use keelson_client::{Event, ObjectExt, WorkQueue};
 use keelson_volumes::{Claim, ClaimExt, Volume};

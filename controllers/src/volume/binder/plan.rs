@@ -1,11 +1,9 @@
 //! The next step for a claim or a volume.
-use crate::common::untyped::field;
 use k8s_openapi::api::core::v1::PersistentVolumeClaimStatus;
 use k8s_openapi::apimachinery::pkg::api::resource;
 use keelson_client::ObjectExt;
 use keelson_machinery::quantity::Quantity;
-use keelson_machinery::tree::text;
-use keelson_machinery::well_known::{BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE};
+use keelson_machinery::well_known::{BIND_COMPLETED, SELECTED_NODE};
 use keelson_volumes::matching::{best_volume, default_class, mismatch, same_mode};
 use keelson_volumes::{Claim, ClaimExt, StorageClass, Volume};
 use std::sync::Arc;

@@ -13,7 +13,6 @@ use keelson_client::events::object_ref;
 use keelson_client::{Api, Client, EventRecorder, InformerFactory, ObjectExt, Store, WorkQueue};
 use keelson_volumes::{Claim, ClaimExt, Volume};
 use plan::Reclaim;
-use serde_json::Value;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -3,7 +3,7 @@ use keelson_client::ObjectExt;
 use keelson_client::events::object_ref;
 use keelson_machinery::well_known::SELECTED_NODE;
 use keelson_volumes::{Claim, ClaimExt, StorageClass, Volume};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::path::Path;
 
 /// The `provisioner` of StorageClasses whose volumes are directories on a node.

@@ -49,6 +49,7 @@ fn client(tls: &TlsSettings) -> Arc<ClientConfig> {
 
 /// A whole handshake in memory; what the server showed, or the first error of either side.
 fn handshake(server: &Arc<ServerConfig>, client: &Arc<ClientConfig>, name: &str) -> Result<Vec<u8>, String> {
+    let describe = |error| keelson_net::tls::describe(&std::io::Error::other(error));
     let name = ServerName::try_from(name.to_owned()).unwrap();
     let mut client = ClientConnection::new(client.clone(), name).map_err(|e| e.to_string())?;
     let mut server = ServerConnection::new(server.clone()).map_err(|e| e.to_string())?;
@@ -60,7 +61,7 @@ fn handshake(server: &Arc<ServerConfig>, client: &Arc<ClientConfig>, name: &str)
         let mut rest = bytes.as_slice();
         while !rest.is_empty() {
             server.read_tls(&mut rest).unwrap();
-            server.process_new_packets().map_err(|e| e.to_string())?;
+            server.process_new_packets().map_err(describe)?;
         }
         let mut bytes = Vec::new();
         while server.wants_write() {
@@ -69,7 +70,7 @@ fn handshake(server: &Arc<ServerConfig>, client: &Arc<ClientConfig>, name: &str)
         let mut rest = bytes.as_slice();
         while !rest.is_empty() {
             client.read_tls(&mut rest).unwrap();
-            client.process_new_packets().map_err(|e| e.to_string())?;
+            client.process_new_packets().map_err(describe)?;
         }
     }
     assert!(!client.is_handshaking() && !server.is_handshaking());
@@ -91,19 +92,19 @@ fn members_know_each_other_by_their_authority() {
     let a = server(&place.tls("a", "ours"));
     handshake(&a, &client(&place.tls("a", "ours")), "localhost").unwrap();
     handshake(&a, &client(&place.tls("a", "ours")), "127.0.0.1").unwrap();
-    refused(&a, &client(&place.tls("a", "ours")), "other.host", "not valid for name");
+    refused(&a, &client(&place.tls("a", "ours")), "other.host", "not other.host");
     refused(
         &a,
         &client(&place.tls("stranger", "ours")),
         "localhost",
-        "UnknownIssuer",
+        "unknown authority",
     );
-    refused(&a, &client(&place.tls("a", "other")), "localhost", "UnknownIssuer");
+    refused(&a, &client(&place.tls("a", "other")), "localhost", "unknown authority");
     let nobody = TlsSettings {
         trusted_ca_file: place.text("ours.pem"),
         ..TlsSettings::default()
     };
-    refused(&a, &client(&nobody), "localhost", "peer sent no certificates");
+    refused(&a, &client(&nobody), "localhost", "didn't provide a certificate");
 }
 
 #[test]
@@ -119,7 +120,12 @@ fn a_certificate_of_its_own_is_shown_to_others_when_there_is_one() {
     only_callers.allowed_cns = vec!["caller".to_owned()];
     // The rule is of both sides, as in etcd: what it calls shows another name.
     handshake(&server(&only_callers), &client(&tls), "localhost").unwrap();
-    refused(&server(&tls), &client(&only_callers), "localhost", "not valid for name");
+    refused(
+        &server(&tls),
+        &client(&only_callers),
+        "localhost",
+        "client certificate authentication failed",
+    );
 }
 
 #[test]
@@ -144,7 +150,12 @@ fn only_some_names_are_let_in() {
         rule(&[], &["b.example.org"]),
         rule(&[], &["10.1.2.4"]),
     ] {
-        refused(&refusing, &caller, "localhost", "not valid for name");
+        refused(
+            &refusing,
+            &caller,
+            "localhost",
+            "client certificate authentication failed",
+        );
     }
 }
 
@@ -170,7 +181,7 @@ fn files_are_renewed_without_a_restart() {
     place.put("trusted.pem", second.pem());
     handshake(&server, &client, "localhost").unwrap();
     place.issue(&first, "a", "a", 3, &["localhost"]);
-    refused(&server, &client, "localhost", "UnknownIssuer");
+    refused(&server, &client, "localhost", "unknown authority");
 }
 
 #[test]

@@ -246,7 +246,7 @@ async fn trust_is_checked() {
         .send(get("/"))
         .await
         .unwrap_err();
-    assert!(e.to_string().contains("invalid peer certificate"), "{e}");
+    assert!(e.to_string().contains("failed to verify certificate"), "{e}");
     other.insecure_skip_tls_verify = true;
     text(&NetTransport::new(other).unwrap(), "/").await;
     let mut named = s.config();

@@ -2,7 +2,6 @@
 
 use crate::{Family, Options, PodTraffic};
 use keelson_testing::{Api, Machine};
-use std::sync::Arc;
 use std::thread::JoinHandle;
 use tokio_util::sync::CancellationToken;
 

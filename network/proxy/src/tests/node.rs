@@ -7,7 +7,6 @@ use keelson_testing::{Api, Machine, eventually};
 use serde_json::{Value, json};
 use std::io::{ErrorKind, Read, Write};
 use std::net::UdpSocket;
-use std::sync::Arc;
 
 fn slice(service: &str, ip: &str, port: u16, protocol: &str) -> Value {
     json!({
@@ -49,7 +48,8 @@ fn ipv6_is_served_like_ipv4() {
     api.put(
         "pods",
         "p",
-        json!({"metadata": {}, "spec": {"containers": [{"name": "c", "ports": ports}]}, "status": {"podIP": PODS6[0]}}),
+        json!({"metadata": {}, "spec": {"nodeName": "n1", "containers": [{"name": "c", "ports": ports}]},
+            "status": {"podIP": PODS6[0]}}),
     );
     comes_as(&net.client, &format!("[{NODE6}]:514"), &pods[0], CLIENT6);
 }

@@ -5,7 +5,6 @@ use keelson_testing::{Api, Machine, eventually};
 use serde_json::{Value, json};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{IpAddr, UdpSocket};
-use std::sync::Arc;
 
 pub fn endpoint(pod: usize, is_ready: bool) -> Value {
     let node = ["n1", "n1", "n2"][pod];

@@ -126,7 +126,7 @@ impl Binder {
         let matcher = Matcher::new(claim);
         if let Some(reserved) = self
             .volumes
-            .get(&key_of(&claim))
+            .get(&key_of(claim))
             .into_iter()
             .find(|v| matcher.may_schedule_on(v))
         {

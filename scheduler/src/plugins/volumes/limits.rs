@@ -5,7 +5,6 @@ use crate::framework::{
     Candidates, Cluster, ClusterEvent, CycleState, Handle, NodeInfo, Plugin, PodInfo, Rejection, Store, Verdict,
 };
 use crate::plugins::stored::Index;
-use keelson_client::ObjectExt;
 use keelson_volumes::{Claim, ClaimExt};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -52,7 +51,7 @@ impl NodeVolumeLimits {
                 .clone();
             return Some(Disk {
                 driver,
-                id: DiskId::Claim(key_of(&claim)),
+                id: DiskId::Claim(key_of(claim)),
             });
         };
         let (driver, handle) = volume.csi()?;

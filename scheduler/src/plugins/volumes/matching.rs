@@ -2,7 +2,7 @@
 use super::kinds::CSIStorageCapacity;
 use crate::framework::Node;
 use keelson_client::ObjectExt;
-use keelson_volumes::{Claim, ClaimExt, StorageClass, Volume};
+use keelson_volumes::{Claim, StorageClass, Volume};
 use smallvec::SmallVec;
 use std::sync::Arc;
 

@@ -10,7 +10,7 @@ pub mod zone;
 use super::stored::written;
 use crate::framework::{ClusterEvent, Handle, PodInfo, PodVolume, Store};
 use keelson_client::ObjectExt;
-use keelson_volumes::{Claim, ClaimExt, StorageClass, Volume};
+use keelson_volumes::{Claim, StorageClass, Volume};
 use std::sync::Arc;
 
 /// The objects that all of them read.

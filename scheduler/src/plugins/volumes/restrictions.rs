@@ -4,7 +4,6 @@ use crate::framework::{
     Candidates, Cluster, ClusterEvent, CycleState, Handle, NodeInfo, Plugin, PodInfo, PodVolume, Rejection, Verdict,
 };
 use k8s_openapi::api::core::v1::Volume;
-use keelson_client::ObjectExt;
 use keelson_volumes::ClaimExt;
 
 pub const NAME: &str = "VolumeRestrictions";
