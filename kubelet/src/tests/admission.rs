@@ -1,5 +1,5 @@
 //! Admission by the Node's labels, taints and extended resources, and preemption.
-use super::{NODE, condition, in_phase, when};
+use super::{NODE, condition, in_phase, until};
 use crate::fixture::{Node, path};
 use serde_json::json;
 
@@ -39,18 +39,16 @@ async fn a_critical_pod_preempts_and_a_restart_does_not_undo_that() {
     );
     in_phase(&node, "victim", "Running").await;
     node.run("critical", json!({"priority": 2_000_000_000}));
-    node.api
-        .until(&path("victim"), |p| when(p["status"]["reason"] == "Preempting"))
-        .await;
+    until(&node, &path("victim"), |p| p["status"]["reason"] == "Preempting").await;
     assert_eq!(node.api.get(&path("victim"))["status"]["phase"], "Running");
-    assert_eq!(node.runtime.shared.state.lock().count("RunPodSandbox", "critical"), 0);
+    assert_eq!(node.state().count("RunPodSandbox", "critical"), 0);
 
     node.runtime.exit_unseen("stubborn", 0);
     node.restart().await;
     let victim = in_phase(&node, "victim", "Failed").await;
     assert_eq!(condition(&victim, "DisruptionTarget")["reason"], "TerminationByKubelet");
     in_phase(&node, "critical", "Running").await;
-    assert_eq!(node.runtime.shared.state.lock().count("StartContainer", "stubborn"), 1);
+    assert_eq!(node.state().count("StartContainer", "stubborn"), 1);
 
     node.run("equal", json!({"priority": 2_000_000_000}));
     assert_eq!(
@@ -77,6 +75,6 @@ async fn a_pod_that_cannot_be_read_is_no_orphan_after_a_restart() {
     tokio::time::timeout(std::time::Duration::from_secs(60), removed)
         .await
         .unwrap();
-    assert!(node.runtime.shared.state.lock().running("c").is_some());
+    assert!(node.state().running("c").is_some());
     assert!(node.api.event("Unreadable").await.contains("no number"));
 }

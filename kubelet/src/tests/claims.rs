@@ -1,6 +1,6 @@
 //! Claims that are bound to volumes on the node itself.
-use super::when;
-use crate::fixture::{Node, path};
+use super::{delete, reported, started};
+use crate::fixture::Node;
 use crate::volumes::mounts;
 use keelson_machinery::patch::merge_patch;
 use keelson_proto::cri as pb;
@@ -33,25 +33,6 @@ pub fn run(node: &Node, name: &str, change: Value) {
 
 pub fn as_device() -> Value {
     json!({"containers": [{"name": "p", "image": "app:1", "volumeDevices": [{"name": "v", "devicePath": "/dev/v"}]}]})
-}
-
-pub async fn started(node: &Node, name: &str) -> pb::ContainerConfig {
-    node.runtime
-        .until(name, |s| Some(s.running(name)?.config.clone()))
-        .await
-}
-
-pub async fn delete(node: &Node, name: &str) {
-    node.api.delete(&path(name), 1);
-    node.api.until(&path(name), |p| when(p.is_null())).await;
-    assert!(!node.options.root_dir.join(format!("pods/uid-{name}")).exists());
-}
-
-/// Waits for an event whose message contains `text`.
-pub async fn reported(node: &Node, text: &str) {
-    node.api
-        .until(CLAIM, |_| when(node.api.events().iter().any(|(_, m)| m.contains(text))))
-        .await;
 }
 
 #[tokio::test]
@@ -170,7 +151,7 @@ async fn a_pod_waits_for_a_volume_that_it_may_not_use() {
         run(&node, "p", pod);
         reported(&node, why).await;
         delete(&node, "p").await;
-        assert_eq!(node.runtime.shared.state.lock().count("RunPodSandbox", "p"), 0);
+        assert_eq!(node.state().count("RunPodSandbox", "p"), 0);
     });
     futures::future::join_all(each).await;
 }

@@ -1,6 +1,6 @@
 //! The node's side of CSI, as a driver sees it.
-use super::claims::{CLAIM, as_device, bind, delete, reported, run, started};
-use super::{NODE, when};
+use super::claims::{CLAIM, as_device, bind, run};
+use super::{NODE, delete, reported, started, until};
 use crate::fixture::csi::{Driver, NAME};
 use crate::fixture::{Node, path};
 use serde_json::{Value, json};
@@ -54,9 +54,7 @@ async fn a_driver_is_registered_while_its_socket_exists() {
     assert_eq!(node.api.get(NODE)["metadata"]["labels"]["zone"], "b");
 
     std::fs::remove_file(driver.socket).unwrap();
-    node.api
-        .until(CSI_NODE, |n| when(n["spec"]["drivers"] == json!([])))
-        .await;
+    until(&node, CSI_NODE, |n| n["spec"]["drivers"] == json!([])).await;
     assert_eq!(ids(), Value::Null);
 }
 
@@ -70,7 +68,7 @@ async fn a_volume_is_staged_once_and_in_use_until_it_is_unstaged() {
     run(&node, "b", json!({}));
     let id = "kubernetes.io/csi/fake.csi^h";
     let in_use = |n: &Value| n["status"]["volumesInUse"] == json!([id]);
-    node.api.until(NODE, |n| when(in_use(n))).await;
+    until(&node, NODE, |n| in_use(n)).await;
     let attachment = json!({"metadata": {"name": format!("csi-{}", hex::encode(Sha256::digest("hfake.csin1")))},
         "status": {"attached": true, "attachmentMetadata": {"lun": "4"}}});
     node.api.create("/apis/storage.k8s.io/v1/volumeattachments", attachment);
@@ -113,9 +111,7 @@ async fn a_volume_is_staged_once_and_in_use_until_it_is_unstaged() {
     node.api.delete(CLAIM, 0);
     node.restart().await;
     driver.fail(&[]);
-    node.api
-        .until(NODE, |n| when(n["status"]["volumesInUse"].is_null()))
-        .await;
+    until(&node, NODE, |n| n["status"]["volumesInUse"].is_null()).await;
     assert!(!Path::new(&staged.staging_target_path).exists());
     assert_eq!(driver.data.join("file").metadata().unwrap().gid(), 5);
 }
@@ -186,16 +182,13 @@ async fn a_block_volume_grows_while_it_is_used() {
         json!({"spec": {"capacity": {"storage": "2Ki"}}}),
     );
     node.api.change(CLAIM, pending.clone());
-    node.api
-        .until(CLAIM, |c| {
-            when(c["status"]["allocatedResourceStatuses"]["storage"] == "NodeResizeInfeasible")
-        })
-        .await;
+    until(&node, CLAIM, |c| {
+        c["status"]["allocatedResourceStatuses"]["storage"] == "NodeResizeInfeasible"
+    })
+    .await;
     driver.fail(&[]);
     node.api.change(CLAIM, pending);
-    node.api
-        .until(CLAIM, |c| when(c["status"]["capacity"]["storage"] == "2Ki"))
-        .await;
+    until(&node, CLAIM, |c| c["status"]["capacity"]["storage"] == "2Ki").await;
     assert_eq!(node.api.get(CLAIM)["status"]["conditions"], json!([]));
     assert_eq!(
         driver.state.borrow().expanded.capacity_range.unwrap().required_bytes,

@@ -1,5 +1,5 @@
 //! Device plugins, and what the pod-resources API says of their devices.
-use super::when;
+use super::{in_phase, started, until};
 use crate::fixture::devices::Vendor;
 use crate::fixture::{Node, path};
 use keelson_grpc::unix_channel;
@@ -35,9 +35,7 @@ async fn plugin(node: &Node, devices: &'static str) -> Vendor {
 async fn advertised(node: &Node, capacity: usize, allocatable: usize) {
     let expected = [capacity, allocatable].map(|n| json!(n.to_string()));
     let counts = |n: &Value| ["capacity", "allocatable"].map(|list| n["status"][list][GPU].clone());
-    node.api
-        .until("/api/v1/nodes/n1", |n| when(counts(n) == expected))
-        .await;
+    until(node, "/api/v1/nodes/n1", |n| counts(n) == expected).await;
 }
 
 fn wanting(name: &str, count: &str) -> Value {
@@ -46,9 +44,7 @@ fn wanting(name: &str, count: &str) -> Value {
 
 /// The devices of the running container, by the plugin's variable.
 async fn gpus(node: &Node, name: &str) -> String {
-    node.runtime
-        .until(name, |s| Some(s.running(name)?.config.args.concat()))
-        .await
+    started(node, name).await.args.concat()
 }
 
 #[tokio::test]
@@ -90,7 +86,7 @@ async fn devices_of_init_containers_are_reused_and_those_of_sidecars_are_not() {
     node.runtime.exit("init", 0);
     assert_eq!(gpus(&node, "main").await, "bd");
     assert_eq!(vendor.calls("PreStart"), ["cd", "c", "bd"]);
-    let config = node.runtime.shared.with(|s| s.running("main").unwrap().config.clone());
+    let config = node.with_runtime(|s| s.running("main").unwrap().config.clone());
     assert_eq!(config.devices[0].host_path, "/dev/bd");
     assert_eq!(config.annotations["example.com/gpus"], "bd");
     assert!(
@@ -124,9 +120,7 @@ async fn a_device_stays_with_its_pod_over_a_restart_and_is_freed_with_it() {
     let vendor = plugin(&node, "ab").await;
     let run = |node: &Node, name| node.run(name, json!({"containers": [wanting(name, "1")]}));
     run(&node, "first");
-    node.api
-        .until(&path("first"), |p| when(p["status"]["phase"] == "Running"))
-        .await;
+    in_phase(&node, "first", "Running").await;
     node.restart().await;
     assert!(!vendor.socket.exists(), "that tells the plugin to register again");
     advertised(&node, 0, 0).await;
@@ -149,14 +143,12 @@ async fn a_failed_allocation_rejects_the_pod() {
     let node = Node::start().await;
     *plugin(&node, "a").await.error.lock() = "on fire";
     node.run("p", json!({"containers": [wanting("c", "1")]}));
-    node.api
-        .until(&path("p"), |p| when(p["status"]["phase"] == "Failed"))
-        .await;
+    in_phase(&node, "p", "Failed").await;
     assert_eq!(
         node.api.event("UnexpectedAdmissionError").await,
         "Allocate failed due to rpc error: code = Unknown desc = on fire, which is unexpected"
     );
-    assert_eq!(node.runtime.shared.state.lock().count("RunPodSandbox", "p"), 0);
+    assert_eq!(node.state().count("RunPodSandbox", "p"), 0);
 }
 
 #[tokio::test]

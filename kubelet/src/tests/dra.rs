@@ -1,5 +1,5 @@
 //! ResourceClaims on the node.
-use super::when;
+use super::{delete, in_phase, reported, started, until};
 use crate::fixture::devices::Vendor;
 use crate::fixture::{Node, path};
 use keelson_proto_node::pod_resources::{PodName, pod_resources_lister_client::PodResourcesListerClient};
@@ -37,28 +37,12 @@ fn run(node: &Node, name: &str, request: &str) {
 }
 
 async fn cdi_devices(node: &Node, name: &str) -> Vec<String> {
-    let config = node
-        .runtime
-        .until(name, |s| Some(s.running(name)?.config.clone()))
-        .await;
+    let config = started(node, name).await;
     config
         .cdi_devices
         .iter()
         .map(|d| d.name.replace("example.com/device=", ""))
         .collect()
-}
-
-async fn told(node: &Node, text: &str) {
-    node.api
-        .until(&path("a"), |_| {
-            when(node.api.events().iter().any(|(_, message)| message.contains(text)))
-        })
-        .await;
-}
-
-async fn delete(node: &Node, name: &str) {
-    node.api.delete(&path(name), 1);
-    node.api.until(&path(name), |p| when(p.is_null())).await;
 }
 
 #[tokio::test]
@@ -81,36 +65,34 @@ async fn a_shared_claim_is_prepared_once_and_unprepared_after_its_last_pod() {
 
     delete(&node, "a").await;
     assert_eq!(vendor.calls("Unprepare"), [""; 0]);
-    node.api
-        .until(&path("b"), |p| when(p["status"]["phase"] == "Running"))
-        .await;
+    in_phase(&node, "b", "Running").await;
     *vendor.error.lock() = "busy";
     node.api.delete(&path("b"), 1);
     vendor.called("Unprepare", 3).await;
     assert_eq!(node.api.get(&path("b"))["status"]["phase"], "Running");
     *vendor.error.lock() = "";
-    node.api.until(&path("b"), |p| when(p.is_null())).await;
+    until(&node, &path("b"), |p| p.is_null()).await;
 }
 
 #[tokio::test]
 async fn a_pod_waits_until_its_claim_is_prepared() {
     let node = node().await;
     run(&node, "stranger", "");
-    told(&node, "is not allowed to use ResourceClaim shared").await;
+    reported(&node, "is not allowed to use ResourceClaim shared").await;
     run(&node, "b", "");
-    told(&node, "DRA driver dra.example.com is not registered").await;
+    reported(&node, "DRA driver dra.example.com is not registered").await;
     delete(&node, "b").await;
     assert!(driver(&node, "v9.DRAPlugin").await.calls("Notify")[0].contains("none of services"));
 
     let vendor = driver(&node, "v1beta1.DRAPlugin").await;
     *vendor.error.lock() = "warming up";
     run(&node, "a", "gpu");
-    told(
+    reported(
         &node,
         "NodePrepareResources failed for ResourceClaim shared: warming up",
     )
     .await;
-    assert!(node.runtime.shared.state.lock().sandboxes.is_empty());
+    assert!(node.state().sandboxes.is_empty());
     *vendor.error.lock() = "";
     assert_eq!(cdi_devices(&node, "a").await, ["gpu"]);
 }
@@ -118,11 +100,11 @@ async fn a_pod_waits_until_its_claim_is_prepared() {
 #[tokio::test]
 async fn a_runtime_without_cdi_starts_no_container_that_needs_it() {
     let node = node().await;
-    node.runtime.shared.with(|s| s.version = "1.6.20");
+    node.with_runtime(|s| s.version = "1.6.20");
     driver(&node, "v1.DRAPlugin").await;
     run(&node, "a", "");
-    told(&node, "containerd 1.6.20 does not support CDI").await;
-    assert!(node.runtime.shared.state.lock().containers.is_empty());
+    reported(&node, "containerd 1.6.20 does not support CDI").await;
+    assert!(node.state().containers.is_empty());
 }
 
 #[tokio::test]
@@ -134,7 +116,7 @@ async fn a_new_agent_unprepares_the_claim_of_a_pod_that_is_gone() {
     node.api = crate::fixture::Api::default();
     node.restart().await;
     vendor.called("Unprepare", 1).await;
-    assert!(node.runtime.shared.state.lock().running("a").is_none());
+    assert!(node.state().running("a").is_none());
 }
 
 #[tokio::test]
@@ -153,8 +135,6 @@ async fn slices_are_deleted_after_the_last_instance_of_their_driver() {
     let exists = |name| !node.api.get(&format!("{SLICES}/{name}")).is_null();
     assert!(exists("own"));
     std::fs::remove_file(&old.socket).unwrap();
-    node.api
-        .until(&format!("{SLICES}/own"), |slice| when(slice.is_null()))
-        .await;
+    until(&node, &format!("{SLICES}/own"), |slice| slice.is_null()).await;
     assert!(exists("far") && exists("other"));
 }

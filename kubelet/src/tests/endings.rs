@@ -1,5 +1,5 @@
 //! How pods end, and what hooks may do.
-use super::{container, when};
+use super::{container, until, when};
 use crate::fixture::{Node, path};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -17,8 +17,8 @@ async fn hooks_at_once_signals_in_turn() {
     );
     node.runtime.running("c").await;
     node.api.delete(&path("p"), 30);
-    node.api.until(&path("p"), |p| when(p.is_null())).await;
-    let s = node.runtime.shared.state.lock();
+    until(&node, &path("p"), |p| p.is_null()).await;
+    let s = node.state();
     let calls = s
         .calls
         .iter()
@@ -53,7 +53,7 @@ async fn there_is_always_a_moment_to_close_files() {
     );
     node.runtime.running("q").await;
     node.api.delete(&path("q"), i64::MAX);
-    node.api.until(&path("q"), |p| when(p.is_null())).await;
+    until(&node, &path("q"), |p| p.is_null()).await;
 }
 
 /// Plain HTTP, and no page.
@@ -89,16 +89,7 @@ async fn any_answer_to_an_http_hook_will_do() {
         message,
         format!("request to HTTPS lifecycle hook 127.0.0.1:{port} got HTTP response, retry with HTTP succeeded")
     );
-    assert!(
-        !node
-            .runtime
-            .shared
-            .state
-            .lock()
-            .calls
-            .iter()
-            .any(|c| c.method == "StopContainer")
-    );
+    assert!(!node.state().calls.iter().any(|c| c.method == "StopContainer"));
 }
 
 #[tokio::test]

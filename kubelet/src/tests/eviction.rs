@@ -1,5 +1,5 @@
 //! Eviction under pressure and for storage limits.
-use super::{NODE, condition, in_phase, when};
+use super::{NODE, condition, in_phase, until, until_runtime};
 use crate::fixture::Node;
 use crate::{Amount, Signal, Threshold};
 use serde_json::json;
@@ -52,19 +52,15 @@ async fn memory_pressure_costs_the_largest_pod() {
         use_memory(&node, &format!("kubepods/besteffort/poduid-{name}"), bytes);
     }
     let total = use_memory(&node, "kubepods", "950");
-    node.runtime.shared.state.lock().exec = Arc::new(move |_, _| Ok(std::fs::write(&total, "650").map(|()| 0)?));
+    node.state().exec = Arc::new(move |_, _| Ok(std::fs::write(&total, "650").map(|()| 0)?));
 
     let evicted = in_phase(&node, "b", "Failed").await;
     let message = "The node was low on resource: memory. Threshold quantity: 100, available: 50. \
         Container b was using 1Mi, request is 0, has larger consumption of memory. ";
     assert_eq!(evicted["status"]["message"], message);
     assert_eq!(condition(&evicted, "DisruptionTarget")["message"], message);
-    node.api
-        .until(NODE, |n| when(condition(n, "MemoryPressure")["status"] == "True"))
-        .await;
-    node.runtime
-        .until("it is removed", |s| when(s.containers.len() == 2))
-        .await;
+    until(&node, NODE, |n| condition(n, "MemoryPressure")["status"] == "True").await;
+    until_runtime(&node, "it is removed", |s| s.containers.len() == 2).await;
 
     node.run("late", json!({}));
     let refused = in_phase(&node, "late", "Failed").await;
@@ -83,7 +79,7 @@ async fn memory_pressure_costs_the_largest_pod() {
 async fn images_go_before_pods_and_critical_pods_stay() {
     for (signal, expected) in [(Signal::NodeFs, &["old", "a"][..]), (Signal::Pids, &["a"])] {
         let mut node = start(Vec::new()).await;
-        node.runtime.shared.state.lock().unused_images = vec!["old".into()];
+        node.state().unused_images = vec!["old".into()];
         for (name, priority) in [("a", 0), ("critical", 2_000_000_000)] {
             node.run(
                 name,
@@ -94,10 +90,8 @@ async fn images_go_before_pods_and_critical_pods_stay() {
         node.options.eviction.thresholds = hard(signal, i64::MAX);
         node.restart().await;
         assert_eq!(in_phase(&node, "a", "Failed").await["status"]["reason"], "Evicted");
-        node.runtime
-            .until("it is removed", |s| when(s.containers.len() == 1))
-            .await;
-        let state = node.runtime.shared.state.lock();
+        until_runtime(&node, "it is removed", |s| s.containers.len() == 1).await;
+        let state = node.state();
         let calls = state
             .calls
             .iter()
@@ -115,10 +109,7 @@ async fn an_empty_dir_keeps_to_its_size_limit() {
         "containers": [{"name": "c", "image": "app:1", "volumeMounts": [{"name": "v", "mountPath": "/v"}]}]}),
     );
     in_phase(&node, "p", "Running").await;
-    let file = node
-        .options
-        .root_dir
-        .join("pods/uid-p/volumes/kubernetes.io~empty-dir/v/data");
+    let file = node.volume_path("p", "empty-dir/v/data");
     std::fs::write(&file, vec![1; 128 << 10]).unwrap();
     let pod = in_phase(&node, "p", "Failed").await;
     assert_eq!(
@@ -126,8 +117,6 @@ async fn an_empty_dir_keeps_to_its_size_limit() {
         "Usage of EmptyDir volume \"v\" exceeds the limit \"64Ki\". "
     );
     assert!(condition(&pod, "DisruptionTarget").is_null());
-    node.runtime
-        .until("it is removed", |s| when(s.containers.is_empty()))
-        .await;
+    until_runtime(&node, "it is removed", |s| s.containers.is_empty()).await;
     assert!(!file.exists());
 }

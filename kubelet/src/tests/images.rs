@@ -18,9 +18,7 @@ async fn a_private_image_is_for_those_who_may_pull_it() {
     let mut node = Node::start().await;
     const IMAGE: &str = "docker.io/org/private:1";
     let login = Some(("u", "right"));
-    node.runtime
-        .shared
-        .with(|s| s.registry.insert(IMAGE.into(), Image { login }));
+    node.with_runtime(|s| s.registry.insert(IMAGE.into(), Image { login }));
     for (name, password) in [("own", "right"), ("same", "right"), ("wrong", "no")] {
         node.api.create(SECRETS, secret(name, password));
     }
@@ -45,7 +43,7 @@ async fn a_private_image_is_for_those_who_may_pull_it() {
     assert_eq!(reason(&node, "d").await, "ErrImagePull");
     node.run("e", wants("e", None, "Never"));
     assert_eq!(reason(&node, "e").await, "ErrImageNeverPull");
-    let pulls = || node.runtime.shared.state.lock().count("PullImage", IMAGE);
+    let pulls = || node.state().count("PullImage", IMAGE);
     let before = pulls();
     node.run("f", wants("f", Some("same"), "Never"));
     node.runtime.running("f").await;
@@ -55,7 +53,7 @@ async fn a_private_image_is_for_those_who_may_pull_it() {
 #[tokio::test]
 async fn an_image_as_a_volume() {
     let node = Node::start().await;
-    node.runtime.shared.with(|s| {
+    node.with_runtime(|s| {
         s.registry.insert("data:1".into(), Image::default());
         s.version = "1.6.20~ds1";
     });
@@ -74,10 +72,10 @@ async fn an_image_as_a_volume() {
         why.contains("image volumes are not supported by the container runtime"),
         "{why}"
     );
-    node.runtime.shared.with(|s| s.version = "2.1.0");
+    node.with_runtime(|s| s.version = "2.1.0");
     node.run("new", spec("new"));
     node.runtime.running("new").await;
-    let s = node.runtime.shared.state.lock();
+    let s = node.state();
     let mounts = &s.running("new").unwrap().config.mounts;
     let m = mounts.iter().find(|m| m.container_path == "/v").unwrap();
     assert_eq!(m.image.as_ref().unwrap().image, "sha256:data:1");
@@ -99,14 +97,11 @@ async fn variables_from_a_file() {
                 {"name": "A", "valueFrom": from("K", false)}, {"name": "B", "valueFrom": from("NONE", true)}]}]}),
     );
     node.runtime.running("i").await;
-    let volume = node
-        .options
-        .root_dir
-        .join("pods/uid-p/volumes/kubernetes.io~empty-dir/v");
+    let volume = node.volume_path("p", "empty-dir/v");
     std::fs::write(volume.join("env"), "K='one two'\n").unwrap();
     node.runtime.exit("i", 0);
     node.runtime.running("c").await;
-    let s = node.runtime.shared.state.lock();
+    let s = node.state();
     let envs = &s.running("c").unwrap().config.envs;
     let value = |name: &str| envs.iter().find(|e| e.key == name).map(|e| e.value.as_str());
     assert_eq!((value("A"), value("B")), (Some("one two"), None));

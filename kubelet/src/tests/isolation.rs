@@ -1,5 +1,5 @@
 //! What a pod demands of its isolation: it gets it, or it does not run and says why.
-use super::{container, when};
+use super::{container, until, when};
 use crate::fixture::{Node, path};
 use keelson_proto::cri as pb;
 use serde_json::json;
@@ -17,14 +17,14 @@ async fn users_of_its_own_or_none() {
         node.api.event("FailedCreatePodSandBox").await,
         "Failed to create pod sandbox: can't set `spec.hostUsers: false`, runtime does not support user namespaces"
     );
-    assert_eq!(node.runtime.shared.state.lock().count("RunPodSandbox", "old"), 0);
+    assert_eq!(node.state().count("RunPodSandbox", "old"), 0);
 
-    node.runtime.shared.with(|s| s.handler = Some(ABLE));
+    node.with_runtime(|s| s.handler = Some(ABLE));
     node.run("new", json!({"hostUsers": false}));
     node.run("plain", json!({"containers": [{"name": "plain", "image": "app:1"}]}));
     node.runtime.running("c").await;
     node.runtime.running("plain").await;
-    let s = node.runtime.shared.state.lock();
+    let s = node.state();
     let users = |name: &str| {
         let b = s
             .sandboxes
@@ -73,7 +73,7 @@ async fn groups_policy_and_sysctls() {
 
     node.run("safe", json!({"securityContext": sysctl("kernel/shm_rmid_forced")}));
     node.runtime.running("c").await;
-    let s = node.runtime.shared.state.lock();
+    let s = node.state();
     assert_eq!(s.sandboxes.len(), 1, "nothing of the others was made");
     let linux = s.sandboxes.values().next().unwrap().config.linux.clone().unwrap();
     assert_eq!(linux.sysctls["kernel.shm_rmid_forced"], "1");
@@ -87,7 +87,7 @@ async fn read_only_with_all_that_is_below() {
     node.run("old", spec.clone());
     let why = node.api.event("Failed").await;
     assert!(why.ends_with("but it is not supported by the runtime"), "{why}");
-    node.runtime.shared.with(|s| s.handler = Some(ABLE));
+    node.with_runtime(|s| s.handler = Some(ABLE));
     node.run("new", spec);
     node.runtime.running("c").await;
     let mode = |p: &serde_json::Value| {
@@ -101,7 +101,7 @@ async fn read_only_with_all_that_is_below() {
 #[tokio::test]
 async fn hooks_do_not_tell() {
     let node = Node::start().await;
-    node.runtime.shared.with(|s| {
+    node.with_runtime(|s| {
         s.exec = std::sync::Arc::new(|_, command| Ok(i32::from(command[0] != "ok")));
     });
     let hook = |start: &str, stop: &str| {
@@ -110,12 +110,10 @@ async fn hooks_do_not_tell() {
     };
     node.run("p", hook("ok", "bad"));
     node.runtime.running("c").await;
-    node.api
-        .until(&path("p"), |p| when(container(p, "c")["ready"] == true))
-        .await;
+    until(&node, &path("p"), |p| container(p, "c")["ready"] == true).await;
     node.api.delete(&path("p"), 30);
     assert_eq!(node.api.event("FailedPreStopHook").await, "PreStopHook failed");
-    node.api.until(&path("p"), |p| when(p.is_null())).await;
+    until(&node, &path("p"), |p| p.is_null()).await;
 
     node.run("q", hook("bad", "ok"));
     assert_eq!(node.api.event("FailedPostStartHook").await, "PostStartHook failed");
@@ -132,7 +130,7 @@ async fn hooks_do_not_tell() {
 #[tokio::test]
 async fn what_the_runtime_is_told_and_tells() {
     let node = Node::start().await;
-    node.runtime.shared.with(|s| {
+    node.with_runtime(|s| {
         s.user = Some(pb::LinuxContainerUser {
             uid: 5,
             gid: 6,
@@ -153,7 +151,7 @@ async fn what_the_runtime_is_told_and_tells() {
     assert_eq!(pod["status"]["containerStatuses"][0]["name"], "a", "by name");
     let user = json!({"linux": {"uid": 5, "gid": 6, "supplementalGroups": [6, 7]}});
     assert_eq!(container(&pod, "z")["user"], user);
-    let s = node.runtime.shared.state.lock();
+    let s = node.state();
     let linux = s.sandboxes.values().next().unwrap().config.linux.clone().unwrap();
     let pause = linux.security_context.unwrap().seccomp.unwrap();
     assert_eq!(

@@ -1,5 +1,5 @@
 //! Restart rules, final statuses, debuggers, and what the runtime is told of pod-level resources.
-use super::{condition, container, in_phase, when};
+use super::{condition, container, in_phase, until, until_runtime};
 use crate::fixture::{Node, path};
 use serde_json::json;
 use std::sync::Arc;
@@ -12,9 +12,7 @@ async fn a_rule_restarts_a_container_for_its_exit_codes_only() {
         "p",
         json!({"containers": [{"name": "c", "image": "app:1", "restartPolicy": "Never", "restartPolicyRules": rules}]}),
     );
-    node.runtime
-        .until("events are followed", |s| when(s.count("Subscribe", "") > 0))
-        .await;
+    until_runtime(&node, "events are followed", |s| s.count("Subscribe", "") > 0).await;
     for code in [42, 1] {
         node.runtime.running("c").await;
         node.runtime.exit("c", code);
@@ -47,17 +45,11 @@ async fn readiness_is_reported_while_a_pod_terminates() {
         "p",
         json!({"containers": [{"name": "stubborn", "image": "app:1", "readinessProbe": probe}]}),
     );
-    node.api
-        .until(&path("p"), |p| when(condition(p, "Ready")["status"] == "True"))
-        .await;
+    until(&node, &path("p"), |p| condition(p, "Ready")["status"] == "True").await;
     node.api.delete(&path("p"), 300);
-    node.runtime
-        .until("it is signalled", |s| when(s.count("StopContainer", "stubborn") == 1))
-        .await;
-    node.runtime.shared.state.lock().exec = Arc::new(|_, _| Ok(1));
-    node.api
-        .until(&path("p"), |p| when(condition(p, "Ready")["status"] == "False"))
-        .await;
+    until_runtime(&node, "it is signalled", |s| s.count("StopContainer", "stubborn") == 1).await;
+    node.state().exec = Arc::new(|_, _| Ok(1));
+    until(&node, &path("p"), |p| condition(p, "Ready")["status"] == "False").await;
 }
 
 #[tokio::test]
@@ -73,7 +65,7 @@ async fn overhead_pod_limits_and_a_debugger_reach_the_runtime() {
         .change(&path("p"), json!({"spec": {"ephemeralContainers": [debugger]}}));
     node.runtime.running("debug").await;
 
-    let state = node.runtime.shared.state.lock();
+    let state = node.state();
     let sandbox = state.sandboxes.values().next().unwrap().config.linux.clone().unwrap();
     let linux = |name| state.running(name).unwrap().config.linux.clone().unwrap();
     let limits = [sandbox.overhead, sandbox.resources, linux("c").resources].map(|r| r.unwrap().memory_limit_in_bytes);

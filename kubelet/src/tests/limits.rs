@@ -1,6 +1,6 @@
 //! A pod that asks for too much fails alone, with an Event that names the limit, and can be deleted.
-use super::{in_phase, when};
-use crate::fixture::{Node, PODS, path, pod};
+use super::{delete, in_phase, started};
+use crate::fixture::{Node, PODS, pod};
 use crate::limits::*;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -39,8 +39,7 @@ async fn fails_alone(case: &str, spec: Value, reason: &str, limit: usize) {
     assert!(reason != "FailedMount" || !volumes.exists(), "{case}");
     node.run("other", json!({}));
     in_phase(&node, "other", "Running").await;
-    node.api.delete(&path("costly"), 1);
-    node.api.until(&path("costly"), |pod| when(pod.is_null())).await;
+    delete(&node, "costly").await;
 }
 
 #[tokio::test]
@@ -186,14 +185,8 @@ async fn a_large_pod_within_the_limits_runs() {
     spec["volumes"] = json!([{"name": "v", "configMap": {"name": "big", "items": items}}]);
     node.run("p", spec);
     in_phase(&node, "p", "Running").await;
-    assert_eq!(
-        node.runtime.shared.state.lock().running("c").unwrap().config.envs.len(),
-        5000
-    );
-    let file = node
-        .options
-        .root_dir
-        .join("pods/uid-p/volumes/kubernetes.io~configmap/v/99");
+    assert_eq!(started(&node, "c").await.envs.len(), 5000);
+    let file = node.volume_path("p", "configmap/v/99");
     assert_eq!(std::fs::read_to_string(file).unwrap(), "YWFh".repeat(25_000));
 }
 
@@ -212,7 +205,7 @@ async fn a_pull_secret_that_is_named_many_times_is_tried_once() {
         json!({"imagePullSecrets": secrets, "containers": [{"name": "c", "image": image}]}),
     );
     node.api.event("Failed").await;
-    assert_eq!(node.runtime.shared.state.lock().count("PullImage", image), 1);
+    assert_eq!(node.state().count("PullImage", image), 1);
 }
 
 #[tokio::test]
@@ -231,16 +224,7 @@ async fn every_file_that_a_container_can_write_is_counted() {
             json!({"containers": [{"name": name, "image": "app:1", "resources": limits}]}),
         );
         in_phase(&node, &name, "Running").await;
-        let mounts = node
-            .runtime
-            .shared
-            .state
-            .lock()
-            .running(&name)
-            .unwrap()
-            .config
-            .mounts
-            .clone();
+        let mounts = started(&node, &name).await.mounts;
         assert_eq!(mounts.iter().map(|m| &m.container_path).collect::<Vec<_>>(), files);
         std::fs::write(&mounts[n].host_path, vec![1; 2 << 20]).unwrap();
         assert_eq!(
@@ -256,16 +240,7 @@ async fn a_termination_log_that_is_a_fifo_is_not_waited_for() {
     let node = Node::start().await;
     node.run("p", json!({"restartPolicy": "Never"}));
     in_phase(&node, "p", "Running").await;
-    let mounts = node
-        .runtime
-        .shared
-        .state
-        .lock()
-        .running("c")
-        .unwrap()
-        .config
-        .mounts
-        .clone();
+    let mounts = started(&node, "c").await.mounts;
     let log = &mounts.last().unwrap().host_path;
     std::fs::remove_file(log).unwrap();
     rustix::fs::mkfifoat(rustix::fs::CWD, log.as_str(), rustix::fs::Mode::RUSR).unwrap();

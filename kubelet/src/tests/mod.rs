@@ -18,18 +18,44 @@ mod shutdown;
 mod static_pods;
 mod text;
 
-use crate::fixture::{Node, path};
+use crate::fixture::{Node, State, path};
 use serde_json::Value;
 
 const NODE: &str = "/api/v1/nodes/n1";
 
+/// Waits until `holds` is true of the object at `path`, and returns the object.
+async fn until(node: &Node, path: &str, holds: impl Fn(&Value) -> bool) -> Value {
+    node.api
+        .until(path, |object| holds(object).then(|| object.clone()))
+        .await
+}
+
+/// Waits until `holds` is true of the runtime.
+async fn until_runtime(node: &Node, what: &str, holds: impl Fn(&State) -> bool) {
+    node.runtime.until(what, |state| when(holds(state))).await;
+}
+
 /// Waits until the pod is in that phase, and returns it.
 async fn in_phase(node: &Node, name: &str, phase: &str) -> Value {
-    node.api
-        .until(&path(name), |pod| {
-            (pod["status"]["phase"] == phase).then(|| pod.clone())
-        })
-        .await
+    until(node, &path(name), |pod| pod["status"]["phase"] == phase).await
+}
+
+/// Waits for a running container of that name, and returns its configuration.
+async fn started(node: &Node, name: &str) -> keelson_proto::cri::ContainerConfig {
+    let config = |state: &State| Some(state.running(name)?.config.clone());
+    node.runtime.until(name, config).await
+}
+
+/// Waits for an event whose message contains `text`.
+async fn reported(node: &Node, text: &str) {
+    until(node, NODE, |_| node.api.events().iter().any(|(_, m)| m.contains(text))).await;
+}
+
+/// Deletes a pod, and waits until it is gone with its directory.
+async fn delete(node: &Node, name: &str) {
+    node.api.delete(&path(name), 1);
+    until(node, &path(name), Value::is_null).await;
+    assert!(!node.options.root_dir.join(format!("pods/uid-{name}")).exists());
 }
 
 /// The status of the container `c`, once `state` holds one.

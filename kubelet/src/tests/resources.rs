@@ -1,5 +1,5 @@
 //! What the node has, who gets it, and what becomes of a change.
-use super::{condition, container, when};
+use super::{condition, container, in_phase, until, when};
 use crate::fixture::{Node, PODS, path, pod};
 use serde_json::{Value, json};
 
@@ -23,9 +23,7 @@ async fn a_full_node_refuses_new_pods_and_keeps_its_own() {
 
     node.run("a", wants("a", json!({})));
     let first = node.runtime.running("a").await;
-    node.api
-        .until(&path("a"), |p| when(p["status"]["phase"] == "Running"))
-        .await;
+    in_phase(&node, "a", "Running").await;
     node.run("b", wants("b", json!({})));
     assert_eq!(node.api.until(&path("b"), failed).await.0, "OutOfpods");
 
@@ -38,7 +36,7 @@ async fn a_full_node_refuses_new_pods_and_keeps_its_own() {
     assert_eq!(node.runtime.running("a").await, first);
 
     node.api.delete(&path("a"), 30);
-    node.api.until(&path("a"), |p| when(p.is_null())).await;
+    until(&node, &path("a"), |p| p.is_null()).await;
     node.run("d", wants("stubborn", json!({})));
     node.runtime.running("stubborn").await;
     // Deleted by force, it holds nothing, however long it takes to end.
@@ -64,7 +62,7 @@ async fn a_host_port_belongs_to_one_pod_at_a_time() {
     run("c", 8001);
     assert_eq!(node.api.until(&path("c"), failed).await.0, "NodePorts");
     node.api.delete(&path("a"), 30);
-    node.api.until(&path("a"), |p| when(p.is_null())).await;
+    until(&node, &path("a"), |p| p.is_null()).await;
     run("d", 8001);
     node.runtime.running("d").await;
 }
@@ -94,10 +92,7 @@ async fn a_resize_is_in_force_or_says_why_not() {
         }
     };
     node.api.until(&path("p"), settled(amounts("100m", "64Mi"))).await;
-    assert_eq!(
-        node.runtime.shared.state.lock().count("UpdateContainerResources", "c"),
-        0
-    );
+    assert_eq!(node.state().count("UpdateContainerResources", "c"), 0);
     assert_eq!(std::fs::read_to_string(&shares).unwrap(), "102");
 
     resize(amounts("200m", "128Mi"));
@@ -106,7 +101,7 @@ async fn a_resize_is_in_force_or_says_why_not() {
         let r = s.running("c")?.status.resources.clone()?.linux?;
         Some((r.cpu_shares, r.memory_limit_in_bytes))
     };
-    assert_eq!(limit(&node.runtime.shared.state.lock()), Some((204, 128 << 20)));
+    assert_eq!(limit(&node.state()), Some((204, 128 << 20)));
     assert_eq!(std::fs::read_to_string(&shares).unwrap(), "204");
 
     // More than there is.
@@ -120,7 +115,7 @@ async fn a_resize_is_in_force_or_says_why_not() {
     assert_eq!(container(&pod, "c")["allocatedResources"], json!({"cpu": "200m"}));
 
     // Less than is in use.
-    node.runtime.shared.with(|s| s.memory_used = 100 << 20);
+    node.with_runtime(|s| s.memory_used = 100 << 20);
     resize(amounts("200m", "32Mi"));
     let error = |p: &Value| {
         let c = condition(p, "PodResizeInProgress");
@@ -138,7 +133,7 @@ async fn a_resize_is_in_force_or_says_why_not() {
 #[tokio::test]
 async fn a_resize_that_wants_a_restart_or_finds_a_mute_runtime() {
     let mut node = Node::start().await;
-    node.runtime.shared.with(|s| s.reports_resources = false);
+    node.with_runtime(|s| s.reports_resources = false);
     let spec = |cpu: &str, memory: &str| {
         json!({"restartPolicy": "OnFailure", "containers": [{"name": "c", "image": "app:1",
             "resizePolicy": [{"resourceName": "memory", "restartPolicy": "RestartContainer"}],
@@ -158,10 +153,7 @@ async fn a_resize_that_wants_a_restart_or_finds_a_mute_runtime() {
     node.api.change(&path("p"), json!({"spec": spec("2", "64Mi")}));
     node.api.until(&path("p"), shows("2", "64Mi")).await;
     assert_eq!(node.runtime.running("c").await, first);
-    assert_eq!(
-        node.runtime.shared.state.lock().count("UpdateContainerResources", "c"),
-        1
-    );
+    assert_eq!(node.state().count("UpdateContainerResources", "c"), 1);
     node.api.change(&path("p"), json!({"spec": spec("2", "128Mi")}));
     let other = |s: &crate::fixture::State| s.running("c").filter(|c| c.status.id != first).map(|_| ());
     node.runtime.until("it is started again", other).await;

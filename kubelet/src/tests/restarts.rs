@@ -1,5 +1,5 @@
 //! Containers that die are noticed, and those that live are left alone.
-use super::{container, when};
+use super::{container, until_runtime, when};
 use crate::fixture::{Node, path};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ async fn a_death_that_nobody_told() {
     node.runtime.exit("c", 1);
     assert_ne!(node.runtime.running("c").await, second);
     // Its CRI events have one queue for all, from which a client that has gone takes the next one.
-    assert_eq!(node.runtime.shared.state.lock().count("GetContainerEvents", ""), 0);
+    assert_eq!(node.state().count("GetContainerEvents", ""), 0);
 }
 
 #[tokio::test]
@@ -38,7 +38,7 @@ async fn a_probe_that_cannot_run_says_nothing() {
     let node = Node::start().await;
     let broken = Arc::new(AtomicUsize::new(1));
     let seen = broken.clone();
-    node.runtime.shared.with(|s| {
+    node.with_runtime(|s| {
         s.exec = Arc::new(move |_, command| {
             assert_eq!(command, ["check", "/x"], "with the container's own variables");
             match seen.load(Ordering::Relaxed) {
@@ -58,9 +58,7 @@ async fn a_probe_that_cannot_run_says_nothing() {
     let first = node.runtime.running("c").await;
     let why = node.api.event("Unhealthy").await;
     assert!(why.starts_with("Liveness probe errored"), "{why}");
-    node.runtime
-        .until("it is asked again", |s| when(s.count("ExecSync", "c") > 1))
-        .await;
+    until_runtime(&node, "it is asked again", |s| s.count("ExecSync", "c") > 1).await;
     assert_eq!(node.runtime.running("c").await, first);
     // A real failure ends it; and it is started again, although it ended in peace.
     broken.store(0, Ordering::Relaxed);
@@ -78,9 +76,7 @@ async fn a_probe_that_cannot_run_says_nothing() {
 #[tokio::test]
 async fn a_repaired_container_does_not_wait_for_its_past() {
     let node = Node::start().await;
-    node.runtime
-        .shared
-        .with(|s| s.images.insert("app:2".into(), "sha256:app2".into()));
+    node.with_runtime(|s| s.images.insert("app:2".into(), "sha256:app2".into()));
     node.run("p", json!({}));
     let first = node.runtime.running("c").await;
     node.runtime.exit("c", 1);

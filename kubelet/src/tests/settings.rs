@@ -1,5 +1,5 @@
 //! What a node on a machine of its own is configured with, and told by the control plane.
-use super::{NODE, condition, when};
+use super::{NODE, condition, until, until_runtime};
 use crate::fixture::Node;
 use keelson_proto::cri::security_profile::ProfileType;
 use serde_json::json;
@@ -11,14 +11,11 @@ async fn the_agent_follows_its_node() {
     let change = json!({"spec": {"podCIDRs": ["10.244.1.0/24"]},
         "status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}});
     node.api.change(NODE, change);
-    node.runtime
-        .until("the pod CIDR", |s| {
-            when(s.count("UpdateRuntimeConfig", "10.244.1.0/24") == 1)
-        })
-        .await;
-    node.api
-        .until(NODE, |n| when(condition(n, "Ready")["status"] == "True"))
-        .await;
+    until_runtime(&node, "the pod CIDR", |s| {
+        s.count("UpdateRuntimeConfig", "10.244.1.0/24") == 1
+    })
+    .await;
+    until(&node, NODE, |n| condition(n, "Ready")["status"] == "True").await;
 }
 
 #[tokio::test]

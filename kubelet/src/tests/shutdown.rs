@@ -1,5 +1,5 @@
 //! Graceful shutdown, against a fake logind.
-use super::{NODE, condition, in_phase, when};
+use super::{NODE, condition, in_phase, until};
 use crate::Shutdown;
 use crate::fixture::{Logind, Node};
 use serde_json::json;
@@ -29,7 +29,7 @@ async fn pods_end_by_priority_before_the_lock_is_released() {
 
     logind.announce(true);
     logind.until_locks(0).await;
-    let mut stops = node.runtime.shared.state.lock().calls.clone();
+    let mut stops = node.state().calls.clone();
     stops.retain(|call| call.method == "StopContainer");
     let stops: Vec<_> = stops.iter().map(|call| (call.about.as_str(), call.grace)).collect();
     assert!(
@@ -40,11 +40,10 @@ async fn pods_end_by_priority_before_the_lock_is_released() {
         in_phase(&node, "regular", "Failed").await["status"]["reason"],
         "Terminated"
     );
-    node.api
-        .until(NODE, |n| {
-            when(condition(n, "Ready")["message"] == "node is shutting down")
-        })
-        .await;
+    until(&node, NODE, |n| {
+        condition(n, "Ready")["message"] == "node is shutting down"
+    })
+    .await;
     node.run("late", json!({}));
     assert_eq!(
         in_phase(&node, "late", "Failed").await["status"]["reason"],

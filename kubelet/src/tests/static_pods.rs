@@ -1,5 +1,5 @@
 //! Pods from files, and their mirrors.
-use super::{container, in_phase, when};
+use super::{container, in_phase, until, until_runtime};
 use crate::fixture::{Node, path};
 use serde_json::json;
 
@@ -25,7 +25,7 @@ async fn a_static_pod_needs_no_api_server_and_is_mirrored_later() {
     write_manifest(&node, "v3");
     node.restart().await;
     let id = node.runtime.running("v3").await;
-    let calls = node.runtime.shared.state.lock().calls.clone();
+    let calls = node.state().calls.clone();
     let calls = calls
         .iter()
         .filter(|c| matches!(c.method, "StartContainer" | "StopContainer"));
@@ -44,16 +44,13 @@ async fn a_static_pod_needs_no_api_server_and_is_mirrored_later() {
     std::fs::write(&file, "{broken").unwrap();
     assert!(node.api.event("FailedValidation").await.contains("web.json"));
     node.api.delete(&path("web-n1"), 30);
-    node.api
-        .until(&path("web-n1"), |p| {
-            when(p["metadata"]["deletionTimestamp"].is_null() && container(p, "v3")["ready"] == true)
-        })
-        .await;
+    until(&node, &path("web-n1"), |p| {
+        p["metadata"]["deletionTimestamp"].is_null() && container(p, "v3")["ready"] == true
+    })
+    .await;
     assert_eq!(node.runtime.running("v3").await, id);
 
     std::fs::remove_file(file).unwrap();
-    node.api.until(&path("web-n1"), |p| when(p.is_null())).await;
-    node.runtime
-        .until("nothing is left", |s| when(s.sandboxes.is_empty()))
-        .await;
+    until(&node, &path("web-n1"), |p| p.is_null()).await;
+    until_runtime(&node, "nothing is left", |s| s.sandboxes.is_empty()).await;
 }
