@@ -139,7 +139,7 @@ pub fn check_pod(pod: &Pod) -> Result<(), Exceeded> {
     let spec = pod.spec();
     let volumes = spec.volumes.as_deref().unwrap_or_default();
     let sources = volumes.iter().filter_map(|v| v.projected.as_ref()?.sources.as_ref());
-    let mounts = spec.containers.iter().chain(pod.init_containers());
+    let mounts = pod.containers();
     let mounts = mounts.filter_map(|c| c.volume_mounts.as_ref());
     let groups = spec
         .security_context

@@ -1,10 +1,12 @@
 //! The ConfigMaps and Secrets that pods here refer to: one watch an object, shared, and ended with the last pod
 //! that needs it (upstream: pkg/kubelet/util/manager, watch-based).
 use crate::{Error, Result};
+use bytes::Bytes;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use keelson_client::informer::InformerHandle;
 use keelson_client::{Api, Client, Informer, ListParams};
 use parking_lot::Mutex;
+use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,19 +15,91 @@ use tokio_util::sync::CancellationToken;
 /// A first list that takes longer is told as a failed mount, and retried.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The kinds of objects that pods read values from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum Source {
+    ConfigMap,
+    Secret,
+}
+
 /// What is watched.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum ObjectKey {
-    ConfigMap { namespace: String, name: String },
-    Secret { namespace: String, name: String },
+pub struct ObjectKey {
+    source: Source,
+    namespace: String,
+    name: String,
+}
+
+/// A ConfigMap or a Secret.
+#[derive(Clone)]
+pub enum Object {
+    ConfigMap(Arc<ConfigMap>),
+    Secret(Arc<Secret>),
+}
+
+impl Object {
+    pub fn keys(&self) -> Vec<&String> {
+        let (text, binary) = match self {
+            Object::ConfigMap(map) => (map.data.as_ref(), &map.binary_data),
+            Object::Secret(secret) => (None, &secret.data),
+        };
+        let text = text.into_iter().flat_map(|data| data.keys());
+        text.chain(binary.iter().flat_map(|data| data.keys())).collect()
+    }
+
+    pub fn get(&self, key: &str) -> Option<&[u8]> {
+        let (text, binary) = match self {
+            Object::ConfigMap(map) => (map.data.as_ref(), &map.binary_data),
+            Object::Secret(secret) => (None, &secret.data),
+        };
+        let binary = binary.as_ref().and_then(|data| data.get(key));
+        binary
+            .map(|value| &*value.0)
+            .or_else(|| Some(text?.get(key)?.as_bytes()))
+    }
+
+    /// The entries that can be variables, which a ConfigMap's binary ones cannot.
+    pub fn texts(&self) -> Box<dyn Iterator<Item = (&String, Cow<'_, str>)> + '_> {
+        match self {
+            Object::ConfigMap(map) => Box::new(map.data.iter().flatten().map(|(k, v)| (k, v.into()))),
+            Object::Secret(s) => Box::new(s.data.iter().flatten().map(|(k, v)| (k, String::from_utf8_lossy(&v.0)))),
+        }
+    }
+
+    /// One of [`Object::texts`].
+    pub fn text(&self, key: &str) -> Option<Cow<'_, str>> {
+        match self {
+            Object::ConfigMap(map) => map.data.as_ref()?.get(key).map(Cow::from),
+            Object::Secret(_) => self.get(key).map(String::from_utf8_lossy),
+        }
+    }
+
+    /// The value of `key`, without a copy.
+    pub fn share(&self, key: &str) -> Bytes {
+        struct Value(Object, String);
+        impl AsRef<[u8]> for Value {
+            fn as_ref(&self) -> &[u8] {
+                self.0.get(&self.1).unwrap_or_default()
+            }
+        }
+        Bytes::from_owner(Value(self.clone(), key.to_owned()))
+    }
 }
 
 impl ObjectKey {
+    pub fn new(source: Source, namespace: &str, name: &str) -> Self {
+        let (namespace, name) = (namespace.to_owned(), name.to_owned());
+        ObjectKey {
+            source,
+            namespace,
+            name,
+        }
+    }
+
     /// Whether such an object can exist. The API server does not validate the names by which volumes and pull secrets
     /// refer to objects, and they become part of a selector and of a path.
     fn is_valid(&self) -> bool {
-        let (ObjectKey::ConfigMap { name, .. } | ObjectKey::Secret { name, .. }) = self;
-        keelson_machinery::names::dns_subdomain(name).is_empty()
+        keelson_machinery::names::dns_subdomain(&self.name).is_empty()
     }
 }
 
@@ -92,13 +166,9 @@ impl Objects {
     fn start(&self, key: &ObjectKey, uid: &str) -> Entry {
         let stop = self.stop.child_token();
         let users = Arc::new(Mutex::new(BTreeSet::from([uid.to_owned()])));
-        let watched = match key {
-            ObjectKey::ConfigMap { namespace, name } => {
-                Watched::ConfigMap(self.inform(namespace, name, &users, stop.clone()))
-            }
-            ObjectKey::Secret { namespace, name } => {
-                Watched::Secret(self.inform(namespace, name, &users, stop.clone()))
-            }
+        let watched = match key.source {
+            Source::ConfigMap => Watched::ConfigMap(self.inform(key, &users, stop.clone())),
+            Source::Secret => Watched::Secret(self.inform(key, &users, stop.clone())),
         };
         Entry {
             watched: Arc::new(watched),
@@ -109,16 +179,12 @@ impl Objects {
 
     fn inform<K: keelson_client::api::Object>(
         &self,
-        namespace: &str,
-        name: &str,
+        key: &ObjectKey,
         users: &Arc<Mutex<BTreeSet<String>>>,
         stop: CancellationToken,
     ) -> InformerHandle<K> {
-        let params = ListParams {
-            field_selector: format!("metadata.name={name}"),
-            ..Default::default()
-        };
-        let informer = Informer::new(Api::<K>::namespaced(self.client.clone(), namespace), params);
+        let params = ListParams::fields(format!("metadata.name={}", key.name));
+        let informer = Informer::new(Api::<K>::namespaced(self.client.clone(), &key.namespace), params);
         let (wake, users) = (self.wake.clone(), users.clone());
         informer.on_event(move |_| {
             let uids: Vec<String> = users.lock().iter().cloned().collect();
@@ -129,48 +195,36 @@ impl Objects {
         informer.run(stop)
     }
 
-    fn watched(&self, key: &ObjectKey) -> Option<Arc<Watched>> {
-        self.entries.lock().get(key).map(|e| e.watched.clone())
-    }
-
     /// `None` when there is no such object. An object that was not announced by [`Objects::set`] is asked for.
-    pub async fn config_map(&self, namespace: &str, name: &str) -> Result<Option<Arc<ConfigMap>>> {
-        let key = ObjectKey::ConfigMap {
-            namespace: namespace.to_owned(),
-            name: name.to_owned(),
-        };
-        match self.watched(&key).as_deref() {
-            Some(Watched::ConfigMap(h)) => stored(h, namespace, name).await,
-            _ if !key.is_valid() => Ok(None),
-            _ => {
-                let api = Api::<ConfigMap>::namespaced(self.client.clone(), namespace);
-                Ok(api.get_opt(name).await?.map(Arc::new))
-            }
-        }
+    pub async fn get(&self, key: &ObjectKey) -> Result<Option<Object>> {
+        let watched = self.entries.lock().get(key).map(|e| e.watched.clone());
+        Ok(match (watched.as_deref(), key.source) {
+            (Some(Watched::ConfigMap(h)), _) => stored(h, key).await?.map(Object::ConfigMap),
+            (Some(Watched::Secret(h)), _) => stored(h, key).await?.map(Object::Secret),
+            _ if !key.is_valid() => None,
+            (None, Source::ConfigMap) => self.fetch(key).await?.map(Object::ConfigMap),
+            (None, Source::Secret) => self.fetch(key).await?.map(Object::Secret),
+        })
     }
 
-    /// As [`Objects::config_map`].
-    pub async fn secret(&self, namespace: &str, name: &str) -> Result<Option<Arc<Secret>>> {
-        let key = ObjectKey::Secret {
-            namespace: namespace.to_owned(),
-            name: name.to_owned(),
-        };
-        match self.watched(&key).as_deref() {
-            Some(Watched::Secret(h)) => stored(h, namespace, name).await,
-            _ if !key.is_valid() => Ok(None),
-            _ => {
-                let api = Api::<Secret>::namespaced(self.client.clone(), namespace);
-                Ok(api.get_opt(name).await?.map(Arc::new))
-            }
+    /// As [`Objects::get`], but a missing object is an error unless the reference is `optional`.
+    pub async fn require(&self, key: &ObjectKey, optional: Option<bool>) -> Result<Option<Object>> {
+        let found = self.get(key).await?;
+        if found.is_none() && optional != Some(true) {
+            let kind = format!("{:?}", key.source).to_ascii_lowercase();
+            return Err(Error::Config(format!("{kind} {:?} not found", key.name)));
         }
+        Ok(found)
+    }
+
+    async fn fetch<K: keelson_client::api::Object>(&self, key: &ObjectKey) -> Result<Option<Arc<K>>> {
+        let api = Api::<K>::namespaced(self.client.clone(), &key.namespace);
+        Ok(api.get_opt(&key.name).await?.map(Arc::new))
     }
 }
 
-async fn stored<K: keelson_client::api::Object>(
-    h: &InformerHandle<K>,
-    namespace: &str,
-    name: &str,
-) -> Result<Option<Arc<K>>> {
+async fn stored<K: keelson_client::api::Object>(h: &InformerHandle<K>, key: &ObjectKey) -> Result<Option<Arc<K>>> {
+    let ObjectKey { namespace, name, .. } = key;
     if tokio::time::timeout(SYNC_TIMEOUT, h.wait_synced()).await.is_err() {
         return Err(Error::Config(format!(
             "failed to sync {} cache: timed out waiting for {namespace}/{name}",

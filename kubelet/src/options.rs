@@ -132,6 +132,14 @@ pub struct Options {
 }
 
 impl Options {
+    /// The value of `kubernetes.io/hostname`.
+    pub(crate) fn hostname(&self) -> String {
+        match self.hostname.as_str() {
+            "" => self.node_name.clone(),
+            name => name.to_owned(),
+        }
+    }
+
     /// Options with upstream's defaults for everything that has one.
     pub fn new(node_name: impl Into<String>, node_ip: IpAddr, cri_endpoint: impl Into<String>) -> Self {
         Options {

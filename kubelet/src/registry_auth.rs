@@ -1,5 +1,6 @@
 //! Logins of registries, from a pod's imagePullSecrets (upstream: pkg/credentialprovider).
 use crate::agent::Agent;
+use crate::objects::{Object, ObjectKey, Source};
 use crate::pod::PodExt;
 use base64::Engine;
 use k8s_openapi::api::core::v1::{Pod, Secret};
@@ -59,8 +60,9 @@ pub async fn logins(agent: &Agent, pod: &Pod, image: &str) -> Vec<Login> {
         if !seen.insert(&reference.name) {
             continue;
         }
-        match agent.objects.secret(pod.namespace(), &reference.name).await {
-            Ok(Some(secret)) => {
+        let key = ObjectKey::new(Source::Secret, pod.namespace(), &reference.name);
+        match agent.objects.get(&key).await {
+            Ok(Some(Object::Secret(secret))) => {
                 let fitting = entries(&secret)
                     .into_iter()
                     .filter(|(registry, _)| fits(registry, image));
@@ -69,7 +71,7 @@ pub async fn logins(agent: &Agent, pod: &Pod, image: &str) -> Vec<Login> {
                 found.sort_by_key(|(registry, _)| std::cmp::Reverse(registry.len()));
                 found.truncate(LOGINS_MAX);
             }
-            Ok(None) => agent.warning(
+            Ok(_) => agent.warning(
                 pod,
                 None,
                 "FailedToRetrieveImagePullSecret",

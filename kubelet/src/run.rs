@@ -121,10 +121,7 @@ fn private_dir(dir: &Path) -> Result<()> {
 async fn watch_pods(agent: Arc<Agent>, pods: Pods, wake: cri::events::Wake) {
     // Before the runtime answers there is nothing to adopt, and a pod's worker could only retry.
     let stop = agent.stop.clone();
-    let params = ListParams {
-        field_selector: format!("spec.nodeName={}", agent.options.node_name),
-        ..Default::default()
-    };
+    let params = ListParams::fields(format!("spec.nodeName={}", agent.options.node_name));
     let informer = Informer::new(Api::<Pod>::all(agent.client.clone()), params)
         .with_transform(|p| p.metadata.managed_fields = None);
     let mirrors = Arc::new(Mirrors::default());

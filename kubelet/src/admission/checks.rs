@@ -52,12 +52,8 @@ pub fn operating_system(pod: &Pod) -> Result<(), Refusal> {
 
 /// A runtime ignores the default profile on a kernel without AppArmor, and the pod would run unconfined.
 pub fn app_armor(pod: &Pod, enabled: impl FnOnce() -> bool) -> Result<(), Refusal> {
-    let of_pod = pod
-        .spec()
-        .security_context
-        .as_ref()
-        .and_then(|s| s.app_armor_profile.as_ref());
-    let containers = pod.spec().containers.iter().chain(pod.init_containers());
+    let of_pod = pod.security_context().and_then(|s| s.app_armor_profile.as_ref());
+    let containers = pod.containers();
     let mut profiles = containers
         .filter_map(|c| c.security_context.as_ref()?.app_armor_profile.as_ref())
         .chain(of_pod);

@@ -263,10 +263,7 @@ fn preempt(ledger: &mut Ledger, pod: &Pod, shortages: &[Shortage]) -> Result<Pre
         );
         Refusal::new("UnexpectedAdmissionError", message)
     })?;
-    let grace = victims
-        .iter()
-        .map(|held| held.pod.spec().termination_grace_period_seconds.unwrap_or(30))
-        .fold(0, i64::max);
+    let grace = victims.iter().map(|held| held.pod.grace_seconds()).fold(0, i64::max);
     let victims: Vec<String> = victims.iter().map(|held| held.pod.uid().to_owned()).collect();
     for uid in &victims {
         ledger.withdraw(uid);

@@ -40,7 +40,7 @@ fn version(kernel: &str) -> (u32, u32) {
 
 /// `allowed`: names beside the safe ones, or prefixes with a `*` at the end.
 pub fn check(pod: &Pod, allowed: &[String], kernel: &str) -> Result<(), String> {
-    let context = pod.spec().security_context.as_ref();
+    let context = pod.security_context();
     for s in context.and_then(|c| c.sysctls.as_ref()).into_iter().flatten() {
         let name = with_dots(&s.name);
         let safe = SAFE.iter().any(|(n, since)| *n == name && version(kernel) >= *since);

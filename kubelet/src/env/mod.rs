@@ -6,6 +6,7 @@ pub use variables::Variables;
 
 use crate::agent::Agent;
 use crate::limits::Budget;
+use crate::objects::{Object, ObjectKey, Source};
 use crate::pod::fields::{self, Facts};
 use crate::pod::{PodExt, services};
 use crate::volumes::{Ready, inside};
@@ -29,36 +30,17 @@ pub async fn variables(
     let (mut own, mut reads) = (Variables::default(), Budget::for_env_files());
     for from in c.env_from.iter().flatten() {
         let prefix = from.prefix.as_deref().unwrap_or_default();
-        if let Some(r) = &from.config_map_ref {
-            match agent
-                .objects
-                .config_map(pod.namespace(), &r.name)
-                .await
-                .map_err(|e| e.to_string())?
-            {
-                Some(map) => {
-                    for (k, v) in map.data.iter().flatten() {
-                        own.set(format!("{prefix}{k}"), v, budget)?;
-                    }
-                }
-                None if r.optional == Some(true) => {}
-                None => return Err(format!("configmap {:?} not found", r.name)),
-            }
-        } else if let Some(r) = &from.secret_ref {
-            match agent
-                .objects
-                .secret(pod.namespace(), &r.name)
-                .await
-                .map_err(|e| e.to_string())?
-            {
-                Some(secret) => {
-                    for (k, v) in secret.data.iter().flatten() {
-                        own.set(format!("{prefix}{k}"), &String::from_utf8_lossy(&v.0), budget)?;
-                    }
-                }
-                None if r.optional == Some(true) => {}
-                None => return Err(format!("secret {:?} not found", r.name)),
-            }
+        let (source, name, optional) = match (&from.config_map_ref, &from.secret_ref) {
+            (Some(r), _) => (Source::ConfigMap, &r.name, r.optional),
+            (None, Some(r)) => (Source::Secret, &r.name, r.optional),
+            (None, None) => continue,
+        };
+        let object = agent
+            .objects
+            .require(&ObjectKey::new(source, pod.namespace(), name), optional)
+            .await;
+        for (key, value) in object.map_err(|e| e.to_string())?.iter().flat_map(Object::texts) {
+            own.set(format!("{prefix}{key}"), &value, budget)?;
         }
     }
     for e in c.env.iter().flatten() {
@@ -86,60 +68,32 @@ async fn referenced(
     ready: &Ready,
     reads: &mut Budget,
 ) -> Result<Option<String>, String> {
-    let namespace = pod.namespace();
     if let Some(f) = &source.field_ref {
         return fields::field(pod, &f.field_path, facts).map(Some);
     }
     if let Some(r) = &source.resource_field_ref {
         return fields::resource(pod, c, r, facts).map(Some);
     }
-    if let Some(r) = &source.config_map_key_ref {
-        let map = agent
-            .objects
-            .config_map(namespace, &r.name)
-            .await
-            .map_err(|e| e.to_string())?;
-        let optional = r.optional == Some(true);
-        let Some(map) = map else {
-            return if optional {
-                Ok(None)
-            } else {
-                Err(format!("configmap {:?} not found", r.name))
-            };
-        };
-        return match map.data.as_ref().and_then(|d| d.get(&r.key)) {
-            Some(v) => Ok(Some(v.clone())),
-            None if optional => Ok(None),
-            None => Err(format!(
-                "couldn't find key {} in ConfigMap {namespace}/{}",
-                r.key, r.name
-            )),
-        };
+    let (kind, name, key, optional) = match (&source.config_map_key_ref, &source.secret_key_ref, &source.file_key_ref) {
+        (Some(r), ..) => (Source::ConfigMap, &r.name, &r.key, r.optional),
+        (_, Some(r), _) => (Source::Secret, &r.name, &r.key, r.optional),
+        (.., Some(r)) => return from_file(r, ready, reads),
+        _ => return Err("unsupported source of an environment variable".into()),
+    };
+    let object = agent
+        .objects
+        .require(&ObjectKey::new(kind, pod.namespace(), name), optional)
+        .await;
+    let Some(object) = object.map_err(|e| e.to_string())? else {
+        return Ok(None);
+    };
+    match object.text(key) {
+        None if optional != Some(true) => Err(format!(
+            "couldn't find key {key} in {kind:?} {}/{name}",
+            pod.namespace()
+        )),
+        found => Ok(found.map(String::from)),
     }
-    if let Some(r) = &source.secret_key_ref {
-        let secret = agent
-            .objects
-            .secret(namespace, &r.name)
-            .await
-            .map_err(|e| e.to_string())?;
-        let optional = r.optional == Some(true);
-        let Some(secret) = secret else {
-            return if optional {
-                Ok(None)
-            } else {
-                Err(format!("secret {:?} not found", r.name))
-            };
-        };
-        return match secret.data.as_ref().and_then(|d| d.get(&r.key)) {
-            Some(v) => Ok(Some(String::from_utf8_lossy(&v.0).into_owned())),
-            None if optional => Ok(None),
-            None => Err(format!("couldn't find key {} in Secret {namespace}/{}", r.key, r.name)),
-        };
-    }
-    if let Some(r) = &source.file_key_ref {
-        return from_file(r, ready, reads);
-    }
-    Err("unsupported source of an environment variable".into())
 }
 
 fn from_file(r: &FileKeySelector, ready: &Ready, reads: &mut Budget) -> Result<Option<String>, String> {

@@ -57,7 +57,7 @@ pub fn first(pods: &[PodStats], signal: Signal, separate_image_fs: bool) -> Opti
 }
 
 fn containers(pod: &Pod) -> impl Iterator<Item = &Container> {
-    pod.spec().containers.iter().chain(pod.init_containers())
+    pod.containers()
 }
 
 /// The `status.message` of a pod that is evicted under pressure.

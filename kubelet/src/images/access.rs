@@ -54,6 +54,19 @@ struct Record {
     credential_mapping: BTreeMap<String, Credentials>,
 }
 
+impl Record {
+    /// A record that lets nobody in.
+    fn closed(image_ref: &str) -> Record {
+        Record {
+            kind: "ImagePulledRecord".to_owned(),
+            api_version: API_VERSION.to_owned(),
+            last_updated_time: Timestamp::now(),
+            image_ref: image_ref.to_owned(),
+            credential_mapping: BTreeMap::new(),
+        }
+    }
+}
+
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Intent<'a> {
@@ -164,13 +177,7 @@ impl Access {
         };
         let nobody = |e: serde_json::Error| {
             tracing::warn!(path = %path.display(), error = %e, "read a record of an image");
-            Record {
-                kind: "ImagePulledRecord".to_owned(),
-                api_version: API_VERSION.to_owned(),
-                last_updated_time: Timestamp::now(),
-                image_ref: image_ref.to_owned(),
-                credential_mapping: BTreeMap::new(),
-            }
+            Record::closed(image_ref)
         };
         Some(serde_json::from_slice(&text).unwrap_or_else(nobody))
     }
@@ -203,13 +210,7 @@ impl Access {
     }
 
     fn add(&self, image: &str, image_ref: &str, login: Option<&Login>) -> Result<()> {
-        let mut record = self.record(image_ref).unwrap_or_else(|| Record {
-            kind: "ImagePulledRecord".to_owned(),
-            api_version: API_VERSION.to_owned(),
-            last_updated_time: Timestamp::now(),
-            image_ref: image_ref.to_owned(),
-            credential_mapping: BTreeMap::new(),
-        });
+        let mut record = self.record(image_ref).unwrap_or_else(|| Record::closed(image_ref));
         let known = record.credential_mapping.entry(bare(image).to_owned()).or_default();
         let before = known.clone();
         match login.map(Secret::of) {

@@ -65,7 +65,7 @@ async fn keep(agent: Arc<Agent>, ready: watch::Sender<bool>, overwritten: &Atomi
         agent.clone(),
         node.metadata.uid.clone().unwrap_or_default(),
     ));
-    let _end = AbortOnDrop(lease);
+    let _end = tokio_util::task::AbortOnDropHandle::new(lease);
     agent.node_event("Normal", "Starting", "Starting kubelet.");
     let mut written: Option<(NodeStatus, Instant)> = None;
     let pauses = Pauses::new();
@@ -107,13 +107,6 @@ async fn keep(agent: Arc<Agent>, ready: watch::Sender<bool>, overwritten: &Atomi
             () = tokio::time::sleep(if settled { settings.update_period } else { pauses.next() }) => {}
             () = agent.node_changed.notified() => {}
         }
-    }
-}
-
-struct AbortOnDrop(tokio::task::JoinHandle<()>);
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
     }
 }
 
@@ -166,14 +159,10 @@ async fn register_until_done(agent: &Agent, version: &str) -> Node {
 
 /// Labels that every node has, and the user's.
 pub fn labels(agent: &Agent) -> BTreeMap<String, String> {
-    let hostname = match agent.options.hostname.as_str() {
-        "" => agent.options.node_name.clone(),
-        name => name.to_owned(),
-    };
     let arch = agent.machine.arch.to_owned();
     let mut labels = agent.options.labels.clone();
     labels.extend([
-        ("kubernetes.io/hostname".to_owned(), hostname),
+        ("kubernetes.io/hostname".to_owned(), agent.options.hostname()),
         ("kubernetes.io/os".to_owned(), "linux".to_owned()),
         ("kubernetes.io/arch".to_owned(), arch.clone()),
         ("beta.kubernetes.io/os".to_owned(), "linux".to_owned()),

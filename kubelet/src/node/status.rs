@@ -46,10 +46,6 @@ pub fn compute(
         type_: kind.to_owned(),
         address,
     };
-    let hostname = match options.hostname.as_str() {
-        "" => options.node_name.clone(),
-        name => name.to_owned(),
-    };
     let port = options.advertise_port.unwrap_or(agent.server_addr.port());
     let internal = options.node_ips().into_iter().map(|ip| address("InternalIP", ip));
     let mut status = NodeStatus {
@@ -66,7 +62,7 @@ pub fn compute(
             options.pods_max,
         )),
         conditions: Some(conditions(agent, health, have)),
-        addresses: Some(internal.chain([address("Hostname", hostname)]).collect()),
+        addresses: Some(internal.chain([address("Hostname", options.hostname())]).collect()),
         daemon_endpoints: Some(NodeDaemonEndpoints {
             kubelet_endpoint: Some(DaemonEndpoint { port: i32::from(port) }),
         }),

@@ -9,22 +9,16 @@ use std::sync::Arc;
 /// By container name.
 pub type Resources = BTreeMap<String, Option<ResourceRequirements>>;
 
-fn containers(pod: &Pod) -> impl Iterator<Item = &Container> {
-    pod.spec().containers.iter().chain(pod.init_containers())
-}
-
 /// What the specification wants.
 pub fn wanted(pod: &Pod) -> Resources {
-    containers(pod).map(|c| (c.name.clone(), c.resources.clone())).collect()
+    pod.containers()
+        .map(|c| (c.name.clone(), c.resources.clone()))
+        .collect()
 }
 
 /// Statuses of containers that run.
 fn running(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
-    let lists = pod
-        .status
-        .iter()
-        .flat_map(|s| [&s.container_statuses, &s.init_container_statuses]);
-    let all = lists.flatten().flatten();
+    let all = keelson_pods::status::container_statuses(pod);
     all.filter(|s| s.state.as_ref().is_some_and(|s| s.running.is_some()))
 }
 
@@ -43,7 +37,7 @@ pub fn told(pod: &Pod) -> Resources {
             claims: c.resources.as_ref().and_then(|r| r.claims.clone()),
         })
     };
-    containers(pod)
+    pod.containers()
         .map(|c| (c.name.clone(), of(c).or_else(|| c.resources.clone())))
         .collect()
 }
@@ -59,7 +53,7 @@ pub fn applied(pod: &Arc<Pod>, resources: &Resources) -> Arc<Pod> {
         let agreed = resources.get(&c.name);
         agreed.is_some_and(|r| !same(r.as_ref(), c.resources.as_ref()))
     };
-    if !containers(pod).any(differs) {
+    if !pod.containers().any(differs) {
         return pod.clone();
     }
     let mut changed = Pod::clone(pod);

@@ -101,13 +101,9 @@ pub fn resource(pod: &Pod, own: &Container, selector: &ResourceFieldSelector, fa
 }
 
 fn resources_of<'a>(pod: &'a Pod, name: &str) -> Option<&'a Option<ResourceRequirements>> {
-    let spec = pod.spec();
-    let main = spec.containers.iter().chain(pod.init_containers());
-    let ephemeral = spec.ephemeral_containers.iter().flatten();
-    let mut all = main
-        .map(|c| (&c.name, &c.resources))
-        .chain(ephemeral.map(|e| (&e.name, &e.resources)));
-    all.find(|(found, _)| *found == name).map(|(_, resources)| resources)
+    let mut ephemeral = pod.spec().ephemeral_containers.iter().flatten();
+    let regular = pod.container(name).map(|c| &c.resources);
+    regular.or_else(|| Some(&ephemeral.find(|e| e.name == name)?.resources))
 }
 
 #[cfg(test)]

@@ -79,8 +79,8 @@ impl MemoryPolicy {
 
     /// Whether a resize would change the swap of a container that keeps running.
     pub fn resizes_swap(&self, current: &Pod, wanted: &Pod) -> bool {
-        let old = current.spec().containers.iter().chain(current.init_containers());
-        let new = wanted.spec().containers.iter().chain(wanted.init_containers());
+        let old = current.containers();
+        let new = wanted.containers();
         old.zip(new).any(|(old, new)| {
             self.swap_bytes(current, old) != self.swap_bytes(wanted, new)
                 && !super::resources::resize_restarts(new, old.resources.as_ref())

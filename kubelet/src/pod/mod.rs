@@ -12,7 +12,7 @@ pub mod services;
 
 pub use keelson_pods::is_sidecar;
 
-use k8s_openapi::api::core::v1::{Container, EphemeralContainer, Pod, PodSpec};
+use k8s_openapi::api::core::v1::{Container, EphemeralContainer, Pod, PodSecurityContext, PodSpec};
 use sha2::{Digest, Sha256};
 use std::sync::LazyLock;
 
@@ -30,6 +30,24 @@ pub trait PodExt {
     fn host_network(&self) -> bool;
     fn restart_policy(&self) -> RestartPolicy;
     fn init_containers(&self) -> &[Container];
+    /// The main containers, then the init containers.
+    fn containers(&self) -> impl Iterator<Item = &Container> {
+        self.spec().containers.iter().chain(self.init_containers())
+    }
+    /// The main containers, then the sidecars.
+    fn lasting_containers(&self) -> impl Iterator<Item = &Container> {
+        let sidecars = self.init_containers().iter().filter(|c| is_sidecar(c));
+        self.spec().containers.iter().chain(sidecars)
+    }
+    fn container(&self, name: &str) -> Option<&Container> {
+        self.containers().find(|c| c.name == name)
+    }
+    fn grace_seconds(&self) -> i64 {
+        self.spec().termination_grace_period_seconds.unwrap_or(30)
+    }
+    fn security_context(&self) -> Option<&PodSecurityContext> {
+        self.spec().security_context.as_ref()
+    }
     /// `name_namespace(uid)`, as upstream's logs and events have it.
     fn full_name(&self) -> String;
 }

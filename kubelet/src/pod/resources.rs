@@ -97,34 +97,17 @@ pub fn oom_score_adj(pod: &Pod, c: &Container, memory_capacity: i64) -> i64 {
 
 /// Each container's share of the pod-level memory request that no container claims.
 fn unclaimed_memory_share(pod: &Pod) -> i64 {
-    let containers = pod.spec().containers.iter().chain(pod.init_containers());
-    let count = i64::try_from(containers.count()).unwrap_or(i64::MAX).max(1);
-    let lasting = pod
-        .spec()
-        .containers
-        .iter()
-        .chain(pod.init_containers().iter().filter(|c| is_sidecar(c)));
-    let requests = lasting.map(|c| Amounts::of(c.resources.as_ref()).memory_request);
-    requests
-        .fold(
-            Amounts::of(pod.spec().resources.as_ref()).memory_request,
-            i64::saturating_sub,
-        )
-        .max(0)
-        / count
+    let count = i64::try_from(pod.containers().count()).unwrap_or(i64::MAX).max(1);
+    let request = |resources: &Option<_>| Amounts::of(resources.as_ref()).memory_request;
+    let claimed = pod.lasting_containers().map(|c| request(&c.resources));
+    claimed.fold(request(&pod.spec().resources), i64::saturating_sub).max(0) / count
 }
 
 /// The overhead of the pod's RuntimeClass, and what its containers need without it. A runtime sizes its VM by them.
 pub fn sandbox_resources(pod: &Pod) -> (pb::LinuxContainerResources, pb::LinuxContainerResources) {
-    let overhead = |name: &str| {
-        pod.spec()
-            .overhead
-            .as_ref()
-            .and_then(|o| o.get(name))
-            .map(parse)
-            .unwrap_or_default()
-    };
-    let (cpu, memory) = (overhead("cpu").milli_value(), overhead("memory").value());
+    let overhead = |name: &str| pod.spec().overhead.as_ref()?.get(name).map(parse);
+    let [cpu, memory] = ["cpu", "memory"].map(|name| overhead(name).unwrap_or_default());
+    let (cpu, memory) = (cpu.milli_value(), memory.value());
     let resources = |request_milli: i64, quota: i64, memory: i64| pb::LinuxContainerResources {
         cpu_period: CPU_PERIOD_US,
         cpu_quota: quota.max(0),
@@ -257,12 +240,7 @@ pub fn pod_request(pod: &Pod, name: &str) -> i64 {
 pub fn pod_limits(pod: &Pod) -> PodLimits {
     let spec = pod.spec();
     let all = pod_amounts(pod);
-    let each = || {
-        spec.containers
-            .iter()
-            .chain(pod.init_containers())
-            .map(|c| Amounts::of(c.resources.as_ref()))
-    };
+    let each = || pod.containers().map(|c| Amounts::of(c.resources.as_ref()));
     let own = Amounts::of(spec.resources.as_ref());
     // One container without a limit leaves the pod without one.
     let cpu_limited = own.cpu_limit_milli > 0 || each().all(|a| a.cpu_limit_milli > 0);

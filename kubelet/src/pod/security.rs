@@ -104,7 +104,7 @@ fn is_privileged(c: &Container) -> bool {
 pub fn sandbox(pod: &Pod, users: Option<pb::UserNamespace>) -> pb::LinuxSandboxSecurityContext {
     let spec = pod.spec();
     let sc = spec.security_context.as_ref();
-    let privileged = spec.containers.iter().chain(pod.init_containers()).any(is_privileged);
+    let privileged = pod.containers().any(is_privileged);
     pb::LinuxSandboxSecurityContext {
         namespace_options: Some(namespaces(pod, users)),
         run_as_user: number(sc.and_then(|s| s.run_as_user)),
@@ -125,13 +125,13 @@ pub fn sandbox(pod: &Pod, users: Option<pb::UserNamespace>) -> pb::LinuxSandboxS
 /// The user a container runs as, by its own context before the pod's.
 pub fn effective_user(pod: &Pod, c: &Container) -> Option<i64> {
     let own = c.security_context.as_ref().and_then(|s| s.run_as_user);
-    own.or_else(|| pod.spec().security_context.as_ref().and_then(|s| s.run_as_user))
+    own.or_else(|| pod.security_context().and_then(|s| s.run_as_user))
 }
 
 /// Whether a container that must not run as root would. `image_uid` and `image_user` are the image's own.
 pub fn check_non_root(pod: &Pod, c: &Container, image_uid: Option<i64>, image_user: &str) -> Result<(), String> {
     let own = c.security_context.as_ref().and_then(|s| s.run_as_non_root);
-    let pods = pod.spec().security_context.as_ref().and_then(|s| s.run_as_non_root);
+    let pods = pod.security_context().and_then(|s| s.run_as_non_root);
     if own.or(pods) != Some(true) {
         return Ok(());
     }
@@ -163,7 +163,7 @@ pub fn container(
 ) -> pb::LinuxContainerSecurityContext {
     let empty = SecurityContext::default();
     let sc = c.security_context.as_ref().unwrap_or(&empty);
-    let pod_sc = pod.spec().security_context.as_ref();
+    let pod_sc = pod.security_context();
     let user = effective_user(pod, c);
     let privileged = sc.privileged == Some(true);
     let unmasked = privileged || sc.proc_mount.as_deref() == Some("Unmasked");
@@ -221,7 +221,7 @@ pub fn container(
 /// `seccompDefault`: confines an unprivileged container for which neither it nor its pod names a profile.
 pub fn default_seccomp(pod: &Pod, c: &Container, context: &mut pb::LinuxContainerSecurityContext) {
     let own = c.security_context.as_ref().is_some_and(|s| s.seccomp_profile.is_some());
-    let of_pod = pod.spec().security_context.as_ref();
+    let of_pod = pod.security_context();
     if !own && of_pod.is_none_or(|s| s.seccomp_profile.is_none()) && !context.privileged {
         context.seccomp.get_or_insert_default().profile_type = pb::security_profile::ProfileType::RuntimeDefault as i32;
     }

@@ -4,26 +4,19 @@ use super::Worker;
 use crate::cri::PodView;
 use crate::pod::PodExt;
 use crate::probes::results::Kind;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::api::core::v1::Pod;
+use keelson_pods::status::container_statuses;
 use std::sync::Arc;
 
 impl Worker {
     pub(super) fn adopt(&mut self, pod: &Arc<Pod>, view: &PodView) {
         self.resizing.adopt(pod, view, self.agent.machine.memory_bytes);
-        let status = pod.status.as_ref();
-        let known: Vec<&ContainerStatus> = status
-            .iter()
-            .flat_map(|s| [&s.container_statuses, &s.init_container_statuses])
-            .flatten()
-            .flatten()
-            .collect();
-        for c in pod.spec().containers.iter().chain(pod.init_containers()) {
+        for c in pod.containers() {
             let Some(v) = view.latest(&c.name).filter(|v| v.running()) else {
                 continue;
             };
-            let told = known
-                .iter()
-                .find(|s| s.container_id.as_deref().is_some_and(|id| id.ends_with(&v.id)));
+            let told =
+                container_statuses(pod).find(|s| s.container_id.as_deref().is_some_and(|id| id.ends_with(&v.id)));
             // A postStart hook that the last agent was running is not run twice.
             if c.startup_probe.is_none() || told.is_some_and(|s| s.started == Some(true)) {
                 self.agent.probes.set(&v.id, Kind::Startup, true);

@@ -86,7 +86,7 @@ impl Worker {
         if let Err(why) = self.post_start(pod, c, &id, &facts.pod_ips).await {
             // The cause is for those who may read the pod, not for all who may read events.
             agent.warning(pod, Some(&c.name), "FailedPostStartHook", "PostStartHook failed");
-            let grace = pod.spec().termination_grace_period_seconds.unwrap_or(30);
+            let grace = pod.grace_seconds();
             self.kill_one(pod, &c.name, &id, "FailedPostStartHook", grace).await;
             let message = format!("PostStartHook failed: {why}");
             return self.failed_start(c, "PostStartHookError", message, Duration::ZERO);

@@ -137,10 +137,7 @@ fn annotations(pod: &Pod, c: &Container, attempt: u32) -> HashMap<String, String
         (labels::RESTART_COUNT.to_owned(), attempt.to_string()),
         (labels::TERMINATION_MESSAGE_PATH.to_owned(), mounts::termination_path(c)),
         (labels::TERMINATION_MESSAGE_POLICY.to_owned(), policy.to_owned()),
-        (
-            labels::POD_GRACE_PERIOD.to_owned(),
-            pod.spec().termination_grace_period_seconds.unwrap_or(30).to_string(),
-        ),
+        (labels::POD_GRACE_PERIOD.to_owned(), pod.grace_seconds().to_string()),
     ]);
     // An agent that finds the container without its pod still runs the hook.
     let hook = c.lifecycle.as_ref().and_then(|l| l.pre_stop.as_ref());

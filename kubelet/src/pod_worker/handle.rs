@@ -33,7 +33,7 @@ impl Desired {
 
     /// Seconds that the containers get, at least one. A pod that vanished gets its own grace period.
     pub fn grace_seconds(&self) -> i64 {
-        let own = self.pod.spec().termination_grace_period_seconds.unwrap_or(30);
+        let own = self.pod.grace_seconds();
         let limit = self
             .ending
             .as_ref()

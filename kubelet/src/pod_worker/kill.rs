@@ -18,7 +18,7 @@ impl Worker {
     pub(super) async fn kill_one(&self, pod: &Pod, name: &str, id: &str, message: &str, grace: i64) {
         self.agent.normal(pod, Some(name), "Killing", message);
         let ip = pod_ip(&self.agent, &self.last_view);
-        kill_with_events(&self.agent, pod, declared(pod, name), id, &ip, grace, &[]).await;
+        kill_with_events(&self.agent, pod, pod.container(name), id, &ip, grace, &[]).await;
     }
 }
 
@@ -29,19 +29,11 @@ pub async fn kill_view(agent: &Agent, pod: &Pod, view: &PodView, grace: i64) {
     let kills = order(pod, view).into_iter().map(|e| async move {
         let (name, id) = (&e.container.name, &e.container.id);
         agent.normal(pod, Some(name), "Killing", format!("Stopping container {name}"));
-        if kill_with_events(agent, pod, declared(pod, name), id, ip, grace, &e.after).await {
+        if kill_with_events(agent, pod, pod.container(name), id, ip, grace, &e.after).await {
             e.ended.cancel();
         }
     });
     futures::future::join_all(kills).await;
-}
-
-fn declared<'a>(pod: &'a Pod, name: &str) -> Option<&'a Container> {
-    pod.spec()
-        .containers
-        .iter()
-        .chain(pod.init_containers())
-        .find(|c| c.name == name)
 }
 
 /// Where HTTP hooks go by default.

@@ -304,13 +304,10 @@ mod tests {
     use serde_json::json;
 
     fn pod(policy: &str) -> Pod {
-        serde_json::from_value(
-            json!({"apiVersion":"v1","kind":"Pod","metadata":{"name":"p","uid":"u"},"spec":{
-            "restartPolicy": policy,
+        let spec = json!({"restartPolicy": policy,
             "initContainers":[{"name":"i"},{"name":"s","restartPolicy":"Always"}],
-            "containers":[{"name":"a"},{"name":"b"}]}}),
-        )
-        .unwrap()
+            "containers":[{"name":"a"},{"name":"b"}]});
+        Pod::clone(&crate::fixture::typed_pod("p", spec))
     }
     fn sandbox(ready: bool) -> SandboxView {
         SandboxView {
@@ -412,28 +409,16 @@ mod tests {
 
     #[test]
     fn endings() {
-        let s = || running("s");
         check(&pod("Never"), vec![exited("i", 3)], "start  kill  done true");
-        check(
-            &pod("Never"),
-            vec![exited("i", 0), s(), exited("a", 1), running("b")],
-            "start  kill  done false",
-        );
-        check(
-            &pod("Never"),
-            vec![exited("i", 0), s(), exited("a", 1), exited("b", 0)],
-            "start  kill s done true",
-        );
-        check(
-            &pod("OnFailure"),
-            vec![exited("i", 0), s(), exited("a", 1), exited("b", 0)],
-            "start a kill  done false",
-        );
-        check(
-            &pod("Always"),
-            vec![exited("i", 0), s(), exited("a", 0), running("b")],
-            "start a kill  done false",
-        );
+        for (policy, a, b, want) in [
+            ("Never", 1, running("b"), "start  kill  done false"),
+            ("Never", 1, exited("b", 0), "start  kill s done true"),
+            ("OnFailure", 1, exited("b", 0), "start a kill  done false"),
+            ("Always", 0, running("b"), "start a kill  done false"),
+        ] {
+            let containers = vec![exited("i", 0), running("s"), exited("a", a), b];
+            check(&pod(policy), containers, want);
+        }
     }
 
     #[test]

@@ -21,7 +21,7 @@ impl Worker {
 
     /// What the pod demands of the runtime beyond what all of them do; asked only for a pod that demands it.
     pub(super) async fn unsupported(&self, pod: &Pod) -> crate::Result<Option<Refusal>> {
-        let context = pod.spec().security_context.as_ref();
+        let context = pod.security_context();
         let policy = context.and_then(|c| c.supplemental_groups_policy.as_deref());
         if policy != Some("Strict") || self.agent.cri.abilities("").await?.groups_policy {
             return Ok(None);

@@ -6,7 +6,7 @@ use super::Worker;
 use crate::admission::Refusal;
 use crate::cri::{ContainerView, PodView};
 use crate::pod::agreed::{self, Resources};
-use crate::pod::{PodExt, is_sidecar, resources};
+use crate::pod::{PodExt, resources};
 use k8s_openapi::api::core::v1::{Container, Pod};
 use keelson_proto::cri as pb;
 use serde_json::json;
@@ -74,8 +74,7 @@ impl Resizing {
 
 /// Containers that run, with their specification; those that can be resized.
 fn resizable<'a>(pod: &'a Pod, view: &'a PodView) -> impl Iterator<Item = (&'a Container, &'a ContainerView)> {
-    let sidecars = pod.init_containers().iter().filter(|c| is_sidecar(c));
-    let all = pod.spec().containers.iter().chain(sidecars);
+    let all = pod.lasting_containers();
     all.filter_map(|c| Some((c, view.latest(&c.name).filter(|v| v.running())?)))
 }
 
@@ -135,7 +134,7 @@ impl Worker {
         };
         match decision {
             Ok(()) => {
-                let containers = pod.spec().containers.iter().chain(pod.init_containers());
+                let containers = pod.containers();
                 let restarts = containers.filter(|c| {
                     let old = agreed.get(&c.name).and_then(Option::as_ref);
                     changed.contains(&c.name) && resources::resize_restarts(c, old)
@@ -172,7 +171,7 @@ impl Worker {
             self.agent.cgroups.resize_pod(pod, true);
             self.to_restart.insert(v.id.clone());
             let message = format!("Container {} resize requires restart", c.name);
-            let grace = pod.spec().termination_grace_period_seconds.unwrap_or(30);
+            let grace = pod.grace_seconds();
             let interrupted = self.interrupted();
             tokio::select! {
                 () = self.kill_one(pod, &c.name, &v.id, &message, grace) => {}

@@ -38,9 +38,9 @@ pub fn config(agent: &Agent, pod: &Pod, attempt: u32) -> Result<pb::PodSandboxCo
         (labels::POD_UID.to_owned(), pod.uid().to_owned()),
     ]);
     let mut annotations: HashMap<String, String> = pod.metadata.annotations.iter().flatten().map(owned).collect();
-    let grace = pod.spec().termination_grace_period_seconds.unwrap_or(30);
+    let grace = pod.grace_seconds();
     annotations.insert(labels::POD_GRACE_PERIOD.to_owned(), grace.to_string());
-    let sysctls = pod.spec().security_context.as_ref().and_then(|s| s.sysctls.as_ref());
+    let sysctls = pod.security_context().and_then(|s| s.sysctls.as_ref());
     let (overhead, own) = resources::sandbox_resources(pod);
     Ok(pb::PodSandboxConfig {
         metadata: Some(pb::PodSandboxMetadata {
@@ -84,8 +84,7 @@ fn port_mappings(pod: &Pod) -> Vec<pb::PortMapping> {
     if pod.host_network() {
         return Vec::new();
     }
-    let sidecars = pod.init_containers().iter().filter(|c| crate::pod::is_sidecar(c));
-    let all = pod.spec().containers.iter().chain(sidecars);
+    let all = pod.lasting_containers();
     let ports = all.flat_map(|c| c.ports.iter().flatten());
     ports
         .filter_map(|p| {

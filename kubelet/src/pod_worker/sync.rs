@@ -235,38 +235,33 @@ impl Worker {
 
     pub(super) fn sync_probes(&mut self, pod: &Arc<Pod>, view: &PodView, terminating: bool) {
         let ips = view.sandboxes.first().map(|s| s.ips.clone()).unwrap_or_default();
-        let ip = self
-            .agent
-            .facts(pod, &ips)
-            .pod_ips
-            .into_iter()
-            .next()
-            .unwrap_or_default();
-        let sidecars = pod.init_containers().iter().filter(|c| crate::pod::is_sidecar(c));
-        let all = pod.spec().containers.iter().chain(sidecars);
+        let ip = self.agent.facts(pod, &ips).pod_ips.into_iter().next();
+        let all = pod.lasting_containers();
         let running = all.filter_map(|c| Some((c, view.latest(&c.name).filter(|v| v.running())?)));
-        self.probes.sync(&self.agent, pod, running, &ip, terminating);
+        self.probes
+            .sync(&self.agent, pod, running, &ip.unwrap_or_default(), terminating);
     }
 
     async fn run_kills(&mut self, pod: &Pod, plan: &Plan) {
         for k in &plan.kills {
+            let container = pod.container(&k.name);
             let restart = match k.reason {
                 KillReason::Changed => true,
                 KillReason::Liveness | KillReason::Startup => {
-                    let mut all = pod.spec().containers.iter().chain(pod.init_containers());
-                    all.any(|c| c.name == k.name && container_policy(pod, c, false) != RestartPolicy::Never)
+                    container.is_some_and(|c| container_policy(pod, c, false) != RestartPolicy::Never)
                 }
                 KillReason::SandboxGone | KillReason::PodDone | KillReason::Unknown => false,
             };
             if restart {
                 self.to_restart.insert(k.id.clone());
             }
-            let probe_grace = match k.reason {
-                KillReason::Liveness => self.probe_grace(pod, &k.name, true),
-                KillReason::Startup => self.probe_grace(pod, &k.name, false),
+            let probe = match k.reason {
+                KillReason::Liveness => container.and_then(|c| c.liveness_probe.as_ref()),
+                KillReason::Startup => container.and_then(|c| c.startup_probe.as_ref()),
                 _ => None,
             };
-            let grace = probe_grace.unwrap_or_else(|| pod.spec().termination_grace_period_seconds.unwrap_or(30));
+            let grace = probe.and_then(|probe| probe.termination_grace_period_seconds);
+            let grace = grace.unwrap_or(pod.grace_seconds());
             let message = kill_message(k, restart);
             let interrupted = self.interrupted();
             tokio::select! {
@@ -275,17 +270,6 @@ impl Worker {
                 () = interrupted => return,
             }
         }
-    }
-
-    fn probe_grace(&self, pod: &Pod, name: &str, liveness: bool) -> Option<i64> {
-        let all = pod.spec().containers.iter().chain(pod.init_containers());
-        let c = all.into_iter().find(|c| c.name == name)?;
-        let probe = if liveness {
-            c.liveness_probe.as_ref()
-        } else {
-            c.startup_probe.as_ref()
-        };
-        probe?.termination_grace_period_seconds
     }
 
     /// Everything has ended by itself.

@@ -18,7 +18,7 @@ use results::Kind;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
 
 /// Output kept for an event, in bytes.
 pub(crate) const OUTPUT_BYTES_MAX: usize = 10 << 10;
@@ -37,13 +37,7 @@ pub enum Outcome {
 /// The probe tasks of one pod.
 #[derive(Default)]
 pub struct ProbeSet {
-    tasks: HashMap<(String, Kind), JoinHandle<()>>,
-}
-
-impl Drop for ProbeSet {
-    fn drop(&mut self) {
-        self.stop();
-    }
+    tasks: HashMap<(String, Kind), AbortOnDropHandle<()>>,
 }
 
 /// Where a pod's probes go by default.
@@ -81,13 +75,7 @@ impl ProbeSet {
                 }
             }
         }
-        self.tasks.retain(|key, task| {
-            let keep = wanted.contains_key(key);
-            if !keep {
-                task.abort();
-            }
-            keep
-        });
+        self.tasks.retain(|key, _| wanted.contains_key(key));
         for (key, (probe, c, view)) in wanted {
             if self.tasks.contains_key(&key) {
                 continue;
@@ -100,24 +88,17 @@ impl ProbeSet {
                 pod_ip: pod_ip.to_owned(),
             };
             let task = tokio::spawn(watch(target, key.1, probe, view.started_at));
-            self.tasks.insert(key, task);
+            self.tasks.insert(key, AbortOnDropHandle::new(task));
         }
     }
 
     pub fn stop(&mut self) {
-        for (_, task) in self.tasks.drain() {
-            task.abort();
-        }
+        self.tasks.clear();
     }
 }
 
-fn seconds(value: Option<i32>, default: u64) -> Duration {
-    Duration::from_secs(
-        value
-            .and_then(|v| u64::try_from(v).ok())
-            .filter(|v| *v > 0)
-            .unwrap_or(default),
-    )
+fn seconds(value: Option<i32>, default: u32) -> Duration {
+    Duration::from_secs(times(value, default).into())
 }
 
 fn times(value: Option<i32>, default: u32) -> u32 {
@@ -135,12 +116,7 @@ async fn watch(target: Target, kind: Kind, probe: Probe, started_at: i64) {
         results.wait_started(&target.container_id).await;
     }
     let since_start = crate::images::now_nanos().saturating_sub(started_at).max(0);
-    let delay = Duration::from_secs(
-        probe
-            .initial_delay_seconds
-            .and_then(|s| u64::try_from(s).ok())
-            .unwrap_or(0),
-    );
+    let delay = seconds(probe.initial_delay_seconds, 0);
     let left = delay.saturating_sub(Duration::from_nanos(u64::try_from(since_start).unwrap_or(0)));
     tokio::time::sleep(left).await;
     let mut tick = tokio::time::interval(period);
@@ -184,23 +160,17 @@ async fn watch(target: Target, kind: Kind, probe: Probe, started_at: i64) {
 }
 
 fn tell(target: &Target, kind: Kind, outcome: &Outcome) {
-    let name = Some(target.container.name.as_str());
-    let kind = kind.as_str();
-    match outcome {
-        Outcome::Success => {}
-        Outcome::Warning(what) => {
-            let message = format!("{kind} probe warning: {what}");
-            target.agent.warning(&target.pod, name, "ProbeWarning", message);
-        }
-        Outcome::Failure(why) => {
-            let message = format!("{kind} probe failed: {why}");
-            target.agent.warning(&target.pod, name, "Unhealthy", message);
-        }
-        Outcome::Error(why) => {
-            let message = format!("{kind} probe errored and resulted in unknown state: {why}");
-            target.agent.warning(&target.pod, name, "Unhealthy", message);
-        }
-    }
+    let (reason, what, detail) = match outcome {
+        Outcome::Success => return,
+        Outcome::Warning(what) => ("ProbeWarning", "warning", what),
+        Outcome::Failure(why) => ("Unhealthy", "failed", why),
+        Outcome::Error(why) => ("Unhealthy", "errored and resulted in unknown state", why),
+    };
+    let (name, message) = (
+        &target.container.name,
+        format!("{} probe {what}: {detail}", kind.as_str()),
+    );
+    target.agent.warning(&target.pod, Some(name), reason, message);
 }
 
 async fn attempt(target: &Target, probe: &Probe, timeout: Duration) -> Outcome {
@@ -217,31 +187,24 @@ async fn attempt(target: &Target, probe: &Probe, timeout: Duration) -> Outcome {
         };
     }
     if let Some(action) = &probe.tcp_socket {
-        let host = action
-            .host
-            .clone()
-            .filter(|h| !h.is_empty())
-            .unwrap_or_else(|| target.pod_ip.clone());
+        let host = host(action.host.as_deref(), &target.pod_ip);
         return match port(&target.container, &action.port) {
-            Ok(port) => tcp::run(&host, port, timeout).await,
+            Ok(port) => tcp::run(host, port, timeout).await,
             Err(why) => Outcome::Error(why),
         };
     }
     if let Some(action) = &probe.grpc {
+        let service = action.service.as_deref().unwrap_or_default();
         return match u16::try_from(action.port) {
-            Ok(port) => {
-                grpc::run(
-                    &target.pod_ip,
-                    port,
-                    action.service.as_deref().unwrap_or_default(),
-                    timeout,
-                )
-                .await
-            }
+            Ok(port) => grpc::run(&target.pod_ip, port, service, timeout).await,
             Err(_) => Outcome::Error(format!("invalid port number: {}", action.port)),
         };
     }
     Outcome::Error(format!("missing probe handler for {}", target.pod.full_name()))
+}
+
+fn host<'a>(named: Option<&'a str>, pod_ip: &'a str) -> &'a str {
+    named.filter(|host| !host.is_empty()).unwrap_or(pod_ip)
 }
 
 /// A number, or the name of one of the container's ports.
@@ -269,11 +232,7 @@ pub fn http_target(c: &Container, action: &HTTPGetAction, pod_ip: &str) -> Resul
             .scheme
             .as_deref()
             .is_some_and(|s| s.eq_ignore_ascii_case("https")),
-        host: action
-            .host
-            .clone()
-            .filter(|h| !h.is_empty())
-            .unwrap_or_else(|| pod_ip.to_owned()),
+        host: host(action.host.as_deref(), pod_ip).to_owned(),
         port: port(c, &action.port)?,
         path: match action.path.as_deref().unwrap_or("/") {
             p if p.starts_with('/') => p.to_owned(),

@@ -77,36 +77,20 @@ impl ProbeResults {
     }
     /// Returns whether that was news.
     pub fn set(&self, container_id: &str, kind: Kind, ok: bool) -> bool {
-        self.change(
-            container_id,
-            |h| match kind {
-                Kind::Startup => &mut h.started,
-                Kind::Readiness => &mut h.ready,
-                Kind::Liveness => &mut h.live,
-            },
-            ok,
-        )
-    }
-    fn change(&self, container_id: &str, field: impl Fn(&mut Health) -> &mut Option<bool>, ok: bool) -> bool {
-        let mut known = self.known.lock();
-        let sender = known
-            .entry(container_id.to_owned())
-            .or_insert_with(|| watch::channel(Health::default()).0);
-        sender.send_if_modified(|h| {
-            let f = field(h);
-            let news = *f != Some(ok);
-            *f = Some(ok);
-            news
+        self.sender(container_id).send_if_modified(|health| {
+            let result = match kind {
+                Kind::Startup => &mut health.started,
+                Kind::Readiness => &mut health.ready,
+                Kind::Liveness => &mut health.live,
+            };
+            result.replace(ok) != Some(ok)
         })
     }
+    fn sender(&self, container_id: &str) -> watch::Sender<Health> {
+        self.known.lock().entry(container_id.to_owned()).or_default().clone()
+    }
     pub async fn wait_started(&self, container_id: &str) {
-        let mut receiver = {
-            let mut known = self.known.lock();
-            let sender = known
-                .entry(container_id.to_owned())
-                .or_insert_with(|| watch::channel(Health::default()).0);
-            sender.subscribe()
-        };
+        let mut receiver = self.sender(container_id).subscribe();
         if receiver.wait_for(|h| h.started == Some(true)).await.is_err() {
             // The container was forgotten: its probes are about to end.
             std::future::pending::<()>().await;

@@ -25,7 +25,7 @@ pub struct Declared {
 
 pub fn declared(pod: &Pod, name: &str) -> Option<Declared> {
     let spec = pod.spec();
-    let plain = spec.containers.iter().chain(pod.init_containers());
+    let plain = pod.containers();
     let plain = plain.filter(|c| c.name == name).map(|c| c.tty);
     let ephemeral = spec.ephemeral_containers.iter().flatten();
     let ephemeral = ephemeral

@@ -116,7 +116,7 @@ fn validate(pod: &Pod) -> Result<(), String> {
     if spec.ephemeral_containers.iter().flatten().next().is_some() {
         return Err("spec.ephemeralContainers: Forbidden: cannot be set on create".into());
     }
-    let containers = || spec.containers.iter().chain(pod.init_containers());
+    let containers = || pod.containers();
     unique_labels("metadata.namespace", [pod.namespace()].into_iter())?;
     unique_labels("spec.containers", containers().map(|c| c.name.as_str()))?;
     let volumes = unique_labels("spec.volumes", spec.volumes.iter().flatten().map(|v| v.name.as_str()))?;

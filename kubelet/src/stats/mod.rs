@@ -273,12 +273,7 @@ impl Listed {
         let time = |nanos| crate::cri::view::timestamp(nanos).unwrap_or_default();
         let container = |c: &pb::Container| {
             let (name, reported) = (c.labels.get(labels::CONTAINER_NAME)?, self.stats.get(&c.id));
-            let declared = pod
-                .spec()
-                .containers
-                .iter()
-                .chain(pod.init_containers())
-                .find(|d| d.name == *name);
+            let declared = pod.containers().find(|d| d.name == *name);
             Some(ContainerStats {
                 id: c.id.clone(),
                 name: name.clone(),

@@ -245,11 +245,10 @@ mod tests {
     use serde_json::json;
 
     fn pod() -> Pod {
-        serde_json::from_value(json!({"apiVersion":"v1","kind":"Pod","metadata":{},"spec":{
-            "readinessGates":[{"conditionType":"x/ok"}],
+        let spec = json!({"readinessGates":[{"conditionType":"x/ok"}],
             "initContainers":[{"name":"i"}],
-            "containers":[{"name":"a"}]}}))
-        .unwrap()
+            "containers":[{"name":"a"}]});
+        Pod::clone(&crate::fixture::typed_pod("p", spec))
     }
     fn status(name: &str, ready: bool, state: serde_json::Value) -> ContainerStatus {
         serde_json::from_value(
@@ -257,7 +256,7 @@ mod tests {
         )
         .unwrap()
     }
-    fn check(pod: &Pod, init_done: bool, ready: bool, phase: &str, want: &[&str]) {
+    fn check(pod: &Pod, init_done: bool, ready: bool, phase: &str, want: [&str; 3]) {
         let init = [status("i", init_done, json!({"waiting":{}}))];
         let state = if init_done {
             json!({"running":{}})
@@ -270,65 +269,28 @@ mod tests {
             .iter()
             .map(|c| format!("{} {} {}", c.type_, c.status, c.reason.as_deref().unwrap_or("-")))
             .collect();
+        let [initialized, ready, containers] = want;
+        let want = [
+            "PodReadyToStartContainers False -".to_owned(),
+            format!("Initialized {initialized}"),
+            format!("Ready {ready}"),
+            format!("ContainersReady {containers}"),
+            "PodScheduled True -".to_owned(),
+        ];
         assert_eq!(text, want);
     }
 
     #[test]
     fn from_nothing_to_ready() {
-        let mut p = pod();
-        check(
-            &p,
-            false,
-            false,
-            "Pending",
-            &[
-                "PodReadyToStartContainers False -",
-                "Initialized False ContainersNotInitialized",
-                "Ready False ContainersNotReady",
-                "ContainersReady False ContainersNotReady",
-                "PodScheduled True -",
-            ],
-        );
-        check(
-            &p,
-            true,
-            true,
-            "Running",
-            &[
-                "PodReadyToStartContainers False -",
-                "Initialized True -",
-                "Ready False ReadinessGatesNotReady",
-                "ContainersReady True -",
-                "PodScheduled True -",
-            ],
-        );
+        let (mut p, unready, completed) = (pod(), "False ContainersNotReady", "False PodCompleted");
+        let want = ["False ContainersNotInitialized", unready, unready];
+        check(&p, false, false, "Pending", want);
+        let want = ["True -", "False ReadinessGatesNotReady", "True -"];
+        check(&p, true, true, "Running", want);
         let gate = json!({"conditions":[{"type":"x/ok","status":"True"}]});
         p.status = serde_json::from_value(gate).unwrap();
-        check(
-            &p,
-            true,
-            true,
-            "Running",
-            &[
-                "PodReadyToStartContainers False -",
-                "Initialized True -",
-                "Ready True -",
-                "ContainersReady True -",
-                "PodScheduled True -",
-            ],
-        );
-        check(
-            &p,
-            true,
-            false,
-            "Succeeded",
-            &[
-                "PodReadyToStartContainers False -",
-                "Initialized True PodCompleted",
-                "Ready False PodCompleted",
-                "ContainersReady False PodCompleted",
-                "PodScheduled True -",
-            ],
-        );
+        check(&p, true, true, "Running", ["True -"; 3]);
+        let want = ["True PodCompleted", completed, completed];
+        check(&p, true, false, "Succeeded", want);
     }
 }

@@ -99,11 +99,10 @@ mod tests {
     use serde_json::json;
 
     fn pod(policy: &str) -> Pod {
-        serde_json::from_value(json!({"apiVersion":"v1","kind":"Pod","metadata":{},"spec":{
-            "restartPolicy": policy,
+        let spec = json!({"restartPolicy": policy,
             "initContainers":[{"name":"i"}],
-            "containers":[{"name":"a"},{"name":"b"}]}}))
-        .unwrap()
+            "containers":[{"name":"a"},{"name":"b"}]});
+        Pod::clone(&crate::fixture::typed_pod("p", spec))
     }
     fn of(name: &str, state: serde_json::Value) -> ContainerStatus {
         serde_json::from_value(

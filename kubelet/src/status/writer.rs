@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
 
 const RETRY_FIRST: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(10);
@@ -23,13 +23,7 @@ struct Wanted {
 pub struct StatusWriter {
     wanted: watch::Sender<Wanted>,
     written: watch::Receiver<(u64, Option<String>)>,
-    task: JoinHandle<()>,
-}
-
-impl Drop for StatusWriter {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
+    _task: AbortOnDropHandle<()>,
 }
 
 impl StatusWriter {
@@ -37,8 +31,8 @@ impl StatusWriter {
         let (wanted, receiver) = watch::channel(Wanted::default());
         let (done, written) = watch::channel((0, None));
         let api = Api::<Pod>::namespaced(agent.client.clone(), pod.namespace());
-        let task = tokio::spawn(write(api, pod.name().to_owned(), receiver, done));
-        StatusWriter { wanted, written, task }
+        let _task = AbortOnDropHandle::new(tokio::spawn(write(api, pod.name().to_owned(), receiver, done)));
+        StatusWriter { wanted, written, _task }
     }
 
     /// Asks for `status`, unless the API has it or it is on its way.

@@ -12,7 +12,10 @@ pub fn check(source: &HostPathVolumeSource) -> Result<()> {
     let fail = |what: &str| Error::Config(format!("hostPath type check failed: {} is not {what}", source.path));
     let make = |what: &str| Error::io(format!("make {what} {}", source.path));
     let found = fs::metadata(path).ok();
-    let is = |f: fn(&fs::FileType) -> bool| found.as_ref().is_some_and(|m| f(&m.file_type()));
+    let must_be = |is: fn(&fs::FileType) -> bool, what: &str| match &found {
+        Some(found) if is(&found.file_type()) => Ok(()),
+        _ => Err(fail(what)),
+    };
     match kind {
         "" => Ok(()),
         "DirectoryOrCreate" if found.is_none() => {
@@ -25,19 +28,11 @@ pub fn check(source: &HostPathVolumeSource) -> Result<()> {
             file.set_permissions(fs::Permissions::from_mode(0o644))
                 .map_err(make("file"))
         }
-        "Directory" | "DirectoryOrCreate" => is(fs::FileType::is_dir)
-            .then_some(())
-            .ok_or_else(|| fail("a directory")),
-        "File" | "FileOrCreate" => is(fs::FileType::is_file).then_some(()).ok_or_else(|| fail("a file")),
-        "Socket" => is(fs::FileType::is_socket)
-            .then_some(())
-            .ok_or_else(|| fail("a socket")),
-        "CharDevice" => is(fs::FileType::is_char_device)
-            .then_some(())
-            .ok_or_else(|| fail("a character device")),
-        "BlockDevice" => is(fs::FileType::is_block_device)
-            .then_some(())
-            .ok_or_else(|| fail("a block device")),
+        "Directory" | "DirectoryOrCreate" => must_be(fs::FileType::is_dir, "a directory"),
+        "File" | "FileOrCreate" => must_be(fs::FileType::is_file, "a file"),
+        "Socket" => must_be(fs::FileType::is_socket, "a socket"),
+        "CharDevice" => must_be(fs::FileType::is_char_device, "a character device"),
+        "BlockDevice" => must_be(fs::FileType::is_block_device, "a block device"),
         other => Err(Error::Config(format!("unknown hostPath type {other:?}"))),
     }
 }

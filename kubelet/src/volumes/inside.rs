@@ -11,15 +11,15 @@ use std::path::{Component, Path, PathBuf};
 /// Of a file that is read whole.
 const TEXT_BYTES_MAX: u64 = 1 << 20;
 
+fn open_root(volume: &Path) -> rustix::io::Result<OwnedFd> {
+    let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
+    rustix::fs::open(volume, flags, Mode::empty())
+}
+
 /// Opens `sub` inside `volume`, making missing directories, and never leaving the volume by a symbolic link.
 fn open_inside(volume: &Path, sub: &str) -> Result<OwnedFd> {
     let what = || format!("subPath {sub:?} of {}", volume.display());
-    let root = rustix::fs::open(
-        volume,
-        OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC,
-        Mode::empty(),
-    )
-    .map_err(io(what()))?;
+    let root = open_root(volume).map_err(io(what()))?;
     let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_MAGICLINKS;
     let flags = OFlags::PATH | OFlags::CLOEXEC;
     match rustix::fs::openat2(&root, sub, flags, Mode::empty(), resolve) {
@@ -63,12 +63,7 @@ pub fn read_inside(volume: &Path, sub: &str) -> Result<Option<String>> {
     let what = || format!("read {sub:?} of {}", volume.display());
     let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_MAGICLINKS;
-    let root = rustix::fs::open(
-        volume,
-        OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC,
-        Mode::empty(),
-    );
-    let root = root.map_err(io(what()))?;
+    let root = open_root(volume).map_err(io(what()))?;
     let file = match rustix::fs::openat2(&root, sub, flags, Mode::empty(), resolve) {
         Ok(fd) => fs::File::from(fd),
         Err(rustix::io::Errno::NOENT) => return Ok(None),

@@ -146,7 +146,7 @@ async fn blocking<T: Send + 'static>(
 }
 
 fn fs_group(pod: &Pod) -> Option<u32> {
-    let group = pod.spec().security_context.as_ref()?.fs_group?;
+    let group = pod.security_context()?.fs_group?;
     u32::try_from(group).ok()
 }
 

@@ -2,18 +2,16 @@
 use super::atomic::{FileEntry, Payload};
 use crate::agent::Agent;
 use crate::limits::Budget;
-use crate::objects::ObjectKey;
+use crate::objects::{ObjectKey, Source};
 use crate::pod::fields::{self, Facts};
 use crate::pod::{PodExt, security};
 use crate::{Error, Result};
 use bytes::Bytes;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{
-    ConfigMap, Container, DownwardAPIVolumeFile, KeyToPath, Pod, ProjectedVolumeSource, Secret,
-    ServiceAccountTokenProjection, Volume,
+    Container, DownwardAPIVolumeFile, KeyToPath, Pod, ProjectedVolumeSource, ServiceAccountTokenProjection, Volume,
 };
 use std::collections::{BTreeSet, HashMap};
-use std::sync::Arc;
 
 const MODE_DEFAULT: i32 = 0o644;
 
@@ -57,23 +55,12 @@ impl<'a> Gatherer<'a> {
     pub async fn gather(&mut self, volume: &'a Volume) -> Result<Option<Gathered>> {
         self.out = Gathered::default();
         if let Some(s) = &volume.config_map {
-            let object = self.config_map(&s.name, s.optional).await?;
-            self.keys(
-                object,
-                s.items.as_deref(),
-                s.default_mode.unwrap_or(MODE_DEFAULT),
-                s.optional,
-            )?;
+            let key = ObjectKey::new(Source::ConfigMap, self.pod.namespace(), &s.name);
+            self.keys(key, s.items.as_deref(), s.default_mode, s.optional).await?;
         } else if let Some(s) = &volume.secret {
-            let object = self
-                .secret(s.secret_name.as_deref().unwrap_or_default(), s.optional)
-                .await?;
-            self.keys(
-                object,
-                s.items.as_deref(),
-                s.default_mode.unwrap_or(MODE_DEFAULT),
-                s.optional,
-            )?;
+            let name = s.secret_name.as_deref().unwrap_or_default();
+            let key = ObjectKey::new(Source::Secret, self.pod.namespace(), name);
+            self.keys(key, s.items.as_deref(), s.default_mode, s.optional).await?;
         } else if let Some(s) = &volume.downward_api {
             self.downward(s.items.as_deref(), s.default_mode.unwrap_or(MODE_DEFAULT))?;
         } else if let Some(s) = &volume.projected {
@@ -84,29 +71,15 @@ impl<'a> Gatherer<'a> {
         Ok(Some(std::mem::take(&mut self.out)))
     }
 
-    async fn config_map(&self, name: &str, optional: Option<bool>) -> Result<Option<Object>> {
-        let object = self.agent.objects.config_map(self.pod.namespace(), name).await?;
-        present(object.map(Object::ConfigMap), optional, || {
-            format!("configmap {name:?} not found")
-        })
-    }
-
-    async fn secret(&self, name: &str, optional: Option<bool>) -> Result<Option<Object>> {
-        let object = self.agent.objects.secret(self.pod.namespace(), name).await?;
-        present(object.map(Object::Secret), optional, || {
-            format!("secret {name:?} not found")
-        })
-    }
-
     async fn projected(&mut self, volume: &'a ProjectedVolumeSource) -> Result<()> {
         let mode = volume.default_mode.unwrap_or(MODE_DEFAULT);
         for source in volume.sources.iter().flatten() {
             if let Some(s) = &source.config_map {
-                let object = self.config_map(&s.name, s.optional).await?;
-                self.keys(object, s.items.as_deref(), mode, s.optional)?;
+                let key = ObjectKey::new(Source::ConfigMap, self.pod.namespace(), &s.name);
+                self.keys(key, s.items.as_deref(), Some(mode), s.optional).await?;
             } else if let Some(s) = &source.secret {
-                let object = self.secret(&s.name, s.optional).await?;
-                self.keys(object, s.items.as_deref(), mode, s.optional)?;
+                let key = ObjectKey::new(Source::Secret, self.pod.namespace(), &s.name);
+                self.keys(key, s.items.as_deref(), Some(mode), s.optional).await?;
             } else if let Some(s) = &source.downward_api {
                 self.downward(s.items.as_deref(), mode)?;
             } else if let Some(s) = &source.service_account_token {
@@ -122,21 +95,24 @@ impl<'a> Gatherer<'a> {
         let token = self.agent.tokens.get(self.pod, projection).await?;
         self.out.renew_at = Some(self.out.renew_at.map_or(token.renew_at, |t| t.min(token.renew_at)));
         // A token is for the pod's user alone where that user is known (upstream: projected.go, collectData).
-        let group = self.pod.spec().security_context.as_ref().and_then(|s| s.fs_group);
+        let group = self.pod.security_context().and_then(|s| s.fs_group);
         let user = sole_user(self.pod);
         let mode = if group.is_some() || user.is_some() { 0o600 } else { mode };
         let uid = user.and_then(|u| u32::try_from(u).ok());
         self.file(&projection.path, token.text.into(), mode, uid)
     }
 
-    fn keys(
+    async fn keys(
         &mut self,
-        object: Option<Object>,
+        key: ObjectKey,
         items: Option<&[KeyToPath]>,
-        mode: i32,
+        mode: Option<i32>,
         optional: Option<bool>,
     ) -> Result<()> {
-        let Some(object) = object else { return Ok(()) };
+        let Some(object) = self.agent.objects.require(&key, optional).await? else {
+            return Ok(());
+        };
+        let mode = mode.unwrap_or(MODE_DEFAULT);
         let Some(items) = items.filter(|items| !items.is_empty()) else {
             let mut keys = object.keys().into_iter();
             return keys.try_for_each(|key| self.file(key, object.share(key), mode, None));
@@ -191,49 +167,9 @@ impl<'a> Gatherer<'a> {
     }
 }
 
-/// An object whose values become files.
-#[derive(Clone)]
-enum Object {
-    ConfigMap(Arc<ConfigMap>),
-    Secret(Arc<Secret>),
-}
-
-impl Object {
-    fn keys(&self) -> Vec<&String> {
-        let (text, binary) = match self {
-            Object::ConfigMap(map) => (map.data.as_ref(), &map.binary_data),
-            Object::Secret(secret) => (None, &secret.data),
-        };
-        let text = text.into_iter().flat_map(|data| data.keys());
-        text.chain(binary.iter().flat_map(|data| data.keys())).collect()
-    }
-
-    fn get(&self, key: &str) -> Option<&[u8]> {
-        let (text, binary) = match self {
-            Object::ConfigMap(map) => (map.data.as_ref(), &map.binary_data),
-            Object::Secret(secret) => (None, &secret.data),
-        };
-        let binary = binary.as_ref().and_then(|data| data.get(key));
-        binary
-            .map(|value| &*value.0)
-            .or_else(|| Some(text?.get(key)?.as_bytes()))
-    }
-
-    /// The value of `key`, without a copy.
-    fn share(&self, key: &str) -> Bytes {
-        struct Value(Object, String);
-        impl AsRef<[u8]> for Value {
-            fn as_ref(&self) -> &[u8] {
-                self.0.get(&self.1).unwrap_or_default()
-            }
-        }
-        Bytes::from_owner(Value(self.clone(), key.to_owned()))
-    }
-}
-
 /// The user of all containers, when it is one and the same.
 fn sole_user(pod: &Pod) -> Option<i64> {
-    let all = pod.spec().containers.iter().chain(pod.init_containers());
+    let all = pod.containers();
     let users: BTreeSet<Option<i64>> = all.map(|c| security::effective_user(pod, c)).collect();
     match users.len() {
         1 => users.into_iter().next().flatten(),
@@ -241,25 +177,10 @@ fn sole_user(pod: &Pod) -> Option<i64> {
     }
 }
 
-fn present<T>(object: Option<T>, optional: Option<bool>, missing: impl FnOnce() -> String) -> Result<Option<T>> {
-    match (object, optional) {
-        (None, Some(true)) => Ok(None),
-        (None, _) => Err(Error::Config(missing())),
-        (found, _) => Ok(found),
-    }
-}
-
 /// Every object that a pod's volumes, environment and pull secrets refer to.
 pub fn references(pod: &Pod) -> BTreeSet<ObjectKey> {
-    let namespace = pod.namespace().to_owned();
-    let config_map = |name: &str| ObjectKey::ConfigMap {
-        namespace: namespace.clone(),
-        name: name.to_owned(),
-    };
-    let secret = |name: &str| ObjectKey::Secret {
-        namespace: namespace.clone(),
-        name: name.to_owned(),
-    };
+    let config_map = |name: &str| ObjectKey::new(Source::ConfigMap, pod.namespace(), name);
+    let secret = |name: &str| ObjectKey::new(Source::Secret, pod.namespace(), name);
     let spec = pod.spec();
     let mut keys = BTreeSet::new();
     for v in spec.volumes.iter().flatten() {
@@ -270,7 +191,7 @@ pub fn references(pod: &Pod) -> BTreeSet<ObjectKey> {
             keys.extend(s.secret.iter().map(|s| secret(&s.name)));
         }
     }
-    for c in spec.containers.iter().chain(pod.init_containers()) {
+    for c in pod.containers() {
         for e in c.env_from.iter().flatten() {
             keys.extend(e.config_map_ref.iter().map(|r| config_map(&r.name)));
             keys.extend(e.secret_ref.iter().map(|r| secret(&r.name)));

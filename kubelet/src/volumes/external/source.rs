@@ -67,7 +67,7 @@ pub struct Usage {
 
 impl Usage {
     pub fn of(pod: &Pod, volume: &str) -> Self {
-        let regular = pod.spec().containers.iter().chain(pod.init_containers());
+        let regular = pod.containers();
         let ephemeral = pod.spec().ephemeral_containers.iter().flatten();
         let all = regular.map(|c| (&c.volume_mounts, &c.volume_devices));
         let mut usage = Usage::default();

@@ -247,9 +247,7 @@ async fn set_group(job: &Job<'_>) -> Result<()> {
     };
     let policy = job
         .pod
-        .spec()
-        .security_context
-        .as_ref()
+        .security_context()
         .and_then(|s| s.fs_group_change_policy.as_deref());
     let on_root_mismatch = policy == Some("OnRootMismatch");
     let refusals = [

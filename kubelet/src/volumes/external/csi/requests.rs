@@ -1,5 +1,6 @@
 //! Builds the requests to a driver from the pod, the volume and the CSIDriver.
 use super::staging_path;
+use crate::objects::{self, Object, ObjectKey};
 use crate::pod::PodExt;
 use crate::volumes::external::api::strings;
 use crate::volumes::external::plugin::{Job, Ownership};
@@ -86,7 +87,8 @@ async fn secrets(job: &Job<'_>, field: &str) -> Result<BTreeMap<String, String>>
         return Ok(BTreeMap::new());
     };
     let namespace = reference["namespace"].as_str().unwrap_or(job.pod.namespace());
-    let Some(secret) = job.agent.objects.secret(namespace, name).await? else {
+    let key = ObjectKey::new(objects::Source::Secret, namespace, name);
+    let Some(Object::Secret(secret)) = job.agent.objects.get(&key).await? else {
         return Err(Error::Config(format!(
             "failed to find the secret {name} in the namespace {namespace}"
         )));
