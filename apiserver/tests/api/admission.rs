@@ -3,8 +3,6 @@ use super::harness::{Cluster, User};
 use super::*;
 use http::Method;
 
-const NAMESPACES: &str = "/api/v1/namespaces";
-
 /// Deletes a namespace and what holds it, as its controller would.
 async fn finish(admin: &User, name: &str) {
     let path = format!("{NAMESPACES}/{name}");
@@ -48,28 +46,21 @@ async fn system_namespaces_stay_or_come_back() {
     while told != "ADDED kube-node-lease" {
         told = watch.told().await;
     }
-    let back = async {
-        for path in own {
-            while admin.get(path).await.code != 200 {
-                tokio::task::yield_now().await;
-            }
-        }
-    };
-    tokio::time::timeout(harness::WAIT_MAX, back).await.unwrap();
+    for path in own {
+        admin.until_code(path, 200).await;
+    }
 }
 
 #[tokio::test]
 async fn nothing_new_begins_in_a_namespace_that_ends() {
     let c = Cluster::start().await;
     let admin = c.admin();
-    let object = |kind: &str, name: &str| json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": name}});
-    admin.post(NAMESPACES, object("Namespace", "n")).await.ok();
+    admin.create(NAMESPACES, named("Namespace", "n")).await;
     let at = |rest: &str| format!("{NAMESPACES}/n/{rest}");
     admin
-        .post(&at("serviceaccounts"), object("ServiceAccount", "default"))
-        .await
-        .ok();
-    admin.post(&at("pods"), pod("p", json!({}))).await.ok();
+        .create(&at("serviceaccounts"), named("ServiceAccount", "default"))
+        .await;
+    admin.create(&at("pods"), pod("p", json!({}))).await;
     admin.delete(&format!("{NAMESPACES}/n")).await.ok();
     let binding = json!({"apiVersion": "v1", "kind": "Binding", "metadata": {"name": "p"},
         "target": {"kind": "Node", "name": "n1"}});
@@ -87,14 +78,14 @@ async fn nothing_new_begins_in_a_namespace_that_ends() {
     }
     // What is there may still be changed, and go.
     let label = json!({"metadata": {"labels": {"a": "b"}}});
-    admin.patch(&at("pods/p"), "merge", label).await.ok();
+    admin.merge(&at("pods/p"), label).await;
     admin.delete(&at("pods/p")).await.ok();
     // Whether somebody may do something there is no secret of the namespace.
     let review = json!({"apiVersion": "authorization.k8s.io/v1", "kind": "LocalSubjectAccessReview",
         "metadata": {"namespace": "none"},
         "spec": {"user": "jane", "resourceAttributes": {"namespace": "none", "verb": "get", "resource": "pods"}}});
     let path = "/apis/authorization.k8s.io/v1/namespaces/none/localsubjectaccessreviews";
-    assert_eq!(admin.post(path, review).await.ok()["status"]["allowed"], false);
+    assert_eq!(admin.create(path, review).await["status"]["allowed"], false);
 }
 
 #[tokio::test]
@@ -103,8 +94,7 @@ async fn a_refusal_of_generated_names_is_always_the_same() {
     let mut p = pod("", json!({}));
     p["metadata"] = json!({"generateName": "web-"});
     p["spec"]["serviceAccountName"] = "none".into();
-    let (code, message) = c.admin().post(PODS, p).await.err();
-    assert_eq!(code, 403);
+    let message = c.admin().post(PODS, p).await.refusal(403);
     assert!(
         message.starts_with("pods \"web-\" is forbidden: error looking up service account"),
         "{message}"
@@ -117,47 +107,33 @@ async fn pods_get_what_admission_gives_them() {
     let admin = c.admin();
     let labels = json!({"topology.kubernetes.io/zone": "z1", "topology.kubernetes.io/region": "r1", "other": "x"});
     let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1", "labels": labels}});
-    let made = admin.post("/api/v1/nodes", node).await.ok();
+    let made = admin.create("/api/v1/nodes", node).await;
     assert_eq!(made["spec"]["taints"][0]["key"], "node.kubernetes.io/not-ready");
-    let made = admin.post(PODS, pod("p", json!({"app": "x"}))).await.ok();
+    let made = admin.create(PODS, pod("p", json!({"app": "x"}))).await;
     let spec = &made["spec"];
-    assert_eq!(
-        (&spec["serviceAccountName"], &spec["priority"]),
-        (&json!("default"), &json!(0))
-    );
+    assert_eq!(spec["serviceAccountName"], "default");
+    assert_eq!(spec["priority"], 0);
     assert_eq!(spec["tolerations"][0]["tolerationSeconds"], 300);
-    let unknown = admin.post(PODS, {
-        let mut p = pod("q", json!({}));
-        p["spec"]["priorityClassName"] = "none".into();
-        p
-    });
-    assert_eq!(
-        unknown.await.err(),
-        (
-            403,
-            "pods \"q\" is forbidden: no PriorityClass with name none was found".into()
-        )
-    );
+    let mut unknown = pod("q", json!({}));
+    unknown["spec"]["priorityClassName"] = "none".into();
+    let why = "pods \"q\" is forbidden: no PriorityClass with name none was found";
+    assert_eq!(admin.post(PODS, unknown).await.refusal(403), why);
     let hint = json!({"status": {"nominatedNodeName": "n1"}});
-    admin.patch(&format!("{PODS}/p/status"), "merge", hint).await.ok();
+    admin.merge(&format!("{PODS}/p/status"), hint).await;
     let binding = json!({"apiVersion": "v1", "kind": "Binding",
         "metadata": {"name": "p", "labels": {"from": "binding"}, "annotations": {"also": "this"}},
         "target": {"kind": "Node", "name": "n1"}});
-    let stale = {
-        let mut b = binding.clone();
-        b["metadata"]["resourceVersion"] = "1".into();
-        b
-    };
+    let mut stale = binding.clone();
+    stale["metadata"]["resourceVersion"] = "1".into();
     assert_eq!(admin.post(&format!("{PODS}/p/binding"), stale).await.err().0, 409);
-    admin.post(&format!("{PODS}/p/binding"), binding.clone()).await.ok();
+    admin.create(&format!("{PODS}/p/binding"), binding.clone()).await;
     let bound = admin.get(&format!("{PODS}/p")).await.ok();
     let expected = json!({"app": "x", "from": "binding",
         "topology.kubernetes.io/zone": "z1", "topology.kubernetes.io/region": "r1"});
     assert_eq!(bound["metadata"]["labels"], expected);
     assert_eq!(bound["metadata"]["annotations"]["also"], "this");
     assert!(bound["status"]["nominatedNodeName"].is_null());
-    let (code, message) = admin.post(&format!("{PODS}/p/binding"), binding).await.err();
-    assert_eq!(code, 409);
+    let message = admin.post(&format!("{PODS}/p/binding"), binding).await.refusal(409);
     assert_eq!(
         message,
         "Operation cannot be fulfilled on pods/binding \"p\": pod p is already assigned to node \"n1\""
@@ -175,40 +151,27 @@ async fn nobody_grants_or_creates_what_they_may_not() {
             "rules": [{"verbs": verbs, "apiGroups": ["", group], "resources": resources}]})
     };
     let own = role("own", json!(["get", "create", "update", "patch"]), json!(["roles"]));
-    admin.post(&roles, own).await.ok();
+    admin.create(&roles, own).await;
     let limits = role("limits", json!(["get", "update"]), json!(["limitranges"]));
-    admin.post(&roles, limits).await.ok();
+    admin.create(&roles, limits).await;
     for name in ["own", "limits"] {
         let binding = json!({"apiVersion": format!("{group}/v1"), "kind": "RoleBinding", "metadata": {"name": name},
             "roleRef": {"apiGroup": group, "kind": "Role", "name": name},
             "subjects": [{"apiGroup": group, "kind": "User", "name": "jane"}]});
-        admin.post(&roles.replace("roles", "rolebindings"), binding).await.ok();
+        admin.create(&roles.replace("roles", "rolebindings"), binding).await;
     }
     let jane = c.user("jane", &["system:authenticated"]);
-    let granted = async {
-        while jane.get(&format!("{roles}/own")).await.code != 200 {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(harness::WAIT_MAX, granted).await.unwrap();
+    jane.until_code(&format!("{roles}/own"), 200).await;
     let more = role("more", json!(["get"]), json!(["secrets"]));
-    let (code, message) = jane.post(&roles, more.clone()).await.err();
-    assert_eq!(code, 403);
-    assert!(
-        message.contains("is attempting to grant RBAC permissions not currently held"),
-        "{message}"
-    );
+    let answer = jane.post(&roles, more.clone()).await;
+    answer.assert_refused(403, "is attempting to grant RBAC permissions not currently held");
     let widen = json!({"rules": more["rules"]});
     assert_eq!(jane.patch(&format!("{roles}/own"), "merge", widen).await.err().0, 403);
     // A PUT of what is not there creates: it needs the right to.
     let limit = json!({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "l"}, "spec": {"limits": []}});
     let path = "/api/v1/namespaces/default/limitranges/l";
-    let (code, message) = jane.put(path, limit.clone()).await.err();
-    assert_eq!(code, 403);
-    assert!(
-        message.contains("User \"jane\" cannot create resource \"limitranges\""),
-        "{message}"
-    );
+    let answer = jane.put(path, limit.clone()).await;
+    answer.assert_refused(403, "User \"jane\" cannot create resource \"limitranges\"");
     assert_eq!(admin.put(path, limit.clone()).await.code, 201);
     assert_eq!(jane.put(path, limit).await.code, 200);
 }
@@ -218,7 +181,7 @@ async fn plugins_can_be_switched_off() {
     let change = |o: &mut keelson_apiserver::Options| o.access.disabled_plugins = vec!["ServiceAccount".into()];
     let dir = tempfile::tempdir().unwrap();
     let c = Cluster::start_with(dir, harness::Store::Embedded, change).await;
-    let made = c.admin().post(PODS, pod("p", json!({}))).await.ok();
+    let made = c.admin().create(PODS, pod("p", json!({}))).await;
     assert!(made["spec"]["serviceAccountName"].is_null() && made["spec"]["volumes"].is_null());
     let typed = [("content-type", harness::JSON)];
     let answer = c.admin().send(Method::POST, PODS, &typed, b"{".to_vec()).await;
@@ -233,14 +196,14 @@ async fn limits_and_quotas_bind_only_their_own_namespace_also_after_a_restart() 
     let hard = json!({"hard": {"pods": "0"}});
     for (plural, spec) in [("limitranges", limits), ("resourcequotas", hard)] {
         let object = json!({"metadata": {"name": "a"}, "spec": spec});
-        c.admin().post(&format!("{at}/{plural}"), object).await.ok();
+        c.admin().create(&format!("{at}/{plural}"), object).await;
     }
     let spent = json!({"status": {"hard": {"pods": "0"}, "used": {"pods": "0"}}});
     let status = format!("{at}/resourcequotas/a/status");
-    c.admin().patch(&status, "merge", spent).await.ok();
+    c.admin().merge(&status, spent).await;
     // A server that has not seen them written reads them from its cache.
     let c = Cluster::start_in(c.stop().await).await;
-    let free = c.admin().post(PODS, pod("a", json!({}))).await.ok();
+    let free = c.admin().create(PODS, pod("a", json!({}))).await;
     assert_eq!(free["spec"]["containers"][0]["resources"], json!({}));
     let (_, message) = c.admin().post(&format!("{at}/pods"), pod("a", json!({}))).await.err();
     assert!(message.contains("exceeded quota"), "{message}");
@@ -266,6 +229,6 @@ async fn the_configuration_gives_pods_a_node_selector() {
         o.access.admission.enabled_plugins.push("PodNodeSelector".into());
     })
     .await;
-    let made = c.admin().post(PODS, pod("p", json!({}))).await.ok();
+    let made = c.admin().create(PODS, pod("p", json!({}))).await;
     assert_eq!(made["spec"]["nodeSelector"], json!({"pool": "a"}));
 }

@@ -1,7 +1,7 @@
 //! APIs that another server has, behind an APIService.
 use super::extension::{Extension, GROUP};
-use super::harness::{Cluster, JSON, Store, User, WAIT_MAX, Watch};
-use super::tls::{authority, client, connect};
+use super::harness::{Cluster, JSON, Store, User, Watch, authority, in_time};
+use super::tls::{client, connect};
 use super::*;
 use base64::Engine;
 use http::{Method, Request, StatusCode};
@@ -80,8 +80,7 @@ async fn event(watch: &mut Watch, kind: &str) -> Value {
 }
 
 async fn discovery(admin: &User) -> Value {
-    let headers = [("accept", AGGREGATED)];
-    admin.send(Method::GET, "/apis", &headers, Vec::new()).await.ok()
+    admin.get_as("/apis", AGGREGATED).await.ok()
 }
 
 fn group_of(list: &Value) -> Option<&Value> {
@@ -95,7 +94,7 @@ async fn another_server_has_its_group_version() {
     let admin = c.admin();
     let proxies = std::fs::read_to_string(c.dir.path().join("front.pem")).unwrap();
     let server = Extension::start(&flowers, "flowers.default.svc", &proxies).await;
-    admin.post(SERVICES, api_service(&c, server.port)).await.ok();
+    admin.create(SERVICES, api_service(&c, server.port)).await;
     let told = available(&admin, "ServiceNotFound").await;
     assert_eq!(told, "False service/flowers in \"default\" is not present");
     let refused = admin.get(ROSES).await;
@@ -103,7 +102,7 @@ async fn another_server_has_its_group_version() {
 
     let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "flowers"},
         "spec": {"type": "ExternalName", "externalName": "localhost"}});
-    admin.post("/api/v1/namespaces/default/services", service).await.ok();
+    admin.create("/api/v1/namespaces/default/services", service).await;
     assert_eq!(available(&admin, "Passed").await, "True all checks passed");
 
     // The request goes on as its user's, and with nothing that the client has said about that.
@@ -127,8 +126,7 @@ async fn another_server_has_its_group_version() {
 
     // Who may not is refused here.
     let jane = c.user("jane", &["system:authenticated"]);
-    let (code, message) = jane.get(&format!("{ROSES}/mine")).await.err();
-    assert_eq!(code, 403, "{message}");
+    jane.get(&format!("{ROSES}/mine")).await.refusal(403);
     assert!(server.asked(&format!("GET {ROSES}/mine")).is_none());
 
     watch_and_upgrade(&c, &server).await;
@@ -138,7 +136,7 @@ async fn another_server_has_its_group_version() {
     drop(server);
     let labels = json!({"metadata": {"labels": {"a": "b"}}});
     let service = "/api/v1/namespaces/default/services/flowers";
-    admin.patch(service, "merge", labels).await.ok();
+    admin.merge(service, labels).await;
     let told = available(&admin, "FailedDiscoveryCheck").await;
     assert!(
         told.starts_with("False failing or missing response from https://localhost:"),
@@ -175,10 +173,7 @@ async fn watch_and_upgrade(c: &Cluster, server: &Extension) {
     let mut stream = TokioIo::new(hyper::upgrade::on(answer).await.unwrap());
     stream.write_all(b"sweet").await.unwrap();
     let mut heard = [0; 5];
-    tokio::time::timeout(WAIT_MAX, stream.read_exact(&mut heard))
-        .await
-        .unwrap()
-        .unwrap();
+    in_time(stream.read_exact(&mut heard)).await.unwrap();
     assert_eq!(&heard, b"sweet");
     let asked = server.asked(&format!("GET {ROSES}/a/smell/deep")).unwrap();
     assert_eq!(asked["x-remote-user"], "admin");
@@ -188,10 +183,8 @@ async fn watch_and_upgrade(c: &Cluster, server: &Extension) {
 async fn documents(admin: &User) {
     let list = discovery(admin).await;
     let version = &group_of(&list).unwrap()["versions"][0];
-    assert_eq!(
-        (&version["freshness"], &version["resources"][0]["resource"]),
-        (&json!("Current"), &json!("roses"))
-    );
+    assert_eq!(version["freshness"], "Current");
+    assert_eq!(version["resources"][0]["resource"], "roses");
     let groups = admin.get("/apis").await.ok();
     assert_eq!(groups["groups"].as_array().unwrap().last().unwrap()["name"], GROUP);
     let group = admin.get(&format!("/apis/{GROUP}")).await.ok();
@@ -213,17 +206,15 @@ async fn what_is_served_here_has_its_api_services() {
     let admin = c.admin();
     let list = admin.get(SERVICES).await.ok();
     let items = list["items"].as_array().unwrap();
-    let names: Vec<&str> = items.iter().map(|s| s["metadata"]["name"].as_str().unwrap()).collect();
+    let names = harness::names(&list);
     assert!(
         names.contains(&"v1.") && names.contains(&"v2.autoscaling") && names.len() == 21,
         "{names:?}"
     );
     for s in items {
         let condition = &s["status"]["conditions"][0];
-        assert_eq!(
-            (&condition["status"], &condition["reason"]),
-            (&json!("True"), &json!("Local"))
-        );
+        assert_eq!(condition["status"], "True");
+        assert_eq!(condition["reason"], "Local");
         assert_eq!(
             s["metadata"]["labels"]["kube-aggregator.kubernetes.io/automanaged"],
             "onstart"
@@ -231,21 +222,16 @@ async fn what_is_served_here_has_its_api_services() {
     }
 
     // Those of definitions come, come back, and go with them.
-    let definition = json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": "trees.example.com"},
-        "spec": {"group": "example.com", "scope": "Cluster", "names": {"plural": "trees", "kind": "Tree"},
-            "versions": [{"name": "v1", "served": true, "storage": true,
-                "schema": {"openAPIV3Schema": {"type": "object"}}}]}});
-    let definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+    let definition = definition_of("Tree", "Cluster", json!({"type": "object"}));
     let mut events = watch(&admin, "v1.example.com").await;
-    admin.post(definitions, definition).await.ok();
+    admin.create(DEFINITIONS, definition).await;
     let first = event(&mut events, "ADDED").await;
     assert_eq!(first["spec"]["groupPriorityMinimum"], 1000);
     admin.delete(&format!("{SERVICES}/v1.example.com")).await.ok();
     event(&mut events, "DELETED").await;
     let second = event(&mut events, "ADDED").await;
     assert_ne!(second["metadata"]["uid"], first["metadata"]["uid"]);
-    admin.delete(&format!("{definitions}/trees.example.com")).await.ok();
+    admin.delete(&format!("{DEFINITIONS}/trees.example.com")).await.ok();
     event(&mut events, "DELETED").await;
 
     // What servers read that authenticate by this one.

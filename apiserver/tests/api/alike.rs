@@ -1,15 +1,17 @@
 //! What is refused and what is warned of: the stock kube-apiserver is asked the same, and its words count.
-use super::harness::{Answer, Cluster, User, WAIT_MAX, warnings};
+use super::harness::{Answer, Cluster, User, until, warnings};
 use super::peer::Peer;
 pub use super::pointer::set;
 use super::*;
 use futures::future::join_all;
+use keelson_kinds::crd::is_true;
+use keelson_machinery::meta;
+use keelson_machinery::tree::{items, text};
 use regex::Regex;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::LazyLock;
-use std::time::{Duration, Instant};
 
 /// Requests under way at once.
 const AT_ONCE: usize = 16;
@@ -32,6 +34,20 @@ pub struct Kind {
     /// The object is there already, and is changed so.
     #[serde(default)]
     update: Vec<Change>,
+}
+
+impl Kind {
+    /// The path of the object itself.
+    pub fn object_path(&self) -> String {
+        format!("{}/{}", self.path, meta::name(&self.object))
+    }
+
+    /// How the server knows it.
+    pub fn served(&self) -> &'static keelson_kinds::Kind {
+        let api_version = self.object["apiVersion"].as_str().unwrap();
+        let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
+        keelson_kinds::find(group, version, self.path.rsplit('/').next().unwrap()).unwrap()
+    }
 }
 
 /// Values by JSON pointer; null removes, and one past the end of a list appends. Under `why` stands the reason where
@@ -57,23 +73,17 @@ pub(super) fn told(answer: &Answer) -> Vec<String> {
     let mut all: Vec<String> = warnings(answer).iter().map(|w| format!("Warning: {w}")).collect();
     if answer.code >= 300 {
         let v = answer.json();
-        let text = |v: &Value| v.as_str().unwrap_or_default().to_owned();
         let name = text(&v["details"]["name"]);
         // Short names are part of other words.
-        let name = if name.len() > 6 { name.as_str() } else { "" };
+        let name = if name.len() > 6 { name } else { "" };
         all.push(format!("{} {}", answer.code, text(&v["reason"])));
-        let causes = v["details"]["causes"].as_array().cloned().unwrap_or_default();
-        let cause = |c: &Value| {
-            format!(
-                "{}: {} ({})",
-                text(&c["field"]),
-                text(&c["message"]),
-                text(&c["reason"])
-            )
-        };
-        all.extend(causes.iter().map(|c| steady(&cause(c), name)));
+        let causes = items(&v["details"]["causes"]);
+        for cause in causes {
+            let [field, message, reason] = ["field", "message", "reason"].map(|key| text(&cause[key]));
+            all.push(steady(&format!("{field}: {message} ({reason})"), name));
+        }
         if causes.is_empty() {
-            all.push(steady(&text(&v["message"]), name));
+            all.push(steady(text(&v["message"]), name));
         }
     }
     all.sort();
@@ -89,11 +99,7 @@ pub struct Pair {
 
 impl Pair {
     pub async fn new(ours: &Cluster, peer: &Peer) -> Pair {
-        let account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}});
-        peer.admin
-            .post("/api/v1/namespaces/default/serviceaccounts", account)
-            .await
-            .ok();
+        peer.admin.create(ACCOUNTS, named("ServiceAccount", "default")).await;
         Pair {
             ours: ours.admin(),
             peer: peer.admin.clone(),
@@ -111,7 +117,7 @@ impl Pair {
     /// Both must take it.
     pub async fn make(&self, path: &str, object: &Value) {
         for (who, answer) in ["ours", "kube-apiserver"].iter().zip(self.post(path, object).await) {
-            let text = String::from_utf8_lossy(&answer.body);
+            let text = answer.text();
             assert!(answer.code < 300, "{who} refuses what is to be valid: {object}\n{text}");
         }
     }
@@ -121,18 +127,10 @@ impl Pair {
         if kind.object["kind"] != "CustomResourceDefinition" {
             return;
         }
-        let path = format!("{}/{}", kind.path, kind.object["metadata"]["name"].as_str().unwrap());
-        let deadline = Instant::now() + WAIT_MAX;
+        let path = kind.object_path();
         for user in [&self.ours, &self.peer] {
-            loop {
-                let definition = user.get(&path).await.ok();
-                let mut conditions = definition["status"]["conditions"].as_array().into_iter().flatten();
-                if conditions.any(|c| c["type"] == "Established" && c["status"] == "True") {
-                    break;
-                }
-                assert!(Instant::now() < deadline, "{path} is not established");
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
+            let is_established = async || is_true(&user.get(&path).await.ok(), "Established");
+            until(&format!("{path} is established"), is_established).await;
         }
     }
 
@@ -144,9 +142,7 @@ impl Pair {
                 apply(&mut object, change);
                 let answer = user.put(&format!("{path}?dryRun=All"), object).await;
                 // A controller within the server was faster.
-                if !String::from_utf8_lossy(&answer.body).contains(MODIFIED)
-                    || change.keys().any(|k| k.contains("Version"))
-                {
+                if !answer.text().contains(MODIFIED) || change.keys().any(|k| k.contains("Version")) {
                     return answer;
                 }
             }
@@ -238,7 +234,7 @@ async fn objects_are_refused_and_warned_of_as_upstream_does() {
             let answers = post(&kind.path, change).await;
             if answers.iter().any(|a| a.code < 300) {
                 outcome.wrong.push(format!("{what} {change:?} is taken"));
-                let path = format!("{}/{}", kind.path, kind.object["metadata"]["name"].as_str().unwrap());
+                let path = kind.object_path();
                 tokio::join!(pair.ours.delete(&path), pair.peer.delete(&path));
             }
             outcome.compare(what, std::slice::from_ref(change), &[answers]);
@@ -248,7 +244,7 @@ async fn objects_are_refused_and_warned_of_as_upstream_does() {
         }
         pair.make(&kind.path, &kind.object).await;
         pair.wait_until_established(&kind).await;
-        let path = format!("{}/{}", kind.path, kind.object["metadata"]["name"].as_str().unwrap());
+        let path = kind.object_path();
         for changes in kind.update.chunks(AT_ONCE) {
             let answers = join_all(changes.iter().map(|change| pair.change(&path, change))).await;
             outcome.compare(&format!("{what} that is there"), changes, &answers);

@@ -72,16 +72,16 @@ async fn two_servers_fill_a_range_and_go_on_in_another() {
         "failed to allocate a serviceIP: range is full",
     );
     b.delete(&format!("{SERVICES}/s0")).await.ok();
-    a.post(SERVICES, fixed("x", "", 0)).await.ok();
+    a.create(SERVICES, fixed("x", "", 0)).await;
 
     let more = json!({"apiVersion": "networking.k8s.io/v1", "kind": "ServiceCIDR",
         "metadata": {"name": "more", "finalizers": ["example.com/hold"]}, "spec": {"cidrs": ["10.97.0.0/24"]}});
-    a.post(CIDRS, more).await.ok();
+    a.create(CIDRS, more).await;
     assert_refused(
         b.post(SERVICES, fixed("y", "", 0)).await,
         "failed to allocate a nodePort: range is full",
     );
-    let created = b.post(SERVICES, service("y", json!({}))).await.ok();
+    let created = b.create(SERVICES, service("y", json!({}))).await;
     let host = created["spec"]["clusterIP"]
         .as_str()
         .unwrap()
@@ -98,7 +98,7 @@ async fn only_a_stored_service_holds_values() {
     let c = Cluster::start().await;
     let (admin, path) = (c.admin(), format!("{SERVICES}/a"));
     let wanted = |name| fixed(name, "10.96.0.7", 30007);
-    admin.post(&format!("{SERVICES}?dryRun=All"), wanted("dry")).await.ok();
+    admin.create(&format!("{SERVICES}?dryRun=All"), wanted("dry")).await;
     for (name, why) in [
         ("Invalid", "metadata.name"),
         ("a/b", "metadata.name"),
@@ -106,7 +106,7 @@ async fn only_a_stored_service_holds_values() {
     ] {
         assert_refused(admin.post(SERVICES, wanted(name)).await, why);
     }
-    admin.post(SERVICES, wanted("a")).await.ok();
+    admin.create(SERVICES, wanted("a")).await;
     let kept = admin.put(&path, fixed("a", "", 0)).await.ok();
     assert_eq!(kept["spec"]["ports"][0]["nodePort"], 30007);
     assert_refused(
@@ -124,16 +124,16 @@ async fn only_a_stored_service_holds_values() {
     );
 
     let external = json!({"spec": {"type": "ExternalName", "externalName": "example.com"}});
-    admin.patch(&path, "merge", external).await.ok();
-    admin.post(SERVICES, wanted("b")).await.ok();
+    admin.merge(&path, external).await;
+    admin.create(SERVICES, wanted("b")).await;
 
     // A crash between the IPAddress and the Service does not block the next attempt.
     erase(&*c.storage(), "/registry/services/specs/default/b").await;
-    admin.post(SERVICES, fixed("b", "10.96.0.7", 0)).await.ok();
+    admin.create(SERVICES, fixed("b", "10.96.0.7", 0)).await;
 
     let address = format!("{ADDRESSES}/10.96.0.7");
     admin.delete(&address).await.ok();
-    until("the IPAddress is back", async || admin.get(&address).await.code == 200).await;
+    admin.until_code(&address, 200).await;
     let events = "/api/v1/events?fieldSelector=reason=ClusterIPNotAllocated";
     until("an Event says so", async || {
         admin.get(events).await.ok()["items"][0]["involvedObject"]["name"] == "b"
@@ -144,8 +144,8 @@ async fn only_a_stored_service_holds_values() {
 #[tokio::test]
 async fn records_are_added_at_the_start_and_leaks_are_collected() {
     let c = Cluster::start().await;
-    c.admin().post(SERVICES, fixed("old", "10.96.0.7", 30007)).await.ok();
-    c.admin().post(SERVICES, fixed("lost", "10.96.0.8", 30008)).await.ok();
+    c.admin().create(SERVICES, fixed("old", "10.96.0.7", 30007)).await;
+    c.admin().create(SERVICES, fixed("lost", "10.96.0.8", 30008)).await;
     c.server.shutdown().await;
     // Earlier releases stored only the Services.
     for prefix in ["/registry/ipaddresses/", "/registry/ranges/", "/registry/servicecidrs/"] {
@@ -163,10 +163,8 @@ async fn records_are_added_at_the_start_and_leaks_are_collected() {
     erase(&*c.storage(), "/registry/services/specs/default/lost").await;
     assert_held("10.96.0.8", 30008).await;
 
-    let eager = c.server_with(c.storage(), |options| {
-        options.limits.repair_interval = Duration::from_millis(50)
-    });
-    let _eager = eager.await.unwrap();
+    let interval = Duration::from_millis(50);
+    let _eager = c.second_server_with(|o| o.limits.repair_interval = interval).await;
     until("the leaks are free", async || {
         admin.post(&dry, fixed("new", "10.96.0.8", 30008)).await.code == 201
     })
@@ -178,26 +176,19 @@ async fn records_are_added_at_the_start_and_leaks_are_collected() {
 async fn a_cluster_gains_a_second_family() {
     let c = Cluster::start().await;
     let preferring = |name| service(name, json!({"ipFamilyPolicy": "PreferDualStack"}));
-    c.admin().post(SERVICES, preferring("old")).await.ok();
-    let dual = c.server_with(c.storage(), |options| {
-        options.service_cidrs.push("fd00::/64".parse().unwrap())
-    });
-    let dual = dual.await.unwrap();
+    c.admin().create(SERVICES, preferring("old")).await;
+    let range = "fd00::/64".parse().unwrap();
+    let dual = c.second_server_with(|o| o.service_cidrs.push(range)).await;
     let admin = identity_mocks::admin_of(&dual);
     let old = admin
-        .patch(
-            &format!("{SERVICES}/old"),
-            "merge",
-            json!({"metadata": {"labels": {"a": "b"}}}),
-        )
-        .await
-        .ok();
+        .merge(&format!("{SERVICES}/old"), json!({"metadata": {"labels": {"a": "b"}}}))
+        .await;
     assert_eq!(old["spec"]["ipFamilies"], json!(["IPv4"]));
 
-    let new = admin.post(SERVICES, preferring("new")).await.ok();
+    let new = admin.create(SERVICES, preferring("new")).await;
     let second = format!("{ADDRESSES}/{}", new["spec"]["clusterIPs"][1].as_str().unwrap());
     assert_eq!(admin.get(&second).await.ok()["spec"]["parentRef"]["name"], "new");
     let single = json!({"spec": {"ipFamilyPolicy": "SingleStack"}});
-    admin.patch(&format!("{SERVICES}/new"), "merge", single).await.ok();
+    admin.merge(&format!("{SERVICES}/new"), single).await;
     assert_eq!(admin.get(&second).await.code, 404);
 }

@@ -1,11 +1,9 @@
 //! The backends of audit. `filters` compares the events themselves with kube-apiserver's.
-use super::harness::{Cluster, Store, User, until, write};
+use super::harness::{Cluster, Store, until, write};
 use super::*;
 use http::{Method, Request, Response};
 use http_body_util::BodyExt;
 use keelson_apiserver::audit::{Batching, Delivery, LogOptions, Mode, Options, Truncation, WebhookOptions};
-use keelson_client::config::{Config, Source};
-use keelson_client::net::NetTransport;
 use parking_lot::Mutex;
 use std::path::Path;
 use std::sync::Arc;
@@ -95,12 +93,11 @@ async fn batches_are_retried_truncated_and_flushed_at_shutdown() {
     collector.lock().failures_left = 2;
     for size in [1, 2, 3, 5000] {
         c.admin()
-            .post(
+            .create(
                 CONFIG_MAPS,
                 config_map(&format!("c{size}"), json!({"a": "x".repeat(size)})),
             )
-            .await
-            .ok();
+            .await;
     }
     until("only the burst leaves", async || collector.lock().batches.len() == 1).await;
     c.stop().await;
@@ -123,7 +120,7 @@ async fn only_the_strict_mode_refuses_what_it_cannot_record() {
         collector.lock().failures_left = 0;
         assert_eq!(c.admin().get(&format!("{CONFIG_MAPS}/a")).await.code, read);
         assert_eq!(collector.lock().batches.len(), 2);
-        let metrics = String::from_utf8(c.admin().get("/metrics").await.body).unwrap();
+        let metrics = c.admin().metrics().await;
         assert!(metrics.contains(&format!("apiserver_audit_error_total{{plugin=\"webhook\"}} {lost}\n")));
     }
 }
@@ -172,9 +169,7 @@ async fn the_log_is_rotated_compressed_and_pruned() {
 async fn failed_authentication_and_abandoned_requests_are_recorded() {
     let c = start(|options, dir| options.log = Some(log(dir))).await;
     let path = log(c.dir.path()).path;
-    let mut config = Config::new(format!("https://{}", c.server.local_addr()));
-    config.ca = Some(Source::File(c.dir.path().join("ca.pem")));
-    let stranger = User(Arc::new(NetTransport::new(config).unwrap()));
+    let stranger = identity_mocks::bearer(&c, &c.server, None);
     let answer = stranger
         .send(Method::GET, PODS, &[("authorization", "Bearer wrong")], Vec::new())
         .await;

@@ -45,9 +45,8 @@ fn claims(issuer: &str, changes: Value) -> Value {
 async fn review(admin: &User, spec: Value) -> Value {
     let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": spec});
     admin
-        .post("/apis/authentication.k8s.io/v1/tokenreviews", review)
-        .await
-        .ok()["status"]
+        .create("/apis/authentication.k8s.io/v1/tokenreviews", review)
+        .await["status"]
         .take()
 }
 
@@ -76,9 +75,8 @@ async fn issuers_of_a_file_map_claims_rotate_keys_and_reload() {
     let file = |jwt: Value| configure(&c, "Authentication", json!({"jwt": jwt, "anonymous": anonymous}));
     let path = file(json!([issuer(&mock, "")]));
     let server = c
-        .server_with(c.storage(), |o| o.access.identity.authentication_config = path)
-        .await
-        .unwrap();
+        .second_server_with(|o| o.access.identity.authentication_config = path)
+        .await;
     let admin = admin_of(&server);
     let token = |pem: &str, changes| keys(pem).sign(&claims(&mock.url, changes)).unwrap();
     let ask = async |pem: &str, changes| review(&admin, json!({"token": token(pem, changes)})).await;
@@ -164,10 +162,7 @@ async fn oidc_flags_limit_algorithms_and_resolve_distributed_groups() {
         signing_algs: vec!["RS256".into(), "PS384".into()],
         ..Default::default()
     };
-    let server = c
-        .server_with(c.storage(), |o| o.access.identity.oidc = Some(flags))
-        .await
-        .unwrap();
+    let server = c.second_server_with(|o| o.access.identity.oidc = Some(flags)).await;
     let source = json!({"endpoint": format!("{}/groups", mock.url)});
     let claims = claims(
         &mock.url,
@@ -201,9 +196,8 @@ async fn the_token_webhook_is_retried_and_cached() {
         refused_ttl: Duration::MAX,
     };
     let server = c
-        .server_with(c.storage(), |o| o.access.identity.token_webhook = Some(webhook))
-        .await
-        .unwrap();
+        .second_server_with(|o| o.access.identity.token_webhook = Some(webhook))
+        .await;
     for (token, code) in [("good", 200), ("bad", 401), ("bad", 401)] {
         assert_eq!(bearer(&c, &server, Some(token)).get("/api").await.code, code);
     }
@@ -228,15 +222,11 @@ async fn service_account_keys_of_every_type_sign_and_verify() {
         .unwrap();
     for (pem, algorithm) in [(RSA, "RS256"), (P384, "ES384"), (&p521, "ES512")] {
         let files = vec![write(c.dir.path(), "other.key", pem)];
-        let server = c
-            .server_with(c.storage(), |o| o.service_account_keys = files)
-            .await
-            .unwrap();
+        let server = c.second_server_with(|o| o.service_account_keys = files).await;
         let request = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}});
         let made = admin_of(&server)
-            .post("/api/v1/namespaces/default/serviceaccounts/default/token", request)
-            .await
-            .ok();
+            .create("/api/v1/namespaces/default/serviceaccounts/default/token", request)
+            .await;
         let token = made["status"]["token"].as_str();
         assert_eq!(
             bearer(&c, &server, token).get("/openid/v1/jwks").await.ok()["keys"][0]["alg"],

@@ -23,12 +23,11 @@ async fn webhook() -> Mock {
 
 async fn review(user: &User, kind: &str, spec: Value) -> Value {
     let path = format!("/apis/authorization.k8s.io/v1/{}s", kind.to_lowercase());
-    user.post(
+    user.create(
         &path,
         json!({"apiVersion": "authorization.k8s.io/v1", "kind": kind, "spec": spec}),
     )
-    .await
-    .ok()["status"]
+    .await["status"]
         .take()
 }
 
@@ -51,9 +50,8 @@ async fn a_file_orders_the_chain_and_is_reloaded() {
     };
     let path = file("Deny", "30s", "AlwaysAllow");
     let server = c
-        .server_with(c.storage(), |o| o.access.identity.authorization_config = path)
-        .await
-        .unwrap();
+        .second_server_with(|o| o.access.identity.authorization_config = path)
+        .await;
     let (admin, user) = (admin_of(&server), |name| User(server.transport(name, &[])));
     for (name, path, code, calls) in [
         ("denied", "/api", 200, 0),
@@ -103,11 +101,11 @@ async fn the_mode_webhook_sees_selectors_and_decides_about_impersonation() {
         accepted_ttl: Duration::ZERO,
         refused_ttl: Duration::ZERO,
     };
-    let server = c.server_with(c.storage(), |o| {
+    let server = c.second_server_with(|o| {
         o.access.authorization = vec![Mode::Rbac, Mode::AlwaysDeny, Mode::Webhook];
         o.access.identity.authorization_webhook = Some(webhook);
     });
-    let server = server.await.unwrap();
+    let server = server.await;
     let user = |name| User(server.transport(name, &[]));
     user("allowed")
         .get("/api/v1/pods?labelSelector=a!=b&fieldSelector=spec.nodeName=n")
@@ -126,11 +124,10 @@ async fn the_mode_webhook_sees_selectors_and_decides_about_impersonation() {
         ("allowed", "User \"jörg\" cannot list"),
         ("unknown", "cannot impersonate"),
     ] {
-        let (code, message) = user(name)
+        user(name)
             .send(http::Method::GET, PODS, &[("impersonate-user", "jörg")], vec![])
             .await
-            .err();
-        assert!(code == 403 && message.contains(why), "{message}");
+            .assert_refused(403, why);
     }
     let spec = json!({"nonResourceAttributes": {"verb": "get", "path": "/api"}});
     let status = review(&user("denied"), "SelfSubjectAccessReview", spec).await;
@@ -150,20 +147,19 @@ async fn a_node_reaches_the_storage_and_devices_of_its_own_pods() {
     pod["spec"]["nodeName"] = "a".into();
     pod["spec"]["volumes"] = json!([{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]);
     pod["spec"]["resourceClaims"] = json!([{"name": "g", "resourceClaimName": "gpu"}]);
-    admin.post(PODS, pod).await.ok();
+    admin.create(PODS, pod).await;
     let named = |name: &str| json!({"namespace": "default", "name": name});
     let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "disk"}, "spec": {
         "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "claimRef": named("data"),
         "csi": {"driver": "example.com", "volumeHandle": "h",
             "nodeStageSecretRef": named("stage"), "controllerPublishSecretRef": named("controller")},
     }});
-    admin.post("/api/v1/persistentvolumes", volume).await.ok();
+    admin.create("/api/v1/persistentvolumes", volume).await;
     let attachment = json!({"apiVersion": "storage.k8s.io/v1", "kind": "VolumeAttachment", "metadata": {"name": "x"},
         "spec": {"attacher": "example.com", "nodeName": "a", "source": {"persistentVolumeName": "disk"}}});
     admin
-        .post("/apis/storage.k8s.io/v1/volumeattachments", attachment)
-        .await
-        .ok();
+        .create("/apis/storage.k8s.io/v1/volumeattachments", attachment)
+        .await;
     for (path, code) in [
         ("/api/v1/persistentvolumes/disk", 200),
         ("/api/v1/namespaces/default/persistentvolumeclaims/data", 404),

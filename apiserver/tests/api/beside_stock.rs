@@ -30,7 +30,7 @@ async fn both_servers_agree_on_addresses_ports_families_and_endpoints() {
 
     let mut records = Vec::new();
     for (first, second, ip, port) in [(ours, stock, "fd00::a", 30009), (stock, ours, "fd00::b", 32767)] {
-        first.post(SERVICES, fixed("a", ip, port)).await.ok();
+        first.create(SERVICES, fixed("a", ip, port)).await;
         let record = ours.get(&format!("{ADDRESSES}/{ip}")).await.ok();
         records.push(json!([record["spec"], record["metadata"]["labels"]]));
         assert_refused(
@@ -42,7 +42,7 @@ async fn both_servers_agree_on_addresses_ports_families_and_endpoints() {
             "port is already allocated",
         );
         second.delete(&format!("{SERVICES}/a")).await.ok();
-        first.post(SERVICES, fixed(&format!("p{port}"), "", port)).await.ok();
+        first.create(SERVICES, fixed(&format!("p{port}"), "", port)).await;
     }
     assert_eq!(records[0], records[1]);
     fill(&[ours, stock], 10).await;
@@ -114,7 +114,7 @@ async fn compare_families(ours: &User, stock: &User) {
         ),
     ] {
         if let Some(spec) = stored {
-            stock.post(SERVICES, service(name, spec)).await.ok();
+            stock.create(SERVICES, service(name, spec)).await;
         }
         let (v6, v4, path) = (
             format!("fd00::{n}"),

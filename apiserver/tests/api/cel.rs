@@ -1,11 +1,10 @@
 //! Rules in CEL of custom resources: the stock kube-apiserver holds the same objects against the same rules.
 use super::alike::told;
-use super::definitions::{DEFINITIONS, define};
-use super::harness::{Cluster, User, WAIT_MAX};
+use super::definitions::define;
+use super::harness::{Cluster, User, until};
 use super::peer::Peer;
 use super::*;
 use serde::Deserialize;
-use std::time::Instant;
 
 const OBJECTS: &str = "/apis/example.com/v1/namespaces/default/ruleds";
 
@@ -28,27 +27,21 @@ fn definition(rows: &[Row]) -> Value {
     for (i, row) in rows.iter().enumerate() {
         properties.insert(format!("v{i}"), row.schema.clone());
     }
-    json!({
-        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": "ruleds.example.com"},
-        "spec": {
-            "group": "example.com", "scope": "Namespaced", "names": {"plural": "ruleds", "kind": "Ruled"},
-            "versions": [{"name": "v1", "served": true, "storage": true, "subresources": {"status": {}},
-                "schema": {"openAPIV3Schema": {
-                    "type": "object",
-                    "x-kubernetes-validations": [
-                        {"rule": "self.metadata.name.size() < 12", "message": "names are short"},
-                        {"rule": "!has(self.status) || !has(self.status.ready) || self.status.ready <= 3"},
-                    ],
-                    "properties": {
-                        "spec": {"type": "object", "properties": properties},
-                        "status": {"type": "object", "properties": {"ready": {"type": "integer"}},
-                            "x-kubernetes-validations": [{"rule": "!has(oldSelf.ready) || self.ready >= oldSelf.ready"}]},
-                    },
-                }},
-            }],
+    let schema = json!({
+        "type": "object",
+        "x-kubernetes-validations": [
+            {"rule": "self.metadata.name.size() < 12", "message": "names are short"},
+            {"rule": "!has(self.status) || !has(self.status.ready) || self.status.ready <= 3"},
+        ],
+        "properties": {
+            "spec": {"type": "object", "properties": properties},
+            "status": {"type": "object", "properties": {"ready": {"type": "integer"}},
+                "x-kubernetes-validations": [{"rule": "!has(oldSelf.ready) || self.ready >= oldSelf.ready"}]},
         },
-    })
+    });
+    let mut definition = definition_of("Ruled", "Namespaced", schema);
+    definition["spec"]["versions"][0]["subresources"] = json!({"status": {}});
+    definition
 }
 
 fn without_rules(schema: &mut Value) {
@@ -68,15 +61,9 @@ fn object(name: &str, spec: Value) -> Value {
 
 /// The stock server serves a kind, and follows a change of it, a little after it says so.
 async fn waits_for(user: &User, path: &str, name: &str, code: u16) {
-    let end = Instant::now() + WAIT_MAX;
-    while user
-        .post(&format!("{path}?dryRun=All"), object(name, json!({})))
-        .await
-        .code
-        != code
-    {
-        assert!(Instant::now() < end, "never answers {code}");
-    }
+    let dry = format!("{path}?dryRun=All");
+    let answers = async || user.post(&dry, object(name, json!({}))).await.code == code;
+    until(&format!("it answers {code}"), answers).await;
 }
 
 #[tokio::test]
@@ -93,7 +80,7 @@ async fn rules_hold_as_upstream_has_them() {
         for (i, row) in rows.iter().enumerate() {
             for (j, (old, _)) in row.update.iter().enumerate() {
                 let spec = json!({format!("v{i}"): old});
-                user.post(OBJECTS, object(&format!("o{i}-{j}"), spec)).await.ok();
+                user.create(OBJECTS, object(&format!("o{i}-{j}"), spec)).await;
             }
         }
         let at = format!("{DEFINITIONS}/ruleds.example.com");
@@ -131,8 +118,7 @@ async fn rules_hold_as_upstream_has_them() {
     // Status, by all ways to write.
     for (ready, forms) in [(2, "put"), (1, "patch"), (4, "patch"), (5, "put"), (3, "apply")] {
         let write = async |user: &User| {
-            let path = format!("{OBJECTS}/status");
-            let path = path.replace("/status", "/s/status");
+            let path = format!("{OBJECTS}/s/status");
             let status = json!({"status": {"ready": ready}});
             match forms {
                 "put" => {
@@ -140,18 +126,11 @@ async fn rules_hold_as_upstream_has_them() {
                     object["status"] = status["status"].clone();
                     user.put(&path, object).await
                 }
-                "patch" => {
-                    let headers = [("content-type", "application/merge-patch+json")];
-                    user.send(http::Method::PATCH, &path, &headers, status.to_string().into())
-                        .await
-                }
+                "patch" => user.patch(&path, "merge", status).await,
                 _ => {
                     let mut object = object("s", json!({}));
                     object["status"] = status["status"].clone();
-                    let headers = [("content-type", "application/apply-patch+yaml")];
-                    let path = format!("{path}?fieldManager=me&force=true");
-                    user.send(http::Method::PATCH, &path, &headers, object.to_string().into())
-                        .await
+                    user.apply(&format!("{path}?fieldManager=me&force=true"), &object).await
                 }
             }
         };

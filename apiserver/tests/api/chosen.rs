@@ -1,10 +1,7 @@
 //! What a client may not choose, and what an account chooses for it.
-use super::harness::{Cluster, JSON};
+use super::harness::Cluster;
 use super::*;
 use base64::Engine;
-use http::Method;
-
-const ACCOUNTS: &str = "/api/v1/namespaces/default/serviceaccounts";
 
 #[tokio::test]
 async fn a_pod_gets_what_its_account_says() {
@@ -13,7 +10,7 @@ async fn a_pod_gets_what_its_account_says() {
     let secrets = json!([{"name": "registry"}]);
     let account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "quiet"},
         "automountServiceAccountToken": false, "imagePullSecrets": secrets});
-    admin.post(ACCOUNTS, account).await.ok();
+    admin.create(ACCOUNTS, account).await;
     let own = json!([{"name": "own"}]);
     // What the pod says itself, whether it gets a token, and the secrets that it pulls with.
     for (name, spec, token, pulls) in [
@@ -38,7 +35,7 @@ async fn a_pod_gets_what_its_account_says() {
             .as_object_mut()
             .unwrap()
             .extend(spec.as_object().unwrap().clone());
-        let made = admin.post(PODS, p).await.ok()["spec"].take();
+        let made = admin.create(PODS, p).await["spec"].take();
         let mounts = &made["containers"][0]["volumeMounts"];
         assert_eq!(made["volumes"].is_array(), token, "{name}: {made}");
         assert_eq!(mounts[0]["name"], made["volumes"][0]["name"], "{name}");
@@ -77,7 +74,7 @@ async fn a_certificate_request_names_who_asks() {
         "spec": {"request": request, "signerName": "example.com/signer", "usages": ["client auth"],
             "username": "root", "uid": "0", "groups": ["other"], "extra": {"a": ["b"]}}});
     let path = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
-    let made = c.user("jane", &groups).post(path, object).await.ok();
+    let made = c.user("jane", &groups).create(path, object).await;
     let spec = &made["spec"];
     assert_eq!((&spec["username"], &spec["groups"]), (&json!("jane"), &json!(groups)));
     assert!(spec["uid"].is_null() && spec["extra"].is_null(), "{spec}");
@@ -87,7 +84,7 @@ async fn a_certificate_request_names_who_asks() {
 async fn an_update_moves_nothing_that_is_the_servers() {
     let c = Cluster::start().await;
     let admin = c.admin();
-    let made = admin.post(CONFIG_MAPS, config_map("a", json!({"k": "1"}))).await.ok();
+    let made = admin.create(CONFIG_MAPS, config_map("a", json!({"k": "1"}))).await;
     let path = format!("{CONFIG_MAPS}/a");
     let mut other = made.clone();
     other["metadata"]["uid"] = "other".into();
@@ -117,17 +114,9 @@ async fn an_update_moves_nothing_that_is_the_servers() {
 async fn a_deletion_that_makes_no_sense_deletes_nothing() {
     let c = Cluster::start().await;
     let admin = c.admin();
-    let made = admin.post(CONFIG_MAPS, config_map("a", json!({}))).await.ok();
+    let made = admin.create(CONFIG_MAPS, config_map("a", json!({}))).await;
     let path = format!("{CONFIG_MAPS}/a");
-    let delete = |options: Value| {
-        let (admin, path) = (admin.clone(), path.clone());
-        async move {
-            let typed = [("content-type", JSON)];
-            admin
-                .send(Method::DELETE, &path, &typed, options.to_string().into())
-                .await
-        }
-    };
+    let delete = |options: Value| admin.delete_with(&path, options);
     for (options, code, why) in [
         (json!({"propagationPolicy": "Both"}), 422, "Unsupported value: \"Both\""),
         (
@@ -141,9 +130,7 @@ async fn a_deletion_that_makes_no_sense_deletes_nothing() {
             "the ResourceVersion in the precondition (1) does not match",
         ),
     ] {
-        let (was, message) = delete(options).await.err();
-        assert_eq!(was, code, "{message}");
-        assert!(message.contains(why), "{message}");
+        delete(options).await.assert_refused(code, why);
     }
     delete(json!({"dryRun": ["All"]})).await.ok();
     assert_eq!(admin.get(&path).await.ok(), made);
@@ -160,46 +147,27 @@ async fn a_pod_is_bound_to_a_node_and_when_it_may() {
     let admin = c.admin();
     let mut gated = pod("gated", json!({}));
     gated["spec"]["schedulingGates"] = json!([{"name": "example.com/wait"}]);
-    admin.post(PODS, gated).await.ok();
-    admin.post(PODS, pod("free", json!({}))).await.ok();
+    admin.create(PODS, gated).await;
+    admin.create(PODS, pod("free", json!({}))).await;
     let (node, uid) = (json!({"kind": "Node", "name": "n1"}), json!({"uid": "other"}));
+    let (of_pod, nameless) = (json!({"kind": "Pod", "name": "n1"}), json!({"kind": "Node"}));
     for (name, metadata, target, code, why) in [
-        (
-            "free",
-            json!({}),
-            json!({"kind": "Pod", "name": "n1"}),
-            422,
-            "target.kind: Unsupported value",
-        ),
-        (
-            "free",
-            json!({}),
-            json!({"kind": "Node"}),
-            422,
-            "target.name: Required value",
-        ),
-        ("free", uid, node.clone(), 409, "UID in precondition: other"),
-        (
-            "gated",
-            json!({}),
-            node.clone(),
-            409,
-            "has non-empty .spec.schedulingGates",
-        ),
-        ("none", json!({}), node.clone(), 404, "pods \"none\" not found"),
+        ("free", json!({}), &of_pod, 422, "target.kind: Unsupported value"),
+        ("free", json!({}), &nameless, 422, "target.name: Required value"),
+        ("free", uid, &node, 409, "UID in precondition: other"),
+        ("gated", json!({}), &node, 409, "has non-empty .spec.schedulingGates"),
+        ("none", json!({}), &node, 404, "pods \"none\" not found"),
     ] {
         let mut binding = json!({"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": target});
         binding["metadata"]["name"] = name.into();
-        let (was, message) = admin.post(&format!("{PODS}/{name}/binding"), binding).await.err();
-        assert_eq!(was, code, "{message}");
-        assert!(message.contains(why), "{message}");
+        let answer = admin.post(&format!("{PODS}/{name}/binding"), binding).await;
+        answer.assert_refused(code, why);
     }
     let binding = json!({"apiVersion": "v1", "kind": "Binding", "metadata": {"name": "free"}, "target": node});
     admin
-        .post(&format!("{PODS}/free/binding?dryRun=All"), binding.clone())
-        .await
-        .ok();
+        .create(&format!("{PODS}/free/binding?dryRun=All"), binding.clone())
+        .await;
     assert!(admin.get(&format!("{PODS}/free")).await.ok()["spec"]["nodeName"].is_null());
-    admin.post(&format!("{PODS}/free/binding"), binding).await.ok();
+    admin.create(&format!("{PODS}/free/binding"), binding).await;
     assert_eq!(admin.get(&format!("{PODS}/free")).await.ok()["spec"]["nodeName"], "n1");
 }

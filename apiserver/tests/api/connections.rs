@@ -1,8 +1,8 @@
 //! What holds for each request of a connection: its certificate is judged anew, its head may be large, and a
 //! refusal reaches it.
 use super::costs::metric;
-use super::harness::{Cluster, Store, until, write};
-use super::tls::{authority, client, connect};
+use super::harness::{Cluster, Store, authority, until, write};
+use super::tls::{client, connect};
 use bytes::Bytes;
 use http::Request;
 use http_body_util::{BodyExt, Empty};

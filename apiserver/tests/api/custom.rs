@@ -1,11 +1,10 @@
 //! Objects of custom kinds: the stock kube-apiserver reads them beside our server, and its words count.
 use super::alike::told;
 use super::definitions::define;
-use super::harness::{Cluster, User, WAIT_MAX};
+use super::harness::Cluster;
 use super::peer::Peer;
 use super::*;
 use serde::Deserialize;
-use std::time::Instant;
 
 const OBJECTS: &str = "/apis/example.com/v1/namespaces/default/customs";
 
@@ -23,24 +22,9 @@ fn definition(rows: &[Row]) -> Value {
         .enumerate()
         .map(|(i, row)| (format!("v{i}"), row.schema.clone()))
         .collect();
-    json!({
-        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": "customs.example.com"},
-        "spec": {
-            "group": "example.com", "scope": "Namespaced", "names": {"plural": "customs", "kind": "Custom"},
-            "versions": [{"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": {
-                "type": "object", "properties": {"spec": {"type": "object", "properties": properties}},
-            }}}],
-        },
-    })
-}
-
-/// The stock server serves a kind a little after it says so.
-async fn is_served(user: &User) {
-    let end = Instant::now() + WAIT_MAX;
-    while user.get(OBJECTS).await.code != 200 {
-        assert!(Instant::now() < end, "the kind is never served");
-    }
+    let spec = json!({"type": "object", "properties": properties});
+    let schema = json!({"type": "object", "properties": {"spec": spec}});
+    definition_of("Custom", "Namespaced", schema)
 }
 
 #[tokio::test]
@@ -51,7 +35,8 @@ async fn custom_objects_are_read_and_refused_as_upstream_does() {
     let (admin, peer) = (c.admin(), Peer::start(&c).await);
     for user in [&admin, &peer.admin] {
         define(user, definition(&rows)).await;
-        is_served(user).await;
+        // The stock server serves a kind a little after it says so.
+        user.until_code(OBJECTS, 200).await;
     }
     let mut wrong = Vec::new();
     for (i, row) in rows.iter().enumerate() {

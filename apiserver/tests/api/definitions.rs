@@ -1,9 +1,7 @@
 //! Custom resources, from the definition to the last object.
 use super::harness::{Answer, Cluster, User, warnings};
 use super::*;
-use http::Method;
 
-pub const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const SHIRTS: &str = "/apis/example.com/v1/namespaces/default/shirts";
 
 /// Of the definition itself.
@@ -52,14 +50,12 @@ fn shirt(name: &str, color: &str) -> Value {
 /// Creates a definition and waits until it is established.
 pub async fn define(user: &User, definition: Value) -> Value {
     let name = definition["metadata"]["name"].as_str().unwrap().to_owned();
-    user.post(DEFINITIONS, definition).await.ok();
+    user.create(DEFINITIONS, definition).await;
     let at = format!("{DEFINITIONS}?fieldSelector=metadata.name={name}&watch=true");
     let mut watch = user.watch(&at).await;
     loop {
         let event = watch.next().await;
-        let conditions = event["object"]["status"]["conditions"].as_array().cloned();
-        let established = |c: &Value| c["type"] == "Established" && c["status"] == "True";
-        if conditions.unwrap_or_default().iter().any(established) {
+        if keelson_kinds::crd::is_true(&event["object"], "Established") {
             return event["object"].clone();
         }
     }
@@ -67,9 +63,7 @@ pub async fn define(user: &User, definition: Value) -> Value {
 
 async fn apply(user: &User, path: &str, manager: &str, force: bool, object: Value) -> Answer {
     let path = format!("{path}?fieldManager={manager}&force={force}");
-    let headers = [("content-type", "application/apply-patch+yaml")];
-    user.send(Method::PATCH, &path, &headers, object.to_string().into())
-        .await
+    user.apply(&path, &object).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -77,7 +71,7 @@ async fn watchers_see_the_objects_go_with_their_definition() {
     let c = Cluster::start().await;
     let admin = c.admin();
     define(&admin, shirts()).await;
-    admin.post(SHIRTS, shirt("a", "red")).await.ok();
+    admin.create(SHIRTS, shirt("a", "red")).await;
     let mut watch = admin.watch(&format!("{SHIRTS}?watch=1")).await;
     assert_eq!(watch.next().await["type"], "ADDED");
     admin.delete(&format!("{DEFINITIONS}/shirts.example.com")).await.ok();
@@ -95,7 +89,7 @@ async fn a_definition_makes_a_kind() {
     assert_eq!(defined["status"]["storedVersions"], json!(["v1"]));
     assert_eq!(defined["status"]["acceptedNames"]["singular"], "shirt");
 
-    let made = admin.post(SHIRTS, shirt("a", "red")).await.ok();
+    let made = admin.create(SHIRTS, shirt("a", "red")).await;
     assert_eq!(
         made["spec"],
         json!({"color": "red", "size": "M", "replicas": 1}),
@@ -113,14 +107,8 @@ async fn a_definition_makes_a_kind() {
     let told = admin.post(SHIRTS, unknown.clone()).await;
     assert_eq!(warnings(&told), ["unknown field \"spec.sleeves\""]);
     assert!(told.ok()["spec"]["sleeves"].is_null());
-    let strict = admin
-        .post(&format!("{SHIRTS}?fieldValidation=Strict"), unknown)
-        .await
-        .err();
-    assert!(
-        strict.0 == 400 && strict.1.contains("unknown field \"spec.sleeves\""),
-        "{strict:?}"
-    );
+    let strict = admin.post(&format!("{SHIRTS}?fieldValidation=Strict"), unknown).await;
+    strict.assert_refused(400, "unknown field \"spec.sleeves\"");
 
     // The other version shows the same object by its own schema.
     let older = admin.get("/apis/example.com/v1beta1/namespaces/default/shirts/a").await;
@@ -142,36 +130,28 @@ async fn custom_objects_are_listed_watched_selected_and_scaled() {
         .watch(&format!("{SHIRTS}?watch=true&fieldSelector=spec.color=red"))
         .await;
     for (name, color) in [("a", "red"), ("b", "blue"), ("c", "red")] {
-        admin.post(SHIRTS, shirt(name, color)).await.ok();
+        admin.create(SHIRTS, shirt(name, color)).await;
     }
     assert_eq!(watch.told().await, "ADDED a");
     assert_eq!(watch.told().await, "ADDED c");
 
     let list = admin.get(&format!("{SHIRTS}?fieldSelector=spec.color=red")).await.ok();
-    let items = list["items"].as_array().unwrap().iter();
-    let names: Vec<&str> = items.map(|i| i["metadata"]["name"].as_str().unwrap()).collect();
-    assert_eq!((list["kind"].as_str(), names), (Some("ShirtList"), vec!["a", "c"]));
+    assert_eq!(list["kind"], "ShirtList");
+    assert_eq!(harness::names(&list), ["a", "c"]);
     let refused = admin.get(&format!("{SHIRTS}?fieldSelector=spec.size=M")).await.err();
     assert_eq!(refused, (400, "field label not supported: spec.size".into()));
 
-    let table = [("accept", "application/json;as=Table;v=v1;g=meta.k8s.io")];
-    let table = admin.send(Method::GET, SHIRTS, &table, Vec::new()).await.ok();
+    let table = admin.get_as(SHIRTS, harness::TABLE).await.ok();
     assert_eq!(table["columnDefinitions"][1]["name"], "Color");
     assert_eq!(table["rows"][1]["cells"], json!(["b", "blue"]));
-    let protobuf = [("accept", harness::PROTOBUF)];
-    assert_eq!(admin.send(Method::GET, SHIRTS, &protobuf, Vec::new()).await.code, 406);
+    assert_eq!(admin.get_as(SHIRTS, harness::PROTOBUF).await.code, 406);
 
     let scale = format!("{SHIRTS}/a/scale");
-    let scaled = admin
-        .patch(&scale, "merge", json!({"spec": {"replicas": 3}}))
-        .await
-        .ok();
-    assert_eq!(
-        (&scaled["kind"], &scaled["spec"]["replicas"]),
-        (&json!("Scale"), &json!(3))
-    );
+    let scaled = admin.merge(&scale, json!({"spec": {"replicas": 3}})).await;
+    assert_eq!(scaled["kind"], "Scale");
+    assert_eq!(scaled["spec"]["replicas"], 3);
     let status = json!({"spec": {"color": "blue"}, "status": {"replicas": 2, "selector": "a=b"}});
-    let changed = admin.patch(&format!("{SHIRTS}/a/status"), "merge", status).await.ok();
+    let changed = admin.merge(&format!("{SHIRTS}/a/status"), status).await;
     assert_eq!(changed["spec"]["color"], "red", "status changes nothing else");
     assert_eq!(changed["metadata"]["generation"], 2);
     assert_eq!(
@@ -194,7 +174,7 @@ async fn a_kind_may_be_called_events() {
     let path = "/apis/example.com/v1/namespaces/default/events";
     let mut party = shirt("party", "red");
     party["kind"] = "Event".into();
-    admin.post(path, party).await.ok();
+    admin.create(path, party).await;
     // The store would have given it an end, as it does to the cluster's own events.
     let key = "/registry/example.com/events/default/party";
     assert_eq!(c.lease_of(key).await, 0, "an object of a custom kind lives for ever");
@@ -206,10 +186,10 @@ async fn the_objects_go_with_their_definition() {
     let c = Cluster::start().await;
     let admin = c.admin();
     define(&admin, shirts()).await;
-    admin.post(SHIRTS, shirt("a", "red")).await.ok();
+    admin.create(SHIRTS, shirt("a", "red")).await;
     let mut held = shirt("held", "red");
     held["metadata"]["finalizers"] = json!(["example.com/hold"]);
-    admin.post(SHIRTS, held).await.ok();
+    admin.create(SHIRTS, held).await;
     let path = format!("{DEFINITIONS}/shirts.example.com");
     let marked = admin.delete(&path).await.ok();
     assert_eq!(
@@ -225,13 +205,8 @@ async fn the_objects_go_with_their_definition() {
     assert_eq!(refused, (405, why.into()));
     assert_eq!(admin.get(&path).await.code, 200);
     admin
-        .patch(
-            &format!("{SHIRTS}/held"),
-            "merge",
-            json!({"metadata": {"finalizers": null}}),
-        )
-        .await
-        .ok();
+        .merge(&format!("{SHIRTS}/held"), json!({"metadata": {"finalizers": null}}))
+        .await;
     while watch.next().await["type"] != "DELETED" {}
     assert_eq!(admin.get(&path).await.code, 404);
     assert_eq!(admin.get(SHIRTS).await.code, 404);
@@ -245,14 +220,14 @@ async fn the_objects_go_though_no_version_is_served() {
     let c = Cluster::start().await;
     let admin = c.admin();
     define(&admin, shirts()).await;
-    admin.post(SHIRTS, shirt("a", "red")).await.ok();
+    admin.create(SHIRTS, shirt("a", "red")).await;
     let path = format!("{DEFINITIONS}/shirts.example.com");
     let mut versions = shirts()["spec"]["versions"].clone();
     for version in versions.as_array_mut().unwrap() {
         version["served"] = false.into();
     }
     let hidden = json!({"spec": {"versions": versions}});
-    admin.patch(&path, "merge", hidden).await.ok();
+    admin.merge(&path, hidden).await;
     assert_eq!(admin.get(SHIRTS).await.code, 404);
     let mut watch = admin.watch(WATCH_SHIRTS).await;
     admin.delete(&path).await.ok();
@@ -267,7 +242,7 @@ async fn another_server_serves_it_at_once_and_a_restart_keeps_it() {
     let second = c.second_server().await;
     let other = User(second.transport("admin", &["system:masters"]));
     define(&c.admin(), shirts()).await;
-    other.post(SHIRTS, shirt("a", "red")).await.ok();
+    other.create(SHIRTS, shirt("a", "red")).await;
     second.shutdown().await;
     let c = Cluster::start_in(c.stop().await).await;
     assert_eq!(c.admin().get(&format!("{SHIRTS}/a")).await.ok()["spec"]["color"], "red");
@@ -298,10 +273,8 @@ async fn fields_have_owners() {
         assert_eq!(made.code, 201, "{}", made.json());
         let made = made.json();
         let entry = &made["metadata"]["managedFields"][0];
-        assert_eq!(
-            (&entry["manager"], &entry["operation"]),
-            (&json!("one"), &json!("Apply"))
-        );
+        assert_eq!(entry["manager"], "one");
+        assert_eq!(entry["operation"], "Apply");
         let again = apply(&admin, &path, "one", false, object.clone()).await.ok();
         assert_eq!(again, made, "nothing changed, so nothing is written");
 
@@ -309,13 +282,8 @@ async fn fields_have_owners() {
         *other.pointer_mut(field).unwrap() = value.clone();
         let refused = apply(&admin, &path, "two", false, other.clone()).await;
         let told = refused.json();
-        assert_eq!(
-            (refused.code, told["message"].as_str().unwrap()),
-            (
-                409,
-                format!("Apply failed with 1 conflict: conflict with \"one\": {owned}").as_str()
-            )
-        );
+        let why = format!("Apply failed with 1 conflict: conflict with \"one\": {owned}");
+        assert_eq!(refused.refusal(409), why);
         assert_eq!(told["details"]["causes"][0]["field"], owned);
         let taken = apply(&admin, &path, "two", true, other).await.ok();
         assert_eq!(taken.pointer(field), Some(&value));

@@ -1,4 +1,5 @@
 //! Webhooks, policies and conversion beside the stock server: the same answers, and the same reviews.
+use super::DEFINITIONS;
 use super::harness::{Cluster, Store, User, warnings};
 use super::peer::Peer;
 use super::steps::{flatten, list, send};
@@ -14,13 +15,7 @@ const OPTIONAL_PLUGINS: &str = "AlwaysPullImages,PodNodeSelector,ExtendedResourc
 const LAG_MAX: Duration = Duration::from_secs(40);
 
 async fn install(admin: &User, hook: &WebhookServer, script: &Value) {
-    admin
-        .post(
-            "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
-            hook.definition(),
-        )
-        .await
-        .ok();
+    admin.create(DEFINITIONS, hook.definition()).await;
     for step in list(&script["setup"]) {
         send(admin, step).await.ok();
     }
@@ -33,9 +28,8 @@ async fn install(admin: &User, hook: &WebhookServer, script: &Value) {
         });
         let configuration = json!({"metadata": {"name": "all"}, "webhooks": webhooks.collect::<Value>()});
         admin
-            .post(&format!("{ADMISSION}/v1/{phase}webhookconfigurations"), configuration)
-            .await
-            .ok();
+            .create(&format!("{ADMISSION}/v1/{phase}webhookconfigurations"), configuration)
+            .await;
         for entry in list(&script[phase]["policies"]) {
             let name = &entry["name"];
             let mut both = script["defaults"].clone();
@@ -45,9 +39,8 @@ async fn install(admin: &User, hook: &WebhookServer, script: &Value) {
             for plural in ["policies", "policybindings"] {
                 let object = json!({"metadata": {"name": name}, "spec": both[plural]});
                 admin
-                    .post(&format!("{ADMISSION}/{version}/{phase}admission{plural}"), object)
-                    .await
-                    .ok();
+                    .create(&format!("{ADMISSION}/{version}/{phase}admission{plural}"), object)
+                    .await;
             }
         }
     }

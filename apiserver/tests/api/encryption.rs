@@ -1,5 +1,5 @@
 //! Encryption at rest: formats beside the stock kube-apiserver, rotation, and missing keys.
-use super::harness::{Cluster, Store, User, until, write};
+use super::harness::{Cluster, Store, User, write};
 use super::identity_mocks::{admin_of, configure, reloaded};
 use super::kms_plugin::Plugin;
 use super::peer::Peer;
@@ -70,14 +70,8 @@ async fn each_server_reads_what_the_other_encrypted() {
         .await
         .unwrap();
     let ours = admin_of(&server);
-    let definition = json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": "things.example.com"}, "spec": {
-        "group": "example.com", "scope": "Namespaced", "names": {"plural": "things", "kind": "Thing"},
-        "versions": [{"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": {"type": "object"}}}],
-    }});
-    ours.post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
-        .await
-        .ok();
+    let definition = definition_of("Thing", "Namespaced", json!({"type": "object"}));
+    ours.create(DEFINITIONS, definition).await;
     let peer = Peer::start_on(&c, tempfile::tempdir().unwrap(), &c.store_url(), &flags).await;
     for (api, kind, folder, provider) in [
         ("api/v1", "Secret", "secrets", "secretbox:v1"),
@@ -88,12 +82,12 @@ async fn each_server_reads_what_the_other_encrypted() {
     ] {
         let path = format!("/{api}/namespaces/default/{}", folder.rsplit('/').next().unwrap());
         for user in [&ours, &peer.admin] {
-            until(&path, async || user.get(&path).await.code == 200).await;
+            user.until_code(&path, 200).await;
         }
         for (name, writer, reader) in [("by-keelson", &ours, &peer.admin), ("by-upstream", &peer.admin, &ours)] {
             let object =
                 json!({"apiVersion": api.split_once('/').unwrap().1, "kind": kind, "metadata": {"name": name}});
-            let written = writer.post(&path, object).await.ok();
+            let written = writer.create(&path, object).await;
             assert_eq!(
                 reader.get(&format!("{path}/{name}")).await.ok()["metadata"],
                 written["metadata"]
@@ -111,7 +105,7 @@ async fn each_server_reads_what_the_other_encrypted() {
 async fn an_update_without_a_change_rewrites_a_stale_object() {
     let c = Cluster::start().await;
     let (plugin, key) = (Plugin::start(c.dir.path()), local("aesgcm", 16));
-    c.admin().post(SECRETS, secret()).await.ok();
+    c.admin().create(SECRETS, secret()).await;
     let server = start(&c, file(&c, json!(["secrets"]), json!([key, {"identity": {}}])))
         .await
         .unwrap();
@@ -128,12 +122,12 @@ async fn an_update_without_a_change_rewrites_a_stale_object() {
     assert!(stored(&c, SECRET_KEY).await.contains("first-key"));
 
     plugin.health.lock().healthz = "sealed".into();
-    until("not ready", async || admin.get("/readyz").await.code == 500).await;
+    admin.until_code("/readyz", 500).await;
     assert_eq!(admin.get("/livez").await.code, 200);
     assert!(!touch(&admin).await);
     plugin.health.lock().key_id = "second-key".into();
     plugin.health.lock().healthz = "ok".into();
-    until("ready", async || admin.get("/readyz/kms-providers").await.code == 200).await;
+    admin.until_code("/readyz/kms-providers", 200).await;
     assert!(touch(&admin).await);
     assert!(stored(&c, SECRET_KEY).await.contains("second-key"));
 }
@@ -143,17 +137,16 @@ async fn a_missing_key_is_an_error_and_never_an_empty_list() {
     let c = Cluster::start().await;
     let with_key = |length| file(&c, json!(["secrets"]), json!([local("aesgcm", length)]));
     let writer = start(&c, with_key(16)).await.unwrap();
-    admin_of(&writer).post(SECRETS, secret()).await.ok();
+    admin_of(&writer).create(SECRETS, secret()).await;
     let server = start(&c, with_key(32)).await.unwrap();
     let admin = admin_of(&server);
     for reader in [&admin, &c.admin()] {
         for path in [SECRETS, SECRET] {
-            let (code, message) = reader.get(path).await.err();
-            assert!(code == 500 && message.contains(SECRET_KEY), "{message}");
+            reader.get(path).await.assert_refused(500, SECRET_KEY);
         }
     }
     with_key(16);
-    until("the right key", async || admin.get(SECRETS).await.code == 200).await;
+    admin.until_code(SECRETS, 200).await;
 
     for (resources, provider, why) in [
         (json!(["secrets"]), local("secretbox", 16), "expected length"),

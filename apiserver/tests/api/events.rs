@@ -15,7 +15,7 @@ async fn an_event_is_selected_patched_and_deleted_through_either_api() {
         "eventTime": "2020-01-01T00:00:00.000000Z", "note": "n", "action": "Do", "reason": "Test", "type": "Normal",
         "reportingController": "tester", "reportingInstance": "one",
     });
-    let mut expected = admin.post(new, event).await.ok();
+    let mut expected = admin.create(new, event).await;
     for (path, field, note) in [(core, "source", "message"), (new, "reportingController", "note")] {
         assert_eq!(
             admin.get(&format!("{path}?fieldSelector={field}=tester")).await.ok()["items"][0][note],

@@ -13,7 +13,7 @@ async fn running(admin: &User, pods: &[(&str, bool)]) {
     for (name, ready) in pods {
         let mut p = pod(name, json!({"app": "x"}));
         p["spec"]["nodeName"] = "n1".into();
-        admin.post(PODS, p).await.ok();
+        admin.create(PODS, p).await;
         let ready = if *ready { "True" } else { "False" };
         let status = json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": ready}]}});
         admin
@@ -31,9 +31,9 @@ async fn budget(admin: &User, spec: Value, status: Value) {
     }
     let b =
         json!({"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "b"}, "spec": wanted});
-    admin.post(BUDGETS, b).await.ok();
+    admin.create(BUDGETS, b).await;
     let status = json!({"status": status});
-    admin.patch(&format!("{BUDGETS}/b/status"), "merge", status).await.ok();
+    admin.merge(&format!("{BUDGETS}/b/status"), status).await;
 }
 
 fn disruption_target(pod: &Value) -> Option<&Value> {
@@ -64,14 +64,9 @@ async fn a_budget_is_spent_and_the_pod_says_why_it_goes() {
     let going = admin.get(&format!("{PODS}/a")).await.ok();
     assert!(going["metadata"]["deletionTimestamp"].is_string());
     let condition = disruption_target(&going).unwrap();
-    assert_eq!(
-        (&condition["status"], &condition["reason"], &condition["message"]),
-        (
-            &json!("True"),
-            &json!("EvictionByEvictionAPI"),
-            &json!("Eviction API: evicting")
-        )
-    );
+    assert_eq!(condition["status"], "True");
+    assert_eq!(condition["reason"], "EvictionByEvictionAPI");
+    assert_eq!(condition["message"], "Eviction API: evicting");
     let spent = admin.get(&format!("{BUDGETS}/b")).await.ok()["status"].clone();
     assert_eq!(spent["disruptionsAllowed"], 0);
     assert!(spent["disruptedPods"]["a"].is_string());

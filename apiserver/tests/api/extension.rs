@@ -8,11 +8,6 @@ use hyper_util::rt::TokioIo;
 use keelson_client::Body;
 use keelson_client::transport::{empty, full};
 use rcgen::{CertificateParams, Issuer, KeyPair};
-use rustls::server::WebPkiClientVerifier;
-use rustls::{RootCertStore, ServerConfig};
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer};
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -43,44 +38,17 @@ impl Extension {
         let key = KeyPair::generate().unwrap();
         let cert = CertificateParams::new(vec![host.to_owned()]).unwrap();
         let cert = cert.signed_by(&key, ca).unwrap();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let mut roots = RootCertStore::empty();
-        roots
-            .add(CertificateDer::from_pem_slice(proxies.as_bytes()).unwrap())
-            .unwrap();
-        let clients = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone()).build();
-        let config = ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_client_cert_verifier(clients.unwrap())
-            .with_single_cert(
-                vec![cert.der().clone()],
-                PrivateKeyDer::from_pem_slice(key.serialize_pem().as_bytes()).unwrap(),
-            )
-            .unwrap();
-        let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
+        let tls = https::acceptor(&cert.pem(), &key.serialize_pem(), Some(proxies));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let (asked, watches) = (Arc::<Mutex<Vec<Asked>>>::default(), Arc::<Mutex<Vec<_>>>::default());
         let (log, streams) = (asked.clone(), watches.clone());
-        let task = tokio::spawn(async move {
-            let mut connections = tokio::task::JoinSet::new();
-            while let Ok((tcp, _)) = listener.accept().await {
-                let (acceptor, log, streams) = (acceptor.clone(), log.clone(), streams.clone());
-                connections.spawn(async move {
-                    let Ok(tls) = acceptor.accept(tcp).await else { return };
-                    let service = hyper::service::service_fn(move |r: Request<Incoming>| {
-                        log.lock()
-                            .unwrap()
-                            .push((format!("{} {}", r.method(), r.uri()), r.headers().clone()));
-                        let answer = answer(r, &streams);
-                        async move { Ok::<_, Infallible>(answer) }
-                    });
-                    let http = hyper::server::conn::http1::Builder::new();
-                    let _ = http.serve_connection(TokioIo::new(tls), service).with_upgrades().await;
-                });
-            }
+        let service = hyper::service::service_fn(move |r: Request<Incoming>| {
+            let what = format!("{} {}", r.method(), r.uri());
+            log.lock().unwrap().push((what, r.headers().clone()));
+            std::future::ready(Ok(answer(r, &streams)))
         });
+        let task = https::serve(listener, tls, move || service.clone());
         Extension {
             port,
             asked,

@@ -1,9 +1,9 @@
 //! Priority and fairness. A request holds its seat for as long as the test withholds its body.
-use super::harness::{Answer, Cluster, JSON, Store, User, until};
+use super::harness::{Cluster, JSON, Store, User, until};
 use super::*;
 use bytes::Bytes;
 use futures::FutureExt;
-use http::{Method, Request, Response};
+use http::{Request, Response};
 use http_body_util::{BodyExt, StreamBody};
 use keelson_client::Body;
 use std::time::Duration;
@@ -15,12 +15,8 @@ const LEVELS: &str = "/apis/flowcontrol.apiserver.k8s.io/v1/prioritylevelconfigu
 const DEBUG: &str = "/debug/api_priority_and_fairness";
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
 
-fn text(answer: Answer) -> String {
-    String::from_utf8(answer.body).unwrap()
-}
-
 async fn metric(c: &Cluster, name: &str, labels: &str) -> usize {
-    let page = text(c.admin().get("/metrics").await);
+    let page = c.admin().metrics().await;
     let name = format!("apiserver_flowcontrol_{name}{{");
     let lines = page
         .lines()
@@ -52,6 +48,21 @@ fn hang(user: &User) -> (oneshot::Sender<()>, JoinHandle<Response<Body>>) {
     )
 }
 
+/// Creates eight ConfigMaps of `bytes` each.
+async fn store_eight(admin: &User, bytes: usize) {
+    for n in 0..8 {
+        let object = config_map(&format!("c{n}"), json!({"a": "x".repeat(bytes)}));
+        admin.create(CONFIG_MAPS, object).await;
+    }
+}
+
+/// The body of a list of ConfigMaps, of which nothing is read yet.
+async fn unread_list(user: &User) -> Body {
+    let request = Request::get(CONFIG_MAPS).header("accept", harness::PROTOBUF);
+    let response = user.0.send(request.body(Body::default()).unwrap()).await;
+    response.unwrap().into_body()
+}
+
 async fn with_seats(seats: usize) -> Cluster {
     Cluster::start_with(tempfile::tempdir().unwrap(), Store::Embedded, |options| {
         (options.limits.reads_in_flight, options.limits.writes_in_flight) = (seats, 0);
@@ -78,9 +89,8 @@ async fn add_tenants(c: &Cluster, borrowing: u32, response: Value) {
         ),
     ] {
         admin
-            .post(path, json!({"metadata": {"name": "tenants"}, "spec": spec}))
-            .await
-            .ok();
+            .create(path, json!({"metadata": {"name": "tenants"}, "spec": spec}))
+            .await;
         let schema = format!("{SCHEMAS}/tenants");
         until("Dangling", async || {
             admin.get(&schema).await.ok()["status"]["conditions"][0]["status"] == dangling
@@ -162,13 +172,8 @@ async fn defaults_come_back_unless_the_operator_takes_them_over() {
             .await
     };
     let precedence = async |name: &str| admin.get(&path(name)).await.json()["spec"]["matchingPrecedence"].clone();
-    assert!(
-        change("catch-all", "false")
-            .await
-            .err()
-            .1
-            .ends_with("spec of 'catch-all' must equal the fixed value")
-    );
+    let (_, message) = change("catch-all", "false").await.err();
+    assert!(message.ends_with("spec of 'catch-all' must equal the fixed value"));
     change("system-nodes", "false").await.ok();
     change("probes", "true").await.ok();
     admin.delete(&path("exempt")).await.ok();
@@ -197,7 +202,8 @@ async fn hanging_requests_delay_and_overflow_only_their_own_flow() {
     assert!(overtaking.code == 200 && overtaking.headers.contains_key("server-timing"));
     assert_eq!(metric(&c, "current_inqueue_requests", "tenants").await, 4);
     for (page, rows) in [("dump_priority_levels", 1), ("dump_queues", 2), ("dump_requests", 5)] {
-        let page = text(c.admin().get(&format!("{DEBUG}/{page}")).await);
+        let answer = c.admin().get(&format!("{DEBUG}/{page}")).await;
+        let page = answer.text();
         assert_eq!(page.matches("\ntenants,").count(), rows, "{page}");
     }
 
@@ -247,23 +253,13 @@ async fn requests_are_rejected_at_once_without_queues_or_without_fairness() {
 async fn a_heartbeat_overtakes_two_hundred_lists() {
     let c = with_seats(600).await;
     let (admin, reader) = (c.admin(), c.user("reader", &[]));
-    for n in 0..8 {
-        admin
-            .post(
-                CONFIG_MAPS,
-                config_map(&format!("c{n}"), json!({"a": "x".repeat(45_000)})),
-            )
-            .await
-            .ok();
-    }
+    store_eight(&admin, 45_000).await;
     let binding = json!({"metadata": {"name": "reader"}, "subjects": [{"kind": "User", "name": "reader"}],
         "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"}});
     admin
-        .post("/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", binding)
-        .await
-        .ok();
-    let table = [("accept", "application/json;as=Table;v=v1;g=meta.k8s.io")];
-    assert!(reader.send(Method::GET, CONFIG_MAPS, &table, Vec::new()).await.ok()["rows"][7].is_object());
+        .create("/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", binding)
+        .await;
+    assert!(reader.get_as(CONFIG_MAPS, harness::TABLE).await.ok()["rows"][7].is_object());
 
     // A watch has seats by its size, and only until its initial events are sent.
     let mut watch = reader.watch(&format!("{CONFIG_MAPS}?watch=1")).await;
@@ -279,12 +275,9 @@ async fn a_heartbeat_overtakes_two_hundred_lists() {
     for _ in 0..200 {
         let (reader, read) = (reader.clone(), read.clone());
         lists.spawn(async move {
-            let request = Request::get(CONFIG_MAPS)
-                .header("accept", harness::PROTOBUF)
-                .body(Body::default());
-            let response = reader.0.send(request.unwrap()).await.unwrap();
+            let list = unread_list(&reader).await;
             read.cancelled().await;
-            response.into_body().collect().await.unwrap().to_bytes().len()
+            list.collect().await.unwrap().to_bytes().len()
         });
     }
     until("queued lists", async || {
@@ -300,21 +293,10 @@ async fn a_heartbeat_overtakes_two_hundred_lists() {
 #[tokio::test]
 async fn other_tasks_run_between_the_pieces_of_exempt_lists() {
     let c = Cluster::start().await;
-    for n in 0..8 {
-        c.admin()
-            .post(
-                CONFIG_MAPS,
-                config_map(&format!("c{n}"), json!({"a": "x".repeat(70_000)})),
-            )
-            .await
-            .ok();
-    }
+    store_eight(&c.admin(), 70_000).await;
     let mut bodies = Vec::new();
     for _ in 0..20 {
-        let request = Request::get(CONFIG_MAPS)
-            .header("accept", harness::PROTOBUF)
-            .body(Body::default());
-        bodies.push(c.admin().0.send(request.unwrap()).await.unwrap().into_body());
+        bodies.push(unread_list(&c.admin()).await);
     }
     let lists: Vec<_> = bodies.into_iter().map(|body| tokio::spawn(body.collect())).collect();
     // The runtime has one thread. Without turns, all lists would end within one round.

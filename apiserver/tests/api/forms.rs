@@ -11,9 +11,7 @@ async fn protobuf_both_ways() {
     let c = Cluster::start().await;
     let admin = c.admin();
     let id = resources::by_resource("", "v1", "pods").unwrap().type_id;
-    let (mut raw, mut body) = (Vec::new(), Vec::new());
-    codec::value_to_proto(id, &pod("a", json!({"app": "x"})), &mut raw).unwrap();
-    codec::wrap_envelope("v1", "Pod", &raw, &mut body);
+    let body = harness::protobuf(&pod("a", json!({"app": "x"})));
     let headers = [("content-type", PROTOBUF), ("accept", PROTOBUF)];
     let made = admin.send(Method::POST, PODS, &headers, body).await;
     assert_eq!(
@@ -28,36 +26,20 @@ async fn protobuf_both_ways() {
     codec::value_to_json(&tree, &mut text);
     let tree: Value = serde_json::from_slice(&text).unwrap();
     assert_eq!(admin.get(&format!("{PODS}/a")).await.ok(), tree);
-    let list = admin.send(Method::GET, PODS, &[("accept", PROTOBUF)], Vec::new()).await;
+    let list = admin.get_as(PODS, PROTOBUF).await;
     assert_eq!(codec::unwrap_envelope(&list.body).unwrap().kind, "PodList");
-    let absent = admin
-        .send(
-            Method::GET,
-            &format!("{PODS}/none"),
-            &[("accept", PROTOBUF)],
-            Vec::new(),
-        )
-        .await;
+    let absent = admin.get_as(&format!("{PODS}/none"), PROTOBUF).await;
     assert_eq!(
         (absent.code, codec::unwrap_envelope(&absent.body).unwrap().kind),
         (404, "Status")
     );
     let watch = format!("{PODS}?watch=true&resourceVersion=0&timeoutSeconds=1");
-    let watch = admin
-        .send(
-            Method::GET,
-            &watch,
-            &[("accept", "application/vnd.kubernetes.protobuf;stream=watch")],
-            Vec::new(),
-        )
-        .await;
-    assert_eq!(
-        watch.headers["content-type"],
-        "application/vnd.kubernetes.protobuf;stream=watch"
-    );
+    let stream = "application/vnd.kubernetes.protobuf;stream=watch";
+    let watch = admin.get_as(&watch, stream).await;
+    assert_eq!(watch.headers["content-type"], stream);
     let length = u32::from_be_bytes(watch.body[..4].try_into().unwrap()) as usize;
     assert_eq!(length, watch.body.len() - 4);
-    let text = String::from_utf8_lossy(&watch.body).into_owned();
+    let text = watch.text();
     assert!(text.contains("ADDED") && text.contains("k8s\0"));
 }
 
@@ -65,35 +47,25 @@ async fn protobuf_both_ways() {
 async fn tables_and_metadata() {
     let c = Cluster::start().await;
     let admin = c.admin();
-    admin.post(PODS, pod("a", json!({"app": "x"}))).await.ok();
-    let table = admin
-        .send(Method::GET, PODS, &[("accept", TABLE)], Vec::new())
-        .await
-        .ok();
-    assert_eq!(
-        (&table["kind"], &table["apiVersion"]),
-        (&json!("Table"), &json!("meta.k8s.io/v1"))
-    );
+    admin.create(PODS, pod("a", json!({"app": "x"}))).await;
+    let table = admin.get_as(PODS, TABLE).await.ok();
+    assert_eq!(table["kind"], "Table");
+    assert_eq!(table["apiVersion"], "meta.k8s.io/v1");
     assert_eq!(table["columnDefinitions"][1]["name"], "Ready");
     assert_eq!(table["rows"][0]["cells"][0], "a");
     assert_eq!(table["rows"][0]["object"]["kind"], "PartialObjectMetadata");
     let accept = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
-    let list = admin
-        .send(Method::GET, PODS, &[("accept", accept)], Vec::new())
-        .await
-        .ok();
+    let list = admin.get_as(PODS, accept).await.ok();
     assert_eq!(list["kind"], "PartialObjectMetadataList");
     assert_eq!(list["items"][0]["metadata"]["labels"], json!({"app": "x"}));
     assert!(list["items"][0]["spec"].is_null());
     let accept = "application/vnd.kubernetes.protobuf;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
-    let list = admin.send(Method::GET, PODS, &[("accept", accept)], Vec::new()).await;
+    let list = admin.get_as(PODS, accept).await;
     assert_eq!(
         codec::unwrap_envelope(&list.body).unwrap().kind,
         "PartialObjectMetadataList"
     );
-    let odd = admin
-        .send(Method::GET, PODS, &[("accept", "text/html")], Vec::new())
-        .await;
+    let odd = admin.get_as(PODS, "text/html").await;
     assert_eq!(odd.code, 406);
 }
 
@@ -109,13 +81,8 @@ async fn every_kind_is_listed_and_watched() {
         };
         let path = format!("{root}/{}/{}", r.version, r.plural);
         for accept in ["application/json", PROTOBUF, TABLE] {
-            let answer = admin.send(Method::GET, &path, &[("accept", accept)], Vec::new()).await;
-            assert_eq!(
-                answer.code,
-                200,
-                "{path} as {accept}: {}",
-                String::from_utf8_lossy(&answer.body)
-            );
+            let answer = admin.get_as(&path, accept).await;
+            assert_eq!(answer.code, 200, "{path} as {accept}: {}", answer.text());
         }
         let list = admin.get(&path).await.ok();
         assert_eq!(list["kind"], r.list_kind);
@@ -131,22 +98,14 @@ async fn discovery_in_both_forms() {
     let groups = admin.get("/apis").await.ok();
     assert!(groups["groups"].as_array().unwrap().iter().any(|g| g["name"] == "apps"));
     let core = admin.get("/api/v1").await.ok();
-    let resource = |name: &str| {
-        core["resources"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .find(|r| r["name"] == name)
-            .cloned()
-            .unwrap()
-    };
-    assert_eq!(resource("pods")["shortNames"], json!(["po"]));
-    assert_eq!(resource("pods/log")["namespaced"], true);
+    let resources = keelson_machinery::tree::by_key(&core["resources"], "name");
+    assert_eq!(resources["pods"]["shortNames"], json!(["po"]));
+    assert_eq!(resources["pods/log"]["namespaced"], true);
     for version in ["v2", "v2beta1"] {
         let accept =
             format!("application/json;g=apidiscovery.k8s.io;v={version};as=APIGroupDiscoveryList,application/json");
         for path in ["/api", "/apis"] {
-            let a = admin.send(Method::GET, path, &[("accept", &accept)], Vec::new()).await;
+            let a = admin.get_as(path, &accept).await;
             let content_type = a.headers["content-type"].to_str().unwrap().to_owned();
             assert!(content_type.contains("as=APIGroupDiscoveryList"), "{content_type}");
             let v = a.ok();
@@ -156,12 +115,9 @@ async fn discovery_in_both_forms() {
         }
     }
     let index = admin.get("/openapi/v3").await.ok();
-    let url = index["paths"]["apis/apps/v1"]["serverRelativeURL"]
-        .as_str()
-        .unwrap()
-        .to_owned();
+    let url = index["paths"]["apis/apps/v1"]["serverRelativeURL"].as_str().unwrap();
     assert!(url.contains("hash="));
-    let document = admin.get(&url).await.ok();
+    let document = admin.get(url).await.ok();
     assert!(document["components"]["schemas"]["io.k8s.api.apps.v1.Deployment"].is_object());
     let minor = admin.get("/version").await.ok();
     assert_eq!((&minor["major"], &minor["minor"]), (&json!("1"), &json!("35")));
@@ -176,10 +132,7 @@ async fn a_review_has_no_rows() {
     let c = Cluster::start().await;
     let path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
     let review = json!({"spec": {"nonResourceAttributes": {"verb": "get", "path": "/"}}});
-    let headers = [
-        ("content-type", harness::JSON),
-        ("accept", "application/json;as=Table;v=v1;g=meta.k8s.io"),
-    ];
+    let headers = [("content-type", harness::JSON), ("accept", harness::TABLE)];
     let refused = c
         .admin()
         .send(Method::POST, path, &headers, review.to_string().into())

@@ -3,8 +3,8 @@ use super::harness::{Cluster, User, until, write};
 use super::*;
 use http_body_util::BodyExt;
 use keelson_apiserver::Server;
-use keelson_client::config::{Auth, Config, Source};
-use keelson_client::net::NetTransport;
+use keelson_client::config::{Auth, Source};
+use keelson_client::transport::full;
 use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -23,15 +23,7 @@ impl Mock {
     /// Serves until the test's runtime ends. The status 0 never answers.
     pub async fn start(handler: Arc<Handler>) -> Mock {
         let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-        let config = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_no_client_auth()
-            .with_single_cert(
-                vec![made.cert.der().clone()],
-                made.signing_key.serialize_der().try_into().unwrap(),
-            );
-        let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config.unwrap()));
+        let tls = https::acceptor(&made.cert.pem(), &made.signing_key.serialize_pem(), None);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mock = Mock {
             url: format!("https://{}", listener.local_addr().unwrap()),
@@ -49,19 +41,11 @@ impl Mock {
                 if status == 0 {
                     std::future::pending::<()>().await;
                 }
-                http::Response::builder()
-                    .status(status)
-                    .body(answer.as_str().map_or(answer.to_string(), str::to_owned))
+                let text = answer.as_str().map_or(answer.to_string(), str::to_owned);
+                Ok(http::Response::builder().status(status).body(full(text)).unwrap())
             }
         });
-        tokio::spawn(async move {
-            while let Ok((tcp, _)) = listener.accept().await {
-                if let Ok(tls) = acceptor.accept(tcp).await {
-                    let http = hyper::server::conn::http1::Builder::new();
-                    tokio::spawn(http.serve_connection(hyper_util::rt::TokioIo::new(tls), service.clone()));
-                }
-            }
-        });
+        https::serve(listener, tls, move || service.clone());
         mock
     }
 
@@ -91,17 +75,12 @@ pub fn admin_of(server: &Server) -> User {
 
 /// A client over TLS, with a bearer token or without credentials.
 pub fn bearer(c: &Cluster, server: &Server, token: Option<&str>) -> User {
-    let mut config = Config::new(format!("https://{}", server.local_addr()));
-    config.ca = Some(Source::File(c.dir.path().join("ca.pem")));
-    config.auth = token.map_or(Auth::None, |token| Auth::Token(Source::Bytes(token.into())));
-    User(Arc::new(NetTransport::new(config).unwrap()))
+    let auth = token.map_or(Auth::None, |token| Auth::Token(Source::Bytes(token.into())));
+    User::remote(c.dir.path(), server.local_addr(), auth)
 }
 
 /// Waits for the first reload that ends in `status`.
 pub async fn reloaded(admin: &User, status: &str) {
     let series = format!("automatic_reloads_total{{status=\"{status}\"}}");
-    until(&series, async || {
-        String::from_utf8_lossy(&admin.get("/metrics").await.body).contains(&series)
-    })
-    .await;
+    until(&series, async || admin.metrics().await.contains(&series)).await;
 }

@@ -1,5 +1,5 @@
 //! The real kubectl over TLS.
-use super::harness::Cluster;
+use super::harness::{Cluster, in_time};
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
@@ -18,10 +18,7 @@ async fn run(kubectl: &Path, config: &Path, args: &[&str]) -> String {
         .arg("--cache-dir")
         .arg(config.with_extension("cache"))
         .args(args);
-    let done = tokio::time::timeout(super::harness::WAIT_MAX, command.kill_on_drop(true).output())
-        .await
-        .unwrap()
-        .unwrap();
+    let done = in_time(command.kill_on_drop(true).output()).await.unwrap();
     let text = |b: &[u8]| String::from_utf8_lossy(b).into_owned();
     assert!(done.status.success(), "kubectl {args:?}: {}", text(&done.stderr));
     text(&done.stdout)
@@ -56,12 +53,9 @@ async fn kubectl_works() {
     let kubectl = binary();
     let c = Cluster::start().await;
     let config = c.kubeconfig();
-    let k = |args: &'static [&'static str]| {
-        let (kubectl, config) = (kubectl.clone(), config.clone());
-        async move { run(&kubectl, &config, args).await }
-    };
-    assert!(k(&["version"]).await.contains("Server Version: v1.35"));
-    assert!(k(&["api-resources"]).await.contains("deployments"));
+    let k = async |line: &str| run(&kubectl, &config, &Vec::from_iter(line.split(' '))).await;
+    assert!(k("version").await.contains("Server Version: v1.35"));
+    assert!(k("api-resources").await.contains("deployments"));
     let file = c.dir.path().join("m.yaml");
     std::fs::write(&file, MANIFEST).unwrap();
     let file = file.display().to_string();
@@ -76,72 +70,37 @@ async fn kubectl_works() {
         "configmap/settings unchanged\ndeployment.apps/web unchanged\nservice/web unchanged\n"
     );
     std::fs::write(&file, MANIFEST.replace("replicas: 2", "replicas: 3")).unwrap();
-    assert!(
-        run(&kubectl, &config, &["apply", "-f", &file])
-            .await
-            .contains("deployment.apps/web configured")
-    );
-    let table = k(&["get", "deployments"]).await;
+    let changed = run(&kubectl, &config, &["apply", "-f", &file]).await;
+    assert!(changed.contains("deployment.apps/web configured"));
+    let table = k("get deployments").await;
     assert!(
         table.starts_with("NAME   READY   UP-TO-DATE   AVAILABLE   AGE\nweb    0/3"),
         "{table}"
     );
-    assert_eq!(
-        k(&["get", "deploy", "web", "-o", "jsonpath={.spec.replicas}"]).await,
-        "3"
-    );
-    assert!(k(&["get", "svc", "-o", "wide"]).await.contains("app=web"));
-    assert!(k(&["scale", "deployment/web", "--replicas=5"]).await.contains("scaled"));
-    assert!(k(&["label", "deployment", "web", "x=y"]).await.contains("labeled"));
-    assert!(k(&["annotate", "deployment", "web", "x=y"]).await.contains("annotated"));
-    assert!(
-        k(&["set", "image", "deployment/web", "c=busybox:2"])
-            .await
-            .contains("image updated")
-    );
-    assert!(k(&["describe", "deployment", "web"]).await.contains("busybox:2"));
-    assert!(k(&["explain", "deployment.spec.replicas"]).await.contains("<integer>"));
-    assert_eq!(k(&["auth", "can-i", "create", "pods"]).await, "yes\n");
-    assert!(
-        k(&["create", "deployment", "other", "--image=busybox"])
-            .await
-            .contains("created")
-    );
-    assert!(k(&["get", "all"]).await.contains("deployment.apps/other"));
-    let dry = k(&[
-        "create",
-        "configmap",
-        "dry",
-        "--from-literal=a=b",
-        "--dry-run=server",
-        "-o",
-        "yaml",
-    ])
-    .await;
-    assert!(dry.contains("uid:"), "{dry}");
-    assert!(
-        k(&[
-            "patch",
-            "cm",
-            "settings",
-            "--type=merge",
-            "-p",
-            "{\"data\":{\"b\":\"2\"}}"
-        ])
-        .await
-        .contains("patched")
-    );
-    assert!(
-        k(&["run", "p", "--image=busybox", "--restart=Never"])
-            .await
-            .contains("pod/p created")
-    );
-    assert!(k(&["delete", "pod", "p"]).await.contains("deleted"));
-    assert!(
-        k(&["delete", "deployment", "web", "--cascade=background"])
-            .await
-            .contains("deleted")
-    );
-    assert!(k(&["create", "token", "default"]).await.starts_with("ey"));
-    assert!(k(&["cluster-info"]).await.contains("is running at"));
+    assert_eq!(k("get deploy web -o jsonpath={.spec.replicas}").await, "3");
+    assert_eq!(k("auth can-i create pods").await, "yes\n");
+    for (line, expected) in [
+        ("get svc -o wide", "app=web"),
+        ("scale deployment/web --replicas=5", "scaled"),
+        ("label deployment web x=y", "labeled"),
+        ("annotate deployment web x=y", "annotated"),
+        ("set image deployment/web c=busybox:2", "image updated"),
+        ("describe deployment web", "busybox:2"),
+        ("explain deployment.spec.replicas", "<integer>"),
+        ("create deployment other --image=busybox", "created"),
+        ("get all", "deployment.apps/other"),
+        (
+            "create configmap dry --from-literal=a=b --dry-run=server -o yaml",
+            "uid:",
+        ),
+        (r#"patch cm settings --type=merge -p {"data":{"b":"2"}}"#, "patched"),
+        ("run p --image=busybox --restart=Never", "pod/p created"),
+        ("delete pod p", "deleted"),
+        ("delete deployment web --cascade=background", "deleted"),
+        ("cluster-info", "is running at"),
+    ] {
+        let output = k(line).await;
+        assert!(output.contains(expected), "kubectl {line}: {output}");
+    }
+    assert!(k("create token default").await.starts_with("ey"));
 }

@@ -8,23 +8,18 @@ async fn finalizers_hold_an_object() {
     let admin = c.admin();
     let mut object = config_map("held", json!({}));
     object["metadata"]["finalizers"] = json!(["example.com/hold"]);
-    admin.post(CONFIG_MAPS, object).await.ok();
+    admin.create(CONFIG_MAPS, object).await;
     let path = format!("{CONFIG_MAPS}/held");
     let going = admin.delete(&path).await.ok();
     assert!(going["metadata"]["deletionTimestamp"].is_string());
     assert!(admin.get(&path).await.ok()["metadata"]["deletionTimestamp"].is_string());
-    admin
-        .patch(&path, "merge", json!({"metadata": {"finalizers": null}}))
-        .await
-        .ok();
+    admin.merge(&path, json!({"metadata": {"finalizers": null}})).await;
     assert_eq!(admin.get(&path).await.err().0, 404);
-    admin.post(CONFIG_MAPS, config_map("free", json!({}))).await.ok();
+    admin.create(CONFIG_MAPS, config_map("free", json!({}))).await;
     let gone = admin.delete(&format!("{CONFIG_MAPS}/free")).await.ok();
     assert_eq!((&gone["kind"], &gone["status"]), (&json!("Status"), &json!("Success")));
-    assert_eq!(
-        (&gone["details"]["name"], &gone["details"]["kind"]),
-        (&json!("free"), &json!("configmaps"))
-    );
+    assert_eq!(gone["details"]["name"], "free");
+    assert_eq!(gone["details"]["kind"], "configmaps");
 }
 
 #[tokio::test]
@@ -32,39 +27,30 @@ async fn propagation_becomes_finalizers_and_preconditions_hold() {
     let c = Cluster::start().await;
     let admin = c.admin();
     for (name, policy, finalizer) in [("f", "Foreground", "foregroundDeletion"), ("o", "Orphan", "orphan")] {
-        admin.post(DEPLOYMENTS, deployment(name, 1)).await.ok();
+        admin.create(DEPLOYMENTS, deployment(name, 1)).await;
         let path = format!("{DEPLOYMENTS}/{name}");
-        let body = json!({"kind": "DeleteOptions", "apiVersion": "v1", "propagationPolicy": policy}).to_string();
-        let typed = [("content-type", "application/json")];
-        let going = admin.send(http::Method::DELETE, &path, &typed, body.into()).await.ok();
+        let options = json!({"kind": "DeleteOptions",  "apiVersion": "v1", "propagationPolicy": policy});
+        let going = admin.delete_with(&path, options).await.ok();
         assert_eq!(going["metadata"]["finalizers"], json!([finalizer]));
     }
-    admin.post(CONFIG_MAPS, config_map("a", json!({}))).await.ok();
-    let body = json!({"preconditions": {"uid": "other"}}).to_string();
-    let typed = [("content-type", "application/json")];
-    let answer = admin
-        .send(http::Method::DELETE, &format!("{CONFIG_MAPS}/a"), &typed, body.into())
-        .await;
-    let (code, message) = answer.err();
-    assert_eq!(code, 409);
-    assert!(
-        message.contains("the UID in the precondition (other) does not match"),
-        "{message}"
-    );
+    admin.create(CONFIG_MAPS, config_map("a", json!({}))).await;
+    let options = json!({"preconditions": {"uid": "other"}});
+    let answer = admin.delete_with(&format!("{CONFIG_MAPS}/a"), options).await;
+    answer.assert_refused(409, "the UID in the precondition (other) does not match");
 }
 
 #[tokio::test]
 async fn pods_end_gracefully_once_they_run() {
     let c = Cluster::start().await;
     let admin = c.admin();
-    admin.post(PODS, pod("new", json!({}))).await.ok();
+    admin.create(PODS, pod("new", json!({}))).await;
     admin.delete(&format!("{PODS}/new")).await.ok();
     assert_eq!(
         admin.get(&format!("{PODS}/new")).await.err().0,
         404,
         "a pod without node goes at once"
     );
-    admin.post(PODS, pod("run", json!({}))).await.ok();
+    admin.create(PODS, pod("run", json!({}))).await;
     let binding = json!({
         "apiVersion": "v1", "kind": "Binding", "metadata": {"name": "run"},
         "target": {"apiVersion": "v1", "kind": "Node", "name": "n1"},
@@ -95,12 +81,12 @@ async fn a_condition_keeps_its_time_unless_its_status_changes() {
     let admin = c.admin();
     for (name, status) in [("a", "True"), ("b", "False")] {
         let path = format!("{PODS}/{name}");
-        admin.post(PODS, pod(name, json!({}))).await.ok();
+        admin.create(PODS, pod(name, json!({}))).await;
         let condition = json!({"type": "PodScheduled", "status": status, "lastTransitionTime": LONG_AGO});
         let patch = json!({"status": {"conditions": [condition]}});
-        admin.patch(&format!("{path}/status"), "merge", patch).await.ok();
+        admin.merge(&format!("{path}/status"), patch).await;
         let binding = json!({"metadata": {"name": name}, "target": {"name": "n1"}});
-        admin.post(&format!("{path}/binding"), binding).await.ok();
+        admin.create(&format!("{path}/binding"), binding).await;
         let since = &admin.get(&path).await.ok()["status"]["conditions"][0]["lastTransitionTime"];
         assert_eq!(since == LONG_AGO, status == "True", "{status}");
     }
@@ -128,7 +114,7 @@ async fn a_collection_is_deleted_by_selector() {
     for (name, app) in [("a", "x"), ("b", "x"), ("c", "y")] {
         let mut o = config_map(name, json!({}));
         o["metadata"]["labels"] = json!({"app": app});
-        admin.post(CONFIG_MAPS, o).await.ok();
+        admin.create(CONFIG_MAPS, o).await;
     }
     admin.delete(&format!("{CONFIG_MAPS}?labelSelector=app%3Dx")).await.ok();
     assert_eq!(admin.get(&format!("{CONFIG_MAPS}/a")).await.code, 404);
@@ -140,25 +126,18 @@ async fn a_namespace_ends_when_it_is_finalized() {
     let c = Cluster::start().await;
     let admin = c.admin();
     let made = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "n"}});
-    let made = admin.post("/api/v1/namespaces", made).await.ok();
+    let made = admin.create("/api/v1/namespaces", made).await;
     assert_eq!(made["spec"]["finalizers"], json!(["kubernetes"]));
-    assert_eq!(
-        (
-            &made["status"]["phase"],
-            &made["metadata"]["labels"]["kubernetes.io/metadata.name"]
-        ),
-        (&json!("Active"), &json!("n"))
-    );
+    assert_eq!(made["status"]["phase"], "Active");
+    assert_eq!(made["metadata"]["labels"]["kubernetes.io/metadata.name"], "n");
     let mut going = admin.delete("/api/v1/namespaces/n").await.ok();
     assert_eq!(going["status"]["phase"], "Terminating");
-    let (code, message) = admin
+    let answer = admin
         .post("/api/v1/namespaces/n/configmaps", config_map("a", json!({})))
-        .await
-        .err();
-    assert_eq!(code, 403);
-    assert!(
-        message.contains("unable to create new content in namespace n because it is being terminated"),
-        "{message}"
+        .await;
+    answer.assert_refused(
+        403,
+        "unable to create new content in namespace n because it is being terminated",
     );
     going["spec"]["finalizers"] = json!([]);
     admin.put("/api/v1/namespaces/n/finalize", going).await.ok();
@@ -168,17 +147,11 @@ async fn a_namespace_ends_when_it_is_finalized() {
 #[tokio::test]
 async fn nothing_is_lost_by_a_restart() {
     let c = Cluster::start().await;
-    let before = c.admin().post(DEPLOYMENTS, deployment("web", 1)).await.ok();
+    let before = c.admin().create(DEPLOYMENTS, deployment("web", 1)).await;
     let c = Cluster::start_in(c.stop().await).await;
     assert_eq!(c.admin().get(&format!("{DEPLOYMENTS}/web")).await.ok(), before);
     let list = c.admin().get(DEPLOYMENTS).await.ok();
-    let version = |v: &Value| {
-        v["metadata"]["resourceVersion"]
-            .as_str()
-            .unwrap()
-            .parse::<u64>()
-            .unwrap()
-    };
+    let version = |v: &Value| keelson_machinery::meta::resource_version(v).parse::<u64>().unwrap();
     assert!(version(&list) >= version(&before));
 }
 
@@ -186,8 +159,7 @@ async fn nothing_is_lost_by_a_restart() {
 async fn nobody_may_what_no_role_allows() {
     let c = Cluster::start().await;
     let nobody = c.user("jane", &["system:authenticated"]);
-    let (code, message) = nobody.get(PODS).await.err();
-    assert_eq!(code, 403);
+    let message = nobody.get(PODS).await.refusal(403);
     assert_eq!(
         message,
         "pods is forbidden: User \"jane\" cannot list resource \"pods\" in API group \"\" in the namespace \"default\""
@@ -196,8 +168,8 @@ async fn nobody_may_what_no_role_allows() {
     let review = json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview",
         "spec": {"resourceAttributes": {"verb": "list", "resource": "pods", "namespace": "default"}}});
     let path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
-    assert_eq!(nobody.post(path, review.clone()).await.ok()["status"]["allowed"], false);
-    assert_eq!(c.admin().post(path, review).await.ok()["status"]["allowed"], true);
+    assert_eq!(nobody.create(path, review.clone()).await["status"]["allowed"], false);
+    assert_eq!(c.admin().create(path, review).await["status"]["allowed"], true);
 }
 
 #[tokio::test]
@@ -214,7 +186,7 @@ async fn jobs_and_replication_controllers_orphan_their_pods_by_default() {
     ] {
         for name in ["silent", "told"] {
             let object = json!({"metadata": {"name": name}, "spec": {"template": template(policy)}});
-            admin.post(path, object).await.ok();
+            admin.create(path, object).await;
         }
         let answer = admin.delete(&format!("{path}/silent")).await;
         assert_eq!(crate::harness::warnings(&answer).len(), warned, "{path}");

@@ -1,21 +1,13 @@
 //! Lists and watches.
-use super::harness::Cluster;
+use super::harness::{Cluster, names};
 use super::*;
 
 async fn fill(admin: &harness::User, n: usize) -> Vec<String> {
     let names: Vec<String> = (0..n).map(|i| format!("cm-{i:02}")).collect();
     for name in &names {
-        admin.post(CONFIG_MAPS, config_map(name, json!({"n": name}))).await.ok();
+        admin.create(CONFIG_MAPS, config_map(name, json!({"n": name}))).await;
     }
     names
-}
-
-fn names(list: &Value) -> Vec<String> {
-    let items = list["items"].as_array().unwrap();
-    items
-        .iter()
-        .map(|i| i["metadata"]["name"].as_str().unwrap().to_owned())
-        .collect()
 }
 
 #[tokio::test]
@@ -27,13 +19,11 @@ async fn a_list_in_pages_is_the_list() {
     let (mut got, mut token, mut pages) = (Vec::new(), String::new(), 0);
     loop {
         let page = admin.get(&format!("{path}&continue={token}")).await.ok();
-        assert_eq!(
-            (&page["kind"], &page["apiVersion"]),
-            (&json!("ConfigMapList"), &json!("v1"))
-        );
+        assert_eq!(page["kind"], "ConfigMapList");
+        assert_eq!(page["apiVersion"], "v1");
         assert!(page["items"][0]["kind"].is_null());
         assert!(page["items"][0]["metadata"]["resourceVersion"].is_string());
-        got.extend(names(&page));
+        got.extend(names(&page).into_iter().map(str::to_owned));
         pages += 1;
         match page["metadata"]["continue"].as_str() {
             Some(t) => token = t.to_owned(),
@@ -60,10 +50,10 @@ async fn a_watch_tells_what_happens() {
     let mut old = admin
         .watch(&format!("/api/v1/watch/namespaces/default/pods/a?resourceVersion={rv}"))
         .await;
-    admin.post(PODS, pod("a", json!({"app": "x"}))).await.ok();
-    admin.post(PODS, pod("b", json!({"app": "y"}))).await.ok();
+    admin.create(PODS, pod("a", json!({"app": "x"}))).await;
+    admin.create(PODS, pod("b", json!({"app": "y"}))).await;
     let relabel = json!({"metadata": {"labels": {"app": "y"}}});
-    admin.patch(&format!("{PODS}/a"), "merge", relabel).await.ok();
+    admin.merge(&format!("{PODS}/a"), relabel).await;
     admin.delete(&format!("{PODS}/a?gracePeriodSeconds=0")).await.ok();
     for expected in ["ADDED a", "ADDED b", "MODIFIED a", "DELETED a"] {
         assert_eq!(all.told().await, expected);
@@ -80,7 +70,7 @@ async fn a_watch_tells_what_happens() {
 async fn a_watch_list_ends_its_initial_events() {
     let c = Cluster::start().await;
     let admin = c.admin();
-    admin.post(PODS, pod("a", json!({}))).await.ok();
+    admin.create(PODS, pod("a", json!({}))).await;
     let query = "watch=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true";
     let mut w = admin.watch(&format!("{PODS}?{query}")).await;
     assert_eq!(w.told().await, "ADDED a");
@@ -91,7 +81,7 @@ async fn a_watch_list_ends_its_initial_events() {
         end["object"]["metadata"]["annotations"]["k8s.io/initial-events-end"],
         "true"
     );
-    admin.post(PODS, pod("b", json!({}))).await.ok();
+    admin.create(PODS, pod("b", json!({}))).await;
     assert_eq!(w.told().await, "ADDED b");
     let wrong = admin.get(&format!("{PODS}?watch=true&sendInitialEvents=true")).await;
     assert_eq!(wrong.code, 422);
@@ -106,15 +96,13 @@ async fn an_old_revision_is_gone() {
         .watch(&format!("{DEPLOYMENTS}?watch=true&resourceVersion=1"))
         .await;
     let e = w.next().await;
-    assert_eq!(
-        (&e["type"], &e["object"]["code"], &e["object"]["reason"]),
-        (&json!("ERROR"), &json!(410), &json!("Expired"))
-    );
-    let (code, message) = admin
+    assert_eq!(e["type"], "ERROR");
+    assert_eq!(e["object"]["code"], 410);
+    assert_eq!(e["object"]["reason"], "Expired");
+    let message = admin
         .get(&format!("{PODS}?resourceVersion=999999999&resourceVersionMatch=Exact"))
         .await
-        .err();
-    assert_eq!(code, 504, "{message}");
+        .refusal(504);
     assert!(
         message.starts_with("Timeout: Too large resource version: 999999999, current: "),
         "{message}"
@@ -128,18 +116,19 @@ async fn field_selectors() {
     for (name, node) in [("a", "n1"), ("b", "n2")] {
         let mut p = pod(name, json!({}));
         p["spec"]["nodeName"] = node.into();
-        admin.post(PODS, p).await.ok();
+        admin.create(PODS, p).await;
     }
     let by = |s: &str| format!("/api/v1/pods?fieldSelector={}", s.replace('=', "%3D"));
     assert_eq!(names(&admin.get(&by("spec.nodeName=n1")).await.ok()), ["a"]);
     assert_eq!(names(&admin.get(&by("spec.nodeName!=n1")).await.ok()), ["b"]);
     assert_eq!(names(&admin.get(&by("metadata.name=b")).await.ok()), ["b"]);
     assert_eq!(names(&admin.get(&by("status.phase=Pending")).await.ok()), ["a", "b"]);
-    let (code, message) = admin.get(&by("spec.what=1")).await.err();
-    assert_eq!(code, 400);
+    let message = admin.get(&by("spec.what=1")).await.refusal(400);
     assert_eq!(message, "field label not supported: spec.what");
-    let (code, message) = admin.get("/api/v1/configmaps?fieldSelector=data.k%3Dv").await.err();
-    assert_eq!(code, 400);
+    let message = admin
+        .get("/api/v1/configmaps?fieldSelector=data.k%3Dv")
+        .await
+        .refusal(400);
     assert_eq!(
         message,
         "\"data.k\" is not a known field selector: only \"metadata.name\", \"metadata.namespace\""
@@ -151,7 +140,7 @@ async fn events_are_one_kind_in_two_groups() {
     let c = Cluster::start().await;
     let admin = c.admin();
     let made = admin
-        .post(
+        .create(
             "/apis/events.k8s.io/v1/namespaces/default/events",
             json!({
                 "apiVersion": "events.k8s.io/v1", "kind": "Event", "metadata": {"name": "e"},
@@ -160,28 +149,16 @@ async fn events_are_one_kind_in_two_groups() {
                 "regarding": {"kind": "Pod", "name": "a", "namespace": "default"},
             }),
         )
-        .await
-        .ok();
+        .await;
     assert_eq!(made["note"], "hello");
     let core = admin.get("/api/v1/namespaces/default/events/e").await.ok();
-    assert_eq!(
-        (&core["message"], &core["involvedObject"]["name"]),
-        (&json!("hello"), &json!("a"))
-    );
+    assert_eq!(core["message"], "hello");
+    assert_eq!(core["involvedObject"]["name"], "a");
     assert_eq!(core["reportingComponent"], "sched");
     let selector = "fieldSelector=involvedObject.name%3Da,source%3Dsched";
-    assert_eq!(
-        names(
-            &admin
-                .get(&format!("/api/v1/namespaces/default/events?{selector}"))
-                .await
-                .ok()
-        ),
-        ["e"]
-    );
+    let selected = format!("/api/v1/namespaces/default/events?{selector}");
+    assert_eq!(names(&admin.get(&selected).await.ok()), ["e"]);
     let list = admin.get("/apis/events.k8s.io/v1/events").await.ok();
-    assert_eq!(
-        (&list["kind"], &list["items"][0]["regarding"]["name"]),
-        (&json!("EventList"), &json!("a"))
-    );
+    assert_eq!(list["kind"], "EventList");
+    assert_eq!(list["items"][0]["regarding"]["name"], "a");
 }

@@ -26,6 +26,7 @@ mod filters;
 mod forms;
 mod generated;
 mod harness;
+mod https;
 mod identity_mocks;
 mod kms_plugin;
 mod kubectl;
@@ -67,6 +68,24 @@ fn pod(name: &str, labels: Value) -> Value {
     })
 }
 
+/// An object of the core group that has only a name.
+fn named(kind: &str, name: &str) -> Value {
+    json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": name}})
+}
+
+/// The definition of a kind of `example.com/v1`.
+fn definition_of(kind: &str, scope: &str, schema: Value) -> Value {
+    let plural = format!("{}s", kind.to_lowercase());
+    json!({
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+        "metadata": {"name": format!("{plural}.example.com")},
+        "spec": {
+            "group": "example.com", "scope": scope, "names": {"plural": plural, "kind": kind},
+            "versions": [{"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}}],
+        },
+    })
+}
+
 fn config_map(name: &str, data: Value) -> Value {
     json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data})
 }
@@ -86,6 +105,9 @@ fn deployment(name: &str, replicas: i64) -> Value {
     })
 }
 
+const NAMESPACES: &str = "/api/v1/namespaces";
+const ACCOUNTS: &str = "/api/v1/namespaces/default/serviceaccounts";
+const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const PODS: &str = "/api/v1/namespaces/default/pods";
 const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/default/deployments";

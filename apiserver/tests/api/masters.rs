@@ -4,11 +4,8 @@ use super::harness::{Cluster, Store, User, WAIT_MAX, until};
 use super::*;
 use http_body_util::BodyExt;
 use keelson_apiserver::Server;
-use keelson_client::config::{Auth, Config, Source};
-use keelson_client::net::NetTransport;
 use keelson_client::transport::{BoxError, empty};
-use std::net::{SocketAddr, TcpListener};
-use std::sync::Arc;
+use std::net::TcpListener;
 use std::time::Duration;
 
 pub async fn await_endpoints(user: &User, wanted: &[&str]) {
@@ -31,11 +28,11 @@ pub async fn await_endpoints(user: &User, wanted: &[&str]) {
 async fn the_endpoints_follow_the_leases() {
     let c = Cluster::start_with(tempfile::tempdir().unwrap(), Store::Remote, |_| {}).await;
     let start = async |host: u8, ttl_seconds: Option<u64>| {
-        let started = c.server_with(c.storage(), |options| {
+        c.second_server_with(|options| {
             options.advertise = ([192, 0, 2, host], 6443).into();
             options.master_lease_ttl = ttl_seconds.map(Duration::from_secs);
-        });
-        started.await.unwrap()
+        })
+        .await
     };
     let (stopping, lost, _unlisted) = tokio::join!(start(2, Some(600)), start(3, Some(2)), start(4, None));
     await_endpoints(&c.admin(), &["192.0.2.1", "192.0.2.2", "192.0.2.3"]).await;
@@ -62,23 +59,12 @@ async fn servers_start_together_on_an_empty_store() {
     admin.get(&format!("{}/10.96.0.1", allocation::ADDRESSES)).await.ok();
 }
 
-fn admin_at(c: &Cluster, address: SocketAddr) -> User {
-    let file = |name| Source::File(c.dir.path().join(name));
-    let mut config = Config::new(format!("https://{address}"));
-    config.ca = Some(file("ca.pem"));
-    config.auth = Auth::ClientCertificate {
-        certificate: file("admin.pem"),
-        key: file("admin.key"),
-    };
-    User(Arc::new(NetTransport::new(config).unwrap()))
-}
-
 #[tokio::test]
 async fn a_server_finishes_its_requests_and_hands_its_listener_over() {
     let (c, listener) = (Cluster::start().await, TcpListener::bind("127.0.0.1:0").unwrap());
     let start = || Server::start_on(c.options.clone(), c.storage(), listener.try_clone().unwrap());
     let first = start().await.unwrap();
-    let client = admin_at(&c, first.local_addr());
+    let client = User::remote_admin(c.dir.path(), first.local_addr());
     let watch = http::Request::get(format!("{PODS}?watch=1")).body(empty()).unwrap();
     let watch = client.0.send(watch).await.unwrap().into_body();
     // The body of this request arrives only after the drain has ended the watch.
@@ -92,7 +78,7 @@ async fn a_server_finishes_its_requests_and_hands_its_listener_over() {
         .send(slow.body(http_body_util::StreamBody::new(body).boxed()).unwrap());
     let drain = async {
         until("the request is in flight", async || {
-            let page = String::from_utf8(client.get("/metrics").await.body).unwrap();
+            let page = client.metrics().await;
             page.contains("apiserver_current_inflight_requests{request_kind=\"mutating\"} 1")
         })
         .await;
@@ -101,7 +87,10 @@ async fn a_server_finishes_its_requests_and_hands_its_listener_over() {
     let (answer, ()) = tokio::join!(tokio::time::timeout(WAIT_MAX, slow), drain);
     assert_eq!(answer.unwrap().unwrap().status(), 201);
 
-    let (waiting, path) = (admin_at(&c, first.local_addr()), format!("{CONFIG_MAPS}/slow"));
+    let (waiting, path) = (
+        User::remote_admin(c.dir.path(), first.local_addr()),
+        format!("{CONFIG_MAPS}/slow"),
+    );
     let (answer, _second) = tokio::join!(waiting.get(&path), start());
     answer.ok();
 }

@@ -6,7 +6,7 @@ use super::*;
 async fn requests_are_counted_under_upstreams_labels() {
     let c = Cluster::start().await;
     let admin = c.admin();
-    admin.post(CONFIG_MAPS, config_map("a", json!({}))).await.ok();
+    admin.create(CONFIG_MAPS, config_map("a", json!({}))).await;
     admin.get(CONFIG_MAPS).await.ok();
     for missing in [
         &format!("{CONFIG_MAPS}/b"),

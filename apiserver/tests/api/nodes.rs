@@ -17,7 +17,7 @@ fn with_secret(name: &str) -> Value {
 async fn bind(admin: &User, pod: &str, node: &str) {
     let binding = json!({"apiVersion": "v1", "kind": "Binding", "metadata": {"name": pod},
         "target": {"kind": "Node", "name": node}});
-    admin.post(&format!("{PODS}/{pod}/binding"), binding).await.ok();
+    admin.create(&format!("{PODS}/{pod}/binding"), binding).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -28,8 +28,8 @@ async fn a_kubelet_reads_at_once_what_its_pods_name_and_nothing_else() {
     let other = c.second_server().await;
     for i in 0..10 {
         let name = format!("s{i}");
-        admin.post(SECRETS, secret(&name)).await.ok();
-        admin.post(PODS, with_secret(&name)).await.ok();
+        admin.create(SECRETS, secret(&name)).await;
+        admin.create(PODS, with_secret(&name)).await;
         let (path, server) = (format!("{SECRETS}/{name}"), if i % 2 == 0 { &c.server } else { &other });
         let (one, two) = (node_of(server, "n1"), node_of(server, "n2"));
         assert_eq!(one.get(&path).await.code, 403, "before the binding");
@@ -39,8 +39,7 @@ async fn a_kubelet_reads_at_once_what_its_pods_name_and_nothing_else() {
             "dg==",
             "right after the binding"
         );
-        let (code, message) = two.get(&path).await.err();
-        assert_eq!(code, 403);
+        let message = two.get(&path).await.refusal(403);
         assert_eq!(
             message,
             format!(
@@ -63,12 +62,7 @@ async fn a_kubelet_reads_at_once_what_its_pods_name_and_nothing_else() {
     assert_eq!(one.get("/api/v1/nodes").await.err().0, 403);
     // With its pod goes the right.
     admin.delete(&format!("{PODS}/s0?gracePeriodSeconds=0")).await.ok();
-    let gone = async {
-        while one.get(&format!("{SECRETS}/s0")).await.code != 403 {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(harness::WAIT_MAX, gone).await.unwrap();
+    one.until_code(&format!("{SECRETS}/s0"), 403).await;
     other.shutdown().await;
 }
 
@@ -82,49 +76,30 @@ async fn a_kubelet_writes_only_what_is_its_own() {
     let why = "nodes \"n2\" is forbidden: node \"n1\" is not allowed to modify node \"n2\"";
     assert_eq!(refused, (403, why.into()));
     let master = json!({"node-role.kubernetes.io/control-plane": ""});
-    let (code, message) = one.post(nodes, node("n1", master.clone())).await.err();
-    assert_eq!(code, 403);
+    let message = one.post(nodes, node("n1", master.clone())).await.refusal(403);
     assert!(
         message.ends_with("set the following labels: node-role.kubernetes.io/control-plane"),
         "{message}"
     );
-    one.post(nodes, node("n1", json!({"kubernetes.io/hostname": "n1"})))
-        .await
-        .ok();
+    one.create(nodes, node("n1", json!({"kubernetes.io/hostname": "n1"})))
+        .await;
     let own = format!("{nodes}/n1");
     let labelled = one.patch(&own, "merge", json!({"metadata": {"labels": master}}));
     assert_eq!(labelled.await.err().0, 403);
     let untaint = one.patch(&own, "merge", json!({"spec": {"taints": null}}));
-    assert_eq!(
-        untaint.await.err(),
-        (
-            403,
-            "nodes \"n1\" is forbidden: node \"n1\" is not allowed to modify taints".into()
-        )
-    );
-    one.patch(
-        &format!("{nodes}/n1/status"),
-        "merge",
-        json!({"status": {"phase": "Running"}}),
-    )
-    .await
-    .ok();
+    let why = "nodes \"n1\" is forbidden: node \"n1\" is not allowed to modify taints";
+    assert_eq!(untaint.await.refusal(403), why);
+    one.merge(&format!("{nodes}/n1/status"), json!({"status": {"phase": "Running"}}))
+        .await;
 
     for (name, on) in [("mine", "n1"), ("other", "n2")] {
-        admin.post(PODS, pod(name, json!({}))).await.ok();
+        admin.create(PODS, pod(name, json!({}))).await;
         bind(&admin, name, on).await;
     }
     let status = json!({"status": {"phase": "Running"}});
-    one.patch(&format!("{PODS}/mine/status"), "merge", status.clone())
-        .await
-        .ok();
-    assert_eq!(
-        one.patch(&format!("{PODS}/other/status"), "merge", status)
-            .await
-            .err()
-            .0,
-        403
-    );
+    one.merge(&format!("{PODS}/mine/status"), status.clone()).await;
+    let foreign = one.patch(&format!("{PODS}/other/status"), "merge", status).await;
+    assert_eq!(foreign.code, 403);
     let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "other"}});
     let evicted = one.post(&format!("{PODS}/other/eviction"), eviction).await.err();
     let why = "pods \"other\" is forbidden: node n1 can only evict pods with spec.nodeName set to itself";
@@ -141,7 +116,7 @@ async fn a_kubelet_writes_only_what_is_its_own() {
     let lease =
         |name: &str| json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": name}});
     let leases = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
-    one.post(leases, lease("n1")).await.ok();
+    one.create(leases, lease("n1")).await;
     assert_eq!(one.post(leases, lease("n2")).await.err().0, 403);
     one.delete(&format!("{PODS}/mine?gracePeriodSeconds=0")).await.ok();
 }
@@ -152,17 +127,15 @@ async fn a_kubelet_gets_tokens_for_its_pods_only() {
     let admin = c.admin();
     let mut uids = Vec::new();
     for (name, on) in [("mine", "n1"), ("other", "n2")] {
-        let made = admin.post(PODS, pod(name, json!({}))).await.ok();
+        let made = admin.create(PODS, pod(name, json!({}))).await;
         uids.push(made["metadata"]["uid"].clone());
         bind(&admin, name, on).await;
     }
     let one = c.node("n1");
-    let accounts = "/api/v1/namespaces/default/serviceaccounts";
-    let account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "root"}});
-    admin.post(accounts, account).await.ok();
+    admin.create(ACCOUNTS, named("ServiceAccount", "root")).await;
     let ask = |account: &str, spec: Value| {
         let request = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": spec});
-        let (one, path) = (one.clone(), format!("{accounts}/{account}/token"));
+        let (one, path) = (one.clone(), format!("{ACCOUNTS}/{account}/token"));
         async move { one.post(&path, request).await }
     };
     let bound = |pod: &str, uid: &Value, audiences: Value| {
@@ -198,8 +171,6 @@ async fn a_kubelet_gets_tokens_for_its_pods_only() {
             "audience \"vault\" not found in pod spec volume",
         ),
     ] {
-        let (code, message) = ask(account, spec).await.err();
-        assert_eq!(code, 403, "{message}");
-        assert!(message.contains(why), "{message}");
+        ask(account, spec).await.assert_refused(403, why);
     }
 }

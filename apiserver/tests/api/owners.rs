@@ -3,7 +3,6 @@ use super::alike::{Kind, kinds};
 use super::harness::{Answer, Cluster, User};
 use super::peer::Peer;
 use super::*;
-use http::Method;
 
 /// The entries of `managedFields` by manager, without their times, and without those of controllers within the server,
 /// which come when they come.
@@ -29,18 +28,13 @@ fn owners(answer: &Answer) -> Value {
 
 async fn apply(user: &User, path: &str, manager: &str, object: &Value) -> Answer {
     let path = format!("{path}?fieldManager={manager}&force=true&dryRun=All");
-    let headers = [
-        ("content-type", "application/apply-patch+yaml"),
-        ("accept", "application/json"),
-    ];
-    user.send(Method::PATCH, &path, &headers, object.to_string().into())
-        .await
+    user.apply(&path, object).await
 }
 
 /// What a user sees of one kind: after a create, an apply that creates, an apply over what is there, and one of its
 /// status.
 async fn told(user: &User, kind: &Kind) -> Vec<(&'static str, Value)> {
-    let one = format!("{}/{}", kind.path, kind.object["metadata"]["name"].as_str().unwrap());
+    let one = kind.object_path();
     let mut all = vec![("applied anew", owners(&apply(user, &one, "first", &kind.object).await))];
     let path = format!("{}?fieldManager=maker", kind.path);
     all.push(("created", owners(&user.post(&path, kind.object.clone()).await)));
@@ -66,11 +60,7 @@ async fn told(user: &User, kind: &Kind) -> Vec<(&'static str, Value)> {
 async fn fields_are_owned_as_upstream_has_it() {
     let c = Cluster::start().await;
     let peer = Peer::start(&c).await;
-    let account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}});
-    peer.admin
-        .post("/api/v1/namespaces/default/serviceaccounts", account)
-        .await
-        .ok();
+    peer.admin.create(ACCOUNTS, named("ServiceAccount", "default")).await;
     let (admin, mut compared, mut wrong) = (c.admin(), 0, Vec::new());
     for kind in kinds() {
         let (ours, theirs) = tokio::join!(told(&admin, &kind), told(&peer.admin, &kind));

@@ -1,12 +1,9 @@
 //! The stock kube-apiserver, on a store of ours that listens, to be asked what our server is asked.
-use super::harness::{Cluster, User, write};
-use keelson_client::config::{Auth, Config, Source};
-use keelson_client::net::NetTransport;
+use super::harness::{Cluster, Store, User, store_options, write};
 use rcgen::KeyPair;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// From the start until it serves, on a busy machine.
@@ -68,9 +65,7 @@ impl Peer {
     /// The same with further flags.
     pub async fn start_with(ours: &Cluster, more: &[String]) -> Peer {
         let dir = tempfile::tempdir().unwrap();
-        let mut options = keelson_kvstore::Options::new("peer", dir.path().join("store"));
-        options.cache_bytes = 1 << 20;
-        let options = options.serve_at((Ipv4Addr::LOCALHOST, 0).into(), None);
+        let options = store_options(&dir.path().join("store"), Store::Remote);
         let store = keelson_kvstore::Server::start(options).await.unwrap();
         let endpoint = format!("http://{}", store.client_addr().unwrap());
         let mut peer = Self::start_on(ours, dir, &endpoint, more).await;
@@ -96,18 +91,11 @@ impl Peer {
             .stderr(log)
             .spawn()
             .unwrap();
-        let mut config = Config::new(format!("https://127.0.0.1:{port}"));
-        config.ca = Some(Source::File(certificates.join("ca.pem")));
-        config.auth = Auth::ClientCertificate {
-            certificate: Source::File(certificates.join("admin.pem")),
-            key: Source::File(certificates.join("admin.key")),
-        };
-        let transport = Arc::new(NetTransport::new(config).unwrap());
         let mut peer = Peer {
             child,
             store: None,
             dir,
-            admin: User(transport),
+            admin: User::remote_admin(certificates, (Ipv4Addr::LOCALHOST, port).into()),
         };
         peer.wait().await;
         peer

@@ -2,8 +2,6 @@
 use super::harness::{Answer, Cluster, Store, User, until, warnings};
 use super::*;
 
-const NAMESPACES: &str = "/api/v1/namespaces";
-
 fn labelled(name: &str, labels: &[(&str, &str)]) -> Value {
     let labels: Value = labels
         .iter()
@@ -14,15 +12,14 @@ fn labelled(name: &str, labels: &[(&str, &str)]) -> Value {
 
 /// Creates a namespace that takes pods, and returns its path.
 pub async fn namespace(admin: &User, name: &str, labels: &[(&str, &str)]) -> String {
-    admin.post(NAMESPACES, labelled(name, labels)).await.ok();
+    admin.create(NAMESPACES, labelled(name, labels)).await;
     let path = format!("{NAMESPACES}/{name}");
     admin
-        .post(
+        .create(
             &format!("{path}/serviceaccounts"),
             json!({"metadata": {"name": "default"}}),
         )
-        .await
-        .ok();
+        .await;
     path
 }
 
@@ -120,23 +117,15 @@ async fn the_configuration_sets_defaults_and_exemptions() {
     let file = harness::write(dir.path(), "admission.json", &file.to_string());
     let c = Cluster::start_with(dir, Store::Embedded, |o| o.access.admission.read_file(&file).unwrap()).await;
     let (admin, mut pod) = (c.admin(), pod("a", json!({})));
-    assert!(
-        admin
-            .post(PODS, pod.clone())
-            .await
-            .err()
-            .1
-            .contains(r#"violates PodSecurity "restricted:v1.30""#)
-    );
+    let (_, message) = admin.post(PODS, pod.clone()).await.err();
+    assert!(message.contains(r#"violates PodSecurity "restricted:v1.30""#));
     c.user("root", &["system:masters"])
-        .post(&format!("{PODS}?dryRun=All"), pod.clone())
-        .await
-        .ok();
+        .create(&format!("{PODS}?dryRun=All"), pod.clone())
+        .await;
     for (name, labels) in [("free", &[][..]), ("lenient", &[("enforce", "baseline")])] {
         admin
-            .post(&(namespace(&admin, name, labels).await + "/pods"), pod.clone())
-            .await
-            .ok();
+            .create(&(namespace(&admin, name, labels).await + "/pods"), pod.clone())
+            .await;
     }
     let pinned = labelled("free", &[("enforce-version", "latest")]);
     let ignored = warnings(&admin.patch(&format!("{NAMESPACES}/free"), "merge", pinned).await);
@@ -150,12 +139,11 @@ async fn the_configuration_sets_defaults_and_exemptions() {
         assert_eq!((answer.code, warnings(&answer)), (200, vec![]), "{level}");
     }
     admin
-        .post(
+        .create(
             "/apis/node.k8s.io/v1/runtimeclasses",
             json!({"metadata": {"name": "vm"}, "handler": "vm"}),
         )
-        .await
-        .ok();
+        .await;
     pod["spec"]["runtimeClassName"] = "vm".into();
-    admin.post(PODS, pod).await.ok();
+    admin.create(PODS, pod).await;
 }

@@ -9,9 +9,8 @@ async fn enforce(admin: &User, name: &str, spec: Value) {
     for (plural, spec) in [("policies", spec), ("policybindings", binding)] {
         let path = format!("/apis/admissionregistration.k8s.io/v1/validatingadmission{plural}");
         admin
-            .post(&path, json!({"metadata": {"name": name}, "spec": spec}))
-            .await
-            .ok();
+            .create(&path, json!({"metadata": {"name": name}, "spec": spec}))
+            .await;
     }
 }
 
@@ -51,7 +50,7 @@ async fn checks_of_policies_are_counted_by_what_went_wrong() {
         let spec = json!({"matchConstraints": on_create("", "v1", "configmaps"), "validations": validations});
         enforce(&admin, &name, spec).await;
         admin.post(CONFIG_MAPS, config_map("a", json!({}))).await.err();
-        let metrics = String::from_utf8(admin.get("/metrics").await.body).unwrap();
+        let metrics = admin.metrics().await;
         let own = |line: &&str| line.contains("admission_policy_check_total{") && line.contains(&format!("\"{name}\""));
         let counted: Vec<_> = metrics.lines().filter(own).collect();
         assert!(
@@ -77,8 +76,8 @@ async fn a_policy_notes_each_value_once_in_the_audit_log() {
     enforce(&admin, "p", spec).await;
     let second = json!({"metadata": {"name": "q"}, "spec": {"policyName": "p", "validationActions": ["Audit"]}});
     let bindings = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings";
-    admin.post(bindings, second).await.ok();
-    admin.post(CONFIG_MAPS, config_map("noted", json!({}))).await.ok();
+    admin.create(bindings, second).await;
+    admin.create(CONFIG_MAPS, config_map("noted", json!({}))).await;
     let is_it = |event: &Value| event["objectRef"]["name"] == "noted" && event["stage"] == "ResponseComplete";
     let event = || audit::events(&log).into_iter().find(is_it);
     until("the request is logged", async || event().is_some()).await;

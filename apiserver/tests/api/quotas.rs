@@ -38,11 +38,10 @@ fn complete(namespace: &str, object: &Value, name: &str) -> (String, Value) {
 
 async fn create(user: &User, namespace: &str, object: &Value, name: &str) {
     let (path, object) = complete(namespace, object, name);
-    user.post(&path, object.clone()).await.ok();
+    user.create(&path, object.clone()).await;
     if let Some(status) = object.get("status") {
-        user.patch(&format!("{path}/{name}/status"), "merge", json!({"status": status}))
-            .await
-            .ok();
+        user.merge(&format!("{path}/{name}/status"), json!({"status": status}))
+            .await;
     }
 }
 
@@ -79,7 +78,7 @@ async fn quotas_and_limit_ranges_answer_as_upstream_does() {
         let namespace = format!("scene-{i}");
         for user in [&peer.admin, &ours] {
             let object = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}});
-            user.post("/api/v1/namespaces", object).await.ok();
+            user.create("/api/v1/namespaces", object).await;
             create(user, &namespace, &json!({"kind": "ServiceAccount"}), "default").await;
             for object in &scene.given {
                 create(user, &namespace, object, "old").await;
@@ -122,9 +121,8 @@ async fn two_servers_spend_a_quota_exactly_once() {
     // A consistent list brings the second server's cache up to date.
     users[1].get(QUOTAS).await.ok();
     users[0]
-        .post(&format!("{CONFIG_MAPS}?dryRun=All"), config_map("dry", json!({})))
-        .await
-        .ok();
+        .create(&format!("{CONFIG_MAPS}?dryRun=All"), config_map("dry", json!({})))
+        .await;
 
     let creates = (0..80).map(|i| users[i % 2].post(CONFIG_MAPS, config_map(&format!("c{i}"), json!({}))));
     let answers = join_all(creates).await;
@@ -139,5 +137,5 @@ async fn two_servers_spend_a_quota_exactly_once() {
     );
 
     users[0].delete(&format!("{QUOTAS}/tight")).await.ok();
-    users[1].post(CONFIG_MAPS, config_map("free", json!({}))).await.ok();
+    users[1].create(CONFIG_MAPS, config_map("free", json!({}))).await;
 }

@@ -39,8 +39,8 @@ async fn raw_json_keeps_its_bytes() {
                 body,
             )
             .await;
-        assert_eq!(made.code, 201, "{}", String::from_utf8_lossy(&made.body));
-        assert!(contains(&made.body, DATA), "{}", String::from_utf8_lossy(&made.body));
+        assert_eq!(made.code, 201, "{}", made.text());
+        assert!(contains(&made.body, DATA), "{}", made.text());
         assert_eq!(watch.told().await, format!("ADDED {name}"));
         let path = format!("{REVISIONS}/{name}");
         // A patch elsewhere leaves them alone, and so does one that changes nothing in them.
@@ -51,7 +51,7 @@ async fn raw_json_keeps_its_bytes() {
         }
         for accept in [JSON, PROTOBUF] {
             for path in [path.as_str(), REVISIONS] {
-                let read = admin.send(Method::GET, path, &[("accept", accept)], Vec::new()).await;
+                let read = admin.get_as(path, accept).await;
                 assert!(contains(&read.body, DATA), "{accept} {path}");
             }
         }
@@ -89,19 +89,11 @@ async fn fields_stand_in_the_order_of_go() {
 async fn what_go_forgets_changes_nothing() {
     let c = Cluster::start().await;
     let admin = c.admin();
-    let object = json!({
-        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": "as.example.com"},
-        "spec": {
-            "group": "example.com", "scope": "Namespaced", "names": {"plural": "as", "kind": "A"},
-            "preserveUnknownFields": false,
-            "versions": [{"name": "v1", "served": true, "storage": true,
-                "schema": {"openAPIV3Schema": {"type": "object"}}}],
-        },
-    });
+    let mut object = definition_of("A", "Namespaced", json!({"type": "object"}));
+    object["spec"]["preserveUnknownFields"] = false.into();
     let made = definitions::define(&admin, object.clone()).await;
-    let path = format!("{}/as.example.com", definitions::DEFINITIONS);
-    let patched = admin.patch(&path, "merge", json!({"spec": object["spec"]})).await.ok();
+    let path = format!("{DEFINITIONS}/as.example.com");
+    let patched = admin.merge(&path, json!({"spec": object["spec"]})).await;
     assert_eq!(patched["metadata"], made["metadata"]);
 }
 
@@ -117,10 +109,7 @@ async fn the_best_of_the_accepted_forms_is_sent() {
         ),
         ("application/json;q=0.5, application/yaml", "application/yaml"),
     ] {
-        let headers = [("accept", accept)];
-        let read = admin
-            .send(Method::GET, "/api/v1/namespaces/default", &headers, Vec::new())
-            .await;
+        let read = admin.get_as("/api/v1/namespaces/default", accept).await;
         assert_eq!(read.headers["content-type"], sent, "{accept}");
     }
 }
@@ -135,10 +124,9 @@ async fn a_deletion_that_waits_for_dependents_is_accepted() {
     ] {
         let mut object = config_map(name, json!({}));
         object["metadata"]["finalizers"] = json!(["example.com/wait"]);
-        admin.post(CONFIG_MAPS, object).await.ok();
+        admin.create(CONFIG_MAPS, object).await;
         let path = format!("{CONFIG_MAPS}/{name}");
-        let body = options.to_string().into();
-        let answer = admin.send(Method::DELETE, &path, &[("content-type", JSON)], body).await;
+        let answer = admin.delete_with(&path, options.clone()).await;
         assert_eq!(answer.code, code, "{options}");
     }
 }

@@ -1,10 +1,8 @@
 //! The server's own `metrics.k8s.io`, over a kubelet that the test plays.
-use super::harness::{Cluster, Store};
+use super::harness::{Cluster, Store, TABLE, names};
 use super::*;
-use http::{Method, Response};
-use hyper_util::rt::TokioIo;
+use http::Response;
 use keelson_client::transport::full;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -38,25 +36,12 @@ fn reading(n: u64) -> String {
 pub async fn kubelet(readings: Arc<AtomicU64>) -> u16 {
     let key = rcgen::KeyPair::generate().unwrap();
     let cert = rcgen::CertificateParams::default().self_signed(&key).unwrap();
-    let config = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_no_client_auth()
-        .with_single_cert(vec![cert.der().clone()], key.serialize_der().try_into().unwrap())
-        .unwrap();
-    let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
+    let tls = https::acceptor(&cert.pem(), &key.serialize_pem(), None);
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
-    tokio::spawn(async move {
-        while let Ok((tcp, _)) = listener.accept().await {
-            let tls = TokioIo::new(acceptor.accept(tcp).await.unwrap());
-            let n = readings.fetch_add(1, Ordering::Relaxed);
-            let service =
-                hyper::service::service_fn(
-                    move |_| async move { Ok::<_, Infallible>(Response::new(full(reading(n)))) },
-                );
-            tokio::spawn(hyper::server::conn::http1::Builder::new().serve_connection(tls, service));
-        }
+    https::serve(listener, tls, move || {
+        let n = readings.fetch_add(1, Ordering::Relaxed);
+        hyper::service::service_fn(move |_| async move { Ok(Response::new(full(reading(n)))) })
     });
     port
 }
@@ -69,7 +54,7 @@ async fn usage_is_read_from_kubelets_on_request() {
         "daemonEndpoints": {"kubeletEndpoint": {"Port": kubelet(readings.clone()).await}}});
     for (name, status) in [("up", reachable), ("down", json!({}))] {
         let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, "status": status});
-        admin.post("/api/v1/nodes", node).await.ok();
+        admin.create("/api/v1/nodes", node).await;
     }
     for (name, node, phase) in [
         ("web", "up", "Running"),
@@ -79,15 +64,10 @@ async fn usage_is_read_from_kubelets_on_request() {
     ] {
         let mut pod = pod(name, json!({"app": name}));
         pod["spec"]["nodeName"] = node.into();
-        admin.post(PODS, pod).await.ok();
+        admin.create(PODS, pod).await;
         admin
-            .patch(
-                &format!("{PODS}/{name}/status"),
-                "merge",
-                json!({"status": {"phase": phase}}),
-            )
-            .await
-            .ok();
+            .merge(&format!("{PODS}/{name}/status"), json!({"status": {"phase": phase}}))
+            .await;
     }
     assert_eq!(
         admin.get(METRICS).await.ok()["resources"][1]["verbs"],
@@ -104,13 +84,7 @@ async fn usage_is_read_from_kubelets_on_request() {
         ("namespaces/kube-system/pods", ""),
     ] {
         let list = get(path).await.ok();
-        let names: Vec<&str> = list["items"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(keelson_machinery::meta::name)
-            .collect();
-        assert_eq!(names.join(" "), expected, "{path}");
+        assert_eq!(names(&list).join(" "), expected, "{path}");
     }
     let web = get("namespaces/default/pods/web").await.ok();
     assert_eq!(
@@ -118,11 +92,7 @@ async fn usage_is_read_from_kubelets_on_request() {
         json!([{"name": "c", "usage": {"cpu": "500m", "memory": "1Ki"}}])
     );
     assert_eq!([&web["kind"], &web["metadata"]["labels"]["app"]], ["PodMetrics", "web"]);
-    let accept = [("accept", "application/json;as=Table;g=meta.k8s.io;v=v1")];
-    let table = admin
-        .send(Method::GET, &format!("{METRICS}/nodes/up"), &accept, Vec::new())
-        .await
-        .ok();
+    let table = admin.get_as(&format!("{METRICS}/nodes/up"), TABLE).await.ok();
     assert_eq!(table["rows"][0]["cells"], json!(["up", "2", "4Ki", "10s"]));
 
     for (path, code) in [
@@ -152,7 +122,7 @@ async fn an_api_service_takes_over_until_it_is_deleted() {
         "metadata": {"name": "v1beta1.metrics.k8s.io"},
         "spec": {"group": "metrics.k8s.io", "version": "v1beta1", "groupPriorityMinimum": 100, "versionPriority": 100,
             "service": {"namespace": "kube-system", "name": "metrics-server"}}});
-    admin.post(API_SERVICES, service).await.ok();
+    admin.create(API_SERVICES, service).await;
     assert_eq!(code().await, 503, "its Service does not exist");
     let group = admin.get("/apis/metrics.k8s.io").await.ok();
     assert_eq!(group["versions"].as_array().unwrap().len(), 1);

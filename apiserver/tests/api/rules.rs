@@ -2,11 +2,10 @@
 use super::harness::{Cluster, JSON, PROTOBUF, User, warnings};
 use super::*;
 use http::Method;
-use keelson_machinery::{codec, resources};
 
 async fn write(admin: &User, method: Method, path: &str, kind: &str, body: Vec<u8>) -> Vec<String> {
     let answer = admin.send(method, path, &[("content-type", kind)], body).await;
-    assert!(answer.code < 300, "{}", String::from_utf8_lossy(&answer.body));
+    assert!(answer.code < 300, "{}", answer.text());
     warnings(&answer)
 }
 
@@ -41,13 +40,10 @@ async fn every_sort_of_body_is_warned_of() {
     let told = write(&admin, Method::POST, PODS, "application/yaml", yaml.into()).await;
     assert_eq!(told, of_pod);
 
-    let id = resources::type_of("", "v1", "Pod").unwrap();
-    let (mut message, mut body) = (Vec::new(), Vec::new());
-    codec::value_to_proto(id, &named("protobuf"), &mut message).unwrap();
-    codec::wrap_envelope("v1", "Pod", &message, &mut body);
+    let body = harness::protobuf(&named("protobuf"));
     assert_eq!(write(&admin, Method::POST, PODS, PROTOBUF, body).await, of_pod);
 
-    admin.post(DEPLOYMENTS, deployment("web", 1)).await.ok();
+    admin.create(DEPLOYMENTS, deployment("web", 1)).await;
     let web = format!("{DEPLOYMENTS}/web");
     let patch = json!({"spec": {"template": {"spec": {"containers": [{"name": "c", "resources": amounts}]}}}});
     let kind = "application/strategic-merge-patch+json";
@@ -65,7 +61,7 @@ async fn a_resize_keeps_the_class_of_the_pod() {
     let mut object = pod("p", json!({}));
     let amounts = |cpu: &str, limit: &str| json!({"requests": {"cpu": cpu}, "limits": {"cpu": limit}});
     object["spec"]["containers"][0]["resources"] = amounts("1", "2");
-    admin.post(PODS, object).await.ok();
+    admin.create(PODS, object).await;
     let resize = async |resources: Value| {
         let patch = json!({"spec": {"containers": [{"name": "c", "resources": resources}]}});
         admin.patch(&format!("{PODS}/p/resize"), "strategic-merge", patch).await
@@ -74,18 +70,13 @@ async fn a_resize_keeps_the_class_of_the_pod() {
     assert_eq!(resized["spec"]["containers"][0]["resources"], amounts("2", "3"));
     let full = json!({"requests": {"cpu": "1", "memory": "1Gi"}, "limits": {"cpu": "1", "memory": "1Gi"}});
     assert_eq!(
-        resize(full).await.err(),
-        (
-            422,
-            "Pod \"p\" is invalid: spec: Invalid value: \"Burstable\": Pod QOS Class may not change as a result of resizing"
-                .into()
-        )
+        resize(full).await.refusal(422),
+        "Pod \"p\" is invalid: spec: Invalid value: \"Burstable\": Pod QOS Class may not change as a result of resizing"
     );
     // A request alone comes back from the limit.
     let removed = json!({"requests": {"cpu": null}, "limits": {"cpu": null}});
-    let (code, message) = resize(removed).await.err();
-    assert_eq!(code, 422);
-    assert!(message.contains("resource requests cannot be removed"), "{message}");
+    let answer = resize(removed).await;
+    answer.assert_refused(422, "resource requests cannot be removed");
 }
 
 #[tokio::test]
@@ -96,7 +87,7 @@ async fn label_keys_become_part_of_the_selector() {
         "maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule",
         "labelSelector": {"matchLabels": {"app": "a"}}, "matchLabelKeys": ["hash", "none"],
     }]);
-    let made = c.admin().post(PODS, object).await.ok();
+    let made = c.admin().create(PODS, object).await;
     assert_eq!(
         made["spec"]["topologySpreadConstraints"][0]["labelSelector"],
         json!({"matchLabels": {"app": "a"}, "matchExpressions": [{"key": "hash", "operator": "In", "values": ["1"]}]})

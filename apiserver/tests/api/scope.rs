@@ -1,12 +1,13 @@
 //! Rights in one namespace end there. Every resource, subresource and method is tried in every form of path, as the owner
 //! of a namespace and as an administrator, and must get the stock server's code.
 use super::aggregated::{self, SERVICES, api_service};
-use super::definitions::DEFINITIONS;
 use super::extension::Extension;
 use super::harness::{Cluster, JSON, User, until};
 use super::peer::Peer;
+use super::{DEFINITIONS, definition_of};
 use futures::StreamExt;
 use http::{Method, Request};
+use keelson_machinery::tree::items;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -25,22 +26,16 @@ struct Resource {
     is_namespaced: bool,
 }
 
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
-}
-
 async fn discover(admin: &User) -> BTreeSet<Resource> {
     let mut all = BTreeSet::new();
     for root in ["/api", "/apis"] {
-        let groups = admin
-            .send(Method::GET, root, &[("accept", AGGREGATED)], Vec::new())
-            .await;
-        for group in list(&groups.ok()["items"]) {
+        let groups = admin.get_as(root, AGGREGATED).await;
+        for group in items(&groups.ok()["items"]) {
             let name = group["metadata"]["name"].as_str().unwrap_or_default();
-            for version in list(&group["versions"]) {
+            for version in items(&group["versions"]) {
                 let prefix = format!("{root}/{name}/{}", version["version"].as_str().unwrap()).replace("//", "/");
-                for resource in list(&version["resources"]) {
-                    let below = list(&resource["subresources"]).iter();
+                for resource in items(&version["resources"]) {
+                    let below = items(&resource["subresources"]).iter();
                     let below = below.map(|s| format!("/{}", s["subresource"].as_str().unwrap()));
                     all.extend(below.chain([String::new()]).map(|subresource| Resource {
                         prefix: prefix.clone(),
@@ -59,32 +54,24 @@ async fn discover(admin: &User) -> BTreeSet<Resource> {
 async fn furnish(admin: &User, api_service: Value) {
     for name in ["team", "other"] {
         admin
-            .post("/api/v1/namespaces", json!({"metadata": {"name": name}}))
-            .await
-            .ok();
+            .create("/api/v1/namespaces", json!({"metadata": {"name": name}}))
+            .await;
     }
     let binding = json!({"metadata": {"name": "owner"}, "subjects": [{"kind": "User", "name": "owner"}],
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"}});
     let bindings = "/apis/rbac.authorization.k8s.io/v1/namespaces/team/rolebindings";
-    admin.post(bindings, binding).await.ok();
-    for (plural, kind, scope) in [
-        ("locals", "Local", "Namespaced"),
-        ("globals", "Global", "Cluster"),
-        ("namespaces", "Namespace", "Cluster"),
-    ] {
+    admin.create(bindings, binding).await;
+    for (kind, scope) in [("Local", "Namespaced"), ("Global", "Cluster"), ("Namespace", "Cluster")] {
         let scale = json!({"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"});
-        let definition = json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": format!("{plural}.example.com")},
-        "spec": {"group": "example.com", "scope": scope, "names": {"plural": plural, "kind": kind}, "versions": [{
-            "name": "v1", "served": true, "storage": true, "subresources": {"status": {}, "scale": scale},
-            "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}},
-        }]}});
-        admin.post(DEFINITIONS, definition).await.ok();
+        let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+        let mut definition = definition_of(kind, scope, schema);
+        definition["spec"]["versions"][0]["subresources"] = json!({"status": {}, "scale": scale});
+        admin.create(DEFINITIONS, definition).await;
     }
     let service =
         json!({"metadata": {"name": "flowers"}, "spec": {"type": "ExternalName", "externalName": "localhost"}});
-    admin.post("/api/v1/namespaces/default/services", service).await.ok();
-    admin.post(SERVICES, api_service).await.ok();
+    admin.create("/api/v1/namespaces/default/services", service).await;
+    admin.create(SERVICES, api_service).await;
     until("the definitions and the APIService are served", async || {
         let all = discover(admin).await;
         let has = |plural: &str| {
@@ -232,15 +219,12 @@ async fn the_owner_of_a_namespace_has_only_that_namespace_object() {
     let binding = json!({"metadata": {"name": "owner"}, "subjects": [{"kind": "User", "name": "owner"}],
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"}});
     let bindings = "/apis/rbac.authorization.k8s.io/v1/namespaces/kube-public/rolebindings";
-    c.admin().post(bindings, binding).await.ok();
+    c.admin().create(bindings, binding).await;
     let (owner, own) = (c.user("owner", &[]), "/api/v1/namespaces/kube-public");
-    until("the binding is in force", async || owner.get(own).await.code == 200).await;
+    owner.until_code(own, 200).await;
     let mut watch = owner.watch("/api/v1/watch/namespaces/kube-public").await;
     assert_eq!(watch.told().await, "ADDED kube-public");
-    owner
-        .patch(own, "merge", json!({"metadata": {"labels": {"a": "b"}}}))
-        .await
-        .ok();
+    owner.merge(own, json!({"metadata": {"labels": {"a": "b"}}})).await;
     assert_eq!(watch.told().await, "MODIFIED kube-public");
     for selector in ["metadata.name%3Ddefault", "metadata.name!%3Dx"] {
         let path = format!("/api/v1/watch/namespaces/kube-public?timeoutSeconds=1&fieldSelector={selector}");
@@ -258,23 +242,21 @@ async fn a_right_to_one_name_shows_no_other() {
     let (admin, rbac) = (c.admin(), "/apis/rbac.authorization.k8s.io/v1/namespaces/default");
     for name in ["hidden-a", "mine", "zz-hidden"] {
         admin
-            .post(super::CONFIG_MAPS, super::config_map(name, json!({})))
-            .await
-            .ok();
+            .create(super::CONFIG_MAPS, super::config_map(name, json!({})))
+            .await;
     }
     let rule = json!({"apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["mine"], "verbs": ["*"]});
     admin
-        .post(
+        .create(
             &format!("{rbac}/roles"),
             json!({"metadata": {"name": "one"}, "rules": [rule]}),
         )
-        .await
-        .ok();
+        .await;
     let binding = json!({"metadata": {"name": "one"}, "subjects": [{"kind": "User", "name": "jane"}],
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "one"}});
-    admin.post(&format!("{rbac}/rolebindings"), binding).await.ok();
+    admin.create(&format!("{rbac}/rolebindings"), binding).await;
     let (jane, own) = (c.user("jane", &[]), format!("{}/mine", super::CONFIG_MAPS));
-    until("the binding is in force", async || jane.get(&own).await.code == 200).await;
+    jane.until_code(&own, 200).await;
 
     let continued = |start: &str| {
         let token = json!({"v": "meta.k8s.io/v1", "rv": -1, "start": start}).to_string();
@@ -300,7 +282,7 @@ async fn a_right_to_one_name_shows_no_other() {
         let answer = jane
             .get(&format!("{path}?timeoutSeconds=1&fieldSelector={selector}"))
             .await;
-        let text = String::from_utf8_lossy(&answer.body);
+        let text = answer.text();
         let is_leak = answer.code == 200 && text.contains("hidden");
         assert!(!is_leak && answer.code < 500, "{path} {selector}: {text}");
     }))

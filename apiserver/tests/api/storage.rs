@@ -1,6 +1,8 @@
 //! What every Storage must do, the model among them.
 #![allow(clippy::unwrap_used)]
+use super::harness::{Store, etcd_at, store_options};
 use bytes::Bytes;
+use keelson_kvstore::Server;
 use keelson_storage::*;
 use std::sync::Arc;
 use std::time::Duration;
@@ -225,7 +227,7 @@ async fn the_model_conforms() {
 #[tokio::test]
 async fn the_embedded_store_conforms() {
     let dir = tempfile::tempdir().unwrap();
-    let server = open(dir.path(), None).await;
+    let server = Server::start(store_options(dir.path(), Store::Embedded)).await.unwrap();
     all(Arc::new(keelson_embedded_storage::new(server.kv()))).await;
     server.shutdown().await;
 }
@@ -233,24 +235,9 @@ async fn the_embedded_store_conforms() {
 #[tokio::test]
 async fn the_etcd_client_conforms() {
     let dir = tempfile::tempdir().unwrap();
-    let server = open(dir.path(), Some(([127, 0, 0, 1], 0).into())).await;
-    let url = format!("http://{}", server.client_addr().unwrap());
-    let client = etcd_client::connect(&etcd_client::Options {
-        endpoints: vec![url],
-        ..Default::default()
-    })
-    .unwrap();
-    all(Arc::new(client)).await;
+    let server = Server::start(store_options(dir.path(), Store::Remote)).await.unwrap();
+    all(etcd_at(format!("http://{}", server.client_addr().unwrap()))).await;
     server.shutdown().await;
-}
-
-async fn open(dir: &std::path::Path, client_addr: Option<std::net::SocketAddr>) -> keelson_kvstore::Server {
-    let mut options = keelson_kvstore::Options::new("test", dir);
-    options.cache_bytes = 1 << 20;
-    if let Some(addr) = client_addr {
-        options = options.serve_at(addr, None);
-    }
-    keelson_kvstore::Server::start(options).await.unwrap()
 }
 
 /// Beside the real etcd that the test command builds.
@@ -271,11 +258,7 @@ async fn a_real_etcd_conforms() {
         .kill_on_drop(true)
         .spawn()
         .unwrap();
-    let options = etcd_client::Options {
-        endpoints: vec![client],
-        ..Default::default()
-    };
-    let storage = Arc::new(etcd_client::connect(&options).unwrap());
+    let storage = etcd_at(client);
     let up = async {
         while storage.current_revision().await.is_err() {
             tokio::time::sleep(Duration::from_millis(20)).await;

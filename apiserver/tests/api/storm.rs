@@ -1,5 +1,5 @@
 //! Many clients at once, on a server whose store is behind a socket.
-use super::harness::{Cluster, Store, WAIT_MAX};
+use super::harness::{Cluster, Store, in_time};
 use super::*;
 use http::Request;
 use http_body_util::{BodyExt, Empty};
@@ -37,7 +37,7 @@ async fn watch_all(c: &Cluster) -> usize {
 async fn thousands_of_watches_open_at_once() {
     let c = Cluster::start_with(tempfile::tempdir().unwrap(), Store::Remote, |_| {}).await;
     let opened = futures::future::join_all((0..CONNECTIONS).map(|_| watch_all(&c)));
-    let opened = tokio::time::timeout(WAIT_MAX, opened).await.unwrap();
+    let opened = in_time(opened).await;
     assert_eq!(opened.into_iter().sum::<usize>(), CONNECTIONS * WATCHES_EACH);
     // Others are served as before.
     assert_eq!(c.admin().get("/api/v1/namespaces").await.code, 200);
@@ -48,7 +48,7 @@ async fn thousands_of_watches_open_at_once() {
 async fn requests_that_are_given_up_harm_no_others() {
     let c = Cluster::start_with(tempfile::tempdir().unwrap(), Store::Remote, |_| {}).await;
     let admin = c.admin();
-    admin.post(CONFIG_MAPS, config_map("a", json!({}))).await.ok();
+    admin.create(CONFIG_MAPS, config_map("a", json!({}))).await;
     let path = format!("{CONFIG_MAPS}/a");
     for _ in 0..30 {
         let given_up: Vec<_> = (0..100)

@@ -1,5 +1,5 @@
 //! The server's port as clients see it: certificates that are renewed, proxies that speak for users, modes of access.
-use super::harness::{Cluster, Store, WAIT_MAX, certificate, write};
+use super::harness::{Cluster, Store, authority, certificate, in_time, write};
 use super::*;
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Empty};
@@ -7,7 +7,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use keelson_apiserver::Options;
 use keelson_auth::front_proxy::FrontProxy;
 use keelson_auth::modes::Mode;
-use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
+use rcgen::{Issuer, KeyPair};
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -39,10 +39,7 @@ pub async fn connect(c: &Cluster, name: &str, protocol: &str) -> TlsStream<TcpSt
     let tcp = TcpStream::connect(c.server.local_addr()).await.unwrap();
     let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
     let name = ServerName::try_from("localhost").unwrap();
-    tokio::time::timeout(WAIT_MAX, connector.connect(name, tcp))
-        .await
-        .unwrap()
-        .unwrap()
+    in_time(connector.connect(name, tcp)).await.unwrap()
 }
 
 /// What the server shows.
@@ -71,15 +68,6 @@ async fn get(c: &Cluster, name: &str, path: &str, headers: &[(&str, &str)]) -> (
     drop(sender);
     task.await.unwrap().unwrap();
     (status, serde_json::from_slice(&body).unwrap_or_default())
-}
-
-pub fn authority(dir: &Path, name: &str) -> Issuer<'static, KeyPair> {
-    let mut params = CertificateParams::new(Vec::new()).unwrap();
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params.distinguished_name.push(rcgen::DnType::CommonName, name);
-    let key = KeyPair::generate().unwrap();
-    write(dir, &format!("{name}.pem"), &params.self_signed(&key).unwrap().pem());
-    Issuer::new(params, key)
 }
 
 pub fn client(dir: &Path, ca: &Issuer<'_, KeyPair>, name: &str, group: &str) {
@@ -158,9 +146,8 @@ async fn modes_of_authorization_and_anonymous_requests() {
     let review = json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectRulesReview",
         "spec": {"namespace": "default"}});
     let rules = jane
-        .post("/apis/authorization.k8s.io/v1/selfsubjectrulesreviews", review)
-        .await
-        .ok();
+        .create("/apis/authorization.k8s.io/v1/selfsubjectrulesreviews", review)
+        .await;
     let all = json!({"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]});
     assert!(
         rules["status"]["resourceRules"].as_array().unwrap().contains(&all),

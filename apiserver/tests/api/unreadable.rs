@@ -1,31 +1,17 @@
 //! Stored values that earlier builds could write but not read, and values that are damaged.
-use super::harness::{Cluster, JSON, PROTOBUF, User, until};
+use super::harness::{Cluster, JSON, PROTOBUF, TABLE, User, protobuf};
 use super::*;
 use http::Method;
-use keelson_machinery::{codec, resources};
+use keelson_machinery::codec;
 
 const REVISIONS: &str = "/apis/apps/v1/namespaces/default/controllerrevisions";
 const THINGS: &str = "/apis/example.com/v1/namespaces/default/things";
-const TABLE: &str = "application/json;as=Table;g=meta.k8s.io;v=v1";
-
-fn message(object: &Value) -> Vec<u8> {
-    let (api_version, kind) = (object["apiVersion"].as_str().unwrap(), object["kind"].as_str().unwrap());
-    let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-    let (mut raw, mut value) = (Vec::new(), Vec::new());
-    codec::value_to_proto(resources::type_of(group, version, kind).unwrap(), object, &mut raw).unwrap();
-    codec::wrap_envelope(api_version, kind, &raw, &mut value);
-    value
-}
 
 /// Writes past the API server.
 async fn store(c: &Cluster, prefix: &str, name: &str, value: &[u8]) {
     let (storage, key) = (c.storage(), format!("/registry/{prefix}/default/{name}"));
-    let revision = storage
-        .get(key.as_bytes())
-        .await
-        .unwrap()
-        .0
-        .map_or(0, |kv| kv.mod_revision);
+    let (current, _) = storage.get(key.as_bytes()).await.unwrap();
+    let revision = current.map_or(0, |kv| kv.mod_revision);
     storage
         .put(key.as_bytes(), value.to_vec().into(), revision, 0)
         .await
@@ -37,8 +23,8 @@ fn nested(depth: usize) -> Value {
 }
 
 async fn names(user: &User, path: &str, accept: &str) -> Vec<String> {
-    let answer = user.send(Method::GET, path, &[("accept", accept)], Vec::new()).await;
-    assert_eq!(answer.code, 200, "{path}: {}", String::from_utf8_lossy(&answer.body));
+    let answer = user.get_as(path, accept).await;
+    assert_eq!(answer.code, 200, "{path}: {}", answer.text());
     let list: Value = keelson_client::json::from_slice(&answer.body).unwrap();
     let rows = list["rows"].as_array().into_iter().flatten().map(|row| &row["object"]);
     let all = rows.chain(list["items"].as_array().into_iter().flatten());
@@ -48,14 +34,10 @@ async fn names(user: &User, path: &str, accept: &str) -> Vec<String> {
 
 async fn define_things(admin: &User) {
     let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
-    let definition = json!({"metadata": {"name": "things.example.com"},
-        "spec": {"group": "example.com", "scope": "Namespaced", "names": {"plural": "things", "kind": "Thing"},
-            "versions": [{"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}}]}});
     admin
-        .post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
-        .await
-        .ok();
-    until("the definition", async || admin.get(THINGS).await.code == 200).await;
+        .create(DEFINITIONS, definition_of("Thing", "Namespaced", schema))
+        .await;
+    admin.until_code(THINGS, 200).await;
 }
 
 fn thing(name: &str) -> Value {
@@ -90,7 +72,7 @@ async fn what_earlier_builds_stored_is_read_updated_and_deleted() {
         let value = if collection == THINGS {
             object.to_string().into()
         } else {
-            message(&object)
+            protobuf(&object)
         };
         store(&c, prefix, "old", &value).await;
         for accept in [JSON, TABLE] {
@@ -109,12 +91,7 @@ async fn what_earlier_builds_stored_is_read_updated_and_deleted() {
         let patched = admin
             .patch(&path, "merge", json!({"metadata": {"labels": {"a": "b"}}}))
             .await;
-        assert_eq!(
-            patched.code,
-            200,
-            "{prefix}: {}",
-            String::from_utf8_lossy(&patched.body)
-        );
+        assert_eq!(patched.code, 200, "{prefix}: {}", patched.text());
         assert_eq!(admin.delete(&path).await.code, 200, "{prefix}");
         assert_eq!(admin.get(&path).await.code, 404, "{prefix}");
     }
@@ -130,13 +107,10 @@ async fn a_null_in_a_list_is_validated_as_it_would_be_stored() {
     assert_eq!(admin.post(claims, claim.clone()).await.code, 422);
 
     // Earlier builds stored it.
-    store(&c, "persistentvolumeclaims", "c", &message(&claim)).await;
+    store(&c, "persistentvolumeclaims", "c", &protobuf(&claim)).await;
     let path = format!("{claims}/c");
     admin.delete(&path).await.ok();
-    admin
-        .patch(&path, "merge", json!({"metadata": {"finalizers": null}}))
-        .await
-        .ok();
+    admin.merge(&path, json!({"metadata": {"finalizers": null}})).await;
     assert_eq!(admin.get(&path).await.code, 404);
 }
 
@@ -157,7 +131,7 @@ async fn a_time_that_has_no_text_is_read_as_the_nearest_that_has() {
     let c = Cluster::start().await;
     let lease = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "l"},
         "spec": {"renewTime": "9999-12-31T23:59:59.000000Z"}});
-    let mut body = message(&lease);
+    let mut body = protobuf(&lease);
     // The last byte of the seconds, which stand before the key of the nanoseconds.
     let at = body.windows(3).rposition(|bytes| bytes == [0x07, 0x10, 0]).unwrap();
     body[at] = 0x7f;
@@ -174,15 +148,15 @@ async fn a_damaged_value_costs_only_itself_and_can_be_deleted() {
     let c = Cluster::start().await;
     let admin = c.admin();
     define_things(&admin).await;
-    let whole = message(&deployment("bad", 1));
+    let whole = protobuf(&deployment("bad", 1));
     let mut forged = deployment("bad", 1);
     forged["spec"]["template"]["metadata"]["managedFields"] = json!([{"\0fieldsV1": "}"}]);
     let of_deployments = [
         b"garbage".to_vec(),
         b"[]".to_vec(),
         whole[..whole.len() / 2].to_vec(),
-        message(&forged),
-        message(&config_map("bad", json!({}))),
+        protobuf(&forged),
+        protobuf(&config_map("bad", json!({}))),
     ];
     let mut deep = thing("bad");
     deep["spec"] = nested(codec::TREE_DEPTH_MAX);
@@ -197,7 +171,7 @@ async fn a_damaged_value_costs_only_itself_and_can_be_deleted() {
                 deployment(name, 1)
             }
         };
-        let created = admin.post(collection, object("bad")).await.ok();
+        let created = admin.create(collection, object("bad")).await;
         let from = created["metadata"]["resourceVersion"].as_str().unwrap();
         let watch = format!("{collection}?watch=true&resourceVersion={from}");
         assert_eq!(names(&admin, collection, JSON).await, ["bad"]);
@@ -205,7 +179,7 @@ async fn a_damaged_value_costs_only_itself_and_can_be_deleted() {
         let mut informed = admin.watch(&format!("{watch}&includeDamaged=true")).await;
 
         store(&c, prefix, "bad", &value).await;
-        admin.post(collection, object("good")).await.ok();
+        admin.create(collection, object("good")).await;
         assert_eq!(plain.told().await, "ADDED good", "{n}: it is not taken for deleted");
         let placeholder = informed.next().await["object"]["metadata"].take();
         assert!(placeholder["annotations"]["keelson.io/damaged"].is_string(), "{n}");

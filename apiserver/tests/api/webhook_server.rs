@@ -1,18 +1,13 @@
 //! A webhook on loopback. At `/convert` it converts; at `/NAME` it answers what the object's annotation `NAME` says.
+use super::https;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::{Request, Response};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use hyper_util::rt::TokioIo;
 use keelson_client::Body;
 use keelson_client::transport::full;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
-use rustls::server::WebPkiClientVerifier;
-use rustls::server::danger::ClientCertVerifier;
-use rustls::{RootCertStore, ServerConfig};
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -31,7 +26,13 @@ pub struct WebhookServer {
     pub port: u16,
     pub ca_bundle: String,
     pub log: Arc<Mutex<Log>>,
-    _task: tokio::task::JoinSet<()>,
+    task: tokio::task::JoinHandle<()>,
+}
+
+impl Drop for WebhookServer {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
 }
 
 impl WebhookServer {
@@ -41,60 +42,30 @@ impl WebhookServer {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let key = KeyPair::generate().unwrap();
         let cert = params.self_signed(&key).unwrap().pem();
-        Self::serve(
-            &cert,
-            &cert,
-            &key.serialize_pem(),
-            WebPkiClientVerifier::no_client_auth(),
-        )
-        .await
+        Self::serve(&cert, &cert, &key.serialize_pem(), None).await
     }
 
     /// With the certificates of the cluster in `dir`. Clients must show one too.
     pub async fn mutual(dir: &Path) -> Self {
         let [ca, cert, key] =
             ["ca.pem", "server.pem", "server.key"].map(|f| std::fs::read_to_string(dir.join(f)).unwrap());
-        let mut roots = RootCertStore::empty();
-        roots
-            .add(CertificateDer::from_pem_slice(ca.as_bytes()).unwrap())
-            .unwrap();
-        let clients =
-            WebPkiClientVerifier::builder_with_provider(roots.into(), rustls::crypto::ring::default_provider().into());
-        Self::serve(&ca, &cert, &key, clients.build().unwrap()).await
+        Self::serve(&ca, &cert, &key, Some(&ca)).await
     }
 
-    async fn serve(ca: &str, cert: &str, key: &str, clients: Arc<dyn ClientCertVerifier>) -> Self {
-        let config = ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_client_cert_verifier(clients)
-            .with_single_cert(
-                vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()],
-                PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap(),
-            );
-        let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config.unwrap()));
+    async fn serve(ca: &str, cert: &str, key: &str, clients: Option<&str>) -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (port, log) = (listener.local_addr().unwrap().port(), Arc::<Mutex<Log>>::default());
-        let (mut task, shared) = (tokio::task::JoinSet::new(), log.clone());
-        task.spawn(async move {
-            let mut connections = tokio::task::JoinSet::new();
-            while let Ok((tcp, _)) = listener.accept().await {
-                let (acceptor, log) = (acceptor.clone(), shared.clone());
-                log.lock().unwrap().connections += 1;
-                connections.spawn(async move {
-                    let Ok(tls) = acceptor.accept(tcp).await else { return };
-                    let service = hyper::service::service_fn(move |request| answer(request, log.clone()));
-                    let _ = hyper::server::conn::http1::Builder::new()
-                        .serve_connection(TokioIo::new(tls), service)
-                        .await;
-                });
-            }
+        let shared = log.clone();
+        let task = https::serve(listener, https::acceptor(cert, key, clients), move || {
+            let log = shared.clone();
+            log.lock().unwrap().connections += 1;
+            hyper::service::service_fn(move |request| answer(request, log.clone()))
         });
         WebhookServer {
             port,
             ca_bundle: STANDARD.encode(ca),
             log,
-            _task: task,
+            task,
         }
     }
 

@@ -4,27 +4,25 @@ use super::webhook_server::WebhookServer;
 use super::*;
 
 const CONFIGURATIONS: &str = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
-const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 pub const BOXES_V1: &str = "/apis/example.com/v1/namespaces/default/boxes";
 const BOXES_V2: &str = "/apis/example.com/v2/namespaces/default/boxes";
 
 async fn register(admin: &User, webhook: Value) {
     admin.delete(CONFIGURATIONS).await.ok();
     admin
-        .post(
+        .create(
             CONFIGURATIONS,
             json!({"metadata": {"name": "a"}, "webhooks": [webhook]}),
         )
-        .await
-        .ok();
+        .await;
 }
 
 /// A cluster that serves boxes, and the webhook that converts them.
 pub async fn with_boxes() -> (Cluster, WebhookServer) {
     let (cluster, hook) = (Cluster::start().await, WebhookServer::start().await);
     let admin = cluster.admin();
-    admin.post(DEFINITIONS, hook.definition()).await.ok();
-    until("the kind is served", async || admin.get(BOXES_V1).await.code == 200).await;
+    admin.create(DEFINITIONS, hook.definition()).await;
+    admin.until_code(BOXES_V1, 200).await;
     (cluster, hook)
 }
 
@@ -40,10 +38,10 @@ async fn connections_are_reused_and_a_hanging_call_blocks_no_other() {
     let mut webhook = hook.webhook("check", &["*"]);
     register(&admin, webhook.clone()).await;
     for _ in 0..3 {
-        admin.post(CONFIG_MAPS, answered("{}")).await.ok();
+        admin.create(CONFIG_MAPS, answered("{}")).await;
     }
     assert_eq!(hook.log.lock().unwrap().connections, 1);
-    let metrics = String::from_utf8(admin.get("/metrics").await.body).unwrap();
+    let metrics = admin.metrics().await;
     assert!(
         metrics
             .lines()
@@ -54,7 +52,7 @@ async fn connections_are_reused_and_a_hanging_call_blocks_no_other() {
             hook.log.lock().unwrap().reviews.len() == 4
         })
         .await;
-        admin.post(CONFIG_MAPS, answered("{}")).await.ok();
+        admin.create(CONFIG_MAPS, answered("{}")).await;
         webhook["timeoutSeconds"] = 1.into();
         register(&admin, webhook).await;
     };
@@ -110,14 +108,8 @@ async fn both_sides_show_a_certificate_and_webhooks_survive_a_restart() {
         format!("{head} AdmissionConfiguration\r\nplugins: [{{name: ValidatingAdmissionWebhook, path: plugin}}]");
     let file = write(dir.path(), "admission", &file);
     let cluster = Cluster::start_with(dir, Store::Embedded, |o| o.access.admission.read_file(&file).unwrap()).await;
-    assert_eq!(
-        cluster
-            .admin()
-            .post(CONFIG_MAPS, answered("{allowed: false}"))
-            .await
-            .code,
-        400
-    );
+    let refused = cluster.admin().post(CONFIG_MAPS, answered("{allowed: false}")).await;
+    assert_eq!(refused.code, 400);
 }
 
 #[tokio::test]
@@ -127,15 +119,11 @@ async fn lists_and_watches_share_conversions_and_recover_from_a_failure() {
     let create = async |size: i64| {
         let object = json!({"apiVersion": "example.com/v1", "kind": "Box",
             "metadata": {"name": format!("b{size}")}, "spec": {"size": size}});
-        admin.post(BOXES_V1, object).await.ok();
+        admin.create(BOXES_V1, object).await;
     };
     create(1).await;
     create(2).await;
-    let as_table = [("accept", "application/json;as=Table;v=v1;g=meta.k8s.io")];
-    let table = admin
-        .send(http::Method::GET, BOXES_V2, &as_table, Vec::new())
-        .await
-        .ok();
+    let table = admin.get_as(BOXES_V2, harness::TABLE).await.ok();
     assert_eq!(table["rows"][1]["cells"], json!(["b2", 2]));
     let mut watch = admin
         .watch(&format!("{BOXES_V2}?watch=1&fieldSelector=spec.volume=3"))
@@ -144,16 +132,14 @@ async fn lists_and_watches_share_conversions_and_recover_from_a_failure() {
     assert_eq!(watch.next().await["object"]["spec"], json!({"volume": 3}));
     assert_eq!(hook.log.lock().unwrap().conversions, [2, 1]);
     admin
-        .patch(&format!("{BOXES_V2}/b3"), "merge", json!({"spec": {"volume": 9}}))
-        .await
-        .ok();
+        .merge(&format!("{BOXES_V2}/b3"), json!({"spec": {"volume": 9}}))
+        .await;
     assert_eq!(watch.told().await, "DELETED b3");
 
     hook.log.lock().unwrap().fails_conversions = true;
     admin
-        .patch(&format!("{BOXES_V1}/b3"), "merge", json!({"spec": {"size": 4}}))
-        .await
-        .ok();
+        .merge(&format!("{BOXES_V1}/b3"), json!({"spec": {"size": 4}}))
+        .await;
     for path in [BOXES_V2, "/apis/example.com/v2/boxes", &format!("{BOXES_V2}/b1")] {
         let (code, message) = admin.get(path).await.err();
         assert!(
@@ -170,10 +156,7 @@ async fn lists_and_watches_share_conversions_and_recover_from_a_failure() {
         {"op": "add", "path": "/spec/versions/1/storage", "value": true}]);
     admin.patch(&definition, "json", switch).await.ok();
     admin.delete(&definition).await.ok();
-    until("the definition is gone", async || {
-        admin.get(&definition).await.code == 404
-    })
-    .await;
+    admin.until_code(&definition, 404).await;
 }
 
 #[tokio::test]
@@ -181,9 +164,8 @@ async fn nothing_enters_a_namespace_that_was_deleted_during_a_call() {
     let (cluster, hook) = (Cluster::start().await, WebhookServer::start().await);
     let admin = cluster.admin();
     admin
-        .post("/api/v1/namespaces", json!({"metadata": {"name": "n"}}))
-        .await
-        .ok();
+        .create("/api/v1/namespaces", json!({"metadata": {"name": "n"}}))
+        .await;
     let mut webhook = hook.webhook("check", &["configmaps"]);
     (webhook["timeoutSeconds"], webhook["failurePolicy"]) = (5.into(), "Ignore".into());
     register(&admin, webhook).await;
@@ -211,7 +193,7 @@ async fn a_generated_name_that_is_taken_during_a_call_is_replaced() {
         let first = || hook.log.lock().unwrap().reviews.first().cloned();
         until("the review has arrived", async || first().is_some()).await;
         let name = &first().unwrap().1["request"]["object"]["metadata"]["name"];
-        let taken = admin.post(CONFIG_MAPS, json!({"metadata": {"name": name}})).await.ok();
+        let taken = admin.create(CONFIG_MAPS, json!({"metadata": {"name": name}})).await;
         admin.delete(CONFIGURATIONS).await.ok();
         taken
     };

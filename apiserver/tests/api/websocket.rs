@@ -1,5 +1,5 @@
 //! A watch as a browser opens it.
-use super::harness::{Cluster, WAIT_MAX};
+use super::harness::{Cluster, in_time};
 use super::tls::connect;
 use super::*;
 use futures::StreamExt;
@@ -17,24 +17,16 @@ async fn a_watch_goes_over_a_websocket() {
     request
         .headers_mut()
         .insert("sec-websocket-protocol", offered.parse().unwrap());
-    let (mut socket, answer) = tokio::time::timeout(WAIT_MAX, client_async(request, stream))
-        .await
-        .unwrap()
-        .unwrap();
+    let (mut socket, answer) = in_time(client_async(request, stream)).await.unwrap();
     assert_eq!(answer.headers()["sec-websocket-protocol"], "plain");
-    c.admin()
-        .post(CONFIG_MAPS, config_map("a", json!({"k": "1"})))
-        .await
-        .ok();
-    let message = tokio::time::timeout(WAIT_MAX, socket.next()).await.unwrap();
+    c.admin().create(CONFIG_MAPS, config_map("a", json!({"k": "1"}))).await;
+    let message = in_time(socket.next()).await;
     let event: Value = serde_json::from_str(message.unwrap().unwrap().to_text().unwrap()).unwrap();
-    assert_eq!(
-        (&event["type"], &event["object"]["data"]["k"]),
-        (&json!("ADDED"), &json!("1"))
-    );
+    assert_eq!(event["type"], "ADDED");
+    assert_eq!(event["object"]["data"]["k"], "1");
     // The server's end is told as one.
     c.server.shutdown().await;
-    let last = tokio::time::timeout(WAIT_MAX, socket.next()).await.unwrap();
+    let last = in_time(socket.next()).await;
     assert!(last.is_none_or(|m| m.is_err() || m.unwrap().is_close()));
 }
 
@@ -46,12 +38,11 @@ async fn a_log_goes_over_a_websocket() {
     let status = json!({"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
         "daemonEndpoints": {"kubeletEndpoint": {"Port": port}}});
     c.admin()
-        .post("/api/v1/nodes", json!({"metadata": {"name": "n"}, "status": status}))
-        .await
-        .ok();
+        .create("/api/v1/nodes", json!({"metadata": {"name": "n"}, "status": status}))
+        .await;
     let mut pod = pod("a", json!({}));
     pod["spec"]["nodeName"] = "n".into();
-    c.admin().post(PODS, pod).await.ok();
+    c.admin().create(PODS, pod).await;
     for (offered, is_binary, start) in [
         ("binary.k8s.io", true, "node_c"),
         ("x,base64.binary.k8s.io", false, "bm9kZV9j"),
@@ -64,7 +55,7 @@ async fn a_log_goes_over_a_websocket() {
             .await
             .unwrap();
         let messages = socket.filter_map(async |message| message.ok()).collect::<Vec<_>>();
-        let messages = tokio::time::timeout(WAIT_MAX, messages).await.unwrap();
+        let messages = in_time(messages).await;
         assert!(messages[0].is_binary() == is_binary && messages[0].to_text().unwrap().starts_with(start));
         assert!(messages.last().unwrap().is_close());
     }

@@ -1,5 +1,5 @@
 //! What `keelson up` adds to upstream's rules: the restriction of workers, and the administrators' group.
-use super::harness::{Cluster, Store, User, until};
+use super::harness::{Answer, Cluster, Store, User, until};
 use keelson_admission::workers::Workers;
 use keelson_apiserver::Options;
 use keelson_machinery::patch::merge_patch;
@@ -39,30 +39,28 @@ async fn start() -> (Cluster, User) {
     for (name, n) in [("master", 1), ("worker", 2)] {
         let node = json!({"metadata": {"name": name}, "spec": {"podCIDR": format!("10.244.{n}.0/24")}});
         admin
-            .post(NODES, with(node, &addresses(&[&format!("192.0.2.{n}")])))
-            .await
-            .ok();
+            .create(NODES, with(node, &addresses(&[&format!("192.0.2.{n}")])))
+            .await;
     }
     admin
-        .post("/api/v1/namespaces", json!({"metadata": {"name": "other"}}))
-        .await
-        .ok();
+        .create("/api/v1/namespaces", json!({"metadata": {"name": "other"}}))
+        .await;
     let rules = json!([{"apiGroups": [""], "resources": ["persistentvolumes"], "verbs": ["*"]},
         {"apiGroups": [""], "resources": ["nodes"], "verbs": ["delete"]}]);
     let rbac = "/apis/rbac.authorization.k8s.io/v1";
     let role = json!({"metadata": {"name": "worker"}, "rules": rules});
-    admin.post(&format!("{rbac}/clusterroles"), role).await.ok();
+    admin.create(&format!("{rbac}/clusterroles"), role).await;
     let binding = json!({"metadata": {"name": "worker"}, "subjects": [{"kind": "Group", "name": "system:nodes"}],
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "worker"}});
-    admin.post(&format!("{rbac}/clusterrolebindings"), binding).await.ok();
-    until("the role is in force", async || worker.get(VOLUMES).await.code == 200).await;
+    admin.create(&format!("{rbac}/clusterrolebindings"), binding).await;
+    worker.until_code(VOLUMES, 200).await;
     (c, worker)
 }
 
 /// `why` is a part of the refusal, or empty if the request must succeed.
 #[track_caller]
-fn expect(answer: super::harness::Answer, why: &str, case: &Value) {
-    let text = String::from_utf8_lossy(&answer.body);
+fn expect(answer: Answer, why: &str, case: &Value) {
+    let text = answer.text();
     let is_expected = match why {
         "" => answer.code < 300,
         why => answer.code == 403 && text.contains(why),
@@ -94,21 +92,13 @@ async fn a_worker_claims_nothing_of_others_on_its_node() {
     ];
     for (patch, why) in &cases {
         // The status subresource can change metadata too.
-        expect(
-            worker
-                .patch(&format!("{OWN}/status?dryRun=All"), "merge", patch.clone())
-                .await,
-            why,
-            patch,
-        );
+        let path = format!("{OWN}/status?dryRun=All");
+        expect(worker.patch(&path, "merge", patch.clone()).await, why, patch);
     }
     let cordon = |is: bool| json!({"spec": {"unschedulable": is}});
-    expect(worker.patch(OWN, "merge", cordon(true)).await, "", &cordon(true));
-    expect(
-        worker.patch(OWN, "merge", cordon(false)).await,
-        "uncordon",
-        &cordon(false),
-    );
+    for (patch, why) in [(cordon(true), ""), (cordon(false), "uncordon")] {
+        expect(worker.patch(OWN, "merge", patch.clone()).await, why, &patch);
+    }
 
     c.admin().delete(OWN).await.ok();
     let range = (json!({"spec": {"podCIDR": "10.244.1.0/24"}}), "pod range");
@@ -129,19 +119,19 @@ async fn a_node_that_registers_again_keeps_what_administrators_set() {
     let (admin, label) = (c.admin(), "node-restriction.kubernetes.io/untrusted");
     let taint = json!({"key": "quarantine", "value": "yes", "effect": "NoExecute"});
     let set = json!({"metadata": {"labels": {label: "true"}}, "spec": {"unschedulable": true, "taints": [taint]}});
-    admin.patch(OWN, "merge", set).await.ok();
+    admin.merge(OWN, set).await;
     let own_taint = with(taint.clone(), &json!({"value": "tolerated"}));
     let fresh = json!({"metadata": {"name": "worker"}, "spec": {"taints": [own_taint]}});
     for (deleter, is_cordoned) in [(&worker, true), (&worker, true), (&admin, false)] {
         deleter.delete(OWN).await.ok();
-        let node = worker.post(NODES, fresh.clone()).await.ok();
+        let node = worker.create(NODES, fresh.clone()).await;
         assert!(node["spec"]["taints"].as_array().unwrap().contains(&taint), "{node}");
         assert_eq!(node["spec"]["unschedulable"] == true, is_cordoned, "{node}");
         assert_eq!(node["metadata"]["labels"][label] == "true", is_cordoned, "{node}");
     }
-    admin.patch(OWN, "merge", json!({"spec": {"taints": null}})).await.ok();
+    admin.merge(OWN, json!({"spec": {"taints": null}})).await;
     worker.delete(OWN).await.ok();
-    let node = worker.post(NODES, json!({"metadata": {"name": "worker"}})).await.ok();
+    let node = worker.create(NODES, json!({"metadata": {"name": "worker"}})).await;
     assert!(!node["spec"].to_string().contains("quarantine"), "{node}");
 }
 
@@ -162,9 +152,8 @@ async fn a_worker_provisions_only_the_claims_that_were_placed_on_it() {
         }
         let claim = c
             .admin()
-            .post("/api/v1/namespaces/other/persistentvolumeclaims", claim)
-            .await
-            .ok();
+            .create("/api/v1/namespaces/other/persistentvolumeclaims", claim)
+            .await;
         let uid = claim["metadata"]["uid"].as_str().unwrap();
         volumes.push(json!({
             "metadata": {"name": format!("pvc-{uid}"), "annotations": {"keelson.io/local-node": "worker"}},
@@ -216,26 +205,21 @@ async fn a_workers_pods_take_no_traffic_of_others() {
     let (c, worker) = start().await;
     let admin = c.admin();
     let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
-    admin.post("/api/v1/namespaces/default/services", service).await.ok();
+    admin.create("/api/v1/namespaces/default/services", service).await;
     let uid = admin.get(OWN).await.ok()["metadata"]["uid"].clone();
     let mirror = async |namespace: &str, app: &str, why: &str| {
         let owner = json!({"apiVersion": "v1", "kind": "Node", "name": "worker", "uid": uid, "controller": true});
         let mirrored = json!({"spec": {"nodeName": "worker"},
             "metadata": {"annotations": {"kubernetes.io/config.mirror": "x"}, "ownerReferences": [owner]}});
         let pod = with(super::pod(app, json!({"app": app})), &mirrored);
-        expect(
-            worker
-                .post(&format!("/api/v1/namespaces/{namespace}/pods"), pod.clone())
-                .await,
-            why,
-            &pod,
-        );
+        let path = format!("/api/v1/namespaces/{namespace}/pods");
+        expect(worker.post(&path, pod.clone()).await, why, &pod);
     };
     mirror("default", "own", "").await;
     mirror("default", "web", "Service \\\"web").await;
     mirror("other", "own", "keelson.io/mirror-pods=true").await;
     let open = json!({"metadata": {"labels": {"keelson.io/mirror-pods": "true"}}});
-    admin.patch("/api/v1/namespaces/other", "merge", open).await.ok();
+    admin.merge("/api/v1/namespaces/other", open).await;
     mirror("other", "own", "").await;
 
     for (ip, why) in [
@@ -268,7 +252,7 @@ async fn the_rights_of_the_administrators_can_be_withdrawn_for_good() {
 
     let binding = format!("/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{ADMINISTRATORS}");
     admin.delete(&binding).await.ok();
-    until("the rights are gone", async || admin.get(NODES).await.code == 403).await;
+    admin.until_code(NODES, 403).await;
     let next = c.second_server().await;
     assert_eq!(c.admin().get(&binding).await.code, 404);
     next.shutdown().await;

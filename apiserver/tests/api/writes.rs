@@ -1,6 +1,6 @@
 //! Create, update, patch: what is filled in, what is refused, who wins.
 use super::definitions::define;
-use super::harness::{Cluster, warnings};
+use super::harness::{Cluster, TABLE, warnings};
 use super::*;
 
 #[tokio::test]
@@ -11,10 +11,8 @@ async fn a_created_object_is_filled_in_and_read_back() {
     assert_eq!(made.code, 201);
     let made = made.json();
     let meta = &made["metadata"];
-    assert_eq!(
-        (&meta["generation"], &meta["namespace"]),
-        (&json!(1), &json!("default"))
-    );
+    assert_eq!(meta["generation"], 1);
+    assert_eq!(meta["namespace"], "default");
     assert_eq!(meta["uid"].as_str().unwrap().len(), 36);
     assert!(meta["creationTimestamp"].is_string());
     assert_eq!(made["spec"]["strategy"]["type"], "RollingUpdate");
@@ -22,10 +20,8 @@ async fn a_created_object_is_filled_in_and_read_back() {
         made["spec"]["template"]["spec"]["containers"][0]["imagePullPolicy"],
         "Always"
     );
-    assert_eq!(
-        (&made["apiVersion"], &made["kind"]),
-        (&json!("apps/v1"), &json!("Deployment"))
-    );
+    assert_eq!(made["apiVersion"], "apps/v1");
+    assert_eq!(made["kind"], "Deployment");
     let read = admin.get(&format!("{DEPLOYMENTS}/web")).await.ok();
     assert_eq!(read, made);
     let again = admin.post(DEPLOYMENTS, deployment("web", 3)).await.err();
@@ -45,27 +41,22 @@ async fn names_are_generated_and_checked() {
     let admin = c.admin();
     let mut object = config_map("", json!({}));
     object["metadata"] = json!({"generateName": "made-"});
-    let name = admin.post(CONFIG_MAPS, object.clone()).await.ok()["metadata"]["name"]
-        .as_str()
-        .unwrap()
-        .to_owned();
+    let made = admin.create(CONFIG_MAPS, object.clone()).await;
+    let name = made["metadata"]["name"].as_str().unwrap();
     assert!(name.starts_with("made-") && name.len() == 10, "{name}");
     // A long base is cut between two characters, and only a role's name may hold these.
     let role = json!({"metadata": {"generateName": format!("x{}", "é".repeat(40))}});
     let role = admin
-        .post("/apis/rbac.authorization.k8s.io/v1/clusterroles", role)
-        .await
-        .ok();
+        .create("/apis/rbac.authorization.k8s.io/v1/clusterroles", role)
+        .await;
     assert_eq!(role["metadata"]["name"].as_str().unwrap().len(), 57 + 5);
     object["metadata"] = json!({});
-    let (code, message) = admin.post(CONFIG_MAPS, object).await.err();
-    assert_eq!(code, 422);
-    assert!(
-        message.contains("metadata.name: Required value: name or generateName is required"),
-        "{message}"
-    );
-    let (code, message) = admin.post(CONFIG_MAPS, config_map("Bad_Name", json!({}))).await.err();
-    assert_eq!(code, 422);
+    let answer = admin.post(CONFIG_MAPS, object).await;
+    answer.assert_refused(422, "metadata.name: Required value: name or generateName is required");
+    let message = admin
+        .post(CONFIG_MAPS, config_map("Bad_Name", json!({})))
+        .await
+        .refusal(422);
     assert!(
         message.starts_with("ConfigMap \"Bad_Name\" is invalid: metadata.name: Invalid value: \"Bad_Name\""),
         "{message}"
@@ -76,7 +67,7 @@ async fn names_are_generated_and_checked() {
 async fn updates_are_guarded_by_resource_version() {
     let c = Cluster::start().await;
     let admin = c.admin();
-    let first = admin.post(CONFIG_MAPS, config_map("a", json!({"k": "1"}))).await.ok();
+    let first = admin.create(CONFIG_MAPS, config_map("a", json!({"k": "1"}))).await;
     let path = format!("{CONFIG_MAPS}/a");
     let mut next = first.clone();
     next["data"]["k"] = "2".into();
@@ -86,8 +77,7 @@ async fn updates_are_guarded_by_resource_version() {
         first["metadata"]["resourceVersion"]
     );
     assert_eq!(second["metadata"]["uid"], first["metadata"]["uid"]);
-    let (code, message) = admin.put(&path, next.clone()).await.err();
-    assert_eq!(code, 409);
+    let message = admin.put(&path, next.clone()).await.refusal(409);
     assert_eq!(
         message,
         "Operation cannot be fulfilled on configmaps \"a\": the object has been modified; please apply your changes to the latest version and try again"
@@ -113,7 +103,7 @@ async fn updates_are_guarded_by_resource_version() {
 async fn three_kinds_of_patches() {
     let c = Cluster::start().await;
     let admin = c.admin();
-    admin.post(DEPLOYMENTS, deployment("web", 1)).await.ok();
+    admin.create(DEPLOYMENTS, deployment("web", 1)).await;
     let path = format!("{DEPLOYMENTS}/web");
     let sidecar = json!({"spec": {"template": {"spec": {"containers": [{"name": "side", "image": "busybox"}]}}}});
     let two = admin.patch(&path, "strategic-merge", sidecar.clone()).await.ok();
@@ -122,7 +112,7 @@ async fn three_kinds_of_patches() {
         2
     );
     assert_eq!(two["metadata"]["generation"], 2);
-    let one = admin.patch(&path, "merge", sidecar).await.ok();
+    let one = admin.merge(&path, sidecar).await;
     assert_eq!(
         one["spec"]["template"]["spec"]["containers"].as_array().unwrap().len(),
         1
@@ -133,10 +123,7 @@ async fn three_kinds_of_patches() {
         4
     );
     assert_eq!(admin.patch(&path, "json", test).await.err().0, 422);
-    let labels = admin
-        .patch(&path, "merge", json!({"metadata": {"labels": {"a": "b"}}}))
-        .await
-        .ok();
+    let labels = admin.merge(&path, json!({"metadata": {"labels": {"a": "b"}}})).await;
     assert_eq!(labels["metadata"]["generation"], 4, "labels are no new generation");
     let stale = json!({"metadata": {"resourceVersion": "1"}, "spec": {"replicas": 9}});
     assert_eq!(admin.patch(&path, "merge", stale).await.err().0, 409);
@@ -148,48 +135,35 @@ async fn status_is_a_world_of_its_own() {
     let admin = c.admin();
     let mut made = deployment("web", 1);
     made["status"] = json!({"replicas": 7});
-    let made = admin.post(DEPLOYMENTS, made).await.ok();
+    let made = admin.create(DEPLOYMENTS, made).await;
     assert!(made["status"]["replicas"].is_null());
     let path = format!("{DEPLOYMENTS}/web");
     let patch = json!({"status": {"replicas": 1, "observedGeneration": 1}, "spec": {"replicas": 5}});
-    let patched = admin.patch(&format!("{path}/status"), "merge", patch).await.ok();
-    assert_eq!(
-        (&patched["status"]["replicas"], &patched["spec"]["replicas"]),
-        (&json!(1), &json!(1))
-    );
+    let patched = admin.merge(&format!("{path}/status"), patch).await;
+    assert_eq!(patched["status"]["replicas"], 1);
+    assert_eq!(patched["spec"]["replicas"], 1);
     let kept = admin
-        .patch(
-            &path,
-            "merge",
-            json!({"status": {"replicas": 9}, "spec": {"replicas": 2}}),
-        )
-        .await
-        .ok();
-    assert_eq!(
-        (&kept["status"]["replicas"], &kept["spec"]["replicas"]),
-        (&json!(1), &json!(2))
-    );
+        .merge(&path, json!({"status": {"replicas": 9}, "spec": {"replicas": 2}}))
+        .await;
+    assert_eq!(kept["status"]["replicas"], 1);
+    assert_eq!(kept["spec"]["replicas"], 2);
 }
 
 #[tokio::test]
 async fn scale_is_read_and_written() {
     let c = Cluster::start().await;
     let admin = c.admin();
-    admin.post(DEPLOYMENTS, deployment("web", 1)).await.ok();
+    admin.create(DEPLOYMENTS, deployment("web", 1)).await;
     let path = format!("{DEPLOYMENTS}/web/scale");
     let mut scale = admin.get(&path).await.ok();
-    assert_eq!(
-        (&scale["kind"], &scale["apiVersion"]),
-        (&json!("Scale"), &json!("autoscaling/v1"))
-    );
-    assert_eq!(
-        (&scale["spec"]["replicas"], &scale["status"]["selector"]),
-        (&json!(1), &json!("app=web"))
-    );
+    assert_eq!(scale["kind"], "Scale");
+    assert_eq!(scale["apiVersion"], "autoscaling/v1");
+    assert_eq!(scale["spec"]["replicas"], 1);
+    assert_eq!(scale["status"]["selector"], "app=web");
     scale["spec"]["replicas"] = 3.into();
     assert_eq!(admin.put(&path, scale).await.ok()["spec"]["replicas"], 3);
     assert_eq!(
-        admin.patch(&path, "merge", json!({"spec": {"replicas": 0}})).await.ok()["kind"],
+        admin.merge(&path, json!({"spec": {"replicas": 0}})).await["kind"],
         "Scale"
     );
     assert_eq!(
@@ -226,12 +200,8 @@ async fn unknown_fields_by_validation() {
     assert!(!quiet.headers.contains_key("warning"));
     let mut typed = deployment("typed", 1);
     typed["spec"]["replicas"] = "one".into();
-    let (code, message) = admin.post(DEPLOYMENTS, typed).await.err();
-    assert_eq!(code, 400, "{message}");
-    assert!(
-        message.contains("json: cannot unmarshal string into Go struct field"),
-        "{message}"
-    );
+    let answer = admin.post(DEPLOYMENTS, typed).await;
+    answer.assert_refused(400, "json: cannot unmarshal string into Go struct field");
 }
 
 #[tokio::test]
@@ -242,32 +212,19 @@ async fn bodies_that_do_not_fit_their_address() {
     assert_eq!(code, 400, "{message}");
     let mut elsewhere = config_map("a", json!({}));
     elsewhere["metadata"]["namespace"] = "kube-system".into();
-    let (code, message) = admin.post(CONFIG_MAPS, elsewhere).await.err();
-    assert_eq!(code, 400);
-    assert!(message.contains("the namespace of the provided object does not match the namespace sent on the request"));
-    let (code, message) = admin
-        .put(&format!("{CONFIG_MAPS}/b"), config_map("a", json!({})))
-        .await
-        .err();
-    assert_eq!(code, 400);
-    assert!(
-        message.contains("the name of the object (a) does not match the name on the URL (b)"),
-        "{message}"
+    let answer = admin.post(CONFIG_MAPS, elsewhere).await;
+    answer.assert_refused(
+        400,
+        "the namespace of the provided object does not match the namespace sent on the request",
     );
-    let typed = [("content-type", "text/plain")];
-    assert_eq!(
-        admin
-            .send(http::Method::POST, CONFIG_MAPS, &typed, b"x".to_vec())
-            .await
-            .code,
-        415
-    );
+    let answer = admin.put(&format!("{CONFIG_MAPS}/b"), config_map("a", json!({}))).await;
+    answer.assert_refused(400, "the name of the object (a) does not match the name on the URL (b)");
     let huge = vec![b' '; (3 << 20) + 1];
-    let typed = [("content-type", "application/json")];
-    assert_eq!(
-        admin.send(http::Method::POST, CONFIG_MAPS, &typed, huge).await.code,
-        413
-    );
+    for (content_type, body, code) in [("text/plain", b"x".to_vec(), 415), ("application/json", huge, 413)] {
+        let typed = [("content-type", content_type)];
+        let answer = admin.send(http::Method::POST, CONFIG_MAPS, &typed, body).await;
+        assert_eq!(answer.code, code, "{content_type}");
+    }
 }
 
 #[tokio::test]
@@ -275,17 +232,13 @@ async fn services_get_addresses_and_give_them_back() {
     let c = Cluster::start().await;
     let admin = c.admin();
     let services = "/api/v1/namespaces/default/services";
-    let service = |name: &str, extra: Value| {
-        let mut spec = json!({"selector": {"a": "b"}, "ports": [{"port": 80}]});
-        for (k, v) in extra.as_object().unwrap() {
-            spec[k] = v.clone();
-        }
-        json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec})
+    let service = |name: &str, mut spec: Value| {
+        spec["selector"] = json!({"a": "b"});
+        allocation::service(name, spec)
     };
     let one = admin
-        .post(services, service("one", json!({"type": "NodePort"})))
-        .await
-        .ok();
+        .create(services, service("one", json!({"type": "NodePort"})))
+        .await;
     let ip = one["spec"]["clusterIP"].as_str().unwrap().to_owned();
     assert!(ip.starts_with("10.96."));
     let port = one["spec"]["ports"][0]["nodePort"].as_i64().unwrap();
@@ -296,10 +249,7 @@ async fn services_get_addresses_and_give_them_back() {
         .err();
     assert_eq!(code, 422);
     admin.delete(&format!("{services}/one")).await.ok();
-    let two = admin
-        .post(services, service("two", json!({"clusterIP": ip})))
-        .await
-        .ok();
+    let two = admin.create(services, service("two", json!({"clusterIP": ip}))).await;
     assert_eq!(two["spec"]["clusterIP"], *ip);
 }
 
@@ -310,7 +260,7 @@ async fn another_spelling_of_an_amount_is_no_change() {
     let resources = |cpu: &str| json!({"requests": {"cpu": cpu}});
     let mut object = deployment("web", 1);
     object["spec"]["template"]["spec"]["containers"][0]["resources"] = resources("0.5");
-    let made = admin.post(DEPLOYMENTS, object).await.ok();
+    let made = admin.create(DEPLOYMENTS, object).await;
     let stored = &made["spec"]["template"]["spec"]["containers"][0]["resources"];
     assert_eq!(*stored, resources("500m"));
     let containers = json!([{"name": "c", "resources": resources("0.5")}]);
@@ -325,13 +275,9 @@ async fn another_spelling_of_an_amount_is_no_change() {
 async fn a_deep_object_is_no_danger() {
     let c = Cluster::start().await;
     let admin = c.admin();
-    let schema = json!({"openAPIV3Schema": {"type": "object", "properties": {
-        "spec": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}}}});
-    let definition = json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": "wells.example.com"},
-        "spec": {"group": "example.com", "scope": "Cluster", "names": {"plural": "wells", "kind": "Well"},
-            "versions": [{"name": "v1", "served": true, "storage": true, "schema": schema}]}});
-    define(&admin, definition).await;
+    let spec = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+    let schema = json!({"type": "object", "properties": {"spec": spec}});
+    define(&admin, definition_of("Well", "Cluster", schema)).await;
     let well = |levels: usize| {
         let spec = (0..levels).fold(json!({}), |inner, _| json!({"a": inner}));
         json!({"apiVersion": "example.com/v1", "kind": "Well", "metadata": {"name": "deep"}, "spec": spec})
@@ -339,17 +285,13 @@ async fn a_deep_object_is_no_danger() {
     const LEVELS: usize = 120;
     let wells = "/apis/example.com/v1/wells";
     let path = format!("{wells}/deep");
-    admin.post(wells, well(LEVELS)).await.ok();
+    admin.create(wells, well(LEVELS)).await;
     for force in [false, true] {
-        let apply = [("content-type", "application/apply-patch+yaml")];
         let path = format!("{path}?fieldManager=m&force={force}");
-        let body = well(LEVELS - usize::from(force)).to_string().into();
-        admin.send(http::Method::PATCH, &path, &apply, body).await.ok();
+        admin.apply(&path, &well(LEVELS - usize::from(force))).await.ok();
     }
-    admin.patch(&path, "merge", json!({"spec": {"b": 1}})).await.ok();
-    let yaml = [("accept", "application/yaml")];
-    let text = admin.send(http::Method::GET, &path, &yaml, Vec::new()).await;
-    assert_eq!(text.code, 200);
+    admin.merge(&path, json!({"spec": {"b": 1}})).await;
+    assert_eq!(admin.get_as(&path, "application/yaml").await.code, 200);
     assert!(
         admin.post(wells, well(200)).await.code == 400,
         "deeper than JSON may be"
@@ -370,26 +312,22 @@ async fn a_claim_template_with_its_kind_can_be_written_again() {
             "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}]}});
     let sets = "/apis/apps/v1/namespaces/default/statefulsets";
     let path = format!("{sets}/db");
-    let made = admin.post(sets, set.clone()).await.ok();
+    let made = admin.create(sets, set.clone()).await;
     let patch = json!({"spec": {"volumeClaimTemplates": set["spec"]["volumeClaimTemplates"]}});
     // A later manager stands behind the first, until the first gets a new time. Times have whole seconds.
     let (as_other, label) = (
         format!("{path}?fieldManager=zzz"),
         json!({"metadata": {"labels": {"a": "b"}}}),
     );
-    let labelled = admin.patch(&as_other, "merge", label).await.ok();
+    let labelled = admin.merge(&as_other, label).await;
     tokio::time::sleep(std::time::Duration::from_secs(1)).await;
     for kind in ["merge", "strategic-merge"] {
         let repeated = admin.patch(&path, kind, patch.clone()).await.ok();
         assert_eq!(repeated["metadata"], labelled["metadata"], "{kind}");
     }
-    let apply = [("content-type", "application/apply-patch+yaml")];
     for _ in 0..2 {
         let path = format!("{path}?fieldManager=m&force=true");
-        admin
-            .send(http::Method::PATCH, &path, &apply, set.to_string().into())
-            .await
-            .ok();
+        admin.apply(&path, &set).await.ok();
     }
     let without_kind = json!([{"op": "remove", "path": "/spec/volumeClaimTemplates/0/kind"}]);
     admin.patch(&path, "json", without_kind).await.ok();
@@ -409,7 +347,7 @@ async fn a_claim_template_with_its_kind_can_be_written_again() {
 async fn a_patch_is_checked_as_strictly_as_a_body() {
     let c = Cluster::start().await;
     let admin = c.admin();
-    admin.post(DEPLOYMENTS, deployment("web", 1)).await.ok();
+    admin.create(DEPLOYMENTS, deployment("web", 1)).await;
     let unknown = r#"unknown field "spec.nope""#;
     let doubled = r#"duplicate field "spec.replicas""#;
     for (kind, body, problem) in [
@@ -434,8 +372,7 @@ async fn a_patch_is_checked_as_strictly_as_a_body() {
             let headers = [("content-type", kind.as_str())];
             admin.send(http::Method::PATCH, &path, &headers, body.into()).await
         };
-        let (code, message) = send("Strict").await.err();
-        assert_eq!(code, 422, "{message}");
+        let message = send("Strict").await.refusal(422);
         assert!(
             !message.contains("u0000"),
             "the text has nothing of the server's own: {message}"
@@ -453,12 +390,8 @@ async fn a_patch_is_checked_as_strictly_as_a_body() {
 async fn a_scale_is_shown_as_a_table() {
     let c = Cluster::start().await;
     let admin = c.admin();
-    admin.post(DEPLOYMENTS, deployment("web", 3)).await.ok();
-    let accept = [("accept", "application/json;as=Table;v=v1;g=meta.k8s.io")];
-    let ask = async |query: &str| {
-        let path = format!("{DEPLOYMENTS}/web/scale{query}");
-        admin.send(http::Method::GET, &path, &accept, Vec::new()).await
-    };
+    admin.create(DEPLOYMENTS, deployment("web", 3)).await;
+    let ask = async |query: &str| admin.get_as(&format!("{DEPLOYMENTS}/web/scale{query}"), TABLE).await;
     let table = ask("?includeObject=Object").await.ok();
     let columns = table["columnDefinitions"].as_array().unwrap().iter();
     let names: Vec<&str> = columns.filter_map(|c| c["name"].as_str()).collect();
@@ -469,13 +402,8 @@ async fn a_scale_is_shown_as_a_table() {
         [json!("web"), json!(3), json!(0)]
     );
     assert_eq!(row["object"]["kind"], "Scale");
-    assert!(
-        ask("?includeObject=All")
-            .await
-            .err()
-            .1
-            .contains("must be 'Metadata', 'Object', 'None', or empty")
-    );
+    let (_, message) = ask("?includeObject=All").await.err();
+    assert!(message.contains("must be 'Metadata', 'Object', 'None', or empty"));
 }
 
 #[tokio::test]
@@ -485,11 +413,7 @@ async fn a_write_that_changes_nothing_leaves_the_times_of_its_manager() {
     let mut wanted = deployment("a", 1);
     // The default takes its place, so each apply looks like a change at first.
     wanted["spec"]["template"]["spec"]["dnsPolicy"] = "".into();
-    let apply = async || {
-        let typed = [("content-type", "application/apply-patch+yaml")];
-        let answer = admin.send(http::Method::PATCH, &path, &typed, wanted.to_string().into());
-        answer.await.ok()
-    };
+    let apply = async || admin.apply(&path, &wanted).await.ok();
     let mut object = apply().await;
     object["metadata"]["managedFields"][0]["time"] = "2020-01-01T00:00:00Z".into();
     object["metadata"]["labels"] = json!({"a": "b"});

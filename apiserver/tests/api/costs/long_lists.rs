@@ -4,8 +4,7 @@
 //! A fixed sample runs by default, and every case with `KEELSON_TEST_ALL=1`.
 use super::{REFUSAL_BYTES_MAX, steps};
 use crate::alike;
-use crate::harness::{Answer, Cluster, User};
-use http::Method;
+use crate::harness::{Answer, Cluster, TABLE, User};
 use keelson_machinery::schema::{self, Field, Kind, Shape, TypeId};
 use serde_json::{Map, Value, json};
 use std::collections::HashSet;
@@ -142,19 +141,8 @@ impl Case {
             numbers.reverse();
             let (reversed, dry) = (self.fill(base, &numbers), format!("{target}?dryRun=All&fieldManager=m"));
             answers.push(admin.patch(&dry, "strategic-merge", reversed.clone()).await);
-            let apply = [("content-type", "application/apply-patch+yaml")];
-            answers.push(
-                admin
-                    .send(
-                        Method::PATCH,
-                        &format!("{dry}&force=true"),
-                        &apply,
-                        reversed.to_string().into(),
-                    )
-                    .await,
-            );
-            let table = [("accept", "application/json;as=Table;v=v1;g=meta.k8s.io")];
-            answers.push(admin.send(Method::GET, &own, &table, Vec::new()).await);
+            answers.push(admin.apply(&format!("{dry}&force=true"), &reversed).await);
+            answers.push(admin.get_as(&own, TABLE).await);
         }
         admin.delete(&own).await;
         answers
@@ -173,9 +161,7 @@ async fn work_grows_with_the_length_of_every_list_and_not_faster() {
     kinds.sort_by_key(|kind| kind.object["kind"] != "Pod");
     let (mut seen, mut count, mut accepted, mut wrong) = (HashSet::new(), 0, 0, Vec::new());
     for kind in &kinds {
-        let api_version = kind.object["apiVersion"].as_str().unwrap();
-        let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-        let served = keelson_kinds::find(group, version, kind.path.rsplit('/').next().unwrap()).unwrap();
+        let served = kind.served();
         let mut cases = Vec::new();
         collect(served.type_id().unwrap(), &mut Vec::new(), &mut seen, &mut cases);
         for case in cases {
@@ -198,7 +184,7 @@ async fn work_grows_with_the_length_of_every_list_and_not_faster() {
                 taken.push(steps(&cluster).await - before);
                 accepted += usize::from(answers.len() > 2);
                 for refusal in answers.iter().filter(|answer| answer.code >= 300) {
-                    let text = String::from_utf8_lossy(&refusal.body);
+                    let text = refusal.text();
                     allowed += if text.contains("@@ -") { DIFF_STEPS } else { 0 };
                     if text.len() > REFUSAL_BYTES_MAX || text.contains("caused apiserver to panic") {
                         wrong.push(format!("{title}: {} bytes: {text:.300}", text.len()));

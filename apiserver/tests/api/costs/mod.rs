@@ -15,7 +15,7 @@ const THINGS: &str = "/apis/example.com/v1/namespaces/default/things";
 const REFUSAL_BYTES_MAX: usize = 2 << 20;
 
 pub async fn metric(cluster: &Cluster, name: &str) -> usize {
-    let page = String::from_utf8(cluster.admin().get("/metrics").await.body).unwrap();
+    let page = cluster.admin().metrics().await;
     let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     value.unwrap().parse::<f64>().unwrap() as usize
 }
@@ -41,35 +41,26 @@ async fn manager(cluster: &Cluster, name: &str) -> User {
         "apiGroups": ["", "apps", "rbac.authorization.k8s.io", "example.com"],
         "resources": ["*"],
     }]);
-    cluster.admin().post(ROLES, role(name, rules)).await.ok();
+    cluster.admin().create(ROLES, role(name, rules)).await;
     let subject = json!({"kind": "User", "name": name});
     cluster
         .admin()
-        .post(BINDINGS, binding(name, name, vec![subject]))
-        .await
-        .ok();
+        .create(BINDINGS, binding(name, name, vec![subject]))
+        .await;
     let user = cluster.user(name, &["system:authenticated"]);
-    harness::until("the binding applies", async || user.get(PODS).await.code == 200).await;
+    user.until_code(PODS, 200).await;
     user
 }
 
 #[track_caller]
 fn assert_refused(answer: Answer, code: u16, words: &str) {
     assert!(answer.body.len() < REFUSAL_BYTES_MAX, "{} bytes", answer.body.len());
-    let (found, message) = answer.err();
-    assert!(found == code && message.contains(words), "{found}: {message:.1000}");
+    answer.assert_refused(code, words);
 }
 
 async fn define_things(cluster: &Cluster, spec: Value) {
     let schema = json!({"type": "object", "properties": {"spec": spec}});
-    let definition = json!({
-        "metadata": {"name": "things.example.com"},
-        "spec": {
-            "group": "example.com", "scope": "Namespaced", "names": {"plural": "things", "kind": "Thing"},
-            "versions": [{"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}}],
-        },
-    });
-    definitions::define(&cluster.admin(), definition).await;
+    definitions::define(&cluster.admin(), definition_of("Thing", "Namespaced", schema)).await;
 }
 
 fn thing(spec: Value) -> Value {
@@ -80,7 +71,7 @@ fn thing(spec: Value) -> Value {
 async fn no_json_patch_nests_deeper_than_the_parser_reads() {
     let cluster = Cluster::start().await;
     let user = manager(&cluster, "m").await;
-    user.post(CONFIG_MAPS, config_map("c", json!({}))).await.ok();
+    user.create(CONFIG_MAPS, config_map("c", json!({}))).await;
     let below = |levels: usize| format!("/x{}", "/a".repeat(levels));
     let start = json!({"op": "add", "path": "/x", "value": {}});
     let copies = (0..14).map(|n| json!({"op": "copy", "from": "/x", "path": below(1 << n)}));
@@ -114,7 +105,7 @@ async fn no_json_patch_nests_deeper_than_the_parser_reads() {
 async fn a_json_patch_cannot_multiply_maps_or_shift_a_list_without_end() {
     let cluster = Cluster::start().await;
     let user = manager(&cluster, "m").await;
-    user.post(CONFIG_MAPS, config_map("c", json!({}))).await.ok();
+    user.create(CONFIG_MAPS, config_map("c", json!({}))).await;
     let copy = json!({"op": "copy", "from": "/x", "path": "/x/-"});
     let shift = json!({"op": "move", "from": "/x/0", "path": "/x/1"});
     for (value, operation, count, words) in [
@@ -142,7 +133,7 @@ async fn the_lists_of_a_rule_are_not_multiplied() {
     let distinct =
         json!({"verbs": ["get", "list"], "apiGroups": ["", "apps"], "resources": names, "resourceNames": names});
     for (name, rule) in [("repeated", &repeated), ("distinct", &distinct)] {
-        user.post(ROLES, role(name, json!([rule]))).await.ok();
+        user.create(ROLES, role(name, json!([rule]))).await;
         let subjects = vec![json!({"kind": "User", "name": "other"}); 20_000];
         let bind = async || user.post(BINDINGS, binding(name, name, subjects.clone())).await.code == 201;
         harness::until("the role can be bound", bind).await;
@@ -168,7 +159,7 @@ async fn a_long_strategic_merge_patch_takes_steps_by_its_length() {
     const COUNT: usize = 10_000;
     let cluster = Cluster::start().await;
     let user = manager(&cluster, "m").await;
-    user.post(DEPLOYMENTS, deployment("d", 1)).await.ok();
+    user.create(DEPLOYMENTS, deployment("d", 1)).await;
     let mut env: Vec<Value> = (0..COUNT).map(|i| json!({"name": format!("V{i}")})).collect();
     for _ in 0..2 {
         env.reverse();
@@ -254,7 +245,7 @@ async fn defaults_do_not_multiply_without_bound() {
 
     let amounts: serde_json::Map<_, _> = (0..1000).map(|i| (format!("example.com/r{i}"), json!("1"))).collect();
     let range = json!({"metadata": {"name": "l"}, "spec": {"limits": [{"type": "Container", "default": amounts}]}});
-    user.post("/api/v1/namespaces/default/limitranges", range).await.ok();
+    user.create("/api/v1/namespaces/default/limitranges", range).await;
     let mut pod = pod("p", json!({}));
     pod["spec"]["containers"] = json!(vec![json!({"name": "c"}); 5000]);
     assert_refused(user.post(PODS, pod).await, 413, "defaults included");
@@ -264,7 +255,7 @@ async fn defaults_do_not_multiply_without_bound() {
 async fn a_selector_may_have_many_values_but_not_many_terms() {
     let cluster = Cluster::start().await;
     let user = manager(&cluster, "m").await;
-    user.post(PODS, pod("p", json!({"a": "v77"}))).await.ok();
+    user.create(PODS, pod("p", json!({"a": "v77"}))).await;
     let list = |each: &str| (0..5000).map(|i| format!("{each}{i}")).collect::<Vec<_>>().join(",");
     for (operator, count) in [("in", 1), ("notin", 0)] {
         let found = user
@@ -301,9 +292,8 @@ async fn costly_requests_end_with_their_client_and_keep_nobody_else_waiting() {
     harness::until("all have arrived", async || heavy().await >= before + FLOOD).await;
     for (name, bytes) in [("small", 10), ("large", 500_000)] {
         quiet
-            .post(CONFIG_MAPS, config_map(name, json!({"a": "x".repeat(bytes)})))
-            .await
-            .ok();
+            .create(CONFIG_MAPS, config_map(name, json!({"a": "x".repeat(bytes)})))
+            .await;
     }
     assert_eq!(quiet.get("/readyz").await.code, 200);
     let threads = async || metric(&cluster, "keelson_apiserver_heavy_threads").await;
@@ -320,16 +310,16 @@ async fn the_accounts_of_a_namespace_share_a_limit_on_watches() {
     let cluster = Cluster::start().await;
     let admin = cluster.admin();
     let rules = json!([{"verbs": ["watch"], "apiGroups": [""], "resources": ["configmaps"]}]);
-    admin.post(ROLES, role("r", rules)).await.ok();
+    admin.create(ROLES, role("r", rules)).await;
     let everybody = json!({"kind": "Group", "name": "watchers"});
-    admin.post(BINDINGS, binding("r", "r", vec![everybody])).await.ok();
+    admin.create(BINDINGS, binding("r", "r", vec![everybody])).await;
     let [first, second, other] = ["a:first", "a:second", "b:first"]
         .map(|name| cluster.user(&format!("system:serviceaccount:{name}"), &["watchers"]));
     let (path, brief) = (
         format!("{CONFIG_MAPS}?watch=1"),
         format!("{CONFIG_MAPS}?watch=1&timeoutSeconds=1"),
     );
-    harness::until("the binding applies", async || other.get(&brief).await.code == 200).await;
+    other.until_code(&brief, 200).await;
 
     let mut open = Vec::new();
     for _ in 0..WATCHES_MAX {
@@ -340,11 +330,8 @@ async fn the_accounts_of_a_namespace_share_a_limit_on_watches() {
     open.pop();
     open.push(second.watch(&path).await);
 
-    admin
-        .post("/api/v1/nodes", json!({"metadata": {"name": "n"}}))
-        .await
-        .ok();
-    harness::until("the node counts", async || first.get(&brief).await.code == 200).await;
+    admin.create("/api/v1/nodes", json!({"metadata": {"name": "n"}})).await;
+    first.until_code(&brief, 200).await;
     for _ in 0..PER_NODE {
         open.push(first.watch(&path).await);
     }

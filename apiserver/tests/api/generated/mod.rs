@@ -71,7 +71,7 @@ enum Verb {
 }
 
 async fn send(pair: &Pair, kind: &Kind, verb: Verb, change: &Change) -> [Answer; 2] {
-    let path = format!("{}/{}", kind.path, kind.object["metadata"]["name"].as_str().unwrap());
+    let path = kind.object_path();
     let edit = alike::Change::from([(change.pointer.clone(), change.value.clone())]);
     match verb {
         Verb::Create => {
@@ -105,13 +105,11 @@ async fn generated_objects_get_the_answers_of_upstream() {
     let known = known_differences();
     let (mut seen, mut count, mut wrong) = (HashSet::new(), 0, Vec::new());
     for kind in alike::kinds() {
-        let api_version = kind.object["apiVersion"].as_str().unwrap();
-        let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-        let served = keelson_kinds::find(group, version, kind.path.rsplit('/').next().unwrap()).unwrap();
+        let served = kind.served();
         if !seen.insert(served.id) {
             continue;
         }
-        let schemas = schemas(&pair.peer, api_version).await;
+        let schemas = schemas(&pair.peer, &served.api_version()).await;
         let changes = Generator::new(&schemas).changes(served.type_id().unwrap(), &kind.object);
         for verb in [Verb::Create, Verb::Update, Verb::Status] {
             if verb == Verb::Update {
@@ -121,7 +119,7 @@ async fn generated_objects_get_the_answers_of_upstream() {
             let cases = changes
                 .iter()
                 .filter(|c| c.pointer.starts_with("/status") == (verb == Verb::Status));
-            let cases = cases.map(|c| (format!("{}.{version} {verb:?} {}", served.kind, c.title), c));
+            let cases = cases.map(|c| (format!("{}.{} {verb:?} {}", served.kind, served.version, c.title), c));
             let cases = cases.enumerate().filter(|(i, (title, _))| {
                 !known.is_match(title) && chosen.as_ref().map_or(i % SAMPLE == 0, |r| r.is_match(title))
             });

@@ -6,15 +6,16 @@
 use super::changes::{Change, Generator};
 use super::{extremes, schemas};
 use crate::alike::{self, Pair};
-use crate::harness::{Answer, Cluster, JSON, PROTOBUF, User, until};
+use crate::harness::{Answer, Cluster, JSON, PROTOBUF, TABLE, User};
 use crate::peer::Peer;
 use crate::pointer::set;
+use crate::{DEFINITIONS, definition_of};
 use http::Method;
 use http_body_util::BodyExt;
 use k8s_openapi::api::{apps, batch, coordination, core, discovery, networking, policy};
 use keelson_client::transport::full;
 use keelson_client::{DynamicObject, json};
-use keelson_machinery::{codec, resources};
+use keelson_machinery::{codec, meta, resources};
 use rand::prelude::*;
 use regex::Regex;
 use serde_json::{Value, json};
@@ -23,7 +24,6 @@ use std::sync::LazyLock;
 
 /// Cases of each kind that run by default.
 const SAMPLE_PER_KIND: usize = 8;
-const TABLE: &str = "application/json;as=Table;g=meta.k8s.io;v=v1";
 const METADATA: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
 /// What upstream accepts and we refuse: JSON that no tree holds, outside of `fieldsV1`, and a negative capacity that
@@ -89,7 +89,7 @@ fn extreme_times(text: &[u8]) -> Vec<String> {
 fn succeeded(what: &str, answer: Answer) -> Result<Vec<u8>, String> {
     match answer.code {
         ..300 => Ok(answer.body),
-        code => Err(format!("{what}: {code} {:.300}", String::from_utf8_lossy(&answer.body))),
+        code => Err(format!("{what}: {code} {:.300}", answer.text())),
     }
 }
 
@@ -103,11 +103,7 @@ struct Subject<'a> {
 
 impl Subject<'_> {
     fn path(&self) -> String {
-        format!(
-            "{}/{}",
-            self.collection,
-            self.object["metadata"]["name"].as_str().unwrap()
-        )
+        format!("{}/{}", self.collection, meta::name(self.object))
     }
 
     /// Creates the changed object, or changes the status of the one that exists. `None` if the server resets the
@@ -153,13 +149,7 @@ impl Subject<'_> {
     }
 
     async fn read_back(&self) -> Result<(), String> {
-        let get = async |path: &str, accept: &str| {
-            let answer = self
-                .ours
-                .send(Method::GET, path, &[("accept", accept)], Vec::new())
-                .await;
-            succeeded(accept, answer)
-        };
+        let get = async |path: &str, accept: &str| succeeded(accept, self.ours.get_as(path, accept).await);
         let (api_version, kind) = (
             self.object["apiVersion"].as_str().unwrap(),
             self.object["kind"].as_str().unwrap(),
@@ -176,7 +166,7 @@ impl Subject<'_> {
             decoded.map_err(|e| format!("protobuf: {e}"))?;
             get(self.collection, PROTOBUF).await?;
         }
-        let name = self.object["metadata"]["name"].as_str().unwrap();
+        let name = meta::name(self.object);
         for accept in [JSON, TABLE, METADATA] {
             let list = get(
                 &format!("{}?fieldSelector=metadata.name%3D{name}", self.collection),
@@ -213,7 +203,7 @@ impl Subject<'_> {
             let empty = json!({"metadata": self.object["metadata"], "spec": {"finalizers": []}});
             self.ours.put(&format!("{path}/finalize"), empty).await;
         }
-        until(&path, async || self.ours.get(&path).await.code == 404).await;
+        self.ours.until_code(&path, 404).await;
         Ok(())
     }
 }
@@ -221,15 +211,11 @@ impl Subject<'_> {
 /// Defines a custom kind whose `spec` takes any JSON. Returns its collection, an object, and the changes.
 async fn custom_kind(pair: &Pair, users: [&User; 2]) -> (String, Value, Vec<Change>) {
     let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
-    let definition = json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": "extremes.example.com"},
-        "spec": {"group": "example.com", "scope": "Namespaced", "names": {"plural": "extremes", "kind": "Extreme"},
-            "versions": [{"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}}]}});
-    pair.make("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", &definition)
+    pair.make(DEFINITIONS, &definition_of("Extreme", "Namespaced", schema))
         .await;
     let collection = "/apis/example.com/v1/namespaces/default/extremes";
     for user in users {
-        until("the definition", async || user.get(collection).await.code == 200).await;
+        user.until_code(collection, 200).await;
     }
     let object = json!({"apiVersion": "example.com/v1", "kind": "Extreme", "metadata": {"name": "a"}});
     let id = resources::type_of("meta.k8s.io", "v1", "PartialObjectMetadata").unwrap();
@@ -255,11 +241,9 @@ async fn whatever_is_accepted_is_read_and_deleted() {
 
     let (mut subjects, mut seen) = (vec![custom_kind(&pair, [&ours, &pair.peer]).await], HashSet::new());
     for kind in alike::kinds() {
-        let api_version = kind.object["apiVersion"].as_str().unwrap();
-        let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-        let served = keelson_kinds::find(group, version, kind.path.rsplit('/').next().unwrap()).unwrap();
+        let served = kind.served();
         if seen.insert(served.id) {
-            let schemas = schemas(&pair.peer, api_version).await;
+            let schemas = schemas(&pair.peer, &served.api_version()).await;
             let changes =
                 Generator::of_extremes(&schemas, &kind.object).changes(served.type_id().unwrap(), &kind.object);
             subjects.push((kind.path, kind.object, changes));
