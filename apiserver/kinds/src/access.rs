@@ -10,9 +10,7 @@ const MOUNTABLE_SECRETS: &str = "kubernetes.io/enforce-mountable-secrets";
 pub struct Role;
 
 impl Strategy for Role {
-    fn validate(&self, c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, c: &Context<'_>, root: &Field, e: &mut Errors) {
         for r in root.at("rules").items() {
             rule(&r, c.resource.namespaced, e);
         }
@@ -29,7 +27,6 @@ impl Strategy for Role {
                 selector.invalid_as(&Value::Null, "invalid label selector.", e);
             }
         }
-        errors
     }
 
     fn name_rule(&self) -> names::Rule {
@@ -70,9 +67,7 @@ fn rule(r: &Field, namespaced: bool, errors: &mut Errors) {
 pub struct Binding;
 
 impl Strategy for Binding {
-    fn validate(&self, c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, c: &Context<'_>, root: &Field, e: &mut Errors) {
         let role = root.at("roleRef");
         let (group, kind, name) = (role.at("apiGroup"), role.at("kind"), role.at("name"));
         if group.text() != GROUP {
@@ -94,17 +89,14 @@ impl Strategy for Binding {
         for s in root.at("subjects").items() {
             subject(&s, c.resource.namespaced, e);
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = self.validate(c, object);
-        if object["roleRef"] != old["roleRef"] {
-            let root = Field::root(object);
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
+        self.validate(c, root, errors);
+        if root.value["roleRef"] != old["roleRef"] {
             let why = "cannot change roleRef";
-            root.at("roleRef").invalid_type("rbac.v1.RoleRef", why, &mut errors);
+            root.at("roleRef").invalid_type("rbac.v1.RoleRef", why, errors);
         }
-        errors
     }
 
     fn name_rule(&self) -> names::Rule {

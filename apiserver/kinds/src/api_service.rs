@@ -24,9 +24,7 @@ impl Strategy for ApiService {
             crd::set_condition(object, &local_condition(), &now);
         }
     }
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let (metadata, spec) = (root.at("metadata"), root.at("spec"));
         let (group, version) = (spec.at("group"), spec.at("version"));
         let (name, expected) = (metadata.at("name"), format!("{}.{}", version.text(), group.text()));
@@ -48,21 +46,17 @@ impl Strategy for ApiService {
             }
         }
         service(&spec, e);
-        errors
     }
-    fn validate_update(&self, c: &Context<'_>, object: &Value, _old: &Value) -> Errors {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, _old: &Value, errors: &mut Errors) {
         if c.subresource.is_empty() {
-            return self.validate(c, object);
+            return self.validate(c, root, errors);
         }
-        let mut errors = Errors::new();
-        let root = Field::root(object);
         for condition in root.at("status").at("conditions").items() {
             let status = condition.at("status");
             if !["True", "False", "Unknown"].contains(&status.text()) {
-                status.not_supported(&["True", "False", "Unknown"], &mut errors);
+                status.not_supported(&["True", "False", "Unknown"], errors);
             }
         }
-        errors
     }
     fn name_rule(&self) -> names::Rule {
         names::Rule::PathSegment

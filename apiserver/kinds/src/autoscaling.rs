@@ -20,31 +20,27 @@ const TYPES: [&str; 5] = ["ContainerResource", "External", "Object", "Pods", "Re
 pub struct HorizontalPodAutoscaler;
 
 impl Strategy for HorizontalPodAutoscaler {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        spec(object, true)
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
+        spec(root, true, errors);
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         match c.subresource {
             "" => {
                 // An earlier version took references without a group.
                 let target = |v: &Value| v["spec"]["scaleTargetRef"].clone();
-                spec(object, !same(&target(object), &target(old)))
+                spec(root, !same(&target(root.value), &target(old)), errors)
             }
             "status" => {
-                let mut errors = Errors::new();
                 let keys = ["currentReplicas", "desiredReplicas"];
-                Field::root(object).at("status").not_negative_fields(&keys, &mut errors);
-                errors
+                root.at("status").not_negative_fields(&keys, errors);
             }
-            _ => Errors::new(),
+            _ => {}
         }
     }
 }
 
-fn spec(object: &Value, check_group: bool) -> Errors {
-    let mut errors = Errors::new();
-    let (root, e) = (Field::root(object), &mut errors);
+fn spec(root: &Field, check_group: bool, e: &mut Errors) {
     let spec = root.at("spec");
     let (min, max, target) = (
         spec.at("minReplicas"),
@@ -91,7 +87,6 @@ fn spec(object: &Value, check_group: bool) -> Errors {
             scaling(&rules, e);
         }
     }
-    errors
 }
 
 fn named(field: &Field, why: &str, errors: &mut Errors) {

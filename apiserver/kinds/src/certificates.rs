@@ -52,17 +52,12 @@ impl Strategy for CertificateSigningRequest {
         }
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         spec(&root.at("spec"), e);
         conditions(&root.at("status").at("conditions"), e);
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, e: &mut Errors) {
         let (status, before) = (root.at("status"), &old["status"]);
         let list = status.at("conditions");
         if !same(list.value, &before["conditions"]) {
@@ -81,7 +76,7 @@ impl Strategy for CertificateSigningRequest {
         }
         let issued = status.at("certificate");
         if *issued.value == before["certificate"] {
-            return errors;
+            return;
         }
         if c.subresource != "status" {
             issued.forbidden("updates may not set certificate content", e);
@@ -91,7 +86,6 @@ impl Strategy for CertificateSigningRequest {
         if let Err(why) = certificate(issued.text()) {
             issued.invalid_as(&"<certificate data>".into(), &why, e);
         }
-        errors
     }
 
     fn name_rule(&self) -> names::Rule {

@@ -174,19 +174,16 @@ impl Strategy for PersistentVolumeClaim {
         }
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        spec(&Field::root(object).at("spec"), &mut errors);
-        errors
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
+        spec(&root.at("spec"), errors);
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         if c.subresource == "status" {
-            return status(object);
+            return status(root, errors);
         }
-        let mut errors = self.validate(c, object);
-        changes(object, old, &mut errors);
-        errors
+        self.validate(c, root, errors);
+        changes(root, old, errors);
     }
 
     fn warnings(&self, c: &Context<'_>, object: &Value, _old: Option<&Value>) -> Vec<String> {
@@ -208,8 +205,8 @@ impl Strategy for PersistentVolumeClaim {
     }
 }
 
-fn changes(object: &Value, old: &Value, errors: &mut Errors) {
-    let root = Field::root(object);
+fn changes(root: &Field, old: &Value, errors: &mut Errors) {
+    let object = root.value;
     let (spec, before) = (root.at("spec"), &old["spec"]);
     let mut compared = spec.value.clone();
     if text(&before["volumeName"]).is_empty() {
@@ -271,9 +268,7 @@ fn changes(object: &Value, old: &Value, errors: &mut Errors) {
     }
 }
 
-fn status(object: &Value) -> Errors {
-    let mut errors = Errors::new();
-    let (root, e) = (Field::root(object), &mut errors);
+fn status(root: &Field, e: &mut Errors) {
     let status = root.at("status");
     for (_, amount) in status.at("capacity").entries() {
         basic(&amount, e);
@@ -290,7 +285,6 @@ fn status(object: &Value) -> Errors {
         resource_key(key, &allocated, e);
         basic(&amount, e);
     }
-    errors
 }
 
 fn resource_key(key: &str, list: &Field, errors: &mut Errors) {

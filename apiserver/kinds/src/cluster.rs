@@ -15,30 +15,21 @@ pub struct Namespace;
 fn label_with_name(object: &mut Value) {
     let name = object["metadata"]["name"].clone();
     if !tree::is_empty(&name)
-        && let Some(m) = tree::child(object, "metadata")
+        && let Some(labels) = object.get_mut("metadata").and_then(|m| tree::child(m, "labels"))
     {
-        let labels = m.entry("labels").or_insert(Value::Null);
-        if labels.is_null() {
-            *labels = json!({});
-        }
-        if let Some(l) = labels.as_object_mut() {
-            l.insert(NAMESPACE_NAME_LABEL.into(), name);
-        }
+        labels.insert(NAMESPACE_NAME_LABEL.into(), name);
     }
 }
 
 /// Upstream names the list when the namespace is new, and the item when it is finalized.
-fn finalizers(object: &Value, by_item: bool) -> Errors {
-    let mut errors = Errors::new();
-    let root = Field::root(object);
+fn finalizers(root: &Field, by_item: bool, errors: &mut Errors) {
     let spec = root.at("spec");
     let list = spec.at("finalizers");
     for item in list.items() {
         let shown = if by_item { item } else { list.with(item.value) };
-        shown.each(names::qualified_name(item.text()), &mut errors);
-        meta::finalizer_name(&shown, &mut errors);
+        shown.each(names::qualified_name(item.text()), errors);
+        meta::finalizer_name(&shown, errors);
     }
-    errors
 }
 
 /// The labels by which a namespace says what its pods may do (upstream: pod-security-admission).
@@ -107,22 +98,21 @@ impl Strategy for Namespace {
         }
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = finalizers(object, false);
-        if errors.is_empty() {
-            errors = pod_security(object);
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
+        let before = errors.len();
+        finalizers(root, false, errors);
+        if errors.len() == before {
+            errors.extend(pod_security(root.value));
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = Errors::new();
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         match c.subresource {
-            "finalize" => return finalizers(object, true),
+            "finalize" => return finalizers(root, true, errors),
             "status" => {}
             // What was wrong already keeps nobody from other changes.
-            _ if pod_security(old).is_empty() => return pod_security(object),
-            _ => return errors,
+            _ if pod_security(old).is_empty() => return errors.extend(pod_security(root.value)),
+            _ => return,
         }
         let deleting = !old["metadata"]["deletionTimestamp"].is_null();
         let (expected, how) = if deleting {
@@ -130,14 +120,12 @@ impl Strategy for Namespace {
         } else {
             ("Active", "empty")
         };
-        let root = Field::root(object);
         let status = root.at("status");
         if status.at("phase").text() != expected {
             let why = format!("may only be '{expected}' if `deletionTimestamp` is {how}");
             let shown = status.at("phase").text().into();
-            status.at("Phase").invalid_as(&shown, &why, &mut errors);
+            status.at("Phase").invalid_as(&shown, &why, errors);
         }
-        errors
     }
 
     fn name_rule(&self) -> names::Rule {
@@ -166,9 +154,7 @@ impl Strategy for Node {
         first_range(object);
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let (metadata, spec, status) = (root.at("metadata"), root.at("spec"), root.at("status"));
         let annotations = metadata.at("annotations");
         let avoided = annotations.at("AvoidPods");
@@ -201,12 +187,10 @@ impl Strategy for Node {
         if !ip::are_of_different_families(&parsed) {
             ranges.invalid("may specify no more than one CIDR for each IP family", e);
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = self.validate(c, object);
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, e: &mut Errors) {
+        self.validate(c, root, e);
         let (spec, status, before) = (root.at("spec"), root.at("status"), &old["spec"]);
         let mut seen = HashSet::new();
         for address in status.at("addresses").items() {
@@ -226,7 +210,6 @@ impl Strategy for Node {
         if spec.at("externalID").text() != text(&before["externalID"]) {
             spec.at("externalID").forbidden("may not be updated", e);
         }
-        errors
     }
 
     fn warnings(&self, c: &Context<'_>, object: &Value, _old: Option<&Value>) -> Vec<String> {

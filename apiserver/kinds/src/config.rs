@@ -43,9 +43,7 @@ fn immutable_when_set(root: &Field, old: &Value, fields: &[&str], errors: &mut E
 pub struct ConfigMap;
 
 impl Strategy for ConfigMap {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let (data, binary) = (root.at("data"), root.at("binaryData"));
         keys(&data, e);
         for (key, value) in data.entries().filter(|(key, _)| binary.key(key).is_set()) {
@@ -58,15 +56,12 @@ impl Strategy for ConfigMap {
             // Upstream's path is one key without a name.
             root.key("").too_long(DATA_BYTES_MAX, e);
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = Errors::new();
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         let fields = ["data", "binaryData"];
-        immutable_when_set(&Field::root(object), old, &fields, &mut errors);
-        errors.extend(self.validate(c, object));
-        errors
+        immutable_when_set(root, old, &fields, errors);
+        self.validate(c, root, errors);
     }
 }
 
@@ -103,9 +98,7 @@ impl Strategy for Secret {
         }
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let data = root.at("data");
         keys(&data, e);
         if entries(data.value).map(|(_, v)| decoded_len(v)).sum::<usize>() > DATA_BYTES_MAX {
@@ -137,16 +130,12 @@ impl Strategy for Secret {
             }
             _ => {}
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let root = Field::root(object);
-        root.at("type").immutable_text(&old["type"], &mut errors);
-        immutable_when_set(&root, old, &["data"], &mut errors);
-        errors.extend(self.validate(c, object));
-        errors
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
+        root.at("type").immutable_text(&old["type"], errors);
+        immutable_when_set(root, old, &["data"], errors);
+        self.validate(c, root, errors);
     }
 
     fn warnings(&self, _c: &Context<'_>, object: &Value, _old: Option<&Value>) -> Vec<String> {

@@ -6,6 +6,7 @@ use super::standard::custom as rules;
 use super::{Context, Strategy};
 use crate::conversion::Converter;
 use crate::crd::{Columns, CustomKind, VERBS};
+use crate::field::Field;
 use crate::kind::Representation;
 use bytes::Bytes;
 use keelson_api_common::opaque::Opaque;
@@ -272,20 +273,22 @@ impl Strategy for Custom {
         }
     }
 
-    fn validate(&self, c: &Context<'_>, object: &Value) -> Errors {
-        match self.schema() {
+    fn validate(&self, c: &Context<'_>, root: &Field, errors: &mut Errors) {
+        let object = root.value;
+        errors.extend(match self.schema() {
             Ok(schema) => self.with_rules(c, rules::validate(&self.definition, schema, object), object, None),
             Err(e) => unusable(&e),
-        }
+        });
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let errors = match (self.schema(), c.subresource) {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
+        let object = root.value;
+        let found = match (self.schema(), c.subresource) {
             (Ok(schema), "status") => rules::validate_status_update(&self.definition, schema, object, old),
             (Ok(schema), _) => rules::validate_update(&self.definition, schema, object, old),
-            (Err(e), _) => return unusable(&e),
+            (Err(e), _) => return errors.extend(unusable(&e)),
         };
-        self.with_rules(c, errors, object, Some(old))
+        errors.extend(self.with_rules(c, found, object, Some(old)));
     }
 
     fn warnings(&self, _c: &Context<'_>, object: &Value, old: Option<&Value>) -> Vec<String> {

@@ -1,16 +1,11 @@
 //! Which strategy a kind has.
 use super::names::Rule;
-use super::plain::{self, Plain};
+use super::plain;
 use super::{
     Strategy, access, api_service, autoscaling, certificates, claims, cluster, config, devices, event, flow_control,
     jobs, network, persistent_volumes, pod, policies, quota, service, standard, storage, webhooks, workloads,
 };
 use crate::crd::validation;
-
-const CONDITIONAL: Plain = Plain {
-    unconditional_update: false,
-    create_on_update: false,
-};
 
 /// What every request about the kind is told (upstream: the lifecycle marks of the types).
 pub fn deprecation(group: &str, plural: &str) -> Option<&'static str> {
@@ -103,7 +98,6 @@ fn other(group: &str, plural: &str) -> &'static dyn Strategy {
         ("admissionregistration.k8s.io", "validatingadmissionpolicybindings" | "mutatingadmissionpolicybindings") => {
             &policies::Binding
         }
-        ("admissionregistration.k8s.io", _) => &CONDITIONAL,
         ("apiextensions.k8s.io", "customresourcedefinitions") => &validation::CustomResourceDefinition,
         ("apiregistration.k8s.io", "apiservices") => &api_service::ApiService,
         ("flowcontrol.apiserver.k8s.io", "flowschemas") => &flow_control::FlowSchema,

@@ -33,21 +33,21 @@ fn is_core(c: &Context<'_>) -> bool {
 }
 
 /// What holds for both groups.
-fn common(c: &Context<'_>, object: &Value) -> Errors {
-    let mut errors = Errors::new();
-    let (root, e) = (Field::root(object), &mut errors);
+fn common(c: &Context<'_>, root: &Field, e: &mut Errors) {
     let core = is_core(c);
     // Upstream says the core group's names in errors of both.
     let about = root
         .at("involvedObject")
-        .with(&object[if core { "involvedObject" } else { "regarding" }]);
-    let message = root.at("message").with(&object[if core { "message" } else { "note" }]);
+        .with(&root.value[if core { "involvedObject" } else { "regarding" }]);
+    let message = root
+        .at("message")
+        .with(&root.value[if core { "message" } else { "note" }]);
     let reporter = root.at(if core {
         "reportingComponent"
     } else {
         "reportingController"
     });
-    let (mine, theirs) = (text(&object["metadata"]["namespace"]), about.at("namespace"));
+    let (mine, theirs) = (text(&root.value["metadata"]["namespace"]), about.at("namespace"));
     let has_time = root.at("eventTime").is_set();
     let fits = match (theirs.text(), has_time) {
         ("", true) => matches!(mine, "default" | "kube-system"),
@@ -76,7 +76,6 @@ fn common(c: &Context<'_>, object: &Value) -> Errors {
         }
         at_most(&message, NOTE_LENGTH_MAX, e);
     }
-    errors
 }
 
 fn at_most(field: &Field, length_max: usize, errors: &mut Errors) {
@@ -118,13 +117,12 @@ impl Strategy for Event {
     fn name_rule(&self) -> names::Rule {
         self.rule
     }
-    fn validate(&self, c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = common(c, object);
+    fn validate(&self, c: &Context<'_>, root: &Field, e: &mut Errors) {
+        common(c, root, e);
         if is_core(c) {
-            return errors;
+            return;
         }
-        let (root, e) = (Field::root(object), &mut errors);
-        series(&root, e);
+        series(root, e);
         if !root.at("eventTime").is_set() {
             root.at("eventTime").required("", e);
         }
@@ -144,27 +142,24 @@ impl Strategy for Event {
                 root.at(shown).invalid_as(&"".into(), "needs to be unset", e);
             }
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = common(c, object);
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, e: &mut Errors) {
+        common(c, root, e);
         if is_core(c) {
-            return errors;
+            return;
         }
-        let (root, e) = (Field::root(object), &mut errors);
         if old["series"].is_null() || !same(root.at("series").value, &old["series"]) {
-            series(&root, e);
+            series(root, e);
         }
         for key in IMMUTABLE_TEXTS {
             root.at(key).immutable_text(&old[key], e);
         }
         for (key, shown) in IMMUTABLE {
-            root.at(shown).with(&object[key]).immutable(&old[key], e);
+            root.at(shown).with(&root.value[key]).immutable(&old[key], e);
         }
         root.at("related")
             .immutable_type("core.v1.ObjectReference", &old["related"], e);
-        errors
     }
 
     fn selectable_fields(&self) -> &'static [&'static str] {

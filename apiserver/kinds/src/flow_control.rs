@@ -24,20 +24,20 @@ const SUBJECTS: [(&str, &str); 3] = [
     ("Group", "group"),
 ];
 
-fn status(object: &Value) -> Errors {
-    let (mut errors, mut seen) = (Errors::new(), std::collections::HashSet::new());
-    for condition in Field::root(object).at("status").at("conditions").items() {
+fn status(root: &Field, errors: &mut Errors) {
+    let mut seen = std::collections::HashSet::new();
+    for condition in root.at("status").at("conditions").items() {
         let kind = condition.at("type");
-        kind.not_empty(&mut errors);
+        kind.not_empty(errors);
         if !seen.insert(kind.text()) {
-            kind.with(&kind.text().into()).duplicate(&mut errors);
+            kind.with(&kind.text().into()).duplicate(errors);
         }
     }
-    errors
 }
 
 /// The objects `exempt` and `catch-all` must keep their specs, so that every request has a level.
-fn mandatory(object: &Value, specs: fn() -> flow_defaults::Specs, errors: &mut Errors) {
+fn mandatory(root: &Field, specs: fn() -> flow_defaults::Specs, errors: &mut Errors) {
+    let object = root.value;
     let name = keelson_machinery::meta::name(object);
     let fixed = flow_defaults::is_mandatory(name)
         .then(specs)
@@ -48,25 +48,22 @@ fn mandatory(object: &Value, specs: fn() -> flow_defaults::Specs, errors: &mut E
         && !keelson_machinery::tree::same(&flow_defaults::expected(&fixed, &object["spec"]), &object["spec"])
     {
         let except = fixed.get("exempt").map_or("", |_| " except the 'spec.exempt' field");
-        Field::root(object)
-            .at("spec")
-            .invalid(&format!("spec of '{name}'{except} must equal the fixed value"), errors);
+        let why = format!("spec of '{name}'{except} must equal the fixed value");
+        root.at("spec").invalid(&why, errors);
     }
 }
 
 pub struct FlowSchema;
 
 impl Strategy for FlowSchema {
-    fn validate_update(&self, c: &Context<'_>, object: &Value, _old: &Value) -> Errors {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, _old: &Value, errors: &mut Errors) {
         match c.subresource {
-            "" => self.validate(c, object),
-            _ => status(object),
+            "" => self.validate(c, root, errors),
+            _ => status(root, errors),
         }
     }
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
-        let (spec, name) = (root.at("spec"), &object["metadata"]["name"]);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
+        let (spec, name) = (root.at("spec"), &root.value["metadata"]["name"]);
         let precedence = spec.at("matchingPrecedence");
         match precedence.int().unwrap_or(0) {
             n if n <= 0 => precedence.invalid_as(&n.into(), "must be a positive value", e),
@@ -93,8 +90,7 @@ impl Strategy for FlowSchema {
             level.each(names::dns_subdomain(level.text()), e);
         }
         spec.at("rules").items().for_each(|r| rule(&r, e));
-        mandatory(object, flow_defaults::schemas, e);
-        errors
+        mandatory(root, flow_defaults::schemas, e);
     }
 }
 
@@ -202,18 +198,16 @@ fn subject(subject: &Field, errors: &mut Errors) {
 pub struct PriorityLevelConfiguration;
 
 impl Strategy for PriorityLevelConfiguration {
-    fn validate_update(&self, c: &Context<'_>, object: &Value, _old: &Value) -> Errors {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, _old: &Value, errors: &mut Errors) {
         match c.subresource {
-            "" => self.validate(c, object),
-            _ => status(object),
+            "" => self.validate(c, root, errors),
+            _ => status(root, errors),
         }
     }
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         let (kind, limited, exempt) = (spec.at("type"), spec.at("limited"), spec.at("exempt"));
-        if (object["metadata"]["name"] == EXEMPT) != (kind.text() == "Exempt") {
+        if (root.value["metadata"]["name"] == EXEMPT) != (kind.text() == "Exempt") {
             let why = "must be 'Exempt' if and only if `name` is 'exempt'";
             kind.invalid_as(&kind.text().into(), why, e);
         }
@@ -236,8 +230,7 @@ impl Strategy for PriorityLevelConfiguration {
             }
             _ => kind.not_supported(&["Exempt", "Limited"], e),
         }
-        mandatory(object, flow_defaults::levels, e);
-        errors
+        mandatory(root, flow_defaults::levels, e);
     }
 }
 

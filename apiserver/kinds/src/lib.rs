@@ -6,7 +6,7 @@
 //!
 //! It does no I/O. [`objects`] has the traits through which authorization and admission read stored objects.
 
-use field::Errors;
+use field::{Errors, Field};
 use keelson_api_common::Warnings;
 use keelson_apply::managed::Reset;
 use keelson_machinery::status::ApiError;
@@ -103,16 +103,12 @@ pub trait Strategy: Send + Sync {
             None => meta::validate(c.resource, self.name_rule(), object),
         }
     }
-    /// Beyond metadata; see [`validate_create`].
-    fn validate(&self, _c: &Context<'_>, _object: &Value) -> Errors {
-        Errors::new()
-    }
-    /// Beyond metadata; see [`validate_update`].
-    fn validate_update(&self, c: &Context<'_>, object: &Value, _old: &Value) -> Errors {
+    /// Adds what is wrong beyond metadata; see [`validate_create`].
+    fn validate(&self, _c: &Context<'_>, _root: &Field, _errors: &mut Errors) {}
+    /// Adds what is wrong beyond metadata; see [`validate_update`].
+    fn validate_update(&self, c: &Context<'_>, root: &Field, _old: &Value, errors: &mut Errors) {
         if c.subresource.is_empty() {
-            self.validate(c, object)
-        } else {
-            Errors::new()
+            self.validate(c, root, errors);
         }
     }
     /// Warnings for the client (`Warning: 299`) about an object that is valid; `old` is what an update changes.
@@ -196,7 +192,7 @@ pub fn prepare_for_update(c: &Context<'_>, object: &mut Value, old: &Value) {
 pub fn validate_create(c: &Context<'_>, object: &Value) -> Errors {
     let s = c.resource.strategy();
     let mut errors = s.validate_metadata(c, object, None);
-    errors.extend(s.validate(c, object));
+    s.validate(c, &Field::root(object), &mut errors);
     errors
 }
 
@@ -204,7 +200,7 @@ pub fn validate_create(c: &Context<'_>, object: &Value) -> Errors {
 pub fn validate_update(c: &Context<'_>, object: &Value, old: &Value) -> Errors {
     let s = c.resource.strategy();
     let mut errors = s.validate_metadata(c, object, Some(old));
-    errors.extend(s.validate_update(c, object, old));
+    s.validate_update(c, &Field::root(object), old, &mut errors);
     errors
 }
 

@@ -95,35 +95,25 @@ impl Strategy for PersistentVolume {
         }
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let root = Field::root(object);
-        spec(&root.at("spec"), &mut errors);
-        let metadata = root.at("metadata");
-        let spec = root.at("spec");
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
+        let (metadata, spec) = (root.at("metadata"), root.at("spec"));
+        self::spec(&spec, errors);
         let iscsi = spec.at("iscsi");
         let portal = iscsi.at("targetportal").with(&iscsi.value["targetPortal"]);
-        pod::sources::iscsi_interface(&iscsi, metadata.at("name").text(), &portal, &mut errors);
+        pod::sources::iscsi_interface(&iscsi, metadata.at("name").text(), &portal, errors);
         let annotations = metadata.at("annotations");
         let has_options = annotations.key(MOUNT_OPTIONS).is_set();
-        if has_options
-            && !MOUNTED_WITH_OPTIONS
-                .iter()
-                .any(|kind| root.at("spec").at(kind).is_set())
-        {
+        if has_options && !MOUNTED_WITH_OPTIONS.iter().any(|kind| spec.at(kind).is_set()) {
             let why = "may not specify mount options for this volume type";
-            annotations.at(MOUNT_OPTIONS).forbidden(why, &mut errors);
+            annotations.at(MOUNT_OPTIONS).forbidden(why, errors);
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        if !c.subresource.is_empty() {
-            return Errors::new();
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
+        if c.subresource.is_empty() {
+            self.validate(c, root, errors);
+            changes(root, old, errors);
         }
-        let mut errors = self.validate(c, object);
-        changes(object, old, &mut errors);
-        errors
     }
 
     fn warnings(&self, _c: &Context<'_>, object: &Value, _old: Option<&Value>) -> Vec<String> {
@@ -292,8 +282,7 @@ fn csi(s: &Field, errors: &mut Errors) {
     }
 }
 
-fn changes(object: &Value, old: &Value, errors: &mut Errors) {
-    let root = Field::root(object);
+fn changes(root: &Field, old: &Value, errors: &mut Errors) {
     let (spec, before) = (root.at("spec"), &old["spec"]);
     let unchanged = |kind: &&str| {
         let (mut new, was) = (spec.value[*kind].clone(), &before[*kind]);

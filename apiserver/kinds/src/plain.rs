@@ -6,30 +6,13 @@ use keelson_machinery::tree;
 use serde_json::Value;
 use std::collections::HashSet;
 
-/// Metadata rules only, with the switches that upstream sets for the kind.
-pub struct Plain {
-    pub unconditional_update: bool,
-    pub create_on_update: bool,
-}
-
-impl Strategy for Plain {
-    fn allow_unconditional_update(&self) -> bool {
-        self.unconditional_update
-    }
-    fn allow_create_on_update(&self) -> bool {
-        self.create_on_update
-    }
-}
-
 pub struct Lease;
 
 impl Strategy for Lease {
     fn disabled_fields(&self) -> &'static [&'static str] {
         &["spec.strategy", "spec.preferredHolder"]
     }
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         let duration = spec.at("leaseDurationSeconds");
         if duration.int().is_some_and(|n| n <= 0) {
@@ -41,7 +24,6 @@ impl Strategy for Lease {
         if !holder.text().is_empty() && strategy.text().is_empty() {
             holder.forbidden("may only be specified if `strategy` is defined", e);
         }
-        errors
     }
     fn allow_unconditional_update(&self) -> bool {
         false
@@ -61,9 +43,7 @@ const SYSTEM_PRIORITIES: [(&str, i64); 2] = [
 ];
 
 impl Strategy for PriorityClass {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let (metadata, value) = (root.at("metadata"), root.at("value"));
         let (name, priority) = (metadata.at("name"), value.int().unwrap_or(0));
         if name.text().starts_with("system-") {
@@ -85,7 +65,6 @@ impl Strategy for PriorityClass {
             value.forbidden(&why, e);
         }
         pod::spec::preemption_policy(&root.at("preemptionPolicy"), e);
-        errors
     }
 
     /// A class keeps the generation that it was made with.
@@ -93,23 +72,18 @@ impl Strategy for PriorityClass {
         tree::keep_in(object, old, "metadata", "generation");
     }
 
-    fn validate_update(&self, _c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate_update(&self, _c: &Context<'_>, root: &Field, old: &Value, e: &mut Errors) {
         if root.at("value").int().unwrap_or(0) != old["value"].as_i64().unwrap_or(0) {
             root.at("value").forbidden("may not be changed in an update.", e);
         }
         root.at("preemptionPolicy").immutable(&old["preemptionPolicy"], e);
-        errors
     }
 }
 
 pub struct PodDisruptionBudget;
 
 impl Strategy for PodDisruptionBudget {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         let counts = [spec.at("minAvailable"), spec.at("maxUnavailable")];
         if counts.iter().all(Field::is_set) {
@@ -123,22 +97,18 @@ impl Strategy for PodDisruptionBudget {
         meta::label_selector(&spec.at("selector"), e);
         spec.at("unhealthyPodEvictionPolicy")
             .one_of_if_set(&["AlwaysAllow", "IfHealthyBudget"], e);
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, _old: &Value) -> Errors {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, _old: &Value, errors: &mut Errors) {
         match c.subresource {
-            "" => self.validate(c, object),
+            "" => self.validate(c, root, errors),
             "status" => {
-                let mut errors = Errors::new();
                 let keys = ["disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods"];
-                let root = Field::root(object);
                 let status = root.at("status");
-                status.not_negative_fields(&keys, &mut errors);
-                conditions::validate(&status.at("conditions"), &mut errors);
-                errors
+                status.not_negative_fields(&keys, errors);
+                conditions::validate(&status.at("conditions"), errors);
             }
-            _ => Errors::new(),
+            _ => {}
         }
     }
 
@@ -154,9 +124,7 @@ impl Strategy for PodDisruptionBudget {
 pub struct RuntimeClass;
 
 impl Strategy for RuntimeClass {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let (handler, scheduling) = (root.at("handler"), root.at("scheduling"));
         handler.each(names::dns_label(handler.text()), e);
         let overhead = root.at("overhead");
@@ -170,14 +138,11 @@ impl Strategy for RuntimeClass {
                 t.duplicate_type("core.v1.Toleration", e);
             }
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = self.validate(c, object);
-        let root = Field::root(object);
-        root.at("handler").immutable_text(&old["handler"], &mut errors);
-        errors
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
+        self.validate(c, root, errors);
+        root.at("handler").immutable_text(&old["handler"], errors);
     }
 
     fn warnings(&self, _c: &Context<'_>, object: &Value, _old: Option<&Value>) -> Vec<String> {
@@ -212,10 +177,8 @@ impl Strategy for PodTemplate {
         standard::prepare_for_update(c, object, old);
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        pod::spec::template(&Field::root(object).at("template"), &mut errors);
-        errors
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
+        pod::spec::template(&root.at("template"), errors);
     }
 
     fn warnings(&self, c: &Context<'_>, object: &Value, old: Option<&Value>) -> Vec<String> {

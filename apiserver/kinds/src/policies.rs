@@ -12,9 +12,7 @@ fn is_mutating(c: &Context<'_>) -> bool {
 pub struct Policy;
 
 impl Strategy for Policy {
-    fn validate(&self, c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         spec.at("failurePolicy").supported(&["Fail", "Ignore"], e);
         param_kind(&spec.at("paramKind"), e);
@@ -37,24 +35,21 @@ impl Strategy for Policy {
         } else {
             policy_expressions::validations(&spec, root.at("metadata").at("name").text(), &compiler, e);
         }
-        errors
     }
-    fn validate_update(&self, c: &Context<'_>, object: &Value, _old: &Value) -> Errors {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, _old: &Value, errors: &mut Errors) {
         if c.subresource.is_empty() {
-            return self.validate(c, object);
+            return self.validate(c, root, errors);
         }
-        let (root, mut errors) = (Field::root(object), Errors::new());
         let status = root.at("status");
         for entry in status.at("typeChecking").at("expressionWarnings").items() {
             if entry.at("warning").text().is_empty() {
-                entry.at("warning").required("", &mut errors);
+                entry.at("warning").required("", errors);
             }
             if entry.at("fieldRef").text().trim().is_empty() {
-                entry.at("fieldRef").required("", &mut errors);
+                entry.at("fieldRef").required("", errors);
             }
         }
-        conditions::validate(&status.at("conditions"), &mut errors);
-        errors
+        conditions::validate(&status.at("conditions"), errors);
     }
     fn allow_unconditional_update(&self) -> bool {
         false
@@ -128,9 +123,7 @@ fn matched(resources: &Field, errors: &mut Errors) {
 pub struct Binding;
 
 impl Strategy for Binding {
-    fn validate(&self, c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         let policy = spec.at("policyName");
         if policy.text().is_empty() {
@@ -148,7 +141,6 @@ impl Strategy for Binding {
             true => no_deletions(&spec.at("matchResources"), e),
             false => actions(&spec.at("validationActions"), e),
         }
-        errors
     }
     fn allow_unconditional_update(&self) -> bool {
         false

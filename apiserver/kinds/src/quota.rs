@@ -129,36 +129,30 @@ impl Strategy for ResourceQuota {
     fn returns_deleted(&self) -> bool {
         true
     }
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let root = Field::root(object);
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
         let spec = root.at("spec");
-        amounts(&spec.at("hard"), &mut errors);
-        scopes(&spec, &mut errors);
-        scope_selector(&spec, &mut errors);
-        errors
+        amounts(&spec.at("hard"), errors);
+        scopes(&spec, errors);
+        scope_selector(&spec, errors);
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let root = Field::root(object);
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         if c.subresource == "status" {
-            let mut errors = Errors::new();
             let status = root.at("status");
-            amounts(&status.at("hard"), &mut errors);
-            amounts(&status.at("used"), &mut errors);
-            return errors;
+            amounts(&status.at("hard"), errors);
+            amounts(&status.at("used"), errors);
+            return;
         }
-        let mut errors = self.validate(c, object);
+        self.validate(c, root, errors);
         let set = |v: &Value| {
             items(&v["spec"]["scopes"])
                 .iter()
                 .map(|s| text(s).to_owned())
                 .collect::<HashSet<_>>()
         };
-        if set(object) != set(old) {
-            root.at("spec").at("scopes").invalid("field is immutable", &mut errors);
+        if set(root.value) != set(old) {
+            root.at("spec").at("scopes").invalid("field is immutable", errors);
         }
-        errors
     }
 
     fn warnings(&self, _c: &Context<'_>, object: &Value, old: Option<&Value>) -> Vec<String> {
@@ -187,9 +181,7 @@ impl Strategy for ResourceQuota {
 pub struct LimitRange;
 
 impl Strategy for LimitRange {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let mut seen = HashSet::new();
         for limit in root.at("spec").at("limits").items() {
             let kind = limit.at("type");
@@ -199,7 +191,6 @@ impl Strategy for LimitRange {
             }
             bounds(&limit, e);
         }
-        errors
     }
 
     fn allow_create_on_update(&self) -> bool {

@@ -51,9 +51,7 @@ fn no_updates(root: &Field, old: &Value, keys: &[&str], errors: &mut Errors) {
 pub struct StorageClass;
 
 impl Strategy for StorageClass {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         provisioner(&root.at("provisioner"), e);
         parameters(&root.at("parameters"), e);
         let policy = root.at("reclaimPolicy");
@@ -63,15 +61,12 @@ impl Strategy for StorageClass {
         root.at("volumeBindingMode")
             .supported(&["Immediate", "WaitForFirstConsumer"], e);
         topologies(&root.at("allowedTopologies"), e);
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = self.validate(c, object);
-        let (root, e) = (Field::root(object), &mut errors);
-        no_updates(&root, old, &["parameters", "provisioner", "reclaimPolicy"], e);
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, e: &mut Errors) {
+        self.validate(c, root, e);
+        no_updates(root, old, &["parameters", "provisioner", "reclaimPolicy"], e);
         root.at("volumeBindingMode").immutable(&old["volumeBindingMode"], e);
-        errors
     }
 
     fn warnings(&self, _c: &Context<'_>, object: &Value, _old: Option<&Value>) -> Vec<String> {
@@ -120,23 +115,18 @@ fn topologies(list: &Field, errors: &mut Errors) {
 pub struct VolumeAttributesClass;
 
 impl Strategy for VolumeAttributesClass {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         provisioner(&root.at("driverName"), e);
         parameters(&root.at("parameters"), e);
         if root.at("parameters").len() == 0 {
             let why = "must contain at least one key/value pair";
             root.at("parameters").required(why, e);
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = Errors::new();
-        no_updates(&Field::root(object), old, &["driverName", "parameters"], &mut errors);
-        errors.extend(self.validate(c, object));
-        errors
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
+        no_updates(root, old, &["driverName", "parameters"], errors);
+        self.validate(c, root, errors);
     }
 }
 
@@ -149,9 +139,7 @@ impl Strategy for CsiDriver {
         tree::remove(object, "metadata", "generation");
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         for (key, shown) in [
             ("attachRequired", "attachedRequired"),
@@ -182,18 +170,15 @@ impl Strategy for CsiDriver {
             let why = "serviceAccountTokenInSecrets is set but no tokenRequests are specified";
             in_secrets.invalid(why, e);
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = self.validate(c, object);
-        let root = Field::root(object);
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
+        self.validate(c, root, errors);
         let (spec, before) = (root.at("spec"), &old["spec"]);
         let required = spec.at("attachedRequired").with(&spec.value["attachRequired"]);
-        required.immutable(&before["attachRequired"], &mut errors);
+        required.immutable(&before["attachRequired"], errors);
         spec.at("volumeLifecycleModes")
-            .immutable(&before["volumeLifecycleModes"], &mut errors);
-        errors
+            .immutable(&before["volumeLifecycleModes"], errors);
     }
 
     fn warnings(&self, _c: &Context<'_>, object: &Value, old: Option<&Value>) -> Vec<String> {
@@ -229,9 +214,7 @@ fn token_requests(list: &Field, errors: &mut Errors) {
 pub struct CsiNode;
 
 impl Strategy for CsiNode {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let mut seen = HashSet::new();
         for driver in root.at("spec").at("drivers").items() {
             let (name, id) = (driver.at("name"), driver.at("nodeID"));
@@ -258,12 +241,10 @@ impl Strategy for CsiNode {
                 at.each(names::qualified_name(key.text()), e);
             }
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = self.validate(c, object);
-        let root = Field::root(object);
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
+        self.validate(c, root, errors);
         let spec = root.at("spec");
         let drivers = spec.at("drivers");
         let before = tree::by_key(&old["spec"]["drivers"], "name");
@@ -273,10 +254,9 @@ impl Strategy for CsiNode {
                 tree::keep(&mut compared, was, "allocatable");
                 drivers
                     .with(&compared)
-                    .immutable_type("storage.v1.CSINodeDriver", was, &mut errors);
+                    .immutable_type("storage.v1.CSINodeDriver", was, errors);
             }
         }
-        errors
     }
 
     fn allow_unconditional_update(&self) -> bool {
@@ -287,9 +267,7 @@ impl Strategy for CsiNode {
 pub struct CsiStorageCapacity;
 
 impl Strategy for CsiStorageCapacity {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         meta::label_selector(&root.at("nodeTopology"), e);
         let class = root.at("storageClassName");
         class.each(names::dns_subdomain(class.text()), e);
@@ -298,17 +276,15 @@ impl Strategy for CsiStorageCapacity {
             let shown = capacity.quantity_text().into();
             capacity.invalid_as(&shown, "must be greater than or equal to 0", e);
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let (mut errors, root) = (self.validate(c, object), Field::root(object));
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
+        self.validate(c, root, errors);
         let selector = "io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelector";
         root.at("nodeTopology")
-            .immutable_type(selector, &old["nodeTopology"], &mut errors);
+            .immutable_type(selector, &old["nodeTopology"], errors);
         root.at("storageClassName")
-            .immutable_text(&old["storageClassName"], &mut errors);
-        errors
+            .immutable_text(&old["storageClassName"], errors);
     }
 
     fn warnings(&self, _c: &Context<'_>, object: &Value, _old: Option<&Value>) -> Vec<String> {
@@ -333,9 +309,7 @@ impl Strategy for CsiStorageCapacity {
 
 pub struct VolumeAttachment;
 
-fn attachment(object: &Value) -> Errors {
-    let mut errors = Errors::new();
-    let (root, e) = (Field::root(object), &mut errors);
+fn attachment(root: &Field, e: &mut Errors) {
     let (spec, status) = (root.at("spec"), root.at("status"));
     if spec.at("attacher").text().is_empty() {
         spec.at("attacher").required("", e);
@@ -363,29 +337,24 @@ fn attachment(object: &Value) -> Errors {
         }
         error.at("errorCode").within(0, i64::from(i32::MAX), e);
     }
-    errors
 }
 
 impl Strategy for VolumeAttachment {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = attachment(object);
-        let root = Field::root(object);
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
+        attachment(root, errors);
         let spec = root.at("spec");
-        names::csi_driver(&spec.at("attacher"), &mut errors);
+        names::csi_driver(&spec.at("attacher"), errors);
         let source = spec.at("source");
         let volume = source.at("persistentVolumeName");
         if volume.is_set() {
-            volume.each(names::dns_subdomain(volume.text()), &mut errors);
+            volume.each(names::dns_subdomain(volume.text()), errors);
         }
-        errors
     }
 
-    fn validate_update(&self, _c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = attachment(object);
-        let root = Field::root(object);
+    fn validate_update(&self, _c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
+        attachment(root, errors);
         root.at("spec")
-            .immutable_type("storage.v1.VolumeAttachmentSpec", &old["spec"], &mut errors);
-        errors
+            .immutable_type("storage.v1.VolumeAttachmentSpec", &old["spec"], errors);
     }
 
     fn allow_unconditional_update(&self) -> bool {

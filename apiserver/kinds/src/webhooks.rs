@@ -4,7 +4,6 @@ use super::field::{Errors, Field};
 use super::policy_expressions::compile;
 use super::{Context, Strategy, meta, names};
 use keelson_cel::admission::{Compiler, Purpose};
-use serde_json::Value;
 use std::collections::HashSet;
 
 /// Versions of the reviews that this server can send.
@@ -16,9 +15,7 @@ const URL_FORM: &str = "; desired format: https://host[/path]";
 pub struct WebhookConfiguration;
 
 impl Strategy for WebhookConfiguration {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let (webhooks, mut seen) = (root.at("webhooks"), HashSet::new());
         for hook in webhooks.items() {
             webhook(&hook, e);
@@ -33,7 +30,6 @@ impl Strategy for WebhookConfiguration {
                 name.duplicate(e);
             }
         }
-        errors
     }
     fn allow_unconditional_update(&self) -> bool {
         false

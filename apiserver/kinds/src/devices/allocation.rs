@@ -34,8 +34,8 @@ pub fn drop_deallocated(claim: &mut Value, old: &Value) {
     }
 }
 
-pub fn validate(claim: &Value, old: &Value, errors: &mut Errors) {
-    let root = Field::root(claim);
+pub fn validate(root: &Field, old: &Value, errors: &mut Errors) {
+    let claim = root.value;
     let (status, before) = (root.at("status"), &old["status"]);
     let (consumers, allocation) = (status.at("reservedFor"), status.at("allocation"));
     set(&consumers, "uid", CONSUMERS_MAX, errors, &|consumer, errors| {

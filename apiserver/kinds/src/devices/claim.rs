@@ -31,22 +31,16 @@ impl Strategy for ResourceClaim {
         standard::prepare_for_update(c, object, old);
         allocation::drop_deallocated(object, old);
     }
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let root = Field::root(object);
-        claim(&root.at("spec"), &mut errors);
-        errors
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
+        claim(&root.at("spec"), errors);
     }
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = Errors::new();
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         if c.subresource.is_empty() {
-            Field::root(object)
-                .at("spec")
-                .immutable_type("resource.v1.ResourceClaimSpec", &old["spec"], &mut errors);
+            root.at("spec")
+                .immutable_type("resource.v1.ResourceClaimSpec", &old["spec"], errors);
         } else {
-            allocation::validate(object, old, &mut errors);
+            allocation::validate(root, old, errors);
         }
-        errors
     }
 }
 
@@ -65,21 +59,14 @@ impl Strategy for ResourceClaimTemplate {
             "spec.spec.devices.requests.*.firstAvailable.*.tolerations",
         ]
     }
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let root = Field::root(object);
-        claims::template_metadata(&root.at("spec").at("metadata"), &mut errors);
-        claim(&root.at("spec").at("spec"), &mut errors);
-        errors
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
+        claims::template_metadata(&root.at("spec").at("metadata"), errors);
+        claim(&root.at("spec").at("spec"), errors);
     }
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = self.validate(c, object);
-        Field::root(object).at("spec").immutable_type(
-            "resource.v1.ResourceClaimTemplateSpec",
-            &old["spec"],
-            &mut errors,
-        );
-        errors
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
+        self.validate(c, root, errors);
+        root.at("spec")
+            .immutable_type("resource.v1.ResourceClaimTemplateSpec", &old["spec"], errors);
     }
 }
 

@@ -2,7 +2,6 @@
 use super::{ITEMS_MAX, configuration, list, selectors};
 use crate::field::{Errors, Field};
 use crate::{Context, Strategy};
-use serde_json::Value;
 
 pub struct DeviceClass;
 
@@ -10,13 +9,10 @@ impl Strategy for DeviceClass {
     fn disabled_fields(&self) -> &'static [&'static str] {
         &["spec.extendedResourceName"]
     }
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let root = Field::root(object);
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
         let spec = root.at("spec");
-        selectors(&spec.at("selectors"), &mut errors);
-        list(&spec.at("config"), ITEMS_MAX, &mut errors, &configuration);
-        errors
+        selectors(&spec.at("selectors"), errors);
+        list(&spec.at("config"), ITEMS_MAX, errors, &configuration);
     }
     fn returns_deleted(&self) -> bool {
         true

@@ -28,24 +28,19 @@ impl Strategy for ResourceSlice {
             "spec.devices.*.taints",
         ]
     }
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         names::csi_driver(&spec.at("driver"), e);
         pool(&spec.at("pool"), e);
         nodes(&spec, e);
         set(&spec.at("devices"), "name", DEVICES_MAX, e, &device);
-        errors
     }
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = self.validate(c, object);
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, e: &mut Errors) {
+        self.validate(c, root, e);
         let (spec, old) = (root.at("spec"), &old["spec"]);
         spec.at("pool").at("name").immutable_text(&old["pool"]["name"], e);
         spec.at("driver").immutable_text(&old["driver"], e);
         spec.at("nodeName").immutable(&old["nodeName"], e);
-        errors
     }
     fn warnings(&self, _c: &Context<'_>, object: &Value, _old: Option<&Value>) -> Vec<String> {
         let driver = tree::text(&object["spec"]["driver"]);

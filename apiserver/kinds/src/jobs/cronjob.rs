@@ -27,23 +27,19 @@ impl Strategy for CronJob {
         standard::prepare_for_update(c, object, old);
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = validate(object, None);
-        let root = Field::root(object);
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
+        validate(root, None, errors);
         let metadata = root.at("metadata");
         let name = metadata.at("name");
         if name.text().len() > NAME_LENGTH_MAX {
             let why = format!("must be no more than {NAME_LENGTH_MAX} characters");
-            name.invalid(&why, &mut errors);
+            name.invalid(&why, errors);
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         if c.subresource.is_empty() {
-            validate(object, Some(old))
-        } else {
-            Errors::new()
+            validate(root, Some(old), errors);
         }
     }
 
@@ -63,9 +59,7 @@ impl Strategy for CronJob {
     }
 }
 
-fn validate(object: &Value, old: Option<&Value>) -> Errors {
-    let mut errors = Errors::new();
-    let (root, e) = (Field::root(object), &mut errors);
+fn validate(root: &Field, old: Option<&Value>, e: &mut Errors) {
     let spec = root.at("spec");
     let zone = spec.at("timeZone");
     schedule(&spec.at("schedule"), zone.is_set(), old, e);
@@ -84,7 +78,6 @@ fn validate(object: &Value, old: Option<&Value>) -> Errors {
         job.at("manualSelector").not_supported(&["nil", "false"], e);
     }
     spec.not_negative_fields(&["successfulJobsHistoryLimit", "failedJobsHistoryLimit"], e);
-    errors
 }
 
 fn schedule(schedule: &Field, has_zone: bool, old: Option<&Value>, errors: &mut Errors) {

@@ -73,10 +73,8 @@ fn generated(root: &Field, with_prefix: bool, errors: &mut Errors) {
     }
 }
 
-fn validate(object: &Value, with_prefix: bool) -> Errors {
-    let mut errors = Errors::new();
-    let (root, e) = (Field::root(object), &mut errors);
-    generated(&root, with_prefix, e);
+fn validate(root: &Field, with_prefix: bool, e: &mut Errors) {
+    generated(root, with_prefix, e);
     let spec = root.at("spec");
     spec::validate(&spec, e);
     let selector = spec.at("selector");
@@ -99,7 +97,6 @@ fn validate(object: &Value, with_prefix: bool) -> Errors {
             name.invalid(&why, e);
         }
     }
-    errors
 }
 
 fn immutable(spec: &Field, old: &Value, errors: &mut Errors) {
@@ -175,21 +172,20 @@ impl Strategy for Job {
         standard::prepare_for_update(c, object, old);
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        validate(object, true)
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
+        validate(root, true, errors);
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         match c.subresource {
-            "status" => return status::validate(object, old),
+            "status" => return status::validate(root, old, errors),
             "" => {}
-            _ => return Errors::new(),
+            _ => return,
         }
         let labels = &old["spec"]["template"]["metadata"]["labels"];
         let with_prefix = !labels[NAME_LABELS[1]].is_null() && !labels[UID_LABELS[1]].is_null();
-        let mut errors = validate(object, with_prefix);
-        immutable(&Field::root(object).at("spec"), old, &mut errors);
-        errors
+        validate(root, with_prefix, errors);
+        immutable(&root.at("spec"), old, errors);
     }
 
     fn warnings(&self, c: &Context<'_>, object: &Value, old: Option<&Value>) -> Vec<String> {

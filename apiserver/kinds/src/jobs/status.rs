@@ -42,17 +42,14 @@ impl Status<'_> {
     }
 }
 
-pub fn validate(object: &Value, old: &Value) -> Errors {
-    let mut errors = Errors::new();
-    let (root, e) = (Field::root(object), &mut errors);
-    let (status, s) = (root.at("status"), Status { job: object, old });
+pub fn validate(root: &Field, old: &Value, e: &mut Errors) {
+    let (status, s) = (root.at("status"), Status { job: root.value, old });
     status.not_negative_fields(&COUNTS, e);
     uncounted(&status.at("uncountedTerminatedPods"), e);
     conditions(&status.at("conditions"), &s, e);
     times(&status, &s, e);
     counts(&status, &s, e);
     lists(&status, &s, e);
-    errors
 }
 
 fn uncounted(pods: &Field, errors: &mut Errors) {

@@ -7,14 +7,12 @@ use serde_json::Value;
 pub struct IpAddress;
 
 impl Strategy for IpAddress {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         let parent = spec.at("parentRef");
         if !parent.is_set() {
             parent.required("", e);
-            return errors;
+            return;
         }
         let group = parent.at("group");
         if !group.text().is_empty() {
@@ -28,17 +26,14 @@ impl Strategy for IpAddress {
                 field.required("", e);
             }
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = self.validate(c, object);
-        let root = Field::root(object);
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
+        self.validate(c, root, errors);
         let before = &old["spec"]["parentRef"];
         root.at("spec")
             .at("parentRef")
-            .immutable_type("networking.v1.ParentReference", before, &mut errors);
-        errors
+            .immutable_type("networking.v1.ParentReference", before, errors);
     }
 
     fn name_rule(&self) -> names::Rule {
@@ -70,26 +65,21 @@ fn ranges(list: &Field, errors: &mut Errors) {
 }
 
 impl Strategy for ServiceCidr {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let root = Field::root(object);
-        ranges(&root.at("spec").at("cidrs"), &mut errors);
-        errors
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
+        ranges(&root.at("spec").at("cidrs"), errors);
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = Errors::new();
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, e: &mut Errors) {
         if !c.subresource.is_empty() {
-            return errors;
+            return;
         }
-        let (root, e) = (Field::root(object), &mut errors);
         let spec = root.at("spec");
         let (list, before) = (spec.at("cidrs"), items(&old["spec"]["cidrs"]));
         // A second range of the other family may be added.
         let grows = (before.len(), list.len()) == (1, 2);
         if before.len() != list.len() && !grows {
             list.invalid("field is immutable", e);
-            return errors;
+            return;
         }
         for (range, was) in list.items().zip(before) {
             range.immutable(was, e);
@@ -97,6 +87,5 @@ impl Strategy for ServiceCidr {
         if grows {
             ranges(&list, e);
         }
-        errors
     }
 }

@@ -10,9 +10,7 @@ const LISTS: [&str; 2] = ["addresses", "notReadyAddresses"];
 pub struct Endpoints;
 
 impl Strategy for Endpoints {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         for subset in root.at("subsets").items() {
             if LISTS.iter().all(|list| subset.at(list).len() == 0) {
                 subset.required("must specify `addresses` or `notReadyAddresses`", e);
@@ -23,15 +21,12 @@ impl Strategy for Endpoints {
             let ports = subset.at("ports");
             ports.items().for_each(|p| port(&p, ports.len() > 1, e));
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         // What was taken by an earlier version stays valid.
-        if same(&object["subsets"], &old["subsets"]) {
-            Errors::new()
-        } else {
-            self.validate(c, object)
+        if !same(&root.value["subsets"], &old["subsets"]) {
+            self.validate(c, root, errors);
         }
     }
 

@@ -46,21 +46,18 @@ impl Strategy for EndpointSlice {
         }
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = of_slice(object);
-        endpoints(object, &mut errors);
-        errors
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
+        of_slice(root, errors);
+        endpoints(root, errors);
     }
 
-    fn validate_update(&self, _c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = of_slice(object);
+    fn validate_update(&self, _c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
+        of_slice(root, errors);
         // What was taken by an earlier version stays valid.
-        if !same(&object["endpoints"], &old["endpoints"]) {
-            endpoints(object, &mut errors);
+        if !same(&root.value["endpoints"], &old["endpoints"]) {
+            endpoints(root, errors);
         }
-        let root = Field::root(object);
-        root.at("addressType").immutable_text(&old["addressType"], &mut errors);
-        errors
+        root.at("addressType").immutable_text(&old["addressType"], errors);
     }
 
     fn warnings(&self, _c: &Context<'_>, object: &Value, old: Option<&Value>) -> Vec<String> {
@@ -80,14 +77,12 @@ impl Strategy for EndpointSlice {
     }
 }
 
-fn of_slice(object: &Value) -> Errors {
-    let mut errors = Errors::new();
-    let (root, e) = (Field::root(object), &mut errors);
+fn of_slice(root: &Field, e: &mut Errors) {
     root.at("addressType").one_of(&["FQDN", "IPv4", "IPv6"], e);
     let ports = root.at("ports");
     if ports.len() > PORTS_MAX {
         ports.too_many(PORTS_MAX, e);
-        return errors;
+        return;
     }
     let mut seen = HashSet::new();
     for port in ports.items() {
@@ -103,11 +98,9 @@ fn of_slice(object: &Value) -> Errors {
             app.each(names::qualified_name(app.text()), e);
         }
     }
-    errors
 }
 
-fn endpoints(object: &Value, errors: &mut Errors) {
-    let root = Field::root(object);
+fn endpoints(root: &Field, errors: &mut Errors) {
     let (kind, list) = (root.at("addressType").text(), root.at("endpoints"));
     if list.len() > ENDPOINTS_MAX {
         return list.too_many(ENDPOINTS_MAX, errors);

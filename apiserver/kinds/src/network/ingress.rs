@@ -9,9 +9,8 @@ const CONTROLLER_LENGTH_MAX: usize = 250;
 pub struct Ingress;
 
 impl Strategy for Ingress {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = spec(object);
-        let root = Field::root(object);
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
+        spec(root, errors);
         let (metadata, class) = (root.at("metadata"), root.at("spec").value["ingressClassName"].as_str());
         let named = metadata.at("annotations").key(CLASS_ANNOTATION).value.as_str();
         if let (Some(named), Some(class)) = (named, class)
@@ -19,24 +18,18 @@ impl Strategy for Ingress {
         {
             let why = "must match `ingressClassName` when both are specified";
             let annotations = root.at("annotations");
-            annotations
-                .at(CLASS_ANNOTATION)
-                .invalid_as(&named.into(), why, &mut errors);
+            annotations.at(CLASS_ANNOTATION).invalid_as(&named.into(), why, errors);
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, _old: &Value) -> Errors {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, _old: &Value, errors: &mut Errors) {
         match c.subresource {
-            "" => spec(object),
+            "" => spec(root, errors),
             "status" => {
-                let mut errors = Errors::new();
-                let root = Field::root(object);
                 let status = root.at("status");
-                service::load_balancer(&status.at("loadBalancer").at("ingress"), &mut errors);
-                errors
+                service::load_balancer(&status.at("loadBalancer").at("ingress"), errors);
             }
-            _ => Errors::new(),
+            _ => {}
         }
     }
 
@@ -57,9 +50,7 @@ impl Strategy for Ingress {
     }
 }
 
-fn spec(object: &Value) -> Errors {
-    let mut errors = Errors::new();
-    let (root, e) = (Field::root(object), &mut errors);
+fn spec(root: &Field, e: &mut Errors) {
     let spec = root.at("spec");
     let (backend_, rules) = (spec.at("defaultBackend"), spec.at("rules"));
     if rules.len() == 0 && !backend_.is_set() {
@@ -95,7 +86,6 @@ fn spec(object: &Value) -> Errors {
     if class.is_set() {
         class.each(names::dns_subdomain(class.text()), e);
     }
-    errors
 }
 
 fn host(name: &Field, errors: &mut Errors) {
@@ -182,9 +172,7 @@ fn reference(r: &Field, errors: &mut Errors) {
 pub struct IngressClass;
 
 impl Strategy for IngressClass {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         let (controller, parameters) = (spec.at("controller"), spec.at("parameters"));
         if controller.text().len() > CONTROLLER_LENGTH_MAX {
@@ -192,7 +180,7 @@ impl Strategy for IngressClass {
         }
         names::domain_prefixed_path(&controller, e);
         if !parameters.is_set() {
-            return errors;
+            return;
         }
         reference(&parameters, e);
         let (scope, namespace) = (parameters.at("scope"), parameters.at("namespace"));
@@ -203,15 +191,11 @@ impl Strategy for IngressClass {
             ("Cluster", false) => {}
             _ => scope.supported(&["Cluster", "Namespace"], e),
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let root = Field::root(object);
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         let before = &old["spec"]["controller"];
-        root.at("spec").at("controller").immutable_text(before, &mut errors);
-        errors.extend(self.validate(c, object));
-        errors
+        root.at("spec").at("controller").immutable_text(before, errors);
+        self.validate(c, root, errors);
     }
 }

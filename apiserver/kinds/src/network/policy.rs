@@ -8,9 +8,7 @@ const DIRECTIONS: [(&str, &str); 2] = [("ingress", "from"), ("egress", "to")];
 pub struct NetworkPolicy;
 
 impl Strategy for NetworkPolicy {
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         meta::label_selector(&spec.at("podSelector"), e);
         for (direction, peers) in DIRECTIONS {
@@ -22,12 +20,11 @@ impl Strategy for NetworkPolicy {
         let types = spec.at("policyTypes");
         if types.len() > DIRECTIONS.len() {
             types.invalid("may not specify more than two policyTypes", e);
-            return errors;
+            return;
         }
         for kind in types.items() {
             kind.one_of_if_set(&["Ingress", "Egress"], e);
         }
-        errors
     }
 
     fn warnings(&self, _c: &Context<'_>, object: &Value, _old: Option<&Value>) -> Vec<String> {

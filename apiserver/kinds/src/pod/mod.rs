@@ -29,9 +29,7 @@ pub(super) use probe::port;
 pub struct Pod;
 
 /// Metadata aside, what holds for each pod that is written (upstream: validatePodMetadataAndSpec).
-fn validate(object: &Value) -> Errors {
-    let mut errors = Errors::new();
-    let (root, e) = (Field::root(object), &mut errors);
+fn validate(root: &Field, e: &mut Errors) {
     let (metadata, spec) = (root.at("metadata"), root.at("spec"));
     let lists = spec::container_lists(&spec);
     annotations::check(&metadata.at("annotations"), &spec, &spec::all_containers(&lists), e);
@@ -55,7 +53,6 @@ fn validate(object: &Value) -> Errors {
             container::image_without_spaces(&c, e);
         }
     }
-    errors
 }
 
 impl Strategy for Pod {
@@ -102,9 +99,8 @@ impl Strategy for Pod {
         }
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = validate(object);
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
+        validate(root, e);
         let spec = root.at("spec");
         if spec.at("ephemeralContainers").len() > 0 {
             spec.at("ephemeralContainers").forbidden("cannot be set on create", e);
@@ -116,17 +112,16 @@ impl Strategy for Pod {
         let lists = spec::container_lists(&spec);
         let containers = spec::all_containers(&lists);
         annotations::agree_with_fields(&root.at("metadata").at("annotations"), &spec, &containers, e);
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         match c.subresource {
-            "status" => status::validate(object, old),
-            "ephemeralcontainers" => update::ephemeral(validate(object), object, old),
-            "resize" => resize::validate(validate(object), object, old),
+            "status" => status::validate(root, old, errors),
+            "ephemeralcontainers" => update::ephemeral(root, old, errors),
+            "resize" => resize::validate(root, old, errors),
             // The binding writes nodeName; that is its purpose.
-            "binding" | "eviction" => Errors::new(),
-            _ => update::main(validate(object), object, old),
+            "binding" | "eviction" => {}
+            _ => update::main(root, old, errors),
         }
     }
 

@@ -35,19 +35,15 @@ pub fn prepare(object: &mut Value, old: &Value) {
     }
 }
 
-/// `errors` are those of the new object on its own.
-pub fn validate(mut errors: Errors, object: &Value, old: &Value) -> Errors {
-    let (nameless, root) = (Field::root(object), Field::root(object));
-    let mut refused = Errors::new();
+pub fn validate(root: &Field, old: &Value, e: &mut Errors) {
     if !old["metadata"]["annotations"][MIRROR].is_null() {
-        nameless.forbidden("static pods cannot be resized", &mut refused);
-        return refused;
+        return root.forbidden("static pods cannot be resized", e);
     }
     if text(&old["spec"]["os"]["name"]) == "windows" {
-        nameless.forbidden("windows pods cannot be resized", &mut refused);
-        return refused;
+        return root.forbidden("windows pods cannot be resized", e);
     }
-    let (e, spec) = (&mut errors, root.at("spec"));
+    super::validate(root, e);
+    let (object, spec) = (root.value, root.at("spec"));
     if Qos::of(old) != Qos::from_spec(object) {
         let why = "Pod QOS Class may not change as a result of resizing";
         spec.invalid_as(&text(&object["status"]["qosClass"]).into(), why, e);
@@ -71,14 +67,10 @@ pub fn validate(mut errors: Errors, object: &Value, old: &Value) -> Errors {
     };
     if as_a_whole(object) || as_a_whole(old) {
         let why = "resize of pods with pod-level resources is forbidden when InPlacePodLevelResourcesVerticalScalingEnabled feature gate is disabled";
-        nameless.forbidden(why, e);
-        return errors;
+        root.forbidden(why, e);
+    } else if same_containers(&spec, &old["spec"], e) {
+        containers(&spec, &old["spec"], e);
     }
-    if !same_containers(&spec, &old["spec"], e) {
-        return errors;
-    }
-    containers(&spec, &old["spec"], e);
-    errors
 }
 
 fn same_containers(spec: &Field, old: &Value, errors: &mut Errors) -> bool {

@@ -54,9 +54,7 @@ fn keep_observed_generations(object: &mut Value, old: &Value) {
     }
 }
 
-pub fn validate(object: &Value, old: &Value) -> Errors {
-    let mut errors = Errors::new();
-    let (root, e) = (Field::root(object), &mut errors);
+pub fn validate(root: &Field, old: &Value, e: &mut Errors) {
     let (metadata, status, before) = (root.at("metadata"), root.at("status"), &old["status"]);
     annotations::unchanged(&metadata.at("annotations"), &old["metadata"]["annotations"], e);
     conditions(&status.at("conditions"), e);
@@ -80,7 +78,6 @@ pub fn validate(object: &Value, old: &Value) -> Errors {
         first.at("ip").invalid("must be equal to `hostIP`", e);
     }
     addresses(&hosts, e);
-    errors
 }
 
 fn user(user: &Field, errors: &mut Errors) {

@@ -23,8 +23,15 @@ fn pod() -> Value {
 }
 
 fn told(p: &Value) -> Vec<String> {
-    let errors = Pod.validate(&context(""), p);
+    let mut errors = Errors::new();
+    Pod.validate(&context(""), &Field::root(p), &mut errors);
     errors.iter().map(|e| format!("{}: {}", e.field, e.message)).collect()
+}
+
+fn update(subresource: &'static str, new: &Value, old: &Value) -> Errors {
+    let mut errors = Errors::new();
+    Pod.validate_update(&context(subresource), &Field::root(new), old, &mut errors);
+    errors
 }
 
 #[test]
@@ -76,9 +83,9 @@ fn an_image_may_change_and_a_command_may_not() {
     new["spec"]["containers"][0]["image"] = "busybox:2".into();
     Pod.prepare_for_update(&context(""), &mut new, &old);
     assert_eq!(new["metadata"]["generation"], 2);
-    assert!(Pod.validate_update(&context(""), &new, &old).is_empty());
+    assert!(update("", &new, &old).is_empty());
     new["spec"]["containers"][0]["command"] = json!(["x"]);
-    let errors = Pod.validate_update(&context(""), &new, &old);
+    let errors = update("", &new, &old);
     assert_eq!(errors.len(), 1);
     assert!(
         errors[0]
@@ -92,9 +99,9 @@ fn tolerations_may_be_added_only() {
     let (mut old, mut new) = (pod(), pod());
     old["spec"]["tolerations"] = json!([{"key": "a", "operator": "Exists"}]);
     new["spec"]["tolerations"] = json!([{"key": "a", "operator": "Exists"}, {"key": "b", "operator": "Exists"}]);
-    assert!(Pod.validate_update(&context(""), &new, &old).is_empty());
+    assert!(update("", &new, &old).is_empty());
     new["spec"]["tolerations"] = json!([{"key": "b", "operator": "Exists"}]);
-    let errors = Pod.validate_update(&context(""), &new, &old);
+    let errors = update("", &new, &old);
     assert!(errors[0].message.contains("existing toleration can not be modified"));
 }
 
@@ -111,7 +118,7 @@ fn status_updates_touch_status_only() {
     // Upstream lets a status bring labels.
     assert_eq!(new["metadata"]["labels"], json!({"a": "b"}));
     assert_eq!(new["status"], json!({"phase": "Running", "qosClass": "BestEffort"}));
-    assert!(Pod.validate_update(&context("status"), &new, &old).is_empty());
+    assert!(update("status", &new, &old).is_empty());
 }
 
 #[test]
@@ -121,7 +128,7 @@ fn a_finished_container_does_not_come_back() {
     old["status"] = json!({"containerStatuses": [{"name": "c", "state": {"terminated": {"exitCode": 0}}}]});
     let mut new = old.clone();
     new["status"]["containerStatuses"][0]["state"] = json!({"running": {}});
-    let errors = Pod.validate_update(&context("status"), &new, &old);
+    let errors = update("status", &new, &old);
     assert_eq!(errors[0].field, "status.containerStatuses[0].state");
 }
 

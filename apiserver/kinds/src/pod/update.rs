@@ -9,27 +9,26 @@ use std::collections::{HashMap, HashSet};
 const UPDATABLE: &str = "`spec.containers[*].image`,`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)";
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 
-/// `errors` are those of the new object on its own.
-pub fn main(mut errors: Errors, object: &Value, old: &Value) -> Errors {
-    let (root, e) = (Field::root(object), &mut errors);
+pub fn main(root: &Field, old: &Value, e: &mut Errors) {
+    super::validate(root, e);
     let (metadata, spec, before) = (root.at("metadata"), root.at("spec"), &old["spec"]);
     annotations::unchanged(&metadata.at("annotations"), &old["metadata"]["annotations"], e);
     for list in ["containers", "initContainers"] {
         let containers = spec.at(list);
         if containers.len() != items(&before[list]).len() {
             containers.forbidden("pod updates may not add or remove containers", e);
-            return errors;
+            return;
         }
     }
     let deadline = spec.at("activeDeadlineSeconds");
     match (deadline.int(), before["activeDeadlineSeconds"].as_i64()) {
         (Some(new), _) if !(0..=i64::from(i32::MAX)).contains(&new) => {
             deadline.within(0, i64::from(i32::MAX), e);
-            return errors;
+            return;
         }
         (Some(new), Some(old)) if new > old => {
             deadline.invalid("must be less than or equal to previous value", e);
-            return errors;
+            return;
         }
         (None, Some(_)) => deadline.invalid("must not update from a positive integer to nil value", e),
         _ => {}
@@ -37,7 +36,7 @@ pub fn main(mut errors: Errors, object: &Value, old: &Value) -> Errors {
     only_added_tolerations(&spec.at("tolerations"), &before["tolerations"], e);
     only_removed_gates(&spec.at("schedulingGates"), &before["schedulingGates"], e);
     if spec.value == before {
-        return errors;
+        return;
     }
     let mut compared = spec.value.clone();
     for list in ["containers", "initContainers"] {
@@ -70,7 +69,6 @@ pub fn main(mut errors: Errors, object: &Value, old: &Value) -> Errors {
         let why = format!("pod updates may not change fields other than {UPDATABLE}\n{diff}");
         spec.forbidden(&why, e);
     }
-    errors
 }
 
 /// Empty where there are none: an empty list is none, but a source or a hook that says nothing is one.
@@ -135,15 +133,12 @@ fn only_narrowed(affinity: &Field, old: &Value, errors: &mut Errors) {
     }
 }
 
-/// `errors` are those of the new object on its own.
-pub fn ephemeral(mut errors: Errors, object: &Value, old: &Value) -> Errors {
-    let root = Field::root(object);
+pub fn ephemeral(root: &Field, old: &Value, e: &mut Errors) {
     if !old["metadata"]["annotations"][MIRROR].is_null() {
-        let mut refused = Errors::new();
-        root.forbidden("static pods do not support ephemeral containers", &mut refused);
-        return refused;
+        return root.forbidden("static pods do not support ephemeral containers", e);
     }
-    let (e, spec) = (&mut errors, root.at("spec"));
+    super::validate(root, e);
+    let spec = root.at("spec");
     let list = spec.at("ephemeralContainers");
     let named = tree::by_key(list.value, "name");
     for before in items(&old["spec"]["ephemeralContainers"]) {
@@ -164,5 +159,4 @@ pub fn ephemeral(mut errors: Errors, object: &Value, old: &Value) -> Errors {
             Some(_) => {}
         }
     }
-    errors
 }

@@ -169,19 +169,18 @@ impl Strategy for Service {
         }
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        validate::service(object)
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
+        validate::service(root, errors);
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         match c.subresource {
             "" => {
-                let mut errors = validate::changes(object, old);
-                errors.extend(validate::service(object));
-                errors
+                validate::changes(root, old, errors);
+                validate::service(root, errors);
             }
-            "status" => status::validate(object),
-            _ => Errors::new(),
+            "status" => status::validate(root, errors),
+            _ => {}
         }
     }
 

@@ -1,17 +1,14 @@
 //! What a load balancer tells of itself, in Services and Ingresses.
 use super::super::field::{Errors, Field};
 use super::super::{ip, names};
-use serde_json::Value;
 
-pub fn validate(object: &Value) -> Errors {
-    let mut errors = Errors::new();
-    let (root, e) = (Field::root(object), &mut errors);
+pub fn validate(root: &Field, e: &mut Errors) {
     let (status, kind) = (root.at("status"), root.at("spec").at("type").text());
     let balancer = status.at("loadBalancer");
     let ingress = balancer.at("ingress");
     if kind != "LoadBalancer" && ingress.len() > 0 {
         ingress.forbidden("may only be used when `spec.type` is 'LoadBalancer'", e);
-        return errors;
+        return;
     }
     load_balancer(&ingress, e);
     for at in ingress.items() {
@@ -22,7 +19,6 @@ pub fn validate(object: &Value) -> Errors {
             _ => mode.one_of_if_set(&["Proxy", "VIP"], e),
         }
     }
-    errors
 }
 
 /// The addresses at which it is reached.

@@ -11,9 +11,7 @@ const TOPOLOGY_MODE: &str = "service.kubernetes.io/topology-mode";
 const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
 const TIMEOUT_SECONDS_MAX: i64 = 86400;
 
-pub fn service(object: &Value) -> Errors {
-    let mut errors = Errors::new();
-    let (root, e) = (Field::root(object), &mut errors);
+pub fn service(root: &Field, e: &mut Errors) {
     let (metadata, spec) = (root.at("metadata"), root.at("spec"));
     let annotations = metadata.at("annotations");
     let (hints, mode) = (annotations.key(TOPOLOGY_HINTS), annotations.key(TOPOLOGY_MODE));
@@ -21,7 +19,7 @@ pub fn service(object: &Value) -> Errors {
         let why = format!("must match annotations[{TOPOLOGY_HINTS}] when both are specified");
         mode.invalid(&why, e);
     }
-    let (kind, headless) = (spec.at("type"), is_headless(object));
+    let (kind, headless) = (spec.at("type"), is_headless(root.value));
     if spec.at("ports").len() == 0 && !headless && kind.text() != "ExternalName" {
         spec.at("ports").required("", e);
     }
@@ -50,8 +48,7 @@ pub fn service(object: &Value) -> Errors {
     port_numbers(&spec, e);
     source_ranges(&spec, &annotations, e);
     load_balancer(&spec, e);
-    traffic_policies(&spec, object, e);
-    errors
+    traffic_policies(&spec, root.value, e);
 }
 
 fn external_name(spec: &Field, errors: &mut Errors) {
@@ -267,13 +264,11 @@ fn check_port(field: &Field, n: i64, errors: &mut Errors) {
 }
 
 /// What an update may not change.
-pub fn changes(object: &Value, old: &Value) -> Errors {
-    let mut errors = Errors::new();
-    let (root, e) = (Field::root(object), &mut errors);
+pub fn changes(root: &Field, old: &Value, e: &mut Errors) {
     let (spec, before) = (root.at("spec"), &old["spec"]);
     let has_addresses = |v: &Value| text(&v["spec"]["type"]) != "ExternalName";
-    if has_addresses(object) && has_addresses(old) {
-        let (new, was) = (is_headless(object), is_headless(old));
+    if has_addresses(root.value) && has_addresses(old) {
+        let (new, was) = (is_headless(root.value), is_headless(old));
         if !new || !was {
             let released = "secondary clusterIP";
             kept(
@@ -297,16 +292,15 @@ pub fn changes(object: &Value, old: &Value) -> Errors {
     }
     let class = spec.at("loadBalancerClass");
     let balanced = |v: &Value| text(&v["spec"]["type"]) == "LoadBalancer";
-    if balanced(object) && balanced(old) && !same(class.value, &before["loadBalancerClass"]) {
+    if balanced(root.value) && balanced(old) && !same(class.value, &before["loadBalancerClass"]) {
         class.invalid("may not change once set", e);
     }
     let check = spec.at("healthCheckNodePort");
     let had = before["healthCheckNodePort"].as_i64().unwrap_or(0);
     // Services of earlier versions have none yet.
-    if needs_health_check(object) && needs_health_check(old) && had != 0 && check.int() != Some(had) {
+    if needs_health_check(root.value) && needs_health_check(old) && had != 0 && check.int() != Some(had) {
         check.forbidden("field is immutable", e);
     }
-    errors
 }
 
 /// The first of a list stays, and the second may come and go.

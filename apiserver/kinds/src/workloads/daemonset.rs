@@ -59,9 +59,7 @@ impl Strategy for DaemonSet {
         }
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         let (selector, template) = (spec.at("selector"), spec.at("template"));
         meta::label_selector(&selector, e);
@@ -76,25 +74,21 @@ impl Strategy for DaemonSet {
         spec.at("minReadySeconds").not_negative(e);
         update_strategy(&spec.at("updateStrategy"), e);
         spec.at("revisionHistoryLimit").not_negative(e);
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let root = Field::root(object);
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         match c.subresource {
             "" => {
-                immutable_selector(&root.at("spec"), old, &mut errors);
-                errors.extend(self.validate(c, object));
+                immutable_selector(&root.at("spec"), old, errors);
+                self.validate(c, root, errors);
             }
             "status" => {
                 let status = root.at("status");
-                status.not_negative_fields(&COUNTS, &mut errors);
-                collisions(&status, old, &mut errors);
+                status.not_negative_fields(&COUNTS, errors);
+                collisions(&status, old, errors);
             }
             _ => {}
         }
-        errors
     }
 
     fn warnings(&self, c: &Context<'_>, object: &Value, old: Option<&Value>) -> Vec<String> {

@@ -18,9 +18,7 @@ const COUNTS: [&str; 9] = [
 ];
 
 /// Counts in the status of kinds that have `replicas`.
-pub(super) fn replica_counts(object: &Value) -> Errors {
-    let mut errors = Errors::new();
-    let (root, e) = (Field::root(object), &mut errors);
+pub(super) fn replica_counts(root: &Field, e: &mut Errors) {
     let status = root.at("status");
     status.not_negative_fields(&COUNTS, e);
     let parts = [
@@ -31,7 +29,6 @@ pub(super) fn replica_counts(object: &Value) -> Errors {
     ];
     parts_of(&status, "replicas", "status.replicas", &parts, e);
     parts_of(&status, "readyReplicas", "readyReplicas", &["availableReplicas"], e);
-    errors
 }
 
 fn template(spec: &Field, errors: &mut Errors) {
@@ -61,9 +58,7 @@ impl Strategy for Deployment {
         }
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         spec.at("replicas").not_negative(e);
         template(&spec, e);
@@ -75,24 +70,20 @@ impl Strategy for Deployment {
         if deadline.int().is_some_and(|n| n <= ready) {
             deadline.invalid("must be greater than minReadySeconds", e);
         }
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let root = Field::root(object);
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         match c.subresource {
             "" => {
-                errors = self.validate(c, object);
-                immutable_selector(&root.at("spec"), old, &mut errors);
+                self.validate(c, root, errors);
+                immutable_selector(&root.at("spec"), old, errors);
             }
             "status" => {
-                errors = replica_counts(object);
-                collisions(&root.at("status"), old, &mut errors);
+                replica_counts(root, errors);
+                collisions(&root.at("status"), old, errors);
             }
             _ => {}
         }
-        errors
     }
 
     fn warnings(&self, c: &Context<'_>, object: &Value, old: Option<&Value>) -> Vec<String> {
@@ -142,24 +133,20 @@ impl Strategy for ReplicaSet {
         super::prepare_for_update(c, object, old);
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let root = Field::root(object);
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
         let spec = root.at("spec");
-        spec.not_negative_fields(&["replicas", "minReadySeconds"], &mut errors);
-        template(&spec, &mut errors);
-        errors
+        spec.not_negative_fields(&["replicas", "minReadySeconds"], errors);
+        template(&spec, errors);
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
         match c.subresource {
             "" => {
-                let mut errors = self.validate(c, object);
-                immutable_selector(&Field::root(object).at("spec"), old, &mut errors);
-                errors
+                self.validate(c, root, errors);
+                immutable_selector(&root.at("spec"), old, errors);
             }
-            "status" => replica_counts(object),
-            _ => Errors::new(),
+            "status" => replica_counts(root, errors),
+            _ => {}
         }
     }
 

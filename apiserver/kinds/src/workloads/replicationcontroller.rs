@@ -21,9 +21,7 @@ impl Strategy for ReplicationController {
         super::prepare_for_update(c, object, old);
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         spec.at("minReadySeconds").not_negative(e);
         let selector = spec.at("selector");
@@ -34,7 +32,7 @@ impl Strategy for ReplicationController {
         let template = spec.at("template");
         if !template.is_set() {
             template.required("", e);
-            return errors;
+            return;
         }
         let labels = &template.value["metadata"]["labels"];
         if tree::entries(selector.value).any(|(k, v)| labels[k] != *v) {
@@ -42,14 +40,13 @@ impl Strategy for ReplicationController {
         }
         pod::spec::template(&template, e);
         always_restarts(&template, "ReplicationController", e);
-        errors
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, _old: &Value) -> Errors {
+    fn validate_update(&self, c: &Context<'_>, root: &Field, _old: &Value, errors: &mut Errors) {
         match c.subresource {
-            "" => self.validate(c, object),
-            "status" => replica_counts(object),
-            _ => Errors::new(),
+            "" => self.validate(c, root, errors),
+            "status" => replica_counts(root, errors),
+            _ => {}
         }
     }
 

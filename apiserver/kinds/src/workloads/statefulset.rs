@@ -63,26 +63,21 @@ impl Strategy for StatefulSet {
         super::prepare_for_update(c, object, old);
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let root = Field::root(object);
+    fn validate(&self, _c: &Context<'_>, root: &Field, errors: &mut Errors) {
         let spec = root.at("spec");
-        before_claims(&spec, &mut errors);
+        before_claims(&spec, errors);
         for claim in spec.at("volumeClaimTemplates").items() {
-            claims::spec(&claim.at("spec"), &mut errors);
+            claims::spec(&claim.at("spec"), errors);
         }
-        after_claims(&spec, true, &mut errors);
-        errors
+        after_claims(&spec, true, errors);
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, e: &mut Errors) {
         if c.subresource == "status" {
             status(&root.at("status"), old, e);
         }
         if !c.subresource.is_empty() {
-            return errors;
+            return;
         }
         let spec = root.at("spec");
         // What cannot change is not looked at again.
@@ -100,7 +95,6 @@ impl Strategy for StatefulSet {
             let why = "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden";
             spec.forbidden(why, e);
         }
-        errors
     }
 
     fn warnings(&self, c: &Context<'_>, object: &Value, old: Option<&Value>) -> Vec<String> {

@@ -53,27 +53,22 @@ impl Strategy for CustomResourceDefinition {
         }
     }
 
-    fn validate(&self, _c: &Context<'_>, object: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let (spec, name) = (root.at("spec"), root.at("metadata"));
         let expected = format!("{}.{}", spec.at("names").at("plural").text(), spec.at("group").text());
         if name.at("name").text() != expected {
             let why = "must be spec.names.plural+\".\"+spec.group";
             name.at("name").invalid(why, e);
         }
-        everything(&root, &Value::Null, &Asked::of_new(), e);
-        errors
+        everything(root, &Value::Null, &Asked::of_new(), e);
     }
 
-    fn validate_update(&self, c: &Context<'_>, object: &Value, old: &Value) -> Errors {
-        let mut errors = Errors::new();
-        let (root, e) = (Field::root(object), &mut errors);
+    fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, e: &mut Errors) {
         if !c.subresource.is_empty() {
             names::validate(&root.at("status").at("acceptedNames"), e);
-            return errors;
+            return;
         }
-        everything(&root, old, &Asked::of_update(object, old), e);
+        everything(root, old, &Asked::of_update(root.value, old), e);
         let (spec, before) = (root.at("spec"), &old["spec"]);
         if is_true(old, "Established") {
             spec.at("scope").immutable_text(&before["scope"], e);
@@ -83,7 +78,6 @@ impl Strategy for CustomResourceDefinition {
         spec.at("names")
             .at("plural")
             .immutable_text(&before["names"]["plural"], e);
-        errors
     }
 
     /// Formats that mean nothing, where the old definition had none of that name.

@@ -24,7 +24,8 @@ fn update(old: &Value, new: &Value) -> Vec<String> {
         dry_run: false,
         warnings: Default::default(),
     };
-    let errors = CustomResourceDefinition.validate_update(&c, new, old);
+    let mut errors = Errors::new();
+    CustomResourceDefinition.validate_update(&c, &Field::root(new), old, &mut errors);
     let short = |field: String| field.replace("spec.validation.openAPIV3Schema.properties[p]", "p");
     errors.into_iter().map(|e| short(e.field)).collect()
 }
