@@ -34,39 +34,35 @@ pub struct FieldError {
     /// e.g. `Required value`, `Invalid value: "x": must be …`
     pub message: String,
 }
+impl std::fmt::Display for FieldError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}: {}", self.field, self.message)
+    }
+}
 impl FieldError {
+    /// A cause of any reason; `message` is complete, with upstream's words for the reason in front.
+    pub fn new(field: impl Into<String>, reason: &'static str, message: String) -> Self {
+        let field = field.into();
+        FieldError { field, reason, message }
+    }
     pub fn required(field: impl Into<String>, detail: &str) -> Self {
         let message = if detail.is_empty() {
             "Required value".into()
         } else {
             format!("Required value: {detail}")
         };
-        FieldError {
-            field: field.into(),
-            reason: "FieldValueRequired",
-            message,
-        }
+        FieldError::new(field, "FieldValueRequired", message)
     }
     pub fn invalid(field: impl Into<String>, value: &Value, detail: &str) -> Self {
-        FieldError {
-            field: field.into(),
-            reason: "FieldValueInvalid",
-            message: format!("Invalid value: {value}: {detail}"),
-        }
+        let message = format!("Invalid value: {value}: {detail}");
+        FieldError::new(field, "FieldValueInvalid", message)
     }
     pub fn forbidden(field: impl Into<String>, detail: &str) -> Self {
-        FieldError {
-            field: field.into(),
-            reason: "FieldValueForbidden",
-            message: format!("Forbidden: {detail}"),
-        }
+        FieldError::new(field, "FieldValueForbidden", format!("Forbidden: {detail}"))
     }
     pub fn duplicate(field: impl Into<String>, value: &Value) -> Self {
-        FieldError {
-            field: field.into(),
-            reason: "FieldValueDuplicate",
-            message: format!("Duplicate value: {value}"),
-        }
+        let message = format!("Duplicate value: {value}");
+        FieldError::new(field, "FieldValueDuplicate", message)
     }
     pub fn not_supported(field: impl Into<String>, value: &Value, supported: &[&str]) -> Self {
         let list = supported
@@ -74,11 +70,16 @@ impl FieldError {
             .map(|s| format!("{s:?}"))
             .collect::<Vec<_>>()
             .join(", ");
-        FieldError {
-            field: field.into(),
-            reason: "FieldValueNotSupported",
-            message: format!("Unsupported value: {value}: supported values: {list}"),
-        }
+        let message = format!("Unsupported value: {value}: supported values: {list}");
+        FieldError::new(field, "FieldValueNotSupported", message)
+    }
+}
+
+/// Several errors in one text, as Go joins them; `None` where there are none.
+pub fn aggregate(errors: &[String]) -> Option<String> {
+    match errors {
+        [] | [_] => errors.first().cloned(),
+        many => Some(format!("[{}]", many.join(", "))),
     }
 }
 
@@ -113,31 +114,17 @@ impl ApiError {
     }
     /// `resource` is the plural.
     pub fn not_found(group: &str, resource: &str, name: &str) -> Self {
-        Self::new(
-            404,
-            "NotFound",
-            format!("{} {name:?} not found", qualified(group, resource)),
-        )
-        .about(group, resource, name)
+        let message = format!("{} {name:?} not found", qualified(group, resource));
+        Self::new(404, "NotFound", message).about(group, resource, name)
     }
     pub fn already_exists(group: &str, resource: &str, name: &str) -> Self {
-        Self::new(
-            409,
-            "AlreadyExists",
-            format!("{} {name:?} already exists", qualified(group, resource)),
-        )
-        .about(group, resource, name)
+        let message = format!("{} {name:?} already exists", qualified(group, resource));
+        Self::new(409, "AlreadyExists", message).about(group, resource, name)
     }
     pub fn conflict(group: &str, resource: &str, name: &str, why: &str) -> Self {
-        Self::new(
-            409,
-            "Conflict",
-            format!(
-                "Operation cannot be fulfilled on {} {name:?}: {why}",
-                qualified(group, resource)
-            ),
-        )
-        .about(group, resource, name)
+        let resource_name = qualified(group, resource);
+        let message = format!("Operation cannot be fulfilled on {resource_name} {name:?}: {why}");
+        Self::new(409, "Conflict", message).about(group, resource, name)
     }
     pub fn forbidden(group: &str, resource: &str, name: &str, why: &str) -> Self {
         let m = if name.is_empty() {
@@ -168,15 +155,9 @@ impl ApiError {
         Self::new(415, "UnsupportedMediaType", message)
     }
     pub fn method_not_allowed(group: &str, resource: &str, verb: &str) -> Self {
-        Self::new(
-            405,
-            "MethodNotAllowed",
-            format!(
-                "{verb} is not supported on resources of kind {:?}",
-                qualified(group, resource)
-            ),
-        )
-        .about(group, resource, "")
+        let kind = qualified(group, resource);
+        let message = format!("{verb} is not supported on resources of kind {kind:?}");
+        Self::new(405, "MethodNotAllowed", message).about(group, resource, "")
     }
     pub fn too_many_requests(message: impl Into<String>, retry_after_seconds: u32) -> Self {
         let mut e = Self::new(429, "TooManyRequests", message);
@@ -194,17 +175,10 @@ impl ApiError {
         // Upstream says each thing once, though it may have more causes.
         let mut seen = std::collections::HashSet::new();
         let distinct = errors.iter().filter(|e| seen.insert((&e.field, &e.message)));
-        let each: Vec<String> = distinct.map(|e| format!("{}: {}", e.field, e.message)).collect();
-        let text = match each.as_slice() {
-            [one] => one.clone(),
-            many => format!("[{}]", many.join(", ")),
-        };
-        let mut s = Self::new(
-            422,
-            "Invalid",
-            format!("{} {name:?} is invalid: {text}", qualified(group, kind)),
-        )
-        .about(group, kind, name);
+        let each: Vec<String> = distinct.map(ToString::to_string).collect();
+        let text = aggregate(&each).unwrap_or_else(|| "[]".into());
+        let message = format!("{} {name:?} is invalid: {text}", qualified(group, kind));
+        let mut s = Self::new(422, "Invalid", message).about(group, kind, name);
         if let Some(d) = &mut s.details {
             d["causes"] = errors
                 .iter()

@@ -1,6 +1,7 @@
 //! Collects what is wrong with the keys and values of a selector.
 
 use crate::names::{label_value, qualified_name};
+use crate::status::aggregate;
 
 /// Field errors of a requirement, put together as upstream's aggregate: one alone, several in brackets.
 #[derive(Default)]
@@ -26,10 +27,6 @@ impl Errors {
         }
     }
     pub fn into_result(self) -> Result<(), String> {
-        match self.0.as_slice() {
-            [] => Ok(()),
-            [one] => Err(one.clone()),
-            many => Err(format!("[{}]", many.join(", "))),
-        }
+        aggregate(&self.0).map_or(Ok(()), Err)
     }
 }

@@ -56,7 +56,7 @@ fn read(schema: &Schema, object: &mut Value, malformed: Malformed) -> Result<Vec
     unknown.iter_mut().for_each(|path| path.insert_str(0, "metadata."));
     unknown.extend(prune(schema, object, true));
     drop_nulls(schema, object);
-    unknown.extend(embedded(schema, object, false, malformed).map_err(|e| format!("{}: {}", e.field, e.message))?);
+    unknown.extend(embedded(schema, object, false, malformed).map_err(|e| e.to_string())?);
     unknown
         .iter_mut()
         .for_each(|path| *path = format!("unknown field \"{path}\""));

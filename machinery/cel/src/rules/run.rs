@@ -179,11 +179,8 @@ impl Run {
                 message => message.trim().to_owned(),
             });
             let error = if is_over {
-                FieldError {
-                    field: place(path, compiled),
-                    reason: "FieldValueInvalid",
-                    message: format!("Invalid value: {kind}: {message}"),
-                }
+                let message = format!("Invalid value: {kind}: {message}");
+                FieldError::new(place(path, compiled), "FieldValueInvalid", message)
             } else {
                 failed(place(path, compiled), value, &message, rule)
             };
@@ -253,15 +250,7 @@ fn failed(field: String, value: &Json, message: &str, rule: &Rule) -> FieldError
     match rule.reason.as_str() {
         "FieldValueForbidden" => FieldError::forbidden(field, message),
         "FieldValueRequired" => FieldError::required(field, message),
-        "FieldValueDuplicate" => FieldError {
-            field,
-            reason: "FieldValueDuplicate",
-            message: format!("Duplicate value{value}"),
-        },
-        _ => FieldError {
-            field,
-            reason: "FieldValueInvalid",
-            message: format!("Invalid value{value}: {message}"),
-        },
+        "FieldValueDuplicate" => FieldError::new(field, "FieldValueDuplicate", format!("Duplicate value{value}")),
+        _ => FieldError::new(field, "FieldValueInvalid", format!("Invalid value{value}: {message}")),
     }
 }

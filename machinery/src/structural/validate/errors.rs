@@ -27,6 +27,9 @@ impl Errors {
     pub fn take(self) -> Vec<FieldError> {
         self.list
     }
+    fn add(&mut self, path: &Path, reason: &'static str, message: impl FnOnce() -> String) {
+        self.push(|| FieldError::new(field(path), reason, message()));
+    }
     fn push(&mut self, error: impl FnOnce() -> FieldError) {
         if self.quiet || self.bytes > TOLD_BYTES_MAX {
             return;
@@ -38,10 +41,8 @@ impl Errors {
 
     /// `what` comes behind the path: `should be at least 3 chars long`.
     pub fn invalid(&mut self, path: &Path, value: impl FnOnce() -> String, what: impl FnOnce() -> String) {
-        self.push(|| FieldError {
-            field: field(path),
-            reason: "FieldValueInvalid",
-            message: format!("Invalid value: {}: {path} in body {}", value(), what()),
+        self.add(path, "FieldValueInvalid", || {
+            format!("Invalid value: {}: {path} in body {}", value(), what())
         });
     }
     /// About several schemas at once: upstream then names the place in the text only.
@@ -53,76 +54,52 @@ impl Errors {
         });
     }
     pub fn wrong_type(&mut self, path: &Path, wanted: &str, found: &str) {
-        self.push(|| FieldError {
-            field: field(path),
-            reason: "FieldValueTypeInvalid",
-            message: format!("Invalid value: {found:?}: {path} in body must be of type {wanted}: {found:?}"),
+        self.add(path, "FieldValueTypeInvalid", || {
+            format!("Invalid value: {found:?}: {path} in body must be of type {wanted}: {found:?}")
         });
     }
     pub fn wrong_format(&mut self, path: &Path, format: &str, text: &str) {
-        self.push(|| {
+        self.add(path, "FieldValueTypeInvalid", || {
             let text = quote(text);
-            FieldError {
-                field: field(path),
-                reason: "FieldValueTypeInvalid",
-                message: format!("Invalid value: {text}: {path} in body must be of type {format}: {text}"),
-            }
+            format!("Invalid value: {text}: {path} in body must be of type {format}: {text}")
         });
     }
     pub fn not_allowed(&mut self, path: &Path, name: &str) {
-        self.push(|| FieldError {
-            field: field(path),
-            reason: "FieldValueInvalid",
-            message: format!(
+        self.add(path, "FieldValueInvalid", || {
+            format!(
                 "Invalid value: {}: {path}.{name} in body is a forbidden property",
                 quote(name)
-            ),
+            )
         });
     }
     pub fn required(&mut self, path: &Path) {
         self.push(|| FieldError::required(field(path), ""));
     }
     pub fn not_supported(&mut self, path: &Path, value: &Value, supported: &[Value]) {
-        self.push(|| {
+        self.add(path, "FieldValueNotSupported", || {
             let list: Vec<String> = supported.iter().map(|v| quote(&printed(v))).collect();
-            FieldError {
-                field: field(path),
-                reason: "FieldValueNotSupported",
-                message: format!(
-                    "Unsupported value: {}: supported values: {}",
-                    shown(value),
-                    list.join(", ")
-                ),
-            }
+            format!(
+                "Unsupported value: {}: supported values: {}",
+                shown(value),
+                list.join(", ")
+            )
         });
     }
     pub fn too_long(&mut self, path: &Path, most: i64) {
-        self.push(|| {
+        self.add(path, "FieldValueTooLong", || {
             let unit = if most == 1 { "byte" } else { "bytes" };
-            FieldError {
-                field: field(path),
-                reason: "FieldValueTooLong",
-                message: format!("Too long: may not be more than {most} {unit}"),
-            }
+            format!("Too long: may not be more than {most} {unit}")
         });
     }
     pub fn too_many(&mut self, path: &Path, count: usize, most: i64) {
-        self.push(|| {
+        self.add(path, "FieldValueTooMany", || {
             let unit = if most == 1 { "item" } else { "items" };
-            FieldError {
-                field: field(path),
-                reason: "FieldValueTooMany",
-                message: format!("Too many: {count}: must have at most {most} {unit}"),
-            }
+            format!("Too many: {count}: must have at most {most} {unit}")
         });
     }
     pub fn factor(&mut self, path: &Path, factor: Num) {
-        self.push(|| FieldError {
-            field: field(path),
-            reason: "FieldValueInvalid",
-            message: format!(
-                "Invalid value: {factor}: factor MultipleOf declared for {path} must be positive: {factor}"
-            ),
+        self.add(path, "FieldValueInvalid", || {
+            format!("Invalid value: {factor}: factor MultipleOf declared for {path} must be positive: {factor}")
         });
     }
 }
