@@ -27,8 +27,7 @@ impl Plugin for DefaultClass {
         {
             return Ok(());
         }
-        let kind = keelson_kinds::find(GROUP, "v1", "ingressclasses")
-            .ok_or_else(|| ApiError::internal("no such resource: ingressclasses"))?;
+        let kind = keelson_kinds::require(GROUP, "v1", "ingressclasses")?;
         let classes = self.0.list(kind, "").await?;
         let newest = classes
             .iter()

@@ -138,8 +138,7 @@ async fn stored_object(
     namespace: &str,
     name: &str,
 ) -> Result<Option<Value>, ApiError> {
-    let resource = keelson_kinds::find(group, "v1", plural)
-        .ok_or_else(|| ApiError::internal(format!("no such resource: {plural}")))?;
+    let resource = keelson_kinds::require(group, "v1", plural)?;
     objects.get(resource, namespace, name).await
 }
 

@@ -37,8 +37,7 @@ impl Plugin for NamespaceAutoProvision {
         {
             return Ok(());
         }
-        let kind = keelson_kinds::find("", "v1", "namespaces")
-            .ok_or_else(|| ApiError::internal("no such resource: namespaces"))?;
+        let kind = keelson_kinds::require("", "v1", "namespaces")?;
         let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": r.namespace}});
         match self.0.create(kind, "", namespace).await {
             Err(e) if e.reason != "AlreadyExists" => Err(r.forbidden(object, &e.message)),

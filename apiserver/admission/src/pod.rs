@@ -18,8 +18,7 @@ impl Priority {
     }
 
     async fn class(&self, name: &str) -> Result<Option<Value>, ApiError> {
-        let resource = keelson_kinds::find("scheduling.k8s.io", "v1", "priorityclasses")
-            .ok_or_else(|| ApiError::internal("no such resource: priorityclasses"))?;
+        let resource = keelson_kinds::require("scheduling.k8s.io", "v1", "priorityclasses")?;
         if !name.is_empty() {
             return self.objects.get(resource, "", name).await;
         }

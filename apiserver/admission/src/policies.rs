@@ -28,8 +28,7 @@ impl Policies {
     }
 
     pub fn kind(&self) -> Result<&'static Arc<Kind>, ApiError> {
-        keelson_kinds::find("", "v1", self.plural)
-            .ok_or_else(|| ApiError::internal(format!("no such resource: {}", self.plural)))
+        keelson_kinds::require("", "v1", self.plural)
     }
 
     /// Notes a write of a policy, so that it applies to the very next request: one manifest often holds both.

@@ -50,8 +50,7 @@ impl ServiceAccount {
             return Ok(found);
         }
         // The controller that makes it may be a moment behind: its watch tells when it is there.
-        let resource = keelson_kinds::find("", "v1", "serviceaccounts")
-            .ok_or_else(|| ApiError::internal("no such resource: serviceaccounts"))?;
+        let resource = keelson_kinds::require("", "v1", "serviceaccounts")?;
         let mut changes = self.objects.watch(resource).await?;
         let wanted = |o: &Value| text(&o["metadata"]["namespace"]) == namespace && text(&o["metadata"]["name"]) == name;
         let wait = async {

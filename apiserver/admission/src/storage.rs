@@ -38,8 +38,7 @@ impl Plugin for DefaultClass {
         if r.operation != Operation::Create || !r.is("", CLAIMS, "") || class_of(claim).is_some() {
             return Ok(());
         }
-        let kind = keelson_kinds::find(GROUP, "v1", CLASSES)
-            .ok_or_else(|| ApiError::internal("no such resource: storageclasses"))?;
+        let kind = keelson_kinds::require(GROUP, "v1", CLASSES)?;
         let classes = self.0.list(kind, "").await?;
         let newest = classes
             .iter()

@@ -5,7 +5,7 @@ use super::static_tokens::StaticTokens;
 use super::token_cache::{TokenCache, digest};
 use super::token_webhook::TokenWebhook;
 use super::tokens::{Tokens, Verified};
-use super::{Authenticator, Options, aggregate, bootstrap_tokens};
+use super::{Authenticator, Options, bootstrap_tokens};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::HeaderMap;
@@ -13,7 +13,7 @@ use http::header::{AUTHORIZATION, SEC_WEBSOCKET_PROTOCOL};
 use keelson_api_common::UserInfo;
 use keelson_api_common::reload::Reloader;
 use keelson_kinds::objects::Objects;
-use keelson_machinery::status::ApiError;
+use keelson_machinery::status::{ApiError, aggregate};
 use std::sync::Arc;
 use std::time::Instant;
 

@@ -25,8 +25,7 @@ pub async fn user(objects: &Arc<dyn Objects>, token: &str) -> Result<Option<User
     let Some((id, secret)) = parse(token) else {
         return Ok(None);
     };
-    let row =
-        keelson_kinds::find("", "v1", "secrets").ok_or_else(|| ApiError::internal("no such resource: secrets"))?;
+    let row = keelson_kinds::require("", "v1", "secrets")?;
     let found = objects
         .get(row, "kube-system", &format!("bootstrap-token-{id}"))
         .await?;

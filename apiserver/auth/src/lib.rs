@@ -46,14 +46,6 @@ pub struct Options {
     pub jwks_uri: Option<String>,
 }
 
-/// Several errors in one text, as Go joins them.
-fn aggregate(errors: &[String]) -> Option<String> {
-    match errors {
-        [] | [_] => errors.first().cloned(),
-        many => Some(format!("[{}]", many.join(", "))),
-    }
-}
-
 /// What an authorizer decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {

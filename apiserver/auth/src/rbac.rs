@@ -84,8 +84,7 @@ impl Rbac {
     pub async fn start(objects: Arc<dyn Objects>, stop: CancellationToken) -> Result<Self, ApiError> {
         let this = Rbac::default();
         for (kind, plural) in KINDS {
-            let resource = keelson_kinds::find(GROUP, "v1", plural)
-                .ok_or_else(|| ApiError::internal(format!("no such resource: {plural}")))?;
+            let resource = keelson_kinds::require(GROUP, "v1", plural)?;
             let mut changes = objects.watch(resource).await?;
             match changes.recv().await {
                 Some(c) => this.apply(kind, c),

@@ -40,7 +40,7 @@ pub fn today() -> String {
 }
 
 fn kind(plural: &str) -> Result<&'static Arc<Kind>, ApiError> {
-    keelson_kinds::find("", "v1", plural).ok_or_else(|| ApiError::internal(format!("no such resource: {plural}")))
+    keelson_kinds::require("", "v1", plural)
 }
 
 /// The token's user; `None` if the token was revoked.

@@ -150,8 +150,7 @@ impl Tokens {
     }
 
     async fn get(&self, plural: &str, namespace: &str, name: &str) -> Result<Option<Value>, ApiError> {
-        let r = keelson_kinds::find("", "v1", plural)
-            .ok_or_else(|| ApiError::internal(format!("no such resource: {plural}")))?;
+        let r = keelson_kinds::require("", "v1", plural)?;
         self.objects.get(r, namespace, name).await
     }
 

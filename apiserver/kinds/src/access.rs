@@ -39,9 +39,8 @@ impl Strategy for Role {
 }
 
 fn rule(r: &Field, namespaced: bool, errors: &mut Errors) {
-    if r.at("verbs").len() == 0 {
-        r.at("verbs").required("verbs must contain at least one value", errors);
-    }
+    r.at("verbs")
+        .needs_items("verbs must contain at least one value", errors);
     let urls = r.at("nonResourceURLs");
     if urls.len() > 0 {
         if namespaced {
@@ -54,14 +53,10 @@ fn rule(r: &Field, namespaced: bool, errors: &mut Errors) {
         }
         return;
     }
-    if r.at("apiGroups").len() == 0 {
-        let why = "resource rules must supply at least one api group";
-        r.at("apiGroups").required(why, errors);
-    }
-    if r.at("resources").len() == 0 {
-        let why = "resource rules must supply at least one resource";
-        r.at("resources").required(why, errors);
-    }
+    let why = "resource rules must supply at least one api group";
+    r.at("apiGroups").needs_items(why, errors);
+    let why = "resource rules must supply at least one resource";
+    r.at("resources").needs_items(why, errors);
 }
 
 pub struct Binding;
@@ -78,12 +73,8 @@ impl Strategy for Binding {
         } else {
             &["ClusterRole"]
         };
-        if !kinds.contains(&kind.text()) {
-            kind.not_supported(kinds, e);
-        }
-        if name.text().is_empty() {
-            name.required("", e);
-        } else {
+        kind.supported(kinds, e);
+        if name.not_empty(e) {
             name.each(names::path_segment(name.text(), false), e);
         }
         for s in root.at("subjects").items() {
@@ -110,14 +101,10 @@ impl Strategy for Binding {
 
 fn subject(s: &Field, namespaced: bool, errors: &mut Errors) {
     let (name, group, namespace) = (s.at("name"), s.at("apiGroup"), s.at("namespace"));
-    if name.text().is_empty() {
-        name.required("", errors);
-    }
+    name.not_empty(errors);
     match s.at("kind").text() {
         "ServiceAccount" => {
-            if !name.text().is_empty() {
-                name.each(names::dns_subdomain(name.text()), errors);
-            }
+            name.valid_or_empty(names::dns_subdomain, errors);
             if !group.text().is_empty() {
                 group.not_supported(&[""], errors);
             }

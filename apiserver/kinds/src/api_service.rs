@@ -32,12 +32,12 @@ impl Strategy for ApiService {
             name.invalid(&format!("must be `spec.version+\".\"+spec.group`: {expected:?}"), e);
         }
         if !group.text().is_empty() {
-            group.each(names::dns_subdomain(group.text()), e);
+            group.valid(names::dns_subdomain, e);
         } else if version.text() != "v1" {
             let why = "only v1 may have an empty group and it better be legacy kube";
             group.required(why, e);
         }
-        version.each(names::dns_1035_label(version.text()), e);
+        version.valid(names::dns_1035_label, e);
         for (key, max) in [("groupPriorityMinimum", 20_000), ("versionPriority", 1_000)] {
             let n = spec.at(key).int().unwrap_or(0);
             if !(1..=max).contains(&n) {
@@ -52,10 +52,7 @@ impl Strategy for ApiService {
             return self.validate(c, root, errors);
         }
         for condition in root.at("status").at("conditions").items() {
-            let status = condition.at("status");
-            if !["True", "False", "Unknown"].contains(&status.text()) {
-                status.not_supported(&["True", "False", "Unknown"], errors);
-            }
+            condition.at("status").supported(&["True", "False", "Unknown"], errors);
         }
     }
     fn name_rule(&self) -> names::Rule {
@@ -85,9 +82,7 @@ fn service(spec: &Field, errors: &mut Errors) {
         return;
     }
     for key in ["namespace", "name"] {
-        if service.at(key).text().is_empty() {
-            service.at(key).required("", errors);
-        }
+        service.at(key).not_empty(errors);
     }
     let port = service.at("port");
     for why in names::port_number(port.int().unwrap_or(0)) {

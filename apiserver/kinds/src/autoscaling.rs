@@ -47,9 +47,7 @@ fn spec(root: &Field, check_group: bool, e: &mut Errors) {
         spec.at("maxReplicas"),
         spec.at("scaleTargetRef"),
     );
-    if min.int().is_some_and(|n| n < 1) {
-        min.invalid("must be greater than or equal to 1", e);
-    }
+    min.at_least(1, "must be greater than or equal to 1", e);
     let most = max.int().unwrap_or(0);
     if most < 1 {
         max.invalid_as(&most.into(), "must be greater than 0", e);
@@ -159,7 +157,7 @@ fn source(kind: &str, s: &Field, errors: &mut Errors) {
         if container.text().is_empty() {
             container.required("must specify a container", errors);
         } else {
-            container.each(names::dns_label(container.text()), errors);
+            container.valid(names::dns_label, errors);
         }
     }
     if matches!(kind, "object" | "external" | "pods") {
@@ -205,9 +203,7 @@ fn amount(target: &Field, errors: &mut Errors) {
             amount.invalid_as(&amount.quantity_text().into(), "must be positive", errors);
         }
     }
-    if utilization.int().is_some_and(|n| n < 1) {
-        utilization.invalid("must be greater than 0", errors);
-    }
+    utilization.at_least(1, "must be greater than 0", errors);
 }
 
 fn scaling(rules: &Field, errors: &mut Errors) {
@@ -227,14 +223,9 @@ fn scaling(rules: &Field, errors: &mut Errors) {
     rules
         .at("selectPolicy")
         .one_of_if_set(&["Disabled", "Max", "Min"], errors);
-    if policies.len() == 0 {
-        policies.required("must specify at least one Policy", errors);
-    }
+    policies.needs_items("must specify at least one Policy", errors);
     for policy in policies.items() {
-        let kind = policy.at("type");
-        if !matches!(kind.text(), "Pods" | "Percent") {
-            kind.not_supported(&["Percent", "Pods"], errors);
-        }
+        policy.at("type").supported(&["Percent", "Pods"], errors);
         let period = policy.at("periodSeconds");
         for field in [&policy.at("value"), &period] {
             let n = field.int().unwrap_or(0);

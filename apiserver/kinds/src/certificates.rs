@@ -102,9 +102,7 @@ fn spec(spec: &Field, errors: &mut Errors) {
     if let Err(why) = request(request_.text()) {
         request_.invalid(&why, errors);
     }
-    if usages.len() == 0 {
-        usages.required("", errors);
-    }
+    usages.needs_items("", errors);
     usages.items().for_each(|usage| usage.one_of_if_set(&USAGES, errors));
     let mut seen = HashSet::new();
     for usage in usages.items().filter(|usage| !seen.insert(usage.text())) {
@@ -116,10 +114,8 @@ fn spec(spec: &Field, errors: &mut Errors) {
         signer_name(&signer, errors);
     }
     let seconds = spec.at("expirationSeconds");
-    if seconds.int().is_some_and(|n| n < EXPIRATION_SECONDS_MIN) {
-        let why = "may not specify a duration less than 600 seconds (10 minutes)";
-        seconds.invalid(why, errors);
-    }
+    let why = "may not specify a duration less than 600 seconds (10 minutes)";
+    seconds.at_least(EXPIRATION_SECONDS_MIN, why, errors);
 }
 
 /// `example.com/name`
@@ -179,9 +175,7 @@ fn conditions(list: &Field, errors: &mut Errors) {
     let mut seen = HashSet::new();
     for c in list.items() {
         let (kind, status) = (c.at("type"), c.at("status"));
-        if kind.text().is_empty() {
-            kind.required("", errors);
-        }
+        kind.not_empty(errors);
         let decides = ["Approved", "Denied", "Failed"].contains(&kind.text());
         let allowed: &[&str] = if decides {
             &["True"]
@@ -198,9 +192,7 @@ fn conditions(list: &Field, errors: &mut Errors) {
             let why = "Approved and Denied conditions are mutually exclusive";
             list.invalid_as(kind.value, why, errors);
         }
-        if !seen.insert(kind.text()) {
-            kind.duplicate(errors);
-        }
+        kind.unique(&mut seen, errors);
     }
 }
 

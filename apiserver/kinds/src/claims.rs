@@ -39,13 +39,6 @@ pub fn positive(amount: &Field, errors: &mut Errors) {
     }
 }
 
-/// The name of a class, where one is given.
-pub fn class_name(name: &Field, errors: &mut Errors) {
-    if !name.text().is_empty() {
-        name.each(names::dns_subdomain(name.text()), errors);
-    }
-}
-
 /// A template within a pod.
 pub fn template(template: &Field, errors: &mut Errors) {
     template_metadata(&template.at("metadata"), errors);
@@ -62,10 +55,8 @@ pub fn template_metadata(metadata: &Field, errors: &mut Errors) {
 }
 
 pub fn spec(spec: &Field, errors: &mut Errors) {
-    if spec.at("accessModes").len() == 0 {
-        let why = "at least 1 access mode is required";
-        spec.at("accessModes").required(why, errors);
-    }
+    let why = "at least 1 access mode is required";
+    spec.at("accessModes").needs_items(why, errors);
     meta::label_selector(&spec.at("selector"), errors);
     access_modes(spec, errors);
     let asked = spec.value["resources"]["requests"]
@@ -80,40 +71,36 @@ pub fn spec(spec: &Field, errors: &mut Errors) {
     } else {
         resource_names::amount("storage", &size, errors);
     }
-    class_name(&spec.at("storageClassName"), errors);
+    spec.at("storageClassName").valid_or_empty(names::dns_subdomain, errors);
     spec.at("volumeMode").one_of_if_set(&["Block", "Filesystem"], errors);
     data_sources(spec, errors);
-    class_name(&spec.at("volumeAttributesClassName"), errors);
+    spec.at("volumeAttributesClassName")
+        .valid_or_empty(names::dns_subdomain, errors);
 }
 
 fn data_sources(spec: &Field, errors: &mut Errors) {
     let (local, any) = (spec.at("dataSource"), spec.at("dataSourceRef"));
     let elsewhere = any.at("namespace");
-    if !elsewhere.text().is_empty() {
-        elsewhere.each(names::dns_label(elsewhere.text()), errors);
-    }
+    elsewhere.valid_or_empty(names::dns_label, errors);
     for source in [&local, &any].into_iter().filter(|s| s.is_set()) {
         for key in ["name", "kind"] {
-            if source.at(key).text().is_empty() {
-                source.at(key).required("", errors);
-            }
+            source.at(key).not_empty(errors);
         }
         let (group, kind) = (source.at("apiGroup"), source.at("kind").text());
         if !group.text().is_empty() {
-            group.each(names::dns_subdomain(group.text()), errors);
+            group.valid(names::dns_subdomain, errors);
         } else if kind != "PersistentVolumeClaim" {
             let why = "must be 'PersistentVolumeClaim' when referencing the default apiGroup";
             source.invalid_as(&kind.into(), why, errors);
         }
     }
-    let namespace = any.at("namespace");
     if !local.is_set() || !any.is_set() {
         return;
     }
     let differ = ["apiGroup", "kind", "name"]
         .iter()
         .any(|k| local.value[*k] != any.value[*k]);
-    if !namespace.text().is_empty() {
+    if !elsewhere.text().is_empty() {
         let why = "may not be specified when dataSourceRef.namespace is specified";
         spec.invalid_as(&json!({}), why, errors);
     } else if differ {

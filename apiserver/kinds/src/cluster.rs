@@ -176,13 +176,10 @@ impl Strategy for Node {
             .collect();
         if let Some(i) = parsed.iter().position(Option::is_none).filter(|_| parsed.len() > 1) {
             let range = text(&items(ranges.value)[i]);
-            e.push(FieldError {
-                field: ranges.to_string(),
-                reason: "InternalError",
-                message: format!(
-                    "Internal error: invalid PodCIDRs. failed to check with dual stack with error:invalid CIDR[{i}]: <nil> (invalid CIDR address: {range})"
-                ),
-            });
+            let message = format!(
+                "Internal error: invalid PodCIDRs. failed to check with dual stack with error:invalid CIDR[{i}]: <nil> (invalid CIDR address: {range})"
+            );
+            e.push(FieldError::new(ranges.to_string(), "InternalError", message));
         }
         if !ip::are_of_different_families(&parsed) {
             ranges.invalid("may specify no more than one CIDR for each IP family", e);

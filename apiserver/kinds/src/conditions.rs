@@ -15,14 +15,10 @@ pub fn validate(list: &Field, errors: &mut Errors) {
     for condition in list.items() {
         let [kind, generation, time, reason] =
             ["type", "observedGeneration", "lastTransitionTime", "reason"].map(|key| condition.at(key));
-        if !seen.insert(kind.text()) {
-            kind.duplicate(errors);
-        }
+        kind.unique(&mut seen, errors);
         meta::label_key(&kind, errors);
         condition.at("status").supported(&["False", "True", "Unknown"], errors);
-        if generation.int().is_some_and(|n| n < 0) {
-            generation.invalid("must be greater than or equal to zero", errors);
-        }
+        generation.at_least(0, "must be greater than or equal to zero", errors);
         time.not_empty(errors);
         if reason.not_empty(errors) && !is_reason(reason.text()) {
             reason.invalid(BAD_REASON, errors);

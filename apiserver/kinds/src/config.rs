@@ -110,9 +110,7 @@ impl Strategy for Secret {
                 let metadata = root.at("metadata");
                 let annotations = metadata.at("annotations");
                 let name = annotations.key("kubernetes.io/service-account.name");
-                if name.text().is_empty() {
-                    name.required("", e);
-                }
+                name.not_empty(e);
             }
             "kubernetes.io/dockercfg" => is_json(&data.key(".dockercfg"), e),
             "kubernetes.io/dockerconfigjson" => is_json(&data.key(".dockerconfigjson"), e),

@@ -66,11 +66,9 @@ fn common(c: &Context<'_>, root: &Field, e: &mut Errors) {
             (&root.at("reason"), WORDS_LENGTH_MAX),
         ];
         for (i, (field, max)) in words.into_iter().enumerate() {
-            if field.text().is_empty() {
-                field.required("", e);
-            }
+            field.not_empty(e);
             if i == 0 {
-                field.each(names::qualified_name(field.text()), e);
+                field.valid(names::qualified_name, e);
             }
             at_most(field, max, e);
         }

@@ -5,10 +5,14 @@ use keelson_machinery::quantity::Quantity;
 use keelson_machinery::status::FieldError;
 use keelson_machinery::tree;
 use serde_json::Value;
+use std::collections::HashSet;
 use std::fmt;
 
 /// What is wrong with an object, within bounds.
 pub type Errors = keelson_machinery::status::FieldErrors;
+
+/// Gives its complaints about a text.
+pub type TextRule = fn(&str) -> Vec<String>;
 
 #[derive(Clone, Copy)]
 enum Step<'p> {
@@ -131,6 +135,9 @@ impl<'p, 'v> Field<'p, 'v> {
         keelson_machinery::quantity::canonicalize(&text).unwrap_or(text)
     }
 
+    fn add(&self, reason: &'static str, message: fmt::Arguments<'_>, errors: &mut Errors) {
+        errors.push_with(|| FieldError::new(self.to_string(), reason, message.to_string()));
+    }
     pub fn required(&self, why: &str, errors: &mut Errors) {
         errors.push_with(|| FieldError::required(self.to_string(), why));
     }
@@ -146,11 +153,8 @@ impl<'p, 'v> Field<'p, 'v> {
     }
     /// Invalid, with a text that is shown as it is (see [`internal`](super::internal)).
     pub fn invalid_shown(&self, shown: &str, why: &str, errors: &mut Errors) {
-        errors.push_with(|| FieldError {
-            field: self.to_string(),
-            reason: "FieldValueInvalid",
-            message: format!("Invalid value: {shown}: {why}"),
-        });
+        let message = format_args!("Invalid value: {shown}: {why}");
+        self.add("FieldValueInvalid", message, errors);
     }
     /// Invalid, shown as upstream's type of that name.
     pub fn invalid_type(&self, kind: &str, why: &str, errors: &mut Errors) {
@@ -192,11 +196,7 @@ impl<'p, 'v> Field<'p, 'v> {
     }
     /// Invalid, where upstream shows no value.
     pub fn wrong(&self, why: &str, errors: &mut Errors) {
-        errors.push_with(|| FieldError {
-            field: self.to_string(),
-            reason: "FieldValueInvalid",
-            message: format!("Invalid value: {why}"),
-        });
+        self.add("FieldValueInvalid", format_args!("Invalid value: {why}"), errors);
     }
     /// The checks' complaints about the field's text.
     pub fn each(&self, complaints: Vec<String>, errors: &mut Errors) {
@@ -208,11 +208,8 @@ impl<'p, 'v> Field<'p, 'v> {
         errors.push_with(|| FieldError::duplicate(self.to_string(), self.value));
     }
     pub fn not_found(&self, errors: &mut Errors) {
-        errors.push_with(|| FieldError {
-            field: self.to_string(),
-            reason: "FieldValueNotFound",
-            message: format!("Not found: {:?}", self.text()),
-        });
+        let name = self.text();
+        self.add("FieldValueNotFound", format_args!("Not found: {name:?}"), errors);
     }
     pub fn not_supported(&self, supported: &[&str], errors: &mut Errors) {
         let empty = Value::from("");
@@ -220,18 +217,13 @@ impl<'p, 'v> Field<'p, 'v> {
         errors.push_with(|| FieldError::not_supported(self.to_string(), shown, supported));
     }
     pub fn too_long(&self, bytes_max: usize, errors: &mut Errors) {
-        errors.push_with(|| FieldError {
-            field: self.to_string(),
-            reason: "FieldValueTooLong",
-            message: format!("Too long: may not be more than {bytes_max} bytes"),
-        });
+        let message = format_args!("Too long: may not be more than {bytes_max} bytes");
+        self.add("FieldValueTooLong", message, errors);
     }
     pub fn too_many(&self, items_max: usize, errors: &mut Errors) {
-        errors.push_with(|| FieldError {
-            field: self.to_string(),
-            reason: "FieldValueTooMany",
-            message: format!("Too many: {}: must have at most {items_max} items", self.len()),
-        });
+        let count = self.len();
+        let message = format_args!("Too many: {count}: must have at most {items_max} items");
+        self.add("FieldValueTooMany", message, errors);
     }
 
     /// A text that is required. Returns whether it is there.
@@ -244,6 +236,47 @@ impl<'p, 'v> Field<'p, 'v> {
     pub fn at_most_bytes(&self, bytes_max: usize, errors: &mut Errors) {
         if self.text().len() > bytes_max {
             self.too_long(bytes_max, errors);
+        }
+    }
+    /// A list or a map that may not be empty.
+    pub fn needs_items(&self, why: &str, errors: &mut Errors) {
+        if self.len() == 0 {
+            self.required(why, errors);
+        }
+    }
+    pub fn at_most_items(&self, items_max: usize, errors: &mut Errors) {
+        if self.len() > items_max {
+            self.too_many(items_max, errors);
+        }
+    }
+    pub fn forbidden_if_set(&self, why: &str, errors: &mut Errors) {
+        if self.is_set() {
+            self.forbidden(why, errors);
+        }
+    }
+    /// A text that is not among those `seen`, to which it is added.
+    pub fn unique(&self, seen: &mut HashSet<&'v str>, errors: &mut Errors) {
+        if !seen.insert(self.text()) {
+            self.duplicate(errors);
+        }
+    }
+    /// A text of which `rule` does not complain; an absent one counts as empty.
+    pub fn valid(&self, rule: TextRule, errors: &mut Errors) {
+        self.each(rule(self.text()), errors);
+    }
+    pub fn valid_if_set(&self, rule: TextRule, errors: &mut Errors) {
+        if self.is_set() {
+            self.valid(rule, errors);
+        }
+    }
+    pub fn valid_or_empty(&self, rule: TextRule, errors: &mut Errors) {
+        if !self.text().is_empty() {
+            self.valid(rule, errors);
+        }
+    }
+    pub fn required_and_valid(&self, rule: TextRule, errors: &mut Errors) {
+        if self.not_empty(errors) {
+            self.valid(rule, errors);
         }
     }
     /// One of a few words; an absent text counts as the empty word.
@@ -266,8 +299,12 @@ impl<'p, 'v> Field<'p, 'v> {
         }
     }
     pub fn not_negative(&self, errors: &mut Errors) {
-        if self.int().is_some_and(|n| n < 0) {
-            self.invalid("must be greater than or equal to 0", errors);
+        self.at_least(0, "must be greater than or equal to 0", errors);
+    }
+    /// A number that is `min` or more, where it is set.
+    pub fn at_least(&self, min: i64, why: &str, errors: &mut Errors) {
+        if self.int().is_some_and(|n| n < min) {
+            self.invalid(why, errors);
         }
     }
     pub fn not_negative_fields(&self, names: &[&str], errors: &mut Errors) {
@@ -305,7 +342,7 @@ mod tests {
             port.at("protocol").one_of(&["TCP"], &mut errors);
         }
         spec.at("selector").key("a/b").invalid("no", &mut errors);
-        let shown: Vec<String> = errors.iter().map(|e| format!("{}: {}", e.field, e.message)).collect();
+        let shown: Vec<String> = errors.iter().map(ToString::to_string).collect();
         assert_eq!(
             shown,
             [

@@ -87,7 +87,7 @@ impl Strategy for FlowSchema {
         if level.text().is_empty() {
             level.required("must reference a priority level", e);
         } else {
-            level.each(names::dns_subdomain(level.text()), e);
+            level.valid(names::dns_subdomain, e);
         }
         spec.at("rules").items().for_each(|r| rule(&r, e));
         mandatory(root, flow_defaults::schemas, e);
@@ -100,9 +100,7 @@ fn rule(rule: &Field, errors: &mut Errors) {
         rule.at("resourceRules"),
         rule.at("nonResourceRules"),
     );
-    if subjects.len() == 0 {
-        subjects.required("subjects must contain at least one value", errors);
-    }
+    subjects.needs_items("subjects must contain at least one value", errors);
     subjects.items().for_each(|s| subject(&s, errors));
     if resources.len() == 0 && others.len() == 0 {
         let why = "at least one of resourceRules and nonResourceRules has to be non-empty";
@@ -179,7 +177,7 @@ fn subject(subject: &Field, errors: &mut Errors) {
     } else if name.text().is_empty() {
         name.required("", errors);
     } else if *own == "serviceAccount" && name.text() != "*" {
-        name.each(names::dns_subdomain(name.text()), errors);
+        name.valid(names::dns_subdomain, errors);
     }
     if described.is_set() && *own == "serviceAccount" {
         match namespace.text() {
@@ -213,15 +211,11 @@ impl Strategy for PriorityLevelConfiguration {
         }
         match kind.text() {
             "Exempt" => {
-                if limited.is_set() {
-                    limited.forbidden("must be nil if the type is not Limited", e);
-                }
+                limited.forbidden_if_set("must be nil if the type is not Limited", e);
                 shares(&exempt, e);
             }
             "Limited" => {
-                if exempt.is_set() {
-                    exempt.forbidden("must be nil if the type is Limited", e);
-                }
+                exempt.forbidden_if_set("must be nil if the type is Limited", e);
                 if limited.is_set() {
                     self::limited(&limited, e);
                 } else {
@@ -236,18 +230,14 @@ impl Strategy for PriorityLevelConfiguration {
 
 fn shares(level: &Field, errors: &mut Errors) {
     let count = level.at("nominalConcurrencyShares");
-    if count.int().is_some_and(|n| n < 0) {
-        count.invalid("must be a non-negative integer", errors);
-    }
+    count.at_least(0, "must be a non-negative integer", errors);
     level.at("lendablePercent").within(0, 100, errors);
 }
 
 fn limited(level: &Field, errors: &mut Errors) {
     shares(level, errors);
     let borrowed = level.at("borrowingLimitPercent");
-    if borrowed.int().is_some_and(|n| n < 0) {
-        borrowed.invalid("if specified, must be a non-negative integer", errors);
-    }
+    borrowed.at_least(0, "if specified, must be a non-negative integer", errors);
     let response = level.at("limitResponse");
     let (kind, queuing) = (response.at("type"), response.at("queuing"));
     match (kind.text(), queuing.is_set()) {

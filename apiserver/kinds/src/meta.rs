@@ -32,7 +32,7 @@ pub fn of_new(namespaced: bool, rule: Rule, m: &Field, e: &mut Errors) {
     let namespace = m.at("namespace");
     match (namespaced, namespace.text().is_empty()) {
         (true, true) => namespace.required("", e),
-        (true, false) => namespace.each(names::dns_label(namespace.text()), e),
+        (true, false) => namespace.valid(names::dns_label, e),
         (false, false) => namespace.forbidden("not allowed on this type", e),
         (false, true) => {}
     }
@@ -97,7 +97,7 @@ fn common(m: &Field, errors: &mut Errors) {
 }
 
 pub fn label_key(key: &Field, errors: &mut Errors) {
-    key.each(names::qualified_name(key.text()), errors);
+    key.valid(names::qualified_name, errors);
 }
 
 /// Validates only the labels and annotations of an object.
@@ -138,7 +138,7 @@ pub fn label_selector(selector: &Field, errors: &mut Errors) {
         }
         label_key(&r.at("key"), errors);
         for value in values.items() {
-            value.each(names::label_value(value.text()), errors);
+            value.valid(names::label_value, errors);
         }
     }
 }

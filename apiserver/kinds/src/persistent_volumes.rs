@@ -1,5 +1,5 @@
 //! PersistentVolumes (upstream: ValidatePersistentVolumeSpec, pkg/api/persistentvolume).
-use super::claims::{access_modes, basic, class_name, positive};
+use super::claims::{access_modes, basic, positive};
 use super::field::{Errors, Field};
 use super::{Context, Strategy, diff, internal, names, pod, standard, warnings};
 use keelson_machinery::status::FieldError;
@@ -144,14 +144,10 @@ impl Strategy for PersistentVolume {
 }
 
 fn spec(spec: &Field, errors: &mut Errors) {
-    if spec.at("accessModes").len() == 0 {
-        spec.at("accessModes").required("", errors);
-    }
+    spec.at("accessModes").needs_items("", errors);
     access_modes(spec, errors);
     let capacity = spec.at("capacity");
-    if capacity.len() == 0 {
-        capacity.required("", errors);
-    }
+    capacity.needs_items("", errors);
     if capacity.len() != 1 || !capacity.key("storage").is_set() {
         let amounts = capacity.entries();
         let shown: Map<String, Value> = amounts.map(|(k, v)| (k.to_owned(), v.quantity_text().into())).collect();
@@ -179,14 +175,14 @@ fn spec(spec: &Field, errors: &mut Errors) {
     if is_root && policy.text() == "Recycle" {
         policy.forbidden("may not be 'recycle' for a hostPath mount of '/'", errors);
     }
-    class_name(&spec.at("storageClassName"), errors);
+    spec.at("storageClassName").valid_or_empty(names::dns_subdomain, errors);
     spec.at("volumeMode").one_of_if_set(&["Block", "Filesystem"], errors);
     let attributes = spec.at("volumeAttributesClassName");
     if attributes.is_set() {
         if attributes.text().is_empty() {
             attributes.required("an empty string is disallowed", errors);
         }
-        class_name(&attributes, errors);
+        attributes.valid_or_empty(names::dns_subdomain, errors);
         if !spec.at("csi").is_set() {
             let why = "has to be specified when using volumeAttributesClassName";
             spec.at("csi").required(why, errors);
@@ -209,9 +205,7 @@ fn source(spec: &Field, errors: &mut Errors) {
         match kind {
             "csi" => csi(&s, errors),
             "local" => {
-                if s.at("path").text().is_empty() {
-                    s.at("path").required("", errors);
-                } else {
+                if s.at("path").not_empty(errors) {
                     pod::volumes::no_backsteps(&s.at("path"), errors);
                 }
                 if !spec.at("nodeAffinity").is_set() {
@@ -255,9 +249,7 @@ fn source(spec: &Field, errors: &mut Errors) {
 
 fn csi(s: &Field, errors: &mut Errors) {
     names::csi_driver(&s.at("driver"), errors);
-    if s.at("volumeHandle").text().is_empty() {
-        s.at("volumeHandle").required("", errors);
-    }
+    s.at("volumeHandle").not_empty(errors);
     for key in [
         "controllerPublishSecretRef",
         "controllerExpandSecretRef",
@@ -268,17 +260,8 @@ fn csi(s: &Field, errors: &mut Errors) {
         if !secret.is_set() {
             continue;
         }
-        for (key, check) in [
-            ("name", names::dns_subdomain as fn(&str) -> Vec<String>),
-            ("namespace", names::dns_label),
-        ] {
-            let field = secret.at(key);
-            if field.text().is_empty() {
-                field.required("", errors);
-            } else {
-                field.each(check(field.text()), errors);
-            }
-        }
+        secret.at("name").required_and_valid(names::dns_subdomain, errors);
+        secret.at("namespace").required_and_valid(names::dns_label, errors);
     }
 }
 

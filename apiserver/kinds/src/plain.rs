@@ -14,10 +14,7 @@ impl Strategy for Lease {
     }
     fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
-        let duration = spec.at("leaseDurationSeconds");
-        if duration.int().is_some_and(|n| n <= 0) {
-            duration.invalid("must be greater than 0", e);
-        }
+        spec.at("leaseDurationSeconds").at_least(1, "must be greater than 0", e);
         spec.at("leaseTransitions").not_negative(e);
         let (strategy, holder) = (spec.at("strategy"), spec.at("preferredHolder"));
         strategy.one_of_if_set(&["OldestEmulationVersion"], e);
@@ -126,7 +123,7 @@ pub struct RuntimeClass;
 impl Strategy for RuntimeClass {
     fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let (handler, scheduling) = (root.at("handler"), root.at("scheduling"));
-        handler.each(names::dns_label(handler.text()), e);
+        handler.valid(names::dns_label, e);
         let overhead = root.at("overhead");
         pod::spec::overhead(&overhead.with(&overhead.value["podFixed"]), e);
         meta::labels(&scheduling.at("nodeSelector"), e);

@@ -19,9 +19,7 @@ impl Strategy for Policy {
         let constraints = spec.at("matchConstraints");
         if constraints.is_set() {
             matched(&constraints, e);
-            if constraints.at("resourceRules").len() == 0 {
-                constraints.at("resourceRules").required("", e);
-            }
+            constraints.at("resourceRules").needs_items("", e);
         } else {
             constraints.required("", e);
         }
@@ -42,9 +40,7 @@ impl Strategy for Policy {
         }
         let status = root.at("status");
         for entry in status.at("typeChecking").at("expressionWarnings").items() {
-            if entry.at("warning").text().is_empty() {
-                entry.at("warning").required("", errors);
-            }
+            entry.at("warning").not_empty(errors);
             if entry.at("fieldRef").text().trim().is_empty() {
                 entry.at("fieldRef").required("", errors);
             }
@@ -111,9 +107,7 @@ fn matched(resources: &Field, errors: &mut Errors) {
             let mut seen = HashSet::new();
             for name in rule.at("resourceNames").items() {
                 name.each(names::path_segment(name.text(), false), errors);
-                if !seen.insert(name.text()) {
-                    name.duplicate(errors);
-                }
+                name.unique(&mut seen, errors);
             }
             webhooks::rule_with_operations(&rule, errors);
         }
@@ -125,12 +119,7 @@ pub struct Binding;
 impl Strategy for Binding {
     fn validate(&self, c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
-        let policy = spec.at("policyName");
-        if policy.text().is_empty() {
-            policy.required("", e);
-        } else {
-            policy.each(names::dns_subdomain(policy.text()), e);
-        }
+        spec.at("policyName").required_and_valid(names::dns_subdomain, e);
         if spec.at("paramRef").is_set() {
             parameters(&spec.at("paramRef"), e);
         }
@@ -169,9 +158,7 @@ fn actions(list: &Field, errors: &mut Errors) {
     let mut seen = HashSet::new();
     for action in list.items() {
         action.one_of_if_set(&["Audit", "Deny", "Warn"], errors);
-        if !seen.insert(action.text()) {
-            action.duplicate(errors);
-        }
+        action.unique(&mut seen, errors);
     }
     if seen.contains("Deny") && seen.contains("Warn") {
         let why = "must not contain both Deny and Warn (repeating the same validation failure information in the API response and headers serves no purpose)";

@@ -55,9 +55,7 @@ pub fn validations(spec: &Field, name: &str, compiler: &Compiler, errors: &mut E
 
 /// Checks that each mutation has the expression of its patch type, and no other.
 pub fn mutations(list: &Field, compiler: &Compiler, errors: &mut Errors) {
-    if list.len() == 0 {
-        list.required("mutations must contain at least one item", errors);
-    }
+    list.needs_items("mutations must contain at least one item", errors);
     for mutation in list.items() {
         let patch_type = mutation.at("patchType");
         patch_type.one_of(&["ApplyConfiguration", "JSONPatch"], errors);
@@ -130,8 +128,6 @@ fn audit(annotations: &Field, policy: &str, compiler: &Compiler, errors: &mut Er
         } else {
             compile(&value, compiler, Purpose::Annotation, errors);
         }
-        if !seen.insert(key.text()) {
-            key.duplicate(errors);
-        }
+        key.unique(&mut seen, errors);
     }
 }

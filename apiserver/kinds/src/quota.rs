@@ -186,9 +186,7 @@ impl Strategy for LimitRange {
         for limit in root.at("spec").at("limits").items() {
             let kind = limit.at("type");
             limit_type(&kind, e);
-            if !seen.insert(kind.text()) {
-                kind.duplicate(e);
-            }
+            kind.unique(&mut seen, e);
             bounds(&limit, e);
         }
     }

@@ -153,7 +153,7 @@ mod tests {
             amount(name, &amount_of, &mut errors);
             huge_pages(name, &amount_of, &mut errors);
         }
-        let shown: Vec<String> = errors.iter().map(|e| format!("{}: {}", e.field, e.message)).collect();
+        let shown: Vec<String> = errors.iter().map(ToString::to_string).collect();
         assert_eq!(
             shown,
             [

@@ -29,9 +29,7 @@ fn bytes(map: &Field) -> usize {
 }
 
 fn provisioner(name: &Field, errors: &mut Errors) {
-    if name.text().is_empty() {
-        name.required("", errors);
-    } else {
+    if name.not_empty(errors) {
         let lower = name.text().to_lowercase();
         for why in names::qualified_name(&lower) {
             name.invalid_as(&lower.as_str().into(), &why, errors);
@@ -89,17 +87,13 @@ fn topologies(list: &Field, errors: &mut Errors) {
         let mut keys = HashSet::new();
         for r in expressions.items() {
             let (key, values) = (r.at("key"), r.at("values"));
-            if values.len() == 0 {
-                values.required("", errors);
-            }
+            values.needs_items("", errors);
             let mut seen = HashSet::new();
             for value in values.items().filter(|v| !seen.insert(v.text())) {
                 value.duplicate(errors);
             }
             meta::label_key(&key, errors);
-            if !keys.insert(key.text()) {
-                key.duplicate(errors);
-            }
+            key.unique(&mut keys, errors);
         }
         // Upstream takes a term that says nothing for one that was there.
         let said = tree::items(expressions.value).iter();
@@ -118,10 +112,8 @@ impl Strategy for VolumeAttributesClass {
     fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         provisioner(&root.at("driverName"), e);
         parameters(&root.at("parameters"), e);
-        if root.at("parameters").len() == 0 {
-            let why = "must contain at least one key/value pair";
-            root.at("parameters").required(why, e);
-        }
+        let why = "must contain at least one key/value pair";
+        root.at("parameters").needs_items(why, e);
     }
 
     fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {
@@ -162,9 +154,7 @@ impl Strategy for CsiDriver {
             spec.at("seLinuxMount").required("", e);
         }
         let period = spec.at("nodeAllocatableUpdatePeriodSeconds");
-        if period.int().is_some_and(|n| n < 10) {
-            period.invalid("must be greater than or equal to 10 seconds", e);
-        }
+        period.at_least(10, "must be greater than or equal to 10 seconds", e);
         let in_secrets = spec.at("serviceAccountTokenInSecrets");
         if in_secrets.is_set() && requests.len() == 0 {
             let why = "serviceAccountTokenInSecrets is set but no tokenRequests are specified";
@@ -219,16 +209,12 @@ impl Strategy for CsiNode {
         for driver in root.at("spec").at("drivers").items() {
             let (name, id) = (driver.at("name"), driver.at("nodeID"));
             names::csi_driver(&name, e);
-            if id.text().is_empty() {
-                id.required("", e);
-            }
+            id.not_empty(e);
             if id.text().len() > NODE_ID_LENGTH_MAX {
                 id.invalid(&format!("must be {NODE_ID_LENGTH_MAX} characters or less"), e);
             }
             driver.at("allocatable").at("count").not_negative(e);
-            if !seen.insert(name.text()) {
-                name.duplicate(e);
-            }
+            name.unique(&mut seen, e);
             let mut keys = HashSet::new();
             for key in driver.at("topologyKeys").items() {
                 let at = driver.with(key.value);
@@ -270,7 +256,7 @@ impl Strategy for CsiStorageCapacity {
     fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         meta::label_selector(&root.at("nodeTopology"), e);
         let class = root.at("storageClassName");
-        class.each(names::dns_subdomain(class.text()), e);
+        class.valid(names::dns_subdomain, e);
         let capacity = root.at("capacity");
         if capacity.quantity() < Quantity::ZERO {
             let shown = capacity.quantity_text().into();
@@ -311,9 +297,7 @@ pub struct VolumeAttachment;
 
 fn attachment(root: &Field, e: &mut Errors) {
     let (spec, status) = (root.at("spec"), root.at("status"));
-    if spec.at("attacher").text().is_empty() {
-        spec.at("attacher").required("", e);
-    }
+    spec.at("attacher").not_empty(e);
     let source = spec.at("source");
     let (inline, name) = (source.at("inlineVolumeSpec"), source.at("persistentVolumeName"));
     let why = "must specify exactly one of inlineVolumeSpec and persistentVolumeName";
@@ -326,7 +310,7 @@ fn attachment(root: &Field, e: &mut Errors) {
         _ => {}
     }
     let node = spec.at("nodeName");
-    node.each(names::dns_subdomain(node.text()), e);
+    node.valid(names::dns_subdomain, e);
     if bytes(&status.at("attachmentMetadata")) > METADATA_BYTES_MAX {
         status.at("attachmentMetadata").too_long(METADATA_BYTES_MAX, e);
     }
@@ -346,9 +330,7 @@ impl Strategy for VolumeAttachment {
         names::csi_driver(&spec.at("attacher"), errors);
         let source = spec.at("source");
         let volume = source.at("persistentVolumeName");
-        if volume.is_set() {
-            volume.each(names::dns_subdomain(volume.text()), errors);
-        }
+        volume.valid_if_set(names::dns_subdomain, errors);
     }
 
     fn validate_update(&self, _c: &Context<'_>, root: &Field, old: &Value, errors: &mut Errors) {

@@ -14,7 +14,7 @@ fn context(group: &str, version: &str, plural: &str, subresource: &'static str) 
 }
 
 fn told(errors: &[FieldError]) -> Vec<String> {
-    errors.iter().map(|e| format!("{}: {}", e.field, e.message)).collect()
+    errors.iter().map(ToString::to_string).collect()
 }
 
 fn create(c: &Context<'_>, mut object: Value) -> Result<Value, Vec<String>> {

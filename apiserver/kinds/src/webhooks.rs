@@ -41,7 +41,7 @@ pub fn review_versions(versions: &Field, is_known: bool, errors: &mut Errors) {
     let mut seen = HashSet::new();
     for version in versions.items() {
         if seen.insert(version.text()) {
-            version.each(names::dns_1035_label(version.text()), errors);
+            version.valid(names::dns_1035_label, errors);
         } else {
             version.invalid("duplicate version", errors);
         }
@@ -92,9 +92,7 @@ fn qualified_name(name: &Field, errors: &mut Errors) {
 
 /// A list where `*` stands for everything, and then stands alone.
 fn wildcard(list: &Field, others: &str, errors: &mut Errors) {
-    if list.len() == 0 {
-        list.required("", errors);
-    }
+    list.needs_items("", errors);
     if list.len() > 1 && list.items().any(|i| i.text() == "*") {
         let why = format!("if '*' is present, must not specify other {others}");
         list.invalid(&why, errors);
@@ -122,9 +120,7 @@ pub fn rule_with_operations(rule: &Field, errors: &mut Errors) {
 }
 
 fn resources(list: &Field, errors: &mut Errors) {
-    if list.len() == 0 {
-        list.required("", errors);
-    }
+    list.needs_items("", errors);
     let (mut all_below, mut all_above) = (HashSet::new(), HashSet::new());
     let mut has_plain = false;
     for item in list.items() {
@@ -166,9 +162,7 @@ fn resources(list: &Field, errors: &mut Errors) {
 
 /// Expressions are not compiled: no webhook is called that they could keep from being called.
 pub fn conditions(list: &Field, compiler: &Compiler, errors: &mut Errors) {
-    if list.len() > CONDITIONS_MAX {
-        list.too_many(CONDITIONS_MAX, errors);
-    }
+    list.at_most_items(CONDITIONS_MAX, errors);
     let mut seen = HashSet::new();
     for condition in list.items() {
         let (name, expression) = (condition.at("name"), condition.at("expression"));
@@ -180,10 +174,8 @@ pub fn conditions(list: &Field, compiler: &Compiler, errors: &mut Errors) {
             name.required("", errors);
             continue;
         }
-        name.each(names::qualified_name(name.text()), errors);
-        if !seen.insert(name.text()) {
-            name.duplicate(errors);
-        }
+        name.valid(names::qualified_name, errors);
+        name.unique(&mut seen, errors);
     }
 }
 
@@ -226,9 +218,7 @@ fn url(url: &Field, errors: &mut Errors) {
 
 fn service(service: &Field, errors: &mut Errors) {
     for key in ["name", "namespace"] {
-        if service.at(key).text().is_empty() {
-            service.at(key).required("", errors);
-        }
+        service.at(key).not_empty(errors);
     }
     let port = service.at("port");
     for why in names::port_number(port.int().unwrap_or(0)) {

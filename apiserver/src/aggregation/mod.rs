@@ -88,8 +88,7 @@ pub struct Aggregation {
 }
 
 fn kind() -> Result<&'static Arc<Kind>, ApiError> {
-    keelson_kinds::find("apiregistration.k8s.io", "v1", "apiservices")
-        .ok_or_else(|| ApiError::internal("no such resource: apiservices"))
+    keelson_kinds::require("apiregistration.k8s.io", "v1", "apiservices")
 }
 
 impl Aggregation {

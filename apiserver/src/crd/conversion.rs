@@ -149,7 +149,7 @@ fn adopt(object: &mut Value, mut new: Value, api_version: &str) -> Result<(), St
         if *map != object["metadata"][field]
             && let Some(e) = labels_and_annotations(&new).first()
         {
-            return Err(format!("metadata: {}: {}", e.field, e.message));
+            return Err(format!("metadata: {e}"));
         }
         keep_in(object, &new, "metadata", field);
     }

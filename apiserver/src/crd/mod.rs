@@ -26,8 +26,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 fn kind() -> Result<&'static Arc<Kind>, ApiError> {
-    keelson_kinds::find("apiextensions.k8s.io", "v1", "customresourcedefinitions")
-        .ok_or_else(|| ApiError::internal("no such resource: customresourcedefinitions"))
+    keelson_kinds::require("apiextensions.k8s.io", "v1", "customresourcedefinitions")
 }
 
 /// All definitions, by name.

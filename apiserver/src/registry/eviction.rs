@@ -113,8 +113,7 @@ impl Registry {
     }
 
     async fn ask_budget(&self, ask: &WriteRequest, pod: &Value) -> Result<Verdict, ApiError> {
-        let kind = keelson_kinds::find("policy", "v1", "poddisruptionbudgets")
-            .ok_or_else(|| ApiError::internal("no such resource: poddisruptionbudgets"))?;
+        let kind = keelson_kinds::require("policy", "v1", "poddisruptionbudgets")?;
         let labels = entries(&pod["metadata"]["labels"]);
         let labels = labels.map(|(k, v)| (k.clone(), v.as_str().unwrap_or_default().to_owned()));
         let labels = labels.collect();

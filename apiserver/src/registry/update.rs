@@ -48,11 +48,8 @@ impl Registry {
             check_namespace(ask, &mut new)?;
             if !is_conditional {
                 if !strategy.allow_unconditional_update() {
-                    let e = FieldError {
-                        field: "metadata.resourceVersion".into(),
-                        reason: "FieldValueInvalid",
-                        message: "Invalid value: 0: must be specified for an update".into(),
-                    };
+                    let e =
+                        FieldError::invalid("metadata.resourceVersion", &0.into(), "must be specified for an update");
                     // Here upstream's error names the resource, not the kind.
                     let r = &ask.resource;
                     return Err(ApiError::invalid(&r.group, &r.plural, &ask.name, &[e]));

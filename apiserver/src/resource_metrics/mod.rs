@@ -125,7 +125,7 @@ impl ResourceMetrics {
 }
 
 fn core_kind(plural: &str) -> Result<&'static Arc<Kind>, ApiError> {
-    keelson_kinds::find("", "v1", plural).ok_or_else(|| ApiError::internal(format!("no such resource: {plural}")))
+    keelson_kinds::require("", "v1", plural)
 }
 
 impl Measured {

@@ -3,6 +3,7 @@ use crate::Request;
 use keelson_cel::admission::{Compiled, Compiler, Purpose, Scope};
 use keelson_kinds::Kind;
 use keelson_machinery::labels::Selector;
+use keelson_machinery::status::aggregate;
 use keelson_machinery::tree::{items, strings, text};
 use serde_json::Value;
 
@@ -132,9 +133,5 @@ pub fn all_hold<'a>(conditions: &'a [Compiled], scope: &Scope<'a>) -> Result<boo
             Err(e) => errors.push(e),
         }
     }
-    match errors.as_slice() {
-        [] => Ok(true),
-        [one] => Err(one.clone()),
-        many => Err(format!("[{}]", many.join(", "))),
-    }
+    aggregate(&errors).map_or(Ok(true), Err)
 }

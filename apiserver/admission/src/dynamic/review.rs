@@ -89,8 +89,7 @@ impl<'a> Review<'a> {
     /// Reads the request's namespace, which is null for a cluster-scoped resource.
     pub async fn namespace(&mut self) -> Result<&Value, ApiError> {
         if self.namespace.is_null() && self.request.resource.namespaced {
-            let kind = keelson_kinds::find("", "v1", "namespaces")
-                .ok_or_else(|| ApiError::internal("no such resource: namespaces"))?;
+            let kind = keelson_kinds::require("", "v1", "namespaces")?;
             let (dynamic, name) = (self.dynamic, self.request.namespace);
             self.namespace = dynamic.caches()?.read(kind, name).await?;
         }

@@ -6,7 +6,7 @@ use super::{Operation, Plugin, Request};
 use keelson_kinds::objects::Objects;
 use keelson_machinery::limits::CAUSES_MAX;
 use keelson_machinery::size::Size;
-use keelson_machinery::status::ApiError;
+use keelson_machinery::status::{ApiError, aggregate};
 use keelson_machinery::tree::{child, entries, items, text};
 use keelson_machinery::{meta, work};
 use serde_json::Value;
@@ -124,10 +124,8 @@ impl Plugin for LimitRanger {
                 .collect();
             let mut seen = std::collections::HashSet::new();
             found.retain(|violation| seen.insert(violation.clone()));
-            match found.as_slice() {
-                [] => {}
-                [one] => return Err(r.forbidden(object, one)),
-                several => return Err(r.forbidden(object, &format!("[{}]", several.join(", ")))),
+            if let Some(why) = aggregate(&found) {
+                return Err(r.forbidden(object, &why));
             }
         }
         Ok(())

@@ -45,11 +45,8 @@ pub fn check_manager(field_manager: &str) -> Vec<FieldError> {
     const FIELD: &str = "fieldManager";
     let mut errors = Vec::new();
     if field_manager.len() > MANAGER_LENGTH_MAX {
-        errors.push(FieldError {
-            field: FIELD.to_owned(),
-            reason: "FieldValueTooLong",
-            message: format!("Too long: may not be more than {MANAGER_LENGTH_MAX} bytes"),
-        });
+        let message = format!("Too long: may not be more than {MANAGER_LENGTH_MAX} bytes");
+        errors.push(FieldError::new(FIELD, "FieldValueTooLong", message));
     }
     for (at, c) in field_manager.char_indices().filter(|(_, c)| !is_printable(*c)) {
         let detail = format!("invalid character U+{:04X} (at position {at})", u32::from(c));

@@ -29,8 +29,7 @@ impl Part {
             Part::Attachments => ("storage.k8s.io", "volumeattachments"),
             Part::Slices => ("resource.k8s.io", "resourceslices"),
         };
-        keelson_kinds::find(group, "v1", plural)
-            .ok_or_else(|| ApiError::internal(format!("no such resource: {plural}")))
+        keelson_kinds::require(group, "v1", plural)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Conditions of a definition (upstream: apiextensions-apiserver, pkg/apihelpers, pkg/controller).
 use keelson_machinery::go_text::quote;
 use keelson_machinery::meta;
-use keelson_machinery::status::FieldError;
+use keelson_machinery::status::{FieldError, aggregate};
 use keelson_machinery::tree::{items, text};
 use serde_json::{Value, json};
 
@@ -124,15 +124,8 @@ pub fn approval(definition: &Value) -> Option<Condition> {
 /// `NonStructuralSchema`, from what is wrong with the schemas of a stored definition; `None` where nothing is, and the
 /// condition goes. New definitions with such schemas are refused.
 pub fn non_structural(violations: &[FieldError]) -> Option<Condition> {
-    let all: Vec<String> = violations
-        .iter()
-        .map(|e| format!("{}: {}", e.field, e.message))
-        .collect();
-    let message = match all.as_slice() {
-        [] => return None,
-        [one] => one.clone(),
-        many => format!("[{}]", many.join(", ")),
-    };
+    let all: Vec<String> = violations.iter().map(ToString::to_string).collect();
+    let message = aggregate(&all)?;
     Some(Condition::new("NonStructuralSchema", true, "Violations", message))
 }
 

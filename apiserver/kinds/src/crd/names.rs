@@ -2,6 +2,7 @@
 use super::conditions::{Condition, is_true, set_condition};
 use keelson_machinery::go_text::quote;
 use keelson_machinery::meta;
+use keelson_machinery::status::aggregate;
 use keelson_machinery::tree::{items, strings, text};
 use serde_json::{Map, Value, json};
 use std::collections::HashSet;
@@ -46,11 +47,7 @@ pub fn settle_names<'a>(definition: &mut Value, others: impl IntoIterator<Item =
             for name in new.filter(|name| !own.contains(*name) && seen.insert(*name)) {
                 taken.extend(in_use(name, "", pool));
             }
-            match taken.as_slice() {
-                [] => None,
-                [one] => Some(one.clone()),
-                many => Some(format!("[{}]", many.join(", "))),
-            }
+            aggregate(&taken)
         } else {
             in_use(text(&wanted[key]), text(&before[key]), pool)
         };

@@ -98,9 +98,7 @@ fn device_name(device: &Field, errors: &mut Errors) {
 fn device_state(device: &Field, errors: &mut Errors) {
     device_name(device, errors);
     let [states, data, network] = ["conditions", "data", "networkData"].map(|key| device.at(key));
-    if states.len() > CONDITIONS_MAX {
-        states.too_many(CONDITIONS_MAX, errors);
-    }
+    states.at_most_items(CONDITIONS_MAX, errors);
     conditions::validate(&states, errors);
     if data.is_set() {
         json_object(&data, errors);

@@ -145,11 +145,7 @@ fn device(asked: &Field, errors: &mut Errors) {
         asked.at("allocationMode"),
         asked.at("count"),
     );
-    if class.text().is_empty() {
-        class.required("", errors);
-    } else {
-        class.each(names::dns_subdomain(class.text()), errors);
-    }
+    class.required_and_valid(names::dns_subdomain, errors);
     selectors(&asked.at("selectors"), errors);
     let n = count.int().unwrap_or(0);
     match mode.text() {

@@ -50,7 +50,7 @@ fn set(set: &Field, key: &str, count_max: usize, errors: &mut Errors, check: Che
 }
 
 fn label(name: &Field, errors: &mut Errors) {
-    name.each(names::dns_label(name.text()), errors);
+    name.valid(names::dns_label, errors);
 }
 
 fn pool_name(name: &Field, errors: &mut Errors) {

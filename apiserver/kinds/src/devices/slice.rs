@@ -65,9 +65,7 @@ fn pool(pool: &Field, errors: &mut Errors) {
     if let n @ ..=0 = count.int().unwrap_or(0) {
         count.invalid_as(&n.into(), "must be greater than zero", errors);
     }
-    if generation.int().is_some_and(|n| n < 0) {
-        generation.invalid("must be greater than or equal to zero", errors);
-    }
+    generation.at_least(0, "must be greater than or equal to zero", errors);
 }
 
 /// Which nodes reach the devices.
@@ -76,7 +74,7 @@ fn nodes(spec: &Field, errors: &mut Errors) {
     let mut given = Vec::new();
     if !name.text().is_empty() {
         given.push("`nodeName`");
-        name.each(names::dns_subdomain(name.text()), errors);
+        name.valid(names::dns_subdomain, errors);
     } else if name.is_set() {
         name.invalid("must be either unset or set to a non-empty string", errors);
     }

@@ -47,9 +47,7 @@ fn generated(root: &Field, with_prefix: bool, errors: &mut Errors) {
     if spec.at("manualSelector").is_true() || !selector.is_set() {
         return;
     }
-    if metadata.at("uid").text().is_empty() {
-        metadata.at("uid").required("", errors);
-    }
+    metadata.at("uid").not_empty(errors);
     let (template, mut expected) = (spec.at("template"), json!({}));
     let of_template = template.at("metadata");
     let labels = of_template.at("labels");

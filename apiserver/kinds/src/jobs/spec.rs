@@ -41,9 +41,7 @@ pub fn validate(spec: &Field, errors: &mut Errors) {
     let manager = spec.at("managedBy");
     if manager.is_set() {
         names::domain_prefixed_path(&manager, errors);
-        if manager.text().len() > MANAGED_BY_BYTES_MAX {
-            manager.too_long(MANAGED_BY_BYTES_MAX, errors);
-        }
+        manager.at_most_bytes(MANAGED_BY_BYTES_MAX, errors);
     }
     spec.at("completionMode")
         .one_of_if_set(&["NonIndexed", "Indexed"], errors);
@@ -125,9 +123,7 @@ fn required_word(field: &Field, supported: &[&str], errors: &mut Errors) {
 fn failure_policy(spec: &Field, errors: &mut Errors) {
     let policy = spec.at("podFailurePolicy");
     let (rules, template) = (policy.at("rules"), spec.at("template"));
-    if rules.len() > RULES_MAX {
-        rules.too_many(RULES_MAX, errors);
-    }
+    rules.at_most_items(RULES_MAX, errors);
     let of_pod = template.at("spec");
     let lists = ["containers", "initContainers"].map(|list| of_pod.at(list));
     let containers: HashSet<&str> = lists
@@ -144,9 +140,7 @@ fn failure_policy(spec: &Field, errors: &mut Errors) {
         if codes.is_set() {
             exit_codes(&codes, &containers, errors);
         }
-        if conditions.len() > CONDITIONS_MAX {
-            conditions.too_many(CONDITIONS_MAX, errors);
-        }
+        conditions.at_most_items(CONDITIONS_MAX, errors);
         for condition in conditions.items() {
             meta::label_key(&condition.at("type"), errors);
             required_word(&condition.at("status"), &["False", "True", "Unknown"], errors);
@@ -193,22 +187,16 @@ fn exit_codes(codes: &Field, containers: &HashSet<&str>, errors: &mut Errors) {
 
 fn success_policy(policy: &Field, completions: i64, errors: &mut Errors) {
     let rules = policy.at("rules");
-    if rules.len() == 0 {
-        let why = "at least one rules must be specified when the successPolicy is specified";
-        rules.required(why, errors);
-    }
-    if rules.len() > RULES_MAX {
-        rules.too_many(RULES_MAX, errors);
-    }
+    let why = "at least one rules must be specified when the successPolicy is specified";
+    rules.needs_items(why, errors);
+    rules.at_most_items(RULES_MAX, errors);
     for rule in rules.items() {
         let (count, list) = (rule.at("succeededCount"), rule.at("succeededIndexes"));
         if !count.is_set() && !list.is_set() {
             let why = "at least one of succeededCount or succeededIndexes must be specified";
             rule.required(why, errors);
         }
-        if list.text().len() > SUCCEEDED_INDEXES_BYTES_MAX {
-            list.too_long(SUCCEEDED_INDEXES_BYTES_MAX, errors);
-        }
+        list.at_most_bytes(SUCCEEDED_INDEXES_BYTES_MAX, errors);
         let total = match indexes::parse(list.text(), completions) {
             Ok(intervals) => indexes::count(&intervals),
             Err(why) => {

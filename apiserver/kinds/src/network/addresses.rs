@@ -14,10 +14,7 @@ impl Strategy for IpAddress {
             parent.required("", e);
             return;
         }
-        let group = parent.at("group");
-        if !group.text().is_empty() {
-            group.each(names::dns_subdomain(group.text()), e);
-        }
+        parent.at("group").valid_or_empty(names::dns_subdomain, e);
         for (key, required) in [("resource", true), ("name", true), ("namespace", false)] {
             let field = parent.at(key);
             if !field.text().is_empty() {

@@ -1,6 +1,6 @@
 //! Endpoints, which EndpointSlices have replaced.
 use super::super::field::{Errors, Field};
-use super::super::{Context, Strategy, ip, names};
+use super::super::{Context, Strategy, ip, names, pod};
 use keelson_machinery::tree::same;
 use serde_json::Value;
 
@@ -52,28 +52,19 @@ impl Strategy for Endpoints {
 fn address(a: &Field, errors: &mut Errors) {
     ip::valid(&a.at("ip"), errors);
     let (host, node) = (a.at("hostname"), a.at("nodeName"));
-    if !host.text().is_empty() {
-        host.each(names::dns_label(host.text()), errors);
-    }
-    if node.is_set() {
-        node.each(names::dns_subdomain(node.text()), errors);
-    }
+    host.valid_or_empty(names::dns_label, errors);
+    node.valid_if_set(names::dns_subdomain, errors);
     ip::endpoint(&a.at("ip"), errors);
 }
 
 fn port(p: &Field, named: bool, errors: &mut Errors) {
     let (name, number, app) = (p.at("name"), p.at("port"), p.at("appProtocol"));
     if !name.text().is_empty() {
-        name.each(names::dns_label(name.text()), errors);
+        name.valid(names::dns_label, errors);
     } else if named {
         name.required("", errors);
     }
-    let n = number.int().unwrap_or(0);
-    for why in names::port_number(n) {
-        number.invalid_as(&n.into(), &why, errors);
-    }
+    pod::port_number(&number, errors);
     p.at("protocol").one_of(&["SCTP", "TCP", "UDP"], errors);
-    if app.is_set() {
-        app.each(names::qualified_name(app.text()), errors);
-    }
+    app.valid_if_set(names::qualified_name, errors);
 }

@@ -1,5 +1,5 @@
 //! EndpointSlices.
-use super::super::field::{Errors, Field};
+use super::super::field::{Errors, Field, TextRule};
 use super::super::{Context, Strategy, ip, meta, names, standard};
 use keelson_machinery::tree::{self, same};
 use serde_json::Value;
@@ -87,16 +87,12 @@ fn of_slice(root: &Field, e: &mut Errors) {
     let mut seen = HashSet::new();
     for port in ports.items() {
         let (name, app) = (port.at("name"), port.at("appProtocol"));
-        if !name.text().is_empty() {
-            name.each(names::dns_label(name.text()), e);
-        }
+        name.valid_or_empty(names::dns_label, e);
         if !seen.insert(name.text()) {
             name.with(&name.text().into()).duplicate(e);
         }
         port.at("protocol").supported(&["SCTP", "TCP", "UDP"], e);
-        if app.is_set() {
-            app.each(names::qualified_name(app.text()), e);
-        }
+        app.valid_if_set(names::qualified_name, e);
     }
 }
 
@@ -114,17 +110,11 @@ fn endpoints(root: &Field, errors: &mut Errors) {
         }
         all.items().for_each(|a| address(&all, &a, kind, errors));
         let (node, host) = (endpoint.at("nodeName"), endpoint.at("hostname"));
-        if node.is_set() {
-            node.each(names::dns_subdomain(node.text()), errors);
-        }
+        node.valid_if_set(names::dns_subdomain, errors);
         let topology = endpoint.at("deprecatedTopology");
-        if topology.len() > TOPOLOGY_LABELS_MAX {
-            topology.too_many(TOPOLOGY_LABELS_MAX, errors);
-        }
+        topology.at_most_items(TOPOLOGY_LABELS_MAX, errors);
         meta::labels(&topology, errors);
-        if host.is_set() {
-            host.each(names::dns_label(host.text()), errors);
-        }
+        host.valid_if_set(names::dns_label, errors);
         let hints = endpoint.at("hints");
         hinted(&hints.at("forZones"), names::label_value, errors);
         hinted(&hints.at("forNodes"), names::dns_subdomain, errors);
@@ -152,16 +142,14 @@ fn address(all: &Field, address: &Field, kind: &str, errors: &mut Errors) {
     }
 }
 
-fn hinted(list: &Field, check: fn(&str) -> Vec<String>, errors: &mut Errors) {
+fn hinted(list: &Field, check: TextRule, errors: &mut Errors) {
     if list.len() > HINTS_MAX {
         return list.too_many(HINTS_MAX, errors);
     }
     let mut seen = HashSet::new();
     for hint in list.items() {
         let name = hint.at("name");
-        if !seen.insert(name.text()) {
-            name.duplicate(errors);
-        }
-        name.each(check(name.text()), errors);
+        name.unique(&mut seen, errors);
+        name.valid(check, errors);
     }
 }

@@ -1,6 +1,6 @@
 //! Ingresses and IngressClasses.
 use super::super::field::{Errors, Field};
-use super::super::{Context, Strategy, ip, names, service};
+use super::super::{Context, Strategy, ip, names, pod, service};
 use serde_json::Value;
 
 const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
@@ -77,22 +77,16 @@ fn spec(root: &Field, e: &mut Errors) {
     }
     for tls in spec.at("tls").items() {
         tls.at("hosts").items().for_each(|name| host(&name, e));
-        let secret = tls.at("secretName");
-        if !secret.text().is_empty() {
-            secret.each(names::dns_subdomain(secret.text()), e);
-        }
+        tls.at("secretName").valid_or_empty(names::dns_subdomain, e);
     }
-    let class = spec.at("ingressClassName");
-    if class.is_set() {
-        class.each(names::dns_subdomain(class.text()), e);
-    }
+    spec.at("ingressClassName").valid_if_set(names::dns_subdomain, e);
 }
 
 fn host(name: &Field, errors: &mut Errors) {
     if name.text().contains('*') {
-        name.each(names::wildcard_dns(name.text()), errors);
+        name.valid(names::wildcard_dns, errors);
     } else {
-        name.each(names::dns_subdomain(name.text()), errors);
+        name.valid(names::dns_subdomain, errors);
     }
 }
 
@@ -135,35 +129,22 @@ fn backend(b: &Field, errors: &mut Errors) {
         (true, false) => {}
     }
     let (name, port) = (service.at("name"), service.at("port"));
-    if name.text().is_empty() {
-        name.required("", errors);
-    } else {
-        name.each(names::dns_1035_label(name.text()), errors);
-    }
+    name.required_and_valid(names::dns_1035_label, errors);
     let (port_name, number) = (port.at("name"), port.at("number"));
     match (port_name.text().is_empty(), number.int().unwrap_or(0)) {
         (true, 0) => b.required("port name or number is required", errors),
-        (false, 0) => port_name.each(names::port_name(port_name.text()), errors),
-        (true, n) => {
-            for why in names::port_number(n) {
-                number.invalid(&why, errors);
-            }
-        }
+        (false, 0) => port_name.valid(names::port_name, errors),
+        (true, _) => pod::port_number(&number, errors),
         (false, _) => b.invalid_as(&"".into(), "cannot set both port name & port number", errors),
     }
 }
 
 /// Another object, of any kind.
 fn reference(r: &Field, errors: &mut Errors) {
-    let group = r.at("apiGroup");
-    if group.is_set() {
-        group.each(names::dns_subdomain(group.text()), errors);
-    }
+    r.at("apiGroup").valid_if_set(names::dns_subdomain, errors);
     for key in ["kind", "name"] {
         let field = r.at(key);
-        if field.text().is_empty() {
-            field.required("", errors);
-        } else {
+        if field.not_empty(errors) {
             field.each(names::path_segment(field.text(), false), errors);
         }
     }
@@ -175,9 +156,7 @@ impl Strategy for IngressClass {
     fn validate(&self, _c: &Context<'_>, root: &Field, e: &mut Errors) {
         let spec = root.at("spec");
         let (controller, parameters) = (spec.at("controller"), spec.at("parameters"));
-        if controller.text().len() > CONTROLLER_LENGTH_MAX {
-            controller.too_long(CONTROLLER_LENGTH_MAX, e);
-        }
+        controller.at_most_bytes(CONTROLLER_LENGTH_MAX, e);
         names::domain_prefixed_path(&controller, e);
         if !parameters.is_set() {
             return;
@@ -186,7 +165,7 @@ impl Strategy for IngressClass {
         let (scope, namespace) = (parameters.at("scope"), parameters.at("namespace"));
         match (scope.text(), namespace.is_set()) {
             ("Namespace", false) => namespace.required("`parameters.scope` is set to 'Namespace'", e),
-            ("Namespace", true) => namespace.each(names::dns_label(namespace.text()), e),
+            ("Namespace", true) => namespace.valid(names::dns_label, e),
             ("Cluster", true) => namespace.forbidden("`parameters.scope` is set to 'Cluster'", e),
             ("Cluster", false) => {}
             _ => scope.supported(&["Cluster", "Namespace"], e),

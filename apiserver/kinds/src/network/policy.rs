@@ -1,6 +1,6 @@
 //! Network policies.
 use super::super::field::{Errors, Field};
-use super::super::{Context, Strategy, ip, meta, names};
+use super::super::{Context, Strategy, ip, meta, names, pod};
 use serde_json::Value;
 
 const DIRECTIONS: [(&str, &str); 2] = [("ingress", "from"), ("egress", "to")];
@@ -67,9 +67,7 @@ fn port(p: &Field, errors: &mut Errors) {
         if last < first {
             end.invalid_as(port.value, "must be greater than or equal to `port`", errors);
         }
-        for why in names::port_number(last) {
-            end.invalid(&why, errors);
-        }
+        pod::port_number(&end, errors);
     }
 }
 

@@ -42,9 +42,7 @@ fn weight(term: &Field, errors: &mut Errors) {
 /// A `NodeSelector`: of pods, and of the volumes that only some nodes reach.
 pub fn node_selector(selector: &Field, errors: &mut Errors) {
     let terms = selector.at("nodeSelectorTerms");
-    if terms.len() == 0 {
-        terms.required("must have at least one node selector term", errors);
-    }
+    terms.needs_items("must have at least one node selector term", errors);
     for term in terms.items() {
         node_selector_term(&term, true, errors);
     }
@@ -69,9 +67,7 @@ fn node_selector_term(term: &Field, check_values: bool, errors: &mut Errors) {
         }
         label_key(&r.at("key"), errors);
         if check_values {
-            values
-                .items()
-                .for_each(|v| v.each(names::label_value(v.text()), errors));
+            values.items().for_each(|v| v.valid(names::label_value, errors));
         }
     }
     for r in term.at("matchFields").items() {
@@ -87,9 +83,7 @@ fn node_selector_term(term: &Field, check_values: bool, errors: &mut Errors) {
                 .invalid_as(&other.into(), "not a valid selector operator", errors),
         }
         if key.text() == "metadata.name" {
-            values
-                .items()
-                .for_each(|v| v.each(names::dns_subdomain(v.text()), errors));
+            values.items().for_each(|v| v.valid(names::dns_subdomain, errors));
         } else {
             key.invalid_as(&key.text().into(), "not a valid field selector key", errors);
         }
@@ -160,18 +154,14 @@ pub fn spread(list: &Field, errors: &mut Errors) {
         if topology.text().is_empty() {
             topology.required("can not be empty", errors);
         }
-        if !matches!(action.text(), "DoNotSchedule" | "ScheduleAnyway") {
-            action.not_supported(&["DoNotSchedule", "ScheduleAnyway"], errors);
-        }
+        action.supported(&["DoNotSchedule", "ScheduleAnyway"], errors);
         if last.get(&(topology.text(), action.text())) != Some(&i) {
             let shown = format!("{{{}, {}}}", topology.text(), action.text());
             let at = format!("{c}.{{topologyKey, whenUnsatisfiable}}");
             errors.push(FieldError::duplicate(at, &shown.into()));
         }
         let domains = c.at("minDomains");
-        if domains.int().is_some_and(|n| n <= 0) {
-            domains.invalid("must be greater than zero", errors);
-        }
+        domains.at_least(1, "must be greater than zero", errors);
         if domains.is_set() && action.text() != "DoNotSchedule" {
             let action = action.text();
             let why = format!("can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {action}");

@@ -30,9 +30,7 @@ pub fn regular(spec: &Field, pod: &Pod, errors: &mut Errors) {
     let mut seen = HashSet::new();
     for c in containers.items() {
         common(&c, pod, errors);
-        if !seen.insert(c.at("name").text()) {
-            c.at("name").duplicate(errors);
-        }
+        c.at("name").unique(&mut seen, errors);
         probe::lifecycle(&c, pod.grace_period, errors);
         probe::all(&c, pod.grace_period, errors);
         restart_rules(&c, false, errors);
@@ -60,10 +58,8 @@ pub fn init(spec: &Field, pod: &Pod, errors: &mut Errors) {
             continue;
         }
         for key in ["lifecycle", "livenessProbe", "readinessProbe", "startupProbe"] {
-            if c.at(key).is_set() {
-                let why = "may not be set for init containers without restartPolicy=Always";
-                c.at(key).forbidden(why, errors);
-            }
+            let why = "may not be set for init containers without restartPolicy=Always";
+            c.at(key).forbidden_if_set(why, errors);
         }
     }
 }
@@ -118,15 +114,8 @@ pub fn image_without_spaces(container: &Field, errors: &mut Errors) {
 }
 
 fn common(c: &Field, pod: &Pod, errors: &mut Errors) {
-    let name = c.at("name");
-    if name.text().is_empty() {
-        name.required("", errors);
-    } else {
-        name.each(names::dns_label(name.text()), errors);
-    }
-    if c.at("image").text().is_empty() {
-        c.at("image").required("", errors);
-    }
+    c.at("name").required_and_valid(names::dns_label, errors);
+    c.at("image").not_empty(errors);
     c.at("terminationMessagePolicy")
         .one_of(&["File", "FallbackToLogsOnError"], errors);
     ports(&c.at("ports"), errors);
@@ -218,17 +207,13 @@ fn restart_rules(c: &Field, initial: bool, errors: &mut Errors) {
         rules.too_long(RESTART_RULES_MAX, errors);
     }
     for rule in rules.items() {
-        if rule.at("action").text() != "Restart" {
-            rule.at("action").not_supported(&["Restart"], errors);
-        }
+        rule.at("action").supported(&["Restart"], errors);
         let codes = rule.at("exitCodes");
         if !codes.is_set() {
             codes.required("must be specified", errors);
             continue;
         }
-        if !matches!(codes.at("operator").text(), "In" | "NotIn") {
-            codes.at("operator").not_supported(&["In", "NotIn"], errors);
-        }
+        codes.at("operator").supported(&["In", "NotIn"], errors);
         if codes.at("values").len() > EXIT_CODES_MAX {
             codes.at("values").too_long(EXIT_CODES_MAX, errors);
         }

@@ -44,12 +44,7 @@ const SOURCES: [&str; 5] = [
 
 pub fn variables(container: &Field, errors: &mut Errors) {
     for variable in container.at("env").items() {
-        let name = variable.at("name");
-        if name.text().is_empty() {
-            name.required("", errors);
-        } else {
-            name.each(names::env_name(name.text()), errors);
-        }
+        variable.at("name").required_and_valid(names::env_name, errors);
         let from = variable.at("valueFrom");
         if from.is_set() {
             value_from(&from, !variable.at("value").text().is_empty(), errors);
@@ -71,13 +66,8 @@ fn value_from(from: &Field, has_value: bool, errors: &mut Errors) {
         let source = from.at(source);
         if source.is_set() {
             let name = source.at("name");
-            name.each(names::dns_subdomain(name.text()), errors);
-            let key = source.at("key");
-            if key.text().is_empty() {
-                key.required("", errors);
-            } else {
-                key.each(names::config_key(key.text()), errors);
-            }
+            name.valid(names::dns_subdomain, errors);
+            source.at("key").required_and_valid(names::config_key, errors);
         }
     }
     if from.at("fileKeyRef").is_set() {
@@ -169,28 +159,15 @@ pub fn resource_field_ref(reference: &Field, of_volume: bool, errors: &mut Error
 
 fn file_key_ref(reference: &Field, errors: &mut Errors) {
     let (key, volume, path) = (reference.at("key"), reference.at("volumeName"), reference.at("path"));
-    if key.text().is_empty() {
-        key.required("", errors);
-    } else {
-        key.each(names::env_name(key.text()), errors);
-    }
-    if volume.text().is_empty() {
-        volume.required("", errors);
-    } else {
-        volume.each(names::dns_label(volume.text()), errors);
-    }
-    if path.text().is_empty() {
-        path.required("", errors);
-    } else {
+    key.required_and_valid(names::env_name, errors);
+    volume.required_and_valid(names::dns_label, errors);
+    if path.not_empty(errors) {
         no_backsteps(&path, errors);
     }
 }
 
 fn env_from(source: &Field, list: &Field, errors: &mut Errors) {
-    let prefix = source.at("prefix");
-    if !prefix.text().is_empty() {
-        prefix.each(names::env_name(prefix.text()), errors);
-    }
+    source.at("prefix").valid_or_empty(names::env_name, errors);
     let mut count = 0;
     for kind in ["configMapRef", "secretRef"] {
         let reference = source.at(kind);
@@ -199,9 +176,7 @@ fn env_from(source: &Field, list: &Field, errors: &mut Errors) {
         }
         count += 1;
         let name = reference.at("name");
-        if name.text().is_empty() {
-            name.required("", errors);
-        } else {
+        if name.not_empty(errors) {
             name.each(names::Rule::DnsSubdomain.check(name.text(), true), errors);
         }
     }

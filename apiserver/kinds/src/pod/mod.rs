@@ -24,7 +24,7 @@ pub(super) mod volumes;
 pub(super) mod warnings;
 
 pub(super) use affinity::node_selector;
-pub(super) use probe::port;
+pub(super) use probe::{port, port_number};
 
 pub struct Pod;
 
@@ -42,9 +42,7 @@ fn validate(root: &Field, e: &mut Errors) {
         for volume in spec.at("volumes").items() {
             for source in volume.at("projected").at("sources").items() {
                 let token = source.at("serviceAccountToken");
-                if token.is_set() {
-                    token.forbidden("must not be specified when serviceAccountName is not set", e);
-                }
+                token.forbidden_if_set("must not be specified when serviceAccountName is not set", e);
             }
         }
     }

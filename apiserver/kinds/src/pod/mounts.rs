@@ -10,15 +10,11 @@ pub fn mounts(container: &Field, volumes: &Volumes, errors: &mut Errors) {
     let mut seen = HashSet::new();
     for mount in list.items() {
         let (name, at) = (mount.at("name"), mount.at("mountPath"));
-        if name.text().is_empty() {
-            name.required("", errors);
-        }
+        name.not_empty(errors);
         if !volumes.contains_key(name.text()) {
             name.not_found(errors);
         }
-        if at.text().is_empty() {
-            at.required("", errors);
-        }
+        at.not_empty(errors);
         if !seen.insert(at.text()) {
             at.invalid_as(&at.text().into(), "must be unique", errors);
         }
@@ -78,9 +74,7 @@ pub fn devices(container: &Field, volumes: &Volumes, errors: &mut Errors) {
     let (mut names, mut paths) = (HashSet::new(), HashSet::new());
     for device in container.at("volumeDevices").items() {
         let (name, path) = (device.at("name"), device.at("devicePath"));
-        if name.text().is_empty() {
-            name.required("", errors);
-        }
+        name.not_empty(errors);
         if names.contains(name.text()) {
             name.invalid("must be unique", errors);
         }
@@ -92,9 +86,7 @@ pub fn devices(container: &Field, volumes: &Volumes, errors: &mut Errors) {
             }
             Some(_) => {}
         }
-        if path.text().is_empty() {
-            path.required("", errors);
-        }
+        path.not_empty(errors);
         if paths.contains(path.text()) {
             path.invalid_as(&path.text().into(), "must be unique", errors);
         }

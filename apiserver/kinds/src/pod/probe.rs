@@ -35,9 +35,7 @@ pub fn all(container: &Field, grace_period: Option<i64>, errors: &mut Errors) {
             errors,
         );
         let grace = probe.at("terminationGracePeriodSeconds");
-        if grace.int().is_some_and(|n| n <= 0) {
-            grace.invalid("must be greater than 0", errors);
-        }
+        grace.at_least(1, "must be greater than 0", errors);
         let successes = probe.at("successThreshold");
         if kind == "readinessProbe" {
             if grace.is_set() {
@@ -75,13 +73,9 @@ fn handler(parent: &Field, grace_period: Option<i64>, errors: &mut Errors) {
 }
 
 fn http_get(action: &Field, errors: &mut Errors) {
-    if action.at("path").text().is_empty() {
-        action.at("path").required("", errors);
-    }
+    action.at("path").not_empty(errors);
     port(&action.at("port"), errors);
-    if !matches!(action.at("scheme").text(), "HTTP" | "HTTPS") {
-        action.at("scheme").not_supported(&["HTTP", "HTTPS"], errors);
-    }
+    action.at("scheme").supported(&["HTTP", "HTTPS"], errors);
     let headers = action.at("httpHeaders");
     for header in headers.items() {
         let name = header.at("name").text();

@@ -26,9 +26,7 @@ const OF_VOLUMES: [&str; 5] = [
 /// One file of the downward API.
 pub fn downward_file(file: &Field, errors: &mut Errors) {
     let path = file.at("path");
-    if path.text().is_empty() {
-        path.required("", errors);
-    }
+    path.not_empty(errors);
     own_path(&path, errors);
     let (of_pod, of_container) = (file.at("fieldRef"), file.at("resourceFieldRef"));
     match (of_pod.is_set(), of_container.is_set()) {
@@ -61,9 +59,7 @@ pub fn sources(volume: &Field, errors: &mut Errors) {
                 continue;
             }
             let name = s.at("name");
-            if name.text().is_empty() {
-                name.required("", errors);
-            }
+            name.not_empty(errors);
             for item in s.at("items").items() {
                 key_to_path(&item, errors);
                 claim(&item.at("path"), name.text(), errors);
@@ -105,9 +101,7 @@ fn token(token: &Field, volume: &Field, errors: &mut Errors) {
     }
     // Upstream says the volume's path here, not the token's.
     let path = volume.at("path").with(&token.value["path"]);
-    if path.text().is_empty() {
-        path.required("", errors);
-    } else {
+    if path.not_empty(errors) {
         own_path(&path, errors);
     }
 }
@@ -122,9 +116,7 @@ fn trust_bundle(bundle: &Field, errors: &mut Errors) {
         _ => {}
     }
     let path = bundle.at("path");
-    if path.text().is_empty() {
-        path.required("", errors);
-    }
+    path.not_empty(errors);
     own_path(&path, errors);
 }
 
@@ -134,9 +126,7 @@ fn pod_certificate(certificate: &Field, errors: &mut Errors) {
     names::domain_prefixed_path(&certificate.at("signerName"), errors);
     certificate.at("keyType").one_of(&KEY_TYPES, errors);
     let seconds = certificate.at("maxExpirationSeconds");
-    if seconds.int().is_some_and(|n| n < 3600) {
-        seconds.invalid("if provided, maxExpirationSeconds must be >= 3600", errors);
-    }
+    seconds.at_least(3600, "if provided, maxExpirationSeconds must be >= 3600", errors);
     for path in CERTIFICATE_PATHS {
         own_path(&certificate.at(path), errors);
     }

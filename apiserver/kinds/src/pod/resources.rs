@@ -61,9 +61,7 @@ fn used_claims(list: &Field, known: &Claims, errors: &mut Errors) {
             claim.required("", errors);
             continue;
         }
-        if !request.text().is_empty() {
-            request.each(names::dns_label(request.text()), errors);
-        }
+        request.valid_or_empty(names::dns_label, errors);
         // A claim that is used whole is not used in part as well.
         let whole = |(n, r): &(&str, &str)| *n == name && (r.is_empty() || request.text().is_empty());
         if seen.range((name, "")..).next().is_some_and(whole) || !seen.insert((name, request.text())) {
@@ -80,11 +78,8 @@ fn used_claims(list: &Field, known: &Claims, errors: &mut Errors) {
                 [] => " which is empty".to_owned(),
                 all => format!(": {}", all.join(", ")),
             };
-            errors.push(FieldError {
-                field: claim.to_string(),
-                reason: "FieldValueNotFound",
-                message: format!("Not found: {name:?}: must be one of the names in pod.spec.resourceClaims{known}"),
-            });
+            let message = format!("Not found: {name:?}: must be one of the names in pod.spec.resourceClaims{known}");
+            errors.push(FieldError::new(claim.to_string(), "FieldValueNotFound", message));
         }
     }
 }
@@ -98,10 +93,8 @@ pub fn of_pod(spec: &Field, claims: &Claims, errors: &mut Errors) {
     if spec.at("os").at("name").text() == "windows" {
         return resources.forbidden("may not be set for a windows pod", errors);
     }
-    if resources.at("claims").is_set() {
-        let why = "claims may not be set for Resources at pod-level";
-        resources.at("claims").forbidden(why, errors);
-    }
+    let why = "claims may not be set for Resources at pod-level";
+    resources.at("claims").forbidden_if_set(why, errors);
     requirements(&resources, resource_names::of_pod, claims, errors);
     let Some(containers) = spec.value.as_object() else {
         return;

@@ -101,9 +101,7 @@ fn app_armor(profile: &Field, errors: &mut Errors) {
             } else if name.text().is_empty() {
                 name.required("must be set when AppArmor type is Localhost", errors);
             }
-            if name.text().len() > names::APP_ARMOR_PROFILE_LENGTH_MAX {
-                name.too_long(names::APP_ARMOR_PROFILE_LENGTH_MAX, errors);
-            }
+            name.at_most_bytes(names::APP_ARMOR_PROFILE_LENGTH_MAX, errors);
         }
         "RuntimeDefault" | "Unconfined" => {
             if name.is_set() {
@@ -164,9 +162,7 @@ fn windows(options: &Field, errors: &mut Errors) {
         return;
     }
     let name = options.at("gmsaCredentialSpecName");
-    if name.is_set() {
-        name.each(names::dns_subdomain(name.text()), errors);
-    }
+    name.valid_if_set(names::dns_subdomain, errors);
     let specification = options.at("gmsaCredentialSpec");
     if specification.is_set() {
         match specification.text().len() {

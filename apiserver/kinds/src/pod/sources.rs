@@ -120,9 +120,7 @@ pub fn quobyte(s: &Field, errors: &mut Errors) {
     } else if !registry.text().split(',').all(is_host_and_port) {
         registry.invalid(HOST_AND_PORT, errors);
     }
-    if volume.text().is_empty() {
-        volume.required("", errors);
-    }
+    volume.not_empty(errors);
 }
 
 pub fn named_secret(s: &Field, errors: &mut Errors) {
@@ -134,14 +132,8 @@ pub fn named_secret(s: &Field, errors: &mut Errors) {
 
 pub fn storage_os(s: &Field, errors: &mut Errors) {
     let (name, namespace) = (s.at("volumeName"), s.at("volumeNamespace"));
-    if name.text().is_empty() {
-        name.required("", errors);
-    } else {
-        name.each(names::dns_label(name.text()), errors);
-    }
-    if !namespace.text().is_empty() {
-        namespace.each(names::dns_label(namespace.text()), errors);
-    }
+    name.required_and_valid(names::dns_label, errors);
+    namespace.valid_or_empty(names::dns_label, errors);
     named_secret(s, errors);
 }
 

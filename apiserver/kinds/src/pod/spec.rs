@@ -54,27 +54,22 @@ pub fn validate(spec: &Field, owner: Owner, errors: &mut Errors) {
     security::host_process(spec, &all, errors);
     host_users(spec, &all, errors);
     hostname_override(spec, errors);
-    for (key, check) in [
-        ("serviceAccountName", names::dns_subdomain as fn(&str) -> Vec<String>),
-        ("nodeName", names::dns_subdomain),
-    ] {
-        named(&spec.at(key), check, errors);
+    for key in ["serviceAccountName", "nodeName"] {
+        spec.at(key).valid_or_empty(names::dns_subdomain, errors);
     }
     spec.at("activeDeadlineSeconds").within(1, i64::from(i32::MAX), errors);
-    named(&spec.at("hostname"), names::dns_label, errors);
-    named(&spec.at("subdomain"), names::dns_label, errors);
+    spec.at("hostname").valid_or_empty(names::dns_label, errors);
+    spec.at("subdomain").valid_or_empty(names::dns_label, errors);
     tolerations(&spec.at("tolerations"), errors);
     for alias in spec.at("hostAliases").items() {
         ip::valid(&alias.at("ip"), errors);
         for name in alias.at("hostnames").items() {
-            name.each(names::dns_subdomain(name.text()), errors);
+            name.valid(names::dns_subdomain, errors);
         }
     }
-    named(&spec.at("priorityClassName"), names::dns_subdomain, errors);
-    if spec.at("runtimeClassName").is_set() {
-        let name = spec.at("runtimeClassName");
-        name.each(names::dns_subdomain(name.text()), errors);
-    }
+    spec.at("priorityClassName")
+        .valid_or_empty(names::dns_subdomain, errors);
+    spec.at("runtimeClassName").valid_if_set(names::dns_subdomain, errors);
     preemption_policy(&spec.at("preemptionPolicy"), errors);
     overhead(&spec.at("overhead"), errors);
     security::of_system(spec, &all, errors);
@@ -103,12 +98,6 @@ pub fn template(t: &Field, errors: &mut Errors) {
     }
 }
 
-fn named(field: &Field, check: fn(&str) -> Vec<String>, errors: &mut Errors) {
-    if !field.text().is_empty() {
-        field.each(check(field.text()), errors);
-    }
-}
-
 /// What the runtime itself takes; named like a container's limits.
 pub fn overhead(amounts: &Field, errors: &mut Errors) {
     if amounts.is_set() {
@@ -130,7 +119,7 @@ fn resource_claims<'v>(list: &Field<'_, 'v>, errors: &mut Errors) -> resources::
         } else if !seen.insert(name.text()) {
             name.duplicate(errors);
         } else {
-            name.each(names::dns_label(name.text()), errors);
+            name.valid(names::dns_label, errors);
         }
         match (of.is_set(), template.is_set()) {
             (true, true) => {
@@ -144,7 +133,7 @@ fn resource_claims<'v>(list: &Field<'_, 'v>, errors: &mut Errors) -> resources::
             _ => {}
         }
         for field in [of, template].iter().filter(|f| f.is_set()) {
-            field.each(names::dns_subdomain(field.text()), errors);
+            field.valid(names::dns_subdomain, errors);
         }
     }
     seen
@@ -199,10 +188,8 @@ fn hostname_override(spec: &Field, errors: &mut Errors) {
     if spec.at("hostNetwork").is_true() {
         name.forbidden("may not be specified when hostNetwork is true", errors);
     }
-    if name.text().len() > HOSTNAME_MAX {
-        name.too_long(HOSTNAME_MAX, errors);
-    }
-    name.each(names::dns_subdomain(name.text()), errors);
+    name.at_most_bytes(HOSTNAME_MAX, errors);
+    name.valid(names::dns_subdomain, errors);
 }
 
 fn dns(spec: &Field, errors: &mut Errors) {

@@ -107,7 +107,7 @@ fn nominated(name: &Field, old: &Value, errors: &mut Errors) {
     if name.text().is_empty() || name.text() == text(&old["status"]["nominatedNodeName"]) {
         return;
     }
-    name.each(names::dns_subdomain(name.text()), errors);
+    name.valid(names::dns_subdomain, errors);
     if !text(&old["spec"]["nodeName"]).is_empty() {
         name.forbidden("may not be set on pods that are already bound to a node", errors);
     }
@@ -166,9 +166,7 @@ fn claims(list: &Field, of_spec: &Value, errors: &mut Errors) {
             let why = "must match the name of an entry in `spec.resourceClaims`";
             name.invalid_as(&name.text().into(), why, errors);
         }
-        if !seen.insert(name.text()) {
-            name.duplicate(errors);
-        }
+        name.unique(&mut seen, errors);
         let made = claim.at("resourceClaimName");
         if made.is_set() {
             for why in names::dns_subdomain(made.text()) {

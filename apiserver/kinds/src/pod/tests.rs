@@ -25,7 +25,7 @@ fn pod() -> Value {
 fn told(p: &Value) -> Vec<String> {
     let mut errors = Errors::new();
     Pod.validate(&context(""), &Field::root(p), &mut errors);
-    errors.iter().map(|e| format!("{}: {}", e.field, e.message)).collect()
+    errors.iter().map(ToString::to_string).collect()
 }
 
 fn update(subresource: &'static str, new: &Value, old: &Value) -> Errors {

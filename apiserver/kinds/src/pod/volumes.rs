@@ -100,11 +100,7 @@ pub fn volumes<'v>(list: &Field<'_, 'v>, mut owner: Owner, errors: &mut Errors) 
         let before = errors.len();
         source(&volume, owner, errors);
         let name = volume.at("name");
-        if name.text().is_empty() {
-            name.required("", errors);
-        } else {
-            name.each(names::dns_label(name.text()), errors);
-        }
+        name.required_and_valid(names::dns_label, errors);
         if known.contains_key(name.text()) {
             name.duplicate(errors);
         }
@@ -236,18 +232,14 @@ fn host_path(s: &Field, errors: &mut Errors) {
 
 /// A Secret or a ConfigMap as files.
 fn files(s: &Field, name: &str, errors: &mut Errors) {
-    if s.at(name).text().is_empty() {
-        s.at(name).required("", errors);
-    }
+    s.at(name).not_empty(errors);
     mode(&s.at("defaultMode"), errors);
     s.at("items").items().for_each(|item| key_to_path(&item, errors));
 }
 
 pub fn key_to_path(item: &Field, errors: &mut Errors) {
     for key in ["key", "path"] {
-        if item.at(key).text().is_empty() {
-            item.at(key).required("", errors);
-        }
+        item.at(key).not_empty(errors);
     }
     own_path(&item.at("path"), errors);
     mode(&item.at("mode"), errors);

@@ -29,7 +29,7 @@ pub fn load_balancer(ingress: &Field, errors: &mut Errors) {
         }
         let host = at.at("hostname");
         if !host.text().is_empty() {
-            host.each(names::dns_subdomain(host.text()), errors);
+            host.valid(names::dns_subdomain, errors);
             if ip::parse(host.text()).is_some() {
                 host.invalid("must be a DNS name, not an IP address", errors);
             }

@@ -73,22 +73,15 @@ fn ports(list: &Field, errors: &mut Errors) {
     for port in list.items() {
         let (name, number, app) = (port.at("name"), port.at("port"), port.at("appProtocol"));
         if !name.text().is_empty() {
-            name.each(names::dns_label(name.text()), errors);
-            if !seen.insert(name.text()) {
-                name.duplicate(errors);
-            }
+            name.valid(names::dns_label, errors);
+            name.unique(&mut seen, errors);
         } else if list.len() > 1 {
             name.required("", errors);
         }
-        let n = number.int().unwrap_or(0);
-        for why in names::port_number(n) {
-            number.invalid_as(&n.into(), &why, errors);
-        }
+        pod::port_number(&number, errors);
         port.at("protocol").one_of(&["SCTP", "TCP", "UDP"], errors);
         pod::port(&port.at("targetPort"), errors);
-        if app.is_set() {
-            app.each(names::qualified_name(app.text()), errors);
-        }
+        app.valid_if_set(names::qualified_name, errors);
     }
 }
 
@@ -162,9 +155,7 @@ fn cluster_ips(spec: &Field, headless: bool, errors: &mut Errors) {
     let (families, mut seen) = (spec.at("ipFamilies"), HashSet::new());
     for family in families.items() {
         family.one_of_if_set(&["IPv4", "IPv6"], errors);
-        if !seen.insert(family.text()) {
-            family.duplicate(errors);
-        }
+        family.unique(&mut seen, errors);
     }
     let policies = ["PreferDualStack", "RequireDualStack", "SingleStack"];
     spec.at("ipFamilyPolicy").one_of_if_set(&policies, errors);
@@ -221,9 +212,7 @@ fn source_ranges(spec: &Field, annotations: &Field, errors: &mut Errors) {
 fn load_balancer(spec: &Field, errors: &mut Errors) {
     let (class, allocate) = (spec.at("loadBalancerClass"), spec.at("allocateLoadBalancerNodePorts"));
     if spec.at("type").text() == "LoadBalancer" {
-        if class.is_set() {
-            class.each(names::qualified_name(class.text()), errors);
-        }
+        class.valid_if_set(names::qualified_name, errors);
         return;
     }
     for field in [allocate, class].iter().filter(|f| f.is_set()) {
@@ -246,7 +235,7 @@ fn traffic_policies(spec: &Field, object: &Value, errors: &mut Errors) {
             check.invalid(why, errors);
         }
         (true, 0) => check.required("", errors),
-        (true, n) => check_port(&check, n, errors),
+        (true, _) => pod::port_number(&check, errors),
     }
     let internal = spec.at("internalTrafficPolicy");
     if !internal.is_set() && matches!(spec.at("type").text(), "ClusterIP" | "NodePort" | "LoadBalancer") {
@@ -257,12 +246,6 @@ fn traffic_policies(spec: &Field, object: &Value, errors: &mut Errors) {
     spec.at("trafficDistribution").one_of_if_set(&distributions, errors);
 }
 
-fn check_port(field: &Field, n: i64, errors: &mut Errors) {
-    for why in names::port_number(n) {
-        field.invalid(&why, errors);
-    }
-}
-
 /// What an update may not change.
 pub fn changes(root: &Field, old: &Value, e: &mut Errors) {
     let (spec, before) = (root.at("spec"), &old["spec"]);
@@ -270,24 +253,10 @@ pub fn changes(root: &Field, old: &Value, e: &mut Errors) {
     if has_addresses(root.value) && has_addresses(old) {
         let (new, was) = (is_headless(root.value), is_headless(old));
         if !new || !was {
-            let released = "secondary clusterIP";
-            kept(
-                &spec,
-                "clusterIPs",
-                &before["clusterIPs"],
-                ("primary clusterIP", released),
-                e,
-            );
+            kept(&spec, before, "clusterIPs", "clusterIP", e);
         }
         if !new && !was {
-            let released = "secondary ipFamily";
-            kept(
-                &spec,
-                "ipFamilies",
-                &before["ipFamilies"],
-                ("primary ipFamily", released),
-                e,
-            );
+            kept(&spec, before, "ipFamilies", "ipFamily", e);
         }
     }
     let class = spec.at("loadBalancerClass");
@@ -304,8 +273,8 @@ pub fn changes(root: &Field, old: &Value, e: &mut Errors) {
 }
 
 /// The first of a list stays, and the second may come and go.
-fn kept(spec: &Field, key: &str, old: &Value, (first, second): (&str, &str), errors: &mut Errors) {
-    let (list, before) = (spec.at(key), items(old));
+fn kept(spec: &Field, old: &Value, key: &str, item: &str, errors: &mut Errors) {
+    let (list, before) = (spec.at(key), items(&old[key]));
     let refuse = |i: usize, why: &str, errors: &mut Errors| {
         list.index(i).invalid_as(list.value, why, errors);
     };
@@ -316,13 +285,13 @@ fn kept(spec: &Field, key: &str, old: &Value, (first, second): (&str, &str), err
         return;
     }
     match (list.items().next(), before.first()) {
-        (None, Some(_)) => refuse(0, &format!("{first} can not be unset"), errors),
+        (None, Some(_)) => refuse(0, &format!("primary {item} can not be unset"), errors),
         (Some(new), Some(old)) if new.value != old => refuse(0, "may not change once set", errors),
         _ => {}
     }
     let policy = spec.at("ipFamilyPolicy");
     if list.len() == 1 && before.len() > 1 && policy.text() != "SingleStack" {
-        let why = format!("must be set to 'SingleStack' when releasing the {second}");
+        let why = format!("must be set to 'SingleStack' when releasing the secondary {item}");
         policy.invalid(&why, errors);
     }
 }

@@ -73,9 +73,7 @@ pub(super) fn selects_others(template: &Field, errors: &mut Errors) {
 /// Only Jobs let their pods end.
 fn always_restarts(template: &Field, kind: &str, errors: &mut Errors) {
     let spec = template.at("spec");
-    if spec.at("restartPolicy").text() != "Always" {
-        spec.at("restartPolicy").not_supported(&["Always"], errors);
-    }
+    spec.at("restartPolicy").supported(&["Always"], errors);
     let deadline = spec.at("activeDeadlineSeconds");
     if deadline.is_set() {
         let why = format!("activeDeadlineSeconds in {kind} is not Supported");

@@ -25,9 +25,7 @@ impl Strategy for ReplicationController {
         let spec = root.at("spec");
         spec.at("minReadySeconds").not_negative(e);
         let selector = spec.at("selector");
-        if selector.len() == 0 {
-            selector.required("", e);
-        }
+        selector.needs_items("", e);
         spec.at("replicas").not_negative(e);
         let template = spec.at("template");
         if !template.is_set() {

@@ -163,7 +163,7 @@ fn after_claims(spec: &Field, is_new: bool, errors: &mut Errors) {
     spec.at("ordinals").at("start").not_negative(errors);
     let service = spec.at("serviceName");
     if is_new && !service.text().is_empty() {
-        service.each(names::dns_label(service.text()), errors);
+        service.valid(names::dns_label, errors);
     }
     super::selector(spec, "statefulset", errors);
     let template = spec.at("template");

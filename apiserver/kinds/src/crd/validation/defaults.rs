@@ -4,7 +4,7 @@ use super::schema::placed;
 use super::validation_options::Asked;
 use crate::field::{Errors, Field};
 use crate::standard::custom::validate_embedded;
-use keelson_machinery::status::FieldError;
+use keelson_machinery::status::aggregate;
 use keelson_machinery::structural::{self, Formats, Schema};
 use serde_json::{Map, Value};
 
@@ -131,14 +131,12 @@ fn in_metadata(default: &Value, at: &Field, schema: &Schema, steps: &[Step]) -> 
             object.entry(key).or_insert_with(|| value.into());
         }
     }
-    let told = |e: &FieldError| format!("{}: {}", e.field, e.message);
     let why = match structural::read_embedded(schema, &mut object, true) {
-        Err(wrong) => told(&wrong),
-        Ok(_) => match &validate_embedded(schema, &object, "", true)[..] {
-            [] => return None,
-            [one] => told(one),
-            many => format!("[{}]", many.iter().map(told).collect::<Vec<_>>().join(", ")),
-        },
+        Err(wrong) => wrong.to_string(),
+        Ok(_) => {
+            let wrong = validate_embedded(schema, &object, "", true);
+            aggregate(&wrong.iter().map(ToString::to_string).collect::<Vec<_>>())?
+        }
     };
     let mut errors = Errors::new();
     at.invalid(&format!("must result in valid metadata: {why}"), &mut errors);

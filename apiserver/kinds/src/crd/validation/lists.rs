@@ -34,9 +34,7 @@ pub fn validate(schema: &Field, asked: &Asked, errors: &mut Errors) {
         }
     }
     if list.text() == "map" {
-        if keys.len() == 0 {
-            keys.required("must not be empty if x-kubernetes-list-type is map", errors);
-        }
+        keys.needs_items("must not be empty if x-kubernetes-list-type is map", errors);
         if !item.is_set() {
             item.required("must have a schema if x-kubernetes-list-type is map", errors);
         } else if item.value.is_array() {

@@ -146,9 +146,7 @@ fn everything(root: &Field, old: &Value, asked: &Asked, errors: &mut Errors) {
     spec.at("scope").one_of(&["Cluster", "Namespaced"], errors);
     versions::validate(&spec, old, asked, errors);
     for key in ["plural", "singular", "kind", "listKind"] {
-        if spec.at("names").at(key).text().is_empty() {
-            spec.at("names").at(key).required("", errors);
-        }
+        spec.at("names").at(key).not_empty(errors);
     }
     names::validate(&spec.at("names"), errors);
     conversion::validate(&spec.at("conversion"), asked, errors);

@@ -1,5 +1,6 @@
 //! What a version serves beside its objects: scale, columns and selectable fields.
 use crate::field::{Errors, Field};
+use keelson_machinery::status::FieldError;
 use keelson_machinery::structural::{Schema, Type, field_path};
 
 const COLUMN_TYPES: [&str; 5] = ["boolean", "date", "integer", "number", "string"];
@@ -44,9 +45,7 @@ pub fn scale(scale: &Field, errors: &mut Errors) {
 }
 
 pub fn column(column: &Field, errors: &mut Errors) {
-    if column.at("name").text().is_empty() {
-        column.at("name").required("", errors);
-    }
+    column.at("name").not_empty(errors);
     let (kind, format) = (column.at("type"), column.at("format"));
     let why = format!("must be one of {}", COLUMN_TYPES.join(","));
     if kind.text().is_empty() {
@@ -58,9 +57,7 @@ pub fn column(column: &Field, errors: &mut Errors) {
         format.invalid(&format!("must be one of {}", COLUMN_FORMATS.join(",")), errors);
     }
     let path = column.at("JSONPath").with(&column.value["jsonPath"]);
-    if path.text().is_empty() {
-        path.required("", errors);
-    } else {
+    if path.not_empty(errors) {
         is_path(&path, errors);
     }
 }
@@ -93,10 +90,7 @@ pub fn selectable_fields(fields: &Field, schema: &Schema, may_be_many: bool, err
         }
     }
     if seen.len() > SELECTABLE_MAX && !may_be_many {
-        errors.push(keelson_machinery::status::FieldError {
-            field: fields.to_string(),
-            reason: "FieldValueTooMany",
-            message: format!("Too many: {}: must have at most {SELECTABLE_MAX} items", seen.len()),
-        });
+        let message = format!("Too many: {}: must have at most {SELECTABLE_MAX} items", seen.len());
+        errors.push(FieldError::new(fields.to_string(), "FieldValueTooMany", message));
     }
 }

@@ -36,11 +36,8 @@ impl Rules {
         let findings = match site.check(self.is_old, uncorrelated.as_deref(), path, &mut self.total) {
             Ok(findings) => findings,
             Err(why) => {
-                return self.errors.push(FieldError {
-                    field: rules.to_string(),
-                    reason: "InternalError",
-                    message: format!("Internal error: {why}"),
-                });
+                let error = FieldError::new(rules.to_string(), "InternalError", format!("Internal error: {why}"));
+                return self.errors.push(error);
             }
         };
         for (i, finding) in findings {

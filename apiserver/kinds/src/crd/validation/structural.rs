@@ -35,7 +35,7 @@ pub fn validate(schema: &Field) -> Errors {
     let mut errors = Errors::new();
     form(schema, Level::Root, &mut errors);
     complete(schema, schema, true, &mut errors);
-    errors.sort_by_cached_key(|e| format!("{}: {}", e.field, e.message));
+    errors.sort_by_cached_key(ToString::to_string);
     errors
 }
 

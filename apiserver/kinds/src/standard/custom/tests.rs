@@ -36,7 +36,7 @@ fn object(spec: Value) -> Value {
 }
 
 fn told(errors: &Errors) -> Vec<String> {
-    errors.iter().map(|e| format!("{}: {}", e.field, e.message)).collect()
+    errors.iter().map(ToString::to_string).collect()
 }
 
 #[test]
