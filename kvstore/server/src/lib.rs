@@ -46,6 +46,10 @@ mod options;
 mod peer;
 mod pieces;
 mod quota;
+#[cfg(test)]
+#[allow(dead_code, reason = "the test programs use the rest")]
+#[path = "../tests/common/requests.rs"]
+mod requests;
 mod server;
 mod slow;
 mod status;

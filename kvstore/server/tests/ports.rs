@@ -1,21 +1,19 @@
 //! What clients may do to a port, good and bad: sockets of both kinds, TLS, too much, too slow, nonsense.
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
-#[path = "server/beside/mod.rs"]
-mod beside;
-#[path = "server/free/mod.rs"]
-mod free;
+mod common;
 #[path = "server/plain/mod.rs"]
 mod plain;
 
-use keelson_kvstore::{ClientListener, ListenAddr, Options, Server, Serves};
+use common::free;
+use common::ours::{self, connect, options, url};
+use common::requests::{create, put, watcher};
+use keelson_kvstore::{ClientListener, ListenAddr, Server, Serves};
 use keelson_proto::etcdserverpb as pb;
 use pb::kv_client::KvClient;
 use pb::watch_client::WatchClient;
-use pb::watch_request::RequestUnion;
 use plain::BOUND;
 use std::io;
-use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,26 +22,6 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
-
-fn options(dir: &Path) -> Options {
-    Options::new("default", dir).serve_at("127.0.0.1:0".parse().unwrap(), None)
-}
-
-fn url(server: &Server) -> String {
-    format!("http://{}", server.client_addr().unwrap())
-}
-
-async fn connect(server: &Server) -> Channel {
-    Endpoint::from_shared(url(server)).unwrap().connect().await.unwrap()
-}
-
-fn put(key: &str, value: Vec<u8>) -> pb::PutRequest {
-    pb::PutRequest {
-        key: key.to_owned().into(),
-        value: value.into(),
-        ..Default::default()
-    }
-}
 
 /// Everything up to the end that the server makes.
 async fn until_closed(mut socket: impl AsyncRead + Unpin) -> Vec<u8> {
@@ -58,7 +36,7 @@ async fn until_closed(mut socket: impl AsyncRead + Unpin) -> Vec<u8> {
 
 async fn still_serves(server: &Server) {
     let mut kv = KvClient::new(connect(server).await);
-    kv.put(put("still", b"here".to_vec())).await.unwrap();
+    kv.put(put("still", "here")).await.unwrap();
     assert_eq!(plain::get(&url(server), "/health").await.status, 200);
 }
 
@@ -113,10 +91,7 @@ async fn unix_sockets_serve_both_and_go_with_the_server() {
     });
     let endpoint = Endpoint::from_static("http://unix");
     let channel = endpoint.connect_with_connector(connector);
-    KvClient::new(channel.await.unwrap())
-        .put(put("a", b"1".to_vec()))
-        .await
-        .unwrap();
+    KvClient::new(channel.await.unwrap()).put(put("a", "1")).await.unwrap();
     let mut socket = UnixStream::connect(&open).await.unwrap();
     let request = b"GET /health HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
     socket.write_all(request).await.unwrap();
@@ -140,7 +115,7 @@ async fn the_wrong_kind_of_client_is_hung_up_on() {
     let dir = tempfile::tempdir().unwrap();
     let keys = keys();
     let mut options = options(dir.path());
-    let secure = format!("127.0.0.1:{}", beside::free::port());
+    let secure = format!("127.0.0.1:{}", free::port());
     options = options.serve_at(secure.parse().unwrap(), Some(keys.server));
     let server = Server::start(options).await.unwrap();
     let plain = server.client_addr().unwrap();
@@ -183,7 +158,7 @@ async fn each_port_serves_what_it_is_for() {
     let dir = tempfile::tempdir().unwrap();
     let mut options = options(dir.path());
     let mut port = |serves| {
-        let addr = format!("127.0.0.1:{}", beside::free::port());
+        let addr = format!("127.0.0.1:{}", free::port());
         options.clients.push(ClientListener {
             addr: ListenAddr::Tcp(addr.parse().unwrap()),
             tls: None,
@@ -195,7 +170,7 @@ async fn each_port_serves_what_it_is_for() {
     let (grpc, http, metrics) = (port(Serves::Grpc), port(Serves::Http), port(Serves::Metrics));
     let server = Server::start(options).await.unwrap();
     let channel = Endpoint::from_shared(grpc.clone()).unwrap().connect().await.unwrap();
-    KvClient::new(channel).put(put("a", b"1".to_vec())).await.unwrap();
+    KvClient::new(channel).put(put("a", "1")).await.unwrap();
     let mut socket = TcpStream::connect(grpc.strip_prefix("http://").unwrap()).await.unwrap();
     socket
         .write_all(b"GET /health HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -208,7 +183,7 @@ async fn each_port_serves_what_it_is_for() {
         200
     );
     let channel = Endpoint::from_shared(http).unwrap().connect().await.unwrap();
-    KvClient::new(channel).put(put("a", b"1".to_vec())).await.unwrap_err();
+    KvClient::new(channel).put(put("a", "1")).await.unwrap_err();
     assert_eq!(plain::get(&metrics, "/metrics").await.status, 200);
     assert_eq!(plain::get(&metrics, "/health").await.status, 200);
     assert_eq!(plain::get(&metrics, "/version").await.status, 404);
@@ -220,14 +195,7 @@ type Answers = tonic::Streaming<pb::WatchResponse>;
 
 async fn watch(channel: &Channel, key: &str) -> (mpsc::Sender<pb::WatchRequest>, Answers) {
     let (requests, receiver) = mpsc::channel(4);
-    let create = pb::WatchCreateRequest {
-        key: key.to_owned().into(),
-        ..Default::default()
-    };
-    let request = pb::WatchRequest {
-        request_union: Some(RequestUnion::CreateRequest(create)),
-    };
-    requests.send(request).await.unwrap();
+    requests.send(create(watcher(key, ""))).await.unwrap();
     let mut client = WatchClient::new(channel.clone()).max_decoding_message_size(64 << 20);
     let mut answers = client.watch(ReceiverStream::new(receiver)).await.unwrap().into_inner();
     assert!(answers.message().await.unwrap().unwrap().created);
@@ -236,10 +204,7 @@ async fn watch(channel: &Channel, key: &str) -> (mpsc::Sender<pb::WatchRequest>,
 
 #[tokio::test]
 async fn streams_of_one_connection_are_bounded() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut options = options(dir.path());
-    options.limits.concurrent_streams = 3;
-    let server = Server::start(options).await.unwrap();
+    let (_dir, server) = ours::start_with(|options| options.limits.concurrent_streams = 3).await;
     let channel = connect(&server).await;
     let mut open = Vec::new();
     for n in 0..3 {
@@ -262,8 +227,7 @@ async fn streams_of_one_connection_are_bounded() {
 async fn a_watcher_that_does_not_read_blocks_nobody_and_loses_nothing() {
     const EVENTS: usize = 300;
     const VALUE_BYTES: usize = 256 << 10;
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(options(dir.path())).await.unwrap();
+    let (_dir, server) = ours::start().await;
     let (_requests, mut answers) = watch(&connect(&server).await, "slow").await;
     let mut kv = KvClient::new(connect(&server).await);
     let (_more, mut quick) = watch(&connect(&server).await, "slow").await;
@@ -291,14 +255,8 @@ async fn a_watcher_that_does_not_read_blocks_nobody_and_loses_nothing() {
         let answer = tokio::time::timeout(BOUND, answers.message())
             .await
             .expect("an event in time");
-        seen.extend(
-            answer
-                .unwrap()
-                .unwrap()
-                .events
-                .iter()
-                .map(|e| e.kv.as_ref().unwrap().mod_revision),
-        );
+        let events = answer.unwrap().unwrap().events;
+        seen.extend(events.iter().map(|e| e.kv.as_ref().unwrap().mod_revision));
     }
     assert_eq!(seen, revisions, "in order, each once");
     server.shutdown().await;
@@ -350,8 +308,7 @@ async fn ten_thousand_connections_are_served_at_once() {
     if let Ok(addr) = std::env::var(HOLD_AT) {
         return hold_connections(&addr).await;
     }
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(options(dir.path())).await.unwrap();
+    let (_dir, server) = ours::start().await;
     let resident = || {
         let status = std::fs::read_to_string("/proc/self/status").unwrap();
         let line = status.lines().find_map(|l| l.strip_prefix("VmRSS:")).unwrap();

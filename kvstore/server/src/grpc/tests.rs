@@ -4,12 +4,12 @@
 use super::leader::{self, LeaderLost};
 use super::{Services, Surroundings, router};
 use crate::direct::DirectLog;
+use crate::requests::{create, put, watcher};
 use crate::{Limits, Options, Server};
 use keelson_mvcc::Store;
 use keelson_proto::etcdserverpb as pb;
 use pb::kv_client::KvClient;
 use pb::watch_client::WatchClient;
-use pb::watch_request::RequestUnion;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -55,22 +55,12 @@ async fn without_a_leader_those_that_need_one_are_refused_and_their_streams_end(
     };
     let grpc = router(services, &around);
     let mut kv = KvClient::new(grpc.clone());
-    let put = || pb::PutRequest {
-        key: "k".into(),
-        ..Default::default()
-    };
+    let put = || put("k", "");
     kv.put(needs_leader(put(), true)).await.unwrap();
     let mut streams = Vec::new();
     for needed in [true, false] {
         let (requests, receiver) = mpsc::channel(1);
-        let create = pb::WatchCreateRequest {
-            key: "k".into(),
-            ..Default::default()
-        };
-        let create = pb::WatchRequest {
-            request_union: Some(RequestUnion::CreateRequest(create)),
-        };
-        requests.send(create).await.unwrap();
+        requests.send(create(watcher("k", ""))).await.unwrap();
         let request = needs_leader(ReceiverStream::new(receiver), needed);
         let mut answers = WatchClient::new(grpc.clone())
             .watch(request)

@@ -1,8 +1,9 @@
 //! Three members over real sockets: TCP, unix, TLS with certificates on both sides; and what does not belong on the port.
 #![allow(clippy::unwrap_used)]
 use super::{from_status, to_status};
+use crate::requests::{get, put};
 use crate::{Bootstrap, ListenAddr, Options, Peers, Server};
-use keelson_proto::etcdserverpb as pb;
+use futures::future::try_join_all;
 use keelson_proto::peer as peerpb;
 use keelson_raft::TransportError;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa, KeyPair};
@@ -18,14 +19,9 @@ use tokio::net::TcpStream;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-#[path = "../../tests/server/free/mod.rs"]
+#[allow(dead_code, reason = "the test programs use the rest")]
+#[path = "../../tests/common/free.rs"]
 mod free;
-
-fn free_ports(count: usize) -> Vec<SocketAddr> {
-    (0..count)
-        .map(|_| SocketAddr::from(([127, 0, 0, 1], free::port())))
-        .collect()
-}
 
 struct Place {
     url: String,
@@ -54,8 +50,7 @@ fn options(dir: &Path, name: &str, places: &BTreeMap<String, Place>, tls: Option
 
 async fn start(dir: &Path, places: &BTreeMap<String, Place>, tls: Option<&Tls>) -> Vec<Server> {
     let starting = places.keys().map(|name| Server::start(options(dir, name, places, tls)));
-    let started = futures::future::join_all(starting).await;
-    started.into_iter().map(Result::unwrap).collect()
+    try_join_all(starting).await.unwrap()
 }
 
 fn leader(servers: &[Server]) -> Option<usize> {
@@ -74,18 +69,9 @@ async fn wait(what: &str, until: impl Fn() -> bool) {
 async fn works(servers: &[Server]) {
     for (i, s) in servers.iter().enumerate() {
         let key = format!("k{i}");
-        let put = pb::PutRequest {
-            key: key.clone().into(),
-            value: vec![7; 100_000].into(),
-            ..Default::default()
-        };
-        s.kv().put(put).await.unwrap();
+        s.kv().put(put(&key, vec![7; 100_000])).await.unwrap();
         for reader in servers {
-            let range = pb::RangeRequest {
-                key: key.clone().into(),
-                ..Default::default()
-            };
-            let read = reader.kv().range(range).await;
+            let read = reader.kv().range(get(&key)).await;
             let view = |s: &Server| (s.core.name.clone(), s.core.log.leader(), s.core.log.applied_index());
             let views: Vec<_> = servers.iter().map(view).collect();
             assert_eq!(
@@ -99,14 +85,14 @@ async fn works(servers: &[Server]) {
 }
 
 fn tcp_places() -> BTreeMap<String, Place> {
-    let place = |(i, addr): (usize, SocketAddr)| {
-        let place = Place {
+    let place = || {
+        let addr = SocketAddr::from(([127, 0, 0, 1], free::port()));
+        Place {
             url: format!("http://{addr}"),
             listener: ListenAddr::Tcp(addr),
-        };
-        (format!("m{i}"), place)
+        }
     };
-    free_ports(3).into_iter().enumerate().map(place).collect()
+    (0..3).map(|i| (format!("m{i}"), place())).collect()
 }
 
 async fn stop(servers: Vec<Server>) {
@@ -163,11 +149,7 @@ async fn a_member_that_is_away_is_not_dialled_all_the_time() {
     let place = places.get_mut("m2").unwrap();
     place.url = format!("http://{}", away.local_addr().unwrap());
     let starting = ["m0", "m1"].map(|name| Server::start(options(dir.path(), name, &places, None)));
-    let servers: Vec<Server> = futures::future::join_all(starting)
-        .await
-        .into_iter()
-        .map(Result::unwrap)
-        .collect();
+    let servers = try_join_all(starting).await.unwrap();
     works(&servers).await;
     let mut dials = 0;
     let counting = async {
@@ -265,8 +247,7 @@ async fn a_member_that_nobody_can_call_is_reached_on_its_own_connections() {
         }
         Server::start(options)
     });
-    let started = futures::future::join_all(starting).await;
-    let servers: Vec<_> = started.into_iter().map(Result::unwrap).collect();
+    let servers = try_join_all(starting).await.unwrap();
     works(&servers).await;
     for _ in 0..3 {
         wait("nobody leads", || leader(&servers).is_some()).await;
@@ -296,11 +277,8 @@ async fn garbage_on_the_peer_port_harms_nobody() {
         socket.shutdown().await.unwrap();
         let mut answer = Vec::new();
         // Closed, one way or another.
-        drop(
-            tokio::time::timeout(PATIENCE, socket.read_to_end(&mut answer))
-                .await
-                .unwrap(),
-        );
+        let closed = tokio::time::timeout(PATIENCE, socket.read_to_end(&mut answer)).await;
+        drop(closed.unwrap());
     }
     // Well-formed, and for another cluster.
     let channel = tonic::transport::Endpoint::from_shared(format!("http://{addr}")).unwrap();
@@ -337,12 +315,8 @@ async fn the_pages_are_etcds() {
     assert_eq!(cluster, format!("{:x}", servers[0].core.cluster_id));
     let shown: serde_json::Value = serde_json::from_slice(&members.body).unwrap();
     assert_eq!(shown.as_array().unwrap().len(), 3);
-    assert!(
-        shown[0]["peerURLs"][0]
-            .as_str()
-            .unwrap()
-            .starts_with("http://127.0.0.1:")
-    );
+    let url = shown[0]["peerURLs"][0].as_str().unwrap();
+    assert!(url.starts_with("http://127.0.0.1:"));
     let version: serde_json::Value = serde_json::from_slice(&get("/version").await.unwrap().body).unwrap();
     assert_eq!(version["etcdserver"], crate::core::VERSION);
     assert!(get("/health").await.unwrap().status.is_success());

@@ -3,6 +3,7 @@
 
 use crate::direct::DirectLog;
 use crate::kv::{Kv, WatchResponses};
+use crate::requests::{self, compaction, leased, watcher};
 use crate::{Options, Server};
 use bytes::Bytes;
 use keelson_mvcc::Store;
@@ -55,15 +56,19 @@ impl Watch {
         }
     }
     async fn send(&self, union: RequestUnion) {
-        self.requests
-            .send(pb::WatchRequest {
-                request_union: Some(union),
-            })
-            .await
-            .unwrap();
+        let request_union = Some(union);
+        self.requests.send(pb::WatchRequest { request_union }).await.unwrap();
     }
     async fn create(&self, request: pb::WatchCreateRequest) {
         self.send(RequestUnion::CreateRequest(request)).await;
+    }
+    async fn ask_for_progress(&self) {
+        let request = pb::WatchProgressRequest {};
+        self.send(RequestUnion::ProgressRequest(request)).await;
+    }
+    async fn cancel(&self, watch_id: i64) {
+        let request = pb::WatchCancelRequest { watch_id };
+        self.send(RequestUnion::CancelRequest(request)).await;
     }
     async fn next(&mut self) -> pb::WatchResponse {
         tokio::time::timeout(BOUND, self.responses.recv())
@@ -103,37 +108,19 @@ impl Watch {
 
 fn prefix(start_revision: i64) -> pb::WatchCreateRequest {
     pb::WatchCreateRequest {
-        key: "k".into(),
-        range_end: "l".into(),
         start_revision,
-        ..Default::default()
+        ..watcher("k", "l")
     }
 }
 
-async fn put(f: &Fixture, key: &str, value: impl Into<Bytes>) -> i64 {
-    let request = pb::PutRequest {
-        key: key.to_owned().into(),
-        value: value.into(),
-        ..Default::default()
-    };
-    f.kv.put(request).await.unwrap().header.unwrap().revision
+async fn put(f: &Fixture, key: &str, value: impl AsRef<[u8]>) -> i64 {
+    let answer = f.kv.put(requests::put(key, value)).await.unwrap();
+    answer.header.unwrap().revision
 }
 
-async fn delete(f: &Fixture, key: &str) {
-    let request = pb::DeleteRangeRequest {
-        key: key.to_owned().into(),
-        ..Default::default()
-    };
-    f.kv.delete_range(request).await.unwrap();
-}
-
-async fn compact(f: &Fixture, revision: i64) {
-    f.kv.compact(pb::CompactionRequest {
-        revision,
-        physical: true,
-    })
-    .await
-    .unwrap();
+async fn delete(f: &Fixture, key: &str) -> i64 {
+    let answer = f.kv.delete_range(requests::delete(key, "", false)).await;
+    answer.unwrap().deleted
 }
 
 fn revision(response: &pb::WatchResponse) -> i64 {
@@ -167,34 +154,11 @@ async fn events_from_now_on_follow_created() {
 async fn ids_are_numbered_skipping_those_in_use() {
     let f = fixture();
     let mut watch = Watch::open(&f);
-    assert_eq!(
-        watch
-            .created(pb::WatchCreateRequest {
-                watch_id: 1,
-                ..prefix(0)
-            })
-            .await
-            .watch_id,
-        1
-    );
-    assert_eq!(watch.created(prefix(0)).await.watch_id, 0);
-    assert_eq!(watch.created(prefix(0)).await.watch_id, 2);
-    assert_eq!(
-        watch
-            .created(pb::WatchCreateRequest {
-                watch_id: -9,
-                ..prefix(0)
-            })
-            .await
-            .watch_id,
-        -9
-    );
-    let refused = watch
-        .created(pb::WatchCreateRequest {
-            watch_id: 2,
-            ..prefix(0)
-        })
-        .await;
+    let with_id = |watch_id| pb::WatchCreateRequest { watch_id, ..prefix(0) };
+    for (asked, given) in [(1, 1), (0, 0), (0, 2), (-9, -9)] {
+        assert_eq!(watch.created(with_id(asked)).await.watch_id, given);
+    }
+    let refused = watch.created(with_id(2)).await;
     assert_eq!((refused.canceled, refused.watch_id), (true, -1));
     assert_eq!(
         refused.cancel_reason,
@@ -206,12 +170,7 @@ async fn ids_are_numbered_skipping_those_in_use() {
 async fn impossible_watches_are_refused_in_etcds_words() {
     let f = fixture();
     let mut watch = Watch::open(&f);
-    let empty = pb::WatchCreateRequest {
-        key: "b".into(),
-        range_end: "b".into(),
-        ..Default::default()
-    };
-    let refused = watch.created(empty).await;
+    let refused = watch.created(watcher("b", "b")).await;
     assert_eq!((refused.canceled, refused.watch_id), (true, -1));
     assert_eq!(refused.cancel_reason, "mvcc: watcher range is empty");
     let refused = watch.created(prefix(-1)).await;
@@ -228,7 +187,7 @@ async fn a_compacted_start_is_cancelled_and_the_compacted_revision_itself_is_not
     put(&f, "k", "2").await;
     delete(&f, "k").await;
     put(&f, "k2", "3").await;
-    compact(&f, 4).await;
+    f.kv.compact(compaction(4)).await.unwrap();
     let mut watch = Watch::open(&f);
     let created = watch.created(prefix(3)).await;
     assert!(!created.canceled);
@@ -247,17 +206,13 @@ async fn a_future_start_waits_for_its_revision() {
     let f = fixture();
     let mut watch = Watch::open(&f);
     watch.created(prefix(4)).await;
-    watch
-        .send(RequestUnion::ProgressRequest(pb::WatchProgressRequest {}))
-        .await;
+    watch.ask_for_progress().await;
     watch.silence().await;
     for n in 2..=5 {
         assert_eq!(put(&f, "k", "v").await, n);
     }
     assert_eq!(watch.events(2).await, [(4, "k".to_owned()), (5, "k".to_owned())]);
-    watch
-        .send(RequestUnion::ProgressRequest(pb::WatchProgressRequest {}))
-        .await;
+    watch.ask_for_progress().await;
     let progress = watch.next().await;
     assert_eq!(
         (progress.watch_id, revision(&progress), progress.events.len()),
@@ -314,15 +269,11 @@ async fn a_slow_watcher_holds_up_nobody_and_loses_nothing() {
 async fn progress_comes_only_when_every_watcher_is_synced_and_after_the_events() {
     let f = fixture();
     let mut watch = Watch::open(&f);
-    watch
-        .send(RequestUnion::ProgressRequest(pb::WatchProgressRequest {}))
-        .await;
+    watch.ask_for_progress().await;
     watch.silence().await;
     watch.created(prefix(0)).await;
     put(&f, "k", "v").await;
-    watch
-        .send(RequestUnion::ProgressRequest(pb::WatchProgressRequest {}))
-        .await;
+    watch.ask_for_progress().await;
     assert_eq!(watch.events(1).await, [(2, "k".to_owned())]);
     assert_eq!(watch.next().await.watch_id, -1);
 }
@@ -341,13 +292,9 @@ async fn filters_and_cancellation() {
     delete(&f, "k").await;
     let only = watch.next().await;
     assert_eq!((revision(&only), only.events.len(), only.events[0].r#type), (3, 1, 1));
-    watch
-        .send(RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id: 55 }))
-        .await;
+    watch.cancel(55).await;
     watch.silence().await;
-    watch
-        .send(RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id: 0 }))
-        .await;
+    watch.cancel(0).await;
     let canceled = watch.next().await;
     assert_eq!(
         (canceled.canceled, canceled.watch_id, canceled.created),
@@ -370,25 +317,10 @@ async fn one_revision_is_one_answer_and_fragments_only_where_asked() {
         })
         .await;
     let value = Bytes::from(vec![b'x'; 200_000]);
-    let puts = |value: Bytes| {
-        (0..7)
-            .map(|n| pb::PutRequest {
-                key: format!("k{n}").into(),
-                value: value.clone(),
-                ..Default::default()
-            })
-            .map(|r| pb::RequestOp {
-                request: Some(pb::request_op::Request::RequestPut(r)),
-            })
-            .collect()
-    };
+    let write = |n| pb::request_op::Request::RequestPut(requests::put(&format!("k{n}"), &value));
     for _ in 0..2 {
-        f.kv.txn(pb::TxnRequest {
-            success: puts(value.clone()),
-            ..Default::default()
-        })
-        .await
-        .unwrap();
+        let txn = requests::txn(vec![], (0..7).map(write).collect(), vec![]);
+        f.kv.txn(txn).await.unwrap();
     }
     assert_eq!(whole.next().await.events.len(), 7);
     assert_eq!(whole.next().await.events.len(), 7);
@@ -408,12 +340,7 @@ async fn what_happened_before_comes_in_pieces_that_the_client_takes() {
     let message_bytes = f.server.core().limits.message_bytes();
     const PUTS: usize = 40;
     for n in 0..PUTS {
-        let request = pb::PutRequest {
-            key: format!("k{n:02}").into(),
-            value: vec![b'x'; 90_000].into(),
-            ..Default::default()
-        };
-        f.kv.put(request).await.unwrap();
+        put(&f, &format!("k{n:02}"), vec![b'x'; 90_000]).await;
     }
     let mut watch = Watch::open(&f);
     let request = pb::WatchCreateRequest {
@@ -439,12 +366,7 @@ async fn leases_expire_by_the_clock_and_keepalives_hold_them() {
     grant(1, 2).await.unwrap();
     grant(2, 3).await.unwrap();
     for (key, lease) in [("k2", 1), ("k1", 1), ("k3", 2)] {
-        let request = pb::PutRequest {
-            key: key.into(),
-            lease,
-            ..Default::default()
-        };
-        f.kv.put(request).await.unwrap();
+        f.kv.put(leased(key, "", lease)).await.unwrap();
     }
     let mut watch = Watch::open(&f);
     watch.created(prefix(0)).await;
@@ -485,21 +407,9 @@ async fn quiet_watchers_are_told_of_progress() {
 
 #[tokio::test]
 async fn a_full_store_raises_the_alarm_and_recovers() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = Store::open(&keelson_mvcc::Options {
-        path: dir.path().to_owned(),
-        cache_bytes: 1 << 20,
-    })
-    .unwrap();
-    let mut options = Options::new("test", dir.path());
-    options.limits.quota_bytes = 4 << 20;
-    let server = Server::assemble(&options, DirectLog::parts(store)).unwrap();
-    let kv = server.kv();
-    let big = || pb::PutRequest {
-        key: "big".into(),
-        value: vec![b'x'; 500_000].into(),
-        ..Default::default()
-    };
+    let f = fixture_with(|options| options.limits.quota_bytes = 4 << 20);
+    let kv = &f.kv;
+    let big = || requests::put("big", vec![b'x'; 500_000]);
     let mut refused = None;
     for _ in 0..20 {
         if let Err(status) = kv.put(big()).await {
@@ -510,17 +420,10 @@ async fn a_full_store_raises_the_alarm_and_recovers() {
     let refused = refused.unwrap();
     assert_eq!(refused.message(), "etcdserver: mvcc: database space exceeded");
     assert_eq!(kv.status().await.unwrap().errors, ["memberID:1 alarm:NOSPACE"]);
-    let small = pb::PutRequest {
-        key: "small".into(),
-        ..Default::default()
-    };
+    let small = requests::put("small", "");
     assert_eq!(kv.put(small).await.unwrap_err().code(), tonic::Code::ResourceExhausted);
-    let request = pb::DeleteRangeRequest {
-        key: "big".into(),
-        ..Default::default()
-    };
-    assert_eq!(kv.delete_range(request).await.unwrap().deleted, 1);
-    server.shutdown().await;
+    assert_eq!(delete(&f, "big").await, 1);
+    f.server.shutdown().await;
 }
 
 #[tokio::test]

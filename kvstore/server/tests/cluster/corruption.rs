@@ -11,8 +11,6 @@ use tonic::Code;
 
 const EVERY: Duration = Duration::from_millis(300);
 
-fn as_is(_: &mut keelson_kvstore::Options) {}
-
 fn initial(options: &mut keelson_kvstore::Options) {
     options.checks.initial = true;
 }
@@ -51,40 +49,26 @@ async fn damaged(tune: fn(&mut keelson_kvstore::Options)) -> (Cluster, usize, u6
     logged::listen();
     let mut cluster = Cluster::start(3, tune).await;
     for n in 0..5 {
-        cluster.members[0]
-            .kv()
-            .put(put(&format!("k{n}"), "right"))
-            .await
-            .unwrap();
+        cluster.members[0].put(&format!("k{n}"), "right").await;
     }
     let at = cluster.follower().await;
     let id = cluster.members[at].id().await;
     // A linearizable read there: it has applied everything.
-    cluster.members[at].kv().range(get("k4")).await.unwrap();
+    cluster.members[at].get("k4").await;
     let state = cluster.root.path().join(&cluster.members[at].place.name).join("state");
     cluster.members[at].stop().await;
     damage(&state, "k3", b"wrong");
     (cluster, at, id)
 }
 
-async fn value(member: &Member, key: &str) -> Vec<u8> {
-    let read = member.kv().range(get(key)).await.unwrap().into_inner();
-    read.kvs[0].value.to_vec()
-}
-
-async fn alarms(member: &Member) -> Vec<(u64, i32)> {
-    let answer = member.maintenance().alarm(pb::AlarmRequest::default()).await.unwrap();
-    let alarms = answer.into_inner().alarms.into_iter();
-    alarms.map(|a| (a.member_id, a.alarm)).collect()
-}
-
 /// The alarm is raised for that member and no other; writes end, and reads go on.
 async fn found(cluster: &Cluster, at: usize, id: u64) {
     let raised = eventually("the alarm is raised", || async {
-        let alarms = alarms(&cluster.members[0]).await;
+        let alarms = cluster.members[0].alarms().await;
         (!alarms.is_empty()).then_some(alarms)
     })
     .await;
+    let raised: Vec<_> = raised.iter().map(|a| (a.member_id, a.alarm)).collect();
     assert_eq!(raised, [(id, pb::AlarmType::Corrupt as i32)]);
     let corrupt = (Code::DataLoss, "etcdserver: corrupt cluster".to_owned());
     for (n, member) in cluster.members.iter().enumerate() {
@@ -93,16 +77,12 @@ async fn found(cluster: &Cluster, at: usize, id: u64) {
         })
         .await;
         assert_eq!((answer.code(), answer.message().to_owned()), corrupt);
-        let lease = pb::LeaseGrantRequest { id: 0, ttl: 60 };
-        assert_eq!(told(member.lease().lease_grant(lease).await), corrupt);
+        assert_eq!(told(member.grant(0, 60).await), corrupt);
         let expected: &[u8] = if n == at { b"wrong" } else { b"right" };
-        assert_eq!(value(member, "k3").await, expected);
+        assert_eq!(member.get("k3").await.kvs[0].value, expected);
         let shown = format!("memberID:{id} alarm:CORRUPT");
-        assert!(
-            member.status().await.errors.contains(&shown),
-            "{:?}",
-            member.status().await.errors
-        );
+        let errors = member.status().await.errors;
+        assert!(errors.contains(&shown), "{errors:?}");
     }
 }
 
@@ -141,8 +121,8 @@ async fn a_damaged_member_refuses_to_start_and_a_healthy_one_does_not() {
     );
     cluster.members[at].stop().await;
     cluster.restart(healthy).await;
-    assert_eq!(value(&cluster.members[healthy], "k3").await, b"right");
-    assert!(alarms(&cluster.members[healthy]).await.is_empty());
+    assert_eq!(cluster.members[healthy].get("k3").await.kvs[0].value, "right");
+    assert!(cluster.members[healthy].alarms().await.is_empty());
     cluster.stop().await;
 }
 
@@ -158,12 +138,8 @@ async fn from_time_to_time_the_leader_finds_who_differs() {
 async fn at_a_compaction_the_leader_finds_who_differs() {
     let (mut cluster, at, id) = damaged(at_compactions).await;
     cluster.restart(at).await;
-    let compact = |revision| pb::CompactionRequest {
-        revision,
-        physical: true,
-    };
     let leader = cluster.leader().await;
-    cluster.members[leader].kv().compact(compact(6)).await.unwrap();
+    cluster.members[leader].kv().compact(compaction(6)).await.unwrap();
     found(&cluster, at, id).await;
     let leader = cluster.members[leader].id().await;
     let mismatch = logged::lines("Detected compaction hash mismatch");
@@ -193,14 +169,11 @@ async fn members_with_the_same_data_pass_every_check() {
     logged::listen();
     let mut cluster = Cluster::start(3, all).await;
     for n in 0..8 {
-        cluster.members[0].kv().put(put("k", &n.to_string())).await.unwrap();
+        cluster.members[0].put("k", &n.to_string()).await;
     }
     let leader = cluster.leader().await;
     for revision in [3, 7] {
-        let compact = pb::CompactionRequest {
-            revision,
-            physical: true,
-        };
+        let compact = compaction(revision);
         cluster.members[leader].kv().compact(compact).await.unwrap();
     }
     eventually("the whole cluster is checked at its last compaction", || async {
@@ -212,6 +185,6 @@ async fn members_with_the_same_data_pass_every_check() {
     let away = cluster.follower().await;
     cluster.members[away].stop().await;
     cluster.restart(away).await;
-    assert!(alarms(&cluster.members[away]).await.is_empty());
+    assert!(cluster.members[away].alarms().await.is_empty());
     cluster.stop().await;
 }

@@ -7,8 +7,6 @@ use pb::downgrade_request::DowngradeAction;
 use pb::maintenance_client::MaintenanceClient;
 use tonic::transport::Channel;
 
-fn as_is(_: &mut keelson_kvstore::Options) {}
-
 async fn status(channel: &Channel) -> pb::StatusResponse {
     let mut client = MaintenanceClient::new(channel.clone());
     client.status(pb::StatusRequest {}).await.unwrap().into_inner()

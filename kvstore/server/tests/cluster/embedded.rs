@@ -1,9 +1,8 @@
 //! Members that their embedder manages.
 
-use crate::fixture::{eventually, free_url};
+use crate::fixture::{eventually, free, get, put};
 use keelson_kvstore::membership::{Change, prepare_join};
 use keelson_kvstore::{ListenAddr, Options, Peers, Server, archive};
-use keelson_proto::etcdserverpb as pb;
 
 fn peers(url: &str) -> Peers {
     Peers {
@@ -17,7 +16,7 @@ async fn a_running_member_is_joined_by_a_learner_that_serves_and_can_be_recovere
     let dir = tempfile::tempdir().unwrap();
     let options = |name: &str| Options::new(name, dir.path().join(name));
     let first = Server::start(options("first")).await.unwrap();
-    let (members, peer_url) = (first.membership(), free_url());
+    let (members, peer_url) = (first.membership(), free::url());
     first.listen_for_peers(&peers(&peer_url)).await.unwrap();
     let alone = members.view().unwrap();
     let id = alone.member_id;
@@ -26,7 +25,7 @@ async fn a_running_member_is_joined_by_a_learner_that_serves_and_can_be_recovere
         .await
         .unwrap();
 
-    let (mut joining, peer_url) = (options("second"), free_url());
+    let (mut joining, peer_url) = (options("second"), free::url());
     joining.peers = peers(&peer_url);
     let id = prepare_join(&joining.data_dir, alone.cluster_id).unwrap();
     let add = Change::AddLearner {
@@ -42,22 +41,11 @@ async fn a_running_member_is_joined_by_a_learner_that_serves_and_can_be_recovere
     .await;
     let second = Server::start(joining).await.unwrap();
 
-    let put = pb::PutRequest {
-        key: "k".into(),
-        ..Default::default()
-    };
-    let get = pb::RangeRequest {
-        key: "k".into(),
-        ..Default::default()
-    };
     eventually("the learner writes", || async {
-        second.kv().put(put.clone()).await.ok()
+        second.kv().put(put("k", "")).await.ok()
     })
     .await;
-    let before = eventually("the learner reads", || async {
-        second.kv().range(get.clone()).await.ok()
-    })
-    .await;
+    let before = eventually("the learner reads", || async { second.kv().range(get("k")).await.ok() }).await;
     assert_eq!(before.count, 1);
     first.shutdown().await;
     second.shutdown().await;
@@ -66,7 +54,7 @@ async fn a_running_member_is_joined_by_a_learner_that_serves_and_can_be_recovere
         .await
         .unwrap();
     let new = Server::start(options("new")).await.unwrap();
-    let after = new.kv().range(get).await.unwrap();
+    let after = new.kv().range(get("k")).await.unwrap();
     let header = after.header.unwrap();
     assert_eq!((after.count, header.cluster_id), (1, 77));
     assert!(header.revision >= before.header.unwrap().revision + 1000);

@@ -1,8 +1,7 @@
 //! Starting, stopping and asking members.
 
-#[path = "../server/free/mod.rs"]
-mod free;
-
+pub use crate::common::requests::{compaction, get, put};
+pub use crate::common::{free, ours};
 use keelson_kvstore::{Bootstrap, ListenAddr, Options, Server};
 use keelson_proto::etcdserverpb as pb;
 use pb::cluster_client::ClusterClient;
@@ -32,9 +31,8 @@ pub async fn eventually<T, F: Future<Output = Option<T>>>(what: &str, mut look: 
     }
 }
 
-pub fn free_url() -> String {
-    format!("http://127.0.0.1:{}", free::port())
-}
+/// Leaves what members are started with as it is.
+pub fn as_is(_: &mut Options) {}
 
 /// What a member is started with.
 pub struct Place {
@@ -73,6 +71,24 @@ impl Member {
     }
     pub fn channel(&self) -> Channel {
         self.channel.clone().unwrap()
+    }
+    pub async fn put(&self, key: &str, value: &str) -> pb::PutResponse {
+        self.kv().put(put(key, value)).await.unwrap().into_inner()
+    }
+    pub async fn get(&self, key: &str) -> pb::RangeResponse {
+        self.kv().range(get(key)).await.unwrap().into_inner()
+    }
+    pub async fn grant(&self, id: i64, ttl: i64) -> Result<pb::LeaseGrantResponse, Status> {
+        let granted = self.lease().lease_grant(pb::LeaseGrantRequest { id, ttl }).await?;
+        Ok(granted.into_inner())
+    }
+    pub async fn remove(&self, id: u64) -> Result<pb::MemberRemoveResponse, Status> {
+        let removed = self.cluster().member_remove(pb::MemberRemoveRequest { id }).await?;
+        Ok(removed.into_inner())
+    }
+    pub async fn alarms(&self) -> Vec<pb::AlarmMember> {
+        let answer = self.maintenance().alarm(pb::AlarmRequest::default()).await.unwrap();
+        answer.into_inner().alarms
     }
     pub async fn status(&self) -> pb::StatusResponse {
         self.maintenance()
@@ -119,7 +135,7 @@ impl Cluster {
     pub async fn start(size: usize, tune: fn(&mut Options)) -> Cluster {
         let root = tempfile::tempdir().unwrap();
         let names: Vec<String> = (0..size).map(|n| format!("m{n}")).collect();
-        let listed: BTreeMap<_, _> = names.iter().map(|name| (name.clone(), vec![free_url()])).collect();
+        let listed: BTreeMap<_, _> = names.iter().map(|name| (name.clone(), vec![free::url()])).collect();
         let mut cluster = Cluster {
             members: Vec::new(),
             root,
@@ -168,8 +184,7 @@ impl Cluster {
                 return Err(error);
             }
         };
-        let url = format!("http://{}", server.client_addr().unwrap());
-        let channel = Channel::from_shared(url).unwrap().connect().await.unwrap();
+        let channel = ours::connect(&server).await;
         Ok(Member {
             place,
             server: Some(server),
@@ -191,7 +206,7 @@ impl Cluster {
 
     /// Names a place for one more member.
     pub fn invite(&mut self, name: &str) -> String {
-        let url = free_url();
+        let url = free::url();
         self.listed.insert(name.to_owned(), vec![url.clone()]);
         url
     }
@@ -233,21 +248,6 @@ impl Cluster {
 
     pub async fn stop(mut self) {
         futures::future::join_all(self.members.iter_mut().map(Member::stop)).await;
-    }
-}
-
-pub fn put(key: &str, value: &str) -> pb::PutRequest {
-    pb::PutRequest {
-        key: key.to_owned().into(),
-        value: value.to_owned().into(),
-        ..Default::default()
-    }
-}
-
-pub fn get(key: &str) -> pb::RangeRequest {
-    pb::RangeRequest {
-        key: key.to_owned().into(),
-        ..Default::default()
     }
 }
 

@@ -1,22 +1,21 @@
 //! What three members make of writes, reads and leadership.
 
+use crate::common::requests::{create, range, serializable, watcher};
 use crate::fixture::*;
 use crate::logged;
 use keelson_proto::etcdserverpb as pb;
 use std::time::{Duration, Instant};
 use tonic::{Code, Request};
 
-fn as_is(_: &mut keelson_kvstore::Options) {}
-
 #[tokio::test]
 async fn what_one_member_is_told_every_member_knows() {
     let cluster = Cluster::start(3, as_is).await;
     for (n, member) in cluster.members.iter().enumerate() {
-        let answer = member.kv().put(put(&format!("k{n}"), "v")).await.unwrap().into_inner();
+        let answer = member.put(&format!("k{n}"), "v").await;
         let header = answer.header.unwrap();
         assert_eq!(header.member_id, member.id().await);
         for other in &cluster.members {
-            let read = other.kv().range(get(&format!("k{n}"))).await.unwrap().into_inner();
+            let read = other.get(&format!("k{n}")).await;
             assert_eq!(read.count, 1);
             assert!(read.header.unwrap().revision >= header.revision);
         }
@@ -68,8 +67,7 @@ async fn a_leader_moves_and_a_stopping_one_hands_over() {
     let third = 3 - leader - follower;
     let waiting = cluster.members[third].id().await;
     eventually("the members have greeted each other", || async {
-        let request = pb::MemberRemoveRequest { id: 1 };
-        let answer = cluster.members[leader].cluster().member_remove(request).await;
+        let answer = cluster.members[leader].remove(1).await;
         assert_ne!(waiting, 0);
         (answer.unwrap_err().code() == Code::NotFound).then_some(())
     })
@@ -85,10 +83,9 @@ async fn a_leader_moves_and_a_stopping_one_hands_over() {
         term + 1,
         "nobody had to notice that the leader was gone"
     );
-    cluster.members[next].kv().put(put("after", "v")).await.unwrap();
+    cluster.members[next].put("after", "v").await;
     cluster.restart(follower).await;
-    let read = cluster.members[follower].kv().range(get("after")).await.unwrap();
-    assert_eq!(read.into_inner().count, 1);
+    assert_eq!(cluster.members[follower].get("after").await.count, 1);
     cluster.stop().await;
 }
 
@@ -99,14 +96,7 @@ async fn without_a_leader_who_wants_one_is_told_at_once() {
     let lonely = cluster.follower().await;
     let third = 3 - leader - lonely;
     let (sender, requests) = tokio::sync::mpsc::channel(4);
-    let create = pb::WatchCreateRequest {
-        key: "k".into(),
-        ..Default::default()
-    };
-    let create = pb::WatchRequest {
-        request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)),
-    };
-    sender.send(create).await.unwrap();
+    sender.send(create(watcher("k", ""))).await.unwrap();
     let mut request = Request::new(tokio_stream::wrappers::ReceiverStream::new(requests));
     request.metadata_mut().insert("hasleader", "true".parse().unwrap());
     let channel = cluster.members[lonely].channel();
@@ -129,11 +119,7 @@ async fn without_a_leader_who_wants_one_is_told_at_once() {
     request.metadata_mut().insert("hasleader", "true".parse().unwrap());
     assert_eq!(told(member.kv().put(request).await), no_leader);
     assert_eq!(member.status().await.errors, ["etcdserver: no leader"]);
-    let serializable = pb::RangeRequest {
-        serializable: true,
-        ..get("k")
-    };
-    member.kv().range(serializable).await.unwrap();
+    member.kv().range(serializable("k")).await.unwrap();
     // The open stream is given more time, and then ends too.
     assert_eq!(told(watch.message().await), no_leader);
     cluster.stop().await;
@@ -148,12 +134,8 @@ fn slow(options: &mut keelson_kvstore::Options) {
 async fn what_took_long_is_told_in_etcds_fields() {
     logged::listen();
     let cluster = Cluster::start(1, slow).await;
-    cluster.members[0].kv().put(put("slowly", "secret")).await.unwrap();
-    let all = pb::RangeRequest {
-        range_end: "t".into(),
-        ..get("slowly")
-    };
-    cluster.members[0].kv().range(all).await.unwrap();
+    cluster.members[0].put("slowly", "secret").await;
+    cluster.members[0].kv().range(range("slowly", "t")).await.unwrap();
     cluster.members[0].members().await;
     let shown = |text: &str, fields: &[&str]| {
         let lines = logged::lines(text);

@@ -1,11 +1,10 @@
 //! Leases are the leader's, whoever is asked.
 
+use crate::common::requests::{leased, serializable};
 use crate::fixture::*;
 use keelson_proto::etcdserverpb as pb;
 use std::time::{Duration, Instant};
 use tokio_stream::wrappers::ReceiverStream;
-
-fn as_is(_: &mut keelson_kvstore::Options) {}
 
 async fn keep_alive(member: &Member, id: i64) -> pb::LeaseKeepAliveResponse {
     let (sender, requests) = tokio::sync::mpsc::channel(1);
@@ -28,8 +27,7 @@ async fn remaining(member: &Member, id: i64) -> i64 {
 async fn leases_are_granted_renewed_and_asked_for_on_any_member() {
     let cluster = Cluster::start(3, as_is).await;
     for (n, member) in (1..).zip(&cluster.members) {
-        let request = pb::LeaseGrantRequest { id: n, ttl: 60 };
-        assert_eq!(member.lease().lease_grant(request).await.unwrap().into_inner().ttl, 60);
+        assert_eq!(member.grant(n, 60).await.unwrap().ttl, 60);
         for other in &cluster.members {
             assert_eq!(keep_alive(other, n).await.ttl, 60);
             assert!((58..=61).contains(&remaining(other, n).await));
@@ -37,13 +35,7 @@ async fn leases_are_granted_renewed_and_asked_for_on_any_member() {
             assert_eq!(remaining(other, 99).await, -1);
         }
     }
-    let short = pb::LeaseGrantRequest { id: 7, ttl: 0 };
-    let granted = cluster.members[0]
-        .lease()
-        .lease_grant(short)
-        .await
-        .unwrap()
-        .into_inner();
+    let granted = cluster.members[0].grant(7, 0).await.unwrap();
     assert_eq!(granted.ttl, 2);
     cluster.stop().await;
 }
@@ -53,18 +45,13 @@ async fn a_new_leader_gives_leases_their_time_again_and_ends_them() {
     let mut cluster = Cluster::start(3, as_is).await;
     let leader = cluster.leader().await;
     let survivor = cluster.follower().await;
-    let grant = |id, ttl| pb::LeaseGrantRequest { id, ttl };
-    cluster.members[leader].lease().lease_grant(grant(1, 5)).await.unwrap();
+    cluster.members[leader].grant(1, 5).await.unwrap();
+    cluster.members[leader].grant(2, 100).await.unwrap();
     cluster.members[leader]
-        .lease()
-        .lease_grant(grant(2, 100))
+        .kv()
+        .put(leased("on-lease", "v", 1))
         .await
         .unwrap();
-    let attached = pb::PutRequest {
-        lease: 1,
-        ..put("on-lease", "v")
-    };
-    cluster.members[leader].kv().put(attached).await.unwrap();
     eventually("some of the long lease is gone", || async {
         (remaining(&cluster.members[survivor], 2).await <= 98).then_some(())
     })
@@ -74,8 +61,7 @@ async fn a_new_leader_gives_leases_their_time_again_and_ends_them() {
     let again = Instant::now();
     assert!(remaining(&cluster.members[survivor], 2).await >= 99);
     eventually("the short lease ends", || async {
-        let read = cluster.members[survivor].kv().range(get("on-lease")).await.unwrap();
-        (read.into_inner().count == 0).then_some(())
+        (cluster.members[survivor].get("on-lease").await.count == 0).then_some(())
     })
     .await;
     assert!(
@@ -92,14 +78,13 @@ async fn a_lease_that_is_kept_alive_outlives_its_leader_and_ends_when_left_alone
     let mut cluster = Cluster::start(3, as_is).await;
     let leader = cluster.leader().await;
     let (keeper, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    let grant = pb::LeaseGrantRequest { id: 1, ttl: TTL };
-    cluster.members[keeper].lease().lease_grant(grant).await.unwrap();
-    let attached = pb::PutRequest {
-        lease: 1,
-        ..put("on-lease", "v")
-    };
-    cluster.members[keeper].kv().put(attached).await.unwrap();
-    cluster.members[other].kv().range(get("on-lease")).await.unwrap();
+    cluster.members[keeper].grant(1, TTL).await.unwrap();
+    cluster.members[keeper]
+        .kv()
+        .put(leased("on-lease", "v", 1))
+        .await
+        .unwrap();
+    cluster.members[other].get("on-lease").await;
     let begun = Instant::now();
     let whole = Duration::from_secs(TTL as u64);
     let mut last_renewal = begun;
@@ -123,10 +108,7 @@ async fn a_lease_that_is_kept_alive_outlives_its_leader_and_ends_when_left_alone
             assert!((1..=TTL + 1).contains(&left), "{left} s are left");
         }
         for member in [keeper, other] {
-            let serializable = pb::RangeRequest {
-                serializable: true,
-                ..get("on-lease")
-            };
+            let serializable = serializable("on-lease");
             let read = cluster.members[member].kv().range(serializable).await.unwrap();
             assert_eq!(read.into_inner().count, 1, "{:?} after the grant", begun.elapsed());
         }
@@ -134,8 +116,7 @@ async fn a_lease_that_is_kept_alive_outlives_its_leader_and_ends_when_left_alone
     }
     assert!(last_renewal.elapsed() < whole, "a new leader renews");
     eventually("the lease ends", || async {
-        let read = cluster.members[other].kv().range(get("on-lease")).await.unwrap();
-        (read.into_inner().count == 0).then_some(())
+        (cluster.members[other].get("on-lease").await.count == 0).then_some(())
     })
     .await;
     let lived = last_renewal.elapsed();
@@ -156,8 +137,7 @@ async fn what_is_left_of_a_lease_is_known_to_the_next_leader_if_it_was_written_d
     .await;
     let leader = cluster.leader().await;
     let survivor = cluster.follower().await;
-    let grant = pb::LeaseGrantRequest { id: 1, ttl: 60 };
-    cluster.members[leader].lease().lease_grant(grant).await.unwrap();
+    cluster.members[leader].grant(1, 60).await.unwrap();
     let before = eventually("some of it is gone", || async {
         let left = remaining(&cluster.members[survivor], 1).await;
         (left <= 56).then_some(left)

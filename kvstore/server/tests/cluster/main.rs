@@ -1,6 +1,8 @@
 //! Clusters of several whole members in this process, over real ports, driven by gRPC stubs.
 #![allow(clippy::unwrap_used)]
 
+#[path = "../common/mod.rs"]
+mod common;
 mod corruption;
 mod downgrade;
 mod embedded;

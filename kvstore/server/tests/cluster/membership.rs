@@ -1,11 +1,10 @@
 //! Members come, are promoted, change their place, and go.
 
+use crate::common::requests::serializable;
 use crate::fixture::*;
 use keelson_proto::etcdserverpb as pb;
 use std::time::{Duration, Instant};
 use tonic::Code;
-
-fn as_is(_: &mut keelson_kvstore::Options) {}
 
 fn add(url: &str, is_learner: bool) -> pb::MemberAddRequest {
     pb::MemberAddRequest {
@@ -17,7 +16,7 @@ fn add(url: &str, is_learner: bool) -> pb::MemberAddRequest {
 #[tokio::test]
 async fn a_single_member_grows_to_three_by_way_of_learners() {
     let mut cluster = Cluster::start(1, as_is).await;
-    cluster.members[0].kv().put(put("k", "v")).await.unwrap();
+    cluster.members[0].put("k", "v").await;
     for name in ["l1", "l2"] {
         let url = cluster.invite(name);
         let member = eventually("a learner may be added", || async {
@@ -43,12 +42,8 @@ async fn a_single_member_grows_to_three_by_way_of_learners() {
         let not_here = "etcdserver: rpc not supported for learner";
         assert_eq!(refused, (Code::FailedPrecondition, not_here.to_owned()));
         assert_eq!(told(learner.kv().range(get("k")).await).1, not_here);
-        let serializable = pb::RangeRequest {
-            serializable: true,
-            ..get("k")
-        };
         eventually("the learner has caught up", || async {
-            let read = learner.kv().range(serializable.clone()).await.unwrap();
+            let read = learner.kv().range(serializable("k")).await.unwrap();
             (read.into_inner().count == 1).then_some(())
         })
         .await;
@@ -84,24 +79,15 @@ async fn changes_are_judged_as_etcd_judges_them() {
     // Everybody has only just come, and reports to be healthy.
     let healthy = Instant::now();
     let bad = told(client.member_add(add("127.0.0.1:1", false)).await);
-    assert_eq!(
-        bad,
-        (
-            Code::InvalidArgument,
-            "etcdserver: given member URLs are invalid".to_owned()
-        )
-    );
+    let invalid = "etcdserver: given member URLs are invalid";
+    assert_eq!(bad, (Code::InvalidArgument, invalid.to_owned()));
     let unknown = told(client.member_remove(pb::MemberRemoveRequest { id: 1 }).await);
     assert_eq!(unknown, (Code::NotFound, "etcdserver: member not found".to_owned()));
     let unknown = told(client.member_promote(pb::MemberPromoteRequest { id: 1 }).await);
     assert_eq!(unknown.1, "etcdserver: member not found");
     let taken = eventually("the members are healthy", || async {
-        let refused = told(
-            cluster.members[follower]
-                .cluster()
-                .member_add(add(&url(0), false))
-                .await,
-        );
+        let again = add(&url(0), false);
+        let refused = told(cluster.members[follower].cluster().member_add(again).await);
         (refused.0 != Code::Unavailable).then_some(refused)
     })
     .await;
@@ -136,15 +122,13 @@ async fn changes_are_judged_as_etcd_judges_them() {
         (refused == unhealthy).then_some(())
     })
     .await;
-    let request = pb::MemberRemoveRequest { id: left_id };
-    let refused = told(cluster.members[follower].cluster().member_remove(request).await);
+    let refused = told(cluster.members[follower].remove(left_id).await);
     assert_eq!(refused, unhealthy);
     // A new leader takes everybody for present until it has missed them.
     let removed = eventually("the one that is gone is removed", || async {
-        let request = pb::MemberRemoveRequest { id: gone_id };
-        let answer = cluster.members[follower].cluster().member_remove(request).await;
+        let answer = cluster.members[follower].remove(gone_id).await;
         match answer {
-            Ok(removed) => Some(removed.into_inner()),
+            Ok(removed) => Some(removed),
             Err(refused) => {
                 assert_eq!(told::<()>(Err(refused)), unhealthy);
                 None
@@ -167,8 +151,7 @@ async fn a_leader_that_is_removed_hands_over_and_ends() {
     let follower = cluster.follower().await;
     let id = cluster.members[leader].id().await;
     eventually("the leader may be removed", || async {
-        let request = pb::MemberRemoveRequest { id };
-        cluster.members[follower].cluster().member_remove(request).await.ok()
+        cluster.members[follower].remove(id).await.ok()
     })
     .await;
     let ended = cluster.members[leader].server.as_ref().unwrap().failed();
@@ -179,7 +162,7 @@ async fn a_leader_that_is_removed_hands_over_and_ends() {
     );
     cluster.members[leader].stop().await;
     let next = cluster.leader().await;
-    cluster.members[next].kv().put(put("k", "v")).await.unwrap();
+    cluster.members[next].put("k", "v").await;
     assert_eq!(cluster.members[next].members().await.len(), 2);
     cluster.stop().await;
 }

@@ -1,5 +1,6 @@
 //! How much of the log is kept, and what becomes of a member that needs more.
 
+use crate::common::requests::range;
 use crate::fixture::*;
 use crate::logged;
 
@@ -17,16 +18,12 @@ async fn a_small_snapshot_count_cuts_the_log_and_one_that_was_away_gets_a_snapsh
     cluster.members[away].stop().await;
     for n in 0..300 {
         let key = format!("k{n}");
-        cluster.members[leader].kv().put(put(&key, "v")).await.unwrap();
+        cluster.members[leader].put(&key, "v").await;
     }
     assert_eq!(logged::lines("installed a snapshot").len(), 0);
     cluster.restart(away).await;
     eventually("the member has everything", || async {
-        let all = keelson_proto::etcdserverpb::RangeRequest {
-            range_end: "l".into(),
-            ..get("k")
-        };
-        let read = cluster.members[away].kv().range(all).await.ok()?;
+        let read = cluster.members[away].kv().range(range("k", "l")).await.ok()?;
         (read.into_inner().count == 300).then_some(())
     })
     .await;

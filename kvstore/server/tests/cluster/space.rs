@@ -1,5 +1,6 @@
 //! A store that is full, and a downgrade, on three members.
 
+use crate::common::requests::delete;
 use crate::fixture::*;
 use keelson_proto::etcdserverpb as pb;
 use pb::alarm_request::AlarmAction;
@@ -7,11 +8,6 @@ use tonic::Code;
 
 fn small(options: &mut keelson_kvstore::Options) {
     options.limits.quota_bytes = 8 << 20;
-}
-
-async fn alarms(member: &Member) -> Vec<pb::AlarmMember> {
-    let answer = member.maintenance().alarm(pb::AlarmRequest::default()).await.unwrap();
-    answer.into_inner().alarms
 }
 
 #[tokio::test]
@@ -37,23 +33,16 @@ async fn a_full_store_refuses_writes_everywhere_until_there_is_room_and_the_alar
             (member.kv().put(put("small", "v")).await.err()?.code() == Code::ResourceExhausted).then_some(())
         })
         .await;
-        let raised = alarms(member).await;
+        let raised = member.alarms().await;
         assert!(raised.iter().any(|a| a.member_id == first), "{raised:?}");
         assert!(raised.iter().all(|a| a.alarm == pb::AlarmType::Nospace as i32));
-        let lease = pb::LeaseGrantRequest { id: 0, ttl: 60 };
-        assert_eq!(told(member.lease().lease_grant(lease).await), full);
-        assert!(member.kv().range(get("k")).await.unwrap().into_inner().count == 1);
+        assert_eq!(told(member.grant(0, 60).await), full);
+        assert!(member.get("k").await.count == 1);
     }
     // What makes room is not refused.
-    let delete = pb::DeleteRangeRequest {
-        key: "k".into(),
-        ..Default::default()
-    };
+    let delete = delete("k", "", false);
     let deleted = cluster.members[1].kv().delete_range(delete).await.unwrap().into_inner();
-    let compact = pb::CompactionRequest {
-        revision: deleted.header.unwrap().revision,
-        physical: true,
-    };
+    let compact = compaction(deleted.header.unwrap().revision);
     cluster.members[2].kv().compact(compact).await.unwrap();
     for member in &cluster.members {
         eventually("the room is given back", || async {
@@ -62,7 +51,7 @@ async fn a_full_store_refuses_writes_everywhere_until_there_is_room_and_the_alar
         })
         .await;
     }
-    for raised in alarms(&cluster.members[1]).await {
+    for raised in cluster.members[1].alarms().await {
         let disarm = pb::AlarmRequest {
             action: AlarmAction::Deactivate as i32,
             member_id: raised.member_id,
@@ -81,7 +70,7 @@ async fn a_full_store_refuses_writes_everywhere_until_there_is_room_and_the_alar
             member.kv().put(put("small", "v")).await.ok()
         })
         .await;
-        assert_eq!(alarms(member).await, []);
+        assert_eq!(member.alarms().await, []);
     }
     cluster.stop().await;
 }

@@ -8,8 +8,6 @@ use pb::cluster_client::ClusterClient;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-fn as_is(_: &mut Options) {}
-
 fn alone(dir: &Path, peer_url: &str, bootstrap: Bootstrap) -> Options {
     let addr = peer_url.strip_prefix("http://").unwrap().parse().unwrap();
     let mut options = Options::new("a", dir).serve_at("127.0.0.1:0".parse().unwrap(), None);
@@ -26,25 +24,17 @@ fn new(peer_url: &str, token: &str) -> Bootstrap {
     }
 }
 
-async fn refused(options: Options) -> String {
-    match Server::start(options).await {
-        Ok(_) => panic!("it started"),
-        Err(error) => error.to_string(),
-    }
-}
-
 #[tokio::test]
 async fn a_first_start_that_finds_its_port_taken_decides_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let holder = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = format!("http://{}", holder.local_addr().unwrap());
-    let error = refused(alone(dir.path(), &taken, new(&taken, "one"))).await;
+    let error = ours::refusal(alone(dir.path(), &taken, new(&taken, "one"))).await;
     assert!(error.contains("in use"), "{error}");
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
-    let url = free_url();
+    let url = free::url();
     let server = Server::start(alone(dir.path(), &url, new(&url, "two"))).await.unwrap();
-    let at = format!("http://{}", server.client_addr().unwrap());
-    let mut cluster = ClusterClient::connect(at).await.unwrap();
+    let mut cluster = ClusterClient::new(ours::connect(&server).await);
     let members = cluster.member_list(pb::MemberListRequest::default()).await.unwrap();
     assert_eq!(members.into_inner().members[0].peer_ur_ls, [url]);
     server.shutdown().await;
@@ -67,26 +57,25 @@ async fn the_log_can_live_elsewhere() {
     assert_eq!(server.kv().range(get("k")).await.unwrap().count, 1);
     server.shutdown().await;
     // Without it there is a state and no log: that is not a member to start.
-    let error = refused(Options::new("a", data.path())).await;
+    let error = ours::refusal(Options::new("a", data.path())).await;
     assert!(error.contains("the log was lost"), "{error}");
 }
 
 #[tokio::test]
 async fn a_member_of_three_becomes_a_cluster_of_its_own() {
     let mut cluster = Cluster::start(3, as_is).await;
-    cluster.members[0].kv().put(put("k", "v")).await.unwrap();
-    let lease = pb::LeaseGrantRequest { id: 5, ttl: 600 };
-    cluster.members[0].lease().lease_grant(lease).await.unwrap();
+    cluster.members[0].put("k", "v").await;
+    cluster.members[0].grant(5, 600).await.unwrap();
     for member in &cluster.members {
-        member.kv().range(get("k")).await.unwrap();
+        member.get("k").await;
     }
     futures::future::join_all(cluster.members.iter_mut().map(Member::stop)).await;
     cluster.tune = |options| options.force_new_cluster = true;
     cluster.restart(1).await;
     let forced = &cluster.members[1];
     assert_eq!(forced.members().await.len(), 1);
-    assert_eq!(forced.kv().range(get("k")).await.unwrap().into_inner().count, 1);
-    forced.kv().put(put("k", "w")).await.unwrap();
+    assert_eq!(forced.get("k").await.count, 1);
+    forced.put("k", "w").await;
     let leases = forced.lease().lease_leases(pb::LeaseLeasesRequest {}).await.unwrap();
     assert_eq!(leases.into_inner().leases.len(), 1);
     // And it stays one, also without the option; others can be added to it.
@@ -94,10 +83,7 @@ async fn a_member_of_three_becomes_a_cluster_of_its_own() {
     cluster.tune = as_is;
     cluster.restart(1).await;
     assert_eq!(cluster.members[1].members().await.len(), 1);
-    assert_eq!(
-        cluster.members[1].kv().range(get("k")).await.unwrap().into_inner().kvs[0].value,
-        "w"
-    );
+    assert_eq!(cluster.members[1].get("k").await.kvs[0].value, "w");
     cluster.stop().await;
 }
 
@@ -109,8 +95,7 @@ async fn a_member_that_was_removed_while_away_ends_and_disturbs_nobody() {
     let id = cluster.members[away].id().await;
     cluster.members[away].stop().await;
     eventually("the member may be removed", || async {
-        let request = pb::MemberRemoveRequest { id };
-        cluster.members[leader].cluster().member_remove(request).await.ok()
+        cluster.members[leader].remove(id).await.ok()
     })
     .await;
     let term = cluster.members[leader].status().await.raft_term;
@@ -127,7 +112,7 @@ async fn a_member_that_was_removed_while_away_ends_and_disturbs_nobody() {
         reason.contains("the member has been permanently removed from the cluster"),
         "{reason}"
     );
-    cluster.members[leader].kv().put(put("k", "v")).await.unwrap();
+    cluster.members[leader].put("k", "v").await;
     let status = cluster.members[leader].status().await;
     assert_eq!(
         (status.raft_term, status.leader),
@@ -139,7 +124,7 @@ async fn a_member_that_was_removed_while_away_ends_and_disturbs_nobody() {
 #[tokio::test]
 async fn nobody_joins_a_real_etcd() {
     let etcds = Etcds::start(1).await;
-    let (dir, own) = (tempfile::tempdir().unwrap(), free_url());
+    let (dir, own) = (tempfile::tempdir().unwrap(), free::url());
     let added = pb::MemberAddRequest {
         peer_ur_ls: vec![own.clone()],
         is_learner: true,
@@ -149,7 +134,7 @@ async fn nobody_joins_a_real_etcd() {
         .await
         .unwrap();
     let members = BTreeMap::from([
-        ("e0".to_owned(), vec![etcds.peer_urls[0].clone()]),
+        ("e0".to_owned(), vec![etcds.members[0].peer_url.clone()]),
         ("a".to_owned(), vec![own.clone()]),
     ]);
     for bootstrap in [
@@ -162,7 +147,7 @@ async fn nobody_joins_a_real_etcd() {
             token: "t".to_owned(),
         },
     ] {
-        let error = refused(alone(dir.path(), &own, bootstrap)).await;
+        let error = ours::refusal(alone(dir.path(), &own, bootstrap)).await;
         assert!(error.contains("do not speak keelson.peer.v1"), "{error}");
     }
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);

@@ -1,33 +1,29 @@
 //! Authentication over the socket: tokens, certificates, watches, and what whoever embeds a member may do.
 
+use crate::certificates::Certificates;
+use crate::common::ours::{self, connect};
+use crate::common::requests::{create, get, watcher};
 use crate::keys;
 
 use keelson_kvstore::{Options, Server, TokenKind};
-use keelson_proto::authpb::{self, permission::Type};
 use keelson_proto::etcdserverpb as pb;
-use keys::{get, put, with_token};
+use keys::{has, login, may_read_and_write, put, user, with_token};
 use pb::auth_client::AuthClient;
 use pb::kv_client::KvClient;
 use pb::watch_client::WatchClient;
-use pb::watch_request::RequestUnion;
 use std::path::Path;
 use std::time::Duration;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
+use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
 const BOUND: Duration = Duration::from_secs(20);
 
 fn options(dir: &Path) -> Options {
-    let mut options = Options::new("default", dir).serve_at("127.0.0.1:0".parse().unwrap(), None);
+    let mut options = ours::options(dir);
     options.auth.bcrypt_cost = 4;
     options
-}
-
-async fn connect(server: &Server) -> Channel {
-    let url = format!("http://{}", server.client_addr().unwrap());
-    Channel::from_shared(url).unwrap().connect().await.unwrap()
 }
 
 fn told<T>(answer: Result<T, Status>) -> Result<(), (Code, String)> {
@@ -42,43 +38,23 @@ fn refused(code: Code, words: &str) -> Result<(), (Code, String)> {
 async fn set_up(channel: &Channel) {
     let mut auth = AuthClient::new(channel.clone());
     for name in ["root", "alice"] {
-        let r = pb::AuthUserAddRequest {
-            name: name.to_owned(),
-            password: "pw".to_owned(),
-            ..Default::default()
-        };
-        auth.user_add(r).await.unwrap();
+        auth.user_add(user(name)).await.unwrap();
     }
-    let role = "r".to_owned();
-    auth.role_add(pb::AuthRoleAddRequest { name: role.clone() })
-        .await
-        .unwrap();
-    let perm = authpb::Permission {
-        perm_type: Type::Readwrite as i32,
-        key: "a".into(),
-        range_end: "b".into(),
-    };
-    let r = pb::AuthRoleGrantPermissionRequest {
-        name: role,
-        perm: Some(perm),
-    };
-    auth.role_grant_permission(r).await.unwrap();
-    for (user, role) in [("root", "root"), ("alice", "r")] {
-        let (user, role) = (user.to_owned(), role.to_owned());
-        auth.user_grant_role(pb::AuthUserGrantRoleRequest { user, role })
-            .await
-            .unwrap();
-    }
+    let name = "r".to_owned();
+    auth.role_add(pb::AuthRoleAddRequest { name }).await.unwrap();
+    let grant = may_read_and_write("r", "a", "b");
+    auth.role_grant_permission(grant).await.unwrap();
+    auth.user_grant_role(has("root", "root")).await.unwrap();
+    auth.user_grant_role(has("alice", "r")).await.unwrap();
     auth.auth_enable(pb::AuthEnableRequest {}).await.unwrap();
 }
 
-async fn login(channel: &Channel, name: &str) -> String {
-    let r = pb::AuthenticateRequest {
-        name: name.to_owned(),
-        password: "pw".to_owned(),
-    };
-    let answer = AuthClient::new(channel.clone()).authenticate(r).await.unwrap();
-    answer.into_inner().token
+/// A member that is set up, and a channel to it.
+async fn guarded(options: Options) -> (Server, Channel) {
+    let server = Server::start(options).await.unwrap();
+    let channel = connect(&server).await;
+    set_up(&channel).await;
+    (server, channel)
 }
 
 #[tokio::test]
@@ -88,9 +64,7 @@ async fn simple_tokens_are_letters_and_the_index_of_the_login() {
     options.auth.token = TokenKind::Simple {
         ttl: Duration::from_millis(700),
     };
-    let server = Server::start(options).await.unwrap();
-    let channel = connect(&server).await;
-    set_up(&channel).await;
+    let (server, channel) = guarded(options).await;
     let token = login(&channel, "alice").await;
     let (letters, index) = token.split_once('.').unwrap();
     assert!(letters.len() == 16 && letters.bytes().all(|b| b.is_ascii_alphabetic()));
@@ -111,9 +85,7 @@ async fn simple_tokens_are_letters_and_the_index_of_the_login() {
 #[tokio::test]
 async fn a_restart_keeps_users_and_forgets_simple_tokens() {
     let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(options(dir.path())).await.unwrap();
-    let channel = connect(&server).await;
-    set_up(&channel).await;
+    let (server, channel) = guarded(options(dir.path())).await;
     let token = login(&channel, "alice").await;
     server.shutdown().await;
 
@@ -140,8 +112,7 @@ async fn a_restart_keeps_users_and_forgets_simple_tokens() {
 #[tokio::test]
 async fn whoever_embeds_the_member_may_do_everything() {
     let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(options(dir.path())).await.unwrap();
-    set_up(&connect(&server).await).await;
+    let (server, _) = guarded(options(dir.path())).await;
     let kv = server.kv();
     kv.put(put("z")).await.unwrap();
     assert_eq!(kv.range(get("z")).await.unwrap().count, 1);
@@ -161,8 +132,7 @@ async fn whoever_embeds_the_member_may_do_everything() {
 #[tokio::test]
 async fn a_lease_expires_whoever_owns_its_keys() {
     let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(options(dir.path())).await.unwrap();
-    set_up(&connect(&server).await).await;
+    let (server, _) = guarded(options(dir.path())).await;
     let kv = server.kv();
     let granted = kv.lease_grant(pb::LeaseGrantRequest { ttl: 1, id: 5 }).await.unwrap();
     kv.put(pb::PutRequest { lease: 5, ..put("z") }).await.unwrap();
@@ -177,18 +147,10 @@ async fn a_lease_expires_whoever_owns_its_keys() {
 #[tokio::test]
 async fn a_watch_is_judged_at_each_creation() {
     let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(options(dir.path())).await.unwrap();
-    let channel = connect(&server).await;
-    set_up(&channel).await;
+    let (server, channel) = guarded(options(dir.path())).await;
     let token = login(&channel, "alice").await;
     let (requests, receiver) = tokio::sync::mpsc::channel(8);
-    let watch = |key: &'static str, end: &'static str| pb::WatchRequest {
-        request_union: Some(RequestUnion::CreateRequest(pb::WatchCreateRequest {
-            key: key.into(),
-            range_end: end.into(),
-            ..Default::default()
-        })),
-    };
+    let watch = |key, end| create(watcher(key, end));
     let request = with_token(&token, ReceiverStream::new(receiver));
     let mut answers = WatchClient::new(channel.clone())
         .watch(request)
@@ -238,9 +200,7 @@ async fn a_jwt_is_good_until_anything_about_users_changes() {
         };
         options
     };
-    let server = Server::start(jwt()).await.unwrap();
-    let channel = connect(&server).await;
-    set_up(&channel).await;
+    let (server, channel) = guarded(jwt()).await;
     let token = login(&channel, "alice").await;
     assert_eq!(token.split('.').count(), 3);
     KvClient::new(channel).put(with_token(&token, put("a"))).await.unwrap();
@@ -269,66 +229,7 @@ async fn a_server_with_bad_token_options_does_not_start() {
     options.auth.token = TokenKind::Jwt {
         options: "sign-method=RS256".to_owned(),
     };
-    let error = Server::start(options).await.err().unwrap();
-    assert_eq!(error.to_string(), "auth: missing key data");
-}
-
-/// A CA, and certificates that it signed: the server's, and a client's with a common name.
-struct Certificates {
-    ca: rcgen::Certificate,
-    issuer: rcgen::Issuer<'static, rcgen::KeyPair>,
-}
-
-impl Certificates {
-    fn new() -> Self {
-        let key = rcgen::KeyPair::generate().unwrap();
-        let mut ca = rcgen::CertificateParams::new(Vec::<String>::new()).unwrap();
-        ca.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-        let certificate = ca.clone().self_signed(&key).unwrap();
-        Certificates {
-            ca: certificate,
-            issuer: rcgen::Issuer::new(ca, key),
-        }
-    }
-
-    fn issue(&self, common_name: &str) -> (rcgen::Certificate, rcgen::KeyPair) {
-        let key = rcgen::KeyPair::generate().unwrap();
-        let mut params = rcgen::CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
-        params.distinguished_name = rcgen::DistinguishedName::new();
-        if !common_name.is_empty() {
-            params.distinguished_name.push(rcgen::DnType::CommonName, common_name);
-        }
-        (params.signed_by(&key, &self.issuer).unwrap(), key)
-    }
-
-    fn server(&self) -> rustls::ServerConfig {
-        use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
-        let (certificate, key) = self.issue("server");
-        let provider = std::sync::Arc::new(rustls::crypto::ring::default_provider());
-        let mut roots = rustls::RootCertStore::empty();
-        roots.add(self.ca.der().clone()).unwrap();
-        let verifier = rustls::server::WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone());
-        rustls::ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_client_cert_verifier(verifier.build().unwrap())
-            .with_single_cert(
-                vec![certificate.der().clone()],
-                PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der())),
-            )
-            .unwrap()
-    }
-
-    async fn connect(&self, server: &Server, common_name: &str) -> Channel {
-        let (certificate, key) = self.issue(common_name);
-        let tls = ClientTlsConfig::new()
-            .ca_certificate(Certificate::from_pem(self.ca.pem()))
-            .domain_name("localhost")
-            .identity(Identity::from_pem(certificate.pem(), key.serialize_pem()));
-        let url = format!("https://{}", server.client_addr().unwrap());
-        let endpoint = Endpoint::from_shared(url).unwrap().tls_config(tls).unwrap();
-        endpoint.connect().await.unwrap()
-    }
+    assert_eq!(ours::refusal(options).await, "auth: missing key data");
 }
 
 #[tokio::test]

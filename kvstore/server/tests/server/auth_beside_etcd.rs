@@ -1,32 +1,21 @@
 //! Calls with and without identity to a member of ours and to a real etcd, answers side by side.
 
 use crate::auth_calls;
-use crate::beside;
+use crate::common::etcd::{Etcd, connect};
+use crate::common::ours::{self, url};
 
 use auth_calls::script::{Random, edges, every_rpc};
 use auth_calls::{Call, Side, change_password, grant_role, grants, login, outcome, put, user};
-use beside::{connect, start_etcd};
-use keelson_kvstore::{Options, Server, TokenKind};
+use keelson_kvstore::TokenKind;
 use keelson_proto::authpb::permission::Type;
 use keelson_proto::etcdserverpb as pb;
 use std::collections::BTreeMap;
 use tonic::Code;
 
-async fn ours() -> (Server, tempfile::TempDir) {
-    let dir = tempfile::tempdir().unwrap();
-    let mut options = Options::new("default", dir.path()).serve_at("127.0.0.1:0".parse().unwrap(), None);
-    options.auth.bcrypt_cost = 4;
-    (Server::start(options).await.unwrap(), dir)
-}
-
-fn url(server: &Server) -> String {
-    format!("http://{}", server.client_addr().unwrap())
-}
-
 #[tokio::test]
 async fn answers_are_those_of_a_real_etcd() {
-    let etcd = start_etcd(&["--bcrypt-cost", "4"]);
-    let (server, _dir) = ours().await;
+    let etcd = Etcd::fresh(&["--bcrypt-cost", "4"]);
+    let (_dir, server) = ours::start_with(|options| options.auth.bcrypt_cost = 4).await;
     let mut theirs = Side::new(connect(&etcd.url).await);
     let mut ours = Side::new(connect(&url(&server)).await);
     let mut steps: Vec<(String, Call)> = edges().into_iter().map(|(who, call)| (who.to_owned(), call)).collect();
@@ -108,9 +97,9 @@ async fn table(side: &mut Side) -> String {
 
 #[tokio::test]
 async fn what_each_rpc_wants_is_what_a_real_etcd_wants() {
-    let etcd = start_etcd(&["--bcrypt-cost", "4"]);
+    let etcd = Etcd::fresh(&["--bcrypt-cost", "4"]);
     let theirs = table(&mut Side::new(connect(&etcd.url).await)).await;
-    let (server, _dir) = ours().await;
+    let (_dir, server) = ours::start_with(|options| options.auth.bcrypt_cost = 4).await;
     let ours = table(&mut Side::new(connect(&url(&server)).await)).await;
     assert_eq!(theirs, include_str!("auth_calls/table.txt"), "etcd has changed");
     assert_eq!(ours, theirs);
@@ -149,12 +138,12 @@ async fn tokens_signed_by_one_are_good_for_the_other() {
     ];
     for (method, key) in methods {
         let jwt = format!("sign-method={method},priv-key={}", path(key));
-        let etcd = start_etcd(&["--bcrypt-cost", "4", "--auth-token", &format!("jwt,{jwt}")]);
-        let data = tempfile::tempdir().unwrap();
-        let mut options = Options::new("default", data.path()).serve_at("127.0.0.1:0".parse().unwrap(), None);
-        options.auth.bcrypt_cost = 4;
-        options.auth.token = TokenKind::Jwt { options: jwt };
-        let server = Server::start(options).await.unwrap();
+        let etcd = Etcd::fresh(&["--bcrypt-cost", "4", "--auth-token", &format!("jwt,{jwt}")]);
+        let (_data, server) = ours::start_with(|options| {
+            options.auth.bcrypt_cost = 4;
+            options.auth.token = TokenKind::Jwt { options: jwt };
+        })
+        .await;
         let mut theirs = Side::new(connect(&etcd.url).await);
         let mut ours = Side::new(connect(&url(&server)).await);
         for side in [&mut theirs, &mut ours] {

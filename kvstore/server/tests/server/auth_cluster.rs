@@ -1,12 +1,12 @@
 //! Authentication on three members: what one of them learns, all of them know, at once and also the one that lags.
 
-use crate::free;
+use crate::common::requests::get;
+use crate::common::{free, ours};
 use crate::keys;
 
 use keelson_kvstore::{Bootstrap, ListenAddr, Options, Peers, Server};
-use keelson_proto::authpb::{self, permission::Type};
 use keelson_proto::etcdserverpb as pb;
-use keys::{get, put, with_token};
+use keys::{has, login, may_read_and_write, put, user, with_token};
 use pb::auth_client::AuthClient;
 use pb::kv_client::KvClient;
 use std::collections::BTreeMap;
@@ -48,8 +48,7 @@ async fn start(dir: &Path) -> Vec<Server> {
 
 /// To a member that can serve writes.
 async fn connect(server: &Server) -> Channel {
-    let url = format!("http://{}", server.client_addr().unwrap());
-    let channel = Channel::from_shared(url).unwrap().connect().await.unwrap();
+    let channel = ours::connect(server).await;
     let deadline = tokio::time::Instant::now() + BOUND;
     while let Err(status) = KvClient::new(channel.clone()).put(put("ready")).await {
         assert!(tokio::time::Instant::now() < deadline, "no leader: {status}");
@@ -60,28 +59,6 @@ async fn connect(server: &Server) -> Channel {
 
 fn code<T>(answer: Result<T, Status>) -> Code {
     answer.err().map_or(Code::Ok, |status| status.code())
-}
-
-fn user(name: &str) -> pb::AuthUserAddRequest {
-    pb::AuthUserAddRequest {
-        name: name.to_owned(),
-        password: "pw".to_owned(),
-        ..Default::default()
-    }
-}
-
-fn has(user: &str, role: &str) -> pb::AuthUserGrantRoleRequest {
-    let (user, role) = (user.to_owned(), role.to_owned());
-    pb::AuthUserGrantRoleRequest { user, role }
-}
-
-async fn login(channel: &Channel, name: &str) -> String {
-    let request = pb::AuthenticateRequest {
-        name: name.to_owned(),
-        password: "pw".to_owned(),
-    };
-    let answer = AuthClient::new(channel.clone()).authenticate(request).await.unwrap();
-    answer.into_inner().token
 }
 
 #[tokio::test]
@@ -114,16 +91,8 @@ async fn a_token_is_good_on_every_member_and_so_is_its_end() {
         let root = login(here, "root").await;
         let alice = login(here, "alice").await;
         // Right after the login, on another member.
-        let perm = authpb::Permission {
-            perm_type: Type::Readwrite as i32,
-            key: format!("k{round}").into(),
-            range_end: Default::default(),
-        };
-        let grant = pb::AuthRoleGrantPermissionRequest {
-            name: role(),
-            perm: Some(perm),
-        };
         let key = format!("k{round}");
+        let grant = may_read_and_write("r", &key, "");
         AuthClient::new(there.clone())
             .role_grant_permission(with_token(&root, grant))
             .await

@@ -1,15 +1,15 @@
 //! The same calls to a member of ours and to a real etcd, answers side by side.
 
 use crate::beside;
+use crate::common::etcd::{Etcd, connect};
+use crate::common::{ours, requests};
 use crate::script;
 
-use beside::{Answer, BOUND, body, connect, plain, start_etcd};
-use keelson_kvstore::{Options, Server};
+use beside::{Answer, BOUND, body, plain};
 use keelson_proto::etcdserverpb as pb;
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use pb::watch_client::WatchClient;
-use pb::watch_request::RequestUnion;
 use script::{Call, Random};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -62,14 +62,8 @@ async fn call(channel: &Channel, call: Call) -> Answer {
 async fn watch(channel: &Channel, creates: &[pb::WatchCreateRequest]) -> Vec<String> {
     let mut seen = Vec::new();
     for create in creates {
-        let (requests, receiver) = mpsc::channel(8);
-        let send = |union| pb::WatchRequest {
-            request_union: Some(union),
-        };
-        requests
-            .send(send(RequestUnion::CreateRequest(create.clone())))
-            .await
-            .unwrap();
+        let (sender, receiver) = mpsc::channel(8);
+        sender.send(requests::create(create.clone())).await.unwrap();
         let mut client = WatchClient::new(channel.clone()).max_decoding_message_size(64 << 20);
         let mut answers = client.watch(ReceiverStream::new(receiver)).await.unwrap().into_inner();
         let mut events = Vec::new();
@@ -97,12 +91,10 @@ async fn watch(channel: &Channel, creates: &[pb::WatchCreateRequest]) -> Vec<Str
 
 #[tokio::test]
 async fn answers_are_those_of_a_real_etcd() {
-    let etcd = start_etcd(&[]);
-    let dir = tempfile::tempdir().unwrap();
-    let options = Options::new("default", dir.path()).serve_at("127.0.0.1:0".parse().unwrap(), None);
-    let server = Server::start(options).await.unwrap();
+    let etcd = Etcd::fresh(&[]);
+    let (_dir, server) = ours::start().await;
     let theirs = connect(&etcd.url).await;
-    let ours = connect(&format!("http://{}", server.client_addr().unwrap())).await;
+    let ours = connect(&ours::url(&server)).await;
     let mut random = Random::new(7);
     let mut calls = script::edges();
     calls.extend((0..1500).map(|_| script::random_call(&mut random)));
@@ -115,14 +107,8 @@ async fn answers_are_those_of_a_real_etcd() {
         assert!(different.len() < 5, "{}", different.join("\n"));
     }
     assert!(different.is_empty(), "{}", different.join("\n"));
-    let now = KvClient::new(ours.clone())
-        .range(script::get("x"))
-        .await
-        .unwrap()
-        .into_inner()
-        .header
-        .unwrap()
-        .revision;
+    let read = KvClient::new(ours.clone()).range(requests::get("x")).await.unwrap();
+    let now = read.into_inner().header.unwrap().revision;
     let creates = script::watches(now);
     let (a, b) = (watch(&theirs, &creates).await, watch(&ours, &creates).await);
     for (a, b) in a.iter().zip(&b) {
@@ -133,24 +119,15 @@ async fn answers_are_those_of_a_real_etcd() {
 
 #[tokio::test]
 async fn a_key_put_and_deleted_by_one_transaction_is_what_a_real_etcd_makes_of_it() {
-    let etcd = start_etcd(&[]);
-    let dir = tempfile::tempdir().unwrap();
-    let options = Options::new("default", dir.path()).serve_at("127.0.0.1:0".parse().unwrap(), None);
-    let server = Server::start(options).await.unwrap();
+    let etcd = Etcd::fresh(&[]);
+    let (_dir, server) = ours::start().await;
     let theirs = connect(&etcd.url).await;
-    let ours = connect(&format!("http://{}", server.client_addr().unwrap())).await;
+    let ours = connect(&ours::url(&server)).await;
     for step in script::overlaps() {
         let (a, b) = (call(&theirs, step.clone()).await, call(&ours, step.clone()).await);
         assert_eq!(a, b, "left is etcd: {step:?}");
     }
-    let create = pb::WatchCreateRequest {
-        key: "k".into(),
-        range_end: "l".into(),
-        start_revision: 1,
-        prev_kv: true,
-        ..Default::default()
-    };
-    let creates = [create];
+    let creates = [script::watcher_from(1)];
     let (a, b) = (watch(&theirs, &creates).await, watch(&ours, &creates).await);
     assert!(a[0].contains("k6"), "{a:?}");
     assert_eq!(a, b, "left is etcd");

@@ -1,12 +1,13 @@
 //! Calls as frames, which no well-behaved client would send so: in pieces, cut, too large, out of time.
 
+use crate::common::ours;
+use crate::common::requests::{create, get, put, range, watcher};
 use bytes::{BufMut, Bytes, BytesMut};
 use h2::client::SendRequest;
 use h2::{RecvStream, SendStream};
 use http::{HeaderMap, Request};
-use keelson_kvstore::{Options, Server};
+use keelson_kvstore::Server;
 use keelson_proto::{etcdserverpb as pb, v3lockpb};
-use pb::watch_request::RequestUnion;
 use prost::Message;
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
@@ -33,17 +34,11 @@ struct Told {
 }
 
 async fn client() -> Client {
-    let dir = tempfile::tempdir().unwrap();
-    let options = Options::new("default", dir.path()).serve_at("127.0.0.1:0".parse().unwrap(), None);
-    let server = Server::start(options).await.unwrap();
+    let (_dir, server) = ours::start().await;
     let socket = TcpStream::connect(server.client_addr().unwrap()).await.unwrap();
     let (requests, connection) = h2::client::handshake(socket).await.unwrap();
     tokio::spawn(connection);
-    Client {
-        _dir: dir,
-        server,
-        requests,
-    }
+    Client { _dir, server, requests }
 }
 
 fn framed(message: &impl Message) -> Bytes {
@@ -104,11 +99,7 @@ async fn next(body: &mut RecvStream, unread: &mut BytesMut) -> Option<Bytes> {
 async fn told(answer: h2::client::ResponseFuture) -> Told {
     let answer = tokio::time::timeout(BOUND, answer).await.unwrap().unwrap();
     if let Some((status, words)) = status_of(answer.headers()) {
-        return Told {
-            messages: Vec::new(),
-            status,
-            words,
-        };
+        return refused(status, &words);
     }
     let (mut body, mut unread, mut messages) = (answer.into_body(), BytesMut::new(), Vec::new());
     while let Some(message) = next(&mut body, &mut unread).await {
@@ -128,14 +119,6 @@ fn refused(status: i32, words: &str) -> Told {
         messages: Vec::new(),
         status,
         words: words.to_owned(),
-    }
-}
-
-fn put(key: &str, value: Vec<u8>) -> pb::PutRequest {
-    pb::PutRequest {
-        key: key.to_owned().into(),
-        value: value.into(),
-        ..Default::default()
     }
 }
 
@@ -187,12 +170,7 @@ async fn what_is_no_message_is_refused_and_the_connection_goes_on() {
 async fn a_call_ends_with_its_time() {
     let mut client = client().await;
     let exceeded = refused(4, "context deadline exceeded");
-    let watch = pb::WatchRequest {
-        request_union: Some(RequestUnion::CreateRequest(pb::WatchCreateRequest {
-            key: "k".into(),
-            ..Default::default()
-        })),
-    };
+    let watch = create(watcher("k", ""));
     let begun = Instant::now();
     let told = client.call(WATCH, Some("300m"), vec![framed(&watch)]).await;
     assert_eq!(
@@ -214,10 +192,7 @@ async fn a_call_ends_with_its_time() {
     assert_eq!(told.status, 13);
     assert!(told.words.starts_with("malformed grpc-timeout"), "{}", told.words);
     // Time enough is no matter.
-    let range = pb::RangeRequest {
-        key: "k".into(),
-        ..Default::default()
-    };
+    let range = get("k");
     assert_eq!(client.call(RANGE, Some("10S"), vec![framed(&range)]).await.status, 0);
 }
 
@@ -228,11 +203,7 @@ async fn a_large_answer_comes_whole_to_a_client_with_a_small_window() {
         let request = framed(&put(&format!("key{n:02}"), vec![n; 100_000]));
         assert_eq!(client.call(PUT, None, vec![request]).await.status, 0);
     }
-    let range = pb::RangeRequest {
-        key: "key".into(),
-        range_end: "kez".into(),
-        ..Default::default()
-    };
+    let range = range("key", "kez");
     let told = client.call(RANGE, None, vec![framed(&range)]).await;
     assert_eq!((told.status, told.messages.len()), (0, 1));
     let response = pb::RangeResponse::decode(told.messages[0].clone()).unwrap();

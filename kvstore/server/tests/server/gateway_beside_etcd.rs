@@ -1,12 +1,12 @@
 //! The same JSON and plain HTTP requests to a member of ours and to a real etcd, answers side by side.
 
-use crate::beside;
+use crate::common::etcd::{Etcd, connect};
+use crate::common::ours;
 use crate::plain;
 
 use base64::Engine;
-use beside::{connect, start_etcd};
 use futures::{SinkExt, StreamExt};
-use keelson_kvstore::{Options, Server};
+use keelson_kvstore::Server;
 use plain::{Answer, BOUND, ask, get, lines, post, request, told};
 use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::Message;
@@ -15,17 +15,15 @@ struct Two {
     theirs: String,
     ours: String,
     server: Server,
-    _etcd: beside::Etcd,
+    _etcd: Etcd,
     _dir: tempfile::TempDir,
 }
 
 async fn two() -> Two {
-    let etcd = start_etcd(&[]);
-    let dir = tempfile::tempdir().unwrap();
-    let options = Options::new("default", dir.path()).serve_at("127.0.0.1:0".parse().unwrap(), None);
-    let server = Server::start(options).await.unwrap();
+    let etcd = Etcd::fresh(&[]);
+    let (_dir, server) = ours::start().await;
     let theirs = etcd.url.clone();
-    let ours = format!("http://{}", server.client_addr().unwrap());
+    let ours = ours::url(&server);
     connect(&theirs).await;
     // etcd writes the storage's version down a while after its start.
     let settled = async {
@@ -41,7 +39,16 @@ async fn two() -> Two {
         ours,
         server,
         _etcd: etcd,
-        _dir: dir,
+        _dir,
+    }
+}
+
+impl Two {
+    /// Both answers to a request, if they differ.
+    async fn difference(&self, method: &str, path: &str, body: &str) -> Option<String> {
+        let a = seen(&ask(&self.theirs, request(&self.theirs, method, path, body)).await);
+        let b = seen(&ask(&self.ours, request(&self.ours, method, path, body)).await);
+        (a != b).then(|| format!("{method} {path} {body}\n  etcd: {a}\n  ours: {b}"))
     }
 }
 
@@ -252,14 +259,7 @@ async fn json_calls_are_answered_as_by_a_real_etcd() {
     let two = two().await;
     let mut different = Vec::new();
     for (n, (method, path, body)) in calls().into_iter().enumerate() {
-        let (a, b) = (
-            ask(&two.theirs, request(&two.theirs, method, path, &body)).await,
-            ask(&two.ours, request(&two.ours, method, path, &body)).await,
-        );
-        let (a, b) = (seen(&a), seen(&b));
-        if a != b {
-            different.push(format!("{n}: {method} {path} {body}\n  etcd: {a}\n  ours: {b}"));
-        }
+        different.extend(two.difference(method, path, &body).await.map(|d| format!("{n}: {d}")));
     }
     assert!(different.is_empty(), "{}", different.join("\n"));
     two.server.shutdown().await;
@@ -307,12 +307,8 @@ async fn streams_are_lines() {
         let watch = json!({ "create_request": { "key": b64("w"), "start_revision": "2" } }).to_string();
         let wanted = lines(base, request(base, "POST", "/v3/watch", &watch), 1);
         let first: Vec<String> = wanted.await.iter().map(|l| told(l)).collect();
-        post(
-            base,
-            "/v3/kv/put",
-            &json!({ "key": b64("w"), "value": b64("1") }).to_string(),
-        )
-        .await;
+        let put = json!({ "key": b64("w"), "value": b64("1") }).to_string();
+        post(base, "/v3/kv/put", &put).await;
         post(base, "/v3/kv/deleterange", &json!({ "key": b64("w") }).to_string()).await;
         let all = lines(base, request(base, "POST", "/v3/watch", &watch), 2).await;
         let mut all: Vec<Value> = all.iter().map(|l| serde_json::from_str(&told(l)).unwrap()).collect();
@@ -350,12 +346,8 @@ async fn watches_go_over_websockets() {
             told(message.unwrap().unwrap().to_text().unwrap())
         };
         let created = next().await;
-        post(
-            base,
-            "/v3/kv/put",
-            &json!({ "key": b64("ws"), "value": b64("1") }).to_string(),
-        )
-        .await;
+        let put = json!({ "key": b64("ws"), "value": b64("1") }).to_string();
+        post(base, "/v3/kv/put", &put).await;
         let event = next().await;
         let create = json!({ "create_request": { "key": b64("b"), "range_end": b64("a") } }).to_string();
         socket.send(Message::Text(create.into())).await.unwrap();
@@ -400,14 +392,7 @@ async fn plain_http_is_answered_as_by_a_real_etcd() {
     ];
     for path in paths {
         for method in ["GET", "POST", "PUT", "OPTIONS", "HEAD"] {
-            let (a, b) = (
-                ask(&two.theirs, request(&two.theirs, method, path, "")).await,
-                ask(&two.ours, request(&two.ours, method, path, "")).await,
-            );
-            let (a, b) = (seen(&a), seen(&b));
-            if a != b {
-                different.push(format!("{method} {path}\n  etcd: {a}\n  ours: {b}"));
-            }
+            different.extend(two.difference(method, path, "").await);
         }
     }
     // What a process tells of itself has other values, and the same names.
@@ -451,10 +436,8 @@ async fn plain_http_is_answered_as_by_a_real_etcd() {
             "/readyz?exclude=data_corruption",
             "/readyz/data_corruption",
         ] {
-            let (a, b) = (seen(&get(&two.theirs, path).await), seen(&get(&two.ours, path).await));
-            if a != b {
-                different.push(format!("GET {path} under {alarm}\n  etcd: {a}\n  ours: {b}"));
-            }
+            let difference = two.difference("GET", path, "").await;
+            different.extend(difference.map(|d| format!("under {alarm}: {d}")));
         }
     }
     assert!(different.is_empty(), "{}", different.join("\n"));

@@ -1,14 +1,15 @@
 //! HashKV of a member of ours and of a real etcd with the same history: the same values, before and after compactions.
 
-use crate::peers;
+use crate::common::etcd::{self, Etcd};
+use crate::common::ours;
+use crate::common::requests::{compaction, delete, leased, put, txn};
+use crate::script::Random;
 
-use keelson_kvstore::{Options, Server};
 use keelson_proto::etcdserverpb as pb;
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
 use pb::request_op::Request;
-use peers::Random;
 use tonic::transport::Channel;
 
 /// One history, told to both.
@@ -19,8 +20,8 @@ struct Both {
     leases: Vec<i64>,
 }
 
-fn key(random: &mut Random) -> bytes::Bytes {
-    format!("key/{:02}", random.below(20)).into()
+fn key(random: &mut Random) -> String {
+    format!("key/{:02}", random.below(20))
 }
 
 impl Both {
@@ -33,27 +34,17 @@ impl Both {
             0 if !self.leases.is_empty() => self.leases[self.random.below(self.leases.len() as u64) as usize],
             _ => 0,
         };
-        let put = pb::PutRequest {
-            key: key(&mut self.random),
-            value: vec![b'v'; self.random.below(300) as usize].into(),
-            lease,
-            ..Default::default()
-        };
+        let key = key(&mut self.random);
+        let put = leased(&key, vec![b'v'; self.random.below(300) as usize], lease);
         for channel in self.channels() {
             KvClient::new(channel).put(put.clone()).await.unwrap();
         }
     }
 
     async fn delete(&mut self, everything: bool) {
-        let delete = pb::DeleteRangeRequest {
-            key: if everything { "\0".into() } else { key(&mut self.random) },
-            range_end: if everything || self.random.below(3) == 0 {
-                "\0".into()
-            } else {
-                bytes::Bytes::new()
-            },
-            ..Default::default()
-        };
+        let key = if everything { "\0".into() } else { key(&mut self.random) };
+        let open_ended = everything || self.random.below(3) == 0;
+        let delete = delete(&key, if open_ended { "\0" } else { "" }, false);
         for channel in self.channels() {
             KvClient::new(channel).delete_range(delete.clone()).await.unwrap();
         }
@@ -61,24 +52,10 @@ impl Both {
 
     async fn txn(&mut self) {
         let first = self.random.below(10);
-        let put = |n: u64| {
-            Request::RequestPut(pb::PutRequest {
-                key: format!("key/{n:02}").into(),
-                value: "txn".into(),
-                ..Default::default()
-            })
-        };
-        let delete = |n: u64| {
-            Request::RequestDeleteRange(pb::DeleteRangeRequest {
-                key: format!("key/{n:02}").into(),
-                ..Default::default()
-            })
-        };
-        let ops = [put(first), delete(first + 1), put(first + 2), delete(first + 3)];
-        let txn = pb::TxnRequest {
-            success: ops.into_iter().map(|r| pb::RequestOp { request: Some(r) }).collect(),
-            ..Default::default()
-        };
+        let put = |n: u64| Request::RequestPut(put(&format!("key/{n:02}"), "txn"));
+        let delete = |n: u64| Request::RequestDeleteRange(delete(&format!("key/{n:02}"), "", false));
+        let ops = vec![put(first), delete(first + 1), put(first + 2), delete(first + 3)];
+        let txn = txn(vec![], ops, vec![]);
         for channel in self.channels() {
             KvClient::new(channel).txn(txn.clone()).await.unwrap();
         }
@@ -132,11 +109,7 @@ impl Both {
 
     async fn compact(&self, revision: i64) {
         for channel in self.channels() {
-            let compaction = pb::CompactionRequest {
-                revision,
-                physical: true,
-            };
-            KvClient::new(channel).compact(compaction).await.unwrap();
+            KvClient::new(channel).compact(compaction(revision)).await.unwrap();
         }
     }
 
@@ -153,14 +126,12 @@ impl Both {
 
 #[tokio::test]
 async fn hashes_are_etcds() {
-    let dir = tempfile::tempdir().unwrap();
-    let etcd = peers::Etcd::start(&dir.path().join("etcd"), &peers::Etcd::peer_url());
-    let options = Options::new("ours", dir.path().join("ours")).serve_at(([127, 0, 0, 1], 0).into(), None);
-    let server = Server::start(options).await.unwrap();
-    let ours = format!("http://{}", server.client_addr().unwrap());
+    let etcd = Etcd::fresh(&[]);
+    let (_dir, server) = ours::start().await;
+    let ours = ours::url(&server);
     let mut both = Both {
-        ours: peers::connect(&ours).await,
-        etcd: peers::connect(&etcd.url).await,
+        ours: etcd::connect(&ours).await,
+        etcd: etcd::connect(&etcd.url).await,
         random: Random::new(0x6a5b),
         leases: Vec::new(),
     };

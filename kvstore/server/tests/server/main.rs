@@ -9,14 +9,15 @@ mod auth_calls;
 mod auth_cluster;
 mod beside;
 mod beside_etcd;
+mod certificates;
+#[path = "../common/mod.rs"]
+mod common;
 mod frames;
-mod free;
 mod gateway_beside_etcd;
 mod hashes;
 mod keys;
 mod member;
 mod metrics;
-mod peers;
 mod plain;
 mod reflection;
 mod restore;

@@ -1,10 +1,10 @@
 //! `/metrics` beside a real etcd's: the same names and types, but for those that are listed here with the reason.
 
-use crate::beside;
+use crate::common::etcd::{Etcd, connect};
+use crate::common::ours;
+use crate::common::requests::{delete, put};
 use crate::plain;
 
-use beside::{connect, start_etcd};
-use keelson_kvstore::{Options, Server};
 use keelson_proto::etcdserverpb as pb;
 use pb::kv_client::KvClient;
 use std::collections::BTreeMap;
@@ -78,18 +78,9 @@ fn value(text: &str, series: &str) -> f64 {
 async fn use_it(url: &str) {
     let mut kv = KvClient::new(connect(url).await);
     for n in 0..5 {
-        let put = pb::PutRequest {
-            key: format!("k{n}").into(),
-            value: "v".into(),
-            ..Default::default()
-        };
-        kv.put(put).await.unwrap();
+        kv.put(put(&format!("k{n}"), "v")).await.unwrap();
     }
-    let delete = pb::DeleteRangeRequest {
-        key: "k0".into(),
-        ..Default::default()
-    };
-    kv.delete_range(delete).await.unwrap();
+    kv.delete_range(delete("k0", "", false)).await.unwrap();
     kv.put(pb::PutRequest::default()).await.unwrap_err();
     for path in ["/health", "/livez", "/readyz", "/metrics"] {
         assert_eq!(plain::get(url, path).await.status, 200, "{path}");
@@ -98,12 +89,9 @@ async fn use_it(url: &str) {
 
 #[tokio::test]
 async fn names_and_types_are_those_of_a_real_etcd() {
-    let etcd = start_etcd(&["--metrics", "extensive"]);
-    let dir = tempfile::tempdir().unwrap();
-    let mut options = Options::new("default", dir.path()).serve_at("127.0.0.1:0".parse().unwrap(), None);
-    options.extensive_metrics = true;
-    let server = Server::start(options).await.unwrap();
-    let url = format!("http://{}", server.client_addr().unwrap());
+    let etcd = Etcd::fresh(&["--metrics", "extensive"]);
+    let (_dir, server) = ours::start_with(|options| options.extensive_metrics = true).await;
+    let url = ours::url(&server);
     use_it(&etcd.url).await;
     use_it(&url).await;
     let theirs = plain::get(&etcd.url, "/metrics").await;

@@ -1,6 +1,6 @@
 //! gRPC reflection tells the whole API, in both versions that tools ask for.
 
-use keelson_kvstore::{Options, Server};
+use crate::common::ours;
 use tokio_stream::StreamExt;
 use tonic::transport::Endpoint;
 
@@ -50,10 +50,8 @@ macro_rules! services_by {
 
 #[tokio::test]
 async fn every_service_is_told() {
-    let dir = tempfile::tempdir().unwrap();
-    let options = Options::new("default", dir.path()).serve_at("127.0.0.1:0".parse().unwrap(), None);
-    let server = Server::start(options).await.unwrap();
-    let url = format!("http://{}", server.client_addr().unwrap());
+    let (_dir, server) = ours::start().await;
+    let url = ours::url(&server);
     for names in [services_by!(v1, url.clone()), services_by!(v1alpha, url.clone())] {
         for service in SERVICES {
             assert!(names.iter().any(|n| n == service), "{service} in {names:?}");

@@ -1,39 +1,31 @@
 //! Data of a member of ours in a real etcd, by etcd's own tools.
 
-use crate::peers;
+use crate::common::etcd::{Etcd, connect, etcdctl, etcdutl, hash, text};
+use crate::common::ours;
+use crate::common::requests::{self, compaction, everything_at};
 
-use keelson_kvstore::{Options, Server};
+use keelson_kvstore::Server;
 use keelson_proto::etcdserverpb as pb;
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
-use peers::{Etcd, etcdctl, etcdutl, text};
 use std::path::Path;
 use tokio_stream::StreamExt;
 use tonic::transport::Channel;
 
 async fn start(data: &Path) -> (Server, String) {
-    let options = Options::new("ours", data).serve_at(([127, 0, 0, 1], 0).into(), None);
-    let server = Server::start(options).await.unwrap();
-    let url = format!("http://{}", server.client_addr().unwrap());
+    let server = Server::start(ours::options(data)).await.unwrap();
+    let url = ours::url(&server);
     (server, url)
 }
 
 async fn put(channel: &Channel, key: &str, value: Vec<u8>, lease: i64) {
-    let put = pb::PutRequest {
-        key: key.to_owned().into(),
-        value: value.into(),
-        lease,
-        ..Default::default()
-    };
+    let put = requests::leased(key, value, lease);
     KvClient::new(channel.clone()).put(put).await.unwrap();
 }
 
 async fn delete(channel: &Channel, key: &str) {
-    let delete = pb::DeleteRangeRequest {
-        key: key.to_owned().into(),
-        ..Default::default()
-    };
+    let delete = requests::delete(key, "", false);
     KvClient::new(channel.clone()).delete_range(delete).await.unwrap();
 }
 
@@ -42,20 +34,11 @@ async fn fill(channel: &Channel) -> i64 {
     let grant = pb::LeaseGrantRequest { id: 99, ttl: 5000 };
     LeaseClient::new(channel.clone()).lease_grant(grant).await.unwrap();
     for n in 0..50 {
-        put(
-            channel,
-            &format!("k{:02}", n % 20),
-            vec![b'x'; n * 400],
-            if n % 4 == 0 { 99 } else { 0 },
-        )
-        .await;
+        let lease = if n % 4 == 0 { 99 } else { 0 };
+        put(channel, &format!("k{:02}", n % 20), vec![b'x'; n * 400], lease).await;
     }
     delete(channel, "k03").await;
-    let compaction = pb::CompactionRequest {
-        revision: 30,
-        physical: true,
-    };
-    KvClient::new(channel.clone()).compact(compaction).await.unwrap();
+    KvClient::new(channel.clone()).compact(compaction(30)).await.unwrap();
     put(channel, "k04", b"newer".to_vec(), 0).await;
     delete(channel, "k05").await;
     put(channel, "k05", b"again".to_vec(), 99).await;
@@ -65,29 +48,22 @@ async fn fill(channel: &Channel) -> i64 {
 /// All that clients can see of the keys: at each revision from the compaction on.
 async fn seen(channel: &Channel, compacted: i64) -> Vec<(Vec<keelson_proto::mvccpb::KeyValue>, i64)> {
     let mut kv = KvClient::new(channel.clone()).max_decoding_message_size(64 << 20);
-    let all = |revision| pb::RangeRequest {
-        key: "\0".into(),
-        range_end: "\0".into(),
-        revision,
-        ..Default::default()
-    };
-    let current = kv.range(all(0)).await.unwrap().into_inner().header.unwrap().revision;
+    let current = kv
+        .range(everything_at(0))
+        .await
+        .unwrap()
+        .into_inner()
+        .header
+        .unwrap()
+        .revision;
     let mut views = Vec::new();
     for revision in compacted..=current {
-        let view = kv.range(all(revision)).await.unwrap().into_inner();
+        let view = kv.range(everything_at(revision)).await.unwrap().into_inner();
         views.push((view.kvs, view.count));
     }
-    let below = kv.range(all(compacted - 1)).await.unwrap_err();
+    let below = kv.range(everything_at(compacted - 1)).await.unwrap_err();
     assert!(below.message().contains("compacted"), "{below}");
     views
-}
-
-async fn hash(channel: &Channel, revision: i64) -> (u32, i64) {
-    let hashed = MaintenanceClient::new(channel.clone())
-        .hash_kv(pb::HashKvRequest { revision })
-        .await;
-    let hashed = hashed.unwrap().into_inner();
-    (hashed.hash, hashed.compact_revision)
 }
 
 async fn lease_keys(channel: &Channel) -> (i64, Vec<bytes::Bytes>) {
@@ -104,7 +80,7 @@ async fn lease_keys(channel: &Channel) -> (i64, Vec<bytes::Bytes>) {
 async fn a_real_etcd_serves_what_we_had() {
     let dir = tempfile::tempdir().unwrap();
     let (server, url) = start(&dir.path().join("ours")).await;
-    let ours = peers::connect(&url).await;
+    let ours = connect(&url).await;
     let compacted = fill(&ours).await;
     let file = dir.path().join("snapshot.db");
     etcdctl(&url, &["snapshot", "save", text(&file)]);
@@ -113,21 +89,8 @@ async fn a_real_etcd_serves_what_we_had() {
     assert!(status.contains("\"Keys\" : 19\n"), "{status}");
     assert!(status.contains("\"Version\" : 3.7.0\n"), "{status}");
 
-    let peer_url = Etcd::peer_url();
-    let data = dir.path().join("etcd");
-    etcdutl(&[
-        "snapshot",
-        "restore",
-        text(&file),
-        "--data-dir",
-        text(&data),
-        "--initial-cluster",
-        &format!("default={peer_url}"),
-        "--initial-advertise-peer-urls",
-        &peer_url,
-    ]);
-    let etcd = Etcd::start(&data, &peer_url);
-    let theirs = peers::connect(&etcd.url).await;
+    let etcd = Etcd::restored(&file, &dir.path().join("etcd"), &[]);
+    let theirs = connect(&etcd.url).await;
     assert_eq!(seen(&theirs, compacted).await, seen(&ours, compacted).await);
     for revision in [0, 31, 40, 55] {
         assert_eq!(hash(&theirs, revision).await, hash(&ours, revision).await, "{revision}");
@@ -147,7 +110,7 @@ async fn a_snapshot_is_sent_in_pieces_and_leaves_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("ours");
     let (server, url) = start(&data).await;
-    let ours = peers::connect(&url).await;
+    let ours = connect(&url).await;
     fill(&ours).await;
     // More than the queues between there and here can hold.
     for n in 0..4 {

@@ -1,9 +1,9 @@
 //! Locks, elections, health and reflection, the same calls to a member of ours and to a real etcd.
 
-use crate::beside;
-
-use beside::{BOUND, connect, start_etcd};
-use keelson_kvstore::{Options, Server};
+use crate::beside::BOUND;
+use crate::common::etcd::{Etcd, connect};
+use crate::common::ours;
+use crate::common::requests::everything;
 use keelson_proto::v3electionpb as election;
 use keelson_proto::v3electionpb::election_client::ElectionClient;
 use keelson_proto::v3lockpb as lock;
@@ -42,17 +42,9 @@ async fn revoke(channel: &Channel, id: i64) {
 }
 
 async fn keys(channel: &Channel) -> Vec<String> {
-    let request = pb::RangeRequest {
-        key: "\0".into(),
-        range_end: "\0".into(),
-        ..Default::default()
-    };
-    let read = KvClient::new(channel.clone())
-        .range(request)
-        .await
-        .unwrap()
-        .into_inner();
-    read.kvs
+    let read = KvClient::new(channel.clone()).range(everything()).await.unwrap();
+    read.into_inner()
+        .kvs
         .iter()
         .map(|kv| format!("{} {}", kv.key.escape_ascii(), kv.lease))
         .collect()
@@ -165,20 +157,10 @@ async fn elections(channel: &Channel) -> Vec<String> {
         .await
         .expect("a second candidate in time");
     let resign = |leader| election::ResignRequest { leader };
-    story.tell(
-        "stale resigns",
-        client
-            .resign(resign(Some(stale)))
-            .await
-            .map(|r| revision(r.into_inner().header)),
-    );
-    story.tell(
-        "resign",
-        client
-            .resign(resign(Some(key.clone())))
-            .await
-            .map(|r| revision(r.into_inner().header)),
-    );
+    let resigned = client.resign(resign(Some(stale))).await;
+    story.tell("stale resigns", resigned.map(|r| revision(r.into_inner().header)));
+    let resigned = client.resign(resign(Some(key.clone()))).await;
+    story.tell("resign", resigned.map(|r| revision(r.into_inner().header)));
     story.tell("second", second.await.unwrap().map(|r| r.into_inner().leader));
     story.tell("seen", observed.message().await.map(|m| m.unwrap().kv));
     story.tell("nobody resigns", client.resign(resign(None)).await.map(drop));
@@ -208,12 +190,10 @@ async fn healths(channel: &Channel) -> Vec<String> {
 
 #[tokio::test]
 async fn stories_are_those_of_a_real_etcd() {
-    let etcd = start_etcd(&[]);
-    let dir = tempfile::tempdir().unwrap();
-    let options = Options::new("default", dir.path()).serve_at("127.0.0.1:0".parse().unwrap(), None);
-    let server = Server::start(options).await.unwrap();
+    let etcd = Etcd::fresh(&[]);
+    let (_dir, server) = ours::start().await;
     let theirs = connect(&etcd.url).await;
-    let ours = connect(&format!("http://{}", server.client_addr().unwrap())).await;
+    let ours = connect(&ours::url(&server)).await;
     let whole = async |channel: &Channel| {
         let story = async { (locks(channel).await, elections(channel).await, healths(channel).await) };
         tokio::time::timeout(BOUND * 2, story)

@@ -18,7 +18,7 @@ pub fn etcdctl() -> PathBuf {
     PathBuf::from(std::env::var_os("ETCDCTL").expect("ETCDCTL names a real etcdctl"))
 }
 
-#[path = "../../../../server/tests/server/free/mod.rs"]
+#[path = "../../../../server/tests/common/free.rs"]
 mod free;
 pub use free::port as free_port;
 

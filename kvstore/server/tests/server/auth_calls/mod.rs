@@ -1,9 +1,10 @@
 //! Calls with and without identity, and what a client sees of the answers.
-#![allow(dead_code)]
 
 pub mod script;
 
 use crate::beside::{Answer, body, plain};
+use crate::common::requests::{self, compare, delete, range, txn, watcher};
+pub use crate::keys::put;
 use bytes::Bytes;
 use keelson_proto::authpb::{self, permission::Type};
 use keelson_proto::etcdserverpb as pb;
@@ -14,7 +15,6 @@ use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
 use pb::request_op::Request as Op;
 use pb::watch_client::WatchClient;
-use pb::watch_request::RequestUnion;
 use std::collections::HashMap;
 use tokio_stream::StreamExt;
 use tonic::transport::Channel;
@@ -100,21 +100,16 @@ impl Side {
     /// The request of somebody: nobody with an empty name, a bad token for `?`, else whoever has logged in last
     /// under that name.
     fn of<T>(&self, who: &str, body: T) -> Request<T> {
-        let mut request = Request::new(body);
         let token = match who {
-            "" => return request,
+            "" => return Request::new(body),
             "?" => BAD_TOKEN,
             _ => self.tokens.get(who).map_or(BAD_TOKEN, String::as_str),
         };
-        request.metadata_mut().insert("token", token.parse().unwrap());
-        request
+        crate::keys::with_token(token, body)
     }
 
     async fn watch(&self, who: &str, create: pb::WatchCreateRequest) -> Answer {
-        let request = pb::WatchRequest {
-            request_union: Some(RequestUnion::CreateRequest(create)),
-        };
-        let requests = tokio_stream::iter([request]).chain(tokio_stream::pending());
+        let requests = tokio_stream::iter([requests::create(create)]).chain(tokio_stream::pending());
         let mut client = WatchClient::new(self.channel.clone());
         let mut answers = body(client.watch(self.of(who, requests)).await).unwrap();
         let first = answers.next().await.unwrap();
@@ -214,11 +209,10 @@ impl Side {
                 };
                 leave_out(cluster.member_add(self.of(who, r)).await)
             }
-            Call::MemberRemove => leave_out(
-                cluster
-                    .member_remove(self.of(who, pb::MemberRemoveRequest { id: 7 }))
-                    .await,
-            ),
+            Call::MemberRemove => {
+                let r = pb::MemberRemoveRequest { id: 7 };
+                leave_out(cluster.member_remove(self.of(who, r)).await)
+            }
             Call::MemberUpdate => {
                 let r = pb::MemberUpdateRequest {
                     id: 7,
@@ -226,11 +220,10 @@ impl Side {
                 };
                 leave_out(cluster.member_update(self.of(who, r)).await)
             }
-            Call::MemberPromote => leave_out(
-                cluster
-                    .member_promote(self.of(who, pb::MemberPromoteRequest { id: 7 }))
-                    .await,
-            ),
+            Call::MemberPromote => {
+                let r = pb::MemberPromoteRequest { id: 7 };
+                leave_out(cluster.member_promote(self.of(who, r)).await)
+            }
             Call::AlarmGet => plain(body(maintenance.alarm(self.of(who, pb::AlarmRequest::default())).await)),
             Call::AlarmRaise => {
                 let r = pb::AlarmRequest {
@@ -243,11 +236,10 @@ impl Side {
             Call::Status => leave_out(maintenance.status(self.of(who, pb::StatusRequest {})).await),
             Call::Defragment => leave_out(maintenance.defragment(self.of(who, pb::DefragmentRequest {})).await),
             Call::Hash => leave_out(maintenance.hash(self.of(who, pb::HashRequest {})).await),
-            Call::HashKv => leave_out(
-                maintenance
-                    .hash_kv(self.of(who, pb::HashKvRequest { revision: 0 }))
-                    .await,
-            ),
+            Call::HashKv => {
+                let r = pb::HashKvRequest { revision: 0 };
+                leave_out(maintenance.hash_kv(self.of(who, r)).await)
+            }
             Call::Snapshot => match maintenance.snapshot(self.of(who, pb::SnapshotRequest {})).await {
                 Ok(stream) => leave_out(stream.into_inner().next().await.unwrap()),
                 Err(status) => plain::<()>(Err(status)),
@@ -300,53 +292,8 @@ impl Side {
     }
 }
 
-pub fn range(key: &str, end: &str) -> pb::RangeRequest {
-    pb::RangeRequest {
-        key: key.to_owned().into(),
-        range_end: end.to_owned().into(),
-        ..Default::default()
-    }
-}
-
-pub fn put(key: &str) -> pb::PutRequest {
-    pb::PutRequest {
-        key: key.to_owned().into(),
-        value: "v".into(),
-        ..Default::default()
-    }
-}
-
-pub fn delete(key: &str, end: &str, prev_kv: bool) -> pb::DeleteRangeRequest {
-    pb::DeleteRangeRequest {
-        key: key.to_owned().into(),
-        range_end: end.to_owned().into(),
-        prev_kv,
-    }
-}
-
-pub fn compare(key: &str, end: &str) -> pb::Compare {
-    pb::Compare {
-        key: key.to_owned().into(),
-        range_end: end.to_owned().into(),
-        ..Default::default()
-    }
-}
-
-pub fn txn(compares: Vec<pb::Compare>, success: Vec<Op>, failure: Vec<Op>) -> pb::TxnRequest {
-    let ops = |ops: Vec<Op>| ops.into_iter().map(|op| pb::RequestOp { request: Some(op) }).collect();
-    pb::TxnRequest {
-        compare: compares,
-        success: ops(success),
-        failure: ops(failure),
-    }
-}
-
 pub fn watch(key: &str, end: &str) -> Call {
-    Call::Watch(pb::WatchCreateRequest {
-        key: key.to_owned().into(),
-        range_end: end.to_owned().into(),
-        ..Default::default()
-    })
+    Call::Watch(watcher(key, end))
 }
 
 pub fn user(name: &str, password: &str) -> Call {

@@ -2,19 +2,16 @@
 
 use super::*;
 
-/// xorshift64*: the same sequence everywhere.
-pub struct Random(u64);
+/// Random calls.
+pub struct Random(crate::script::Random);
 
 impl Random {
     pub fn new(seed: u64) -> Self {
-        Random(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1)
+        Random(crate::script::Random::new(seed))
     }
 
     fn below(&mut self, n: usize) -> usize {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        (self.0.wrapping_mul(0x2545_F491_4F6C_DD1D) >> 33) as usize % n
+        self.0.below(n as u64) as usize
     }
 
     fn one<'a>(&mut self, of: &[&'a str]) -> &'a str {
@@ -301,10 +298,7 @@ pub fn edges() -> Vec<(&'static str, Call)> {
             Call::Range(range("\0", "\0")),
             Call::Range(range("x", "\0")),
             Call::Range(range("y", "z")),
-            Call::Range(pb::RangeRequest {
-                serializable: true,
-                ..range("w1", "")
-            }),
+            Call::Range(requests::serializable("w1")),
             Call::Range(pb::RangeRequest {
                 revision: 999,
                 ..range("w1", "")

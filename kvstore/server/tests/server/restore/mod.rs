@@ -1,14 +1,14 @@
 //! Data of a real etcd in a member of ours, and back: keys at their revisions, leases, users, compactions.
 
-use crate::peers;
 mod taken_in;
 
+use crate::common::etcd::{Etcd, connect, etcdctl, hash, restore_with_etcdutl, text};
+use crate::common::ours;
+use crate::common::requests::get;
+use keelson_kvstore::Server;
 use keelson_kvstore::archive::{Restore, Restored, restore, verify};
-use keelson_kvstore::{Options, Server};
 use keelson_proto::etcdserverpb as pb;
 use pb::kv_client::KvClient;
-use pb::maintenance_client::MaintenanceClient;
-use peers::{Etcd, etcdctl, etcdutl, text};
 use std::collections::BTreeMap;
 use std::path::Path;
 use tonic::transport::Channel;
@@ -41,10 +41,10 @@ async fn serve(data_dir: &Path) -> (Server, String) {
 }
 
 async fn serve_with(data_dir: &Path, wal_dir: Option<&Path>) -> (Server, String) {
-    let mut options = Options::new("default", data_dir).serve_at(([127, 0, 0, 1], 0).into(), None);
+    let mut options = ours::options(data_dir);
     options.wal_dir = wal_dir.map(Path::to_owned);
     let server = Server::start(options).await.unwrap();
-    let url = format!("http://{}", server.client_addr().unwrap());
+    let url = ours::url(&server);
     (server, url)
 }
 
@@ -105,19 +105,11 @@ fn users(url: &str, user: &[&str]) -> Vec<String> {
     .to_vec()
 }
 
-async fn hash(channel: &Channel, revision: i64) -> (u32, i64, i64) {
-    let asked = MaintenanceClient::new(channel.clone())
-        .hash_kv(pb::HashKvRequest { revision })
-        .await;
-    let hashed = asked.unwrap().into_inner();
-    (hashed.hash, hashed.compact_revision, hashed.hash_revision)
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn etcds_data_moves_in_and_out_again() {
     let dir = tempfile::tempdir().unwrap();
-    let etcd = Etcd::start(&dir.path().join("etcd"), &Etcd::peer_url());
-    let theirs = peers::connect(&etcd.url).await;
+    let etcd = Etcd::fresh(&[]);
+    let theirs = connect(&etcd.url).await;
     fill(&etcd.url, false);
     let file = dir.path().join("one.db");
     etcdctl(&etcd.url, &["snapshot", "save", text(&file)]);
@@ -129,7 +121,7 @@ async fn etcds_data_moves_in_and_out_again() {
     assert_eq!(format!("{:x}", done.cluster_id), "cdf818194e3a8c32");
 
     let (server, url) = serve(&data_dir).await;
-    let ours = peers::connect(&url).await;
+    let ours = connect(&url).await;
     assert_eq!(shown(&url, &[]), shown(&etcd.url, &[]));
     for revision in [0, 10, 12, 16] {
         assert_eq!(hash(&ours, revision).await, hash(&theirs, revision).await, "{revision}");
@@ -147,49 +139,25 @@ async fn etcds_data_moves_in_and_out_again() {
     // Back, through our own snapshot.
     let second = dir.path().join("two.db");
     etcdctl(&url, &["snapshot", "save", text(&second)]);
-    let again = etcd_from(&second, &dir.path().join("back"));
-    let third = peers::connect(&again.url).await;
+    let again = Etcd::restored(&second, &dir.path().join("back"), &[]);
+    let third = connect(&again.url).await;
     for revision in [0, 15, 17] {
         assert_eq!(hash(&third, revision).await, hash(&ours, revision).await, "{revision}");
     }
     // What was restored outlives a restart.
     server.shutdown().await;
     let (server, url) = serve(&data_dir).await;
-    let ours = peers::connect(&url).await;
+    let ours = connect(&url).await;
     assert_eq!(hash(&ours, 0).await, hash(&third, 0).await);
     server.shutdown().await;
     let found = verify(&data_dir, None).unwrap();
     assert!(found.problems.is_empty() && !found.log.installing, "{found:?}");
 }
 
-/// A folder as recovery runbooks make it.
-fn restore_with_etcdutl(file: &Path, data_dir: &Path, extra: &[&str]) {
-    let always = ["snapshot", "restore", text(file), "--data-dir", text(data_dir)];
-    etcdutl(&[&always, extra].concat());
-}
-
-/// A real etcd on what etcdutl makes of a file.
-fn etcd_from(file: &Path, data_dir: &Path) -> Etcd {
-    let peer_url = Etcd::peer_url();
-    etcdutl(&[
-        "snapshot",
-        "restore",
-        text(file),
-        "--data-dir",
-        text(data_dir),
-        "--initial-cluster",
-        &format!("default={peer_url}"),
-        "--initial-advertise-peer-urls",
-        &peer_url,
-    ]);
-    Etcd::start(data_dir, &peer_url)
-}
-
 async fn etcd_refusal(channel: &Channel, revision: i64) -> String {
     let range = pb::RangeRequest {
-        key: "key0".into(),
         revision,
-        ..Default::default()
+        ..get("key0")
     };
     let refused = KvClient::new(channel.clone()).range(range).await.unwrap_err();
     format!("{:?} {}", refused.code(), refused.message())
@@ -198,8 +166,8 @@ async fn etcd_refusal(channel: &Channel, revision: i64) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_and_roles_move_with_it() {
     let dir = tempfile::tempdir().unwrap();
-    let etcd = Etcd::start(&dir.path().join("etcd"), &Etcd::peer_url());
-    peers::connect(&etcd.url).await;
+    let etcd = Etcd::fresh(&[]);
+    connect(&etcd.url).await;
     fill(&etcd.url, true);
     let root = ["--user", ROOT];
     let file = dir.path().join("one.db");
@@ -207,7 +175,7 @@ async fn users_and_roles_move_with_it() {
     let data_dir = dir.path().join("ours");
     assert_eq!(restored(&wanted(&file, &data_dir)).users, 2);
     let (server, url) = serve(&data_dir).await;
-    peers::connect(&url).await;
+    connect(&url).await;
     assert_eq!(shown(&url, &root), shown(&etcd.url, &root));
     assert_eq!(users(&url, &root), users(&etcd.url, &root));
     assert_eq!(
@@ -218,8 +186,8 @@ async fn users_and_roles_move_with_it() {
     let second = dir.path().join("two.db");
     etcdctl(&url, &["--user", ROOT, "snapshot", "save", text(&second)]);
     server.shutdown().await;
-    let again = etcd_from(&second, &dir.path().join("back"));
-    peers::connect(&again.url).await;
+    let again = Etcd::restored(&second, &dir.path().join("back"), &[]);
+    connect(&again.url).await;
     assert_eq!(shown(&again.url, &root), shown(&etcd.url, &root));
     assert_eq!(users(&again.url, &root), users(&etcd.url, &root));
 }
@@ -227,8 +195,8 @@ async fn users_and_roles_move_with_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_raised_revision_is_as_etcdutls() {
     let dir = tempfile::tempdir().unwrap();
-    let etcd = Etcd::start(&dir.path().join("etcd"), &Etcd::peer_url());
-    peers::connect(&etcd.url).await;
+    let etcd = Etcd::fresh(&[]);
+    connect(&etcd.url).await;
     fill(&etcd.url, false);
     let file = dir.path().join("one.db");
     etcdctl(&etcd.url, &["snapshot", "save", text(&file)]);
@@ -239,14 +207,9 @@ async fn a_raised_revision_is_as_etcdutls() {
     };
     let done = restored(&raised);
     assert_eq!((done.revision, done.compacted), (1016, 1016));
-    let peer_url = Etcd::peer_url();
-    let other = dir.path().join("theirs");
     let flags = ["--bump-revision", "1000", "--mark-compacted"];
-    let cluster = format!("--initial-cluster=default={peer_url}");
-    let own = format!("--initial-advertise-peer-urls={peer_url}");
-    restore_with_etcdutl(&file, &other, &[flags.as_slice(), &[&cluster, &own]].concat());
-    let etcd = Etcd::start(&other, &peer_url);
-    let theirs = peers::connect(&etcd.url).await;
+    let etcd = Etcd::restored(&file, &dir.path().join("theirs"), &flags);
+    let theirs = connect(&etcd.url).await;
     // One folder that we made, and one that etcdutl did.
     let taken_in = dir.path().join("taken in");
     restore_with_etcdutl(&file, &taken_in, &flags);
@@ -254,7 +217,7 @@ async fn a_raised_revision_is_as_etcdutls() {
     let (taken, taken_url) = serve(&taken_in).await;
     for round in 0..2 {
         for url in [&made_url, &taken_url] {
-            let ours = peers::connect(url).await;
+            let ours = connect(url).await;
             assert_eq!(all_fields(url), all_fields(&etcd.url));
             for revision in [0, 1016] {
                 assert_eq!(hash(&ours, revision).await, hash(&theirs, revision).await, "{revision}");

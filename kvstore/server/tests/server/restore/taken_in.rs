@@ -1,11 +1,13 @@
 //! A folder that etcdutl has restored is taken in at the first start, also when that start is cut short.
 
-use super::{restore_with_etcdutl, serve, serve_with};
-use crate::peers::{Etcd, connect, etcdctl, text};
+use super::{serve, serve_with};
+use crate::common::etcd::{Etcd, connect, etcdctl, restore_with_etcdutl, text};
+use crate::common::free;
+use crate::common::ours::refusal;
 use keelson_bolt::Error;
 use keelson_bolt::etcd::{FileSink, RevKey, Versions, write};
+use keelson_kvstore::Options;
 use keelson_kvstore::archive::{is_of_etcd, verify};
-use keelson_kvstore::{Options, Server};
 use keelson_proto::mvccpb::KeyValue;
 use prost::Message;
 use std::path::{Path, PathBuf};
@@ -109,17 +111,10 @@ async fn a_log_in_a_folder_of_its_own_is_found_there() {
     }
 }
 
-async fn refusal(options: Options) -> String {
-    match Server::start(options).await {
-        Ok(_) => panic!("it starts"),
-        Err(error) => error.to_string(),
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_folder_that_an_etcd_has_run_on_is_refused_and_left_as_it_is() {
     let dir = tempfile::tempdir().unwrap();
-    let peer_url = Etcd::peer_url();
+    let peer_url = free::url();
     let cluster = format!("--initial-cluster=default={peer_url}");
     let own = format!("--initial-advertise-peer-urls={peer_url}");
     let data_dir = restored_folder(dir.path(), &[&cluster, &own]);

@@ -1,5 +1,6 @@
 //! Calls to make: every edge of the contract that is known to surprise, and random ones from a seed.
 
+use crate::common::requests::{compare, delete, everything, everything_at, get, leased, put, range, txn, watcher};
 use bytes::Bytes;
 use keelson_proto::etcdserverpb as pb;
 use pb::compare::TargetUnion;
@@ -50,60 +51,30 @@ impl Random {
     }
 }
 
-pub fn get(key: &str) -> pb::RangeRequest {
-    pb::RangeRequest {
-        key: key.to_owned().into(),
-        ..Default::default()
-    }
-}
-
-fn put(key: &str, value: &str) -> pb::PutRequest {
-    pb::PutRequest {
-        key: key.to_owned().into(),
-        value: value.to_owned().into(),
-        ..Default::default()
-    }
-}
-
-fn delete(key: &str, end: &str) -> pb::DeleteRangeRequest {
-    pb::DeleteRangeRequest {
-        key: key.to_owned().into(),
-        range_end: end.to_owned().into(),
-        prev_kv: true,
-    }
-}
-
 fn op(request: Request) -> pb::RequestOp {
     pb::RequestOp { request: Some(request) }
 }
 
+/// A request with one thing changed.
+fn with<T>(mut request: T, change: fn(&mut T)) -> T {
+    change(&mut request);
+    request
+}
+
 fn then(ops: Vec<Request>) -> Call {
-    Call::Txn(pb::TxnRequest {
-        success: ops.into_iter().map(op).collect(),
-        ..Default::default()
-    })
+    Call::Txn(txn(vec![], ops, vec![]))
 }
 
 fn nested(ops: Vec<Request>) -> Request {
-    Request::RequestTxn(pb::TxnRequest {
-        success: ops.into_iter().map(op).collect(),
-        ..Default::default()
-    })
+    Request::RequestTxn(txn(vec![], ops, vec![]))
 }
 
-fn compares(compares: Vec<pb::Compare>) -> Call {
-    Call::Txn(pb::TxnRequest {
-        compare: compares,
-        ..Default::default()
-    })
+fn compares(compare: pb::Compare) -> Call {
+    Call::Txn(txn(vec![compare], vec![], vec![]))
 }
 
 /// The edges, on a fresh store.
 pub fn edges() -> Vec<Call> {
-    let all = pb::RangeRequest {
-        range_end: "\0".into(),
-        ..get("\0")
-    };
     let compact = |revision| {
         Call::Compact(pb::CompactionRequest {
             revision,
@@ -118,39 +89,24 @@ pub fn edges() -> Vec<Call> {
         compact(0),
         compact(9),
         Call::Range(pb::RangeRequest::default()),
-        Call::Range(pb::RangeRequest {
-            range_end: "z".into(),
-            ..Default::default()
-        }),
+        Call::Range(range("", "z")),
         Call::Range(get("missing")),
         Call::Put(pb::PutRequest::default()),
         Call::Put(put("a", "1")),
-        Call::Put(pb::PutRequest {
-            ignore_value: true,
-            ..put("a", "x")
-        }),
+        Call::Put(with(put("a", "x"), |r| r.ignore_value = true)),
         Call::Put(pb::PutRequest {
             ignore_value: true,
             prev_kv: true,
             ..put("a", "")
         }),
-        Call::Put(pb::PutRequest {
-            ignore_value: true,
-            ..put("none", "")
-        }),
+        Call::Put(with(put("none", ""), |r| r.ignore_value = true)),
         Call::Put(pb::PutRequest {
             ignore_lease: true,
             lease: 1,
             ..put("a", "x")
         }),
-        Call::Put(pb::PutRequest {
-            ignore_lease: true,
-            ..put("none", "x")
-        }),
-        Call::Put(pb::PutRequest {
-            lease: 999,
-            ..put("a", "x")
-        }),
+        Call::Put(with(put("none", "x"), |r| r.ignore_lease = true)),
+        Call::Put(leased("a", "x", 999)),
         grant(11, 60),
         grant(11, 60),
         grant(12, 0),
@@ -158,28 +114,16 @@ pub fn edges() -> Vec<Call> {
         grant(14, 9_000_000_000),
         grant(15, 9_000_000_001),
         grant(-16, 100),
-        Call::Put(pb::PutRequest {
-            lease: 11,
-            ..put("l1", "v")
-        }),
-        Call::Put(pb::PutRequest {
-            lease: 11,
-            ..put("l2", "v")
-        }),
-        Call::Put(pb::PutRequest {
-            ignore_value: true,
-            ..put("l2", "")
-        }),
+        Call::Put(leased("l1", "v", 11)),
+        Call::Put(leased("l2", "v", 11)),
+        Call::Put(with(put("l2", ""), |r| r.ignore_value = true)),
         Call::Put(pb::PutRequest {
             ignore_lease: true,
             prev_kv: true,
             ..put("l1", "w")
         }),
         Call::Range(get("l1")),
-        Call::Range(pb::RangeRequest {
-            keys_only: true,
-            ..get("l1")
-        }),
+        Call::Range(with(get("l1"), |r| r.keys_only = true)),
         Call::Range(pb::RangeRequest {
             keys_only: true,
             sort_target: 4,
@@ -194,67 +138,25 @@ pub fn edges() -> Vec<Call> {
         // These two would expire while the calls go on.
         Call::Revoke(pb::LeaseRevokeRequest { id: 12 }),
         Call::Revoke(pb::LeaseRevokeRequest { id: 13 }),
-        Call::Range(all.clone()),
-        Call::Range(pb::RangeRequest {
-            limit: -1,
-            ..all.clone()
-        }),
-        Call::Range(pb::RangeRequest {
-            revision: -1,
-            ..all.clone()
-        }),
-        Call::Range(pb::RangeRequest {
-            revision: 1,
-            ..all.clone()
-        }),
-        Call::Range(pb::RangeRequest {
-            revision: 2,
-            ..all.clone()
-        }),
-        Call::Range(pb::RangeRequest {
-            revision: 99,
-            ..all.clone()
-        }),
-        Call::Range(pb::RangeRequest {
-            count_only: true,
-            ..all.clone()
-        }),
-        Call::Range(pb::RangeRequest {
-            sort_order: 9,
-            ..all.clone()
-        }),
-        Call::Range(pb::RangeRequest {
-            sort_target: 9,
-            ..all.clone()
-        }),
-        Call::Range(pb::RangeRequest {
-            range_end: "A".into(),
-            ..get("z")
-        }),
-        Call::RangeStream(pb::RangeRequest {
-            range_end: "A".into(),
-            ..get("z")
-        }),
-        Call::RangeStream(all.clone()),
-        Call::RangeStream(pb::RangeRequest {
-            count_only: true,
-            ..all.clone()
-        }),
-        Call::RangeStream(pb::RangeRequest {
-            sort_order: 2,
-            ..all.clone()
-        }),
-        Call::RangeStream(pb::RangeRequest {
-            max_mod_revision: 2,
-            ..all.clone()
-        }),
-        Call::RangeStream(pb::RangeRequest {
-            revision: 99,
-            ..all.clone()
-        }),
+        Call::Range(everything()),
+        Call::Range(with(everything(), |r| r.limit = -1)),
+        Call::Range(everything_at(-1)),
+        Call::Range(everything_at(1)),
+        Call::Range(everything_at(2)),
+        Call::Range(everything_at(99)),
+        Call::Range(with(everything(), |r| r.count_only = true)),
+        Call::Range(with(everything(), |r| r.sort_order = 9)),
+        Call::Range(with(everything(), |r| r.sort_target = 9)),
+        Call::Range(range("z", "A")),
+        Call::RangeStream(range("z", "A")),
+        Call::RangeStream(everything()),
+        Call::RangeStream(with(everything(), |r| r.count_only = true)),
+        Call::RangeStream(with(everything(), |r| r.sort_order = 2)),
+        Call::RangeStream(with(everything(), |r| r.max_mod_revision = 2)),
+        Call::RangeStream(everything_at(99)),
         Call::Delete(pb::DeleteRangeRequest::default()),
-        Call::Delete(delete("none", "")),
-        Call::Delete(delete("z", "A")),
+        Call::Delete(delete("none", "", true)),
+        Call::Delete(delete("z", "A", true)),
         Call::Txn(pb::TxnRequest::default()),
         Call::Txn(pb::TxnRequest {
             success: vec![pb::RequestOp { request: None }],
@@ -266,11 +168,11 @@ pub fn edges() -> Vec<Call> {
         ]),
         then(vec![
             Request::RequestPut(put("d", "1")),
-            Request::RequestDeleteRange(delete("a", "z")),
+            Request::RequestDeleteRange(delete("a", "z", true)),
         ]),
         then(vec![
-            Request::RequestDeleteRange(delete("d", "")),
-            Request::RequestDeleteRange(delete("d", "")),
+            Request::RequestDeleteRange(delete("d", "", true)),
+            Request::RequestDeleteRange(delete("d", "", true)),
         ]),
         then(vec![
             Request::RequestPut(put("n", "1")),
@@ -284,24 +186,12 @@ pub fn edges() -> Vec<Call> {
             nested(vec![Request::RequestRange(get("n1"))]),
             Request::RequestRange(get("n2")),
         ]),
-        then(vec![Request::RequestRange(pb::RangeRequest {
-            revision: 77,
-            ..get("a")
-        })]),
-        then(vec![Request::RequestRange(pb::RangeRequest {
-            revision: -1,
-            ..get("a")
-        })]),
-        then(vec![Request::RequestRange(pb::RangeRequest {
-            sort_order: 9,
-            ..get("a")
-        })]),
+        then(vec![Request::RequestRange(with(get("a"), |r| r.revision = 77))]),
+        then(vec![Request::RequestRange(with(get("a"), |r| r.revision = -1))]),
+        then(vec![Request::RequestRange(with(get("a"), |r| r.sort_order = 9))]),
         then(vec![
             Request::RequestPut(put("p", "1")),
-            Request::RequestPut(pb::PutRequest {
-                lease: 5,
-                ..put("q", "1")
-            }),
+            Request::RequestPut(leased("q", "1", 5)),
         ]),
         then(
             (0..129)
@@ -313,54 +203,27 @@ pub fn edges() -> Vec<Call> {
                 .map(|n| Request::RequestPut(put(&format!("m{n}"), "")))
                 .collect(),
         )]),
-        compares(vec![pb::Compare {
-            key: "none".into(),
-            target: 3,
-            ..Default::default()
-        }]),
-        compares(vec![pb::Compare {
-            key: "none".into(),
-            ..Default::default()
-        }]),
-        compares(vec![pb::Compare::default()]),
-        compares(vec![pb::Compare {
-            key: "x".into(),
-            range_end: "y".into(),
-            ..Default::default()
-        }]),
-        compares(vec![pb::Compare {
-            key: "a".into(),
-            range_end: "\0".into(),
-            result: 1,
-            ..Default::default()
-        }]),
-        compares(vec![pb::Compare {
-            key: "a".into(),
+        compares(with(compare("none", ""), |c| c.target = 3)),
+        compares(compare("none", "")),
+        compares(pb::Compare::default()),
+        compares(compare("x", "y")),
+        compares(with(compare("a", "\0"), |c| c.result = 1)),
+        compares(pb::Compare {
             result: 9,
             target: 9,
-            ..Default::default()
-        }]),
+            ..compare("a", "")
+        }),
     ];
     calls.extend((0..30).map(|n| Call::Put(put(&format!("s{n:02}"), "v"))));
-    calls.push(Call::RangeStream(pb::RangeRequest {
-        limit: 25,
-        ..all.clone()
-    }));
-    calls.push(Call::RangeStream(pb::RangeRequest {
-        limit: 10,
-        ..all.clone()
-    }));
-    calls.push(Call::RangeStream(pb::RangeRequest { sort_target: 3, ..all }));
+    calls.push(Call::RangeStream(with(everything(), |r| r.limit = 25)));
+    calls.push(Call::RangeStream(with(everything(), |r| r.limit = 10)));
+    calls.push(Call::RangeStream(with(everything(), |r| r.sort_target = 3)));
     for (sort_target, sort_order) in [(2, 2), (3, 1), (3, 2), (2, 0)] {
-        let singles = pb::RangeRequest {
-            range_end: "t".into(),
-            ..get("s")
-        };
         calls.push(Call::Range(pb::RangeRequest {
             sort_target,
             sort_order,
             limit: 4,
-            ..singles
+            ..range("s", "t")
         }));
     }
     for (key, value) in [("r4", "b"), ("r2", "d"), ("r1", "c"), ("r3", "a"), ("r2", "e")] {
@@ -369,27 +232,17 @@ pub fn edges() -> Vec<Call> {
     // With other limits etcd counts on from the key that it has sorted to the end, and counts some twice.
     for (sort_target, limit) in [(1, 0), (2, 0), (3, 0), (4, 0), (3, 1), (4, 1)] {
         calls.push(Call::RangeStream(pb::RangeRequest {
-            range_end: "s".into(),
             sort_target,
             limit,
-            ..get("r")
+            ..range("r", "s")
         }));
     }
     calls.push(compact(20));
     calls.push(compact(20));
     calls.push(compact(3));
-    calls.push(then(vec![Request::RequestRange(pb::RangeRequest {
-        revision: -1,
-        ..get("a")
-    })]));
-    calls.push(Call::Range(pb::RangeRequest {
-        revision: 20,
-        ..get("a")
-    }));
-    calls.push(Call::Range(pb::RangeRequest {
-        revision: 19,
-        ..get("a")
-    }));
+    calls.push(then(vec![Request::RequestRange(with(get("a"), |r| r.revision = -1))]));
+    calls.push(Call::Range(with(get("a"), |r| r.revision = 20)));
+    calls.push(Call::Range(with(get("a"), |r| r.revision = 19)));
     calls
 }
 
@@ -513,32 +366,26 @@ pub fn random_call(r: &mut Random) -> Call {
     }
 }
 
-/// Watches over what has happened, on a store that is at revision `now`.
-pub fn watches(now: i64) -> Vec<pb::WatchCreateRequest> {
-    let all = |start_revision| pb::WatchCreateRequest {
-        key: "k".into(),
-        range_end: "l".into(),
+/// A watcher of all keys that the scripts make.
+pub fn watcher_from(start_revision: i64) -> pb::WatchCreateRequest {
+    pb::WatchCreateRequest {
         start_revision,
         prev_kv: true,
-        ..Default::default()
-    };
+        ..watcher("k", "l")
+    }
+}
+
+/// Watches over what has happened, on a store that is at revision `now`.
+pub fn watches(now: i64) -> Vec<pb::WatchCreateRequest> {
+    let all = watcher_from;
     vec![
         all(0),
         all(-1),
         all(1),
         all(now - 100),
-        pb::WatchCreateRequest {
-            prev_kv: false,
-            ..all(now - 50)
-        },
-        pb::WatchCreateRequest {
-            filters: vec![0],
-            ..all(now - 100)
-        },
-        pb::WatchCreateRequest {
-            filters: vec![1],
-            ..all(now - 100)
-        },
+        with(all(now - 50), |r| r.prev_kv = false),
+        with(all(now - 100), |r| r.filters = vec![0]),
+        with(all(now - 100), |r| r.filters = vec![1]),
         pb::WatchCreateRequest {
             key: "k3".into(),
             range_end: Bytes::new(),
@@ -570,20 +417,8 @@ pub fn watches(now: i64) -> Vec<pb::WatchCreateRequest> {
 
 /// One transaction that puts keys and deletes from a key on: etcd does not see that they overlap. On a store of its own.
 pub fn overlaps() -> Vec<Call> {
-    let put = |key: &str, value: &str| {
-        Request::RequestPut(pb::PutRequest {
-            prev_kv: true,
-            ..put(key, value)
-        })
-    };
-    let from = |key: &str| Request::RequestDeleteRange(delete(key, "\0"));
-    let all = |revision| {
-        Call::Range(pb::RangeRequest {
-            range_end: "\0".into(),
-            revision,
-            ..get("\0")
-        })
-    };
+    let put = |key: &str, value: &str| Request::RequestPut(with(put(key, value), |r| r.prev_kv = true));
+    let from = |key: &str| Request::RequestDeleteRange(delete(key, "\0", true));
     let mut calls = vec![
         Call::Put(self::put("k1", "0")),
         then(vec![put("k1", "1"), put("k2", "1"), from("k2")]),
@@ -593,6 +428,6 @@ pub fn overlaps() -> Vec<Call> {
         then(vec![put("k5", "5"), from("k5"), put("k5", "6")]),
         Call::Put(self::put("k6", "7")),
     ];
-    calls.extend((0..=8).map(all));
+    calls.extend((0..=8).map(everything_at).map(Call::Range));
     calls
 }

@@ -1,10 +1,10 @@
-//! A real etcd and its tools, for tests that move data between it and a member of ours.
-#![allow(dead_code)]
+//! A real etcd and its tools. Without them there is nothing to compare with, and that is a failure.
 
-pub(crate) use crate::free;
-
+use super::free;
+use super::requests::get;
 use keelson_proto::etcdserverpb as pb;
 use pb::kv_client::KvClient;
+use pb::maintenance_client::MaintenanceClient;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -36,6 +36,12 @@ pub fn etcdutl(args: &[&str]) -> String {
     tool("ETCDUTL", args)
 }
 
+/// A folder as recovery runbooks make it.
+pub fn restore_with_etcdutl(file: &Path, data_dir: &Path, extra: &[&str]) {
+    let always = ["snapshot", "restore", text(file), "--data-dir", text(data_dir)];
+    etcdutl(&[&always, extra].concat());
+}
+
 pub fn text(path: &Path) -> &str {
     path.to_str().unwrap()
 }
@@ -45,6 +51,7 @@ pub struct Etcd {
     process: Child,
     pub url: String,
     pub peer_url: String,
+    _dir: Option<tempfile::TempDir>,
 }
 
 impl Drop for Etcd {
@@ -55,20 +62,38 @@ impl Drop for Etcd {
 }
 
 impl Etcd {
-    pub fn peer_url() -> String {
-        format!("http://127.0.0.1:{}", free::port())
+    /// A new cluster of one, with more flags.
+    pub fn fresh(more: &[&str]) -> Etcd {
+        let (dir, peer_url) = (tempfile::tempdir().unwrap(), free::url());
+        let cluster = format!("--initial-cluster=default={peer_url}");
+        let mut etcd = Etcd::spawn(dir.path(), &peer_url, &[&[cluster.as_str()], more].concat());
+        etcd._dir = Some(dir);
+        etcd
     }
 
-    /// On a folder that is empty, or that was made for this peer URL.
+    /// On a folder that was made for this peer URL.
     pub fn start(data: &Path, peer_url: &str) -> Etcd {
-        let url = format!("http://127.0.0.1:{}", free::port());
+        Etcd::spawn(data, peer_url, &["--initial-cluster", &format!("default={peer_url}")])
+    }
+
+    /// On what etcdutl makes of a file, with more flags.
+    pub fn restored(file: &Path, data: &Path, more: &[&str]) -> Etcd {
+        let peer_url = free::url();
+        let cluster = format!("--initial-cluster=default={peer_url}");
+        let own = format!("--initial-advertise-peer-urls={peer_url}");
+        restore_with_etcdutl(file, data, &[more, &[&cluster, &own]].concat());
+        Etcd::start(data, &peer_url)
+    }
+
+    /// A member of the cluster that the flags name.
+    pub fn spawn(data: &Path, peer_url: &str, flags: &[&str]) -> Etcd {
+        let url = free::url();
         let process = Command::new(program("ETCD"))
-            .args(["--data-dir", text(data)])
+            .args(["--data-dir", text(data), "--unsafe-no-fsync"])
             .args(["--listen-client-urls", &url, "--advertise-client-urls", &url])
             .args(["--listen-peer-urls", peer_url])
             .args(["--initial-advertise-peer-urls", peer_url])
-            .args(["--initial-cluster", &format!("default={peer_url}")])
-            .arg("--unsafe-no-fsync")
+            .args(flags)
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
@@ -77,6 +102,7 @@ impl Etcd {
             process,
             url,
             peer_url: peer_url.to_owned(),
+            _dir: None,
         }
     }
 }
@@ -84,15 +110,11 @@ impl Etcd {
 /// Connects when the server answers.
 pub async fn connect(url: &str) -> Channel {
     let deadline = tokio::time::Instant::now() + BOUND;
-    let ready = pb::RangeRequest {
-        key: "ready".into(),
-        ..Default::default()
-    };
     loop {
         if let Ok(channel) = Channel::from_shared(url.to_owned()).unwrap().connect().await {
             // With authentication on, a refusal is an answer too.
-            match KvClient::new(channel.clone()).range(ready.clone()).await {
-                Err(status) if status.code() == tonic::Code::Unavailable => {}
+            match KvClient::new(channel.clone()).range(get("ready")).await {
+                Err(status) if status.code() != tonic::Code::InvalidArgument => {}
                 _ => return channel,
             }
         }
@@ -101,18 +123,11 @@ pub async fn connect(url: &str) -> Channel {
     }
 }
 
-/// xorshift64*: the same sequence everywhere.
-pub struct Random(u64);
-
-impl Random {
-    pub fn new(seed: u64) -> Self {
-        Random(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1)
-    }
-
-    pub fn below(&mut self, n: u64) -> u64 {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        (self.0.wrapping_mul(0x2545_F491_4F6C_DD1D) >> 33) % n
-    }
+/// The hash of the keys at a revision, the last compaction, and the revision that was hashed.
+pub async fn hash(channel: &Channel, revision: i64) -> (u32, i64, i64) {
+    let asked = MaintenanceClient::new(channel.clone())
+        .hash_kv(pb::HashKvRequest { revision })
+        .await;
+    let hashed = asked.unwrap().into_inner();
+    (hashed.hash, hashed.compact_revision, hashed.hash_revision)
 }

@@ -21,3 +21,8 @@ pub fn port() -> u16 {
         }
     }
 }
+
+/// The URL of such a port.
+pub fn url() -> String {
+    format!("http://127.0.0.1:{}", port())
+}

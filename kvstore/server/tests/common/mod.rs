@@ -1,0 +1,7 @@
+//! What the test programs share. Each uses a part of it.
+#![allow(dead_code)]
+
+pub mod etcd;
+pub mod free;
+pub mod ours;
+pub mod requests;
