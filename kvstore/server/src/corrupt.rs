@@ -316,10 +316,7 @@ pub async fn run_periodic(core: Arc<Core>, interval: Duration, stop: Cancellatio
             }
         }
     };
-    tokio::select! {
-        () = stop.cancelled() => {}
-        () = work => {}
-    }
+    stop.run_until_cancelled(work).await;
 }
 
 /// `compact-hash-check-time`, on the leader. Ends with `stop`.
@@ -333,8 +330,5 @@ pub async fn run_at_compactions(core: Arc<Core>, interval: Duration, stop: Cance
             }
         }
     };
-    tokio::select! {
-        () = stop.cancelled() => {}
-        () = work => {}
-    }
+    stop.run_until_cancelled(work).await;
 }

@@ -183,16 +183,14 @@ pub fn raft(error: &RaftError) -> Status {
         RaftError::TimedOut | RaftError::LeaderLost | RaftError::TransferTimedOut => {
             etcd(Code::Unavailable, &error.to_string())
         }
-        RaftError::NotMember(_) => etcd(Code::NotFound, "member not found"),
-        RaftError::AlreadyMember(_) => etcd(Code::FailedPrecondition, "member ID already exist"),
-        RaftError::NotLearner(_) => etcd(Code::FailedPrecondition, "can only promote a learner member"),
-        RaftError::NotVoter(_) => etcd(Code::FailedPrecondition, "bad leader transferee"),
-        RaftError::ChangeInProgress => etcd(Code::Unavailable, "unhealthy cluster"),
-        RaftError::LastVoter => {
-            Status::unknown("etcdserver: re-configuration failed due to not enough started members")
-        }
+        RaftError::NotMember(_) => member_not_found(),
+        RaftError::AlreadyMember(_) => member_exists(),
+        RaftError::NotLearner(_) => not_learner(),
+        RaftError::NotVoter(_) => bad_transferee(),
+        RaftError::ChangeInProgress => unhealthy(),
+        RaftError::LastVoter => not_enough_started(),
         RaftError::Removed => stopped(),
-        RaftError::Unavailable => etcd(Code::Unavailable, "no leader"),
+        RaftError::Unavailable => no_leader(),
         RaftError::TooManyPending => too_many_requests(),
         RaftError::TooLarge { .. } => request_too_large(),
         RaftError::Shutdown => stopped(),
@@ -211,52 +209,26 @@ mod tests {
 
     #[test]
     fn codes_and_words_are_etcds() {
-        let check = |status: Status, code: Code, message: &str| {
-            assert_eq!((status.code(), status.message()), (code, message));
+        let check = |status: Status, code: Code, words: &str| {
+            assert_eq!(status.code(), code, "{words}");
+            assert_eq!(status.message(), format!("etcdserver: {words}"));
         };
-        let r = |e: Refusal| refused(e);
-        check(
-            r(Refusal::Compacted),
-            Code::OutOfRange,
-            "etcdserver: mvcc: required revision has been compacted",
-        );
-        let future = "etcdserver: mvcc: required revision is a future revision";
-        check(r(Refusal::FutureRevision), Code::OutOfRange, future);
-        check(
-            r(Refusal::NoSpace),
-            Code::ResourceExhausted,
-            "etcdserver: mvcc: database space exceeded",
-        );
-        check(r(Refusal::Corrupt), Code::DataLoss, "etcdserver: corrupt cluster");
-        check(
-            r(Refusal::KeyNotFound),
-            Code::InvalidArgument,
-            "etcdserver: key not found",
-        );
-        check(
-            r(Refusal::LeaseNotFound),
-            Code::NotFound,
-            "etcdserver: requested lease not found",
-        );
-        check(
-            r(Refusal::LeaseExists),
-            Code::FailedPrecondition,
-            "etcdserver: lease already exists",
-        );
-        check(
-            r(Refusal::LeaseTtlTooLarge),
-            Code::OutOfRange,
-            "etcdserver: too large lease TTL",
-        );
-        check(
-            raft(&RaftError::Unavailable),
-            Code::Unavailable,
-            "etcdserver: no leader",
-        );
-        check(
-            raft(&RaftError::Shutdown),
-            Code::Unavailable,
-            "etcdserver: server stopped",
-        );
+        let compacted = "mvcc: required revision has been compacted";
+        let future = "mvcc: required revision is a future revision";
+        let full = "mvcc: database space exceeded";
+        for (refusal, code, words) in [
+            (Refusal::Compacted, Code::OutOfRange, compacted),
+            (Refusal::FutureRevision, Code::OutOfRange, future),
+            (Refusal::NoSpace, Code::ResourceExhausted, full),
+            (Refusal::Corrupt, Code::DataLoss, "corrupt cluster"),
+            (Refusal::KeyNotFound, Code::InvalidArgument, "key not found"),
+            (Refusal::LeaseNotFound, Code::NotFound, "requested lease not found"),
+            (Refusal::LeaseExists, Code::FailedPrecondition, "lease already exists"),
+            (Refusal::LeaseTtlTooLarge, Code::OutOfRange, "too large lease TTL"),
+        ] {
+            check(refused(refusal), code, words);
+        }
+        check(raft(&RaftError::Unavailable), Code::Unavailable, "no leader");
+        check(raft(&RaftError::Shutdown), Code::Unavailable, "server stopped");
     }
 }

@@ -40,18 +40,13 @@ impl pb::health_server::Health for Services {
     }
 
     async fn watch(&self, r: Request<pb::HealthCheckRequest>) -> Result<Response<Self::WatchStream>, Status> {
-        let unknown = pb::HealthCheckResponse {
-            status: ServingStatus::ServiceUnknown as i32,
-        };
-        let first = if r.into_inner().service.is_empty() {
-            self.serving()
-        } else {
-            unknown
-        };
-        if first.status == ServingStatus::ServiceUnknown as i32 {
+        if !r.into_inner().service.is_empty() {
+            let unknown = pb::HealthCheckResponse {
+                status: ServingStatus::ServiceUnknown as i32,
+            };
             // It stays unknown; the stream stays open until the server stops.
             let rest = stream::pending().take_until(self.stop.clone().cancelled_owned());
-            let answers = stream::once(async move { Ok(first) }).chain(rest);
+            let answers = stream::once(async move { Ok(unknown) }).chain(rest);
             return Ok(Response::new(answers.boxed()));
         }
         let failure = self.core.failure.subscribe();

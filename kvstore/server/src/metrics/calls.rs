@@ -13,51 +13,29 @@ const HANDLING_SECONDS: &[f64] = &[0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0
 /// Versions that clients claim to be and that are counted apart; the rest is counted as `other`.
 const CLIENT_VERSIONS_MAX: usize = 64;
 
-const CODES: [Code; 17] = [
-    Code::Ok,
-    Code::Cancelled,
-    Code::Unknown,
-    Code::InvalidArgument,
-    Code::DeadlineExceeded,
-    Code::NotFound,
-    Code::AlreadyExists,
-    Code::PermissionDenied,
-    Code::ResourceExhausted,
-    Code::FailedPrecondition,
-    Code::Aborted,
-    Code::OutOfRange,
-    Code::Unimplemented,
-    Code::Internal,
-    Code::Unavailable,
-    Code::DataLoss,
-    Code::Unauthenticated,
+/// Each code at its number, with Go's name of it.
+const CODES: [(Code, &str); 17] = [
+    (Code::Ok, "OK"),
+    (Code::Cancelled, "Canceled"),
+    (Code::Unknown, "Unknown"),
+    (Code::InvalidArgument, "InvalidArgument"),
+    (Code::DeadlineExceeded, "DeadlineExceeded"),
+    (Code::NotFound, "NotFound"),
+    (Code::AlreadyExists, "AlreadyExists"),
+    (Code::PermissionDenied, "PermissionDenied"),
+    (Code::ResourceExhausted, "ResourceExhausted"),
+    (Code::FailedPrecondition, "FailedPrecondition"),
+    (Code::Aborted, "Aborted"),
+    (Code::OutOfRange, "OutOfRange"),
+    (Code::Unimplemented, "Unimplemented"),
+    (Code::Internal, "Internal"),
+    (Code::Unavailable, "Unavailable"),
+    (Code::DataLoss, "DataLoss"),
+    (Code::Unauthenticated, "Unauthenticated"),
 ];
 
 /// Services whose calls are shown before the first one; the others', as etcd's, only after it.
 const SHOWN_FROM_THE_START: &[&str] = &["etcdserverpb.", "grpc.health."];
-
-/// Go's name of a code.
-fn name(code: Code) -> &'static str {
-    match code {
-        Code::Ok => "OK",
-        Code::Cancelled => "Canceled",
-        Code::Unknown => "Unknown",
-        Code::InvalidArgument => "InvalidArgument",
-        Code::DeadlineExceeded => "DeadlineExceeded",
-        Code::NotFound => "NotFound",
-        Code::AlreadyExists => "AlreadyExists",
-        Code::PermissionDenied => "PermissionDenied",
-        Code::ResourceExhausted => "ResourceExhausted",
-        Code::FailedPrecondition => "FailedPrecondition",
-        Code::Aborted => "Aborted",
-        Code::OutOfRange => "OutOfRange",
-        Code::Unimplemented => "Unimplemented",
-        Code::Internal => "Internal",
-        Code::Unavailable => "Unavailable",
-        Code::DataLoss => "DataLoss",
-        Code::Unauthenticated => "Unauthenticated",
-    }
-}
 
 /// One method of one service.
 pub struct Call {
@@ -201,9 +179,9 @@ impl Calls {
         let calls: Vec<&Call> = self.calls.iter().filter(|c| c.is_shown()).collect();
         page.family("grpc_server_handled_total", "counter");
         for call in &calls {
-            for (code, counter) in CODES.into_iter().zip(&call.handled) {
+            for ((_, name), counter) in CODES.into_iter().zip(&call.handled) {
                 let [a, b, c] = call.labels();
-                let labels = [("grpc_code", name(code)), a, b, c];
+                let labels = [("grpc_code", name), a, b, c];
                 page.sample("grpc_server_handled_total", &labels, float(counter.get()));
             }
         }
@@ -245,7 +223,7 @@ mod tests {
             grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 1";
         assert!(page.into_text().contains(line));
         assert_eq!(calls.find("/etcdserverpb.KV/Nonsense"), None);
-        for (at, code) in CODES.into_iter().enumerate() {
+        for (at, (code, _)) in CODES.into_iter().enumerate() {
             assert_eq!(code as usize, at);
         }
     }

@@ -25,37 +25,22 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Instant;
 
+/// So many buckets, each bound twice the one before.
+const fn doubling(first: f64, count: usize) -> Exponential {
+    Exponential {
+        first,
+        factor: 2.0,
+        count,
+    }
+}
+
 /// 0.1 s to a minute and more: work on the whole store.
-const LONG_SECONDS: Exponential = Exponential {
-    first: 0.1,
-    factor: 2.0,
-    count: 13,
-};
-const HASH_SECONDS: Exponential = Exponential {
-    first: 0.01,
-    factor: 2.0,
-    count: 15,
-};
-const SNAPSHOT_SECONDS: Exponential = Exponential {
-    first: 0.01,
-    factor: 2.0,
-    count: 17,
-};
-const LEASE_TTL_SECONDS: Exponential = Exponential {
-    first: 1.0,
-    factor: 2.0,
-    count: 24,
-};
-const COMPACTION_MS: Exponential = Exponential {
-    first: 100.0,
-    factor: 2.0,
-    count: 14,
-};
-const PAUSE_MS: Exponential = Exponential {
-    first: 1.0,
-    factor: 2.0,
-    count: 13,
-};
+const LONG_SECONDS: Exponential = doubling(0.1, 13);
+const HASH_SECONDS: Exponential = doubling(0.01, 15);
+const SNAPSHOT_SECONDS: Exponential = doubling(0.01, 17);
+const LEASE_TTL_SECONDS: Exponential = doubling(1.0, 24);
+const COMPACTION_MS: Exponential = doubling(100.0, 14);
+const PAUSE_MS: Exponential = doubling(1.0, 13);
 
 /// Everything that is counted as it happens, of one member.
 pub struct Metrics {
