@@ -1,11 +1,9 @@
 //! The auth store as the log drives it: what is refused, what is kept, and who may do what.
 
-use crate::common;
+use crate::common::{self, op, transaction};
 
 use bytes::Bytes;
-use keelson_mvcc::{
-    Access, Asker, AuthChange, AuthError, Command, Error, LogEntry, Options, Reply, Response, StateMachine, Store,
-};
+use keelson_mvcc::{Access, Asker, AuthChange, AuthError, Command, Error, Reply, Response, StateMachine, Store};
 use keelson_proto::authpb::{self, permission::Type};
 use keelson_proto::command::Authenticate;
 use keelson_proto::etcdserverpb as pb;
@@ -18,18 +16,10 @@ struct Fixture {
     changes: Arc<Mutex<Vec<AuthChange>>>,
 }
 
-fn open(dir: &tempfile::TempDir) -> Arc<Store> {
-    Store::open(&Options {
-        path: dir.path().to_owned(),
-        cache_bytes: 1 << 20,
-    })
-    .unwrap()
-}
-
 impl Fixture {
     fn new() -> Self {
         let dir = common::tempdir();
-        let store = open(&dir);
+        let store = common::open(dir.path());
         let changes: Arc<Mutex<Vec<AuthChange>>> = Arc::default();
         let seen = changes.clone();
         store.on_auth_change(move |change| seen.lock().unwrap().push(change));
@@ -37,19 +27,17 @@ impl Fixture {
     }
 
     fn apply_as(&self, asker: &Asker, command: Command) -> Response {
-        let index = self.store.applied_state().index + 1;
-        let entry = LogEntry {
-            index,
-            term: 1,
-            leader: 1,
-            command: command.encode_for(asker),
-            membership: None,
-        };
+        let entry = common::next_entry(&self.store, command.encode_for(asker));
         self.store.apply(&[entry]).unwrap().remove(0)
     }
 
     fn apply(&self, command: Command) -> Response {
         self.apply_as(&Asker::Member, command)
+    }
+
+    /// Whether somebody may do this, as the log judges it.
+    fn judge(&self, asker: &Asker, command: Command) -> Result<(), AuthError> {
+        self.apply_as(asker, command).map(drop).map_err(|e| refusal(Err(e)))
     }
 
     fn refused(&self, command: Command) -> AuthError {
@@ -83,7 +71,7 @@ impl Fixture {
         for (key, end, kind) in permissions {
             fixture.apply(grant("r", key, end, *kind)).unwrap();
         }
-        fixture.apply(Command::AuthEnable(pb::AuthEnableRequest {})).unwrap();
+        fixture.apply(enable()).unwrap();
         fixture
     }
 }
@@ -309,7 +297,7 @@ fn commands_are_judged_when_they_are_applied() {
         ("b", "", Type::Readwrite),
     ]);
     let alice = f.user("alice");
-    let judge = |command| f.apply_as(&alice, command).map(drop).map_err(|e| refusal(Err(e)));
+    let judge = |command| f.judge(&alice, command);
     let denied = Err(AuthError::PermissionDenied);
     assert_eq!(judge(Command::Put(put("w", 0, false))), Ok(()));
     assert_eq!(judge(Command::Put(put("w", 0, true))), denied);
@@ -320,26 +308,15 @@ fn commands_are_judged_when_they_are_applied() {
     assert_eq!(judge(Command::DeleteRange(delete("w", "y", false))), denied);
     assert_eq!(judge(Command::DeleteRange(delete("w", "\0", false))), denied);
     assert_eq!(judge(user_add("eve")), denied);
-    assert_eq!(
-        judge(Command::LeaseGrant(pb::LeaseGrantRequest { ttl: 9, id: 7 })),
-        Ok(())
-    );
+    assert_eq!(judge(common::grant(7, 9)), Ok(()));
 
     // Nobody; a revision that is over; a user who is gone.
     let write = || Command::Put(put("w", 0, false));
-    assert_eq!(refusal(f.apply_as(&Asker::Nobody, write())), AuthError::UserEmpty);
-    assert_eq!(
-        refusal(f.apply_as(&Asker::Nobody, user_add("eve"))),
-        AuthError::UserEmpty
-    );
-    assert_eq!(
-        refusal(f.apply_as(&f.user("eve"), write())),
-        AuthError::PermissionDenied
-    );
-    assert_eq!(
-        refusal(f.apply_as(&f.user("eve"), role_add("x"))),
-        AuthError::UserNotFound
-    );
+    let refused = |asker: Asker, command| refusal(f.apply_as(&asker, command));
+    assert_eq!(refused(Asker::Nobody, write()), AuthError::UserEmpty);
+    assert_eq!(refused(Asker::Nobody, user_add("eve")), AuthError::UserEmpty);
+    assert_eq!(refused(f.user("eve"), write()), AuthError::PermissionDenied);
+    assert_eq!(refused(f.user("eve"), role_add("x")), AuthError::UserNotFound);
     f.apply_as(&f.user("root"), user_add("carol")).unwrap();
     assert_eq!(refusal(f.apply_as(&alice, write())), AuthError::OldRevision);
     f.apply_as(&f.user("alice"), write()).unwrap();
@@ -352,30 +329,14 @@ fn transactions_need_everything_that_they_name() {
     use pb::request_op::Request;
     let f = Fixture::enabled(&[("r", "s", Type::Read), ("w", "x", Type::Write)]);
     let alice = f.user("alice");
-    let op = |request| pb::RequestOp { request: Some(request) };
-    let range = |key: &str| {
-        Request::RequestRange(pb::RangeRequest {
-            key: key.to_owned().into(),
-            ..Default::default()
-        })
-    };
+    let range = |key| Request::RequestRange(common::range(key, ""));
     let judge = |txn: pb::TxnRequest| {
         let judged = f.store.permit_txn(&alice, &txn);
-        let applied = f
-            .apply_as(&alice, Command::Txn(txn))
-            .map(drop)
-            .map_err(|e| refusal(Err(e)));
-        assert_eq!(judged, applied);
+        assert_eq!(judged, f.judge(&alice, Command::Txn(txn)));
         judged
     };
-    let then = |ops: Vec<Request>| pb::TxnRequest {
-        success: ops.into_iter().map(op).collect(),
-        ..Default::default()
-    };
-    let other = |ops: Vec<Request>| pb::TxnRequest {
-        failure: ops.into_iter().map(op).collect(),
-        ..Default::default()
-    };
+    let then = |ops: Vec<Request>| common::then(ops.into_iter().map(op).collect());
+    let other = |ops: Vec<Request>| transaction(vec![], vec![], ops.into_iter().map(op).collect());
     let guard = |key: &str, end: &str| pb::TxnRequest {
         compare: vec![pb::Compare {
             key: key.to_owned().into(),
@@ -407,18 +368,13 @@ fn a_lease_belongs_to_whoever_may_write_its_keys() {
     let f = Fixture::enabled(&[("a", "b", Type::Readwrite), ("r", "s", Type::Read)]);
     let alice = f.user("alice");
     for id in 1..=3 {
-        f.apply(Command::LeaseGrant(pb::LeaseGrantRequest { ttl: 60, id }))
-            .unwrap();
+        f.apply(common::grant(id, 60)).unwrap();
     }
     f.apply(Command::Put(put("a1", 1, false))).unwrap();
     f.apply(Command::Put(put("r1", 2, false))).unwrap();
     f.apply(Command::Put(put("z1", 3, false))).unwrap();
     let denied = Err(AuthError::PermissionDenied);
-    let attach = |lease| {
-        f.apply_as(&alice, Command::Put(put("a", lease, false)))
-            .map(drop)
-            .map_err(|e| refusal(Err(e)))
-    };
+    let attach = |lease| f.judge(&alice, Command::Put(put("a", lease, false)));
     assert_eq!(attach(1), Ok(()));
     assert_eq!(attach(2), denied);
     let may = |access, id| f.store.permit_lease(&alice, access, id);
@@ -428,11 +384,11 @@ fn a_lease_belongs_to_whoever_may_write_its_keys() {
     assert_eq!(may(Access::Write, 99), Ok(()));
     assert_eq!(f.store.permit_all_leases(&alice), denied);
     assert_eq!(f.store.permit_all_leases(&f.user("root")), Ok(()));
-    let revoke = |id| f.apply_as(&alice, Command::LeaseRevoke(pb::LeaseRevokeRequest { id }));
+    let revoke = |id| f.apply_as(&alice, common::revoke(id));
     assert_eq!(refusal(revoke(2)), AuthError::PermissionDenied);
     revoke(1).unwrap();
     // An expired lease is revoked by a member, whoever owns it.
-    f.apply(Command::LeaseRevoke(pb::LeaseRevokeRequest { id: 3 })).unwrap();
+    f.apply(common::revoke(3)).unwrap();
 }
 
 #[test]
@@ -499,7 +455,7 @@ fn everything_is_there_again_after_a_restart() {
     let (stored, index) = (f.store.stored_auth(), f.store.applied_state().index);
     f.store.flush().unwrap();
     let after = common::copy_as_after_a_crash(&f.dir);
-    let again = open(&after);
+    let again = common::open(after.path());
     assert_eq!(again.applied_state().index, index);
     assert!(again.auth_enabled());
     assert_eq!(again.stored_auth(), stored);

@@ -1,28 +1,13 @@
 //! What the log says of the cluster outlives the process.
 
-use crate::common;
+use crate::common::{self, open};
 
-use keelson_mvcc::{Attributes, Command, LogEntry, Options, Reply, StateMachine, Store};
+use keelson_mvcc::{Attributes, Command, Reply, StateMachine, Store};
 use keelson_proto::command::{ClusterVersion, MemberAttributes, MemberRemoved};
 use keelson_proto::etcdserverpb as pb;
-use std::sync::Arc;
-
-fn open(dir: &tempfile::TempDir) -> Arc<Store> {
-    let options = Options {
-        path: dir.path().to_owned(),
-        cache_bytes: 1 << 20,
-    };
-    Store::open(&options).unwrap()
-}
 
 fn apply(store: &Store, command: Command) {
-    let entry = LogEntry {
-        index: store.applied_state().index + 1,
-        term: 1,
-        leader: 1,
-        command: command.encode(),
-        membership: None,
-    };
+    let entry = common::next_entry(store, command.encode());
     assert_eq!(store.apply(&[entry]).unwrap(), [Ok(Reply::Done)]);
 }
 
@@ -44,7 +29,7 @@ fn downgrade(target: Option<&str>) -> Command {
 #[test]
 fn attributes_versions_and_removals_are_there_after_a_restart() {
     let dir = common::tempdir();
-    let store = open(&dir);
+    let store = open(dir.path());
     apply(&store, attributes(1, "a"));
     apply(&store, attributes(2, "b"));
     apply(&store, attributes(1, "c"));
@@ -56,7 +41,7 @@ fn attributes_versions_and_removals_are_there_after_a_restart() {
     store.flush().unwrap();
     drop(store);
 
-    let store = open(&dir);
+    let store = open(dir.path());
     let cluster = store.cluster();
     assert_eq!(cluster, before);
     let expected = Attributes {
@@ -72,7 +57,7 @@ fn attributes_versions_and_removals_are_there_after_a_restart() {
     apply(&store, attributes(2, "b"));
     store.flush().unwrap();
     drop(store);
-    let cluster = open(&dir).cluster();
+    let cluster = open(dir.path()).cluster();
     assert_eq!(cluster.downgrade, None);
     assert!(!cluster.attributes.contains_key(&2), "a removed member came back");
 }

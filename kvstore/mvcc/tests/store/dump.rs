@@ -1,77 +1,29 @@
 //! A store's contents out, and into another one.
 
-use crate::common;
+use crate::common::{self, compact, delete, grant, open, options, put, trim};
 
-use keelson_mvcc::{Command, Dump, Load, LogEntry, Options, Slice, StateMachine, Store, Version};
-use keelson_proto::etcdserverpb as pb;
+use keelson_mvcc::{Command, Dump, Load, LogEntry, StateMachine, Store, Version};
 use keelson_proto::mvccpb::KeyValue;
 use prost::Message;
-use std::path::Path;
-use std::sync::Arc;
-
-fn open(path: &Path) -> Arc<Store> {
-    Store::open(&options(path)).unwrap()
-}
-
-fn options(path: &Path) -> Options {
-    Options {
-        path: path.to_owned(),
-        cache_bytes: 1 << 20,
-    }
-}
 
 fn apply(store: &Store, command: Command) {
     let entry = LogEntry {
-        index: store.applied_state().index + 1,
         term: 3,
-        leader: 1,
-        command: command.encode(),
         membership: Some("members".into()),
+        ..common::next_entry(store, command.encode())
     };
     store.apply(&[entry]).unwrap().remove(0).unwrap();
 }
 
-fn put(store: &Store, key: &str, lease: i64) {
-    apply(
-        store,
-        Command::Put(pb::PutRequest {
-            key: key.to_owned().into(),
-            value: key.to_owned().into(),
-            lease,
-            ..Default::default()
-        }),
-    );
-}
-
-fn delete(store: &Store, key: &str) {
-    apply(
-        store,
-        Command::DeleteRange(pb::DeleteRangeRequest {
-            key: key.to_owned().into(),
-            ..Default::default()
-        }),
-    );
-}
-
-fn compact(store: &Store, revision: i64) {
-    apply(
-        store,
-        Command::Compact(pb::CompactionRequest {
-            revision,
-            physical: false,
-        }),
-    );
-}
-
 fn sample(store: &Store) {
-    apply(store, Command::LeaseGrant(pb::LeaseGrantRequest { id: 7, ttl: 60 }));
-    put(store, "a", 7);
-    put(store, "b", 0);
-    put(store, "a", 7);
-    delete(store, "b");
-    put(store, "c", 0);
-    delete(store, "c");
-    put(store, "d", 0);
+    apply(store, grant(7, 60));
+    apply(store, put("a", "a", 7));
+    apply(store, put("b", "b", 0));
+    apply(store, put("a", "a", 7));
+    apply(store, delete("b"));
+    apply(store, put("c", "c", 0));
+    apply(store, delete("c"));
+    apply(store, put("d", "d", 0));
 }
 
 fn versions(mut dump: Dump) -> Vec<(Version, KeyValue)> {
@@ -82,16 +34,12 @@ fn versions(mut dump: Dump) -> Vec<(Version, KeyValue)> {
     all
 }
 
-fn trim(store: &Store) {
-    while store.trim_slice().unwrap() == Slice::More {}
-}
-
 #[test]
 fn what_comes_out_goes_in() {
     let dir = common::tempdir();
     let from = open(&dir.path().join("from"));
     sample(&from);
-    compact(&from, 6);
+    apply(&from, compact(6));
     let dump = from.dump();
     let holdings = dump.holdings.clone();
     assert_eq!((holdings.revision, holdings.compacted), (8, 6));
@@ -121,7 +69,7 @@ fn a_dump_is_the_same_however_far_a_compaction_is() {
     let store = open(dir.path());
     sample(&store);
     // Of what is deleted exactly here the deletion stays.
-    compact(&store, 7);
+    apply(&store, compact(7));
     let begun = store.dump();
     let before = versions(store.dump());
     let mains: Vec<_> = before.iter().map(|(v, _)| (v.rev.main, v.tombstone)).collect();
@@ -130,8 +78,8 @@ fn a_dump_is_the_same_however_far_a_compaction_is() {
     trim(&store);
     assert_eq!(versions(store.dump()), before);
     // What is written or compacted meanwhile does not show in one that was begun.
-    put(&store, "e", 0);
-    compact(&store, 9);
+    apply(&store, put("e", "e", 0));
+    apply(&store, compact(9));
     trim(&store);
     assert_eq!(versions(begun), before);
     trim(&store);
@@ -144,7 +92,7 @@ fn a_compaction_that_is_not_carried_out_is_carried_out_later() {
     let from = open(&dir.path().join("from"));
     sample(&from);
     let all = versions(from.dump());
-    compact(&from, 8);
+    apply(&from, compact(8));
     let path = dir.path().join("to");
     let mut load = Load::create(&options(&path)).unwrap();
     for (version, kv) in all {
@@ -181,12 +129,8 @@ fn what_cannot_be_is_refused() {
         compacted: 3,
         ..too_low
     };
-    assert!(
-        Load::create(&options(dir.path()))
-            .unwrap()
-            .finish(&compacted_beyond, -1)
-            .is_err()
-    );
+    let load = Load::create(&options(dir.path())).unwrap();
+    assert!(load.finish(&compacted_beyond, -1).is_err());
 }
 
 #[test]
@@ -195,12 +139,12 @@ fn hashes_of_compactions_are_kept_and_answer_below_them() {
     let store = open(dir.path());
     let mut before = Vec::new();
     for n in 0..keelson_mvcc::COMPACTION_HASHES_MAX as i64 + 3 {
-        put(&store, "a", 0);
-        delete(&store, "a");
-        put(&store, "b", 0);
+        apply(&store, put("a", "a", 0));
+        apply(&store, delete("a"));
+        apply(&store, put("b", "b", 0));
         let revision = store.revision();
         before.push(store.hash(revision).unwrap());
-        compact(&store, revision);
+        apply(&store, compact(revision));
         // Two that wait are carried out one after the other, so that each leaves its hash.
         if n % 2 == 1 {
             trim(&store);

@@ -1,47 +1,26 @@
 //! A list given in pieces is the list given whole, byte for byte, whatever is written meanwhile; and a store that is
 //! opened again knows the same lengths.
 
-use crate::common;
+use crate::common::{self, open};
 
 use bytes::Bytes;
-use keelson_mvcc::{
-    Command, Listing, LogEntry, MemoryDisk, Options, Reading, SLICE_KEYS_MAX, Slice, StateMachine, Store,
-};
+use keelson_mvcc::{Command, Listing, MemoryDisk, Reading, SLICE_KEYS_MAX, StateMachine, Store};
 use keelson_proto::etcdserverpb as pb;
 use proptest::prelude::*;
 use prost::Message;
-use std::path::Path;
 use std::sync::Arc;
-
-fn open(path: &Path) -> Arc<Store> {
-    let options = Options {
-        path: path.to_owned(),
-        cache_bytes: 1 << 20,
-    };
-    Store::open(&options).unwrap()
-}
 
 fn apply(store: &Store, commands: Vec<Command>) {
     let index = store.applied_state().index;
     let entries: Vec<_> = (index + 1..)
         .zip(commands)
-        .map(|(index, command)| LogEntry {
-            index,
-            term: 1,
-            leader: 1,
-            command: command.encode(),
-            membership: None,
-        })
+        .map(|(index, command)| common::entry(index, command.encode()))
         .collect();
     store.apply(&entries).unwrap();
 }
 
-fn put(key: impl Into<Bytes>, bytes: usize) -> Command {
-    Command::Put(pb::PutRequest {
-        key: key.into(),
-        value: vec![b'v'; bytes].into(),
-        ..Default::default()
-    })
+fn put(key: impl AsRef<[u8]>, bytes: usize) -> Command {
+    common::put(key, vec![b'v'; bytes], 0)
 }
 
 /// Some continue others with zeros, so that their rows do not sort as they do.
@@ -55,11 +34,9 @@ fn key(n: u16) -> Bytes {
 
 fn all(revision: i64, limit: i64) -> pb::RangeRequest {
     pb::RangeRequest {
-        key: "/".into(),
-        range_end: "0".into(),
         revision,
         limit,
-        ..Default::default()
+        ..common::range("/", "0")
     }
 }
 
@@ -122,14 +99,8 @@ fn ops() -> impl Strategy<Value = Vec<Op>> {
 fn run(store: &Store, op: &Op) {
     let command = match *op {
         Op::Put(n, bytes) => put(key(n), bytes),
-        Op::Delete(n) => Command::DeleteRange(pb::DeleteRangeRequest {
-            key: key(n),
-            ..Default::default()
-        }),
-        Op::Compact(back) => Command::Compact(pb::CompactionRequest {
-            revision: (store.revision() - back).max(1),
-            ..Default::default()
-        }),
+        Op::Delete(n) => common::delete(key(n)),
+        Op::Compact(back) => common::compact((store.revision() - back).max(1)),
     };
     apply(store, vec![command]);
 }
@@ -149,7 +120,7 @@ fn check_all(store: &Arc<Store>, more: &[Op], piece: u64) {
             if let Some(op) = more.next() {
                 run(store, op);
             }
-            while matches!(store.trim_slice().unwrap(), Slice::More) {}
+            common::trim(store);
         });
     }
 }
@@ -234,10 +205,6 @@ fn a_state_in_another_layout_is_refused() {
     db.put_cf(meta, "format", 1u32.to_le_bytes()).unwrap();
     db.flush_cf(meta).unwrap();
     drop(db);
-    let options = Options {
-        path: dir.path().to_owned(),
-        cache_bytes: 1 << 20,
-    };
-    let refused = Store::open(&options).err().unwrap();
+    let refused = Store::open(&common::options(dir.path())).err().unwrap();
     assert!(refused.to_string().contains("layout of another version"), "{refused}");
 }

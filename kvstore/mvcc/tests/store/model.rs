@@ -3,9 +3,7 @@
 use crate::common;
 
 use bytes::Bytes;
-use keelson_mvcc::{
-    Command, Error, KeyRange, LogEntry, Options, ReadError, Reply, Response, Slice, StateMachine, Store,
-};
+use keelson_mvcc::{Command, Error, KeyRange, LogEntry, ReadError, Reply, Response, Slice, StateMachine, Store};
 use keelson_proto::etcdserverpb as pb;
 use keelson_proto::mvccpb::KeyValue;
 use pb::request_op::Request;
@@ -102,6 +100,10 @@ impl Model {
     fn now(&self) -> &State {
         self.states.last().unwrap()
     }
+    fn keys_of(&self, lease: i64) -> Vec<Bytes> {
+        let attached = self.now().values().filter(|kv| kv.lease == lease);
+        attached.map(|kv| kv.key.clone()).collect()
+    }
     fn write(&mut self, edits: Vec<(Bytes, Option<(Bytes, i64)>)>) {
         let revision = self.revision() + 1;
         let before = self.now().clone();
@@ -152,18 +154,10 @@ struct Harness {
     model: Model,
 }
 
-fn open(dir: &tempfile::TempDir) -> Arc<Store> {
-    Store::open(&Options {
-        path: dir.path().to_owned(),
-        cache_bytes: 1 << 20,
-    })
-    .unwrap()
-}
-
 impl Harness {
     fn new() -> Self {
         let dir = common::tempdir();
-        let store = open(&dir);
+        let store = common::open(dir.path());
         Harness {
             dir,
             store: Some(store),
@@ -176,13 +170,7 @@ impl Harness {
     }
     fn apply(&mut self, command: Command) -> Response {
         let index = self.log.len() as u64 + 1;
-        let entry = LogEntry {
-            index,
-            term: 1,
-            leader: 1,
-            command: command.encode(),
-            membership: None,
-        };
+        let entry = common::entry(index, command.encode());
         self.log.push(entry.clone());
         self.store().apply(&[entry]).unwrap().remove(0)
     }
@@ -192,7 +180,7 @@ impl Harness {
         let left = common::copy_as_after_a_crash(&self.dir);
         self.store = None;
         self.dir = left;
-        let store = open(&self.dir);
+        let store = common::open(self.dir.path());
         assert_eq!(
             store.applied_state().index,
             durable,
@@ -275,7 +263,7 @@ impl Harness {
                     value: value.clone(),
                     ..Default::default()
                 };
-                let op = |request| pb::RequestOp { request: Some(request) };
+                let op = common::op;
                 let delete = pb::DeleteRangeRequest {
                     key: key(gone),
                     ..Default::default()
@@ -287,10 +275,7 @@ impl Harness {
                 let success = if then == gone {
                     vec![op(Request::RequestPut(put(then))), op(Request::RequestRange(get))]
                 } else {
-                    let nested = pb::TxnRequest {
-                        success: vec![op(Request::RequestPut(put(then)))],
-                        ..Default::default()
-                    };
+                    let nested = common::then(vec![op(Request::RequestPut(put(then)))]);
                     vec![
                         op(Request::RequestDeleteRange(delete)),
                         op(Request::RequestTxn(nested)),
@@ -303,11 +288,7 @@ impl Harness {
                     ..Default::default()
                 };
                 let failure = vec![op(Request::RequestPut(put(other)))];
-                let request = pb::TxnRequest {
-                    compare: vec![compare],
-                    success,
-                    failure,
-                };
+                let request = common::transaction(vec![compare], success, failure);
                 let holds = self.model.now().get(&key(k)).map_or(0, |kv| kv.version) == version;
                 let Ok(Reply::Txn(answer)) = self.apply(Command::Txn(request)) else {
                     panic!()
@@ -334,29 +315,20 @@ impl Harness {
             }
             Op::Grant { lease } => {
                 let id = i64::from(lease);
-                let answer = self.apply(Command::LeaseGrant(pb::LeaseGrantRequest { id, ttl: 60 }));
+                let answer = self.apply(common::grant(id, 60));
                 let known = self.model.leases.insert(id, ()).is_some();
                 assert_eq!(answer.is_err(), known);
             }
             Op::Revoke { lease } => {
                 let id = i64::from(lease);
-                let answer = self.apply(Command::LeaseRevoke(pb::LeaseRevokeRequest { id }));
+                let answer = self.apply(common::revoke(id));
                 assert_eq!(answer.is_ok(), self.model.leases.remove(&id).is_some());
-                let gone = self
-                    .model
-                    .now()
-                    .values()
-                    .filter(|kv| kv.lease == id)
-                    .map(|kv| (kv.key.clone(), None));
-                let gone = gone.collect();
-                self.model.write(gone);
+                let gone = self.model.keys_of(id);
+                self.model.write(gone.into_iter().map(|key| (key, None)).collect());
             }
             Op::Compact { back } => {
                 let revision = self.model.revision() - i64::from(back) + 1;
-                let answer = self.apply(Command::Compact(pb::CompactionRequest {
-                    revision,
-                    physical: false,
-                }));
+                let answer = self.apply(common::compact(revision));
                 let expected = if revision <= self.model.compacted {
                     Some(Error::Compacted)
                 } else if revision > self.model.revision() {
@@ -479,14 +451,7 @@ impl Harness {
 
     fn check_leases(&self) {
         for id in self.model.leases.keys() {
-            let keys: Vec<_> = self
-                .model
-                .now()
-                .values()
-                .filter(|kv| kv.lease == *id)
-                .map(|kv| kv.key.clone())
-                .collect();
-            assert_eq!(self.store().lease_keys(*id), keys);
+            assert_eq!(self.store().lease_keys(*id), self.model.keys_of(*id));
         }
         assert_eq!(self.store().leases().len(), self.model.leases.len());
     }

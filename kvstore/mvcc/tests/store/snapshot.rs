@@ -1,11 +1,10 @@
 //! A state sent from one store to another: over both engines, cut, damaged, and with crashes in between.
 
-use crate::common;
+use crate::common::{self, all, compact, delete, grant, put, revoke, trim};
 
 use bytes::Bytes;
 use keelson_mvcc::{
-    Command, Error, KeyRange, LeaseChange, LogEntry, MemoryDisk, Options, ReadError, Slice, SnapshotReader,
-    StateMachine, Store,
+    Command, Error, KeyRange, LeaseChange, LogEntry, MemoryDisk, ReadError, SnapshotReader, StateMachine, Store,
 };
 use keelson_proto::etcdserverpb as pb;
 use parking_lot::Mutex;
@@ -40,11 +39,7 @@ impl Place {
 }
 
 fn open(root: &Path) -> Arc<Store> {
-    Store::open(&Options {
-        path: root.join("state"),
-        cache_bytes: 1 << 20,
-    })
-    .unwrap()
+    common::open(&root.join("state"))
 }
 
 /// All of a folder, with what is beside the store.
@@ -68,64 +63,21 @@ fn copy(from: &tempfile::TempDir) -> tempfile::TempDir {
 
 fn apply(store: &Store, command: Command) {
     let entry = LogEntry {
-        index: store.applied_state().index + 1,
         term: 3,
-        leader: 1,
-        command: command.encode(),
-        membership: None,
+        ..common::next_entry(store, command.encode())
     };
     store.apply(&[entry]).unwrap().remove(0).unwrap();
 }
 
-fn put(store: &Store, key: &str, value: impl Into<Bytes>, lease: i64) {
-    apply(
-        store,
-        Command::Put(pb::PutRequest {
-            key: key.to_owned().into(),
-            value: value.into(),
-            lease,
-            ..Default::default()
-        }),
-    );
-}
-
-fn delete(store: &Store, key: &str) {
-    apply(
-        store,
-        Command::DeleteRange(pb::DeleteRangeRequest {
-            key: key.to_owned().into(),
-            ..Default::default()
-        }),
-    );
-}
-
-fn grant(store: &Store, id: i64, ttl: i64) {
-    apply(store, Command::LeaseGrant(pb::LeaseGrantRequest { id, ttl }));
-}
-
-fn compact(store: &Store, revision: i64) {
-    apply(
-        store,
-        Command::Compact(pb::CompactionRequest {
-            revision,
-            physical: false,
-        }),
-    );
-}
-
 /// With leases, an alarm, deletions, and a compaction that has physically come half way.
 fn filled(store: &Store) {
-    grant(store, 7, 60);
-    grant(store, 8, 120);
+    apply(store, grant(7, 60));
+    apply(store, grant(8, 120));
     for i in 0..60 {
-        put(
-            store,
-            &format!("k{:02}", i % 20),
-            format!("value {i}"),
-            [0, 7, 8][i % 3],
-        );
+        let key = format!("k{:02}", i % 20);
+        apply(store, put(key, format!("value {i}"), [0, 7, 8][i % 3]));
     }
-    delete(store, "k03");
+    apply(store, delete("k03"));
     apply(
         store,
         Command::Alarm(pb::AlarmRequest {
@@ -135,17 +87,9 @@ fn filled(store: &Store) {
             alarm: 9,
         }),
     );
-    compact(store, 30);
-    while store.trim_slice().unwrap() == Slice::More {}
-    compact(store, 40);
-}
-
-fn all() -> pb::RangeRequest {
-    pb::RangeRequest {
-        key: Bytes::from_static(b"\0"),
-        range_end: Bytes::from_static(b"\0"),
-        ..Default::default()
-    }
+    apply(store, compact(30));
+    trim(store);
+    apply(store, compact(40));
 }
 
 fn chunks(reader: &mut dyn SnapshotReader, bytes_max: usize) -> Vec<Bytes> {
@@ -220,7 +164,7 @@ fn what_is_installed_is_what_was_exported() {
         for (source, target) in Place::both().into_iter().zip(others(turn)) {
             let (from, to) = (source.open(), target.open());
             filled(&from);
-            put(&to, "of the old state", "gone", 0);
+            apply(&to, put("of the old state", "gone", 0));
             let chunks = exported(&from);
             assert!(chunks.len() > 5);
             install(&to, &chunks);
@@ -228,8 +172,8 @@ fn what_is_installed_is_what_was_exported() {
             assert_eq!(to.durable_index().unwrap(), to.applied_state().index);
             // Both go on from there as one.
             for store in [&from, &to] {
-                while store.trim_slice().unwrap() == Slice::More {}
-                apply(store, Command::LeaseRevoke(pb::LeaseRevokeRequest { id: 7 }));
+                trim(store);
+                apply(store, revoke(7));
             }
             assert_same(&from, &to);
             drop(to);
@@ -248,8 +192,8 @@ fn engines_cut_the_same_chunks_whatever_happens_meanwhile() {
         filled(&store);
         let mut reader = store.snapshot().unwrap();
         let first = reader.chunk(b"", CHUNK_BYTES).unwrap();
-        put(&store, "later", "not in it", 0);
-        while store.trim_slice().unwrap() == Slice::More {}
+        apply(&store, put("later", "not in it", 0));
+        trim(&store);
         store.flush().unwrap();
         store.reclaim().unwrap();
         let all = chunks(&mut *reader, CHUNK_BYTES);
@@ -275,7 +219,7 @@ fn what_does_not_fit_is_refused_and_the_rest_still_fits() {
         let (from, to) = (Store::open_in_memory(&MemoryDisk::default()).unwrap(), place.open());
         filled(&from);
         let good = exported(&from);
-        put(&from, "k00", "another", 0);
+        apply(&from, put("k00", "another", 0));
         let other = exported(&from);
         let mut before = to.begin_install().unwrap();
         before.add(good[0].clone()).unwrap();
@@ -304,7 +248,7 @@ fn what_does_not_fit_is_refused_and_the_rest_still_fits() {
         assert!(early.finish().is_err());
         let mut older = to.begin_install().unwrap();
         let small = Store::open_in_memory(&MemoryDisk::default()).unwrap();
-        put(&small, "a", "b", 0);
+        apply(&small, put("a", "b", 0));
         for chunk in exported(&small) {
             older.add(chunk).unwrap();
         }
@@ -323,7 +267,7 @@ fn a_crash_at_any_step_leaves_one_state_or_the_other() {
         let old = Store::open_in_memory(&MemoryDisk::default()).unwrap();
         let to = place.open();
         for store in [&old, &to] {
-            put(store, "old", "state", 0);
+            apply(store, put("old", "state", 0));
             store.flush().unwrap();
         }
         let mut writer = to.begin_install().unwrap();
@@ -342,12 +286,12 @@ fn a_crash_at_any_step_leaves_one_state_or_the_other() {
     }
     for place in Place::both() {
         let to = place.open();
-        put(&to, "old", "state", 0);
+        apply(&to, put("old", "state", 0));
         install(&to, &chunks);
         assert_same(&place.after_a_crash().open(), &from);
         if let Place::Folder(_) = place {
             // While the one before is still there, and while what came after is not flushed.
-            put(&to, "k01", "unflushed", 0);
+            apply(&to, put("k01", "unflushed", 0));
             assert_same(&place.after_a_crash().open(), &from);
             to.flush().unwrap();
             assert_same(&place.after_a_crash().open(), &to);
@@ -361,21 +305,21 @@ fn leases_are_told_watchers_catch_up_and_readers_end_well() {
         let (from, to) = (Store::open_in_memory(&MemoryDisk::default()).unwrap(), place.open());
         let told = Arc::new(Mutex::new(Vec::new()));
         for store in [&from, &to] {
-            grant(store, 1, 60);
-            grant(store, 2, 60);
+            apply(store, grant(1, 60));
+            apply(store, grant(2, 60));
             for i in 0..20 {
-                put(store, &format!("k{i:02}"), "old", 0);
+                apply(store, put(format!("k{i:02}"), "old", 0));
             }
         }
         to.on_lease_change({
             let told = told.clone();
             move |change| told.lock().push(change)
         });
-        apply(&from, Command::LeaseRevoke(pb::LeaseRevokeRequest { id: 2 }));
-        grant(&from, 2, 90);
-        grant(&from, 3, 30);
+        apply(&from, revoke(2));
+        apply(&from, grant(2, 90));
+        apply(&from, grant(3, 30));
         for i in 0..10 {
-            put(&from, &format!("k{i:02}"), "new", 3);
+            apply(&from, put(format!("k{i:02}"), "new", 3));
         }
         let before = to.revision();
         let mut cursor = to.cursor(&all()).unwrap();
@@ -407,9 +351,9 @@ fn leases_are_told_watchers_catch_up_and_readers_end_well() {
         let mut cursor = to.cursor(&all()).unwrap();
         cursor.next(5).unwrap();
         let read_at = to.revision();
-        put(&from, "k00", "newer", 0);
+        apply(&from, put("k00", "newer", 0));
         let current = from.revision();
-        compact(&from, current);
+        apply(&from, compact(current));
         install(&to, &exported(&from));
         assert!(matches!(cursor.next(5), Err(ReadError::Refused(Error::Compacted))));
         drop(cursor);
@@ -418,7 +362,7 @@ fn leases_are_told_watchers_catch_up_and_readers_end_well() {
             to.catch_up(&range, read_at),
             Err(ReadError::Refused(Error::Compacted))
         ));
-        while to.trim_slice().unwrap() == Slice::More {}
+        trim(&to);
         assert_same(&from, &to);
     }
 }
@@ -448,13 +392,15 @@ proptest! {
         cut_at in any::<proptest::sample::Index>(),
     ) {
         let from = Store::open_in_memory(&MemoryDisk::default()).unwrap();
-        grant(&from, 1, 60);
+        apply(&from, grant(1, 60));
         for (kind, key, size) in ops {
             let key = format!("k{key}");
             match kind {
-                0..=2 => put(&from, &key, vec![key.len() as u8; size], i64::from(kind == 2)),
-                3 => delete(&from, &key),
-                _ if from.revision() > from.compacted() => compact(&from, (from.compacted().max(1) + from.revision() + 1) / 2),
+                0..=2 => apply(&from, put(&key, vec![key.len() as u8; size], i64::from(kind == 2))),
+                3 => apply(&from, delete(&key)),
+                _ if from.revision() > from.compacted() => {
+                    apply(&from, compact((from.compacted().max(1) + from.revision() + 1) / 2));
+                }
                 _ => {}
             }
         }

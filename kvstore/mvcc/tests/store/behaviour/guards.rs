@@ -26,15 +26,10 @@ fn compare(key: &str, target: CompareTarget, result: CompareResult, wanted: Targ
 /// `a` of lease 5, created at 2, changed at 3 and 4; `b` the same without the last change.
 fn filled() -> Fixture {
     let f = Fixture::new();
-    f.apply(Command::LeaseGrant(pb::LeaseGrantRequest { id: 5, ttl: 60 }))
-        .unwrap();
+    f.apply(grant(5, 60)).unwrap();
     let both = || vec![put_op("a", 5), put_op("b", 5)];
     for success in [both(), both(), vec![put_op("a", 5)]] {
-        let request = pb::TxnRequest {
-            success,
-            ..Default::default()
-        };
-        f.txn(request).unwrap();
+        f.txn(then(success)).unwrap();
     }
     f
 }
@@ -48,13 +43,7 @@ fn each_target_compares_in_each_way() {
         (CompareTarget::Mod, 4, TargetUnion::ModRevision),
         (CompareTarget::Lease, 5, TargetUnion::Lease),
     ];
-    let holds = |compare: pb::Compare| {
-        let request = pb::TxnRequest {
-            compare: vec![compare],
-            ..Default::default()
-        };
-        f.txn(request).unwrap().succeeded
-    };
+    let holds = |compare| f.txn(transaction(vec![compare], vec![], vec![])).unwrap().succeeded;
     for (result, expected) in RESULTS {
         for (target, is, union) in numbers {
             for wanted in [is - 1, is, is + 1] {
@@ -71,12 +60,8 @@ fn each_target_compares_in_each_way() {
     }
     // Of a range, every key has to.
     for (revision, expected) in [(2, true), (3, false)] {
-        let mut range = compare(
-            "a",
-            CompareTarget::Mod,
-            CompareResult::Greater,
-            TargetUnion::ModRevision(revision),
-        );
+        let union = TargetUnion::ModRevision(revision);
+        let mut range = compare("a", CompareTarget::Mod, CompareResult::Greater, union);
         range.range_end = "c".into();
         assert_eq!(holds(range), expected, "all changed after {revision}");
     }
@@ -101,10 +86,7 @@ fn a_transaction_that_only_reads_needs_no_log() {
         assert_eq!(read.responses.len(), if version == 3 { 2 } else { 1 });
         assert_eq!(read, f.txn(request).unwrap(), "the log gives the same answer");
     }
-    let future = pb::TxnRequest {
-        success: vec![get_op("a", 99)],
-        ..Default::default()
-    };
+    let future = then(vec![get_op("a", 99)]);
     assert!(matches!(
         f.store.txn_read(&future),
         Err(ReadError::Refused(Error::FutureRevision))
@@ -120,12 +102,7 @@ fn what_a_transaction_needs_is_seen_in_either_branch() {
             ..Default::default()
         }))
     };
-    let nested = |inner| {
-        op(Request::RequestTxn(pb::TxnRequest {
-            failure: vec![inner],
-            ..Default::default()
-        }))
-    };
+    let nested = |inner| op(Request::RequestTxn(transaction(vec![], vec![], vec![inner])));
     let delete = || op(Request::RequestDeleteRange(pb::DeleteRangeRequest::default()));
     // Only reads; reads that any member may answer; takes space.
     for (ops, expected) in [
@@ -142,11 +119,7 @@ fn what_a_transaction_needs_is_seen_in_either_branch() {
             (vec![], ops.clone()),
             (vec![local()], ops.clone()),
         ] {
-            let request = pb::TxnRequest {
-                compare: vec![],
-                success,
-                failure,
-            };
+            let request = transaction(vec![], success, failure);
             let is = (
                 txn::is_readonly(&request),
                 txn::is_serializable(&request),

@@ -1,13 +1,13 @@
 //! Single facts of the etcd contract, one test each.
 
-use crate::common;
+use crate::common::{self, all, grant, op, revoke, then, transaction};
 mod guards;
 mod observed;
 mod sizes;
 mod verified;
 
 use bytes::Bytes;
-use keelson_mvcc::{Command, Error, LogEntry, Options, ReadError, Reply, Response, Slice, StateMachine, Store};
+use keelson_mvcc::{Command, Error, ReadError, Reply, Response, Slice, StateMachine, Store};
 use keelson_proto::etcdserverpb as pb;
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::request_op::Request;
@@ -22,48 +22,24 @@ struct Fixture {
 impl Fixture {
     fn new() -> Self {
         let dir = common::tempdir();
-        let store = Store::open(&Options {
-            path: dir.path().to_owned(),
-            cache_bytes: 1 << 20,
-        })
-        .unwrap();
+        let store = common::open(dir.path());
         Fixture { dir, store }
     }
     fn apply(&self, command: Command) -> Response {
-        let index = self.store.applied_state().index + 1;
-        let entry = LogEntry {
-            index,
-            term: 1,
-            leader: 1,
-            command: command.encode(),
-            membership: None,
-        };
+        let entry = common::next_entry(&self.store, command.encode());
         self.store.apply(&[entry]).unwrap().remove(0)
     }
     fn put(&self, key: &str, value: &str) -> i64 {
-        let request = pb::PutRequest {
-            key: key.to_owned().into(),
-            value: value.to_owned().into(),
-            ..Default::default()
-        };
-        let Ok(Reply::Put(answer)) = self.apply(Command::Put(request)) else {
+        let Ok(Reply::Put(answer)) = self.apply(common::put(key, value, 0)) else {
             panic!()
         };
         answer.header.unwrap().revision
     }
     fn delete(&self, key: &str) {
-        let request = pb::DeleteRangeRequest {
-            key: key.to_owned().into(),
-            ..Default::default()
-        };
-        self.apply(Command::DeleteRange(request)).unwrap();
+        self.apply(common::delete(key)).unwrap();
     }
     fn compact(&self, revision: i64) -> Option<Error> {
-        self.apply(Command::Compact(pb::CompactionRequest {
-            revision,
-            physical: false,
-        }))
-        .err()
+        self.apply(common::compact(revision)).err()
     }
     fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, Error> {
         match self.apply(Command::Txn(request))? {
@@ -76,9 +52,6 @@ impl Fixture {
     }
 }
 
-fn op(request: Request) -> pb::RequestOp {
-    pb::RequestOp { request: Some(request) }
-}
 fn put_op(key: &str, lease: i64) -> pb::RequestOp {
     op(Request::RequestPut(pb::PutRequest {
         key: key.to_owned().into(),
@@ -88,17 +61,9 @@ fn put_op(key: &str, lease: i64) -> pb::RequestOp {
 }
 fn get_op(key: &str, revision: i64) -> pb::RequestOp {
     op(Request::RequestRange(pb::RangeRequest {
-        key: key.to_owned().into(),
         revision,
-        ..Default::default()
+        ..common::range(key, "")
     }))
-}
-fn all() -> pb::RangeRequest {
-    pb::RangeRequest {
-        key: Bytes::from_static(b"\0"),
-        range_end: Bytes::from_static(b"\0"),
-        ..Default::default()
-    }
 }
 
 #[test]
@@ -125,10 +90,7 @@ fn a_transaction_without_changes_keeps_the_revision() {
 #[test]
 fn one_bad_lease_refuses_the_whole_transaction() {
     let f = Fixture::new();
-    let request = pb::TxnRequest {
-        success: vec![put_op("a", 0), put_op("b", 77)],
-        ..Default::default()
-    };
+    let request = then(vec![put_op("a", 0), put_op("b", 77)]);
     assert_eq!(f.txn(request), Err(Error::LeaseNotFound));
     assert_eq!(f.store.revision(), 1);
     assert_eq!(f.range(all()).count, 0);
@@ -136,8 +98,16 @@ fn one_bad_lease_refuses_the_whole_transaction() {
 
 #[test]
 fn a_missing_key_compares_as_zero_but_never_by_value() {
+    use CompareResult::{Equal, Less, NotEqual};
     let f = Fixture::new();
-    let holds = |target, result, union| {
+    let value = |text: &'static str| Some(TargetUnion::Value(text.into()));
+    for (target, result, union, holds) in [
+        (CompareTarget::Version, Equal, Some(TargetUnion::Version(0)), true),
+        (CompareTarget::Mod, Equal, None, true),
+        (CompareTarget::Lease, Less, Some(TargetUnion::Lease(1)), true),
+        (CompareTarget::Value, Equal, value(""), false),
+        (CompareTarget::Value, NotEqual, value("x"), false),
+    ] {
         let compare = pb::Compare {
             result: result as i32,
             target: target as i32,
@@ -145,34 +115,9 @@ fn a_missing_key_compares_as_zero_but_never_by_value() {
             range_end: Bytes::new(),
             target_union: union,
         };
-        f.txn(pb::TxnRequest {
-            compare: vec![compare],
-            ..Default::default()
-        })
-        .unwrap()
-        .succeeded
-    };
-    assert!(holds(
-        CompareTarget::Version,
-        CompareResult::Equal,
-        Some(TargetUnion::Version(0))
-    ));
-    assert!(holds(CompareTarget::Mod, CompareResult::Equal, None));
-    assert!(holds(
-        CompareTarget::Lease,
-        CompareResult::Less,
-        Some(TargetUnion::Lease(1))
-    ));
-    assert!(!holds(
-        CompareTarget::Value,
-        CompareResult::Equal,
-        Some(TargetUnion::Value(Bytes::new()))
-    ));
-    assert!(!holds(
-        CompareTarget::Value,
-        CompareResult::NotEqual,
-        Some(TargetUnion::Value("x".into()))
-    ));
+        let answer = f.txn(transaction(vec![compare], vec![], vec![])).unwrap();
+        assert_eq!(answer.succeeded, holds, "{target:?} {result:?}");
+    }
 }
 
 #[test]
@@ -183,15 +128,8 @@ fn guards_of_nested_transactions_see_the_state_before() {
         target_union: Some(TargetUnion::Version(0)),
         ..Default::default()
     };
-    let nested = pb::TxnRequest {
-        compare: vec![absent],
-        success: vec![put_op("b", 0)],
-        ..Default::default()
-    };
-    let outer = pb::TxnRequest {
-        success: vec![put_op("a", 0), op(Request::RequestTxn(nested))],
-        ..Default::default()
-    };
+    let nested = transaction(vec![absent], vec![put_op("b", 0)], vec![]);
+    let outer = then(vec![put_op("a", 0), op(Request::RequestTxn(nested))]);
     let answer = f.txn(outer).unwrap();
     let Some(pb::response_op::Response::ResponseTxn(inner)) = &answer.responses[1].response else {
         panic!()
@@ -212,16 +150,9 @@ fn guards_of_nested_transactions_see_the_state_before() {
 fn revisions_of_the_branch_not_taken_are_not_checked() {
     let f = Fixture::new();
     let future = vec![put_op("a", 0), get_op("a", 99)];
-    let not_taken = pb::TxnRequest {
-        success: vec![put_op("b", 0)],
-        failure: future.clone(),
-        ..Default::default()
-    };
+    let not_taken = transaction(vec![], vec![put_op("b", 0)], future.clone());
     assert!(f.txn(not_taken).is_ok());
-    let taken = pb::TxnRequest {
-        success: future,
-        ..Default::default()
-    };
+    let taken = then(future);
     assert_eq!(f.txn(taken), Err(Error::FutureRevision));
     assert_eq!(f.store.revision(), 2);
 }
@@ -231,10 +162,7 @@ fn a_negative_revision_is_current_in_a_range_and_in_a_transaction_until_the_firs
     let f = Fixture::new();
     f.put("a", "1");
     assert_eq!(f.range(pb::RangeRequest { revision: -1, ..all() }).count, 1);
-    let request = || pb::TxnRequest {
-        success: vec![put_op("b", 0), get_op("a", -1)],
-        ..Default::default()
-    };
+    let request = || then(vec![put_op("b", 0), get_op("a", -1)]);
     assert!(f.txn(request()).is_ok());
     assert_eq!(f.compact(2), None);
     assert_eq!(f.txn(request()), Err(Error::Compacted));
@@ -255,70 +183,30 @@ fn sorts_and_filters_come_before_the_limit() {
             .map(|kv| String::from_utf8(kv.key.to_vec()).unwrap())
             .collect()
     };
-    let (by_value, by_mod, by_version) = (4, 3, 1);
-    assert_eq!(
+    let (none, ascending, descending) = (0, 1, 2);
+    let (by_key, by_value, by_mod, by_version) = (0, 4, 3, 1);
+    let sorted = |sort_order, sort_target, limit| {
         keys(pb::RangeRequest {
-            sort_order: 2,
-            limit: 2,
+            sort_order,
+            sort_target,
+            limit,
             ..all()
-        }),
-        ["c", "b"]
-    );
+        })
+    };
+    assert_eq!(sorted(descending, by_key, 2), ["c", "b"]);
+    assert_eq!(sorted(ascending, by_value, 2), ["a", "b"]);
+    assert_eq!(sorted(descending, by_mod, 0), ["a", "c", "b"]);
+    assert_eq!(sorted(descending, by_version, 1), ["a"]);
+    assert_eq!(sorted(none, by_mod, 0), ["b", "c", "a"], "NONE sorts ascending");
+    let sifted = |limit, filter: fn(&mut pb::RangeRequest)| {
+        let mut request = pb::RangeRequest { limit, ..all() };
+        filter(&mut request);
+        keys(request)
+    };
+    assert_eq!(sifted(5, |r| r.min_mod_revision = 4), ["a", "c"]);
+    assert_eq!(sifted(0, |r| r.max_mod_revision = 4), ["b", "c"]);
     assert_eq!(
-        keys(pb::RangeRequest {
-            sort_order: 1,
-            sort_target: by_value,
-            limit: 2,
-            ..all()
-        }),
-        ["a", "b"]
-    );
-    assert_eq!(
-        keys(pb::RangeRequest {
-            sort_order: 2,
-            sort_target: by_mod,
-            ..all()
-        }),
-        ["a", "c", "b"]
-    );
-    assert_eq!(
-        keys(pb::RangeRequest {
-            sort_order: 2,
-            sort_target: by_version,
-            limit: 1,
-            ..all()
-        }),
-        ["a"]
-    );
-    assert_eq!(
-        keys(pb::RangeRequest {
-            sort_target: by_mod,
-            ..all()
-        }),
-        ["b", "c", "a"],
-        "NONE sorts ascending"
-    );
-    assert_eq!(
-        keys(pb::RangeRequest {
-            min_mod_revision: 4,
-            limit: 5,
-            ..all()
-        }),
-        ["a", "c"]
-    );
-    assert_eq!(
-        keys(pb::RangeRequest {
-            max_mod_revision: 4,
-            ..all()
-        }),
-        ["b", "c"]
-    );
-    assert_eq!(
-        keys(pb::RangeRequest {
-            min_create_revision: 4,
-            limit: 1,
-            ..all()
-        }),
+        sifted(1, |r| r.min_create_revision = 4),
         ["c"],
         "the limit counts what passed the filter"
     );
@@ -335,11 +223,7 @@ fn sorts_and_filters_come_before_the_limit() {
 fn inverted_and_negative_are_no_errors() {
     let f = Fixture::new();
     f.put("m", "1");
-    let inverted = f.range(pb::RangeRequest {
-        key: "z".into(),
-        range_end: "a".into(),
-        ..Default::default()
-    });
+    let inverted = f.range(common::range("z", "a"));
     assert_eq!((inverted.count, inverted.kvs.len()), (0, 0));
     assert_eq!(f.range(pb::RangeRequest { limit: -3, ..all() }).kvs.len(), 1);
 }
@@ -347,7 +231,7 @@ fn inverted_and_negative_are_no_errors() {
 #[test]
 fn leases_are_clamped_and_bounded() {
     let f = Fixture::new();
-    let grant = |id, ttl| match f.apply(Command::LeaseGrant(pb::LeaseGrantRequest { id, ttl }))? {
+    let grant = |id, ttl| match f.apply(grant(id, ttl))? {
         Reply::LeaseGrant(answer) => Ok(answer.ttl),
         other => panic!("{other:?}"),
     };
@@ -361,22 +245,18 @@ fn leases_are_clamped_and_bounded() {
 #[test]
 fn a_revoked_lease_takes_its_keys_sorted_in_one_revision() {
     let f = Fixture::new();
-    f.apply(Command::LeaseGrant(pb::LeaseGrantRequest { id: 5, ttl: 60 }))
+    f.apply(grant(5, 60)).unwrap();
+    f.txn(then(vec![put_op("c", 5), put_op("a", 5), put_op("b", 5)]))
         .unwrap();
-    f.txn(pb::TxnRequest {
-        success: vec![put_op("c", 5), put_op("a", 5), put_op("b", 5)],
-        ..Default::default()
-    })
-    .unwrap();
     f.put("b", "detached");
     assert_eq!(f.store.revision(), 3);
-    f.apply(Command::LeaseRevoke(pb::LeaseRevokeRequest { id: 5 })).unwrap();
+    f.apply(revoke(5)).unwrap();
     assert_eq!(f.store.revision(), 4);
     let events = f.store.ring().since(3, 10).unwrap();
     let gone: Vec<_> = events[0].events.iter().map(|e| (e.delete, e.kv.key.as_ref())).collect();
     assert_eq!(gone, [(true, b"a".as_ref()), (true, b"c".as_ref())]);
     assert_eq!(f.range(all()).count, 1);
-    let again = f.apply(Command::LeaseRevoke(pb::LeaseRevokeRequest { id: 5 }));
+    let again = f.apply(revoke(5));
     assert_eq!(again, Err(Error::LeaseNotFound));
     assert_eq!(f.store.revision(), 4);
 }
@@ -391,22 +271,11 @@ fn without_space_only_what_frees_it_goes_on() {
         alarm: pb::AlarmType::Nospace as i32,
     };
     f.apply(Command::Alarm(alarm(1))).unwrap();
-    let put = || {
-        Command::Put(pb::PutRequest {
-            key: "b".into(),
-            ..Default::default()
-        })
-    };
+    let put = || common::put("b", "", 0);
     assert_eq!(f.apply(put()), Err(Error::NoSpace));
-    let otherwise = pb::TxnRequest {
-        failure: vec![put_op("b", 0)],
-        ..Default::default()
-    };
+    let otherwise = transaction(vec![], vec![], vec![put_op("b", 0)]);
     assert_eq!(f.txn(otherwise), Err(Error::NoSpace), "a put in either branch");
-    assert!(matches!(
-        f.apply(Command::LeaseGrant(pb::LeaseGrantRequest { id: 1, ttl: 9 })),
-        Err(Error::NoSpace)
-    ));
+    assert!(matches!(f.apply(grant(1, 9)), Err(Error::NoSpace)));
     f.delete("a");
     assert_eq!(f.compact(2), None);
     f.apply(Command::Alarm(alarm(2))).unwrap();
@@ -426,13 +295,7 @@ fn a_read_in_progress_keeps_what_a_compaction_would_take() {
     }
     assert_eq!(f.compact(7), None);
     // The trimmer goes as far as the reader allows, and no further.
-    let reached = loop {
-        match f.store.trim_slice().unwrap() {
-            Slice::More => {}
-            other => break other,
-        }
-    };
-    assert_eq!(reached, Slice::Waiting);
+    assert_eq!(common::trim(&f.store), Slice::Waiting);
     while !cursor.is_done() {
         values.extend(cursor.next(1).unwrap().into_iter().map(|kv| kv.value));
     }
@@ -452,11 +315,7 @@ fn only_what_was_flushed_survives_and_the_store_knows_it() {
     f.put("b", "2");
     assert_eq!(f.store.durable_index().unwrap(), 1);
     let left = common::copy_as_after_a_crash(&f.dir);
-    let store = Store::open(&Options {
-        path: left.path().to_owned(),
-        cache_bytes: 1 << 20,
-    })
-    .unwrap();
+    let store = common::open(left.path());
     assert_eq!(store.applied_state().index, 1);
     assert_eq!(store.revision(), 2);
     assert_eq!(store.range(&all()).unwrap().count, 1);
@@ -465,13 +324,7 @@ fn only_what_was_flushed_survives_and_the_store_knows_it() {
 #[test]
 fn damaged_commands_are_refused_and_counted() {
     let f = Fixture::new();
-    let entry = LogEntry {
-        index: 1,
-        term: 1,
-        leader: 1,
-        command: Bytes::from_static(b"\xff\xff"),
-        membership: None,
-    };
+    let entry = common::entry(1, Bytes::from_static(b"\xff\xff"));
     assert_eq!(f.store.apply(&[entry]).unwrap(), [Err(Error::Malformed)]);
     assert_eq!(f.store.applied_state().index, 1);
     assert!(matches!(
@@ -491,15 +344,9 @@ fn one_transaction_may_put_a_key_and_delete_it() {
             prev_kv: true,
         }))
     };
-    let deletes_last = pb::TxnRequest {
-        success: vec![put_op("k", 0), put_op("z", 0), everything()],
-        ..Default::default()
-    };
+    let deletes_last = then(vec![put_op("k", 0), put_op("z", 0), everything()]);
     assert_eq!(f.txn(deletes_last).unwrap().header.unwrap().revision, 3);
-    let puts_last = pb::TxnRequest {
-        success: vec![put_op("x", 0), everything(), put_op("k", 0), put_op("x", 0)],
-        ..Default::default()
-    };
+    let puts_last = then(vec![put_op("x", 0), everything(), put_op("k", 0), put_op("x", 0)]);
     assert_eq!(f.txn(puts_last).unwrap().header.unwrap().revision, 4);
     let count_at = |f: &Fixture, revision| f.range(pb::RangeRequest { revision, ..all() }).count;
     for compacted in [None, Some(3), Some(4)] {
@@ -516,14 +363,8 @@ fn one_transaction_may_put_a_key_and_delete_it() {
         f.store.flush().unwrap();
         let Fixture { store, dir } = f;
         drop(store);
-        let store = Store::open(&Options {
-            path: dir.path().to_owned(),
-            cache_bytes: 1 << 20,
-        });
-        f = Fixture {
-            store: store.unwrap(),
-            dir,
-        };
+        let store = common::open(dir.path());
+        f = Fixture { store, dir };
         assert_eq!(f.range(all()).kvs, found.kvs, "after {compacted:?} and a restart");
     }
 }

@@ -3,15 +3,11 @@ use super::*;
 use keelson_mvcc::{Commit, Counts, KeyRange, LeaseChange};
 use std::sync::Mutex;
 
-fn lease(f: &Fixture, id: i64, ttl: i64) {
-    f.apply(Command::LeaseGrant(pb::LeaseGrantRequest { id, ttl })).unwrap();
-}
-
 #[test]
 fn a_corrupt_member_takes_no_write_of_any_kind_and_still_answers() {
     let f = Fixture::new();
     f.put("a", "1");
-    lease(&f, 1, 60);
+    f.apply(grant(1, 60)).unwrap();
     let alarm = |action, alarm| {
         let request = pb::AlarmRequest {
             action,
@@ -30,20 +26,13 @@ fn a_corrupt_member_takes_no_write_of_any_kind_and_still_answers() {
     assert_eq!(alarm(activate, corrupt), 1);
     assert_eq!(alarm(get, corrupt), 0);
     assert_eq!(f.store.alarms(), [(9, corrupt)]);
-    let key = Bytes::from_static(b"a");
     for write in [
-        Command::Put(pb::PutRequest {
-            key: key.clone(),
-            ..Default::default()
-        }),
-        Command::DeleteRange(pb::DeleteRangeRequest {
-            key,
-            ..Default::default()
-        }),
+        common::put("a", "", 0),
+        common::delete("a"),
         Command::Txn(pb::TxnRequest::default()),
         Command::Compact(pb::CompactionRequest::default()),
-        Command::LeaseGrant(pb::LeaseGrantRequest { id: 2, ttl: 9 }),
-        Command::LeaseRevoke(pb::LeaseRevokeRequest { id: 1 }),
+        grant(2, 9),
+        revoke(1),
     ] {
         let what = format!("{write:?}");
         assert_eq!(f.apply(write), Err(Error::Corrupt), "{what}");
@@ -60,31 +49,27 @@ fn what_is_left_of_a_lease_outlives_the_process() {
     let told = Arc::new(Mutex::new(Vec::new()));
     let tell = told.clone();
     f.store.on_lease_change(move |change| tell.lock().unwrap().push(change));
-    lease(&f, 5, 600);
-    lease(&f, 6, 600);
+    f.apply(grant(5, 600)).unwrap();
+    f.apply(grant(6, 600)).unwrap();
     let left = |id, remaining_ttl| pb::LeaseCheckpoint { id, remaining_ttl };
     let checkpoints = vec![left(5, 77), left(4, 1)];
     f.apply(Command::LeaseCheckpoint(pb::LeaseCheckpointRequest { checkpoints }))
         .unwrap();
-    f.apply(Command::LeaseRevoke(pb::LeaseRevokeRequest { id: 6 })).unwrap();
+    f.apply(revoke(6)).unwrap();
     assert_eq!(f.store.lease_ttl(5), Some((600, 77)));
     let granted = |id| LeaseChange::Granted { id, ttl_seconds: 600 };
     let expected = [granted(5), granted(6), LeaseChange::Revoked { id: 6 }];
     assert_eq!(*told.lock().unwrap(), expected);
     f.store.flush().unwrap();
     let left = common::copy_as_after_a_crash(&f.dir);
-    let store = Store::open(&Options {
-        path: left.path().to_owned(),
-        cache_bytes: 1 << 20,
-    })
-    .unwrap();
+    let store = common::open(left.path());
     assert_eq!(store.leases(), [(5, 600, 77)]);
 }
 
 #[test]
 fn a_put_may_keep_the_value_or_the_lease() {
     let f = Fixture::new();
-    lease(&f, 5, 60);
+    f.apply(grant(5, 60)).unwrap();
     let put = |value: &str, lease, ignore_value, ignore_lease| {
         let request = pb::PutRequest {
             key: "a".into(),
@@ -160,10 +145,7 @@ fn metrics_tell_what_was_done() {
     f.put("a", "123");
     f.put("a", "4");
     f.delete("a");
-    let request = pb::TxnRequest {
-        success: vec![put_op("b", 0), put_op("c", 0)],
-        ..Default::default()
-    };
+    let request = then(vec![put_op("b", 0), put_op("c", 0)]);
     f.txn(request).unwrap();
     f.range(all());
     f.store.txn_read(&pb::TxnRequest::default()).unwrap();
@@ -194,11 +176,7 @@ fn every_event_of_a_transaction_has_the_previous_value_from_before_it() {
         ..Default::default()
     }));
     let success = vec![put_op("k", 0), put_op("k", 0), delete];
-    f.txn(pb::TxnRequest {
-        success,
-        ..Default::default()
-    })
-    .unwrap();
+    f.txn(then(success)).unwrap();
     let revisions = f.store.ring().since(2, 1).unwrap();
     let previous = revisions[0]
         .events

@@ -1,6 +1,6 @@
 //! What a store holds at once, and what it gives back.
 use super::*;
-use keelson_mvcc::{Commit, MemoryDisk};
+use keelson_mvcc::{Commit, LogEntry, MemoryDisk};
 use proptest::prelude::Rng;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,18 +13,7 @@ fn large_puts() -> Vec<LogEntry> {
     let put = |index: u64| {
         let mut value = vec![0; VALUE_BYTES];
         random.fill_bytes(&mut value);
-        let request = pb::PutRequest {
-            key: index.to_string().into(),
-            value: value.into(),
-            ..Default::default()
-        };
-        LogEntry {
-            index,
-            term: 1,
-            leader: 1,
-            command: Command::Put(request).encode(),
-            membership: None,
-        }
+        common::entry(index, common::put(index.to_string(), value, 0).encode())
     };
     (1..=4).map(put).collect()
 }

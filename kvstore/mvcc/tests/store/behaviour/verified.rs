@@ -5,12 +5,8 @@ use keelson_mvcc::verify;
 /// Checks the store after `damage` was done to its column families.
 fn problems(damage: impl FnOnce(&rocksdb::DB)) -> Vec<String> {
     let f = Fixture::new();
-    f.apply(Command::LeaseGrant(pb::LeaseGrantRequest { id: 5, ttl: 60 }))
-        .unwrap();
-    let request = pb::TxnRequest {
-        success: vec![put_op("a", 5), put_op("b", 0)],
-        ..Default::default()
-    };
+    f.apply(grant(5, 60)).unwrap();
+    let request = then(vec![put_op("a", 5), put_op("b", 0)]);
     f.txn(request).unwrap();
     f.put("a", "1");
     f.delete("b");
@@ -18,21 +14,13 @@ fn problems(damage: impl FnOnce(&rocksdb::DB)) -> Vec<String> {
     f.store.flush().unwrap();
     let Fixture { store, dir } = f;
     drop(store);
-    let db = rocksdb::DB::open_cf(
-        &rocksdb::Options::default(),
-        dir.path(),
-        ["default", "meta", "key", "data"],
-    )
-    .unwrap();
+    let families = ["default", "meta", "key", "data"];
+    let db = rocksdb::DB::open_cf(&rocksdb::Options::default(), dir.path(), families).unwrap();
     damage(&db);
     db.flush_cf(db.cf_handle("key").unwrap()).unwrap();
     db.flush_cf(db.cf_handle("data").unwrap()).unwrap();
     drop(db);
-    let options = Options {
-        path: dir.path().to_owned(),
-        cache_bytes: 1 << 20,
-    };
-    let found = verify(&options).unwrap();
+    let found = verify(&common::options(dir.path())).unwrap();
     assert_eq!((found.revision, found.compacted, found.trimmed), (4, 2, -1));
     assert_eq!((found.applied.index, found.leases), (5, 1));
     if found.problems.is_empty() {
