@@ -2,21 +2,20 @@
 #![allow(clippy::unwrap_used)]
 use super::{
     Recorder,
-    network::{Cluster, member, put},
+    network::{Cluster, member, put, wait},
 };
 use crate::{Error, Members, Node, Start, changes::CAUGHT_UP_ENTRIES};
 use std::{sync::Arc, time::Duration};
 
 #[tokio::test]
 async fn the_voters_are_replaced_in_one_change() {
-    let cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (cluster, leader) = Cluster::of_three().await;
     let (node, follower) = (cluster.node(leader), cluster.follower(leader));
     assert_eq!(node.set_voters(&[leader, 9]).await, Err(Error::NotMember(9)));
     assert_eq!(node.set_voters(&[follower]).await, Err(Error::NotVoter(leader)));
     node.set_voters(&[leader]).await.unwrap();
     let is_alone = || node.members().voters().eq([leader]) && !node.members().joint;
-    cluster.wait("the others vote still", is_alone).await;
+    wait("the others vote still", is_alone).await;
     assert_eq!(node.members().members.len(), 3);
     cluster.links.isolate(leader, 1..=3);
     put(node, "needs nobody else").await.unwrap();
@@ -24,8 +23,7 @@ async fn the_voters_are_replaced_in_one_change() {
 
 #[tokio::test]
 async fn a_follower_changes_nothing_and_names_the_leader() {
-    let cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (cluster, leader) = Cluster::of_three().await;
     let follower = cluster.follower(leader);
     let refused = Err(Error::NotLeader { leader: Some(leader) });
     assert_eq!(cluster.node(follower).transfer_leader(follower).await, refused);
@@ -78,7 +76,7 @@ async fn the_only_voter_sends_heartbeats_to_a_learner_also_after_a_restart() {
     cluster.kill(1).await;
     cluster.start(1, Start::Join).await;
     let round_trips = || cluster.node(1).stats().peers.get(&2).map_or(0, |p| p.round_trips);
-    cluster.wait("no heartbeats", || round_trips() > 20).await;
+    wait("no heartbeats", || round_trips() > 20).await;
 }
 
 #[tokio::test]
@@ -91,8 +89,7 @@ async fn a_leader_counts_once_however_the_members_change() {
 
 /// Three members of which a follower is dead. Returns the leader and the dead one.
 async fn with_one_dead() -> (Cluster, u64, u64) {
-    let mut cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (mut cluster, leader) = Cluster::of_three().await;
     put(cluster.node(leader), "a").await.unwrap();
     cluster.agree(&Default::default()).await;
     // Of members that are equally far, a leader would choose the last.
@@ -113,11 +110,11 @@ async fn ended_by_the_leader(
     let before = logged();
     tokio::select! {
         answer = change(node, dead) => panic!("{answer:?} without a quorum"),
-        () = cluster.wait("nothing is logged", || logged() != before) => {}
+        () = wait("nothing is logged", || logged() != before) => {}
     }
     cluster.links.heal();
     let has_ended = || !node.members().joint && node.voters().len() == 2;
-    cluster.wait("the change does not end", has_ended).await;
+    wait("the change does not end", has_ended).await;
     (node.members(), dead)
 }
 
@@ -143,7 +140,7 @@ async fn a_leader_that_stops_passes_over_a_dead_member() {
     let node = cluster.node(leader);
     let silence = || node.progress().ok()?[&dead].since_contact;
     let is_missed = || silence() > Some(Duration::from_secs(1));
-    cluster.wait("the dead member is heard", is_missed).await;
+    wait("the dead member is heard", is_missed).await;
     let term = node.term();
     cluster.stop(leader).await.unwrap();
     assert!(cluster.running().all(|(_, node)| node.term() > term));
@@ -161,11 +158,11 @@ async fn a_member_gets_no_vote_while_it_is_far_behind() {
     cluster.links.pass_only_the_logs_beginning();
     node.add_member(2, member(2), false).await.unwrap();
     let matched = || node.progress().unwrap().get(&2).map_or(0, |p| p.matched);
-    cluster.wait("it gets nothing", || matched() > 0).await;
+    wait("it gets nothing", || matched() > 0).await;
     let round_trips = || node.stats().peers[&2].round_trips;
     let before = round_trips();
-    cluster.wait("no heartbeats", || round_trips() > before + 20).await;
+    wait("no heartbeats", || round_trips() > before + 20).await;
     assert!(!node.members().joint && node.voters() == [1], "{:?}", node.members());
     cluster.links.heal();
-    cluster.wait("it gets no vote", || node.voters() == [1, 2]).await;
+    wait("it gets no vote", || node.voters() == [1, 2]).await;
 }

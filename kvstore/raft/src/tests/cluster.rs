@@ -1,13 +1,12 @@
 //! Several members: elections, replication, forwarding, snapshots, changes of members.
 #![allow(clippy::unwrap_used)]
-use super::network::{Cluster, PATIENCE, member, put};
+use super::network::{Cluster, PATIENCE, member, put, wait};
 use crate::{Error, Start};
 use std::collections::BTreeSet;
 
 #[tokio::test]
 async fn three_members_elect_one_and_hold_the_same() {
-    let cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (cluster, leader) = Cluster::of_three().await;
     let mut acked = BTreeSet::new();
     for i in 0..50 {
         acked.insert(put(cluster.node(leader), format!("a{i}")).await.unwrap());
@@ -31,8 +30,7 @@ async fn three_members_elect_one_and_hold_the_same() {
 
 #[tokio::test]
 async fn followers_forward_what_is_proposed_to_them() {
-    let cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (cluster, leader) = Cluster::of_three().await;
     let mut acked = BTreeSet::new();
     let nodes: Vec<_> = cluster.running().map(|(_, n)| n.clone()).collect();
     let mut tasks = Vec::new();
@@ -57,8 +55,7 @@ async fn followers_forward_what_is_proposed_to_them() {
 
 #[tokio::test]
 async fn a_follower_reads_what_was_acknowledged_elsewhere() {
-    let cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (cluster, leader) = Cluster::of_three().await;
     let follower = cluster.follower(leader);
     for i in 0..30 {
         let acked = put(cluster.node(leader), format!("r{i}")).await.unwrap();
@@ -71,8 +68,7 @@ async fn a_follower_reads_what_was_acknowledged_elsewhere() {
 
 #[tokio::test]
 async fn a_dead_leader_is_replaced() {
-    let mut cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (mut cluster, leader) = Cluster::of_three().await;
     let mut acked = BTreeSet::new();
     acked.insert(put(cluster.node(leader), "before").await.unwrap());
     let term = cluster.node(leader).term();
@@ -109,8 +105,7 @@ async fn all_of_them_restart() {
 
 #[tokio::test]
 async fn a_member_whose_disk_went_back_is_refilled_by_the_same_leader() {
-    let mut cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (mut cluster, leader) = Cluster::of_three().await;
     let (follower, term) = (cluster.follower(leader), cluster.node(leader).term());
     let (disk, earlier) = (cluster.dir(follower), cluster.dir(follower).with_extension("earlier"));
     cluster.kill(follower).await;
@@ -136,8 +131,7 @@ async fn a_member_whose_disk_went_back_is_refilled_by_the_same_leader() {
 
 #[tokio::test]
 async fn a_member_that_was_away_catches_up_from_the_log() {
-    let mut cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (mut cluster, leader) = Cluster::of_three().await;
     let away = cluster.follower(leader);
     cluster.kill(away).await;
     let mut acked = BTreeSet::new();
@@ -149,20 +143,8 @@ async fn a_member_that_was_away_catches_up_from_the_log() {
     assert_eq!(cluster.node(away).stats().snapshots_received, 0);
 }
 
-/// Writes until the leader's log no longer reaches back to what `away` has.
-async fn cut_the_log(cluster: &Cluster, leader: u64, acked: &mut BTreeSet<bytes::Bytes>) {
-    for i in 0..400 {
-        let name = format!("s{i}-{}", "x".repeat(1000));
-        acked.insert(put(cluster.node(leader), name).await.unwrap());
-    }
-    cluster
-        .wait("the log is not cut", || {
-            cluster.node(leader).first_log_index().is_none_or(|first| first > 100)
-        })
-        .await;
-}
-
-async fn lagging(cut_inside: Option<u64>) -> (Cluster, u64) {
+/// Three members, their leader, one that is away, and commands until the log no longer reaches back to what it has.
+async fn cut_the_log() -> (Cluster, u64, u64, BTreeSet<bytes::Bytes>) {
     let mut cluster = Cluster::of(3);
     cluster.catchup_entries = 20;
     cluster.flush_log_bytes = 32 << 10;
@@ -171,7 +153,19 @@ async fn lagging(cut_inside: Option<u64>) -> (Cluster, u64) {
     let away = cluster.follower(leader);
     cluster.kill(away).await;
     let mut acked = BTreeSet::new();
-    cut_the_log(&cluster, leader, &mut acked).await;
+    for i in 0..400 {
+        let name = format!("s{i}-{}", "x".repeat(1000));
+        acked.insert(put(cluster.node(leader), name).await.unwrap());
+    }
+    wait("the log is not cut", || {
+        cluster.node(leader).first_log_index().is_none_or(|first| first > 100)
+    })
+    .await;
+    (cluster, leader, away, acked)
+}
+
+async fn lagging(cut_inside: Option<u64>) -> (Cluster, u64) {
+    let (mut cluster, leader, away, mut acked) = cut_the_log().await;
     if let Some(pieces) = cut_inside {
         cluster.links.break_after_pieces(pieces);
     }
@@ -214,11 +208,10 @@ async fn one_becomes_three_becomes_five_becomes_three() {
         let leader = cluster.leader().await;
         cluster.start(id, Start::Join).await;
         cluster.node(leader).add_member(id, member(id), false).await.unwrap();
-        cluster
-            .wait("a member gets no vote", || {
-                cluster.node(leader).members().members[&id].votes
-            })
-            .await;
+        wait("a member gets no vote", || {
+            cluster.node(leader).members().members[&id].votes
+        })
+        .await;
         acked.insert(put(cluster.node(leader), format!("with {id}")).await.unwrap());
         cluster.agree(&acked).await;
     }
@@ -245,8 +238,7 @@ async fn one_becomes_three_becomes_five_becomes_three() {
 
 #[tokio::test]
 async fn a_leader_that_is_removed_hands_over() {
-    let cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (cluster, leader) = Cluster::of_three().await;
     let told = tokio::spawn(cluster.node(leader).failed());
     cluster.node(leader).remove_member(leader).await.unwrap();
     let told = tokio::time::timeout(PATIENCE, told).await.unwrap().unwrap();
@@ -259,8 +251,7 @@ async fn a_leader_that_is_removed_hands_over() {
 
 #[tokio::test]
 async fn a_removed_member_that_was_away_is_told_by_the_others() {
-    let mut cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (mut cluster, leader) = Cluster::of_three().await;
     let away = cluster.follower(leader);
     cluster.kill(away).await;
     cluster.node(leader).remove_member(away).await.unwrap();
@@ -278,18 +269,14 @@ async fn a_learner_is_one_until_it_is_promoted() {
     put(cluster.node(1), "alone").await.unwrap();
     cluster.start(2, Start::Join).await;
     cluster.node(1).add_member(2, member(2), true).await.unwrap();
-    cluster
-        .wait("the learner hears nothing", || cluster.node(2).is_learner())
-        .await;
+    wait("the learner hears nothing", || cluster.node(2).is_learner()).await;
     let acked = put(cluster.node(2), "by the learner").await.unwrap();
     cluster.agree(&BTreeSet::from([acked])).await;
     assert_eq!(cluster.node(1).members().voters().collect::<Vec<_>>(), [1]);
     assert_eq!(cluster.node(1).promote_member(7).await, Err(Error::NotMember(7)));
     cluster.node(1).promote_member(2).await.unwrap();
     assert_eq!(cluster.node(1).promote_member(2).await, Err(Error::NotLearner(2)));
-    cluster
-        .wait("the learner does not vote", || !cluster.node(2).is_learner())
-        .await;
+    wait("the learner does not vote", || !cluster.node(2).is_learner()).await;
     cluster.leader().await;
 }
 
@@ -308,18 +295,16 @@ async fn a_voter_that_never_came_does_not_count() {
 
 #[tokio::test]
 async fn urls_change_for_everyone() {
-    let cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (cluster, leader) = Cluster::of_three().await;
     let mut moved = member(2);
     moved.peer_urls = vec!["http://elsewhere:2380".into()];
     cluster.node(leader).update_member(2, moved.clone()).await.unwrap();
-    cluster
-        .wait("not everyone knows", || {
-            cluster
-                .running()
-                .all(|(_, n)| n.members().members[&2].member.peer_urls == moved.peer_urls)
-        })
-        .await;
+    wait("not everyone knows", || {
+        cluster
+            .running()
+            .all(|(_, n)| n.members().members[&2].member.peer_urls == moved.peer_urls)
+    })
+    .await;
     assert!(cluster.node(leader).members().members[&2].votes);
     let follower = cluster.follower(leader);
     assert_eq!(
@@ -330,8 +315,7 @@ async fn urls_change_for_everyone() {
 
 #[tokio::test]
 async fn leadership_is_handed_over_on_request() {
-    let cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (cluster, leader) = Cluster::of_three().await;
     let to = cluster.follower(leader);
     let term = cluster.node(leader).term();
     cluster.node(leader).transfer_leader(leader).await.unwrap();
@@ -349,8 +333,7 @@ async fn leadership_is_handed_over_on_request() {
 
 #[tokio::test]
 async fn a_leader_that_stops_hands_over_first() {
-    let mut cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (mut cluster, leader) = Cluster::of_three().await;
     // A learner is as far as the voters, and must be passed over.
     cluster.start(4, Start::Join).await;
     cluster.node(leader).add_member(4, member(4), true).await.unwrap();
@@ -374,8 +357,7 @@ async fn a_new_group_can_be_forced_without_data() {
 
 #[tokio::test]
 async fn a_lonely_survivor_becomes_a_group_of_one() {
-    let mut cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (mut cluster, leader) = Cluster::of_three().await;
     let mut acked = BTreeSet::new();
     for i in 0..20 {
         acked.insert(put(cluster.node(leader), format!("g{i}")).await.unwrap());
@@ -401,15 +383,7 @@ async fn a_lonely_survivor_becomes_a_group_of_one() {
 
 #[tokio::test]
 async fn a_crash_between_a_snapshots_swap_and_the_cut_of_the_log_is_none_of_a_lost_log() {
-    let mut cluster = Cluster::of(3);
-    cluster.catchup_entries = 20;
-    cluster.flush_log_bytes = 32 << 10;
-    cluster.start_all().await;
-    let leader = cluster.leader().await;
-    let away = cluster.follower(leader);
-    cluster.kill(away).await;
-    let mut acked = BTreeSet::new();
-    cut_the_log(&cluster, leader, &mut acked).await;
+    let (mut cluster, leader, away, acked) = cut_the_log().await;
     // The state was swapped, and the log was not cut.
     let state = cluster.give_state(leader, away).await;
     let refused = cluster.try_start(away, Start::Join).await.err();

@@ -22,13 +22,8 @@ const GROUP: &str = "KEELSON_RAFT_CRASH_GROUP";
 /// Runs one of the tests here as a process of its own, with a variable that makes it a child.
 fn run(child: &str, variable: &str, dir: &Path) -> Child {
     Command::new(std::env::current_exe().unwrap())
-        .args([
-            &format!("tests::crash::{child}"),
-            "--exact",
-            "--nocapture",
-            "--test-threads",
-            "1",
-        ])
+        .arg(format!("tests::crash::{child}"))
+        .args(["--exact", "--nocapture", "--test-threads", "1"])
         .env(variable, dir)
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
@@ -37,31 +32,24 @@ fn run(child: &str, variable: &str, dir: &Path) -> Child {
 }
 
 /// The child: proposes for ever, and prints what was answered. Without the variable it is no test at all.
-#[test]
-fn child() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn child() {
     let Ok(dir) = std::env::var(DIR) else { return };
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .unwrap();
-    runtime.block_on(async move {
-        let node = start(Path::new(&dir), &Persisted::default()).await;
-        let mut tasks = Vec::new();
-        for worker in 0..8 {
-            let node = node.clone();
-            tasks.push(tokio::spawn(async move {
-                for i in 0..1_000_000u64 {
-                    let name = format!("{}-{worker}-{i}", std::process::id());
-                    node.propose(Bytes::from(name.clone())).await.unwrap();
-                    writeln!(std::io::stdout().lock(), "acked {name}").unwrap();
-                }
-            }));
-        }
-        for t in tasks {
-            t.await.unwrap();
-        }
-    });
+    let node = start(Path::new(&dir), &Persisted::default()).await;
+    let mut tasks = Vec::new();
+    for worker in 0..8 {
+        let node = node.clone();
+        tasks.push(tokio::spawn(async move {
+            for i in 0..1_000_000u64 {
+                let name = format!("{}-{worker}-{i}", std::process::id());
+                node.propose(Bytes::from(name.clone())).await.unwrap();
+                writeln!(std::io::stdout().lock(), "acked {name}").unwrap();
+            }
+        }));
+    }
+    for t in tasks {
+        t.await.unwrap();
+    }
 }
 
 #[tokio::test]
@@ -99,28 +87,21 @@ async fn nothing_answered_is_lost_when_the_process_is_killed() {
 }
 
 /// The second child: three members, of which each is asked in turn. Nothing is ever flushed.
-#[test]
-fn group() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn group() {
     let Some(dir) = std::env::var_os(GROUP) else { return };
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .unwrap();
-    runtime.block_on(async move {
-        let mut cluster = Cluster::of(3);
-        cluster.root = tempfile::tempdir_in(dir).unwrap();
-        cluster.start_all().await;
-        cluster.leader().await;
-        println!("root {}", cluster.root.path().display());
-        for i in 0..1_000_000u64 {
-            let id = i % 3 + 1;
-            let name = format!("{id}-{i}");
-            if put(cluster.node(id), name.clone()).await.is_ok() {
-                writeln!(std::io::stdout().lock(), "acked {id} {name}").unwrap();
-            }
+    let mut cluster = Cluster::of(3);
+    cluster.root = tempfile::tempdir_in(dir).unwrap();
+    cluster.start_all().await;
+    cluster.leader().await;
+    println!("root {}", cluster.root.path().display());
+    for i in 0..1_000_000u64 {
+        let id = i % 3 + 1;
+        let name = format!("{id}-{i}");
+        if put(cluster.node(id), name.clone()).await.is_ok() {
+            writeln!(std::io::stdout().lock(), "acked {id} {name}").unwrap();
         }
-    });
+    }
 }
 
 #[tokio::test]

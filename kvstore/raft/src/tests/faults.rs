@@ -1,13 +1,22 @@
 //! Partitions, slow and lossy links: nothing acknowledged is lost, nothing happens twice.
 #![allow(clippy::unwrap_used)]
-use super::network::{Cluster, put};
+use super::network::{Cluster, put, wait};
 use crate::{Error, Start};
+use bytes::Bytes;
 use std::{collections::BTreeSet, time::Duration};
+
+/// The command, unless its fate is open.
+fn acknowledged(answer: Result<Bytes, Error>) -> Option<Bytes> {
+    match answer {
+        Ok(command) => Some(command),
+        Err(Error::LeaderChanged | Error::LeaderLost | Error::TimedOut) => None,
+        Err(e) => panic!("{e}"),
+    }
+}
 
 #[tokio::test]
 async fn a_leader_that_is_cut_off_loses_nothing_that_it_acknowledged() {
-    let cluster = Cluster::form(3).await;
-    let old = cluster.leader().await;
+    let (cluster, old) = Cluster::of_three().await;
     let mut acked = BTreeSet::new();
     acked.insert(put(cluster.node(old), "before").await.unwrap());
     cluster.links.isolate(old, 1..=3);
@@ -23,21 +32,14 @@ async fn a_leader_that_is_cut_off_loses_nothing_that_it_acknowledged() {
     for i in 0..20 {
         acked.insert(put(cluster.node(new), format!("new {i}")).await.unwrap());
     }
-    cluster
-        .wait("a leader without a quorum says that it leads", || {
-            cluster.node(old).leader().is_none()
-        })
-        .await;
+    wait("a leader without a quorum says that it leads", || {
+        cluster.node(old).leader().is_none()
+    })
+    .await;
     assert!(!cluster.node(old).is_leader());
     cluster.links.heal();
     for s in stranded {
-        match s.await.unwrap() {
-            Ok(command) => {
-                acked.insert(command);
-            }
-            Err(Error::LeaderChanged | Error::LeaderLost | Error::TimedOut) => {}
-            Err(e) => panic!("{e}"),
-        }
+        acked.extend(acknowledged(s.await.unwrap()));
     }
     cluster.leader().await;
     // What failed may be there or not, but not twice.
@@ -46,14 +48,11 @@ async fn a_leader_that_is_cut_off_loses_nothing_that_it_acknowledged() {
 
 #[tokio::test]
 async fn a_follower_that_is_cut_off_disturbs_nobody() {
-    let cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (cluster, leader) = Cluster::of_three().await;
     let away = cluster.follower(leader);
     let term = cluster.node(leader).term();
     cluster.links.isolate(away, 1..=3);
-    cluster
-        .wait("it still sees a leader", || cluster.node(away).leader().is_none())
-        .await;
+    wait("it still sees a leader", || cluster.node(away).leader().is_none()).await;
     // Long enough for several elections of its own.
     let mut acked = BTreeSet::new();
     let begun = std::time::Instant::now();
@@ -69,8 +68,7 @@ async fn a_follower_that_is_cut_off_disturbs_nobody() {
 
 #[tokio::test]
 async fn reads_are_not_answered_by_a_leader_that_was_replaced() {
-    let cluster = Cluster::form(3).await;
-    let old = cluster.leader().await;
+    let (cluster, old) = Cluster::of_three().await;
     cluster.links.isolate(old, 1..=3);
     let others: Vec<u64> = (1..=3).filter(|id| *id != old).collect();
     let read = {
@@ -89,8 +87,7 @@ async fn reads_are_not_answered_by_a_leader_that_was_replaced() {
 
 #[tokio::test]
 async fn without_a_quorum_proposals_time_out() {
-    let mut cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (mut cluster, leader) = Cluster::of_three().await;
     for id in (1..=3).filter(|id| *id != leader) {
         cluster.kill(id).await;
     }
@@ -106,12 +103,11 @@ async fn without_a_quorum_proposals_time_out() {
 
 #[tokio::test]
 async fn a_proposal_that_outlives_its_leader_says_so() {
-    let cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (cluster, leader) = Cluster::of_three().await;
     cluster.links.isolate(leader, 1..=3);
     let node = cluster.node(leader);
     let later = async {
-        cluster.wait("it still leads", || node.leader().is_none()).await;
+        wait("it still leads", || node.leader().is_none()).await;
         put(node, "never had a leader").await
     };
     let answers = futures::join!(put(node, "stranded"), later);
@@ -120,8 +116,7 @@ async fn a_proposal_that_outlives_its_leader_says_so() {
 
 #[tokio::test]
 async fn a_leader_that_is_heard_and_hears_nobody_is_replaced() {
-    let cluster = Cluster::form(3).await;
-    let deaf = cluster.leader().await;
+    let (cluster, deaf) = Cluster::of_three().await;
     let others: Vec<u64> = (1..=3).filter(|id| *id != deaf).collect();
     cluster.links.deafen(deaf, others.clone());
     let next = cluster.leader_among(&others).await;
@@ -152,13 +147,7 @@ async fn lossy_links_and_dying_leaders_lose_nothing() {
         cluster.leader_among(&others).await;
         cluster.links.heal();
         for t in tasks {
-            match t.await.unwrap() {
-                Ok(command) => {
-                    acked.insert(command);
-                }
-                Err(Error::LeaderChanged | Error::LeaderLost | Error::TimedOut) => {}
-                Err(e) => panic!("{e}"),
-            }
+            acked.extend(acknowledged(t.await.unwrap()));
         }
         cluster.kill(leader).await;
         cluster.start(leader, Start::Join).await;

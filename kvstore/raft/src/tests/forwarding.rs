@@ -25,8 +25,7 @@ fn framed(node: u64, sequence: u64, command: &[u8]) -> Bytes {
 
 #[tokio::test]
 async fn proposals_follow_the_leadership() {
-    let cluster = Cluster::form(3).await;
-    let leader = cluster.leader().await;
+    let (cluster, leader) = Cluster::of_three().await;
     let follower = cluster.follower(leader);
     let third = (1..=3).find(|id| ![leader, follower].contains(id)).unwrap();
     put(cluster.node(follower), "to the first").await.unwrap();

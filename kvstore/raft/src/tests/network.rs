@@ -337,6 +337,13 @@ impl Cluster {
         cluster
     }
 
+    /// Three from nothing, and the one that leads them.
+    pub async fn of_three() -> (Self, u64) {
+        let cluster = Self::form(3).await;
+        let leader = cluster.leader().await;
+        (cluster, leader)
+    }
+
     pub async fn start_all(&mut self) {
         for id in self.formed.clone() {
             let members = self.formed.iter().map(|id| (*id, member(*id))).collect();
@@ -467,20 +474,10 @@ impl Cluster {
         self.running().map(|(id, _)| id).find(|id| *id != leader).unwrap()
     }
 
-    pub async fn wait(&self, what: &str, until: impl Fn() -> bool) {
-        let waited = tokio::time::timeout(PATIENCE, async {
-            while !until() {
-                // What is waited for has no bell of its own; the bound is above.
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        });
-        waited.await.unwrap_or_else(|_| panic!("{what}"));
-    }
-
     /// Every running member holds the same commands at the same indexes, and all of `acked`.
     pub async fn agree(&self, acked: &BTreeSet<Bytes>) {
         let nodes: Vec<_> = self.running().map(|(_, n)| n).collect();
-        self.wait("the members do not come to hold the same", || {
+        wait("the members do not come to hold the same", || {
             let first = nodes[0].machine().commands();
             nodes.iter().all(|n| n.machine().commands() == first)
                 && nodes.iter().all(|n| n.applied_index() == nodes[0].applied_index())
@@ -497,4 +494,14 @@ impl Cluster {
 pub async fn put(node: &Node<Recorder>, name: impl Into<String>) -> Result<Bytes, Error> {
     let command = Bytes::from(name.into());
     node.propose(command.clone()).await.map(|_| command)
+}
+
+pub async fn wait(what: &str, until: impl Fn() -> bool) {
+    let waited = tokio::time::timeout(PATIENCE, async {
+        while !until() {
+            // What is waited for has no bell of its own; the bound is above.
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    });
+    waited.await.unwrap_or_else(|_| panic!("{what}"));
 }

@@ -1,7 +1,7 @@
 //! Each half of a snapshot's transfer, with the test as the other half.
 use super::{
     Content, Copy, command,
-    network::{Cluster, member},
+    network::{Cluster, member, wait},
     scripted::Scripted,
 };
 use crate::{
@@ -116,10 +116,7 @@ async fn only_the_next_piece_of_the_session_is_taken() {
         assert_eq!(receiver.has(piece(sequence)).await, sequence + 1);
     }
     let node = receiver.0.node(2);
-    receiver
-        .0
-        .wait("not installed", || node.stats().snapshots_received == 1)
-        .await;
+    wait("not installed", || node.stats().snapshots_received == 1).await;
     assert!(receiver.ask(question(LAST.term)).await.unwrap().installed);
     assert_eq!(node.machine().commands(), state().0.commands);
 }
@@ -165,7 +162,7 @@ async fn the_senders_term_is_checked() {
     };
     let node = receiver.0.node(2);
     node.peer_handler().beat(later).await.unwrap();
-    receiver.0.wait("the term stays", || node.term() > LAST.term).await;
+    wait("the term stays", || node.term() > LAST.term).await;
     let answer = receiver.ask(piece(0)).await.unwrap();
     assert_eq!((answer.pieces, answer.ballot), (0, question(LAST.term + 1).ballot));
 }
