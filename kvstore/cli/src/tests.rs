@@ -46,6 +46,12 @@ fn check(args: &str, env: &str, file: &str) -> Result<Options, String> {
     Ok(options)
 }
 
+/// The options of a command line that is accepted.
+#[track_caller]
+fn accepted(args: &str) -> Options {
+    check(args, "", "").unwrap()
+}
+
 #[track_caller]
 fn refused(args: &str, env: &str, file: &str, message: &str) {
     let found = check(args, env, file).map(|_| "accepted").unwrap_err();
@@ -77,7 +83,7 @@ fn members(options: &Options) -> String {
 
 #[test]
 fn nothing_said_is_etcds_defaults() {
-    let o = check("", "", "").unwrap();
+    let o = accepted("");
     assert_eq!(o.name, "default");
     assert_eq!(
         members(&o),
@@ -123,7 +129,7 @@ fn every_form_of_a_flag_is_read() {
         "--name m -pre-vote=0 --max-txn-ops 0x5 --",
         "--name x --max-txn-ops 7 --name m --pre-vote=FALSE --max-txn-ops 5",
     ] {
-        let o = check(args, "", "").unwrap();
+        let o = accepted(args);
         assert_eq!(
             (o.name.as_str(), o.raft.pre_vote, o.limits.txn_ops),
             ("m", false, 5),
@@ -134,15 +140,12 @@ fn every_form_of_a_flag_is_read() {
 
 #[test]
 fn kubeadms_flags_are_taken() {
-    let o = check(
+    let o = accepted(
         "--advertise-client-urls=https://10.0.0.1:2379 --data-dir=/var/lib/etcd --feature-gates=InitialCorruptCheck=true \
          --initial-advertise-peer-urls=http://10.0.0.1:2380 --initial-cluster=cp=http://10.0.0.1:2380 \
          --listen-client-urls=http://127.0.0.1:2379,http://10.0.0.1:2379 --listen-metrics-urls=http://127.0.0.1:2381 \
          --listen-peer-urls=http://10.0.0.1:2380 --name=cp --snapshot-count=10000 --watch-progress-notify-interval=5s",
-        "",
-        "",
-    )
-    .unwrap();
+    );
     assert!(o.checks.initial);
     assert_eq!(o.progress_interval, Duration::from_secs(5));
     let metrics = o.clients.last().unwrap();
@@ -208,26 +211,18 @@ fn a_file_is_read_instead_of_flags_and_variables() {
 
 #[test]
 fn addresses_are_filled_in_as_etcd_does() {
-    let o = check("--name m --initial-advertise-peer-urls http://10.0.0.1:7", "", "").unwrap();
+    let o = accepted("--name m --initial-advertise-peer-urls http://10.0.0.1:7");
     assert_eq!(members(&o), r#"new {"m": ["http://10.0.0.1:7"]} etcd-cluster"#);
-    let o = check("--name m --listen-peer-urls http://0.0.0.0:7", "", "").unwrap();
+    let o = accepted("--name m --listen-peer-urls http://0.0.0.0:7");
     match crate::host::default_host() {
         Ok(ip) => assert_eq!(o.peers.advertise_urls, [format!("http://{ip}:7")]),
         Err(_) => assert_eq!(o.peers.advertise_urls, ["http://localhost:2380"]),
     }
-    let o = check(
-        "--listen-client-urls unix:///s --advertise-client-urls unix:///s",
-        "",
-        "",
-    )
-    .unwrap();
+    let o = accepted("--listen-client-urls unix:///s --advertise-client-urls unix:///s");
     assert_eq!(o.clients.first().unwrap().addr, ListenAddr::Unix("/s".into()));
-    let o = check(
+    let o = accepted(
         "--listen-client-http-urls http://127.0.0.1:4 --listen-client-urls http://[::1]:3 --advertise-client-urls http://x:3",
-        "",
-        "",
-    )
-    .unwrap();
+    );
     let served: Vec<_> = o.clients.iter().map(|c| (c.addr.clone(), c.serves)).collect();
     assert_eq!(
         served,
@@ -237,7 +232,7 @@ fn addresses_are_filled_in_as_etcd_does() {
 
 #[test]
 fn values_become_options() {
-    let o = |args: &str| check(args, "", "").unwrap();
+    let o = accepted;
     let compaction = |args: &str| o(args).auto_compaction;
     assert_eq!(
         compaction("--auto-compaction-retention 2"),

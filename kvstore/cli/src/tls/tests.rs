@@ -16,6 +16,8 @@ use std::sync::Arc;
 
 /// Rounds of messages in which any handshake is done.
 const ROUNDS_MAX: usize = 10;
+/// What a name that is not on the list is told.
+const NOT_LISTED: &str = "client certificate authentication failed";
 
 /// Settings that name the files of the folder.
 trait Settled {
@@ -120,12 +122,7 @@ fn a_certificate_of_its_own_is_shown_to_others_when_there_is_one() {
     only_callers.allowed_cns = vec!["caller".to_owned()];
     // The rule is of both sides, as in etcd: what it calls shows another name.
     handshake(&server(&only_callers), &client(&tls), "localhost").unwrap();
-    refused(
-        &server(&tls),
-        &client(&only_callers),
-        "localhost",
-        "client certificate authentication failed",
-    );
+    refused(&server(&tls), &client(&only_callers), "localhost", NOT_LISTED);
 }
 
 #[test]
@@ -150,12 +147,7 @@ fn only_some_names_are_let_in() {
         rule(&[], &["b.example.org"]),
         rule(&[], &["10.1.2.4"]),
     ] {
-        refused(
-            &refusing,
-            &caller,
-            "localhost",
-            "client certificate authentication failed",
-        );
+        refused(&refusing, &caller, "localhost", NOT_LISTED);
     }
 }
 

@@ -198,15 +198,14 @@ impl Cluster {
         );
     }
 
+    fn running(&self) -> Vec<usize> {
+        let running = self.members.iter().filter(|m| m.process.is_some());
+        running.map(|m| m.number).collect()
+    }
+
     /// Waits until every member that runs answers a linearizable read.
     pub fn wait_healthy(&mut self) {
-        let running: Vec<usize> = self
-            .members
-            .iter()
-            .filter(|m| m.process.is_some())
-            .map(|m| m.number)
-            .collect();
-        for number in running {
+        for number in self.running() {
             self.wait_member(number);
         }
     }
@@ -240,7 +239,7 @@ impl Cluster {
                     .http(client_port(member.number), "GET", "/version", "")
                     .map_err(|e| e.to_string())?;
                 let settled = answer.body.contains(r#""etcdcluster":"3.7.0","storage":"3.7.0""#);
-                if settled { Ok(()) } else { Err(answer.body) }
+                require(settled, answer.body)
             });
         }
     }
@@ -254,11 +253,7 @@ impl Cluster {
                 let port = client_port(member.number);
                 let answer = self.net.http(port, "POST", "/v3/cluster/member/add", &taken);
                 let body = answer.map_err(|e| e.to_string())?.body;
-                if body.contains("Peer URLs already exists") {
-                    Ok(())
-                } else {
-                    Err(body)
-                }
+                require(body.contains("Peer URLs already exists"), body)
             });
         }
     }
@@ -285,15 +280,14 @@ impl Cluster {
         self.run(&peer("ETCDCTL"), args)
     }
 
+    /// etcdctl with one member as its endpoint.
+    pub fn ctl_at(&self, number: usize, args: &[&str]) -> Output {
+        self.ctl(&[&["--endpoints", &client_url(number)], args].concat())
+    }
+
     /// etcdctl, which must succeed; its standard output.
     pub fn ctl_ok(&self, args: &[&str]) -> String {
-        let out = self.ctl(args);
-        let (stdout, stderr) = (
-            String::from_utf8_lossy(&out.stdout),
-            String::from_utf8_lossy(&out.stderr),
-        );
-        assert!(out.status.success(), "etcdctl {}: {stdout}{stderr}", args.join(" "));
-        stdout.into_owned()
+        printed(self.ctl(args)).unwrap_or_else(|said| panic!("etcdctl {}: {said}", args.join(" ")))
     }
 
     /// A program within the network, to its end within the bound.
@@ -324,33 +318,27 @@ impl Cluster {
 
     /// `endpoint status` of one member as JSON, if it answers.
     pub fn status(&self, number: usize) -> Option<serde_json::Value> {
-        let out = self.ctl(&[
-            "--endpoints",
-            &client_url(number),
-            "--command-timeout=2s",
-            "endpoint",
-            "status",
-            "-w",
-            "json",
-        ]);
+        let out = self.ctl_at(number, &["--command-timeout=2s", "endpoint", "status", "-w", "json"]);
         let all: serde_json::Value = serde_json::from_slice(&out.stdout).ok()?;
         all.get(0).map(|s| s["Status"].clone())
+    }
+
+    /// The revision of one member, if it answers.
+    pub fn revision(&self, number: usize) -> Option<i64> {
+        self.status(number)?["header"]["revision"].as_i64()
     }
 
     /// The number of the member that leads, as the members themselves say it.
     pub fn leader(&self) -> usize {
         eventually("a leader", BOUND, || {
-            for member in self.members.iter().filter(|m| m.process.is_some()) {
-                let Some(status) = self.status(member.number) else {
-                    continue;
-                };
-                if status["leader"].as_u64().is_some_and(|l| l != 0)
-                    && status["leader"] == status["header"]["member_id"]
-                {
-                    return Ok(member.number);
-                }
-            }
-            Err("nobody says that it leads".to_owned())
+            let leads = |number: &usize| {
+                self.status(*number).is_some_and(|status| {
+                    status["leader"].as_u64().is_some_and(|l| l != 0)
+                        && status["leader"] == status["header"]["member_id"]
+                })
+            };
+            let leader = self.running().into_iter().find(leads);
+            leader.ok_or("nobody says that it leads".to_owned())
         })
     }
 
@@ -363,7 +351,7 @@ impl Cluster {
             if now == number {
                 return Ok(());
             }
-            let out = self.ctl(&["--endpoints", &client_url(now), "move-leader", &id]);
+            let out = self.ctl_at(now, &["move-leader", &id]);
             Err(String::from_utf8_lossy(&out.stderr).into_owned())
         });
     }
@@ -406,4 +394,27 @@ pub fn eventually<T>(what: &str, bound: Duration, mut look: impl FnMut() -> Resu
             Err(_) => std::thread::sleep(LOOK),
         }
     }
+}
+
+/// For [`eventually`]: nothing more to wait for, or what was seen instead.
+pub fn require(holds: bool, seen: String) -> Result<(), String> {
+    if holds { Ok(()) } else { Err(seen) }
+}
+
+/// The standard output of a program that succeeded, or all that it said.
+pub fn printed(out: Output) -> Result<String, String> {
+    let stdout = String::from_utf8_lossy(&out.stdout).into_owned();
+    match out.status.success() {
+        true => Ok(stdout),
+        false => Err(stdout + &String::from_utf8_lossy(&out.stderr)),
+    }
+}
+
+/// The same work on a real etcd and on ours, at the same time.
+pub fn on_both<T: Send>(work: impl Fn(Kind) -> T + Sync) -> (T, T) {
+    std::thread::scope(|scope| {
+        let theirs = scope.spawn(|| work(Kind::Etcd));
+        let ours = scope.spawn(|| work(Kind::Ours));
+        (theirs.join().expect("etcd's side"), ours.join().expect("our side"))
+    })
 }

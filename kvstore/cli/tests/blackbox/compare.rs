@@ -1,6 +1,6 @@
 //! Two transcripts side by side.
 
-use crate::cluster::{Cluster, Kind};
+use crate::cluster::{Cluster, on_both};
 use crate::script::{Outcome, Player, parse};
 use regex::Regex;
 use std::fmt::Write;
@@ -95,11 +95,7 @@ pub fn same_script(name: &str, size: usize, flags: &[&str]) {
         }
         Player::new(&cluster).play(&steps)
     };
-    let (theirs, ours) = std::thread::scope(|scope| {
-        let theirs = scope.spawn(|| play(Kind::Etcd));
-        let ours = scope.spawn(|| play(Kind::Ours));
-        (theirs.join().expect("etcd's side"), ours.join().expect("our side"))
-    });
+    let (theirs, ours) = on_both(play);
     judge(&theirs, &ours);
 }
 

@@ -1,7 +1,7 @@
 //! Three members and what befalls them: kill -9 under load, members that come back late, members that are added,
 //! removed and replaced, a leader that is asked to go.
 
-use crate::cluster::{BOUND, Cluster, Kind, client_port, client_url, eventually, peer_url};
+use crate::cluster::{BOUND, Cluster, Kind, client_port, client_url, eventually, peer_url, printed, require};
 use crate::load::Load;
 use std::os::unix::process::ExitStatusExt;
 use std::time::{Duration, Instant};
@@ -27,36 +27,32 @@ pub fn converged(cluster: &Cluster) {
         let revisions: Vec<i64> = cluster
             .members
             .iter()
-            .map(|m| {
-                cluster
-                    .status(m.number)
-                    .and_then(|s| s["header"]["revision"].as_i64())
-                    .ok_or("a member is silent")
-            })
+            .map(|m| cluster.revision(m.number).ok_or("a member is silent"))
             .collect::<Result<_, _>>()?;
         if revisions.windows(2).any(|w| w[0] != w[1]) {
             return Err(format!("revisions {revisions:?}"));
         }
         for member in &cluster.members {
-            let out = cluster.ctl(&[
-                "--endpoints",
-                &client_url(member.number),
-                "endpoint",
-                "hashkv",
-                "-w",
-                "json",
-            ]);
+            let out = cluster.ctl_at(member.number, &["endpoint", "hashkv", "-w", "json"]);
             let all: serde_json::Value = serde_json::from_slice(&out.stdout).map_err(|e| e.to_string())?;
             let hash = &all[0]["HashKV"];
             seen.push((hash["hash"].clone(), hash["compact_revision"].clone()));
         }
         let same = seen.windows(2).all(|w| w[0] == w[1]) && seen[0].0.is_number();
-        if same {
-            Ok(())
-        } else {
-            Err(format!("{seen:?} at {revisions:?}"))
-        }
+        require(same, format!("{seen:?} at {revisions:?}"))
     });
+}
+
+/// Ends the load: every member holds every write that was acknowledged.
+pub fn nothing_is_lost(cluster: &Cluster, load: Load, faults: &str) {
+    let report = load.finish();
+    report.check();
+    converged(cluster);
+    for member in &cluster.members {
+        report.check_store(cluster, member.number);
+    }
+    let (acked, unknown) = (report.acked.len(), report.unknown);
+    eprintln!("{faults}, {acked} writes acknowledged, {unknown} unknown");
 }
 
 fn start_three(flags: &[&str]) -> Cluster {
@@ -82,32 +78,20 @@ fn kills_lose_nothing() {
         let acks = load.acks();
         load.wait_acks(acks + 20, RECOVERY);
         for number in others {
-            if let Some(now) = cluster.status(number).and_then(|s| s["header"]["revision"].as_i64()) {
+            if let Some(now) = cluster.revision(number) {
                 revision = revision.max(now);
             }
         }
         cluster.spawn(victim);
         cluster.wait_member(victim);
-        let back = cluster.status(victim).expect("a member that is back")["header"]["revision"]
-            .as_i64()
-            .unwrap();
+        let back = cluster.revision(victim).expect("a member that is back");
         assert!(
             back >= revision,
             "kill {kill}: member {victim} came back at revision {back}, it was {revision}"
         );
     }
     cluster.wait_healthy();
-    let report = load.finish();
-    report.check();
-    converged(&cluster);
-    for number in 1..=3 {
-        report.check_store(&cluster, number);
-    }
-    println!(
-        "{kills} kills, {} writes acknowledged, {} unknown",
-        report.acked.len(),
-        report.unknown
-    );
+    nothing_is_lost(&cluster, load, &format!("{kills} kills"));
 }
 
 /// A minority is enough to stop writes, and what was acknowledged survives the loss of all.
@@ -120,23 +104,15 @@ fn without_a_quorum_nothing_is_acknowledged() {
     for number in (1..=3).filter(|n| *n != survivor) {
         cluster.member(number).kill();
     }
-    let endpoint = client_url(survivor);
-    let refused = cluster.ctl(&["--endpoints", &endpoint, "--command-timeout=2s", "put", "during", "1"]);
+    let refused = cluster.ctl_at(survivor, &["--command-timeout=2s", "put", "during", "1"]);
     assert!(!refused.status.success(), "a write without a quorum was acknowledged");
-    let refused = cluster.ctl(&["--endpoints", &endpoint, "--command-timeout=2s", "get", "before"]);
+    let refused = cluster.ctl_at(survivor, &["--command-timeout=2s", "get", "before"]);
     assert!(
         !refused.status.success(),
         "a linearizable read without a quorum was answered"
     );
-    let read = cluster.ctl_ok(&[
-        "--endpoints",
-        &endpoint,
-        "get",
-        "before",
-        "--consistency=s",
-        "--print-value-only",
-    ]);
-    assert_eq!(read.trim(), "1");
+    let read = cluster.ctl_at(survivor, &["get", "before", "--consistency=s", "--print-value-only"]);
+    assert_eq!(printed(read).unwrap().trim(), "1");
     let health = cluster.net.http(client_port(survivor), "GET", "/health", "").unwrap();
     assert_eq!(health.status, 503, "{}", health.body);
     cluster.member(survivor).kill();
@@ -168,16 +144,10 @@ fn late_members_catch_up() {
     load.wait_acks(400, BOUND);
     let report = load.finish();
     report.check();
-    let revision = cluster.status(others_first(&others)).expect("a member that answers")["header"]["revision"]
-        .as_i64()
-        .unwrap();
-    cluster.ctl_ok(&[
-        "--endpoints",
-        &others,
-        "compact",
-        &(revision - 50).to_string(),
-        "--physical",
-    ]);
+    let first = (1..=3).find(|n| *n != late).unwrap();
+    let revision = cluster.revision(first).expect("a member that answers");
+    let compacted = (revision - 50).to_string();
+    cluster.ctl_ok(&["--endpoints", &others, "compact", &compacted, "--physical"]);
     cluster.spawn(late);
     cluster.wait_member(late);
     converged(&cluster);
@@ -186,20 +156,11 @@ fn late_members_catch_up() {
     let away = (1..=3).find(|n| *n != late && *n != cluster.leader()).unwrap();
     cluster.member(away).kill();
     eventually("a write that needs the late member", BOUND, || {
-        let out = cluster.ctl(&["--endpoints", &client_url(late), "put", "needed", "1"]);
-        if out.status.success() {
-            Ok(())
-        } else {
-            Err(String::from_utf8_lossy(&out.stderr).into_owned())
-        }
+        printed(cluster.ctl_at(late, &["put", "needed", "1"]))
     });
     cluster.spawn(away);
     cluster.wait_healthy();
     converged(&cluster);
-}
-
-fn others_first(endpoints: &str) -> usize {
-    (1..=3).find(|n| endpoints.starts_with(&client_url(*n))).unwrap()
 }
 
 /// Added, removed and replaced as an operator does it, with etcdctl.
@@ -209,36 +170,12 @@ fn members_come_and_go() {
     let load = Load::start_at(&cluster, &format!("{},{}", client_url(1), client_url(2)), 2, "load/");
     load.wait_acks(20, BOUND);
     // A fourth one, as a learner first.
-    let ctl = |cluster: &Cluster, args: &[&str]| {
-        eventually(&args.join(" "), BOUND, || {
-            let out = cluster.ctl(args);
-            if out.status.success() {
-                return Ok(String::from_utf8_lossy(&out.stdout).into_owned());
-            }
-            Err(String::from_utf8_lossy(&out.stderr).into_owned())
-        })
-    };
-    let said = ctl(
-        &cluster,
-        &[
-            "member",
-            "add",
-            "m4",
-            "--learner",
-            &format!("--peer-urls={}", peer_url(4)),
-        ],
-    );
-    cluster.add_with(4, "existing", &initial_cluster(&said), &QUICK);
-    cluster.spawn(4);
+    join(&mut cluster, 4, &["--learner"]);
     let id = member_id(&cluster, 4);
     eventually("the learner to be told of", BOUND, || {
         let list = cluster.ctl_ok(&["member", "list"]);
         let line = list.lines().find(|l| l.starts_with(&id)).unwrap_or_default().to_owned();
-        if line.contains("started") && line.ends_with("true") {
-            Ok(())
-        } else {
-            Err(list)
-        }
+        require(line.contains("started") && line.ends_with("true"), list)
     });
     ctl(&cluster, &["member", "promote", &id]);
     cluster.wait_member(4);
@@ -247,24 +184,14 @@ fn members_come_and_go() {
     cluster.member(4).wait_end(BOUND);
     cluster.members.retain(|m| m.number != 4);
     // A voter is added at once.
-    let said = ctl(
-        &cluster,
-        &["member", "add", "m5", &format!("--peer-urls={}", peer_url(5))],
-    );
-    cluster.add_with(5, "existing", &initial_cluster(&said), &QUICK);
-    cluster.spawn(5);
+    join(&mut cluster, 5, &[]);
     cluster.wait_member(5);
     // The third one loses its disk and is replaced under its own address.
     cluster.member(3).kill();
     let id = member_id(&cluster, 3);
     ctl(&cluster, &["member", "remove", &id]);
     std::fs::remove_dir_all(&cluster.member(3).dir).unwrap();
-    let said = ctl(
-        &cluster,
-        &["member", "add", "m3", &format!("--peer-urls={}", peer_url(3))],
-    );
-    cluster.add_with(3, "existing", &initial_cluster(&said), &QUICK);
-    cluster.spawn(3);
+    join(&mut cluster, 3, &[]);
     cluster.wait_member(3);
     // Who serves has its vote: it counts at once when another one is lost.
     cluster.member(5).kill();
@@ -272,28 +199,24 @@ fn members_come_and_go() {
     load.wait_acks(acks + 20, BOUND);
     cluster.spawn(5);
     cluster.wait_member(5);
-    let report = load.finish();
-    report.check();
-    converged(&cluster);
-    for number in [1, 2, 3, 5] {
-        report.check_store(&cluster, number);
-    }
-    assert_eq!(
-        cluster
-            .ctl_ok(&["member", "list"])
-            .lines()
-            .filter(|l| l.contains(" started,"))
-            .count(),
-        4
-    );
+    nothing_is_lost(&cluster, load, "members came and went");
+    let listed = cluster.ctl_ok(&["member", "list"]);
+    assert_eq!(listed.lines().filter(|l| l.contains(" started,")).count(), 4);
 }
 
-fn initial_cluster(said: &str) -> String {
-    let line = said
-        .lines()
-        .find_map(|l| l.strip_prefix("ETCD_INITIAL_CLUSTER="))
-        .expect("member add says what to set");
-    line.trim_matches('"').to_owned()
+/// etcdctl, until it succeeds.
+fn ctl(cluster: &Cluster, args: &[&str]) -> String {
+    eventually(&args.join(" "), BOUND, || printed(cluster.ctl(args)))
+}
+
+/// Adds a member, and starts it with what `member add` says.
+fn join(cluster: &mut Cluster, number: usize, more: &[&str]) {
+    let (name, url) = (format!("m{number}"), format!("--peer-urls={}", peer_url(number)));
+    let said = ctl(cluster, &[&["member", "add", &name, &url], more].concat());
+    let listed = said.lines().find_map(|l| l.strip_prefix("ETCD_INITIAL_CLUSTER="));
+    let listed = listed.expect("member add says what to set").trim_matches('"');
+    cluster.add_with(number, "existing", listed, &QUICK);
+    cluster.spawn(number);
 }
 
 fn member_id(cluster: &Cluster, number: usize) -> String {

@@ -1,7 +1,7 @@
 //! etcd's own Go client and the packages around it (`tests/goclient`), every RPC with good and bad arguments: the lines
 //! that it prints of a real etcd and of ours are the same.
 
-use crate::cluster::{Cluster, Kind};
+use crate::cluster::{Cluster, Kind, on_both};
 use crate::compare::{lines_apart, mask};
 use crate::etcdctl::QUICK_PASSWORDS;
 use std::fmt::Write;
@@ -45,26 +45,17 @@ fn lines(kind: Kind, size: usize) -> Vec<String> {
     }
     let endpoints = cluster.endpoints();
     let out = cluster.run(program(), &["--endpoints", &endpoints]);
-    let (said, erred) = (
-        String::from_utf8_lossy(&out.stdout),
-        String::from_utf8_lossy(&out.stderr),
-    );
-    let lines: Vec<String> = said.lines().map(mask).collect();
+    let mut lines: Vec<String> = String::from_utf8_lossy(&out.stdout).lines().map(mask).collect();
     // What was printed before the end is compared too: it shows where it went wrong.
     if !out.status.success() {
-        let mut lines = lines;
+        let erred = String::from_utf8_lossy(&out.stderr);
         lines.push(format!("the program ends with {}: {erred}", out.status));
-        return lines;
     }
     lines
 }
 
 fn same_lines(size: usize) {
-    let (theirs, ours) = std::thread::scope(|scope| {
-        let theirs = scope.spawn(|| lines(Kind::Etcd, size));
-        let ours = scope.spawn(|| lines(Kind::Ours, size));
-        (theirs.join().expect("etcd's side"), ours.join().expect("our side"))
-    });
+    let (theirs, ours) = on_both(|kind| lines(kind, size));
     assert!(
         theirs.len() > 500,
         "the program printed little of etcd: {:?}",

@@ -1,7 +1,7 @@
 //! A stock kube-apiserver with a stock controller manager and scheduler on three members of ours, over mutual TLS:
 //! a Deployment becomes ReplicaSets and bound Pods while the leader of the store is killed.
 
-use crate::cluster::{Cluster, Kind, client_port, eventually, peer, peer_url};
+use crate::cluster::{Cluster, Kind, client_url, eventually, peer, peer_url, printed, require};
 use crate::tls::Authority;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -66,11 +66,7 @@ fn kubectl(cluster: &Cluster, kubeconfig: &Path, args: &[&str], input: Option<&s
     let mut stdin = child.stdin.take().unwrap();
     stdin.write_all(input.unwrap_or_default().as_bytes()).unwrap();
     drop(stdin);
-    let out = child.wait_with_output().unwrap();
-    match out.status.success() {
-        true => Ok(String::from_utf8_lossy(&out.stdout).into_owned()),
-        false => Err(String::from_utf8_lossy(&out.stderr).into_owned()),
-    }
+    printed(child.wait_with_output().unwrap())
 }
 
 /// Three members that take only clients and peers with certificates.
@@ -79,7 +75,7 @@ fn store(authority: &Authority) -> Cluster {
     let everyone: Vec<String> = (1..=3).map(|n| format!("m{n}={}", secure(&peer_url(n)))).collect();
     let (ca, cert, key) = (authority.ca(), authority.cert("member"), authority.key("member"));
     for number in 1..=3 {
-        let url = format!("https://127.0.0.1:{}", client_port(number));
+        let url = secure(&client_url(number));
         let peer = secure(&peer_url(number));
         let flags = [
             format!("--listen-client-urls={url}"),
@@ -124,21 +120,13 @@ fn a_stock_kubernetes_goes_on_through_the_loss_of_the_leader() {
         "--key".into(),
         authority.key("store-client"),
     ];
-    let endpoints = (1..=3)
-        .map(|n| format!("https://127.0.0.1:{}", client_port(n)))
-        .collect::<Vec<_>>()
-        .join(",");
-    let ctl = |cluster: &Cluster, args: &[&str]| {
-        let mut all: Vec<&str> = credentials.iter().map(String::as_str).collect();
-        all.extend(["--endpoints", &endpoints]);
-        all.extend(args);
-        let out = cluster.ctl(&all);
-        match out.status.success() {
-            true => Ok(String::from_utf8_lossy(&out.stdout).into_owned()),
-            false => Err(String::from_utf8_lossy(&out.stderr).into_owned()),
-        }
+    let endpoints = (1..=3).map(|n| secure(&client_url(n))).collect::<Vec<_>>().join(",");
+    let ctl = |cluster: &Cluster, endpoints: &str, args: &[&str]| {
+        let credentials = credentials.each_ref().map(String::as_str);
+        printed(cluster.ctl(&[&credentials[..], &["--endpoints", endpoints], args].concat()))
     };
-    eventually("the store", BOUND, || ctl(&cluster, &["endpoint", "health"]));
+    let health = |cluster: &Cluster| ctl(cluster, &endpoints, &["endpoint", "health"]);
+    eventually("the store", BOUND, || health(&cluster));
     // Nobody without a certificate.
     let bare = cluster.ctl(&[
         "--endpoints",
@@ -221,7 +209,21 @@ fn a_stock_kubernetes_goes_on_through_the_loss_of_the_leader() {
     wait_bound(&cluster, &kubeconfig, 20);
 
     // The leader goes while the number of pods doubles.
-    let leader = eventually("the leader of the store", BOUND, || leader(&cluster, &credentials));
+    let leader = eventually("the leader of the store", BOUND, || {
+        for number in 1..=3 {
+            let told = ctl(
+                &cluster,
+                &secure(&client_url(number)),
+                &["endpoint", "status", "-w", "json"],
+            )?;
+            let all: serde_json::Value = serde_json::from_str(&told).map_err(|e| e.to_string())?;
+            let status = &all[0]["Status"];
+            if status["leader"] == status["header"]["member_id"] {
+                return Ok(number);
+            }
+        }
+        Err("nobody leads".to_owned())
+    });
     ask(&cluster, &["apply", "-f", "-"], Some(&deployment(40))).expect("scale up");
     cluster.member(leader).kill();
     wait_bound(&cluster, &kubeconfig, 40);
@@ -235,7 +237,7 @@ fn a_stock_kubernetes_goes_on_through_the_loss_of_the_leader() {
     cluster.spawn(leader);
     ask(&cluster, &["apply", "-f", "-"], Some(&deployment(60))).expect("scale up again");
     wait_bound(&cluster, &kubeconfig, 60);
-    eventually("all members", BOUND, || ctl(&cluster, &["endpoint", "health"]));
+    eventually("all members", BOUND, || health(&cluster));
 
     // What the API tells is what the store holds, on every member.
     let list: serde_json::Value =
@@ -250,17 +252,8 @@ fn a_stock_kubernetes_goes_on_through_the_loss_of_the_leader() {
     names.dedup();
     assert_eq!(names.len(), 60);
     for number in 1..=3 {
-        let url = format!("https://127.0.0.1:{}", client_port(number));
-        let mut args: Vec<&str> = credentials.iter().map(String::as_str).collect();
-        args.extend([
-            "--endpoints",
-            &url,
-            "get",
-            "/registry/pods/default/",
-            "--prefix",
-            "--keys-only",
-        ]);
-        let held = cluster.ctl_ok(&args);
+        let get = ["get", "/registry/pods/default/", "--prefix", "--keys-only"];
+        let held = ctl(&cluster, &secure(&client_url(number)), &get).unwrap();
         let mut held: Vec<&str> = held
             .lines()
             .filter_map(|l| l.strip_prefix("/registry/pods/default/"))
@@ -275,30 +268,12 @@ fn a_stock_kubernetes_goes_on_through_the_loss_of_the_leader() {
     let maps = ask(&cluster, &["get", "configmaps", "-o", "name"], None).unwrap();
     assert_eq!(maps.lines().filter(|l| l.starts_with("configmap/map-")).count(), 10);
     let objects = eventually("the end of the deployment", BOUND, || {
-        ask(
-            &cluster,
-            &["delete", "deployment", "web", "--wait=false", "--ignore-not-found"],
-            None,
-        )?;
+        let delete = ["delete", "deployment", "web", "--wait=false", "--ignore-not-found"];
+        ask(&cluster, &delete, None)?;
         let left = ask(&cluster, &["get", "deployments,replicasets", "-o", "name"], None)?;
         if left.trim().is_empty() { Ok(left) } else { Err(left) }
     });
     assert!(objects.trim().is_empty());
-}
-
-fn leader(cluster: &Cluster, credentials: &[String; 6]) -> Result<usize, String> {
-    for number in 1..=3 {
-        let url = format!("https://127.0.0.1:{}", client_port(number));
-        let mut args: Vec<&str> = credentials.iter().map(String::as_str).collect();
-        args.extend(["--endpoints", &url, "endpoint", "status", "-w", "json"]);
-        let out = cluster.ctl(&args);
-        let all: serde_json::Value = serde_json::from_slice(&out.stdout).map_err(|e| e.to_string())?;
-        let status = &all[0]["Status"];
-        if status["leader"] == status["header"]["member_id"] {
-            return Ok(number);
-        }
-    }
-    Err("nobody leads".to_owned())
 }
 
 /// Waits for exactly so many pods, all bound.
@@ -309,11 +284,10 @@ fn wait_bound(cluster: &Cluster, kubeconfig: &Path, count: usize) {
         let items = list["items"].as_array().ok_or("no list")?;
         let bound = items.iter().filter(|p| p["spec"]["nodeName"] == "node-1").count();
         assert!(items.len() <= count, "{} pods, {count} were asked for", items.len());
-        if items.len() == count && bound == count {
-            Ok(())
-        } else {
-            Err(format!("{} pods, {bound} bound", items.len()))
-        }
+        require(
+            items.len() == count && bound == count,
+            format!("{} pods, {bound} bound", items.len()),
+        )
     });
 }
 

@@ -1,6 +1,6 @@
 //! Limits seen from outside: garbage on the ports, thousands of connections, a watcher that never reads.
 
-use crate::cluster::{BOUND, Cluster, Kind, client_port, eventually};
+use crate::cluster::{BOUND, Cluster, Kind, client_port, eventually, require};
 use crate::failures::knob;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -120,11 +120,7 @@ fn thousands_of_connections() {
     eventually("the connections to be given back", BOUND, || {
         let pid = cluster.member(1).pid().unwrap();
         let open = std::fs::read_dir(format!("/proc/{pid}/fd")).unwrap().count();
-        if open < 200 {
-            Ok(())
-        } else {
-            Err(format!("{open} open files"))
-        }
+        require(open < 200, format!("{open} open files"))
     });
     assert_eq!(cluster.ctl_ok(&["get", "a", "--print-value-only"]).trim(), "1");
 }

@@ -1,7 +1,8 @@
 //! Writers and a watcher that go on through faults: the Go client's `-load`, and what it says of every write.
 
-use crate::cluster::{BOUND, Cluster, client_url, wait_child};
+use crate::cluster::{BOUND, Cluster, printed, wait_child};
 use crate::goclient::program;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, ChildStdin, Command, Stdio};
@@ -39,14 +40,8 @@ impl Load {
     pub fn start_at(cluster: &Cluster, endpoints: &str, writers: usize, prefix: &str) -> Load {
         let mut command = Command::new(program());
         command
-            .args([
-                "-endpoints",
-                endpoints,
-                "-load",
-                &writers.to_string(),
-                "-prefix",
-                prefix,
-            ])
+            .args(["-endpoints", endpoints, "-prefix", prefix])
+            .args(["-load", &writers.to_string()])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped());
         let mut child = cluster.net.inside(|| command.spawn()).unwrap();
@@ -134,24 +129,13 @@ impl Report {
 
     /// Every acknowledged write is in the store of this member, at the revision that was told.
     pub fn check_store(&self, cluster: &Cluster, number: usize) {
-        let out = cluster.ctl_ok(&[
-            "--endpoints",
-            &client_url(number),
-            "get",
-            &self.prefix,
-            "--prefix",
-            "--keys-only",
-            "--consistency=s",
-            "-w",
-            "json",
-        ]);
+        let get = ["get", &self.prefix, "--prefix", "--keys-only"];
+        let out = printed(cluster.ctl_at(number, &[&get[..], &["--consistency=s", "-w", "json"]].concat())).unwrap();
         let all: serde_json::Value = serde_json::from_str(&out).unwrap();
         let mut held = BTreeMap::new();
         for kv in all["kvs"].as_array().map(Vec::as_slice).unwrap_or_default() {
-            held.insert(
-                base64(kv["key"].as_str().unwrap()),
-                kv["mod_revision"].as_i64().unwrap(),
-            );
+            let key = BASE64_STANDARD.decode(kv["key"].as_str().unwrap()).unwrap();
+            held.insert(String::from_utf8(key).unwrap(), kv["mod_revision"].as_i64().unwrap());
         }
         let lost: Vec<_> = self
             .acked
@@ -164,25 +148,4 @@ impl Report {
             "member {number} has lost or moved acknowledged writes: {lost:?}"
         );
     }
-}
-
-fn base64(text: &str) -> String {
-    let mut bytes = Vec::new();
-    let (mut bits, mut held) = (0_u32, 0);
-    for c in text.bytes().filter(|c| *c != b'=') {
-        let value = match c {
-            b'A'..=b'Z' => c - b'A',
-            b'a'..=b'z' => c - b'a' + 26,
-            b'0'..=b'9' => c - b'0' + 52,
-            b'+' => 62,
-            _ => 63,
-        };
-        bits = (bits << 6) | u32::from(value);
-        held += 6;
-        if held >= 8 {
-            held -= 8;
-            bytes.push((bits >> held) as u8);
-        }
-    }
-    String::from_utf8(bytes).unwrap()
 }

@@ -1,8 +1,8 @@
 //! Power loss: every member's data on an ext4 of its own in a file, shut down without flushing its journal, so that
 //! what was not synced is gone. What was acknowledged was synced first, and stays.
 
-use crate::cluster::{Cluster, Kind};
-use crate::failures::{converged, knob};
+use crate::cluster::{Cluster, Kind, printed};
+use crate::failures::{knob, nothing_is_lost};
 use crate::load::Load;
 use crate::net::Net;
 use std::fs::File;
@@ -77,11 +77,7 @@ fn run(net: &Net, program: &str, args: &[&str]) {
     let out = net
         .inside(|| Command::new(program).args(args).output())
         .unwrap_or_else(|e| panic!("run {program}: {e}"));
-    assert!(
-        out.status.success(),
-        "{program} {args:?}: {}",
-        String::from_utf8_lossy(&out.stderr)
-    );
+    printed(out).unwrap_or_else(|said| panic!("{program} {args:?}: {said}"));
 }
 
 #[test]
@@ -132,9 +128,7 @@ fn what_is_acknowledged_survives_a_power_loss() {
         cluster.wait_healthy();
         load.wait_acks(acked + 50, RECOVERY);
         for number in 1..=3 {
-            let now = cluster.status(number).expect("a healthy member")["header"]["revision"]
-                .as_i64()
-                .unwrap();
+            let now = cluster.revision(number).expect("a healthy member");
             revision = revision.max(now);
         }
         assert!(
@@ -142,22 +136,10 @@ fn what_is_acknowledged_survives_a_power_loss() {
             "loss {loss}: revision {revision} after {acked} writes"
         );
     }
-    let report = load.finish();
-    report.check();
-    converged(&cluster);
-    for number in 1..=3 {
-        report.check_store(&cluster, number);
-    }
-    println!(
-        "{losses} power losses, {} writes acknowledged, {} unknown",
-        report.acked.len(),
-        report.unknown
-    );
+    nothing_is_lost(&cluster, load, &format!("{losses} power losses"));
     // The mounts go with the namespace; while it lives the files cannot be removed.
+    (1..=3).for_each(|number| cluster.member(number).kill());
     for disk in &disks {
-        cluster.member(1).kill();
-        cluster.member(2).kill();
-        cluster.member(3).kill();
         run(&cluster.net, "umount", &[disk.at.to_str().unwrap()]);
     }
 }

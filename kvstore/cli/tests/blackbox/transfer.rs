@@ -1,6 +1,6 @@
 //! Data on the move between a real etcd and ours: mirrors and snapshots, both ways.
 
-use crate::cluster::{BOUND, Cluster, Kind, client_url, eventually, peer, peer_url};
+use crate::cluster::{BOUND, Cluster, Kind, client_url, eventually, peer, peer_url, printed, require};
 use crate::etcdctl::QUICK_PASSWORDS;
 use std::process::{Child, Command, Stdio};
 
@@ -48,11 +48,7 @@ fn mirrored(from: Kind, to: Kind) {
     let same = |what: &str| {
         eventually(what, BOUND, || {
             let (left, right) = (contents(&source), contents(&target));
-            if left == right {
-                Ok(())
-            } else {
-                Err(format!("{left}\nbeside\n{right}"))
-            }
+            require(left == right, format!("{left}\nbeside\n{right}"))
         });
     };
     let all = mirror(&source, &target, &[]);
@@ -78,19 +74,8 @@ fn mirrored(from: Kind, to: Kind) {
     );
     eventually("a part under another name", BOUND, || {
         let left = source.ctl_ok(&["get", "app/", "--prefix", "--print-value-only"]);
-        let right = target.ctl_ok(&[
-            "--endpoints",
-            &client_url(5),
-            "get",
-            "copy/",
-            "--prefix",
-            "--print-value-only",
-        ]);
-        if left == right {
-            Ok(())
-        } else {
-            Err(format!("{left}\nbeside\n{right}"))
-        }
+        let right = printed(target.ctl_at(5, &["get", "copy/", "--prefix", "--print-value-only"])).unwrap();
+        require(left == right, format!("{left}\nbeside\n{right}"))
     });
     drop(part);
 }
@@ -159,51 +144,32 @@ fn inventory(cluster: &Cluster, members: bool) -> String {
 
 /// A snapshot of one kind, restored by `etcdutl` (stock, or our own verbs), served by the other kind.
 fn restored(from: Kind, by: Kind, served: Kind, options: &[&str]) -> (String, String) {
-    let source = Cluster::start(from, 1, &QUICK_PASSWORDS);
+    let mut source = Cluster::start(from, 1, &QUICK_PASSWORDS);
     fill(&source);
     let before = inventory(&source, false);
     let file = source.dir.path().join("saved.db");
     let file = file.to_str().unwrap();
     source.ctl_ok(&["--user=root:rootpw", "snapshot", "save", file]);
-    drop_members(source, |source| {
-        let mut target = Cluster::empty(served);
-        target.net = source.net.clone();
-        let dir = target.dir.path().join("m5.data");
-        let utl = match by {
-            Kind::Etcd => peer("ETCDUTL"),
-            Kind::Ours => Kind::Ours.binary(),
-        };
-        let initial = format!("m5={}", peer_url(5));
-        let mut args = vec![
-            "snapshot",
-            "restore",
-            file,
-            "--data-dir",
-            dir.to_str().unwrap(),
-            "--name",
-            "m5",
-        ];
-        let (url, cluster) = (peer_url(5), initial.clone());
-        args.extend(["--initial-cluster", &cluster, "--initial-advertise-peer-urls", &url]);
-        args.extend(options);
-        let out = source.run(&utl, &args);
-        assert!(
-            out.status.success(),
-            "{}: {}",
-            utl.display(),
-            String::from_utf8_lossy(&out.stderr)
-        );
-        target.add_with(5, "new", &initial, &QUICK_PASSWORDS);
-        target.spawn(5);
-        target.wait_healthy();
-        (before, inventory(&target, false))
-    })
-}
-
-/// The source stays until the end: its files are in its folder.
-fn drop_members<T>(mut source: Cluster, work: impl FnOnce(&Cluster) -> T) -> T {
+    // The source stays until the end: its files are in its folder.
     source.member(1).kill();
-    work(&source)
+    let mut target = Cluster::empty(served);
+    target.net = source.net.clone();
+    let dir = target.dir.path().join("m5.data");
+    let utl = match by {
+        Kind::Etcd => peer("ETCDUTL"),
+        Kind::Ours => Kind::Ours.binary(),
+    };
+    let initial = format!("m5={}", peer_url(5));
+    let url = peer_url(5);
+    let mut args = vec!["snapshot", "restore", file, "--data-dir", dir.to_str().unwrap()];
+    args.extend(["--name", "m5", "--initial-cluster", &initial]);
+    args.extend(["--initial-advertise-peer-urls", &url]);
+    args.extend(options);
+    printed(source.run(&utl, &args)).unwrap_or_else(|said| panic!("{}: {said}", utl.display()));
+    target.add_with(5, "new", &initial, &QUICK_PASSWORDS);
+    target.spawn(5);
+    target.wait_healthy();
+    (before, inventory(&target, false))
 }
 
 #[test]

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 /// A refusal takes milliseconds; this is for a busy machine.
 const END_TIMEOUT: Duration = Duration::from_secs(30);
 const LOOK: Duration = Duration::from_millis(5);
+const OURS: &str = env!("CARGO_BIN_EXE_keelson-kvstore");
 
 fn real_etcd() -> PathBuf {
     PathBuf::from(std::env::var_os("ETCD").expect("ETCD names a real etcd to compare with"))
@@ -94,7 +95,7 @@ fn arguments(text: &str) -> Vec<String> {
 fn same(args: &str, env: &[(&str, &str)], sees: &str) {
     let args = arguments(args);
     let theirs = outcome(&real_etcd(), &args, env);
-    let ours = outcome(env!("CARGO_BIN_EXE_keelson-kvstore").as_ref(), &args, env);
+    let ours = outcome(OURS.as_ref(), &args, env);
     assert!(theirs.1.contains(sees), "etcd says of {args:?}: {theirs:?}");
     assert_eq!(ours, theirs, "{args:?}");
 }
@@ -264,11 +265,7 @@ fn variables() {
     same("", &[("ETCD_CONFIG_FILE", "/nowhere/x")], "open /nowhere/x");
     // etcd's names the variable in a field of its own; the sentence is in the message.
     let args = arguments("--name m");
-    let ours = outcome(
-        env!("CARGO_BIN_EXE_keelson-kvstore").as_ref(),
-        &args,
-        &[("ETCD_NAME", "n")],
-    );
+    let ours = outcome(OURS.as_ref(), &args, &[("ETCD_NAME", "n")]);
     let theirs = outcome(&real_etcd(), &args, &[("ETCD_NAME", "n")]);
     assert_eq!((theirs.0, theirs.1.as_str()), (Some(1), "ETCD_NAME"));
     assert_eq!(ours.0, theirs.0);
@@ -368,7 +365,7 @@ fn files() {
     ] {
         let args = ["--config-file".to_owned(), "etcd.yaml".to_owned()];
         let theirs = outcome_with(&real_etcd(), &args, &[], file);
-        let ours = outcome_with(env!("CARGO_BIN_EXE_keelson-kvstore").as_ref(), &args, &[], file);
+        let ours = outcome_with(OURS.as_ref(), &args, &[], file);
         assert!(theirs.1.contains(sees), "etcd says of {file:?}: {theirs:?}");
         assert_eq!(ours, theirs, "{file:?}");
     }

@@ -2,7 +2,7 @@
 
 use crate::program;
 
-use program::{Member, READY, Start, free_port};
+use program::{Member, READY, free_port};
 use std::net::TcpListener;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
@@ -15,14 +15,8 @@ fn a_member_serves_a_real_client_and_keeps_what_it_was_told() {
     member.kill("-TERM");
     assert_eq!(member.end().signal(), Some(15));
     let dir = std::mem::replace(&mut member.dir, tempfile::tempdir().unwrap());
-    let again = Start {
-        name: "etcd",
-        args: &[],
-        scheme: "http",
-    };
     std::fs::remove_file(dir.path().join("log")).unwrap();
-    let mut member = Member::start_in(dir, &again);
-    member.wait_for(READY);
+    let member = Member::start_in(dir, "http", &[]).ready();
     assert_eq!(member.ctl(&["get", "a"]), "a\nb\n");
     assert_eq!(member.line("starting an etcd server")["member-initialized"], true);
 }
@@ -63,15 +57,7 @@ fn a_normal_start_and_stop_logs_no_error_and_what_tools_look_for() {
 
 #[test]
 fn logs_go_where_they_are_sent_in_the_form_that_is_asked_for() {
-    let member = {
-        let mut member = Member::start(&Start {
-            name: "etcd",
-            args: &["--log-outputs", "a.log,stderr", "--log-format", "console"],
-            scheme: "http",
-        });
-        member.wait_for(READY);
-        member
-    };
+    let member = Member::plain(&["--log-outputs", "a.log,stderr", "--log-format", "console"]);
     let file = std::fs::read_to_string(member.dir.path().join("a.log")).unwrap();
     let ready = file.lines().find(|l| l.contains(READY)).unwrap();
     let columns: Vec<&str> = ready.split('\t').collect();
@@ -83,11 +69,7 @@ fn logs_go_where_they_are_sent_in_the_form_that_is_asked_for() {
 fn errors_end_the_process_with_a_message() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let metrics = format!("http://{}", taken.local_addr().unwrap());
-    let mut member = Member::start(&Start {
-        name: "etcd",
-        args: &["--listen-metrics-urls", &metrics],
-        scheme: "http",
-    });
+    let mut member = Member::start("http", &["--listen-metrics-urls", &metrics]);
     assert_eq!(member.end().code(), Some(1));
     let line = member.line("failed to start etcd");
     assert_eq!(line["level"], "fatal");
@@ -102,12 +84,7 @@ fn the_folder_of_an_etcd_is_left_alone() {
     let member = dir.path().join("data/member");
     std::fs::create_dir_all(member.join("snap")).unwrap();
     std::fs::write(member.join("snap/db"), "").unwrap();
-    let start = Start {
-        name: "etcd",
-        args: &[],
-        scheme: "http",
-    };
-    let mut member = Member::start_in(dir, &start);
+    let mut member = Member::start_in(dir, "http", &[]);
     assert_eq!(member.end().code(), Some(1));
     let line = member.line("failed to start etcd");
     let told = line["error"].as_str().unwrap();
@@ -117,12 +94,7 @@ fn the_folder_of_an_etcd_is_left_alone() {
 
 #[test]
 fn certificates_made_by_the_member_serve_a_real_client() {
-    let mut member = Member::start(&Start {
-        name: "etcd",
-        args: &["--auto-tls", "--tls-min-version", "TLS1.3"],
-        scheme: "https",
-    });
-    member.wait_for(READY);
+    let member = Member::start("https", &["--auto-tls", "--tls-min-version", "TLS1.3"]).ready();
     let cert = member.dir.path().join("data/fixtures/client/cert.pem");
     let cert = cert.to_string_lossy();
     assert_eq!(member.ctl(&["--cacert", &cert, "put", "a", "b"]), "OK\n");
@@ -139,12 +111,7 @@ fn a_file_sets_everything() {
          initial-advertise-peer-urls: http://127.0.0.1:{peer}\ninitial-cluster: fromfile=http://127.0.0.1:{peer}\n"
     );
     std::fs::write(dir.path().join("etcd.yaml"), file).unwrap();
-    let start = Start {
-        name: "etcd",
-        args: &["--config-file", "etcd.yaml"],
-        scheme: "http",
-    };
-    let mut member = Member::start_in(dir, &start);
+    let mut member = Member::start_in(dir, "http", &["--config-file", "etcd.yaml"]);
     member.wait_for(READY);
     member.client = format!("http://127.0.0.1:{client}");
     assert!(member.ctl(&["member", "list"]).contains("fromfile"));
@@ -157,25 +124,10 @@ fn a_member_that_is_removed_ends_well_and_so_does_every_other_start_of_it() {
     let peers = ["m1", "m2"].map(|name| (name, format!("http://127.0.0.1:{}", free_port())));
     let cluster = peers.each_ref().map(|(name, url)| format!("{name}={url}")).join(",");
     let start = |(name, url): &(&str, String), dir| {
-        let args = [
-            "--name",
-            name,
-            "--listen-peer-urls",
-            url,
-            "--initial-advertise-peer-urls",
-            url,
-            "--initial-cluster",
-            &cluster,
-            "--strict-reconfig-check=false",
-        ];
-        Member::start_in(
-            dir,
-            &Start {
-                name: "etcd",
-                args: &args,
-                scheme: "http",
-            },
-        )
+        let mut args = vec!["--name", name, "--initial-cluster", &cluster];
+        args.extend(["--listen-peer-urls", url, "--initial-advertise-peer-urls", url]);
+        args.push("--strict-reconfig-check=false");
+        Member::start_in(dir, "http", &args)
     };
     let mut members = peers.each_ref().map(|peer| start(peer, tempfile::tempdir().unwrap()));
     members.iter_mut().for_each(|member| member.wait_for(READY));
@@ -193,12 +145,8 @@ fn a_member_that_is_removed_ends_well_and_so_does_every_other_start_of_it() {
     let dir = std::mem::replace(&mut goes.dir, tempfile::tempdir().unwrap());
     let mut again = start(&peers[1], dir);
     assert_eq!(again.end().code(), Some(0), "{}", again.log());
-    assert!(
-        again
-            .lines()
-            .iter()
-            .all(|line| line["level"] != "error" && line["level"] != "fatal")
-    );
+    let harmless = |line: &serde_json::Value| line["level"] != "error" && line["level"] != "fatal";
+    assert!(again.lines().iter().all(harmless));
 }
 
 fn run(args: &[&str]) -> (Option<i32>, String, String) {
@@ -255,13 +203,7 @@ fn the_help_has_every_flag_of_etcd() {
 #[test]
 fn a_port_is_shared_when_both_ask_for_it() {
     let one = Member::plain(&["--socket-reuse-port"]);
-    let two = Start {
-        name: "etcd",
-        args: &["--socket-reuse-port", "--listen-client-urls", &one.client],
-        scheme: "http",
-    };
-    let mut two = Member::start(&two);
-    two.wait_for(READY);
+    Member::plain(&["--socket-reuse-port", "--listen-client-urls", &one.client]);
 }
 
 /// A disk that takes no more bytes, in the middle of the work.
@@ -287,31 +229,12 @@ fn a_store_that_has_failed_ends_the_process() {
 fn a_cluster_is_found_through_another_store() {
     let known = Member::plain(&[]);
     known.ctl(&["put", "/_etcd/registry/tok/_config/size", "1"]);
-    let join = |name: &str| {
-        let args = [
-            "--name",
-            name,
-            "--discovery-token",
-            "tok",
-            "--discovery-endpoints",
-            &known.client,
-        ];
-        Member::start(&Start {
-            name: "etcd",
-            args: &args,
-            scheme: "http",
-        })
-    };
-    let mut first = join("m2");
-    first.wait_for(READY);
+    let discovery = ["--discovery-token", "tok", "--discovery-endpoints", &known.client];
+    let join = |name: &str| Member::start("http", &[&["--name", name], &discovery[..]].concat());
+    let first = join("m2").ready();
     let banner = first.line("starting an etcd server");
-    assert!(
-        banner["initial-cluster"]
-            .as_str()
-            .unwrap()
-            .starts_with("m2=http://127.0.0.1:"),
-        "{banner}"
-    );
+    let listed = banner["initial-cluster"].as_str().unwrap();
+    assert!(listed.starts_with("m2=http://127.0.0.1:"), "{banner}");
     assert_eq!(banner["initial-cluster-token"], "tok");
     assert!(first.ctl(&["member", "list"]).contains("m2"));
     let mut late = join("m3");
@@ -323,11 +246,10 @@ fn a_cluster_is_found_through_another_store() {
 fn waiting_for_a_cluster_is_ended_by_a_signal() {
     let known = Member::plain(&[]);
     known.ctl(&["put", "/_etcd/registry/tok/_config/size", "2"]);
-    let mut waits = Member::start(&Start {
-        name: "etcd",
-        args: &["--discovery-token", "tok", "--discovery-endpoints", &known.client],
-        scheme: "http",
-    });
+    let mut waits = Member::start(
+        "http",
+        &["--discovery-token", "tok", "--discovery-endpoints", &known.client],
+    );
     waits.wait_for("found peer from discovery service");
     waits.kill("-TERM");
     assert_eq!(waits.end().signal(), Some(15));

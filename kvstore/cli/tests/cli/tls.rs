@@ -3,7 +3,7 @@
 use crate::program;
 
 use program::certificates::{Form, Place};
-use program::{Member, READY, Start, free_port};
+use program::{Member, READY, free_port};
 
 /// The flags of etcdctl for a certificate of the folder.
 trait Flags {
@@ -27,28 +27,11 @@ fn strs(args: &[String]) -> Vec<&str> {
 }
 
 fn start(place: &Place, extra: &[&str]) -> Member {
-    let (cert, key, ca) = (
-        place.text("server.crt"),
-        place.text("server.key"),
-        place.text("trusted.pem"),
-    );
-    let mut args = vec![
-        "--cert-file",
-        &cert,
-        "--key-file",
-        &key,
-        "--trusted-ca-file",
-        &ca,
-        "--client-cert-auth",
-    ];
+    let [cert, key, ca] = ["server.crt", "server.key", "trusted.pem"].map(|name| place.text(name));
+    let mut args = vec!["--cert-file", &cert, "--key-file", &key];
+    args.extend(["--trusted-ca-file", &ca, "--client-cert-auth"]);
     args.extend(extra);
-    let mut member = Member::start(&Start {
-        name: "etcd",
-        args: &args,
-        scheme: "https",
-    });
-    member.wait_for(READY);
-    member
+    Member::start("https", &args).ready()
 }
 
 #[test]
@@ -136,20 +119,9 @@ fn a_cluster_is_found_through_a_store_that_speaks_tls() {
     let files = ["trusted.pem", "newcomer.crt", "newcomer.key"].map(|name| place.text(name));
     let [ca, cert, key] = files.each_ref().map(String::as_str);
     let mut args = vec!["--discovery-token", "tok", "--discovery-endpoints", &known.client];
-    args.extend([
-        "--discovery-cacert",
-        ca,
-        "--discovery-cert",
-        cert,
-        "--discovery-key",
-        key,
-    ]);
-    let mut member = Member::start(&Start {
-        name: "etcd",
-        args: &args,
-        scheme: "http",
-    });
-    member.wait_for(READY);
+    args.extend(["--discovery-cacert", ca]);
+    args.extend(["--discovery-cert", cert, "--discovery-key", key]);
+    let member = Member::plain(&args);
     assert!(member.ctl(&["member", "list"]).contains("m1"));
 }
 
@@ -164,21 +136,10 @@ fn three(flags: &[&str]) -> Vec<Member> {
         .collect();
     let cluster = cluster.join(",");
     let start = |(name, url): (&&str, &String)| {
-        let mut args = vec![
-            "--name",
-            name,
-            "--listen-peer-urls",
-            url,
-            "--initial-advertise-peer-urls",
-            url,
-        ];
-        args.extend(["--initial-cluster", &cluster]);
+        let mut args = vec!["--name", name, "--initial-cluster", &cluster];
+        args.extend(["--listen-peer-urls", url, "--initial-advertise-peer-urls", url]);
         args.extend(flags);
-        Member::start(&Start {
-            name: "etcd",
-            args: &args,
-            scheme: "http",
-        })
+        Member::start("http", &args)
     };
     let mut members: Vec<Member> = names.iter().zip(&urls).map(start).collect();
     members.iter_mut().for_each(|member| member.wait_for(READY));
@@ -200,19 +161,9 @@ fn members_with_certificates_of_one_authority_work_together() {
     let place = Place::new();
     let authority = place.authority("trusted");
     place.issue(&authority, "server", "member", 1, &["127.0.0.1", "localhost"]);
-    let (cert, key, ca) = (
-        place.text("server.crt"),
-        place.text("server.key"),
-        place.text("trusted.pem"),
-    );
-    let mut flags = vec![
-        "--peer-cert-file",
-        &cert,
-        "--peer-key-file",
-        &key,
-        "--peer-trusted-ca-file",
-        &ca,
-    ];
+    let [cert, key, ca] = ["server.crt", "server.key", "trusted.pem"].map(|name| place.text(name));
+    let mut flags = vec!["--peer-cert-file", &cert, "--peer-key-file", &key];
+    flags.extend(["--peer-trusted-ca-file", &ca]);
     flags.extend(["--peer-client-cert-auth", "--peer-cert-allowed-cn", "other,member"]);
     let members = three(&flags);
     work_together(&members);
@@ -238,11 +189,7 @@ fn members_that_refuse_each_other_say_so_in_words_that_are_known() {
         if name == "m1" {
             args.extend(["--peer-cert-allowed-cn", "m1,m3"]);
         }
-        Member::start(&Start {
-            name: "etcd",
-            args: &args,
-            scheme: "http",
-        })
+        Member::start("http", &args)
     });
     let [first, second, _] = &mut members;
     first.wait_for("client certificate authentication failed");

@@ -18,6 +18,10 @@ fn etcdutl(args: &[&str]) -> Output {
     run(std::env::var_os("ETCDUTL").expect("ETCDUTL names a real etcdutl"), args)
 }
 
+fn etcdctl(endpoints: &str, args: &[&str]) -> Output {
+    run(program::etcdctl(), &[&["--endpoints", endpoints], args].concat())
+}
+
 fn out(output: &Output) -> String {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout.clone()).unwrap()
@@ -37,12 +41,7 @@ fn text(path: &Path) -> &str {
 /// A running member with some history, saved by our own `snapshot save`.
 fn saved(dir: &Path) -> (Member, PathBuf) {
     let member = Member::plain(&[]);
-    let ctl = |args: &[&str]| {
-        out(&run(
-            program::etcdctl(),
-            &[&["--endpoints", &member.client], args].concat(),
-        ))
-    };
+    let ctl = |args: &[&str]| out(&etcdctl(&member.client, args));
     for n in 0..20 {
         ctl(&["put", &format!("k{}", n % 7), &"v".repeat(n * 50)]);
     }
@@ -95,14 +94,8 @@ fn a_folder_is_restored_checked_and_served() {
     let (member, file) = saved(dir.path());
     drop(member);
     let data = dir.path().join("data");
-    let told = out(&ours(&[
-        "snapshot",
-        "restore",
-        text(&file),
-        "--data-dir",
-        text(&data),
-        "--initial-memory-map-size=1",
-    ]));
+    let restore = ["snapshot", "restore", text(&file), "--data-dir", text(&data)];
+    let told = out(&ours(&[&restore[..], &["--initial-memory-map-size=1"]].concat()));
     assert!(
         told.contains("revision 22, compacted at 8") && told.contains("1 leases"),
         "{told}"
@@ -113,15 +106,10 @@ fn a_folder_is_restored_checked_and_served() {
     assert_eq!(out(&ours(&["hashkv", text(&data)])), hash);
     assert_eq!(out(&ours(&["defrag", "--data-dir", text(&data)])), "");
     assert_eq!(out(&ours(&["hashkv", text(&data)])), hash);
-    let again = ours(&["snapshot", "restore", text(&file), "--data-dir", text(&data)]);
+    let again = ours(&restore);
     assert!(refusal(&again).0.contains("not empty"));
-    let (why, code) = refusal(&ours(&[
-        "migrate",
-        "--data-dir",
-        text(&data),
-        "--target-version",
-        "3.6",
-    ]));
+    let migrate = ["migrate", "--data-dir", text(&data), "--target-version", "3.6"];
+    let (why, code) = refusal(&ours(&migrate));
     assert!(why.contains("snapshot") && code == Some(1), "{why}");
 }
 
@@ -162,10 +150,7 @@ impl Drop for Killed {
 fn hashes(clients: &[String]) -> Vec<String> {
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(90);
     loop {
-        let asked = run(
-            program::etcdctl(),
-            &["--endpoints", &clients.join(","), "endpoint", "hashkv"],
-        );
+        let asked = etcdctl(&clients.join(","), &["endpoint", "hashkv"]);
         let told = String::from_utf8_lossy(&asked.stdout).into_owned();
         let hashes: Vec<_> = told
             .lines()
@@ -198,55 +183,28 @@ fn three_are_restored_from_one_file_and_a_fourth_is_sent_the_state() {
         let data = dir.path().join(name);
         // Whoever makes the folder, it is the same member of the same cluster.
         let restore = if *name == "b" { etcdutl } else { ours };
-        out(&restore(&[
-            "snapshot",
-            "restore",
-            text(&file),
-            "--name",
-            name,
-            "--data-dir",
-            text(&data),
-            "--initial-cluster",
-            &cluster,
-            "--initial-advertise-peer-urls",
-            peer,
-        ]));
+        let mut args = vec!["snapshot", "restore", text(&file), "--data-dir", text(&data)];
+        args.extend(["--name", name, "--initial-cluster", &cluster]);
+        args.extend(["--initial-advertise-peer-urls", peer]);
+        out(&restore(&args));
         let (process, client) = member(dir.path(), name, peer, &cluster, &[]);
         members.push(process);
         clients.push(client);
     }
     hashes(&clients);
-    let ctl = |args: &[&str]| {
-        out(&run(
-            program::etcdctl(),
-            &[&["--endpoints", &clients.join(",")], args].concat(),
-        ))
-    };
+    let ctl = |args: &[&str]| out(&etcdctl(&clients.join(","), args));
     assert_eq!(ctl(&["put", "after", "1"]), "OK\n");
     let before = hashes(&clients);
     // Members must have been in touch for a while before another may come.
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
-    let add = [
-        "--endpoints",
-        &clients.join(","),
-        "member",
-        "add",
-        "d",
-        "--peer-urls",
-        &peers[3],
-    ];
-    while !run(program::etcdctl(), &add).status.success() {
+    let add = ["member", "add", "d", "--peer-urls", &peers[3]];
+    while !etcdctl(&clients.join(","), &add).status.success() {
         assert!(std::time::Instant::now() < deadline, "no member can be added");
         std::thread::sleep(std::time::Duration::from_millis(200));
     }
     let wider = format!("{cluster},d={}", peers[3]);
-    let (process, client) = member(
-        dir.path(),
-        "d",
-        &peers[3],
-        &wider,
-        &["--initial-cluster-state", "existing"],
-    );
+    let existing = ["--initial-cluster-state", "existing"];
+    let (process, client) = member(dir.path(), "d", &peers[3], &wider, &existing);
     members.push(process);
     clients.push(client);
     assert_eq!(hashes(&clients)[3], before[0], "the newcomer has what was restored");

@@ -6,7 +6,7 @@ pub mod certificates;
 use serde_json::Value;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::{Duration, Instant};
 
 /// A start or an end takes a second or so; this is for a busy machine.
@@ -29,20 +29,13 @@ pub struct Member {
     pub client: String,
 }
 
-/// How to start one.
-pub struct Start<'a> {
-    pub name: &'a str,
-    pub args: &'a [&'a str],
-    pub scheme: &'a str,
-}
-
 impl Member {
-    pub fn start(start: &Start<'_>) -> Member {
-        Member::start_in(tempfile::tempdir().unwrap(), start)
+    pub fn start(scheme: &str, args: &[&str]) -> Member {
+        Member::start_in(tempfile::tempdir().unwrap(), scheme, args)
     }
 
-    pub fn start_in(dir: tempfile::TempDir, start: &Start<'_>) -> Member {
-        let client = format!("{}://127.0.0.1:{}", start.scheme, free_port());
+    pub fn start_in(dir: tempfile::TempDir, scheme: &str, args: &[&str]) -> Member {
+        let client = format!("{scheme}://127.0.0.1:{}", free_port());
         let peer = format!("http://127.0.0.1:{}", free_port());
         let log = std::fs::File::options()
             .create(true)
@@ -50,12 +43,12 @@ impl Member {
             .open(dir.path().join("log"))
             .unwrap();
         let child = Command::new(env!("CARGO_BIN_EXE_keelson-kvstore"))
-            .arg0(start.name)
+            .arg0("etcd")
             .current_dir(dir.path())
             .args(["--name", "m1", "--data-dir", "data"])
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(start.args)
+            .args(args)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)
@@ -65,13 +58,13 @@ impl Member {
     }
 
     pub fn plain(args: &[&str]) -> Member {
-        let mut member = Member::start(&Start {
-            name: "etcd",
-            args,
-            scheme: "http",
-        });
-        member.wait_for(READY);
-        member
+        Member::start("http", args).ready()
+    }
+
+    #[track_caller]
+    pub fn ready(mut self) -> Member {
+        self.wait_for(READY);
+        self
     }
 
     pub fn log(&self) -> String {
@@ -122,39 +115,26 @@ impl Member {
         }
     }
 
+    fn ctl_within(&self, timeout: &str, args: &[&str]) -> Output {
+        Command::new(etcdctl())
+            .args(["--endpoints", &self.client])
+            .args(["--command-timeout", timeout, "--dial-timeout", timeout])
+            .args(args)
+            .output()
+            .unwrap()
+    }
+
     /// What etcdctl says when it fails.
     #[track_caller]
     pub fn ctl_fails(&self, args: &[&str]) -> String {
-        let done = Command::new(etcdctl())
-            .args([
-                "--endpoints",
-                &self.client,
-                "--command-timeout",
-                "2s",
-                "--dial-timeout",
-                "2s",
-            ])
-            .args(args)
-            .output()
-            .unwrap();
+        let done = self.ctl_within("2s", args);
         assert!(!done.status.success(), "{args:?} succeeds");
         String::from_utf8_lossy(&done.stderr).into_owned()
     }
 
     #[track_caller]
     pub fn ctl(&self, args: &[&str]) -> String {
-        let done = Command::new(etcdctl())
-            .args([
-                "--endpoints",
-                &self.client,
-                "--command-timeout",
-                "30s",
-                "--dial-timeout",
-                "30s",
-            ])
-            .args(args)
-            .output()
-            .unwrap();
+        let done = self.ctl_within("30s", args);
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
         assert!(
             done.status.success(),
