@@ -1,6 +1,6 @@
 //! Runs for tests, written as what happened: a small store of one sequence, the operations, and what watchers got.
 
-use super::{Checker, Evidence, Verdict};
+use super::{Checker, Evidence, Judgement, Verdict};
 use crate::history::{
     FinalKv, FinalState, History, Meta, Op, Outcome, PrevKv, WatchEvent, WatchKind, WatchRecord, WatchStart,
 };
@@ -126,17 +126,16 @@ impl Run {
         answer: Value,
         revision: Option<i64>,
     ) -> &mut Op {
-        self.op(
-            workload,
-            process,
-            f,
-            key,
-            value,
-            Outcome::Ok {
-                value: answer,
-                revision,
-            },
-        )
+        let outcome = Outcome::Ok {
+            value: answer,
+            revision,
+        };
+        self.op(workload, process, f, key, value, outcome)
+    }
+
+    /// A write of process 1 that is acknowledged now, without a value in the answer.
+    pub fn wrote(&mut self, workload: &str, f: &str, key: &str, value: Value, revision: Option<i64>) -> &mut Op {
+        self.ok(workload, 1, f, Some(key), value, Value::Null, revision)
     }
 
     pub fn fail(&mut self, workload: &str, process: u64, f: &str, key: Option<&str>, value: Value) -> &mut Op {
@@ -309,9 +308,10 @@ pub fn evidence_of(ops: Vec<Op>) -> Evidence {
 
 /// The checker must find nothing.
 #[track_caller]
-pub fn passes(checker: &dyn Checker, evidence: &Evidence) {
+pub fn passes(checker: &dyn Checker, evidence: &Evidence) -> Judgement {
     let judgement = checker.check(evidence);
     assert_eq!(judgement.verdict, Verdict::Pass, "{judgement:#?}");
+    judgement
 }
 
 /// The checker must find this anomaly by name, among others perhaps.

@@ -26,27 +26,15 @@ fn failing() -> Evidence {
         detail,
     };
     let status = |role: &str, term: u64| json!({"role": role, "term": term, "revision": 3});
+    let halves = json!({"halves": "<script>alert(1)</script>"});
+    let change = json!({"from": 1, "to": 2, "term": 3});
     evidence.faults = vec![
         fault(5, 0, Phase::Effect, "status", 1, status("leader", 2)),
         fault(5, 0, Phase::Effect, "status", 2, status("follower", 2)),
-        fault(
-            35,
-            1,
-            Phase::Begin,
-            "partition",
-            2,
-            json!({"halves": "<script>alert(1)</script>"}),
-        ),
+        fault(35, 1, Phase::Begin, "partition", 2, halves),
         fault(70, 1, Phase::End, "partition", 2, Value::Null),
         fault(80, 2, Phase::Once, "kill", 1, Value::Null),
-        fault(
-            90,
-            0,
-            Phase::Effect,
-            "leader-change",
-            2,
-            json!({"from": 1, "to": 2, "term": 3}),
-        ),
+        fault(90, 0, Phase::Effect, "leader-change", 2, change),
         fault(1005, 0, Phase::Effect, "status", 2, status("leader", 3)),
     ];
     evidence
@@ -58,12 +46,8 @@ fn ruling(evidence: &Evidence) -> Ruling {
         {"op": 0, "edge": "ww", "key": "k", "text": "0 wrote 1 to \"k\", after which 1 wrote 2"},
         {"op": 1, "edge": "rw", "key": "k", "text": "1 read \"k\""},
     ]});
-    elle.fail(
-        "G-single",
-        "two transactions <b>depend</b> on each other".to_owned(),
-        vec![0, 1],
-        cycle,
-    );
+    let message = "two transactions <b>depend</b> on each other".to_owned();
+    elle.fail("G-single", message, vec![0, 1], cycle);
     let mut slow = Judgement::new("slow");
     slow.unknown("it took too long".to_owned());
     Ruling {

@@ -6,15 +6,7 @@ use serde_json::{Value, json};
 fn run() -> Run {
     let mut run = Run::new();
     for node in ["hollow-01", "hollow-02"] {
-        run.ok(
-            "kube-bind",
-            1,
-            "node",
-            Some(node),
-            json!({"milli": 1000, "pods": 2}),
-            Value::Null,
-            None,
-        );
+        run.wrote("kube-bind", "node", node, json!({"milli": 1000, "pods": 2}), None);
     }
     run
 }
@@ -28,6 +20,11 @@ fn pod(run: &mut Run, name: &str, node: &str) {
 
 fn gone(run: &mut Run, name: &str) {
     run.delete(&format!("/registry/pods/kube-bind/{name}"));
+}
+
+fn settle(run: &mut Run, pending: &[&str]) {
+    let answer = json!({"pending": pending});
+    run.ok("kube-bind", 1, "settle", None, Value::Null, answer, None);
 }
 
 fn anomaly(mut run: Run, name: &str) {
@@ -52,15 +49,7 @@ fn good_runs_pass() {
     pod(&mut run, "p-1-600", "");
     gone(&mut run, "p-3-700");
     pod(&mut run, "p-1-600", "hollow-02");
-    run.ok(
-        "kube-bind",
-        1,
-        "settle",
-        None,
-        Value::Null,
-        json!({"pending": []}),
-        None,
-    );
+    settle(&mut run, &[]);
     passes(&ClusterChecker, &run.spectators(2).evidence());
 }
 
@@ -100,14 +89,6 @@ fn nodes_hold_what_they_have() {
 fn what_fits_gets_a_node() {
     let mut run = run();
     pod(&mut run, "p-1-600", "");
-    run.ok(
-        "kube-bind",
-        1,
-        "settle",
-        None,
-        Value::Null,
-        json!({"pending": ["p-1-600"]}),
-        None,
-    );
+    settle(&mut run, &["p-1-600"]);
     anomaly(run, "pending-pod");
 }

@@ -42,24 +42,18 @@ fn good_histories_pass() {
 
 #[test]
 fn what_is_wrong_by_itself() {
-    anomaly(
-        at_once(&[
-            (json!([["w", "x", 1], ["r", "x", null]]), None),
-            (json!([["r", "x", 1]]), None),
-        ]),
-        "internal",
-    );
-    anomaly(
-        at_once(&[(json!([["w", "x", 1]]), None), (json!([["r", "x", 9]]), None)]),
-        "garbage-read",
-    );
-    anomaly(
-        at_once(&[
-            (json!([["w", "x", 1], ["w", "x", 2]]), None),
-            (json!([["r", "x", 1]]), None),
-        ]),
-        "G1b",
-    );
+    let internal = [
+        (json!([["w", "x", 1], ["r", "x", null]]), None),
+        (json!([["r", "x", 1]]), None),
+    ];
+    anomaly(at_once(&internal), "internal");
+    let garbage = [(json!([["w", "x", 1]]), None), (json!([["r", "x", 9]]), None)];
+    anomaly(at_once(&garbage), "garbage-read");
+    let intermediate = [
+        (json!([["w", "x", 1], ["w", "x", 2]]), None),
+        (json!([["r", "x", 1]]), None),
+    ];
+    anomaly(at_once(&intermediate), "G1b");
     let lost = [
         (json!([["r", "x", null], ["w", "x", 1]]), None),
         (json!([["r", "x", null], ["w", "x", 2]]), None),
@@ -240,15 +234,8 @@ fn transactions_are_what_the_store_holds_at_their_revisions() {
     let txns = |read: Value, write: i64, revision: i64| {
         let mut run = run.clone();
         run.ok("wr", 1, "txn", None, Value::Null, json!([["w", "x", 1]]), Some(2));
-        run.ok(
-            "wr",
-            2,
-            "txn",
-            None,
-            Value::Null,
-            json!([["r", "x", read], ["w", "x", write]]),
-            Some(revision),
-        );
+        let steps = json!([["r", "x", read], ["w", "x", write]]);
+        run.ok("wr", 2, "txn", None, Value::Null, steps, Some(revision));
         run.ok("wr", 3, "txn", None, Value::Null, json!([["r", "x", 2]]), Some(3));
         run.evidence()
     };

@@ -1,9 +1,8 @@
 #![allow(clippy::unwrap_used)]
 
 use super::*;
-use crate::checker::testing::{
-    Request, Schedule, Store, anomalies, assert_finds, assert_passes, evidence, finals, history,
-};
+use crate::checker::golden::{failed_with, passes};
+use crate::checker::testing::{Request, Schedule, Store, anomalies, evidence, finals, history};
 use crate::history::Op;
 use proptest::prelude::*;
 use rand::rngs::StdRng;
@@ -50,7 +49,7 @@ fn good_evidence() -> Evidence {
 
 #[test]
 fn a_good_run_passes() {
-    let judged = assert_passes(&IntegrityChecker, &good_evidence());
+    let judged = passes(&IntegrityChecker, &good_evidence());
     assert_eq!(judged.stats["hashes compared"], 3);
 }
 
@@ -117,14 +116,14 @@ fn a_member_that_is_behind_agrees_in_what_it_has() {
         version: 1,
         ..kv
     });
-    assert_passes(&IntegrityChecker, &evidence);
+    passes(&IntegrityChecker, &evidence);
 }
 
 #[test]
 fn members_that_were_not_read_make_it_unknown() {
     let mut evidence = good_evidence();
     evidence.meta.workloads.push("register".to_owned());
-    assert_passes(&IntegrityChecker, &evidence);
+    passes(&IntegrityChecker, &evidence);
     evidence.finals.pop();
     assert_eq!(
         IntegrityChecker.check(&evidence).verdict,
@@ -170,7 +169,7 @@ proptest! {
         let (ops, store) = good(seed);
         let mut evidence = evidence(ops);
         evidence.finals = finals(&store);
-        assert_passes(&IntegrityChecker, &evidence);
+        passes(&IntegrityChecker, &evidence);
         let mut rng = StdRng::seed_from_u64(seed);
         let node = rng.random_range(0..3);
         match ANOMALIES[which] {
@@ -195,6 +194,6 @@ proptest! {
                 }
             }
         }
-        assert_finds(&IntegrityChecker, &evidence, ANOMALIES[which]);
+        failed_with(&IntegrityChecker, &evidence, ANOMALIES[which]);
     }
 }

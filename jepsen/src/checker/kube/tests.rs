@@ -64,27 +64,13 @@ fn writes_follow_what_they_name() {
 fn what_is_acknowledged_stands_and_what_is_refused_does_not() {
     let mut lost = kube();
     let rv = lost.rv();
-    lost.run.ok(
-        WORKLOAD,
-        1,
-        "update",
-        Some("a"),
-        json!({"v": 99, "color": "", "rv": "4"}),
-        json!({}),
-        Some(rv),
-    );
+    let (asked, run) = (json!({"v": 99, "color": "", "rv": "4"}), &mut lost.run);
+    run.ok(WORKLOAD, 1, "update", Some("a"), asked, json!({}), Some(rv));
     anomaly(&lost, "lost-write");
     let mut not_deleted = kube();
     let uid = not_deleted.state(5)["a"].uid.clone();
-    not_deleted.run.ok(
-        WORKLOAD,
-        1,
-        "delete",
-        Some("a"),
-        json!({"rv": "", "uid": ""}),
-        json!({"uid": uid}),
-        None,
-    );
+    let (asked, run) = (json!({"rv": "", "uid": ""}), &mut not_deleted.run);
+    run.ok(WORKLOAD, 1, "delete", Some("a"), asked, json!({"uid": uid}), None);
     anomaly(&not_deleted, "lost-delete");
     let mut refused = kube();
     refused.run.ops[2].outcome = Outcome::Fail {

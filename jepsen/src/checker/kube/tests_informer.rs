@@ -21,6 +21,16 @@ fn lines(kube: &mut Kube) -> &mut Vec<InformerRecord> {
     kube.informers.get_mut("kube-watch-0").unwrap()
 }
 
+fn insert_bookmark(kube: &mut Kube, at: usize, rv: i64) {
+    let line = InformerRecord {
+        time_ns: 0,
+        node: 1,
+        stream: 1,
+        what: InformerKind::Bookmark { rv, initial_end: false },
+    };
+    lines(kube).insert(at, line);
+}
+
 fn anomaly(kube: &Kube, name: &str) {
     failed_with(&KubeChecker, &kube.evidence(), name);
 }
@@ -87,33 +97,11 @@ fn nothing_is_left_out_or_comes_again() {
 #[test]
 fn bookmarks_promise() {
     let mut early = watched(1, 6, "", Content::None);
-    lines(&mut early).insert(
-        2,
-        InformerRecord {
-            time_ns: 0,
-            node: 1,
-            stream: 1,
-            what: InformerKind::Bookmark {
-                rv: 2,
-                initial_end: false,
-            },
-        },
-    );
+    insert_bookmark(&mut early, 2, 2);
     anomaly(&early, "early-bookmark");
     let mut back = watched(1, 6, "", Content::None);
     let end = lines(&mut back).len() - 1;
-    lines(&mut back).insert(
-        end,
-        InformerRecord {
-            time_ns: 0,
-            node: 1,
-            stream: 1,
-            what: InformerKind::Bookmark {
-                rv: 4,
-                initial_end: false,
-            },
-        },
-    );
+    insert_bookmark(&mut back, end, 4);
     anomaly(&back, "stale-bookmark");
 }
 
@@ -166,14 +154,11 @@ fn content_may_change_before_its_mark() {
     for what in more {
         kube.line(client, 1, what);
     }
-    kube.line(
-        client,
-        1,
-        InformerKind::Bookmark {
-            rv: 6,
-            initial_end: true,
-        },
-    );
+    let mark = InformerKind::Bookmark {
+        rv: 6,
+        initial_end: true,
+    };
+    kube.line(client, 1, mark);
     passes(&KubeChecker, &kube.evidence());
 }
 

@@ -1,9 +1,8 @@
 #![allow(clippy::unwrap_used)]
 
 use super::*;
-use crate::checker::testing::{
-    Request, Schedule, Store, anomalies, assert_finds, assert_passes, evidence, history, spectator,
-};
+use crate::checker::golden::{failed_with, passes};
+use crate::checker::testing::{Request, Schedule, Store, anomalies, evidence, history, judged};
 use crate::history::{FaultRecord, Outcome, Phase, WatchEvent};
 use proptest::prelude::*;
 use rand::rngs::StdRng;
@@ -13,7 +12,8 @@ use std::collections::HashMap;
 
 #[track_caller]
 fn check(text: &str, expected: &[&str]) {
-    assert_eq!(anomalies(&LeaseChecker, &evidence(history(WORKLOAD, text))), expected);
+    let found = anomalies(&LeaseChecker, &evidence(history(WORKLOAD, text)));
+    assert_eq!(found, expected, "{text}");
 }
 
 #[test]
@@ -53,35 +53,22 @@ fn bad_histories_are_named() {
     let granted = r#" 1 0..10  grant  -       {"ttl":2}          -> ok {"id":"7","ttl":2}
                       1 20..30 attach lease/a {"id":"7","v":"x"} -> ok null @2 "#;
     let more = |text: &str| format!("{granted}\n{text}");
-    check(
-        &more(r#"2 1800..1900 get lease/a -> ok {"value":null}"#),
-        &["early-expiry"],
-    );
+    for gone in [
+        r#"2 1800..1900 get lease/a -> ok {"value":null}"#,
+        r#"2 1800..1900 ttl - {"id":"7"} -> ok {"ttl":-1,"granted":0,"keys":[]}"#,
+        r#"2 1800..1900 keepalive - {"id":"7"} -> ok {"ttl":0}"#,
+        r#"2 1800..1900 attach lease/b {"id":"7","v":"z"} -> fail lease not found"#,
+        r#" 1 1500..1510 keepalive - {"id":"7"} -> ok {"ttl":2}
+                2 3000..3100 get lease/a            -> ok {"value":null} "#,
+    ] {
+        check(&more(gone), &["early-expiry"]);
+    }
     check(
         &more(
             r#" 1 40..50     detach lease/a {"v":"z"} -> ok null @3
                 2 4000..4010 get    lease/a           -> ok {"value":null} "#,
         ),
         &["stray-deletion"],
-    );
-    check(
-        &more(r#"2 1800..1900 ttl - {"id":"7"} -> ok {"ttl":-1,"granted":0,"keys":[]}"#),
-        &["early-expiry"],
-    );
-    check(
-        &more(r#"2 1800..1900 keepalive - {"id":"7"} -> ok {"ttl":0}"#),
-        &["early-expiry"],
-    );
-    check(
-        &more(r#"2 1800..1900 attach lease/b {"id":"7","v":"z"} -> fail lease not found"#),
-        &["early-expiry"],
-    );
-    check(
-        &more(
-            r#" 1 1500..1510 keepalive - {"id":"7"} -> ok {"ttl":2}
-                2 3000..3100 get lease/a            -> ok {"value":null} "#,
-        ),
-        &["early-expiry"],
     );
     // A revoke that may have been done explains it.
     check(
@@ -118,7 +105,7 @@ fn a_fault_lets_leases_live_longer() {
         nodes: vec![1],
         detail: Value::Null,
     });
-    assert_passes(&LeaseChecker, &evidence);
+    passes(&LeaseChecker, &evidence);
 }
 
 #[test]
@@ -134,11 +121,9 @@ fn all_keys_go_at_one_revision() {
             store.delete(&["lease/a".to_owned()]);
         }
         store.end_lease(7);
-        let mut evidence = evidence(ops.clone());
-        evidence.watches.insert("spectator-1".to_owned(), spectator(&store, 1));
-        evidence
+        judged(ops.clone(), &store)
     };
-    assert_passes(&LeaseChecker, &ended(false));
+    passes(&LeaseChecker, &ended(false));
     assert_eq!(anomalies(&LeaseChecker, &ended(true)), ["partial-revoke"]);
 }
 
@@ -153,11 +138,9 @@ fn a_key_that_was_written_again_goes_with_its_new_lease_only() {
         store.put("lease/c", "y", 0);
         let ends: Vec<String> = ["lease/a"].into_iter().chain(spoil).map(str::to_owned).collect();
         store.delete(&ends);
-        let mut evidence = evidence(Vec::new());
-        evidence.watches.insert("spectator-1".to_owned(), spectator(&store, 1));
-        evidence
+        judged(Vec::new(), &store)
     };
-    assert_passes(&LeaseChecker, &ended(None));
+    passes(&LeaseChecker, &ended(None));
     for stays in ["lease/b", "lease/c"] {
         assert_eq!(anomalies(&LeaseChecker, &ended(Some(stays))), ["stray-deletion"]);
     }
@@ -256,12 +239,6 @@ fn good(seed: u64) -> (Vec<Op>, Store) {
     (ops.collect(), store)
 }
 
-fn judged(ops: Vec<Op>, store: &Store) -> Evidence {
-    let mut evidence = evidence(ops);
-    evidence.watches.insert("spectator-1".to_owned(), spectator(store, 1));
-    evidence
-}
-
 const ANOMALIES: [&str; 4] = ["early-expiry", "resurrected-lease", "partial-revoke", "stray-deletion"];
 
 fn mutate(ops: &mut [Op], store: &mut Store, anomaly: &str, rng: &mut StdRng) -> bool {
@@ -350,9 +327,9 @@ proptest! {
     #[test]
     fn good_ones_pass_and_one_mutation_is_found_by_name(seed: u64, which in 0..ANOMALIES.len()) {
         let (mut ops, mut store) = good(seed);
-        assert_passes(&LeaseChecker, &judged(ops.clone(), &store));
+        passes(&LeaseChecker, &judged(ops.clone(), &store));
         let mut rng = StdRng::seed_from_u64(seed);
         prop_assume!(mutate(&mut ops, &mut store, ANOMALIES[which], &mut rng));
-        assert_finds(&LeaseChecker, &judged(ops, &store), ANOMALIES[which]);
+        failed_with(&LeaseChecker, &judged(ops, &store), ANOMALIES[which]);
     }
 }

@@ -9,17 +9,9 @@ use serde_json::{Value, json};
 fn evidence() -> Evidence {
     let mut run = Run::new();
     for number in 0..20 {
-        run.put("register/1", &number.to_string());
-        let revision = run.revision();
-        run.ok(
-            "register",
-            1,
-            "put",
-            Some("register/1"),
-            json!(number.to_string()),
-            Value::Null,
-            Some(revision),
-        );
+        let value = number.to_string();
+        let revision = run.put("register/1", &value).revision();
+        run.wrote("register", "put", "register/1", json!(value), Some(revision));
     }
     let mut evidence = run.finals(3).evidence();
     evidence.meta.workloads = vec!["register".to_owned()];

@@ -1,20 +1,13 @@
 #![allow(clippy::unwrap_used)]
 
 use super::*;
-use crate::checker::testing::{
-    Request, Schedule, Store, anomalies, assert_finds, assert_passes, evidence, history, spectator,
-};
+use crate::checker::golden::{failed_with, passes};
+use crate::checker::testing::{Request, Schedule, Store, anomalies, evidence, history, judged};
 use crate::history::Outcome;
 use proptest::prelude::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::json;
-
-fn judged(ops: Vec<Op>, store: &Store) -> Evidence {
-    let mut evidence = evidence(ops);
-    evidence.watches.insert("spectator-1".to_owned(), spectator(store, 1));
-    evidence
-}
 
 /// Lease 1 holds from revision 2 to 5, when its key is deleted; lease 2 waits from 3 on; 4 is the first one's write.
 fn store() -> Store {
@@ -27,12 +20,13 @@ fn store() -> Store {
     store
 }
 
+fn found(workload: &str, text: &str) -> Vec<String> {
+    anomalies(&LockChecker, &judged(history(workload, text), &store()))
+}
+
 #[track_caller]
 fn check(text: &str, expected: &[&str]) {
-    assert_eq!(
-        anomalies(&LockChecker, &judged(history("lock", text), &store())),
-        expected
-    );
+    assert_eq!(found("lock", text), expected);
 }
 
 #[test]
@@ -78,13 +72,10 @@ fn bad_histories_are_named() {
 fn leaders_are_judged_like_holders() {
     let text = r#" 3 0..10 leader lock/m -> ok {"key":"lock/m/1","rev":2,"lease":"1","value":""} @4
                    3 20..30 leader lock/m -> ok {"key":"lock/m/2","rev":3,"lease":"2","value":""} @6 "#;
-    assert_passes(&LockChecker, &judged(history("election", text), &store()));
+    passes(&LockChecker, &judged(history("election", text), &store()));
     let text = r#" 3 0..10 leader lock/m -> ok {"key":"lock/m/2","rev":3,"lease":"2","value":""} @4 "#;
-    assert_finds(
-        &LockChecker,
-        &judged(history("election", text), &store()),
-        "overlapping-holders",
-    );
+    let second = judged(history("election", text), &store());
+    failed_with(&LockChecker, &second, "overlapping-holders");
 }
 
 #[test]
@@ -98,13 +89,10 @@ fn who_is_elected_is_alone_by_the_time_that_others_ask() {
         )
     };
     assert_eq!(
-        anomalies(&LockChecker, &judged(history("election", &asked(4)), &store())),
+        found("election", &asked(4)),
         ["fencing-violation", "overlapping-holders"]
     );
-    assert_eq!(
-        anomalies(&LockChecker, &judged(history("election", &asked(6)), &store())),
-        ["fencing-violation"]
-    );
+    assert_eq!(found("election", &asked(6)), ["fencing-violation"]);
 }
 
 #[test]
@@ -275,7 +263,7 @@ fn mutate(ops: &mut Vec<Op>, store: &Store, anomaly: &str, rng: &mut StdRng) -> 
             else {
                 return false;
             };
-            let mut all = elements_of(read);
+            let mut all: Vec<i64> = serde_json::from_value(read.answer().unwrap().clone()).unwrap();
             let gone = all.remove(rng.random_range(0..all.len()));
             read.outcome = Outcome::Ok {
                 value: json!(all),
@@ -289,23 +277,13 @@ fn mutate(ops: &mut Vec<Op>, store: &Store, anomaly: &str, rng: &mut StdRng) -> 
     }
 }
 
-fn elements_of(op: &Op) -> Vec<i64> {
-    op.answer()
-        .unwrap()
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|e| e.as_i64().unwrap())
-        .collect()
-}
-
 proptest! {
     #![proptest_config(ProptestConfig { max_global_rejects: 20_000, ..ProptestConfig::with_cases(150) })]
 
     #[test]
     fn good_ones_pass_and_one_mutation_is_found_by_name(seed: u64, which in 0..ANOMALIES.len()) {
         let (mut ops, store) = good(seed);
-        assert_passes(&LockChecker, &judged(ops.clone(), &store));
+        passes(&LockChecker, &judged(ops.clone(), &store));
         let mut rng = StdRng::seed_from_u64(seed);
         prop_assume!(mutate(&mut ops, &store, ANOMALIES[which], &mut rng));
         let found = anomalies(&LockChecker, &judged(ops, &store));

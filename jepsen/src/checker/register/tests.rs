@@ -2,9 +2,8 @@
 
 use super::*;
 use crate::checker::Checker;
-use crate::checker::testing::{
-    Kept, Request, Schedule, Store, anomalies, assert_finds, assert_passes, evidence, history, spectator,
-};
+use crate::checker::golden::{failed_with, passes};
+use crate::checker::testing::{Kept, Request, Schedule, Store, anomalies, evidence, history, judged};
 use crate::history::{FaultRecord, Op, Outcome, Phase};
 use proptest::prelude::*;
 use rand::rngs::StdRng;
@@ -30,21 +29,16 @@ const GOOD: &str = r#"
 #[test]
 fn a_good_history_passes() {
     let evidence = evidence(history("register", GOOD));
-    assert_passes(&Replay, &evidence);
-    let judged = assert_passes(&Search::default(), &evidence);
+    passes(&Replay, &evidence);
+    let judged = passes(&Search::default(), &evidence);
     assert_eq!(judged.stats["keys"], 1);
-}
-
-/// What each of the two finds in a history.
-fn both(text: &str) -> (Vec<String>, Vec<String>) {
-    let evidence = evidence(history("register", text));
-    (anomalies(&Replay, &evidence), anomalies(&Search::default(), &evidence))
 }
 
 #[track_caller]
 fn check(text: &str, replay: &[&str], linearizable: bool) {
-    let (replayed, searched) = both(text);
-    assert_eq!(replayed, replay);
+    let evidence = evidence(history("register", text));
+    assert_eq!(anomalies(&Replay, &evidence), replay);
+    let searched = anomalies(&Search::default(), &evidence);
     assert_eq!(searched.is_empty(), linearizable, "{searched:?}");
 }
 
@@ -162,7 +156,7 @@ fn a_member_that_was_killed_may_go_back() {
         nodes: vec![1],
         detail: Value::Null,
     });
-    assert_passes(&Replay, &evidence);
+    passes(&Replay, &evidence);
 }
 
 #[test]
@@ -443,12 +437,9 @@ proptest! {
     #[test]
     fn good_histories_pass(seed: u64, watched: bool) {
         let (ops, store) = good(seed, 80);
-        let mut evidence = evidence(ops);
-        if watched {
-            evidence.watches.insert("spectator-1".to_owned(), spectator(&store, 1));
-        }
-        assert_passes(&Replay, &evidence);
-        assert_passes(&Search::default(), &evidence);
+        let evidence = if watched { judged(ops, &store) } else { evidence(ops) };
+        passes(&Replay, &evidence);
+        passes(&Search::default(), &evidence);
     }
 
     #[test]
@@ -458,10 +449,10 @@ proptest! {
         let mut rng = StdRng::seed_from_u64(seed);
         prop_assume!(mutate(&mut ops, &mut rng));
         let evidence = evidence(ops);
-        assert_finds(&Replay, &evidence, anomaly);
+        failed_with(&Replay, &evidence, anomaly);
         if searched {
             let name = if anomaly == "phantom-value" { anomaly } else { "non-linearizable" };
-            assert_finds(&Search::default(), &evidence, name);
+            failed_with(&Search::default(), &evidence, name);
         }
     }
 }
@@ -472,7 +463,7 @@ fn many_operations_are_judged_in_seconds() {
     store.states.clear();
     let evidence = evidence(good_on(store, 1, 60_000, 1_000).0);
     let began = std::time::Instant::now();
-    assert_passes(&Replay, &evidence);
-    assert_passes(&Search::default(), &evidence);
+    passes(&Replay, &evidence);
+    passes(&Search::default(), &evidence);
     assert!(began.elapsed().as_secs() < 20, "took {:?}", began.elapsed());
 }

@@ -5,7 +5,7 @@ use super::*;
 use crate::checker::golden::{Run, failed_with, passes};
 use crate::checker::{Checker, Verdict};
 use crate::history::FinalKv;
-use serde_json::{Value, json};
+use serde_json::json;
 
 fn chain() -> Run {
     let mut run = Run::new();
@@ -89,30 +89,14 @@ fn numbers_of_a_key_must_go_on() {
 fn acknowledged_writes_stand_at_their_revision() {
     let mut run = chain();
     run.spectators(3);
-    run.ok(
-        "watch",
-        1,
-        "put",
-        Some("a"),
-        json!([["put", "a", "9"]]),
-        Value::Null,
-        Some(4),
-    );
+    run.wrote("watch", "put", "a", json!([["put", "a", "9"]]), Some(4));
     failed_with(&ReplayChecker, &run.evidence(), "lost-write");
 }
 
 #[test]
 fn what_spectators_do_not_reach_is_unknown() {
     let mut run = chain();
-    run.ok(
-        "watch",
-        1,
-        "put",
-        Some("z"),
-        json!([["put", "z", "9"]]),
-        Value::Null,
-        Some(9),
-    );
+    run.wrote("watch", "put", "z", json!([["put", "z", "9"]]), Some(9));
     let judgement = ReplayChecker.check(&run.evidence());
     assert_eq!(judgement.verdict, Verdict::Unknown, "{judgement:#?}");
 }

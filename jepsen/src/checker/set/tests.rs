@@ -1,7 +1,8 @@
 #![allow(clippy::unwrap_used)]
 
 use super::*;
-use crate::checker::testing::{Request, Schedule, Store, anomalies, assert_finds, assert_passes, evidence, history};
+use crate::checker::golden::{failed_with, passes};
+use crate::checker::testing::{Request, Schedule, Store, anomalies, evidence, history};
 use crate::history::Outcome;
 use proptest::prelude::*;
 use rand::rngs::StdRng;
@@ -59,7 +60,7 @@ fn bad_histories_are_named() {
 #[test]
 fn a_workload_that_did_nothing_is_unknown() {
     let mut evidence = evidence(Vec::new());
-    assert_passes(&SetChecker, &evidence);
+    passes(&SetChecker, &evidence);
     evidence.meta.workloads.push(WORKLOAD.to_owned());
     assert_eq!(SetChecker.check(&evidence).verdict, crate::checker::Verdict::Unknown);
 }
@@ -159,9 +160,9 @@ proptest! {
     #[test]
     fn good_ones_pass_and_one_mutation_is_found_by_name(seed: u64, which in 0..ANOMALIES.len()) {
         let mut ops = good(seed, 60);
-        assert_passes(&SetChecker, &evidence(ops.clone()));
+        passes(&SetChecker, &evidence(ops.clone()));
         let mut rng = StdRng::seed_from_u64(seed);
         prop_assume!(mutate(&mut ops, ANOMALIES[which], &mut rng));
-        assert_finds(&SetChecker, &evidence(ops), ANOMALIES[which]);
+        failed_with(&SetChecker, &evidence(ops), ANOMALIES[which]);
     }
 }

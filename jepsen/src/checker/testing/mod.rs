@@ -9,31 +9,21 @@ pub(crate) use schedule::{Request, Schedule};
 pub(crate) use script::history;
 pub(crate) use store::{Kept, Store};
 
-use super::{Checker, Evidence, Judgement, Verdict};
-use crate::history::{FinalState, History, Meta, Op, WatchKind, WatchRecord, WatchStart};
-use std::collections::BTreeMap;
+use super::{Checker, Evidence, Verdict};
+use crate::history::{FinalState, Op, WatchKind, WatchRecord, WatchStart};
 
-/// What a run of these operations recorded, without watchers, faults and final states.
 pub(crate) fn evidence(ops: Vec<Op>) -> Evidence {
-    Evidence {
-        meta: Meta {
-            seed: 0,
-            target: "model".to_owned(),
-            version: String::new(),
-            nodes: 3,
-            time_s: 1,
-            workloads: Vec::new(),
-            faults: Vec::new(),
-            bug: None,
-            options: BTreeMap::new(),
-            began: "1970-01-01T00:00:00Z".to_owned(),
-        },
-        history: History { ops },
-        watches: BTreeMap::new(),
-        informers: BTreeMap::new(),
-        faults: Vec::new(),
-        finals: Vec::new(),
-    }
+    let mut evidence = super::golden::evidence_of(ops);
+    evidence.meta.time_s = 1;
+    evidence.meta.began = "1970-01-01T00:00:00Z".to_owned();
+    evidence
+}
+
+/// The same with a spectator of member 1.
+pub(crate) fn judged(ops: Vec<Op>, store: &Store) -> Evidence {
+    let mut evidence = evidence(ops);
+    evidence.watches.insert("spectator-1".to_owned(), spectator(store, 1));
+    evidence
 }
 
 /// What a spectator of member `node` was sent, each revision in a message of its own.
@@ -49,21 +39,15 @@ pub(crate) fn spectator(store: &Store, node: usize) -> Vec<WatchRecord> {
         record(0, WatchKind::Created { revision: 1 }),
     ];
     for (time_ns, events) in &store.log {
-        records.push(record(
-            *time_ns,
-            WatchKind::Events {
-                revision: events[0].mod_revision,
-                fragment: false,
-                events: events.clone(),
-            },
-        ));
+        let sent = WatchKind::Events {
+            revision: events[0].mod_revision,
+            fragment: false,
+            events: events.clone(),
+        };
+        records.push(record(*time_ns, sent));
     }
-    records.push(record(
-        u64::MAX,
-        WatchKind::Progress {
-            revision: store.revision,
-        },
-    ));
+    let revision = store.revision;
+    records.push(record(u64::MAX, WatchKind::Progress { revision }));
     records
 }
 
@@ -89,20 +73,4 @@ pub(crate) fn anomalies(checker: &dyn Checker, evidence: &Evidence) -> Vec<Strin
     names.dedup();
     assert_eq!(judgement.verdict == Verdict::Fail, !names.is_empty(), "{judgement:?}");
     names
-}
-
-/// Fails unless nothing is wrong and nothing is unknown.
-pub(crate) fn assert_passes(checker: &dyn Checker, evidence: &Evidence) -> Judgement {
-    let judgement = checker.check(evidence);
-    assert_eq!(judgement.verdict, Verdict::Pass, "{judgement:#?}");
-    judgement
-}
-
-/// Fails unless `anomaly` is among what is found.
-pub(crate) fn assert_finds(checker: &dyn Checker, evidence: &Evidence, anomaly: &str) {
-    let found = anomalies(checker, evidence);
-    assert!(
-        found.iter().any(|name| name == anomaly),
-        "wanted {anomaly}, found {found:?}"
-    );
 }

@@ -1,7 +1,7 @@
 use super::WatchChecker;
 use crate::checker::golden::{Run, failed_with, passes};
 use crate::checker::{Checker, Verdict};
-use crate::history::{WatchKind, WatchStart};
+use crate::history::{WatchEvent, WatchKind, WatchStart};
 use serde_json::{Value, json};
 
 /// Keys a and b at revisions 2 to 8, a transaction of both at 5, and a spectator of it all.
@@ -25,6 +25,15 @@ fn of_a(start_revision: i64) -> WatchStart {
 fn begin(run: &mut Run, start: &WatchStart) {
     run.line("w", 1, WatchKind::Start(start.clone()))
         .line("w", 1, WatchKind::Created { revision: 8 });
+}
+
+fn send(run: &mut Run, events: Vec<WatchEvent>, fragment: bool) {
+    let message = WatchKind::Events {
+        revision: 8,
+        fragment,
+        events,
+    };
+    run.line("w", 1, message);
 }
 
 fn compacted(compact_revision: i64) -> WatchKind {
@@ -62,15 +71,7 @@ fn a_revision_may_come_in_fragments() {
     let events: Vec<_> = run.events.iter().filter(|e| e.mod_revision == 5).cloned().collect();
     for (fragment, event) in [(true, &events[0]), (false, &events[1])] {
         let events = vec![event.clone()];
-        run.line(
-            "w",
-            1,
-            WatchKind::Events {
-                revision: 8,
-                fragment,
-                events,
-            },
-        );
+        send(&mut run, events, fragment);
     }
     passes(&WatchChecker, &run.evidence());
     // Without the flag they are apart.
@@ -87,22 +88,8 @@ fn a_stream_that_breaks_amid_a_fragment_has_not_lost_the_rest() {
     let mut run = run();
     begin(&mut run, &WatchStart::everything(4));
     run.deliver("w", 1, &WatchStart::everything(4), 4, 4);
-    let events: Vec<_> = run
-        .events
-        .iter()
-        .filter(|e| e.mod_revision == 5)
-        .take(1)
-        .cloned()
-        .collect();
-    run.line(
-        "w",
-        1,
-        WatchKind::Events {
-            revision: 8,
-            fragment: true,
-            events,
-        },
-    );
+    let first = run.events.iter().find(|e| e.mod_revision == 5).unwrap().clone();
+    send(&mut run, vec![first], true);
     run.line("w", 1, WatchKind::Broken { error: String::new() });
     passes(&WatchChecker, &run.evidence());
 }
@@ -128,10 +115,7 @@ fn progress_promises_what_was_sent() {
 
 #[test]
 fn a_watch_from_now_on_begins_after_its_creation() {
-    let now = WatchStart {
-        start_revision: 0,
-        ..of_a(0)
-    };
+    let now = of_a(0);
     let mut good = run();
     good.line("w", 1, WatchKind::Start(now.clone()))
         .line("w", 1, WatchKind::Created { revision: 5 });

@@ -47,11 +47,8 @@ fn watch(run: &mut Run, client: &str, dice: &mut Dice) {
     };
     for stream in 1.. {
         let from = start.start_revision;
-        run.line(client, stream, WatchKind::Start(start.clone())).line(
-            client,
-            stream,
-            WatchKind::Created { revision: last },
-        );
+        run.line(client, stream, WatchKind::Start(start.clone()));
+        run.line(client, stream, WatchKind::Created { revision: last });
         let through = (from + dice.below(40) as i64).min(last);
         let middle = from + dice.below((through - from + 1) as u64) as i64;
         run.deliver(client, stream, &start, from, middle);
