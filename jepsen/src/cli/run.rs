@@ -83,7 +83,7 @@ pub(super) fn report(folder: &Path) -> Done {
 pub(super) fn list() {
     println!("Workloads:");
     for workload in workload::every() {
-        println!("  {:<14} {}", workload.name(), workload.about());
+        println!("  {:<14} {}", workload.name(), workload.profile().about);
     }
     println!("Faults, beside random, all and none:");
     for kind in faults::Kind::ALL {

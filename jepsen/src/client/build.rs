@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use keelson_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use keelson_proto::etcdserverpb::{
-    Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, request_op::Request,
+    Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op::Request,
 };
 
 /// Values up to this length are written down whole, bytes.
@@ -63,9 +63,14 @@ pub fn compare(key: &str, union: TargetUnion) -> Compare {
     }
 }
 
-/// A step of a transaction.
-pub fn step(request: Request) -> RequestOp {
-    RequestOp { request: Some(request) }
+/// A transaction that takes these steps if its guards hold, and none otherwise.
+pub fn txn(compare: Vec<Compare>, steps: impl IntoIterator<Item = Request>) -> TxnRequest {
+    let step = |request| RequestOp { request: Some(request) };
+    TxnRequest {
+        compare,
+        success: steps.into_iter().map(step).collect(),
+        failure: Vec::new(),
+    }
 }
 
 /// The end of the range of all keys with this prefix: the prefix with its last byte one higher.

@@ -93,7 +93,7 @@ calls! {
 
 impl Client {
     /// Makes a call over the connection within the limit of time.
-    async fn call<T, F, Answer>(&self, name: &str, make: F) -> Result<T, Error>
+    pub(super) async fn call<T, F, Answer>(&self, name: &str, make: F) -> Result<T, Error>
     where
         F: FnOnce(Channel) -> Answer,
         Answer: Future<Output = Result<Response<T>, Status>>,
@@ -126,14 +126,5 @@ impl Client {
     /// The limit of time for an answer.
     pub(super) fn limit(&self) -> std::time::Duration {
         self.timeouts.request
-    }
-
-    /// Opens a stream within the limit of time.
-    pub(super) async fn open<T, F, Answer>(&self, name: &str, make: F) -> Result<T, Error>
-    where
-        F: FnOnce(Channel) -> Answer,
-        Answer: Future<Output = Result<Response<T>, Status>>,
-    {
-        self.call(name, make).await
     }
 }

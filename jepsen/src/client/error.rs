@@ -31,21 +31,15 @@ impl Error {
     pub fn not_sent(message: String) -> Error {
         Error {
             definite: true,
-            code: None,
-            message,
-            refused: false,
-            broken: true,
+            ..Error::timed_out(message)
         }
     }
 
     /// No answer came in time: the request may be under way for as long as the network likes.
     pub fn timed_out(message: String) -> Error {
         Error {
-            definite: false,
-            code: None,
-            message,
-            refused: false,
             broken: true,
+            ..Error::protocol(message)
         }
     }
 
@@ -71,7 +65,8 @@ impl Error {
         if never_connected(status) {
             return Error::not_sent(status.message().to_owned());
         }
-        let answered = status.source_is_server();
+        // One without a source was sent by the server, rather than made by the transport here.
+        let answered = std::error::Error::source(status).is_none();
         Error {
             definite: answered && definite(status.code(), status.message()),
             code: answered.then(|| status.code()),
@@ -93,17 +88,6 @@ impl Error {
     /// The lease is not there, or not there any more.
     pub fn is_lease_not_found(&self) -> bool {
         self.code == Some(Code::NotFound) && self.message.ends_with("requested lease not found")
-    }
-}
-
-trait Origin {
-    /// Whether it was sent by the server, rather than made by the transport here.
-    fn source_is_server(&self) -> bool;
-}
-
-impl Origin for Status {
-    fn source_is_server(&self) -> bool {
-        std::error::Error::source(self).is_none()
     }
 }
 

@@ -8,7 +8,7 @@ mod calls;
 mod error;
 mod streams;
 
-pub use build::{compare, delete, get, prefix_end, put, range, shown, step, text};
+pub use build::{compare, delete, get, prefix_end, put, range, shown, text, txn};
 pub use error::Error;
 pub use streams::{KeepAlive, Observe, Watch};
 

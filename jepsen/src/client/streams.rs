@@ -30,7 +30,7 @@ impl Client {
         // etcd answers with headers only when there is something to say, so the request goes ahead of them.
         send(&requests, RequestUnion::CreateRequest(create)).await?;
         let answers = self
-            .open("watch", |channel| async move {
+            .call("watch", |channel| async move {
                 WatchClient::new(channel)
                     .max_decoding_message_size(ANSWER_BYTES_MAX)
                     .watch(ReceiverStream::new(queue))
@@ -49,7 +49,7 @@ impl Client {
         let sent = requests.send(LeaseKeepAliveRequest { id }).await;
         sent.map_err(|_| Error::not_sent("the stream is closed".to_owned()))?;
         let answers = self
-            .open("lease_keep_alive", |channel| async move {
+            .call("lease_keep_alive", |channel| async move {
                 LeaseClient::new(channel)
                     .lease_keep_alive(ReceiverStream::new(queue))
                     .await
@@ -69,7 +69,7 @@ impl Client {
     pub async fn observe(&self, name: &str) -> Result<Observe, Error> {
         let name = name.to_owned().into_bytes().into();
         let answers = self
-            .open("observe", |channel| async move {
+            .call("observe", |channel| async move {
                 ElectionClient::new(channel).observe(LeaderRequest { name }).await
             })
             .await?;

@@ -105,8 +105,8 @@ impl RunSpec {
 
     pub(super) fn settings(&self, workload: &dyn Workload) -> Settings {
         Settings {
-            clients: self.clients.unwrap_or(workload.clients()),
-            rate: self.rate.unwrap_or(workload.rate()),
+            clients: self.clients.unwrap_or(workload.profile().clients),
+            rate: self.rate.unwrap_or(workload.profile().rate),
             time: self.time,
         }
     }

@@ -6,10 +6,10 @@
 use super::keys::Keys;
 use super::session;
 use super::txn::{self, Step};
-use super::{Answer, Call, Env, Session, Worker, Workload, answer};
-use crate::client::{self, Client, Error, step, text};
+use super::{Answer, Call, Env, Profile, Session, Worker, Workload, answer};
+use crate::client::{self, Client, Error, text};
 use keelson_proto::etcdserverpb::compare::TargetUnion;
-use keelson_proto::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest, request_op::Request};
+use keelson_proto::etcdserverpb::{RangeRequest, RangeResponse, request_op::Request};
 use rand::Rng;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -27,20 +27,13 @@ const SERIALIZABLE: f64 = 0.3;
 pub struct Append;
 
 impl Workload for Append {
-    fn name(&self) -> &'static str {
-        "append"
-    }
-
-    fn about(&self) -> &'static str {
-        "transactions that read lists and append to them, guarded by mod_revision"
-    }
-
-    fn clients(&self) -> usize {
-        6
-    }
-
-    fn rate(&self) -> f64 {
-        100.0
+    fn profile(&self) -> Profile {
+        Profile {
+            name: "append",
+            about: "transactions that read lists and append to them, guarded by mod_revision",
+            clients: 6,
+            rate: 100.0,
+        }
     }
 
     fn workers(&self, env: &Env) -> Vec<Worker> {
@@ -96,14 +89,8 @@ impl Found {
 }
 
 async fn read(client: Client, steps: &[Step]) -> Result<Answer<()>, Error> {
-    let request = TxnRequest {
-        success: steps
-            .iter()
-            .map(|s| step(Request::RequestRange(client::get(s.key()))))
-            .collect(),
-        ..TxnRequest::default()
-    };
-    let got = client.txn(request).await?;
+    let reads = steps.iter().map(|s| Request::RequestRange(client::get(s.key())));
+    let got = client.txn(client::txn(vec![], reads)).await?;
     let seen = lists(txn::ranges(&got))?;
     Ok(answer(txn::lines("append", steps, &seen), got.header.as_ref(), ()))
 }
@@ -115,23 +102,15 @@ async fn append(client: Client, steps: &[Step], serializable: bool) -> Result<An
         .iter()
         .map(|(key, found)| client::compare(key, TargetUnion::ModRevision(found.modified)))
         .collect();
-    let success = steps
-        .iter()
-        .map(|s| match s {
-            Step::Read(key) => step(Request::RequestRange(client::get(key))),
-            Step::Write(key, element) => {
-                let list = found.get(key.as_str()).map_or(&[][..], |found| &found.list);
-                let list: Vec<u64> = list.iter().copied().chain([*element]).collect();
-                step(Request::RequestPut(client::put(key, &json!(list).to_string())))
-            }
-        })
-        .collect();
-    let request = TxnRequest {
-        compare,
-        success,
-        failure: Vec::new(),
-    };
-    let done = client.txn(request).await?;
+    let success = steps.iter().map(|s| match s {
+        Step::Read(key) => Request::RequestRange(client::get(key)),
+        Step::Write(key, element) => {
+            let list = found.get(key.as_str()).map_or(&[][..], |found| &found.list);
+            let list: Vec<u64> = list.iter().copied().chain([*element]).collect();
+            Request::RequestPut(client::put(key, &json!(list).to_string()))
+        }
+    });
+    let done = client.txn(client::txn(compare, success)).await?;
     if !done.succeeded {
         return Err(Error::guard("another one was faster"));
     }
@@ -145,16 +124,12 @@ async fn look<'a>(client: &Client, steps: &'a [Step], serializable: bool) -> Res
     keys.sort_unstable();
     keys.dedup();
     let get = |key: &&str| {
-        step(Request::RequestRange(RangeRequest {
+        Request::RequestRange(RangeRequest {
             serializable,
             ..client::get(key)
-        }))
+        })
     };
-    let request = TxnRequest {
-        success: keys.iter().map(get).collect(),
-        ..TxnRequest::default()
-    };
-    let got = client.txn(request).await?;
+    let got = client.txn(client::txn(vec![], keys.iter().map(get))).await?;
     let found: Vec<Found> = txn::ranges(&got).map(Found::of).collect::<Result<_, _>>()?;
     Ok(keys.into_iter().zip(found).collect())
 }

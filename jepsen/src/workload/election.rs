@@ -7,7 +7,7 @@
 
 use super::lock::{grant, revoke};
 use super::session;
-use super::{Call, Env, Session, Worker, Workload, answer};
+use super::{Call, Env, Profile, Session, Worker, Workload, answer};
 use crate::client::{Error, text};
 use keelson_proto::v3electionpb::{CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest};
 use rand::Rng;
@@ -26,20 +26,13 @@ const HELD_UP_FOR: Duration = Duration::from_millis(4500);
 pub struct Election;
 
 impl Workload for Election {
-    fn name(&self) -> &'static str {
-        "election"
-    }
-
-    fn about(&self) -> &'static str {
-        "campaigns, proclaims, resigns and looks at leaders with the election service"
-    }
-
-    fn clients(&self) -> usize {
-        5
-    }
-
-    fn rate(&self) -> f64 {
-        20.0
+    fn profile(&self) -> Profile {
+        Profile {
+            name: "election",
+            about: "campaigns, proclaims, resigns and looks at leaders with the election service",
+            clients: 5,
+            rate: 20.0,
+        }
     }
 
     fn workers(&self, env: &Env) -> Vec<Worker> {

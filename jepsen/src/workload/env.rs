@@ -158,11 +158,9 @@ impl Env {
 
     /// Waits this long, or until clients should end.
     pub async fn rest(&self, time: Duration) {
-        let mut stop = self.stop.clone();
-        // An error means that the runner is gone, which is an end as well.
         tokio::select! {
             () = tokio::time::sleep(time) => {}
-            _ = stop.wait_for(|stop| *stop) => {}
+            () = self.until_stopped() => {}
         }
     }
 

@@ -4,7 +4,7 @@
 //! are asked for the same revision in turn. `put` and `delete` as in `register`.
 
 use super::session;
-use super::{Answer, Call, Env, Session, Worker, Workload, answer};
+use super::{Answer, Call, Env, Profile, Session, Worker, Workload, answer};
 use crate::client::{self, Error};
 use keelson_proto::etcdserverpb::HashKvRequest;
 use rand::Rng;
@@ -19,20 +19,13 @@ const VALUE_BYTES: usize = 600;
 pub struct Integrity;
 
 impl Workload for Integrity {
-    fn name(&self) -> &'static str {
-        "integrity"
-    }
-
-    fn about(&self) -> &'static str {
-        "compares HashKV of all members at the same revisions while keys are written and deleted"
-    }
-
-    fn clients(&self) -> usize {
-        4
-    }
-
-    fn rate(&self) -> f64 {
-        40.0
+    fn profile(&self) -> Profile {
+        Profile {
+            name: "integrity",
+            about: "compares HashKV of all members at the same revisions while keys are written and deleted",
+            clients: 4,
+            rate: 40.0,
+        }
     }
 
     fn workers(&self, env: &Env) -> Vec<Worker> {

@@ -4,7 +4,7 @@
 //! `ttl` -1; `keepalive` of one answers 0; `get` answers `{"value": "v"|null, "lease": "<id>"}`.
 
 use super::session;
-use super::{Answer, Call, Env, Session, Worker, Workload, answer};
+use super::{Answer, Call, Env, Profile, Session, Worker, Workload, answer};
 use crate::client::{self, Error, text};
 use keelson_proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, PutRequest};
 use rand::Rng;
@@ -29,20 +29,14 @@ const FREE_MAX: usize = 8;
 pub struct Lease;
 
 impl Workload for Lease {
-    fn name(&self) -> &'static str {
-        "lease"
-    }
-
-    fn about(&self) -> &'static str {
-        "grants leases, attaches keys, moves and detaches them, keeps alive, lets end, revokes; looks at TTLs and keys"
-    }
-
-    fn clients(&self) -> usize {
-        6
-    }
-
-    fn rate(&self) -> f64 {
-        60.0
+    fn profile(&self) -> Profile {
+        Profile {
+            name: "lease",
+            about: "grants leases, attaches keys, moves and detaches them, keeps alive, lets end, revokes; \
+                    looks at TTLs and keys",
+            clients: 6,
+            rate: 60.0,
+        }
     }
 
     fn workers(&self, env: &Env) -> Vec<Worker> {

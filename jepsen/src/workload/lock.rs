@@ -9,12 +9,10 @@
 //! with the lock's name behind. Leases are granted and revoked beside the history.
 
 use super::session;
-use super::{Answer, Call, Env, Session, Worker, Workload, answer};
-use crate::client::{self, Client, Error, step, text};
+use super::{Answer, Call, Env, Profile, Session, Worker, Workload, answer};
+use crate::client::{self, Client, Error, text};
 use keelson_proto::etcdserverpb::compare::TargetUnion;
-use keelson_proto::etcdserverpb::{
-    LeaseGrantRequest, LeaseRevokeRequest, RangeRequest, TxnRequest, request_op::Request,
-};
+use keelson_proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, RangeRequest, request_op::Request};
 use keelson_proto::v3lockpb::{LockRequest, UnlockRequest};
 use rand::Rng;
 use serde_json::{Value, json};
@@ -42,20 +40,13 @@ const ELEMENTS_MAX: usize = 2_000;
 pub struct Lock;
 
 impl Workload for Lock {
-    fn name(&self) -> &'static str {
-        "lock"
-    }
-
-    fn about(&self) -> &'static str {
-        "takes locks of the lock service, and writes sets with and without a fence while it holds one"
-    }
-
-    fn clients(&self) -> usize {
-        5
-    }
-
-    fn rate(&self) -> f64 {
-        20.0
+    fn profile(&self) -> Profile {
+        Profile {
+            name: "lock",
+            about: "takes locks of the lock service, and writes sets with and without a fence while it holds one",
+            clients: 5,
+            rate: 20.0,
+        }
     }
 
     fn workers(&self, env: &Env) -> Vec<Worker> {
@@ -164,12 +155,9 @@ impl Holder {
                 }
                 list.push(element);
                 let guard = client::compare(&owned.key, TargetUnion::CreateRevision(owned.create_revision));
-                let request = TxnRequest {
-                    compare: if fenced { vec![guard] } else { Vec::new() },
-                    success: vec![step(Request::RequestPut(client::put(&set, &json!(list).to_string())))],
-                    failure: Vec::new(),
-                };
-                let done = client.txn(request).await?;
+                let guards = if fenced { vec![guard] } else { Vec::new() };
+                let write = Request::RequestPut(client::put(&set, &json!(list).to_string()));
+                let done = client.txn(client::txn(guards, [write])).await?;
                 Ok::<Answer<()>, Error>(answer(json!(done.succeeded), done.header.as_ref(), ()))
             })
             .await

@@ -31,19 +31,27 @@ use std::time::Duration;
 /// A client at work: it ends soon after [`Env::stopped`] says so.
 pub type Worker = BoxFuture<'static, ()>;
 
+/// What a workload says of itself.
+pub struct Profile {
+    /// Its name: in `--workload`, in each line of the history, and before the `/` of its keys.
+    pub name: &'static str,
+    /// One line of what it does.
+    pub about: &'static str,
+    /// Clients, when nothing else is said.
+    pub clients: usize,
+    /// Operations a second of all its clients together, when nothing else is said.
+    pub rate: f64,
+}
+
 /// One kind of clients.
 pub trait Workload: Send + Sync {
-    /// Its name: in `--workload`, in each line of the history, and before the `/` of its keys.
-    fn name(&self) -> &'static str;
+    /// Its name and its defaults.
+    fn profile(&self) -> Profile;
 
-    /// One line of what it does.
-    fn about(&self) -> &'static str;
-
-    /// Clients, when nothing else is said.
-    fn clients(&self) -> usize;
-
-    /// Operations a second of all its clients together, when nothing else is said.
-    fn rate(&self) -> f64;
+    /// The name in its profile.
+    fn name(&self) -> &'static str {
+        self.profile().name
+    }
 
     /// Fewest acknowledged operations with which a run says anything. Most of the time may be lost to faults, and
     /// machines differ: a twentieth of what was asked for.

@@ -6,7 +6,7 @@
 //!   were at that revision, in key order; a linearizable read.
 
 use super::session;
-use super::{Call, Env, Session, Worker, Workload, answer};
+use super::{Call, Env, Profile, Session, Worker, Workload, answer};
 use crate::client::{self, Error, text};
 use keelson_proto::etcdserverpb::{CompactionRequest, RangeRequest};
 use rand::Rng;
@@ -27,20 +27,13 @@ const KEEP_MAX: i64 = 12;
 pub struct Past;
 
 impl Workload for Past {
-    fn name(&self) -> &'static str {
-        "past"
-    }
-
-    fn about(&self) -> &'static str {
-        "reads at old revisions, at the edge of what is compacted"
-    }
-
-    fn clients(&self) -> usize {
-        5
-    }
-
-    fn rate(&self) -> f64 {
-        100.0
+    fn profile(&self) -> Profile {
+        Profile {
+            name: "past",
+            about: "reads at old revisions, at the edge of what is compacted",
+            clients: 5,
+            rate: 100.0,
+        }
     }
 
     fn workers(&self, env: &Env) -> Vec<Worker> {

@@ -2,10 +2,10 @@
 
 use super::keys::Keys;
 use super::session;
-use super::{Answer, Call, Env, Session, Worker, Workload, answer};
+use super::{Answer, Call, Env, Profile, Session, Worker, Workload, answer};
 use crate::client::{self, Error, text};
 use keelson_proto::etcdserverpb::compare::TargetUnion;
-use keelson_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest, TxnRequest, request_op::Request};
+use keelson_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest, request_op::Request};
 use rand::Rng;
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -19,20 +19,13 @@ const KEY_OPS_MAX: u32 = 150;
 pub struct Register;
 
 impl Workload for Register {
-    fn name(&self) -> &'static str {
-        "register"
-    }
-
-    fn about(&self) -> &'static str {
-        "get, serializable get, put, compare-and-swap and delete of single keys"
-    }
-
-    fn clients(&self) -> usize {
-        8
-    }
-
-    fn rate(&self) -> f64 {
-        200.0
+    fn profile(&self) -> Profile {
+        Profile {
+            name: "register",
+            about: "get, serializable get, put, compare-and-swap and delete of single keys",
+            clients: 8,
+            rate: 200.0,
+        }
     }
 
     fn workers(&self, env: &Env) -> Vec<Worker> {
@@ -160,11 +153,8 @@ impl Client {
     }
 
     async fn swap(&mut self, call: Call, key: &str, guard: TargetUnion, to: String) -> Result<(), Error> {
-        let request = TxnRequest {
-            compare: vec![client::compare(key, guard)],
-            success: vec![client::step(Request::RequestPut(client::put(key, &to)))],
-            failure: Vec::new(),
-        };
+        let write = Request::RequestPut(client::put(key, &to));
+        let request = client::txn(vec![client::compare(key, guard)], [write]);
         let modified = self
             .session
             .run(call, async |client| {

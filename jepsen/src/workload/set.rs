@@ -1,11 +1,11 @@
 //! Two sets that only grow: one with a key for each element, and one that is the JSON text of a single key.
 
 use super::session;
-use super::{Answer, Call, Env, Session, Worker, Workload, answer};
-use crate::client::{self, Client, Error, step, text};
+use super::{Answer, Call, Env, Profile, Session, Worker, Workload, answer};
+use crate::client::{self, Client, Error, text};
 use futures::future::BoxFuture;
 use keelson_proto::etcdserverpb::compare::TargetUnion;
-use keelson_proto::etcdserverpb::{RangeRequest, TxnRequest, request_op::Request};
+use keelson_proto::etcdserverpb::{RangeRequest, request_op::Request};
 use rand::Rng;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -24,20 +24,13 @@ const BELOW: &str = "set/:";
 pub struct Set;
 
 impl Workload for Set {
-    fn name(&self) -> &'static str {
-        "set"
-    }
-
-    fn about(&self) -> &'static str {
-        "adds elements as keys of their own and to a list by compare-and-swap; reads all of them"
-    }
-
-    fn clients(&self) -> usize {
-        6
-    }
-
-    fn rate(&self) -> f64 {
-        60.0
+    fn profile(&self) -> Profile {
+        Profile {
+            name: "set",
+            about: "adds elements as keys of their own and to a list by compare-and-swap; reads all of them",
+            clients: 6,
+            rate: 60.0,
+        }
     }
 
     fn workers(&self, env: &Env) -> Vec<Worker> {
@@ -95,14 +88,8 @@ async fn add(client: Client, list: bool, element: u64) -> Result<Answer<()>, Err
         None => (Vec::new(), TargetUnion::CreateRevision(0)),
     };
     elements.push(element);
-    let request = TxnRequest {
-        compare: vec![client::compare(LIST_KEY, guard)],
-        success: vec![step(Request::RequestPut(client::put(
-            LIST_KEY,
-            &json!(elements).to_string(),
-        )))],
-        failure: Vec::new(),
-    };
+    let write = Request::RequestPut(client::put(LIST_KEY, &json!(elements).to_string()));
+    let request = client::txn(vec![client::compare(LIST_KEY, guard)], [write]);
     let done = client.txn(request).await?;
     if !done.succeeded {
         return Err(Error::guard("another one was faster"));

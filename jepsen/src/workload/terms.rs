@@ -3,7 +3,7 @@
 //! `status` null → `{"term", "leader", "member"}`: ids as text, since JSON numbers are not wide enough; the leader `"0"`
 //! where there is none.
 
-use super::{Call, Env, Session, Worker, Workload, answer};
+use super::{Call, Env, Profile, Session, Worker, Workload, answer};
 use crate::client;
 use futures::future::BoxFuture;
 use keelson_proto::etcdserverpb::StatusRequest;
@@ -13,20 +13,13 @@ use serde_json::{Value, json};
 pub struct Terms;
 
 impl Workload for Terms {
-    fn name(&self) -> &'static str {
-        "terms"
-    }
-
-    fn about(&self) -> &'static str {
-        "who leads, in which term, as each member says"
-    }
-
-    fn clients(&self) -> usize {
-        3
-    }
-
-    fn rate(&self) -> f64 {
-        30.0
+    fn profile(&self) -> Profile {
+        Profile {
+            name: "terms",
+            about: "who leads, in which term, as each member says",
+            clients: 3,
+            rate: 30.0,
+        }
     }
 
     /// One write, beside the history: without any, spectators would have nothing to see.

@@ -6,10 +6,10 @@
 //! goes on where the one before ended).
 
 use super::observer::{End, Lifetime, Observer};
-use super::{Answer, Call, Env, Session, Worker, Workload, answer};
-use crate::client::{self, Client, Error, shown, step};
+use super::{Answer, Call, Env, Profile, Session, Worker, Workload, answer};
+use crate::client::{self, Client, Error, shown};
 use crate::history::WatchStart;
-use keelson_proto::etcdserverpb::{CompactionRequest, TxnRequest, request_op::Request};
+use keelson_proto::etcdserverpb::{CompactionRequest, request_op::Request};
 use rand::Rng;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
@@ -36,20 +36,14 @@ const BEHIND_MAX: i64 = 400;
 pub struct Watch;
 
 impl Workload for Watch {
-    fn name(&self) -> &'static str {
-        "watch"
-    }
-
-    fn about(&self) -> &'static str {
-        "watches from now, the past and the future, with filters, prev_kv, fragments and progress, under compaction"
-    }
-
-    fn clients(&self) -> usize {
-        12
-    }
-
-    fn rate(&self) -> f64 {
-        120.0
+    fn profile(&self) -> Profile {
+        Profile {
+            name: "watch",
+            about: "watches from now, the past and the future, with filters, prev_kv, fragments and progress, \
+                    under compaction",
+            clients: 12,
+            rate: 120.0,
+        }
     }
 
     fn workers(&self, env: &Env) -> Vec<Worker> {
@@ -174,10 +168,7 @@ async fn send(
         ([Change::Put(key, value)], "put") => Ok(client.put(client::put(key, value)).await?.header),
         ([Change::Delete(key)], "delete") => Ok(client.delete_range(client::delete(key)).await?.header),
         _ => {
-            let request = TxnRequest {
-                success: changes.iter().map(|change| step(change.request())).collect(),
-                ..TxnRequest::default()
-            };
+            let request = client::txn(vec![], changes.iter().map(Change::request));
             Ok(client.txn(request).await?.header)
         }
     }

@@ -3,10 +3,10 @@
 use super::keys::Keys;
 use super::session;
 use super::txn::{self, Step};
-use super::{Answer, Call, Env, Session, Worker, Workload, answer};
-use crate::client::{self, Client, Error, step, text};
+use super::{Answer, Call, Env, Profile, Session, Worker, Workload, answer};
+use crate::client::{self, Client, Error, text};
 use keelson_proto::etcdserverpb::compare::TargetUnion;
-use keelson_proto::etcdserverpb::{Compare, RangeResponse, TxnRequest, request_op::Request};
+use keelson_proto::etcdserverpb::{Compare, RangeResponse, request_op::Request};
 use rand::Rng;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -23,20 +23,13 @@ const GUARDED: f64 = 0.3;
 pub struct Wr;
 
 impl Workload for Wr {
-    fn name(&self) -> &'static str {
-        "wr"
-    }
-
-    fn about(&self) -> &'static str {
-        "transactions that read and write several keys, some of them guarded"
-    }
-
-    fn clients(&self) -> usize {
-        6
-    }
-
-    fn rate(&self) -> f64 {
-        100.0
+    fn profile(&self) -> Profile {
+        Profile {
+            name: "wr",
+            about: "transactions that read and write several keys, some of them guarded",
+            clients: 6,
+            rate: 100.0,
+        }
     }
 
     fn workers(&self, env: &Env) -> Vec<Worker> {
@@ -76,19 +69,11 @@ async fn one(client: Client, steps: &[Step], guarded: bool) -> Result<Answer<()>
     } else {
         Vec::new()
     };
-    let success = steps
-        .iter()
-        .map(|s| match s {
-            Step::Read(key) => step(Request::RequestRange(client::get(key))),
-            Step::Write(key, value) => step(Request::RequestPut(client::put(key, &value.to_string()))),
-        })
-        .collect();
-    let request = TxnRequest {
-        compare,
-        success,
-        failure: Vec::new(),
-    };
-    let done = client.txn(request).await?;
+    let success = steps.iter().map(|s| match s {
+        Step::Read(key) => Request::RequestRange(client::get(key)),
+        Step::Write(key, value) => Request::RequestPut(client::put(key, &value.to_string())),
+    });
+    let done = client.txn(client::txn(compare, success)).await?;
     if !done.succeeded {
         return Err(Error::guard("another one was faster"));
     }

@@ -115,11 +115,7 @@ impl Api {
             let bytes = response.into_body().collect().await?.to_bytes();
             Ok::<_, hyper::Error>((code, bytes, connection))
         };
-        let unknown = |e: &dyn std::fmt::Display| NoAnswer::Unknown(e.to_string());
-        let (code, bytes, connection) = tokio::time::timeout(REQUEST_TIMEOUT, exchange)
-            .await
-            .map_err(|_| unknown(&format!("nothing within {REQUEST_TIMEOUT:?}")))?
-            .map_err(|e| unknown(&e))?;
+        let (code, bytes, connection) = in_time(exchange).await?;
         let body = serde_json::from_slice(&bytes).unwrap_or_else(|_| {
             // Health and a server that is going down answer in text.
             Value::String(String::from_utf8_lossy(&bytes).into_owned())
@@ -157,11 +153,7 @@ impl Api {
             let body = serde_json::from_slice(&bytes).unwrap_or_default();
             Ok::<_, hyper::Error>(Err(Answer { code, body }))
         };
-        let unknown = |e: &dyn std::fmt::Display| NoAnswer::Unknown(e.to_string());
-        tokio::time::timeout(REQUEST_TIMEOUT, open)
-            .await
-            .map_err(|_| unknown(&format!("nothing within {REQUEST_TIMEOUT:?}")))?
-            .map_err(|e| unknown(&e))
+        in_time(open).await
     }
 
     fn request(
@@ -217,6 +209,13 @@ impl Api {
             .map_err(|_| not_sent(&"timed out"))?
             .map_err(|e| not_sent(&e))
     }
+}
+
+/// What comes of a request that was sent.
+async fn in_time<T>(exchange: impl Future<Output = Result<T, hyper::Error>>) -> Result<T, NoAnswer> {
+    let answer = tokio::time::timeout(REQUEST_TIMEOUT, exchange).await;
+    let answer = answer.map_err(|_| NoAnswer::Unknown(format!("nothing within {REQUEST_TIMEOUT:?}")))?;
+    answer.map_err(|e| NoAnswer::Unknown(e.to_string()))
 }
 
 /// A stream of JSON values, one a line.

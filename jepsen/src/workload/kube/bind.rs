@@ -1,12 +1,12 @@
 //! `kube-bind`: Pods that come and go on hollow Nodes that are nearly full, placed by two schedulers.
 
 use super::api::Access;
-use super::client::{Call, Client, Failed, Values};
+use super::client::{Call, Client, Failed, JSON, Values, whole};
 use super::informer::{End, Informer, RETRY};
 use super::setup::{self, Patience, access};
 use super::{NODE_PREFIX, pod_name, request_of};
 use crate::history::{InformerStart, Kind, Seen};
-use crate::workload::{Env, Worker, Workload};
+use crate::workload::{Env, Profile, Worker, Workload};
 use futures::future::BoxFuture;
 use http::Method;
 use rand::Rng;
@@ -53,20 +53,13 @@ pub struct KubeBind {
 }
 
 impl Workload for KubeBind {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static str {
-        "Pods that come and go on nearly full Nodes, placed by two schedulers"
-    }
-
-    fn clients(&self) -> usize {
-        3
-    }
-
-    fn rate(&self) -> f64 {
-        20.0
+    fn profile(&self) -> Profile {
+        Profile {
+            name: NAME,
+            about: "Pods that come and go on nearly full Nodes, placed by two schedulers",
+            clients: 3,
+            rate: 20.0,
+        }
     }
 
     fn setup<'a>(&'a self, env: &'a Env) -> BoxFuture<'a, Result<(), String>> {
@@ -120,25 +113,14 @@ impl Workload for KubeBind {
 async fn node(client: &mut Client, number: usize) -> Result<Value, Failed> {
     let name = format!("{NODE_PREFIX}{number:02}");
     let has = json!({"cpu": format!("{NODE_MILLI}m"), "memory": "64Gi", "pods": NODE_PODS.to_string()});
-    let call = Call {
-        f: "node",
-        key: Some(&name),
-        value: json!({"milli": NODE_MILLI, "pods": NODE_PODS}),
-        method: Method::POST,
-        path: "/api/v1/nodes".to_owned(),
-        content_type: "application/json",
-        body: Some(json!({
-            "apiVersion": "v1", "kind": "Node", "metadata": {"name": name},
-            "status": {"allocatable": has, "capacity": has, "conditions": [{"type": "Ready", "status": "True"}]},
-        })),
-    };
+    let value = json!({"milli": NODE_MILLI, "pods": NODE_PODS});
+    let path = "/api/v1/nodes".to_owned();
+    let body = json!({
+        "apiVersion": "v1", "kind": "Node", "metadata": {"name": name},
+        "status": {"allocatable": has, "capacity": has, "conditions": [{"type": "Ready", "status": "True"}]},
+    });
+    let call = Call::new("node", Some(&name), value, Method::POST, path).sending(JSON, body);
     client.act(1, call, whole).await
-}
-
-/// What is recorded of an answer that is an object.
-fn whole(body: &Value) -> Option<(Value, Option<i64>)> {
-    let seen = super::object::seen(body)?;
-    Some((json!(seen), Some(seen.rv)))
 }
 
 fn path() -> String {
@@ -168,18 +150,12 @@ async fn create(client: &mut Client, server: usize, pods: &Pods) -> Result<(), F
         "name": "c", "image": "none.invalid/none",
         "resources": {"requests": {"cpu": format!("{milli}m")}},
     });
-    let call = Call {
-        f: "pod",
-        key: Some(&name),
-        value: json!({"milli": milli}),
-        method: Method::POST,
-        path: path(),
-        content_type: "application/json",
-        body: Some(json!({
-            "apiVersion": "v1", "kind": "Pod", "metadata": {"name": name},
-            "spec": {"containers": [container], "automountServiceAccountToken": false},
-        })),
-    };
+    let value = json!({"milli": milli});
+    let body = json!({
+        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": name},
+        "spec": {"containers": [container], "automountServiceAccountToken": false},
+    });
+    let call = Call::new("pod", Some(&name), value, Method::POST, path()).sending(JSON, body);
     match client.act(server, call, whole).await {
         Ok(body) => {
             let uid = body["metadata"]["uid"].as_str().unwrap_or_default().to_owned();

@@ -13,6 +13,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+/// The content type of a whole object.
+pub const JSON: &str = "application/json";
 /// Longest rest after errors that follow each other.
 const REST_MAX: Duration = Duration::from_millis(800);
 
@@ -54,13 +56,32 @@ pub struct Call<'a> {
     pub key: Option<&'a str>,
     /// As it is recorded.
     pub value: Value,
-    pub method: Method,
-    pub path: String,
-    pub content_type: &'a str,
-    pub body: Option<Value>,
+    method: Method,
+    path: String,
+    content_type: &'a str,
+    body: Option<Value>,
 }
 
-impl Call<'_> {
+impl<'a> Call<'a> {
+    /// One without a body.
+    pub fn new(f: &'a str, key: Option<&'a str>, value: Value, method: Method, path: String) -> Call<'a> {
+        Call {
+            f,
+            key,
+            value,
+            method,
+            path,
+            content_type: "",
+            body: None,
+        }
+    }
+
+    /// The same with a body.
+    pub fn sending(mut self, content_type: &'a str, body: Value) -> Call<'a> {
+        (self.content_type, self.body) = (content_type, Some(body));
+        self
+    }
+
     /// Whether it can only read: then nothing that goes wrong can have had an effect.
     fn reads(&self) -> bool {
         self.method == Method::GET
@@ -246,30 +267,19 @@ impl Client {
     /// # Errors
     /// [`Failed`]
     pub async fn create(&mut self, server: usize, name: &str, content: &Content) -> Result<Seen, Failed> {
-        let call = Call {
-            f: "create",
-            key: Some(name),
-            value: json!({"v": content.v, "color": content.color}),
-            method: Method::POST,
-            path: self.config_maps(),
-            content_type: "application/json",
-            body: Some(content.config_map(name, "")),
-        };
+        let value = json!({"v": content.v, "color": content.color});
+        let call = Call::new("create", Some(name), value, Method::POST, self.config_maps());
+        let call = call.sending(JSON, content.config_map(name, ""));
         self.write(server, call).await
     }
 
     /// # Errors
     /// [`Failed`]
     pub async fn update(&mut self, server: usize, name: &str, content: &Content, rv: &str) -> Result<Seen, Failed> {
-        let call = Call {
-            f: "update",
-            key: Some(name),
-            value: json!({"v": content.v, "color": content.color, "rv": rv}),
-            method: Method::PUT,
-            path: format!("{}/{name}", self.config_maps()),
-            content_type: "application/json",
-            body: Some(content.config_map(name, rv)),
-        };
+        let value = json!({"v": content.v, "color": content.color, "rv": rv});
+        let path = format!("{}/{name}", self.config_maps());
+        let call = Call::new("update", Some(name), value, Method::PUT, path);
+        let call = call.sending(JSON, content.config_map(name, rv));
         self.write(server, call).await
     }
 
@@ -284,25 +294,14 @@ impl Client {
         form: PatchForm,
     ) -> Result<Seen, Failed> {
         let (body, content_type) = content.patch(form, rv);
-        let call = Call {
-            f: "patch",
-            key: Some(name),
-            value: json!({"v": content.v, "color": content.color, "rv": rv, "type": form.name()}),
-            method: Method::PATCH,
-            path: format!("{}/{name}", self.config_maps()),
-            content_type,
-            body: Some(body),
-        };
+        let value = json!({"v": content.v, "color": content.color, "rv": rv, "type": form.name()});
+        let path = format!("{}/{name}", self.config_maps());
+        let call = Call::new("patch", Some(name), value, Method::PATCH, path).sending(content_type, body);
         self.write(server, call).await
     }
 
     async fn write(&mut self, server: usize, call: Call<'_>) -> Result<Seen, Failed> {
-        let body = self
-            .act(server, call, |body| {
-                let seen = seen(body)?;
-                Some((json!(seen), Some(seen.rv)))
-            })
-            .await?;
+        let body = self.act(server, call, whole).await?;
         // It was understood just before.
         seen(&body).ok_or(Failed::Unknown)
     }
@@ -323,17 +322,11 @@ impl Client {
                 preconditions[field] = value.into();
             }
         }
-        let call = Call {
-            f: "delete",
-            key: Some(name),
-            value: json!({"rv": rv, "uid": uid}),
-            method: Method::DELETE,
-            path,
-            content_type: "application/json",
-            body: Some(json!({
-                "apiVersion": "v1", "kind": "DeleteOptions", "gracePeriodSeconds": 0, "preconditions": preconditions,
-            })),
-        };
+        let value = json!({"rv": rv, "uid": uid});
+        let body = json!({
+            "apiVersion": "v1", "kind": "DeleteOptions", "gracePeriodSeconds": 0, "preconditions": preconditions,
+        });
+        let call = Call::new("delete", Some(name), value, Method::DELETE, path).sending(JSON, body);
         self.act(server, call, |body| {
             // A Status names what was deleted; some kinds answer with the object itself.
             let uid = body["details"]["uid"].as_str().or(body["metadata"]["uid"].as_str());
@@ -351,15 +344,8 @@ impl Client {
             "" => String::new(),
             rv => format!("?resourceVersion={rv}"),
         };
-        let call = Call {
-            f: "get",
-            key: Some(name),
-            value: json!({"rv": rv}),
-            method: Method::GET,
-            path: format!("{}/{name}{query}", self.config_maps()),
-            content_type: "",
-            body: None,
-        };
+        let path = format!("{}/{name}{query}", self.config_maps());
+        let call = Call::new("get", Some(name), json!({"rv": rv}), Method::GET, path);
         let body = self.act(server, call, |body| Some((json!(seen(body)?), None))).await?;
         Ok(seen(&body))
     }
@@ -383,18 +369,12 @@ impl Client {
         if !ask.color.is_empty() {
             query.push(format!("labelSelector=color%3D{}", ask.color));
         }
-        let call = Call {
-            f: "list",
-            key: None,
-            value: json!({
-                "rv": ask.rv, "match": ask.matching, "color": ask.color, "limit": ask.limit, "token": ask.token_kind,
-                "walk": ask.walk, "page": ask.page,
-            }),
-            method: Method::GET,
-            path: format!("{}?{}", self.config_maps(), query.join("&")),
-            content_type: "",
-            body: None,
-        };
+        let value = json!({
+            "rv": ask.rv, "match": ask.matching, "color": ask.color, "limit": ask.limit, "token": ask.token_kind,
+            "walk": ask.walk, "page": ask.page,
+        });
+        let path = format!("{}?{}", self.config_maps(), query.join("&"));
+        let call = Call::new("list", None, value, Method::GET, path);
         let body = self
             .act(server, call, |body| {
                 let page = page(body)?;
@@ -407,6 +387,12 @@ impl Client {
             .await?;
         page(&body).ok_or(Failed::Unknown)
     }
+}
+
+/// What is recorded of an answer that is an object.
+pub fn whole(body: &Value) -> Option<(Value, Option<i64>)> {
+    let seen = seen(body)?;
+    Some((json!(seen), Some(seen.rv)))
 }
 
 fn page(body: &Value) -> Option<Page> {

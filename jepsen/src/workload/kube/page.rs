@@ -5,7 +5,7 @@ use super::object::PatchForm;
 use super::setup::{self, Patience, access};
 use crate::client::Client as Member;
 use crate::history::Kind;
-use crate::workload::{Env, Worker, Workload};
+use crate::workload::{Env, Profile, Worker, Workload};
 use futures::future::BoxFuture;
 use http::StatusCode;
 use keelson_proto::etcdserverpb::CompactionRequest;
@@ -28,20 +28,13 @@ pub struct KubePage {
 }
 
 impl Workload for KubePage {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static str {
-        "lists in pages across both API servers, under writes and compaction"
-    }
-
-    fn clients(&self) -> usize {
-        6
-    }
-
-    fn rate(&self) -> f64 {
-        60.0
+    fn profile(&self) -> Profile {
+        Profile {
+            name: NAME,
+            about: "lists in pages across both API servers, under writes and compaction",
+            clients: 6,
+            rate: 60.0,
+        }
     }
 
     fn setup<'a>(&'a self, env: &'a Env) -> BoxFuture<'a, Result<(), String>> {

@@ -5,7 +5,7 @@ use super::client::{Call, Client, Failed, Values};
 use super::object::PatchForm;
 use super::setup::{self, Patience, access};
 use crate::history::Seen;
-use crate::workload::{Env, Worker, Workload};
+use crate::workload::{Env, Profile, Worker, Workload};
 use futures::future::BoxFuture;
 use http::Method;
 use rand::Rng;
@@ -28,20 +28,13 @@ pub struct KubeRv {
 }
 
 impl Workload for KubeRv {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static str {
-        "ConfigMaps read, changed and deleted by many, with resourceVersion preconditions and without"
-    }
-
-    fn clients(&self) -> usize {
-        6
-    }
-
-    fn rate(&self) -> f64 {
-        80.0
+    fn profile(&self) -> Profile {
+        Profile {
+            name: NAME,
+            about: "ConfigMaps read, changed and deleted by many, with resourceVersion preconditions and without",
+            clients: 6,
+            rate: 80.0,
+        }
     }
 
     fn setup<'a>(&'a self, env: &'a Env) -> BoxFuture<'a, Result<(), String>> {
@@ -128,29 +121,17 @@ async fn add(client: &mut Client, server: usize, elements: &AtomicU64) -> Result
     if element > ELEMENTS_MAX {
         return Ok(());
     }
-    let call = Call {
-        f: "add",
-        key: Some(SET),
-        value: element.into(),
-        method: Method::PATCH,
-        path: format!("{}/{SET}", client.config_maps()),
-        content_type: PatchForm::Merge.content_type(),
-        body: Some(json!({"data": {format!("e{element}"): ""}})),
-    };
+    let path = format!("{}/{SET}", client.config_maps());
+    let body = json!({"data": {format!("e{element}"): ""}});
+    let call = Call::new("add", Some(SET), element.into(), Method::PATCH, path);
+    let call = call.sending(PatchForm::Merge.content_type(), body);
     let revision = |body: &Value| Some((Value::Null, Some(super::object::revision(body)?)));
     client.act(server, call, revision).await.map(drop)
 }
 
 async fn read_set(client: &mut Client, server: usize, f: &str) -> Result<(), Failed> {
-    let call = Call {
-        f,
-        key: Some(SET),
-        value: Value::Null,
-        method: Method::GET,
-        path: format!("{}/{SET}", client.config_maps()),
-        content_type: "",
-        body: None,
-    };
+    let path = format!("{}/{SET}", client.config_maps());
+    let call = Call::new(f, Some(SET), Value::Null, Method::GET, path);
     client
         .act(server, call, |body| Some((elements_of(body)?, None)))
         .await

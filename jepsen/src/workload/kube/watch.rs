@@ -7,7 +7,7 @@ use super::informer::{End, Informer, RETRY};
 use super::object::PatchForm;
 use super::setup::{self, Patience, access};
 use crate::history::InformerStart;
-use crate::workload::{Env, Worker, Workload};
+use crate::workload::{Env, Profile, Worker, Workload};
 use futures::future::BoxFuture;
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -65,24 +65,17 @@ impl KubeWatch {
 }
 
 impl Workload for KubeWatch {
-    fn name(&self) -> &'static str {
-        self.name
-    }
-
-    fn about(&self) -> &'static str {
-        if self.initial {
-            "informers that take the content by sendInitialEvents, at both API servers, under writes"
-        } else {
-            "informers with and without selectors that list, watch, resume and go back, at both API servers"
+    fn profile(&self) -> Profile {
+        Profile {
+            name: self.name,
+            about: if self.initial {
+                "informers that take the content by sendInitialEvents, at both API servers, under writes"
+            } else {
+                "informers with and without selectors that list, watch, resume and go back, at both API servers"
+            },
+            clients: 6,
+            rate: 60.0,
         }
-    }
-
-    fn clients(&self) -> usize {
-        6
-    }
-
-    fn rate(&self) -> f64 {
-        60.0
     }
 
     fn setup<'a>(&'a self, env: &'a Env) -> BoxFuture<'a, Result<(), String>> {

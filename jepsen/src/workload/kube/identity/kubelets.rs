@@ -1,6 +1,6 @@
 //! Simulated kubelets. Each Pod runs as if on a node of its own: nothing here keeps two of one name apart.
 
-use super::{Client, PODS_PATH, bodiless, patch, send};
+use super::{Call, Client, PODS_PATH, patch, send};
 use crate::history::Kind;
 use http::Method;
 use rand::Rng;
@@ -32,7 +32,8 @@ impl Kubelets {
 
     /// Reads the Pods, starts and stops them, and reports that. The next call repeats what fails.
     pub(super) async fn sync(&mut self, client: &mut Client) {
-        let list = send(client, bodiless("pods", None, Method::GET, PODS_PATH.to_owned())).await;
+        let call = Call::new("pods", None, Value::Null, Method::GET, PODS_PATH.to_owned());
+        let list = send(client, call).await;
         let Some(pods) = list.as_ref().and_then(|list| list["items"].as_array()) else {
             return;
         };

@@ -13,7 +13,7 @@ mod kubelets;
 use super::client::{Call, Client, Values};
 use super::setup::{self, Patience, access};
 use crate::history::Kind;
-use crate::workload::{Env, Worker, Workload};
+use crate::workload::{Env, Profile, Worker, Workload};
 use futures::future::BoxFuture;
 use http::Method;
 use kubelets::Kubelets;
@@ -43,20 +43,13 @@ pub struct KubeIdentity {
 }
 
 impl Workload for KubeIdentity {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn about(&self) -> &'static str {
-        "StatefulSets that are scaled and rolled by two controller managers"
-    }
-
-    fn clients(&self) -> usize {
-        2
-    }
-
-    fn rate(&self) -> f64 {
-        4.0
+    fn profile(&self) -> Profile {
+        Profile {
+            name: NAME,
+            about: "StatefulSets that are scaled and rolled by two controller managers",
+            clients: 2,
+            rate: 4.0,
+        }
     }
 
     fn setup<'a>(&'a self, env: &'a Env) -> BoxFuture<'a, Result<(), String>> {
@@ -168,35 +161,18 @@ async fn work(mut client: Client) {
         let (set, _) = SETS[client.rng.random_range(0..SETS.len())];
         let ordinal = client.rng.random_range(0..REPLICAS_MAX);
         let pod = format!("{set}-{ordinal}");
-        let set_path = format!("{SETS_PATH}/{set}");
+        let (set_path, pod_path) = (format!("{SETS_PATH}/{set}"), format!("{PODS_PATH}/{pod}"));
         let call = match client.rng.random_range(0..3) {
             0 => patch("scale", set, set_path, json!({"spec": {"replicas": ordinal + 1}})),
             1 => patch("roll", set, set_path, roll(client.rng.random_range(0..VERSIONS))),
-            _ => bodiless("evict", Some(&pod), Method::DELETE, format!("{PODS_PATH}/{pod}")),
+            _ => Call::new("evict", Some(&pod), Value::Null, Method::DELETE, pod_path),
         };
         send(&mut client, call).await;
     }
 }
 
 fn patch<'a>(f: &'a str, key: &'a str, path: String, patch: Value) -> Call<'a> {
-    Call {
-        value: patch.clone(),
-        content_type: MERGE_PATCH,
-        body: Some(patch),
-        ..bodiless(f, Some(key), Method::PATCH, path)
-    }
-}
-
-fn bodiless<'a>(f: &'a str, key: Option<&'a str>, method: Method, path: String) -> Call<'a> {
-    Call {
-        f,
-        key,
-        value: Value::Null,
-        method,
-        path,
-        content_type: "",
-        body: None,
-    }
+    Call::new(f, Some(key), patch.clone(), Method::PATCH, path).sending(MERGE_PATCH, patch)
 }
 
 /// Asks any API server. A failure stands in the history.
