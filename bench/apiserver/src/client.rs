@@ -45,15 +45,27 @@ pub struct Request {
     pub body: Vec<u8>,
 }
 
-impl Default for Request {
-    fn default() -> Self {
+impl Request {
+    /// One in JSON, without a body so far.
+    pub fn new(method: Method, path: impl Into<String>) -> Request {
         Request {
-            method: Method::Get,
-            path: String::new(),
+            method,
+            path: path.into(),
             accept: JSON,
             content_type: JSON,
             body: Vec::new(),
         }
+    }
+
+    /// A read.
+    pub fn get(path: impl Into<String>) -> Request {
+        Request::new(Method::Get, path)
+    }
+
+    /// The same with an object as its body.
+    pub fn with(mut self, object: &serde_json::Value) -> Request {
+        self.body = object.to_string().into_bytes();
+        self
     }
 }
 

@@ -69,10 +69,7 @@ fn define(client: &mut Client, group: &str, kind: &str) -> io::Result<()> {
 }
 
 fn wait_served(client: &mut Client, group: &str, kind: &str) -> io::Result<()> {
-    let list = Request {
-        path: format!("/apis/{group}/v1/{}s?limit=1", kind.to_lowercase()),
-        ..Request::default()
-    };
+    let list = Request::get(format!("/apis/{group}/v1/{}s?limit=1", kind.to_lowercase()));
     let begin = Instant::now();
     // A path that is not served is answered in plain text.
     while !client.call(&list).is_ok_and(|answer| answer.starts_with(b"{")) {
@@ -110,11 +107,10 @@ pub fn cost_of_definitions(side: &mut Side) -> io::Result<Sample> {
     let mut client = Client::open(&side.target)?;
     kinds().try_for_each(|(group, kind)| wait_served(&mut client, &group, &kind))?;
     let grown = side.server_usage()?.anonymous_bytes.saturating_sub(memory);
-    let figure = |name, unit, value| Figure { name, unit, value };
     Ok(Sample {
         figures: vec![
-            figure("memory growth", "MB", grown as f64 / 1e6),
-            figure("longer start", "s", side.start.saturating_sub(start).as_secs_f64()),
+            Figure::new("memory growth", "MB", grown as f64 / 1e6),
+            Figure::new("longer start", "s", side.start.saturating_sub(start).as_secs_f64()),
         ],
         ..Sample::default()
     })

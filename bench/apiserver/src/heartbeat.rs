@@ -18,10 +18,7 @@ pub fn run(target: &Target, listers: usize, time: Duration) -> io::Result<Outcom
         token: KUBELET.to_owned(),
         ..target.clone()
     })?;
-    let mut renewal = Request {
-        path: format!("{}/{NODE}", objects::leases()),
-        ..Request::default()
-    };
+    let mut renewal = Request::get(format!("{}/{NODE}", objects::leases()));
     renewal.body = kubelet.call(&renewal)?;
     renewal.method = Method::Put;
     let plan = Plan {

@@ -1,7 +1,6 @@
 //! A closed loop: so many requests are kept outstanding over so many connections, each with a thread of its own.
 
 use crate::client::{Client, Request, Target, is_refusal};
-use keelson_bench_load::h2::Event;
 use keelson_bench_load::histogram::Histogram;
 use keelson_bench_load::process::own_cpu;
 use std::io;
@@ -103,7 +102,7 @@ pub fn run<W: Work>(target: &Target, plan: Plan, make: impl Fn(usize) -> W) -> i
 }
 
 fn connection<W: Work>(mut client: Client, slots: usize, mut work: W, more: &impl Fn() -> bool) -> io::Result<Outcome> {
-    let (mut outcome, mut request, cpu) = (Outcome::default(), Request::default(), own_cpu());
+    let (mut outcome, mut request, cpu) = (Outcome::default(), Request::get(""), own_cpu());
     let mut all: Vec<Slot> = Vec::with_capacity(slots);
     for slot in 0..slots {
         let is_open = more();
@@ -120,10 +119,7 @@ fn connection<W: Work>(mut client: Client, slots: usize, mut work: W, more: &imp
     let mut done = Vec::new();
     while all.iter().any(|s| s.is_open) {
         client.step(|event| {
-            let (stream, bytes, ended) = match event {
-                Event::Data { stream, bytes, end } => (stream, bytes, end),
-                Event::End { stream } | Event::Reset { stream } => (stream, &[][..], true),
-            };
+            let (stream, bytes, ended) = event.into_parts();
             let Some((at, slot)) = all
                 .iter_mut()
                 .enumerate()

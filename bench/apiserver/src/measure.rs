@@ -39,10 +39,7 @@ fn lease_path(n: usize) -> String {
 }
 
 fn read(client: &mut Client, path: &str) -> io::Result<Vec<u8>> {
-    client.call(&Request {
-        path: path.to_owned(),
-        ..Request::default()
-    })
+    client.call(&Request::get(path))
 }
 
 /// A server that holds what a workload needs: so many pods, and some to work on.
@@ -72,13 +69,7 @@ fn updates(client: &mut Client, paths: Vec<String>, mark: &'static [u8]) -> io::
 fn disown(client: &mut Client, path: &str) -> io::Result<()> {
     let mut object: Value = serde_json::from_slice(&read(client, path)?)?;
     object["metadata"]["managedFields"] = json!([{}]);
-    let request = Request {
-        method: Method::Put,
-        path: path.to_owned(),
-        body: object.to_string().into_bytes(),
-        ..Request::default()
-    };
-    client.call(&request).map(drop)
+    client.call(&Request::new(Method::Put, path).with(&object)).map(drop)
 }
 
 /// Which objects a connection's slots have.
@@ -162,11 +153,8 @@ fn under_policies(side: &mut Side, workload: &Workload, time: Duration) -> io::R
     let with = policies::install(&side.target).and_then(|()| timed(side, workload, time));
     policies::remove(&side.target)?;
     let mut with = with?;
-    with.figures.push(Figure {
-        name: "added by 100 policies",
-        unit: "µs",
-        value: with.server_cpu_us - without.server_cpu_us,
-    });
+    let added = with.server_cpu_us - without.server_cpu_us;
+    with.figures.push(Figure::new("added by 100 policies", "µs", added));
     Ok(with)
 }
 
@@ -179,18 +167,11 @@ fn timed(side: &mut Side, workload: &Workload, time: Duration) -> io::Result<Sam
     let mut sample = Sample::new(&outcome, used(side.usage()?, all), used(side.server_usage()?, server));
     if matches!(workload.load, Load::List(_)) {
         let grown = side.peak_bytes()?.saturating_sub(server.resident_bytes) as f64 / MB;
-        sample.figures.push(Figure {
-            name: "memory growth",
-            unit: "MB",
-            value: grown,
-        });
+        sample.figures.push(Figure::new("memory growth", "MB", grown));
     }
     if workload.load == Load::Heartbeat {
-        sample.figures.push(Figure {
-            name: heartbeat::P99,
-            unit: "ms",
-            value: sample.p99_us / 1e3,
-        });
+        let p99 = Figure::new(heartbeat::P99, "ms", sample.p99_us / 1e3);
+        sample.figures.push(p99);
     }
     Ok(sample)
 }
@@ -215,12 +196,11 @@ fn cache(side: &mut Side) -> io::Result<Sample> {
     }
     drop(client);
     let unowned = held(side)?;
-    let figure = |name, unit, value| Figure { name, unit, value };
     Ok(Sample {
         figures: vec![
-            figure("cache with managedFields", "MB", owned / MB),
-            figure("cache without", "MB", unowned / MB),
-            figure("with managedFields over without", "", owned / unowned),
+            Figure::new("cache with managedFields", "MB", owned / MB),
+            Figure::new("cache without", "MB", unowned / MB),
+            Figure::new("with managedFields over without", "", owned / unowned),
         ],
         ..Sample::default()
     })

@@ -84,12 +84,7 @@ pub fn advance(object: &mut [u8], mark: &[u8]) {
 }
 
 pub fn post(path: &str, object: &Value) -> Request {
-    Request {
-        method: Method::Post,
-        path: path.to_owned(),
-        body: object.to_string().into_bytes(),
-        ..Request::default()
-    }
+    Request::new(Method::Post, path).with(object)
 }
 
 pub fn pods(namespace: &str) -> String {

@@ -35,23 +35,15 @@ pub fn install(target: &Target) -> io::Result<()> {
 pub fn remove(target: &Target) -> io::Result<()> {
     let mut client = Client::open(target)?;
     for path in [BINDINGS, POLICIES] {
-        client.call(&Request {
-            method: Method::Delete,
-            path: path.to_owned(),
-            ..Request::default()
-        })?;
+        client.call(&Request::new(Method::Delete, path))?;
     }
     settle(&mut client, false)
 }
 
 /// Tries the pod that the last policy denies, until the outcome is the wanted one.
 fn settle(client: &mut Client, denied: bool) -> io::Result<()> {
-    let probe = Request {
-        method: Method::Post,
-        path: format!("{}?dryRun=All", objects::pods(WORK)),
-        body: objects::pod(WORK, &format!("denied-{COUNT}")).to_string().into_bytes(),
-        ..Request::default()
-    };
+    let pod = objects::pod(WORK, &format!("denied-{COUNT}"));
+    let probe = objects::post(&format!("{}?dryRun=All", objects::pods(WORK)), &pod);
     let deadline = Instant::now() + SETTLE_MAX;
     while client.call(&probe).is_err() != denied {
         if Instant::now() > deadline {

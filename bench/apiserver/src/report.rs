@@ -42,6 +42,12 @@ pub struct Figure {
     pub value: f64,
 }
 
+impl Figure {
+    pub fn new(name: &'static str, unit: &'static str, value: f64) -> Figure {
+        Figure { name, unit, value }
+    }
+}
+
 impl Sample {
     pub fn new(outcome: &Outcome, all: Usage, server: Usage) -> Sample {
         let each = |total: f64| total * 1e6 / outcome.calls.max(1) as f64;

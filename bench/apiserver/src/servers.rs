@@ -158,10 +158,7 @@ impl Side {
     }
 
     fn wait_ready(&mut self, begin: Instant) -> io::Result<()> {
-        let ready = Request {
-            path: "/readyz".to_owned(),
-            ..Request::default()
-        };
+        let ready = Request::get("/readyz");
         loop {
             for child in &mut self.children {
                 if let Some(status) = child.try_wait()? {

@@ -18,16 +18,10 @@ const HEARS_MAX: Duration = Duration::from_secs(30);
 pub fn run(target: &Target, watchers: usize, collection: &str, time: Duration) -> io::Result<Outcome> {
     let share = watchers / CONNECTIONS;
     let mut writer = Client::open(target)?;
-    let list = writer.call(&Request {
-        path: format!("{collection}?limit=1"),
-        ..Request::default()
-    })?;
+    let list = writer.call(&Request::get(format!("{collection}?limit=1")))?;
     let list: serde_json::Value = serde_json::from_slice(&list)?;
     let version = list["metadata"]["resourceVersion"].as_str().unwrap_or_default();
-    let watch = Request {
-        path: format!("{collection}?watch=1&resourceVersion={version}"),
-        ..Request::default()
-    };
+    let watch = Request::get(format!("{collection}?watch=1&resourceVersion={version}"));
     let is_last = AtomicBool::new(false);
     let (tell, heard) = mpsc::channel();
     let mut outcome = Outcome::default();
@@ -46,7 +40,7 @@ pub fn run(target: &Target, watchers: usize, collection: &str, time: Duration) -
             paths: vec![format!("{collection}/w000")],
             content_type: MERGE_PATCH,
         };
-        let (mut request, begin, cpu) = (Request::default(), Instant::now(), own_cpu());
+        let (mut request, begin, cpu) = (Request::get(""), Instant::now(), own_cpu());
         let mut ended = false;
         while !ended {
             ended = begin.elapsed() >= time;

@@ -15,9 +15,8 @@ const READY: &str = r#"{"status":{"phase":"Running","conditions":[{"type":"Ready
 pub fn run(server: &Target, pods: &str) -> io::Result<()> {
     let mut client = Client::open(server)?;
     let pending = Request {
-        path: format!("{pods}?watch=1&fieldSelector=status.phase%3DPending"),
         accept: METADATA,
-        ..Request::default()
+        ..Request::get(format!("{pods}?watch=1&fieldSelector=status.phase%3DPending"))
     };
     let mut watch = client.request(&pending);
     let (mut text, mut waiting, mut outstanding) = (Vec::new(), VecDeque::new(), 0_usize);

@@ -15,13 +15,7 @@ const POLL: Duration = Duration::from_millis(20);
 
 /// Reads `path` until `is_done` accepts the answer; what is not found is null.
 fn wait(client: &mut Client, path: String, is_done: impl Fn(&Value) -> bool) -> io::Result<()> {
-    let (request, begin) = (
-        Request {
-            path,
-            ..Request::default()
-        },
-        Instant::now(),
-    );
+    let (request, begin) = (Request::get(path), Instant::now());
     loop {
         let answer = match client.call(&request) {
             Err(e) if e.to_string().contains("NotFound") => Value::Null,
@@ -38,13 +32,7 @@ fn wait(client: &mut Client, path: String, is_done: impl Fn(&Value) -> bool) -> 
 }
 
 fn delete(client: &mut Client, path: String) -> io::Result<()> {
-    client
-        .call(&Request {
-            method: Method::Delete,
-            path,
-            ..Request::default()
-        })
-        .map(drop)
+    client.call(&Request::new(Method::Delete, path)).map(drop)
 }
 
 fn core(plural: &str) -> String {

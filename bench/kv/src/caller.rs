@@ -1,11 +1,9 @@
 //! One call after another on a connection of its own, whose answers are read whole.
 
-use crate::grpc::{Connection, Event};
+use crate::grpc::{self, Connection, Event};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::io;
 use std::time::{Duration, Instant};
-
-const MESSAGE_HEADER_BYTES: usize = 5;
 
 /// A client that waits for each answer.
 pub struct Caller {
@@ -41,15 +39,10 @@ impl Caller {
                 Event::End { stream } | Event::Reset { stream } if stream == asked => ended = true,
                 _ => {}
             })?;
-            let mut done = 0;
-            while let Some((header, rest)) = body.get(done..).and_then(|b| b.split_at_checked(MESSAGE_HEADER_BYTES)) {
-                let length = u32::from_be_bytes([header[1], header[2], header[3], header[4]]) as usize;
-                let Some(message) = rest.get(..length) else { break };
+            grpc::messages(body, &[], |message| {
                 on(message);
                 messages += 1;
-                done += MESSAGE_HEADER_BYTES + length;
-            }
-            body.drain(..done);
+            });
             if !ended && (!alive || heard.elapsed() > self.silence_max) {
                 return Err(io::Error::other("a call is not answered"));
             }

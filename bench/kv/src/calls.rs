@@ -1,9 +1,8 @@
 //! What a load asks and what it makes of answers, and the calls that a connection has outstanding.
 
+use crate::grpc::MESSAGE_HEADER_BYTES;
 use std::collections::VecDeque;
 use std::time::Instant;
-
-const MESSAGE_HEADER_BYTES: usize = 5;
 
 /// The next call.
 #[derive(Default)]

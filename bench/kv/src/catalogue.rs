@@ -10,34 +10,12 @@ pub fn all() -> impl Iterator<Item = &'static Workload> {
 }
 
 const fn row(name: &'static str, members: usize, outstanding: usize, work: Work) -> Workload {
-    Workload {
-        name,
-        data: Data {
-            members,
-            keys: 10_000,
-            value: 256,
-            scattered: false,
-        },
-        outstanding,
-        work,
-        quick: false,
-    }
+    Workload::new(name, Data::new(members, 10_000, 256), outstanding, work)
 }
 
 /// On one member, with values of 1 KiB.
 const fn large(name: &'static str, keys: u64, outstanding: usize, work: Work) -> Workload {
-    Workload {
-        name,
-        data: Data {
-            members: 1,
-            keys,
-            value: 1024,
-            scattered: false,
-        },
-        outstanding,
-        work,
-        quick: false,
-    }
+    Workload::new(name, Data::new(1, keys, 1024), outstanding, work)
 }
 
 const fn watch(name: &'static str, streams: usize, watchers_per_stream: usize, keys: u64, prev_kv: bool) -> Workload {

@@ -39,12 +39,9 @@ const CHECKS: &[Check] = &[
 const KEY: &str = "/registry/pods/default/pod-0000000000";
 
 fn once(tool: &Path, kind: &Kind, check: &Check, options: &Options) -> io::Result<f64> {
-    let dir = match &options.dir {
-        Some(dir) => tempfile::tempdir_in(dir)?,
-        None => tempfile::tempdir()?,
-    };
-    let mut cluster = Cluster::start(kind, 1, dir.path(), &[])?;
-    let address = cluster.addresses().into_iter().next().unwrap_or_default();
+    let dir = options.folder()?;
+    let mut cluster = Cluster::start(kind, 1, dir.path())?;
+    let address = cluster.address();
     let run = |clients: u32, connections: u32, calls: u32, rest: &[&str]| {
         let output = Command::new(tool)
             .args(["--endpoints", &address, "--precise"])
@@ -76,15 +73,7 @@ fn once(tool: &Path, kind: &Kind, check: &Check, options: &Options) -> io::Resul
     let rate = match check.reads {
         None => run(check.clients, check.connections, check.calls, &put),
         Some(consistency) => {
-            crate::fill::fill(
-                &cluster,
-                &crate::workload::Data {
-                    members: 1,
-                    keys: 10_000,
-                    value: 256,
-                    scattered: false,
-                },
-            )?;
+            crate::fill::fill(&cluster, &crate::workload::Data::new(1, 10_000, 256))?;
             let range = ["range", KEY, "--consistency", consistency];
             run(check.clients, check.connections, check.calls, &range)
         }

@@ -52,13 +52,7 @@ impl Calls for Filling<'_> {
 
 /// Makes so many puts as fast as may be; that all succeed is what makes it a filling.
 fn put_all<C: Calls>(cluster: &Cluster, puts: u64, calls: &mut C) -> io::Result<Outcome> {
-    let plan = Plan {
-        addresses: cluster.addresses(),
-        path: ask::PUT,
-        connections: CONNECTIONS,
-        outstanding: OUTSTANDING,
-        until: Until::Calls(puts),
-    };
+    let plan = Plan::on(cluster, ask::PUT, CONNECTIONS, OUTSTANDING, Until::Calls(puts));
     let outcome = run_calls(&plan, calls)?;
     if outcome.failures > 0 {
         let failures = outcome.failures;

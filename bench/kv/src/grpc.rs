@@ -6,7 +6,8 @@ pub use keelson_bench_load::h2::Event;
 use std::io;
 use std::net::TcpStream;
 
-const MESSAGE_HEADER_BYTES: usize = 5;
+/// A flag and a length stand before each message.
+pub const MESSAGE_HEADER_BYTES: usize = 5;
 
 pub struct Connection {
     frames: h2::Connection<TcpStream>,
@@ -39,6 +40,22 @@ fn block(address: &str, path: &str, kept: bool) -> Vec<u8> {
     literal(&mut out, kept, 31, b"", b"application/grpc");
     literal(&mut out, kept, 0, b"te", b"trailers");
     out
+}
+
+/// Splits what came of a stream into messages.
+pub fn messages(buffer: &mut Vec<u8>, bytes: &[u8], mut on: impl FnMut(&[u8])) {
+    buffer.extend_from_slice(bytes);
+    let mut at = 0;
+    while let Some((header, body)) = buffer.get(at..).and_then(|b| b.split_at_checked(MESSAGE_HEADER_BYTES)) {
+        let length = header
+            .get(1..)
+            .and_then(|l| l.try_into().ok())
+            .map_or(0, u32::from_be_bytes) as usize;
+        let Some(message) = body.get(..length) else { break };
+        on(message);
+        at += MESSAGE_HEADER_BYTES + length;
+    }
+    buffer.drain(..at);
 }
 
 impl Connection {

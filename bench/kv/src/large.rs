@@ -82,13 +82,7 @@ fn fill(cluster: &Cluster, dir: &Path, keys: u64) -> io::Result<()> {
 /// Puts and gets of keys that are there.
 fn phase(cluster: &Cluster, keys: u64, start: Duration, time: Duration) -> io::Result<Phase> {
     let started_bytes = cluster.usage()?.resident_bytes;
-    let plan = |path, time| Plan {
-        addresses: cluster.addresses(),
-        path,
-        connections: CONNECTIONS,
-        outstanding: OUTSTANDING,
-        until: Until::Elapsed(time),
-    };
+    let plan = |path, time| Plan::on(cluster, path, CONNECTIONS, OUTSTANDING, Until::Elapsed(time));
     let mut random = Random::new(29);
     let mut put = |n, out: &mut Vec<u8>| ask::put(random.below(keys), ask::value(n, VALUE_BYTES), out);
     run(&plan(ask::PUT, time / 5), &mut put)?;
@@ -99,15 +93,14 @@ fn phase(cluster: &Cluster, keys: u64, start: Duration, time: Duration) -> io::R
     let gets = run(&plan(ask::RANGE, time), |_, out| {
         ask::get(random.below(keys), false, out)
     })?;
-    let p99_us = |o: &crate::load::Outcome| o.latency.quantile(0.99).as_secs_f64() * 1e6;
     Ok(Phase {
         keys,
         start_ms: start.as_secs_f64() * 1e3,
         put_per_second: puts.per_second(),
-        put_p99_us: p99_us(&puts),
+        put_p99_us: puts.us(0.99),
         put_cpu_us: used.cpu_seconds * 1e6 / puts.calls.max(1) as f64,
         get_per_second: gets.per_second(),
-        get_p99_us: p99_us(&gets),
+        get_p99_us: gets.us(0.99),
         started_bytes,
         resident_bytes: cluster.usage()?.resident_bytes,
         disk_bytes: cluster.disk_bytes()?,
@@ -143,7 +136,7 @@ pub fn measure(kind: &Kind, dir: &Path, settings: &Settings) -> io::Result<Optio
         )));
     }
     if missing > 0 {
-        let mut cluster = Cluster::start(kind, 1, &place, &[])?;
+        let mut cluster = Cluster::start(kind, 1, &place)?;
         fill(&cluster, &place, keys)?;
         cluster.stop()?;
     }
@@ -151,7 +144,7 @@ pub fn measure(kind: &Kind, dir: &Path, settings: &Settings) -> io::Result<Optio
         return Ok(None);
     }
     let small_place = tempfile::tempdir_in(dir)?;
-    let mut small = Cluster::start(kind, 1, small_place.path(), &[])?;
+    let mut small = Cluster::start(kind, 1, small_place.path())?;
     fill(&small, small_place.path(), SMALL_KEYS)?;
     small.stop()?;
     let start = small.run()?;
@@ -159,7 +152,7 @@ pub fn measure(kind: &Kind, dir: &Path, settings: &Settings) -> io::Result<Optio
     small.stop()?;
     drop(small);
     let begin = Instant::now();
-    let mut large = Cluster::start(kind, 1, &place, &[])?;
+    let mut large = Cluster::start(kind, 1, &place)?;
     let large_phase = phase(&large, keys, begin.elapsed(), settings.time)?;
     large.stop()?;
     drop(large);

@@ -2,30 +2,16 @@
 
 use crate::answers;
 use crate::calls::{Call, Calls};
-use crate::load::{Outcome, Plan, Until, run, run_calls};
+use crate::load::{Outcome, Plan, run, run_calls};
 use crate::requests::{self as ask, Random};
-use crate::target::Cluster;
 use std::io;
 
 /// Longer than any round, so that none expires.
 const SECONDS: i64 = 3600;
 
 /// Grants with ids from `first` on; their number is the outcome's calls.
-pub fn grant(
-    cluster: &Cluster,
-    outstanding: usize,
-    connections: usize,
-    first: i64,
-    until: Until<'_>,
-) -> io::Result<Outcome> {
-    let plan = Plan {
-        addresses: cluster.addresses(),
-        path: ask::LEASE_GRANT,
-        connections,
-        outstanding,
-        until,
-    };
-    run(&plan, |n, out| ask::lease_grant(first + n as i64, SECONDS, out))
+pub fn grant(plan: &Plan<'_>, first: i64) -> io::Result<Outcome> {
+    run(plan, |n, out| ask::lease_grant(first + n as i64, SECONDS, out))
 }
 
 struct KeepAlives {
@@ -44,24 +30,8 @@ impl Calls for KeepAlives {
     }
 }
 
-/// So many streams, each with one lease asked for at a time, any of those with ids from 1 on.
-pub fn keep_alive(
-    cluster: &Cluster,
-    streams: usize,
-    connections: usize,
-    leases: u64,
-    until: Until<'_>,
-) -> io::Result<Outcome> {
-    let plan = Plan {
-        addresses: cluster.addresses(),
-        path: ask::LEASE_KEEP_ALIVE,
-        connections,
-        outstanding: streams,
-        until,
-    };
-    let mut calls = KeepAlives {
-        random: Random::new(11),
-        leases,
-    };
-    run_calls(&plan, &mut calls)
+/// A stream for each outstanding call, each with one lease asked for at a time, any of those with ids from 1 on.
+pub fn keep_alive(plan: &Plan<'_>, leases: u64) -> io::Result<Outcome> {
+    let random = Random::new(11);
+    run_calls(plan, &mut KeepAlives { random, leases })
 }

@@ -12,8 +12,7 @@ const PREFIX: &[u8] = b"/registry/pods/";
 
 /// One list after another, each by pages; a list is one operation.
 pub fn paged(cluster: &Cluster, keys: u64, limit: i64, until: Until<'_>) -> io::Result<Outcome> {
-    let address = cluster.addresses().into_iter().next().unwrap_or_default();
-    let mut caller = Caller::open(&address, ask::RANGE, SILENCE_MAX)?;
+    let mut caller = Caller::open(&cluster.address(), ask::RANGE, SILENCE_MAX)?;
     let mut outcome = Outcome::default();
     let begin = Instant::now();
     // At least one, however long it takes.
@@ -53,21 +52,20 @@ fn once(caller: &mut Caller, limit: i64) -> io::Result<u64> {
 
 /// The list's count, as the members tell it.
 pub fn count(cluster: &Cluster) -> io::Result<u64> {
-    let address = cluster.addresses().into_iter().next().unwrap_or_default();
     let mut message = Vec::new();
     ask::list(PREFIX, 0, true, &mut message);
     let mut told = 0;
-    Caller::open(&address, ask::RANGE, SILENCE_MAX)?.ask(&message, |answer| told = answers::count(answer))?;
+    Caller::open(&cluster.address(), ask::RANGE, SILENCE_MAX)?.ask(&message, |answer| told = answers::count(answer))?;
     Ok(told)
 }
 
 /// Waits until the first key is read: a member that says it is healthy may still be at its start.
 pub fn first_read(cluster: &Cluster) -> io::Result<Duration> {
     let since = Instant::now();
-    let address = cluster.addresses().into_iter().next().unwrap_or_default();
     let (mut message, mut found) = (Vec::new(), 0);
     ask::get(0, false, &mut message);
-    Caller::open(&address, ask::RANGE, SILENCE_MAX)?.ask(&message, |answer| found = answers::page(answer).0)?;
+    Caller::open(&cluster.address(), ask::RANGE, SILENCE_MAX)?
+        .ask(&message, |answer| found = answers::page(answer).0)?;
     if found == 0 {
         return Err(io::Error::other("a key is gone after a start"));
     }

@@ -4,6 +4,7 @@
 
 use crate::calls::{Calls, Simple, Window};
 use crate::grpc::{Connection, Event};
+use crate::target::Cluster;
 use keelson_bench_load::histogram::Histogram;
 use keelson_bench_load::process::own_cpu;
 use rustix::event::epoll;
@@ -26,6 +27,19 @@ pub struct Plan<'a> {
     pub connections: usize,
     pub outstanding: usize,
     pub until: Until<'a>,
+}
+
+impl<'a> Plan<'a> {
+    /// Over all members of a cluster.
+    pub fn on(cluster: &Cluster, path: &'static str, connections: usize, outstanding: usize, until: Until<'a>) -> Self {
+        Plan {
+            addresses: cluster.addresses(),
+            path,
+            connections,
+            outstanding,
+            until,
+        }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -61,6 +75,11 @@ pub struct Outcome {
 impl Outcome {
     pub fn per_second(&self) -> f64 {
         self.calls as f64 / self.elapsed.as_secs_f64().max(1e-9)
+    }
+
+    /// A quantile of the latency, in microseconds.
+    pub fn us(&self, quantile: f64) -> f64 {
+        self.latency.quantile(quantile).as_secs_f64() * 1e6
     }
 }
 
@@ -108,12 +127,8 @@ impl<'a, C: Calls> Engine<'a, C> {
         for n in 0..plan.connections {
             let address = plan.addresses.get(n % plan.addresses.len().max(1));
             let connection = Connection::open(address.map_or("", String::as_str), plan.path)?;
-            epoll::add(
-                &epoll,
-                connection.socket(),
-                epoll::EventData::new_u64(n as u64),
-                epoll::EventFlags::IN,
-            )?;
+            let lane = epoll::EventData::new_u64(n as u64);
+            epoll::add(&epoll, connection.socket(), lane, epoll::EventFlags::IN)?;
             lanes.push(Lane {
                 connection,
                 window: Window::default(),
@@ -217,12 +232,8 @@ impl<'a, C: Calls> Engine<'a, C> {
             } else {
                 epoll::EventFlags::IN
             };
-            epoll::modify(
-                &self.epoll,
-                lane.connection.socket(),
-                epoll::EventData::new_u64(at as u64),
-                flags,
-            )?;
+            let number = epoll::EventData::new_u64(at as u64);
+            epoll::modify(&self.epoll, lane.connection.socket(), number, flags)?;
         }
         Ok(())
     }
@@ -237,12 +248,7 @@ fn settle<C: Calls>(
     again: &mut Vec<u32>,
     now: Instant,
 ) {
-    let (stream, ended, bytes) = match event {
-        Event::Data { stream, bytes, end } => (stream, end, bytes),
-        Event::End { stream } => (stream, true, &[][..]),
-        // After a whole answer a server may reset what it no longer reads.
-        Event::Reset { stream } => (stream, true, &[][..]),
-    };
+    let (stream, bytes, ended) = event.into_parts();
     outcome.body_bytes += bytes.len() as u64;
     let Some(call) = window.get_mut(stream) else { return };
     if C::STREAMS {

@@ -53,13 +53,8 @@ pub fn drive(
     until: Until<'_>,
 ) -> io::Result<(Outcome, Vec<Figure>)> {
     let mut random = Random::new(11);
-    let plan = |path| Plan {
-        addresses: cluster.addresses(),
-        path,
-        connections: connections(workload.outstanding),
-        outstanding: workload.outstanding,
-        until,
-    };
+    let outstanding = workload.outstanding;
+    let plan = |path| Plan::on(cluster, path, connections(outstanding), outstanding, until);
     let (keys, prefix) = (workload.data.keys, b"/registry/pods/");
     let mut figures = Vec::new();
     let outcome = match workload.work {
@@ -98,15 +93,11 @@ pub fn drive(
         Work::Page { limit } => run(&plan(ask::RANGE), move |_, out| {
             ask::list(&ask::key(random.below(keys)), limit, false, out);
         }),
-        Work::LeaseKeepAlive { leases } => {
-            let outstanding = workload.outstanding;
-            leases::keep_alive(cluster, outstanding, connections(outstanding), leases, until)
-        }
+        Work::LeaseKeepAlive { leases } => leases::keep_alive(&plan(ask::LEASE_KEEP_ALIVE), leases),
         Work::LeaseGrant => {
-            let outstanding = workload.outstanding;
             // Above the ids of those that a warm-up granted.
             let first = 1 + filled.created as i64;
-            let outcome = leases::grant(cluster, outstanding, connections(outstanding), first, until);
+            let outcome = leases::grant(&plan(ask::LEASE_GRANT), first);
             filled.created += outcome.as_ref().map_or(0, |o| o.calls + o.failures);
             outcome
         }
@@ -118,14 +109,13 @@ pub fn drive(
 
 /// What a round's outcome and the members' use of the machine tell.
 pub fn sample(outcome: &Outcome, used: Usage) -> Sample {
-    let us = |d: Duration| d.as_secs_f64() * 1e6;
     let each = |total: f64| total / (outcome.calls.max(1) as f64);
     Sample {
         per_second: outcome.per_second(),
-        p50_us: us(outcome.latency.quantile(0.5)),
-        p99_us: us(outcome.latency.quantile(0.99)),
+        p50_us: outcome.us(0.5),
+        p99_us: outcome.us(0.99),
         cpu_us: each(used.cpu_seconds * 1e6),
-        generator_us: each(us(outcome.generator)),
+        generator_us: each(outcome.generator.as_secs_f64() * 1e6),
         operations: outcome.calls,
         resident_bytes: used.resident_bytes,
         written_bytes: used.written_bytes,
@@ -142,14 +132,7 @@ fn watched(cluster: &mut Cluster, plan: FanOut, time: Duration) -> io::Result<Sa
     let alone = cluster.usage()?.resident_bytes;
     let mut watchers = Watchers::open(cluster, plan)?;
     let before = cluster.usage()?;
-    let seen = watchers.drive(cluster, time)?;
-    let outcome = Outcome {
-        calls: seen.events,
-        elapsed: seen.elapsed,
-        latency: seen.latency,
-        generator: seen.generator,
-        ..Outcome::default()
-    };
+    let outcome = watchers.drive(cluster, time)?;
     let grown = before.resident_bytes.saturating_sub(alone);
     let a_watch = grown as f64 / (plan.streams * plan.watchers_per_stream).max(1) as f64;
     Ok(Sample {
@@ -185,7 +168,7 @@ pub fn on(cluster: &mut Cluster, workload: &Workload, filled: &mut Filled, time:
         Work::Watch(plan) => return watched(cluster, plan, time),
         Work::Size => return size(cluster, workload, filled),
         Work::LeaseKeepAlive { leases } => {
-            let granted = leases::grant(cluster, 512, 16, 1, Until::Calls(leases))?;
+            let granted = leases::grant(&Plan::on(cluster, ask::LEASE_GRANT, 16, 512, Until::Calls(leases)), 1)?;
             if granted.failures > 0 {
                 return Err(io::Error::other(format!(
                     "{} leases were not granted",
@@ -227,7 +210,7 @@ pub fn fresh(kind: &Kind, workload: &Workload, dir: &Path, time: Duration) -> io
             time,
         });
     }
-    let mut cluster = Cluster::start(kind, workload.data.members, dir, &[])?;
+    let mut cluster = Cluster::start(kind, workload.data.members, dir)?;
     let mut filled = fill(&cluster, &workload.data)?;
     let sample = on(&mut cluster, workload, &mut filled, time)?;
     cluster.stop()?;

@@ -88,6 +88,12 @@ pub fn list(from: &[u8], limit: i64, count_only: bool, out: &mut Vec<u8>) {
     write(&request, out);
 }
 
+/// The message that creates a watcher.
+pub fn watch(create: pb::WatchCreateRequest) -> Vec<u8> {
+    let request_union = Some(pb::watch_request::RequestUnion::CreateRequest(create));
+    pb::WatchRequest { request_union }.encode_to_vec()
+}
+
 /// A lease under an id that the client chooses.
 pub fn lease_grant(id: i64, seconds: i64, out: &mut Vec<u8>) {
     write(&pb::LeaseGrantRequest { ttl: seconds, id }, out);

@@ -23,7 +23,8 @@ pub struct Options {
 }
 
 impl Options {
-    fn folder(&self) -> io::Result<TempDir> {
+    /// An empty one, where data is to go.
+    pub fn folder(&self) -> io::Result<TempDir> {
         match &self.dir {
             Some(dir) => tempfile::tempdir_in(dir),
             None => tempfile::tempdir(),
@@ -141,7 +142,7 @@ impl Side {
 }
 
 fn filled(kind: &Kind, data: &Data, dir: &Path) -> io::Result<(Cluster, Filled)> {
-    let mut cluster = Cluster::start(kind, data.members, dir, &[])?;
+    let mut cluster = Cluster::start(kind, data.members, dir)?;
     let before = cluster.usage()?;
     let mut filled = fill(&cluster, data)?;
     std::thread::sleep(SETTLE);

@@ -31,12 +31,11 @@ pub struct Cluster {
     members: Vec<Process>,
     dir: PathBuf,
     ports: Vec<(u16, u16)>,
-    extra: Vec<String>,
 }
 
 impl Cluster {
     /// Starts so many members on an empty folder and waits until each is healthy.
-    pub fn start(kind: &Kind, members: usize, dir: &Path, extra: &[&str]) -> io::Result<Cluster> {
+    pub fn start(kind: &Kind, members: usize, dir: &Path) -> io::Result<Cluster> {
         let ports = free_ports(members * 2)?;
         let ports = ports
             .chunks(2)
@@ -47,7 +46,6 @@ impl Cluster {
             members: Vec::new(),
             dir: dir.to_owned(),
             ports,
-            extra: extra.iter().map(|s| (*s).to_owned()).collect(),
         };
         cluster.run()?;
         Ok(cluster)
@@ -74,27 +72,18 @@ impl Cluster {
             .enumerate()
             .map(|(n, (_, peer))| format!("m{n}=http://127.0.0.1:{peer}"))
             .collect();
-        let url = |port: u16| format!("http://127.0.0.1:{port}");
+        let [clients_at, peers_at] = [client, peer].map(|port| format!("http://127.0.0.1:{port}"));
         let log = File::create(self.dir.join(format!("m{n}.log")))?;
         let child = Command::new(&self.kind.program)
             .args(["--name", &format!("m{n}")])
             .arg("--data-dir")
             .arg(self.dir.join(format!("m{n}")))
-            .args([
-                "--listen-client-urls",
-                &url(client),
-                "--advertise-client-urls",
-                &url(client),
-            ])
-            .args([
-                "--listen-peer-urls",
-                &url(peer),
-                "--initial-advertise-peer-urls",
-                &url(peer),
-            ])
+            .args(["--listen-client-urls", &clients_at])
+            .args(["--advertise-client-urls", &clients_at])
+            .args(["--listen-peer-urls", &peers_at])
+            .args(["--initial-advertise-peer-urls", &peers_at])
             .args(["--initial-cluster", &peers.join(",")])
             .args(["--initial-cluster-state", state, "--quota-backend-bytes", "68719476736"])
-            .args(&self.extra)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)
@@ -105,18 +94,15 @@ impl Cluster {
 
     /// Adds a learner on an empty folder and starts it; its client address. It has nothing yet.
     pub fn add_learner(&mut self) -> io::Result<String> {
-        let address = self.addresses().into_iter().next().unwrap_or_default();
-        let ports = free_ports(2)?;
-        let (client, peer) = match ports.as_slice() {
-            [client, peer] => (*client, *peer),
-            _ => return Err(io::Error::other("no free ports")),
+        let [client, peer] = free_ports(2)?[..] else {
+            return Err(io::Error::other("no free ports"));
         };
         let request = pb::MemberAddRequest {
             peer_ur_ls: vec![format!("http://127.0.0.1:{peer}")],
             is_learner: true,
         };
         let path = "/etcdserverpb.Cluster/MemberAdd";
-        unary::ask::<pb::MemberAddResponse>(&address, path, &request, START_MAX)?;
+        unary::ask::<pb::MemberAddResponse>(&self.address(), path, &request, START_MAX)?;
         self.ports.push((client, peer));
         let process = self.spawn(self.members.len(), "existing")?;
         self.members.push(process);
@@ -125,6 +111,11 @@ impl Cluster {
 
     pub fn is_running(&self) -> bool {
         !self.members.is_empty()
+    }
+
+    /// The client address of the first member.
+    pub fn address(&self) -> String {
+        self.addresses().into_iter().next().unwrap_or_default()
     }
 
     /// Client addresses of all members.

@@ -1,7 +1,7 @@
 //! Single calls, beside the load: what an operator would ask.
 
 use crate::caller;
-use crate::grpc::{Connection, Event};
+use crate::grpc::Connection;
 use prost::Message;
 use std::io;
 use std::time::{Duration, Instant};
@@ -27,12 +27,10 @@ pub fn drain(address: &str, path: &str, request: &impl Message, patience: Durati
     while !ended {
         connection.flush()?;
         caller::wait(std::iter::once(&connection))?;
-        let alive = connection.receive(|event| match event {
-            Event::Data { bytes, end, .. } => {
-                received += bytes.len() as u64;
-                ended |= end;
-            }
-            Event::End { .. } | Event::Reset { .. } => ended = true,
+        let alive = connection.receive(|event| {
+            let (_, bytes, end) = event.into_parts();
+            received += bytes.len() as u64;
+            ended |= end;
         })?;
         if !(alive || ended) || begin.elapsed() > patience {
             return Err(io::Error::other(format!("{path} is not answered")));

@@ -41,18 +41,7 @@ enum Upkeep {
 const REVISIONS: u64 = 1_000_000;
 
 const fn row(name: &'static str, own: fn(&Site<'_>) -> io::Result<Sample>, keys: u64, value: usize) -> Workload {
-    Workload {
-        name,
-        data: Data {
-            members: 1,
-            keys,
-            value,
-            scattered: false,
-        },
-        outstanding: OUTSTANDING,
-        work: Work::Own(own),
-        quick: false,
-    }
+    Workload::new(name, Data::new(1, keys, value), OUTSTANDING, Work::Own(own))
 }
 
 /// Rows of the table, after the others.
@@ -113,12 +102,8 @@ fn load(cluster: &Cluster, until: Until<'_>) -> io::Result<Outcome> {
 }
 
 fn revision(address: &str) -> io::Result<i64> {
-    let status: pb::StatusResponse = unary::ask(
-        address,
-        "/etcdserverpb.Maintenance/Status",
-        &pb::StatusRequest::default(),
-        UPKEEP_MAX,
-    )?;
+    let path = "/etcdserverpb.Maintenance/Status";
+    let status: pb::StatusResponse = unary::ask(address, path, &pb::StatusRequest::default(), UPKEEP_MAX)?;
     Ok(status.header.map_or(0, |h| h.revision))
 }
 
@@ -171,9 +156,9 @@ fn carry_out(upkeep: Upkeep, address: &str, joining: Option<&str>) -> io::Result
 
 /// One round: a fresh member, filled, undisturbed, disturbed, and then a moment more.
 fn under_load(site: &Site<'_>, upkeep: Upkeep) -> io::Result<Sample> {
-    let mut cluster = Cluster::start(site.kind, site.workload.data.members, site.dir, &[])?;
+    let mut cluster = Cluster::start(site.kind, site.workload.data.members, site.dir)?;
     fill(&cluster, site.workload)?;
-    let address = cluster.addresses().into_iter().next().unwrap_or_default();
+    let address = cluster.address();
     if matches!(upkeep, Upkeep::Defragment) {
         compact(&address)?;
     }
@@ -200,12 +185,12 @@ fn under_load(site: &Site<'_>, upkeep: Upkeep) -> io::Result<Sample> {
     let used = cluster.usage()?.since(before);
     let after = load(&cluster, Until::Elapsed(site.time))?;
     cluster.stop()?;
-    let (undisturbed, disturbed) = (p99_us(&idle), p99_us(&meanwhile));
+    let (undisturbed, disturbed) = (idle.us(0.99), meanwhile.us(0.99));
     let mut figures = vec![
         Figure::cost("p99 undisturbed", "us", undisturbed),
         Figure::cost("p99 meanwhile over undisturbed", "x", disturbed / undisturbed.max(1.0)),
-        Figure::cost("longest meanwhile", "us", us(&meanwhile, 1.0)),
-        Figure::cost("p99 afterwards", "us", p99_us(&after)),
+        Figure::cost("longest meanwhile", "us", meanwhile.us(1.0)),
+        Figure::cost("p99 afterwards", "us", after.us(0.99)),
         Figure::gain(
             "puts meanwhile over undisturbed",
             "x",
@@ -227,7 +212,7 @@ fn under_load(site: &Site<'_>, upkeep: Upkeep) -> io::Result<Sample> {
 
 /// A watch that begins a million revisions back, alone; its operations are events.
 fn resumed(site: &Site<'_>) -> io::Result<Sample> {
-    let mut cluster = Cluster::start(site.kind, site.workload.data.members, site.dir, &[])?;
+    let mut cluster = Cluster::start(site.kind, site.workload.data.members, site.dir)?;
     fill(&cluster, site.workload)?;
     let before = cluster.usage()?;
     let begin = Instant::now();
@@ -239,21 +224,10 @@ fn resumed(site: &Site<'_>) -> io::Result<Sample> {
     };
     let used = cluster.usage()?.since(before);
     cluster.stop()?;
+    let took = Figure::cost("until it has all", "ms", outcome.elapsed.as_secs_f64() * 1e3);
     Ok(Sample {
-        figures: vec![Figure::cost(
-            "until it has all",
-            "ms",
-            outcome.elapsed.as_secs_f64() * 1e3,
-        )],
+        figures: vec![took],
         disk_bytes: cluster.disk_bytes()?,
         ..measure::sample(&outcome, used)
     })
-}
-
-fn us(outcome: &Outcome, quantile: f64) -> f64 {
-    outcome.latency.quantile(quantile).as_secs_f64() * 1e6
-}
-
-fn p99_us(outcome: &Outcome) -> f64 {
-    us(outcome, 0.99)
 }

@@ -2,20 +2,17 @@
 
 use crate::answers;
 use crate::caller::wait;
-use crate::grpc::{Connection, Event};
-use crate::load::SILENCE_MAX;
+use crate::grpc::{Connection, Event, messages};
+use crate::load::{Outcome, SILENCE_MAX};
 use crate::requests as ask;
 use crate::target::Cluster;
 use keelson_bench_load::histogram::Histogram;
 use keelson_bench_load::process::own_cpu;
 use keelson_proto::etcdserverpb as pb;
-use pb::watch_request::RequestUnion;
-use prost::Message;
 use std::collections::HashMap;
 use std::io;
 use std::time::{Duration, Instant};
 
-const MESSAGE_HEADER_BYTES: usize = 5;
 /// Puts that are under way at a time.
 const BURST_MAX: u64 = 1000;
 
@@ -26,16 +23,6 @@ pub struct FanOut {
     pub watchers_per_stream: usize,
     pub keys: u64,
     pub prev_kv: bool,
-}
-
-/// What a run of writes under watchers showed.
-pub struct Watched {
-    pub events: u64,
-    pub elapsed: Duration,
-    /// From the request that writes to the event at each watcher.
-    pub latency: Histogram,
-    /// Processor time of this side.
-    pub generator: Duration,
 }
 
 /// Puts that wait for room in the server's window.
@@ -68,28 +55,11 @@ pub struct Watchers {
     plan: FanOut,
 }
 
-/// Splits what came of a stream into messages.
-fn messages(buffer: &mut Vec<u8>, bytes: &[u8], mut on: impl FnMut(&[u8])) {
-    buffer.extend_from_slice(bytes);
-    let mut at = 0;
-    while let Some((header, body)) = buffer.get(at..).and_then(|b| b.split_at_checked(MESSAGE_HEADER_BYTES)) {
-        let length = header
-            .get(1..)
-            .and_then(|l| l.try_into().ok())
-            .map_or(0, u32::from_be_bytes) as usize;
-        let Some(message) = body.get(..length) else { break };
-        on(message);
-        at += MESSAGE_HEADER_BYTES + length;
-    }
-    buffer.drain(..at);
-}
-
 impl Watchers {
     /// Opens all watchers and waits until each is confirmed.
     pub fn open(cluster: &Cluster, plan: FanOut) -> io::Result<Watchers> {
-        let address = cluster.addresses().into_iter().next().unwrap_or_default();
         let mut watchers = Watchers {
-            connection: Connection::open(&address, ask::WATCH)?,
+            connection: Connection::open(&cluster.address(), ask::WATCH)?,
             buffers: HashMap::new(),
             plan,
         };
@@ -102,10 +72,7 @@ impl Watchers {
                     prev_kv: plan.prev_kv,
                     ..Default::default()
                 };
-                let request = pb::WatchRequest {
-                    request_union: Some(RequestUnion::CreateRequest(create)),
-                }
-                .encode_to_vec();
+                let request = ask::watch(create);
                 while !watchers.connection.has_room(request.len()) {
                     watchers.step(None, &mut |created, _| confirmed += u64::from(created))?;
                 }
@@ -154,11 +121,11 @@ impl Watchers {
         problem.map_or(Ok(()), Err)
     }
 
-    /// Writes one key after another, each when all watchers have heard of the one before.
-    pub fn drive(&mut self, cluster: &Cluster, time: Duration) -> io::Result<Watched> {
-        let address = cluster.addresses().into_iter().next().unwrap_or_default();
+    /// Writes one key after another, each when all watchers have heard of the one before. An event is a call, whose
+    /// latency is from the request that writes to the event at each watcher.
+    pub fn drive(&mut self, cluster: &Cluster, time: Duration) -> io::Result<Outcome> {
         let mut writer = Writer {
-            connection: Connection::open(&address, ask::PUT)?,
+            connection: Connection::open(&cluster.address(), ask::PUT)?,
             keys: self.plan.keys,
             next: 0,
             left: 0,
@@ -185,29 +152,26 @@ impl Watchers {
             }
             events += heard;
         }
-        Ok(Watched {
-            events,
+        Ok(Outcome {
+            calls: events,
             elapsed: begin.elapsed(),
             latency,
             generator: own_cpu().saturating_sub(cpu),
+            ..Outcome::default()
         })
     }
 }
 
 /// Watches everything from the first revision on, until so many events have come; their number.
 pub fn resume(cluster: &Cluster, wanted: u64) -> io::Result<u64> {
-    let address = cluster.addresses().into_iter().next().unwrap_or_default();
-    let mut connection = Connection::open(&address, ask::WATCH)?;
+    let mut connection = Connection::open(&cluster.address(), ask::WATCH)?;
     let create = pb::WatchCreateRequest {
         key: vec![0].into(),
         range_end: vec![0].into(),
         start_revision: 1,
         ..Default::default()
     };
-    let request = pb::WatchRequest {
-        request_union: Some(RequestUnion::CreateRequest(create)),
-    };
-    connection.request(&request.encode_to_vec(), true);
+    connection.request(&ask::watch(create), true);
     let (mut buffer, mut events, mut heard) = (Vec::new(), 0, Instant::now());
     while events < wanted {
         connection.flush()?;

@@ -126,6 +126,18 @@ pub struct Data {
     pub scattered: bool,
 }
 
+impl Data {
+    /// Written in the order of the keys.
+    pub const fn new(members: usize, keys: u64, value: usize) -> Data {
+        Data {
+            members,
+            keys,
+            value,
+            scattered: false,
+        }
+    }
+}
+
 /// On what a workload runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ground {
@@ -148,6 +160,17 @@ pub struct Workload {
 }
 
 impl Workload {
+    /// One that is no part of `--quick`.
+    pub const fn new(name: &'static str, data: Data, outstanding: usize, work: Work) -> Workload {
+        Workload {
+            name,
+            data,
+            outstanding,
+            work,
+            quick: false,
+        }
+    }
+
     pub fn ground(&self) -> Ground {
         match self.work {
             Work::Get { .. } | Work::List | Work::ListStream | Work::ListPaged { .. } => Ground::Shared,

@@ -49,6 +49,17 @@ pub enum Event<'a> {
     },
 }
 
+impl<'a> Event<'a> {
+    /// The stream, what came of its body, and whether it has ended. After a whole answer a server may reset what it no
+    /// longer reads.
+    pub fn into_parts(self) -> (u32, &'a [u8], bool) {
+        match self {
+            Event::Data { stream, bytes, end } => (stream, bytes, end),
+            Event::End { stream } | Event::Reset { stream } => (stream, &[], true),
+        }
+    }
+}
+
 /// A connection over a socket of any kind, which may block or not.
 pub struct Connection<S> {
     socket: S,
@@ -84,13 +95,8 @@ impl<S: Read + Write> Connection<S> {
             settings.extend_from_slice(&value.to_be_bytes());
         }
         frame(&mut out, kind::SETTINGS, 0, 0, &settings);
-        frame(
-            &mut out,
-            kind::WINDOW_UPDATE,
-            0,
-            0,
-            &(WINDOW_BYTES - 65_535).to_be_bytes(),
-        );
+        let increment = (WINDOW_BYTES - 65_535).to_be_bytes();
+        frame(&mut out, kind::WINDOW_UPDATE, 0, 0, &increment);
         Connection {
             socket,
             next_stream: 1,

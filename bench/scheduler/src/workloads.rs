@@ -153,10 +153,7 @@ struct Bindings {
 impl Bindings {
     fn watch(server: &Target) -> io::Result<Bindings> {
         let (mut client, pods) = (Client::open(server)?, pods(WORK));
-        let list = client.call(&Request {
-            path: format!("{pods}?limit=1"),
-            ..Request::default()
-        })?;
+        let list = client.call(&Request::get(format!("{pods}?limit=1")))?;
         let list: Value = serde_json::from_slice(&list)?;
         let version = list["metadata"]["resourceVersion"]
             .as_str()
@@ -171,13 +168,10 @@ impl Bindings {
     }
 
     fn open(client: &mut Client, version: &str) -> u32 {
+        let query = format!("watch=1&resourceVersion={version}&fieldSelector=spec.nodeName!%3D");
         client.request(&Request {
-            path: format!(
-                "{}?watch=1&resourceVersion={version}&fieldSelector=spec.nodeName!%3D",
-                pods(WORK)
-            ),
             accept: "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1",
-            ..Request::default()
+            ..Request::get(format!("{}?{query}", pods(WORK)))
         })
     }
 
