@@ -44,7 +44,7 @@ pub fn remembered(c: &Cluster) {
     let flags = format!("flags of the API server: {encryption} request-timeout=2m\n");
     assert!(printed.ok && printed.out.contains(&flags), "{printed:?}");
     assert!(up(&[&encryption]).ok);
-    c.kubectl(&["create", "secret", "generic", "sealed", "--from-literal=a=b"]);
+    c.kubectl("create secret generic sealed --from-literal=a=b");
     let stored = store::ok(c, &["get", "/registry/secrets/default/sealed", "--print-value-only"]);
     assert!(stored.starts_with("k8s:enc:aesgcm:v1:one:"), "{stored:?}");
 }

@@ -35,16 +35,16 @@ pub fn flows() -> Vec<Flow> {
 /// The versions of all objects of the manifests, which a write changes.
 fn versions(c: &Cluster) -> BTreeMap<String, String> {
     let line = "{range .items[*]}{.kind}/{.metadata.name} {.metadata.resourceVersion}{\"\\n\"}{end}";
-    let out = c.kubectl_with(&["get", "-f", "-", "-o", &format!("jsonpath={line}")], SHAPES);
+    let out = c.kubectl_with(&format!("get -f - -o 'jsonpath={line}'"), SHAPES);
     let pair = |l: &str| l.split_once(' ').map(|(name, v)| (name.to_owned(), v.to_owned()));
     out.lines().filter_map(pair).collect()
 }
 
 /// Applies everything, the custom object as soon as its kind is served; returns a line an object.
 fn apply(c: &Cluster, server: &str) -> Vec<String> {
-    let mut out = c.kubectl_with(&["apply", server, "-f", "-"], SHAPES);
+    let mut out = c.kubectl_with(&format!("apply {server} -f -"), SHAPES);
     let definition = "customresourcedefinition/boats.shapes.keelson.dev";
-    c.kubectl(&["wait", "--for=condition=Established", definition, "--timeout=30s"]);
+    c.kubectl(&format!("wait --for=condition=Established {definition} --timeout=30s"));
     // Their controllers write a status once.
     for (kind, field) in [
         ("resourcequota", "used.pods"),
@@ -52,22 +52,15 @@ fn apply(c: &Cluster, server: &str) -> Vec<String> {
         ("hpa", r#"conditions[?(@.type=="ScalingActive")].reason"#),
     ] {
         let written = format!("--for=jsonpath={{.status.{field}}}");
-        c.kubectl(&["wait", "-n", "shapes", kind, "--all", &written, "--timeout=60s"]);
+        c.kubectl(&format!("wait -n shapes {kind} --all {written} --timeout=60s"));
     }
-    out += &c.kubectl_with(&["apply", server, "-f", "-"], BOAT);
+    out += &c.kubectl_with(&format!("apply {server} -f -"), BOAT);
     // Controllers complete these two.
     for (object, field) in [
         ("pv/shapes-disk", "{.status.phase}=Available"),
         ("clusterrole/shapes-sum", "{.rules[0]}"),
     ] {
-        c.kubectl(&[
-            "wait",
-            "-n",
-            "shapes",
-            object,
-            &format!("--for=jsonpath={field}"),
-            "--timeout=60s",
-        ]);
+        c.kubectl(&format!("wait -n shapes {object} --for=jsonpath={field} --timeout=60s"));
     }
     out.lines().map(str::to_owned).collect()
 }
@@ -88,16 +81,16 @@ fn both_ways(c: &Cluster) {
             .collect();
         assert!(other.is_empty(), "{server}, again: {other:?}");
         for manifest in [SHAPES, BOAT] {
-            let diff = c.try_kubectl_with(&["diff", server, "-f", "-"], manifest);
+            let diff = c.try_kubectl_with(&format!("diff {server} -f -"), manifest);
             assert!(diff.ok && diff.out.is_empty(), "{server}: {}{}", diff.out, diff.err);
         }
         // Controllers write as well, but not to these.
         let mut after = versions(c);
         after.retain(|name, version| before.get(name) != Some(version) && !name.contains("Deployment"));
         assert!(after.is_empty(), "{server} wrote: {after:?}");
-        c.kubectl_with(&["delete", "--timeout=60s", "-f", "-"], BOAT);
+        c.kubectl_with("delete --timeout=60s -f -", BOAT);
         // The namespace may take its objects away first.
-        c.kubectl_with(&["delete", "--ignore-not-found", "--timeout=60s", "-f", "-"], SHAPES);
+        c.kubectl_with("delete --ignore-not-found --timeout=60s -f -", SHAPES);
     }
 }
 
@@ -109,7 +102,7 @@ data: {stays: "1", goes: "1"}
 "#;
 
 fn managers(c: &Cluster) -> Vec<(String, String)> {
-    let map = c.get(&["configmap", "mine", "--show-managed-fields"]);
+    let map = c.get("configmap mine --show-managed-fields");
     let entries = map["metadata"]["managedFields"].as_array().unwrap();
     let text = |v: &Value| v.as_str().unwrap().to_owned();
     entries
@@ -120,40 +113,40 @@ fn managers(c: &Cluster) -> Vec<(String, String)> {
 
 fn migration(c: &Cluster) {
     let owner = |manager: &str, operation: &str| vec![(manager.to_owned(), operation.to_owned())];
-    c.kubectl_with(&["apply", "-f", "-"], MAP);
+    c.kubectl_with("apply -f -", MAP);
     assert_eq!(managers(c), owner("kubectl-client-side-apply", "Update"));
     // What the client owned is the server-side manager's now, so that leaving it out removes it.
     let less = MAP.replace(r#", goes: "1""#, "");
-    c.kubectl_with(&["apply", "--server-side", "-f", "-"], &less);
-    let map = c.get(&["configmap", "mine"]);
+    c.kubectl_with("apply --server-side -f -", &less);
+    let map = c.get("configmap mine");
     assert_eq!(map["data"], serde_json::json!({"stays": "1"}));
     let now = managers(c);
     assert!(now.contains(&("kubectl".to_owned(), "Apply".to_owned())), "{now:?}");
     assert!(now.iter().all(|(_, operation)| operation == "Apply"), "{now:?}");
     // And back.
-    let told = c.kubectl_with(&["apply", "-f", "-"], MAP);
+    let told = c.kubectl_with("apply -f -", MAP);
     assert!(told.contains("configured"), "{told}");
-    assert_eq!(c.get(&["configmap", "mine"])["data"]["goes"], "1");
-    c.kubectl(&["delete", "configmap", "mine"]);
+    assert_eq!(c.get("configmap mine")["data"]["goes"], "1");
+    c.kubectl("delete configmap mine");
 }
 
 fn conflicts(c: &Cluster) {
-    c.kubectl_with(&["apply", "--server-side", "-f", "-"], MAP);
+    c.kubectl_with("apply --server-side -f -", MAP);
     let theirs = MAP.replace(r#"stays: "1""#, r#"stays: "2""#);
-    let other = ["apply", "--server-side", "--field-manager=other", "-f", "-"];
-    let refused = c.try_kubectl_with(&other, &theirs);
+    let other = "apply --server-side --field-manager=other -f -";
+    let refused = c.try_kubectl_with(other, &theirs);
     assert!(
         !refused.ok && refused.err.contains("conflict with \"kubectl\": .data.stays"),
         "{}",
         refused.err
     );
-    c.kubectl_with(&[&other[..], &["--force-conflicts"]].concat(), &theirs);
-    assert_eq!(c.get(&["configmap", "mine"])["data"]["stays"], "2");
-    let refused = c.try_kubectl_with(&["apply", "--server-side", "-f", "-"], MAP);
+    c.kubectl_with(&format!("{other} --force-conflicts"), &theirs);
+    assert_eq!(c.get("configmap mine")["data"]["stays"], "2");
+    let refused = c.try_kubectl_with("apply --server-side -f -", MAP);
     assert!(refused.err.contains("conflict with \"other\""), "{}", refused.err);
     // Who no longer names a field gives it up; the other one keeps it.
     let without = MAP.replace(r#"stays: "1", "#, "");
-    c.kubectl_with(&["apply", "--server-side", "-f", "-"], &without);
-    assert_eq!(c.get(&["configmap", "mine"])["data"]["stays"], "2");
-    c.kubectl(&["delete", "configmap", "mine"]);
+    c.kubectl_with("apply --server-side -f -", &without);
+    assert_eq!(c.get("configmap mine")["data"]["stays"], "2");
+    c.kubectl("delete configmap mine");
 }

@@ -53,9 +53,8 @@ pub fn flows() -> Vec<Flow> {
 
 /// Waits until kubectl prints what `is_wanted`.
 fn prints(c: &Cluster, command: &str, bound: Duration, is_wanted: impl Fn(&str) -> bool) {
-    let args: Vec<&str> = command.split(' ').chain(["-n", "autoscaling"]).collect();
     eventually(command, bound, || {
-        let printed = c.try_kubectl(&args);
+        let printed = c.try_kubectl(&format!("{command} -n autoscaling"));
         if printed.ok && is_wanted(&printed.out) {
             return Ok(());
         }
@@ -75,7 +74,7 @@ fn has_figure(table: &str, unit: &str) -> bool {
 
 fn follows_load(c: &Cluster) {
     const REPLICAS: &str = "get deployment worker -o jsonpath={.status.readyReplicas}";
-    c.kubectl_with(&["apply", "-n", "autoscaling", "-f", "-"], MANIFEST);
+    c.kubectl_with("apply -n autoscaling -f -", MANIFEST);
     prints(c, "top nodes", WAIT, |out| {
         has_figure(out, "m") && has_figure(out, "Mi")
     });
@@ -83,18 +82,11 @@ fn follows_load(c: &Cluster) {
         out.contains("spin") && has_figure(out, "m")
     });
     prints(c, REPLICAS, SCALE_WAIT, |out| out == "2");
-    c.kubectl(&[
-        "patch",
-        "-n",
-        "autoscaling",
-        "configmap/load",
-        "-p",
-        r#"{"data": {"busy": null}}"#,
-    ]);
+    c.kubectl(r#"patch -n autoscaling configmap/load -p '{"data": {"busy": null}}'"#);
     prints(c, REPLICAS, SCALE_WAIT, |out| out == "1");
     prints(c, "get hpa worker", WAIT, |out| out.contains("%/10%"));
     prints(c, "describe hpa worker", WAIT, |out| {
         out.contains("New size: 1; reason: All metrics below target")
     });
-    c.kubectl(&["delete", "namespace", "autoscaling", "--timeout=60s"]);
+    c.kubectl("delete namespace autoscaling --timeout=60s");
 }

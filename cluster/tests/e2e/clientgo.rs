@@ -1,7 +1,7 @@
 //! A Go program on client-go 0.35 sees what kubectl sees: its scenarios, each a flow. What they check, and how, is
 //! in `cluster/tests/clientgo`; every one of them passes against upstream's own API server too.
 
-use crate::harness::{Cluster, Flow, Printed, WAIT, eventually, flow, tool};
+use crate::harness::{Cluster, Flow, WAIT, eventually, flow, tool};
 
 pub fn flows() -> Vec<Flow> {
     vec![
@@ -33,33 +33,23 @@ pub fn flows() -> Vec<Flow> {
 
 /// The command that compacts the cluster's store, without the revision.
 fn compact(c: &Cluster) -> String {
-    let status = c.status();
-    let field = |k: &str| status["etcd"][k].as_str().unwrap().to_owned();
-    format!(
-        "{} --endpoints={} --cacert={} --cert={} --key={} compact",
-        tool("ETCDCTL", "etcdctl").display(),
-        field("endpoint"),
-        field("ca"),
-        field("cert"),
-        field("key"),
-    )
+    let access = crate::store::access(c).join(" ");
+    format!("{} {access} compact", tool("ETCDCTL", "etcdctl").display())
 }
 
-fn run(c: &Cluster, name: &str) -> Printed {
+fn run(c: &Cluster, name: &str) -> String {
     c.go_run("clientgo", ".", &["--scenario", name, "--compact", &compact(c)])
+        .success(name)
 }
 
 fn scenario(c: &Cluster, name: &str) {
-    let p = run(c, name);
-    assert!(p.ok, "{}", p.err);
+    run(c, name);
 }
 
 /// Both are looked at until they agree: the cluster goes on while they look.
 fn names(c: &Cluster) {
     eventually("informers and kubectl agree", WAIT, || {
-        let p = run(c, "names");
-        assert!(p.ok, "{}", p.err);
-        let (seen, listed) = (p.out.trim().to_owned(), by_kubectl(c));
+        let (seen, listed) = (run(c, "names").trim().to_owned(), by_kubectl(c));
         match seen == listed {
             true => Ok(()),
             false => Err(format!("client-go:\n{seen}\nkubectl:\n{listed}")),
@@ -71,7 +61,7 @@ fn names(c: &Cluster) {
 fn by_kubectl(c: &Cluster) -> String {
     let mut lines = Vec::new();
     for resource in ["pods", "configmaps", "services", "events", "nodes", "deployments"] {
-        let list = c.get(&[resource, "--all-namespaces"]);
+        let list = c.get(&format!("{resource} --all-namespaces"));
         for item in list["items"].as_array().unwrap() {
             let meta = &item["metadata"];
             let name = meta["name"].as_str().unwrap();

@@ -40,6 +40,13 @@ impl Printed {
             ok: o.status.success(),
         }
     }
+
+    /// The standard output of a command that must have succeeded.
+    #[track_caller]
+    pub fn success(self, command: &str) -> String {
+        assert!(self.ok, "{command}: {}{}", self.out, self.err);
+        self.out
+    }
 }
 
 /// A client from the environment (the test command builds them), else from the PATH.

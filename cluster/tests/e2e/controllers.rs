@@ -1,6 +1,6 @@
 //! StatefulSets, DaemonSets, CronJobs and disruption budgets, by kubectl and on real containers.
 
-use crate::harness::{Cluster, Flow, WAIT, eventually, flow};
+use crate::harness::{Cluster, Flow, flow};
 use k8s_openapi::jiff::{SignedDuration, Timestamp, Zoned};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader};
@@ -18,25 +18,8 @@ pub fn flows() -> Vec<Flow> {
 const OLD: &str = "localhost/keelson/demo:1.0";
 const NEW: &str = "localhost/keelson/demo:2.0";
 
-/// Runs kubectl with the words of `line`.
-fn kubectl(c: &Cluster, line: &str) -> String {
-    c.kubectl(&line.split(' ').collect::<Vec<_>>())
-}
-
-/// Runs kubectl until it prints `expected` among its output.
-fn prints(c: &Cluster, line: &str, expected: &str) {
-    eventually(&format!("kubectl {line} prints {expected:?}"), WAIT, || {
-        let p = c.try_kubectl(&line.split(' ').collect::<Vec<_>>());
-        if p.out.contains(expected) {
-            Ok(())
-        } else {
-            Err(p.out + &p.err)
-        }
-    });
-}
-
 fn rolled_out(c: &Cluster, workload: &str) {
-    kubectl(c, &format!("rollout status {workload} --timeout=90s"));
+    c.kubectl(&format!("rollout status {workload} --timeout=90s"));
 }
 
 /// Creates a workload of the demo image, and waits for its pods.
@@ -45,13 +28,13 @@ fn deploy(c: &Cluster, kind: &str, name: &str, mut spec: Value) {
     spec["template"] = json!({"metadata": {"labels": {"app": name}}, "spec": {"terminationGracePeriodSeconds": 1,
         "containers": [{"name": "c", "image": OLD, "env": [{"name": "GREETING", "value": "a && b"}]}]}});
     let manifest = json!({"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": spec});
-    c.kubectl_with(&["apply", "-f", "-"], &manifest.to_string());
+    c.kubectl_with("apply -f -", &manifest.to_string());
     rolled_out(c, &format!("{kind}/{name}"));
 }
 
 /// The uids of a workload's pods that are not being deleted, in the order of their names.
 fn uids(c: &Cluster, name: &str) -> Vec<Value> {
-    let pods = c.get(&["pods", "-l", &format!("app={name}")]);
+    let pods = c.get(&format!("pods -l app={name}"));
     let pods = pods["items"].as_array().unwrap().iter().map(|pod| &pod["metadata"]);
     pods.filter(|meta| meta["deletionTimestamp"].is_null())
         .map(|meta| meta["uid"].clone())
@@ -59,7 +42,7 @@ fn uids(c: &Cluster, name: &str) -> Vec<Value> {
 }
 
 fn stateful_set(c: &Cluster) {
-    kubectl(c, "create service clusterip ledger --clusterip=None --tcp=8080");
+    c.kubectl("create service clusterip ledger --clusterip=None --tcp=8080");
     deploy(
         c,
         "StatefulSet",
@@ -69,16 +52,16 @@ fn stateful_set(c: &Cluster) {
     let peers_answer = |versions: [&str; 3]| {
         for (i, version) in versions.iter().enumerate() {
             let ask = format!("exec ledger-0 -- timeout 5 wget -qO- http://ledger-{i}.ledger:8080");
-            prints(c, &ask, &format!("from ledger-{i}, demo {version}"));
+            c.await_text(&ask, &format!("from ledger-{i}, demo {version}"));
         }
     };
     let partition = |n: u8| {
         let patch = json!({"spec": {"updateStrategy": {"rollingUpdate": {"partition": n}}}});
-        kubectl(c, &format!("patch statefulset/ledger -p {patch}"));
+        c.kubectl(&format!("patch statefulset/ledger -p {patch}"));
     };
     let first = uids(c, "ledger");
     partition(2);
-    kubectl(c, &format!("set image statefulset/ledger c={NEW}"));
+    c.kubectl(&format!("set image statefulset/ledger c={NEW}"));
     rolled_out(c, "statefulset/ledger");
     peers_answer(["1.0", "1.0", "2.0"]);
     let canary = uids(c, "ledger");
@@ -87,7 +70,7 @@ fn stateful_set(c: &Cluster) {
     rolled_out(c, "statefulset/ledger");
     peers_answer(["2.0"; 3]);
     assert_eq!(uids(c, "ledger")[2], canary[2]);
-    kubectl(c, "delete statefulset/ledger service/ledger --cascade=foreground");
+    c.kubectl("delete statefulset/ledger service/ledger --cascade=foreground");
 }
 
 fn daemon_set(c: &Cluster) {
@@ -99,28 +82,28 @@ fn daemon_set(c: &Cluster) {
     let probe = json!({"exec": {"command": ["cat", "/tmp/ready"]}, "periodSeconds": 1});
     let patch = json!({"spec": {"template": {"metadata": {"labels": {"collector": "new"}},
         "spec": {"containers": [{"name": "c", "image": NEW, "readinessProbe": probe}]}}}});
-    kubectl(c, &format!("patch daemonset/collector -p {patch}"));
-    prints(c, "logs -l collector=new", "demo 2.0");
+    c.kubectl(&format!("patch daemonset/collector -p {patch}"));
+    c.await_text("logs -l collector=new", "demo 2.0");
     let both = uids(c, "collector");
     assert!(both.len() == 2 && both.contains(&first[0]), "{both:?}");
-    let new = kubectl(c, "get pods -l collector=new -o name");
-    c.kubectl(&["exec", new.trim(), "--", "sh", "-c", "echo > /tmp/ready"]);
+    let new = c.kubectl("get pods -l collector=new -o name");
+    c.kubectl(&format!("exec {} -- sh -c 'echo > /tmp/ready'", new.trim()));
     rolled_out(c, "daemonset/collector");
     assert!(!uids(c, "collector").contains(&first[0]));
 
-    kubectl(c, "rollout undo daemonset/collector");
+    c.kubectl("rollout undo daemonset/collector");
     rolled_out(c, "daemonset/collector");
-    prints(c, "logs daemonset/collector", "demo 1.0");
-    let history = kubectl(c, "rollout history daemonset/collector");
+    c.await_text("logs daemonset/collector", "demo 1.0");
+    let history = c.kubectl("rollout history daemonset/collector");
     let numbers: Vec<u8> = history
         .split_whitespace()
         .filter_map(|word| word.parse().ok())
         .collect();
     assert_eq!(numbers, [2, 3], "{history}");
     // kubectl finds the template in a revision by comparing bytes.
-    let again = kubectl(c, "rollout undo daemonset/collector --to-revision=3");
+    let again = c.kubectl("rollout undo daemonset/collector --to-revision=3");
     assert!(again.contains("skipped rollback"), "{again}");
-    kubectl(c, "delete daemonset/collector --cascade=foreground");
+    c.kubectl("delete daemonset/collector --cascade=foreground");
 }
 
 /// The latest change to or from summer time in Berlin or Sydney. Both skip or repeat the hour after 02:00, and one of
@@ -146,44 +129,40 @@ fn cron_job(c: &Cluster) {
         let manifest = json!({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": name}, "spec": {
             "schedule": format!("30 1,2 {} {} *", change.day(), change.month()),
             "timeZone": change.time_zone().iana_name(), "jobTemplate": {"spec": {"template": {"spec": pod}}}}});
-        c.kubectl_with(&["apply", "-f", "-"], &manifest.to_string());
+        c.kubectl_with("apply -f -", &manifest.to_string());
         let status = json!({"status": {"lastScheduleTime": last.timestamp()}});
-        kubectl(c, &format!("patch cronjob/{name} --subresource=status -p {status}"));
-        prints(
-            c,
+        c.kubectl(&format!("patch cronjob/{name} --subresource=status -p {status}"));
+        c.await_text(
             &format!("get cronjob/{name} -o jsonpath={{.status}}"),
             "lastSuccessfulTime",
         );
         let job = format!("job/{name}-{}", expected.timestamp().as_second() / 60);
-        assert_eq!(kubectl(c, &format!("logs {job}")), "it ran\n");
+        assert_eq!(c.kubectl(&format!("logs {job}")), "it ran\n");
         assert_eq!(
-            c.get(&[&job])["metadata"]["annotations"]["batch.kubernetes.io/cronjob-scheduled-timestamp"],
+            c.get(&job)["metadata"]["annotations"]["batch.kubernetes.io/cronjob-scheduled-timestamp"],
             format!("{}{clock}:00{}", change.date(), expected.strftime("%:z"))
         );
-        kubectl(c, &format!("delete cronjob/{name}"));
+        c.kubectl(&format!("delete cronjob/{name}"));
     }
 }
 
 fn drain(c: &Cluster) {
     deploy(c, "Deployment", "guarded", json!({"replicas": 2}));
-    kubectl(
-        c,
-        "create poddisruptionbudget guarded --selector=app=guarded --min-available=1",
-    );
-    prints(c, "get pdb/guarded -o jsonpath={.status.disruptionsAllowed}", "1");
+    c.kubectl("create poddisruptionbudget guarded --selector=app=guarded --min-available=1");
+    c.await_text("get pdb/guarded -o jsonpath={.status.disruptionsAllowed}", "1");
     let before = uids(c, "guarded");
     let survivors = || uids(c, "guarded").iter().filter(|uid| before.contains(uid)).count();
-    let node = kubectl(c, "get nodes -o jsonpath={.items[0].metadata.name}");
-    let mut command = c.command(&["drain", &node, "--pod-selector=app=guarded", "--timeout=90s"]);
+    let node = c.kubectl("get nodes -o jsonpath={.items[0].metadata.name}");
+    let mut command = c.command(&format!("drain {node} --pod-selector=app=guarded --timeout=90s"));
     let mut draining = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
 
     // The replacement of the first pod finds no node, so the second must stay until the node is open again.
     let mut errors = BufReader::new(draining.stderr.take().unwrap()).lines();
     let refused = errors.any(|line| line.unwrap().contains("would violate the pod's disruption budget"));
     let held = survivors();
-    c.kubectl(&["uncordon", &node]);
+    c.kubectl(&format!("uncordon {node}"));
     assert!(draining.wait().unwrap().success());
     assert!(refused && held > 0, "refused: {refused}, pods left then: {held}");
     assert_eq!(survivors(), 0);
-    kubectl(c, "delete deployment/guarded pdb/guarded --cascade=foreground");
+    c.kubectl("delete deployment/guarded pdb/guarded --cascade=foreground");
 }

@@ -15,27 +15,20 @@ pub fn flows() -> Vec<Flow> {
 
 /// Creates `object`, runs `then`, and returns the field at `path` once it is filled in.
 fn issued(c: &Cluster, object: &Value, path: &str, then: impl FnOnce()) -> String {
-    let name = c.kubectl_with(&["create", "-f", "-", "-o", "name"], &object.to_string());
+    let name = c.kubectl_with("create -f - -o name", &object.to_string());
     then();
     let field = format!("jsonpath={{{path}}}");
-    c.kubectl(&["wait", name.trim(), "--for", &field, "--timeout=60s"]);
-    c.kubectl(&["get", name.trim(), "-o", &field]).trim().to_owned()
+    c.kubectl(&format!("wait {} --for {field} --timeout=60s", name.trim()));
+    c.kubectl(&format!("get {} -o {field}", name.trim())).trim().to_owned()
 }
 
 fn whoami(c: &Cluster, user: Value) -> Value {
-    let config = c.kubectl(&["config", "view", "--raw", "--minify", "--flatten", "-o", "json"]);
+    let config = c.kubectl("config view --raw --minify --flatten -o json");
     let mut config: Value = serde_json::from_str(&config).unwrap();
     config["users"][0]["user"] = user;
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, config.to_string()).unwrap();
-    let review = c.kubectl(&[
-        "--kubeconfig",
-        file.path().to_str().unwrap(),
-        "auth",
-        "whoami",
-        "-o",
-        "json",
-    ]);
+    let review = c.kubectl(&format!("--kubeconfig '{}' auth whoami -o json", file.path().display()));
     serde_json::from_str::<Value>(&review).unwrap()["status"]["userInfo"].take()
 }
 
@@ -48,7 +41,7 @@ fn certificate(c: &Cluster) {
         "metadata": {"name": "ann"}, "spec": {"request": request, "usages": ["digital signature", "client auth"],
             "signerName": "kubernetes.io/kube-apiserver-client"}});
     let certificate = issued(c, &csr, ".status.certificate", || {
-        c.kubectl(&["certificate", "approve", "ann"]);
+        c.kubectl("certificate approve ann");
     });
     let key = STANDARD.encode(key.serialize_pem());
     let user = whoami(
@@ -57,35 +50,37 @@ fn certificate(c: &Cluster) {
     );
     assert_eq!(user["username"], "ann");
     assert_eq!(user["groups"], json!(["développeurs", "system:authenticated"]));
-    c.kubectl(&["delete", "csr", "ann"]);
+    c.kubectl("delete csr ann");
 }
 
 fn token(c: &Cluster) {
-    c.kubectl(&["create", "serviceaccount", "long-lived"]);
+    c.kubectl("create serviceaccount long-lived");
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/service-account-token",
         "metadata": {"name": "long-lived", "annotations": {"kubernetes.io/service-account.name": "long-lived"}}});
     let token = STANDARD.decode(issued(c, &secret, ".data.token", || ())).unwrap();
     let user = whoami(c, json!({"token": String::from_utf8(token).unwrap()}));
     assert_eq!(user["username"], "system:serviceaccount:default:long-lived");
-    c.kubectl(&["delete", "secret,serviceaccount", "long-lived"]);
+    c.kubectl("delete secret,serviceaccount long-lived");
 }
 
 fn withdrawal(c: &Cluster) {
     const GROUP: &str = "keelson:cluster-admins";
-    let who = c.kubectl(&["auth", "whoami"]);
+    let who = c.kubectl("auth whoami");
     assert!(who.contains(GROUP) && !who.contains("system:masters"), "{who}");
     let may = |wanted: bool| {
         eventually("the authorizer follows", WAIT, || {
-            let printed = c.try_kubectl(&["auth", "can-i", "list", "secrets"]);
+            let printed = c.try_kubectl("auth can-i list secrets");
             if printed.ok == wanted { Ok(()) } else { Err(printed.out) }
         });
     };
-    c.kubectl(&["delete", "clusterrolebinding", GROUP]);
+    c.kubectl(&format!("delete clusterrolebinding {GROUP}"));
     may(false);
     let own_command = c.keelson(&["token", "list"]);
     let kubeconfig = format!("--kubeconfig=/var/lib/keelson/{}/super-admin.kubeconfig", c.name);
     let (role, group) = ("--clusterrole=cluster-admin", format!("--group={GROUP}"));
-    c.kubectl(&[&kubeconfig, "create", "clusterrolebinding", GROUP, role, &group]);
+    c.kubectl(&format!(
+        "{kubeconfig} create clusterrolebinding {GROUP} {role} {group}"
+    ));
     may(true);
     assert!(own_command.ok, "{}", own_command.err);
 }

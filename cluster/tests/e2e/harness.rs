@@ -1,9 +1,12 @@
 //! Runs flows and the real clients.
 
 pub use crate::commands::{Printed, WAIT, eventually, tool};
+use regex::Regex;
+use serde_json::Value;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
+use std::sync::LazyLock;
 use std::time::Instant;
 
 /// One thing that a user does. Those that are `always` run whatever the filter says.
@@ -44,6 +47,12 @@ impl Cluster {
         Self::keelson_named(&self.name, &self.kubeconfig(), args)
     }
 
+    /// The same, which must succeed; returns its standard output.
+    #[track_caller]
+    pub fn keelson_ok(&self, args: &[&str]) -> String {
+        self.keelson(args).success(&format!("keelson {}", args.join(" ")))
+    }
+
     /// The same for a reader that has gone before the first line, as in `keelson up | head -0`.
     pub fn keelson_unread(&self, args: &[&str]) -> Printed {
         let mut c = Command::new(env!("CARGO_BIN_EXE_keelson"));
@@ -63,33 +72,56 @@ impl Cluster {
         Printed::of(c.output().unwrap())
     }
 
-    pub fn command(&self, args: &[&str]) -> Command {
+    /// kubectl with the [`words`] of a command line.
+    pub fn command(&self, line: &str) -> Command {
         let mut c = Command::new(tool("KUBECTL", "kubectl"));
-        c.args(args).env("KUBECONFIG", self.kubeconfig()).env("HOME", &self.dir);
+        c.args(words(line))
+            .env("KUBECONFIG", self.kubeconfig())
+            .env("HOME", &self.dir);
         c
     }
 
     /// kubectl, whatever comes of it.
-    pub fn try_kubectl(&self, args: &[&str]) -> Printed {
-        Printed::of(self.command(args).output().unwrap())
+    pub fn try_kubectl(&self, line: &str) -> Printed {
+        Printed::of(self.command(line).output().unwrap())
     }
 
     /// kubectl, which must succeed; returns its standard output.
-    pub fn kubectl(&self, args: &[&str]) -> String {
-        let p = self.try_kubectl(args);
-        assert!(p.ok, "kubectl {}: {}{}", args.join(" "), p.out, p.err);
-        p.out
+    pub fn kubectl(&self, line: &str) -> String {
+        self.try_kubectl(line).success(&format!("kubectl {line}"))
     }
 
     /// kubectl with a manifest on its standard input.
-    pub fn kubectl_with(&self, args: &[&str], input: &str) -> String {
-        let p = self.try_kubectl_with(args, input);
-        assert!(p.ok, "kubectl {}: {}{}", args.join(" "), p.out, p.err);
-        p.out
+    pub fn kubectl_with(&self, line: &str, input: &str) -> String {
+        self.try_kubectl_with(line, input).success(&format!("kubectl {line}"))
     }
 
-    pub fn try_kubectl_with(&self, args: &[&str], input: &str) -> Printed {
-        Printed::with_input(self.command(args), input)
+    pub fn try_kubectl_with(&self, line: &str, input: &str) -> Printed {
+        Printed::with_input(self.command(line), input)
+    }
+
+    pub fn create(&self, object: &Value) {
+        self.kubectl_with("create -f -", &object.to_string());
+    }
+
+    /// Repeats kubectl, which must succeed each time, until it prints what is wanted.
+    pub fn await_output(&self, line: &str, is_wanted: impl Fn(&str) -> bool) {
+        eventually(&format!("kubectl {line}"), WAIT, || {
+            let out = self.kubectl(line);
+            if is_wanted(&out) { Ok(()) } else { Err(out) }
+        });
+    }
+
+    /// Repeats kubectl, which may fail at first, until its output contains `text`.
+    pub fn await_text(&self, line: &str, text: &str) {
+        eventually(&format!("kubectl {line} prints {text:?}"), WAIT, || {
+            let p = self.try_kubectl(line);
+            if p.out.contains(text) {
+                Ok(())
+            } else {
+                Err(p.out + &p.err)
+            }
+        });
     }
 
     /// Runs a package of the Go module `cluster/tests/<module>` against the cluster, in that folder. Go keeps the
@@ -108,17 +140,21 @@ impl Cluster {
     }
 
     /// `keelson status -o json`.
-    pub fn status(&self) -> serde_json::Value {
+    pub fn status(&self) -> Value {
         let p = self.keelson(&["status", "-o", "json"]);
         serde_json::from_str(&p.out).unwrap_or_else(|e| panic!("status: {e}: {}{}", p.out, p.err))
     }
 
     /// A JSON object of the API.
-    pub fn get(&self, args: &[&str]) -> serde_json::Value {
-        let mut all = vec!["get", "-o", "json"];
-        all.extend(args);
-        serde_json::from_str(&self.kubectl(&all)).unwrap()
+    pub fn get(&self, what: &str) -> Value {
+        serde_json::from_str(&self.kubectl(&format!("get -o json {what}"))).unwrap()
     }
+}
+
+/// Splits a command line at spaces. A word that begins with a quote ends at the next one of its kind.
+fn words(line: &str) -> impl Iterator<Item = &str> {
+    static WORD: LazyLock<Regex> = LazyLock::new(|| Regex::new(r#"'([^']*)'|"([^"]*)"|(\S+)"#).unwrap());
+    WORD.captures_iter(line).map(|word| word.extract::<1>().1[0])
 }
 
 pub fn run_tool(program: &Path, args: &[&str]) -> Printed {

@@ -18,8 +18,7 @@ pub fn flows() -> Vec<Flow> {
 }
 
 fn scenario(c: &Cluster, name: &str) {
-    let printed = c.go_run(MODULE, ".", &[name]);
-    assert!(printed.ok, "{}", printed.err);
+    c.go_run(MODULE, ".", &[name]).success(name);
 }
 
 fn helm(c: &Cluster) {
@@ -27,46 +26,24 @@ fn helm(c: &Cluster) {
         let args = [args, &["--namespace=helm", "--wait", "--timeout=90s"]].concat();
         c.go_run(MODULE, "helm.sh/helm/v4/cmd/helm", &args)
     };
-    let helm = |args: &[&str]| {
-        let printed = try_helm(args);
-        assert!(printed.ok, "helm {args:?}: {}", printed.err);
-    };
-    let greeting = || c.get(&["-n", "helm", "greeting", "one", "--show-managed-fields"]);
+    let helm = |args: &[&str]| try_helm(args).success(&format!("helm {args:?}"));
+    let greeting = || c.get("-n helm greeting one --show-managed-fields");
 
     helm(&["install", "one", "./chart", "--create-namespace"]);
     assert_eq!(greeting()["metadata"]["managedFields"][0]["operation"], "Apply");
-    assert_eq!(
-        c.get(&["-n", "helm", "deployment", "one"])["status"]["readyReplicas"],
-        1
-    );
+    assert_eq!(c.get("-n helm deployment one")["status"]["readyReplicas"], 1);
     helm(&["upgrade", "one", "./chart", "--set=to=crew"]);
     assert_eq!(greeting()["spec"]["to"], "crew");
     helm(&["rollback", "one", "1"]);
     assert_eq!(greeting()["spec"]["to"], "world");
 
-    c.kubectl(&[
-        "-n",
-        "helm",
-        "patch",
-        "greeting",
-        "one",
-        "--type=merge",
-        r#"-p={"spec":{"to":"me"}}"#,
-    ]);
+    c.kubectl(r#"-n helm patch greeting one --type=merge -p={"spec":{"to":"me"}}"#);
     let refused = try_helm(&["upgrade", "one", "./chart"]);
     assert!(!refused.ok && refused.err.contains("kubectl-patch"), "{}", refused.err);
     helm(&["upgrade", "one", "./chart", "--force-conflicts"]);
     assert_eq!(greeting()["spec"]["to"], "world");
 
     helm(&["uninstall", "one"]);
-    assert_eq!(
-        c.kubectl(&["-n", "helm", "get", "greetings,deployments", "-o", "name"]),
-        ""
-    );
-    c.kubectl(&[
-        "delete",
-        "--timeout=60s",
-        "namespace/helm",
-        "crd/greetings.tests.keelson.dev",
-    ]);
+    assert_eq!(c.kubectl("-n helm get greetings,deployments -o name"), "");
+    c.kubectl("delete --timeout=60s namespace/helm crd/greetings.tests.keelson.dev");
 }

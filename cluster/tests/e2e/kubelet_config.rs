@@ -1,6 +1,6 @@
 //! `keelson up --kubelet-config`.
 
-use crate::harness::{Cluster, WAIT, eventually};
+use crate::harness::Cluster;
 
 const HEAD: &str = "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\n";
 const POD: &str = "
@@ -14,9 +14,8 @@ spec:
 ";
 
 fn await_capacity(c: &Cluster, pods: &str) {
-    eventually("the node's capacity", WAIT, || {
-        let shown = c.kubectl(&["get", "nodes", "-o", "jsonpath={.items[0].status.capacity.pods}"]);
-        (shown == pods).then_some(()).ok_or(shown)
+    c.await_output("get nodes -o jsonpath={.items[0].status.capacity.pods}", |shown| {
+        shown == pods
     });
 }
 
@@ -36,11 +35,11 @@ pub fn remembered(c: &Cluster) {
     assert!(up("maxPods: 42\nallowedUnsafeSysctls: [net.core.*]").ok);
     await_capacity(c, "42");
     assert!(c.keelson(&["restart"]).ok);
-    c.kubectl_with(&["create", "-f", "-"], POD);
-    c.kubectl(&["wait", "--for=condition=Ready", "--timeout=60s", "pod/tuned"]);
-    let value = c.kubectl(&["exec", "tuned", "--", "cat", "/proc/sys/net/core/somaxconn"]);
+    c.kubectl_with("create -f -", POD);
+    c.kubectl("wait --for=condition=Ready --timeout=60s pod/tuned");
+    let value = c.kubectl("exec tuned -- cat /proc/sys/net/core/somaxconn");
     assert_eq!(value.trim(), "1234");
-    c.kubectl(&["delete", "pod", "tuned"]);
+    c.kubectl("delete pod tuned");
 
     assert!(c.keelson(&["up", "--kubelet-config"]).ok);
     await_capacity(c, "110");

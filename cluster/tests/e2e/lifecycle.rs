@@ -1,6 +1,6 @@
 //! Flows 1, 4 and 6: up, crash, down, two clusters beside each other, images.
 
-use crate::harness::{Cluster, Flow, WAIT, eventually, flow};
+use crate::harness::{Cluster, Flow, Printed, WAIT, eventually, flow};
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
@@ -14,11 +14,7 @@ static BEFORE: OnceLock<Traces> = OnceLock::new();
 
 pub fn first() -> Vec<Flow> {
     vec![
-        Flow {
-            name: "a taken port is one clear line and leaves nothing",
-            always: false,
-            run: taken_port,
-        },
+        flow("a taken port is one clear line and leaves nothing", taken_port),
         Flow {
             name: "up",
             always: true,
@@ -137,17 +133,15 @@ fn up(c: &Cluster) {
         "apiVersion: v1\nkind: Config\nclusters:\n- name: mine\n  cluster: {server: 'https://203.0.113.1'}\n",
     )
     .unwrap();
-    let p = c.keelson(&["up"]);
-    assert!(p.ok, "{}{}", p.out, p.err);
+    let out = c.keelson_ok(&["up"]);
     assert!(
-        p.out.contains("node Ready") && p.out.matches("  kubectl").count() == 3,
-        "{}",
-        p.out
+        out.contains("node Ready") && out.matches("  kubectl").count() == 3,
+        "{out}"
     );
-    let contexts = c.kubectl(&["config", "get-contexts", "-o", "name"]);
+    let contexts = c.kubectl("config get-contexts -o name");
     assert_eq!(contexts.trim(), c.name);
-    assert!(c.kubectl(&["config", "view"]).contains("203.0.113.1"));
-    let nodes = c.kubectl(&["get", "nodes", "--no-headers"]);
+    assert!(c.kubectl("config view").contains("203.0.113.1"));
+    let nodes = c.kubectl("get nodes --no-headers");
     assert_eq!(nodes.split_whitespace().nth(1), Some("Ready"), "{nodes}");
 }
 
@@ -223,7 +217,7 @@ fn metrics(c: &Cluster) {
         ("/metrics?component=kube-scheduler", "scheduler_pending_pods{"),
     ];
     for (path, own) in pages {
-        let text = c.kubectl(&["get", "--raw", path]);
+        let text = c.kubectl(&format!("get --raw {path}"));
         for (_, series) in pages {
             assert_eq!(text.contains(series), series == own, "{series} in {path}");
         }
@@ -250,13 +244,8 @@ fn images(c: &Cluster) {
     assert!(!c.keelson(&["images", "list"]).out.contains("demo:2.0"));
     let again = c.keelson(&["images", "remove", "localhost/keelson/demo:2.0"]);
     assert!(!again.ok && again.err.contains("no image"), "{}", again.err);
-    let p = c.keelson(&["images", "import", tar.to_str().unwrap()]);
-    assert!(
-        p.ok && p.out.contains("imported localhost/keelson/demo:2.0"),
-        "{}{}",
-        p.out,
-        p.err
-    );
+    let out = c.keelson_ok(&["images", "import", tar.to_str().unwrap()]);
+    assert!(out.contains("imported localhost/keelson/demo:2.0"), "{out}");
     assert!(c.keelson(&["images", "list"]).out.contains("demo:2.0"));
 }
 
@@ -270,8 +259,7 @@ fn package(c: &Cluster) {
         .env("DPKG_DEB_COMPRESSOR_TYPE", "none")
         .output()
         .unwrap();
-    assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
-    let file = String::from_utf8_lossy(&made.stdout).trim().to_owned();
+    let file = Printed::of(made).success("package.sh").trim().to_owned();
     let depends = run("dpkg-deb", &["--field", &file, "Depends"]);
     for package in [
         "libc6 (",
@@ -311,20 +299,18 @@ fn package(c: &Cluster) {
 fn second(c: &Cluster) {
     let name = format!("{}-b", c.name);
     let kubeconfig = c.kubeconfig();
-    let p = Cluster::keelson_named(&name, &kubeconfig, &["up"]);
-    assert!(p.ok, "{}{}", p.out, p.err);
-    let both = c.kubectl(&["config", "get-contexts", "-o", "name"]);
+    Cluster::keelson_named(&name, &kubeconfig, &["up"]).success(&name);
+    let both = c.kubectl("config get-contexts -o name");
     assert_eq!(both.lines().count(), 2, "{both}");
-    let other = c.kubectl(&["--context", &name, "create", "configmap", "only-there"]);
+    let other = c.kubectl(&format!("--context {name} create configmap only-there"));
     assert!(other.contains("created"));
-    let here = c.try_kubectl(&["--context", &c.name, "get", "configmap", "only-there"]);
+    let here = c.try_kubectl(&format!("--context {} get configmap only-there", c.name));
     assert!(here.err.contains("NotFound"), "{}", here.err);
-    let nodes = c.kubectl(&["--context", &name, "get", "nodes", "--no-headers"]);
+    let nodes = c.kubectl(&format!("--context {name} get nodes --no-headers"));
     assert!(nodes.contains(" Ready"), "{nodes}");
-    let p = Cluster::keelson_named(&name, &kubeconfig, &["down", "--purge"]);
-    assert!(p.ok, "{}{}", p.out, p.err);
-    assert_eq!(c.kubectl(&["config", "get-contexts", "-o", "name"]).trim(), c.name);
-    c.kubectl(&["config", "use-context", &c.name]);
+    Cluster::keelson_named(&name, &kubeconfig, &["down", "--purge"]).success(&name);
+    assert_eq!(c.kubectl("config get-contexts -o name").trim(), c.name);
+    c.kubectl(&format!("config use-context {}", c.name));
     assert_eq!(c.status()["ready"], true, "the first goes on");
 }
 
@@ -358,21 +344,15 @@ fn crash(c: &Cluster) {
         stderr.ends_with("log/keelson.log"),
         "the reason of a crash would go to {stderr:?}"
     );
-    c.kubectl(&[
-        "create",
-        "deployment",
-        "steady",
-        "--image=localhost/keelson/demo:1.0",
-        "--replicas=2",
-    ]);
-    c.kubectl(&["rollout", "status", "deployment/steady", "--timeout=60s"]);
+    c.kubectl("create deployment steady --image=localhost/keelson/demo:1.0 --replicas=2");
+    c.kubectl("rollout status deployment/steady --timeout=60s");
     let containers = container_pids(c);
     assert!(containers.len() >= 4, "{containers:?}");
     let mut last = 0;
     for round in 0..3 {
         let name = format!("written-{round}");
         let made: serde_json::Value =
-            serde_json::from_str(&c.kubectl(&["create", "configmap", &name, "-o", "json"])).unwrap();
+            serde_json::from_str(&c.kubectl(&format!("create configmap {name} -o json"))).unwrap();
         let version: u64 = made["metadata"]["resourceVersion"].as_str().unwrap().parse().unwrap();
         assert!(version > last, "{version} after {last}");
         last = version;
@@ -381,24 +361,18 @@ fn crash(c: &Cluster) {
         if round == 1 {
             have_another_address(c);
         }
-        let p = c.keelson(&["up"]);
-        assert!(p.ok, "{}{}", p.out, p.err);
-        let read = c.get(&["configmap", &name]);
+        c.keelson_ok(&["up"]);
+        let read = c.get(&format!("configmap {name}"));
         assert_eq!(read["metadata"], made["metadata"], "acknowledged, so kept");
-        let endpoints = c.get(&["endpoints", "kubernetes"])["subsets"][0]["addresses"].to_string();
+        let endpoints = c.get("endpoints kubernetes")["subsets"][0]["addresses"].to_string();
         assert!(!endpoints.contains(GONE), "{endpoints}");
         assert!(
-            !c.get(&["nodes"])["items"][0]["status"]["addresses"]
+            !c.get("nodes")["items"][0]["status"]["addresses"]
                 .to_string()
                 .contains(GONE)
         );
     }
-    c.kubectl(&[
-        "wait",
-        "deployment/steady",
-        "--for=condition=Available",
-        "--timeout=60s",
-    ]);
+    c.kubectl("wait deployment/steady --for=condition=Available --timeout=60s");
     assert_eq!(container_pids(c), containers, "adopted, not started again");
 }
 
@@ -415,9 +389,8 @@ fn have_another_address(c: &Cluster) {
 }
 
 fn down_and_up(c: &Cluster) {
-    let uid = c.get(&["namespace", "kube-system"])["metadata"]["uid"].clone();
-    let p = c.keelson(&["down"]);
-    assert!(p.ok, "{}{}", p.out, p.err);
+    let uid = c.get("namespace kube-system")["metadata"]["uid"].clone();
+    c.keelson_ok(&["down"]);
     assert_eq!(Some(&traces()), BEFORE.get());
     assert!(!Path::new("/run/keelson").join(&c.name).exists());
     let s = c.keelson(&["status"]);
@@ -426,12 +399,12 @@ fn down_and_up(c: &Cluster) {
     assert!(p.ok && p.err.is_empty(), "nobody reads, and it goes on: {}", p.err);
     assert_eq!(c.status()["ready"], true);
     assert_eq!(
-        c.get(&["namespace", "kube-system"])["metadata"]["uid"],
+        c.get("namespace kube-system")["metadata"]["uid"],
         uid,
         "the same cluster"
     );
-    if c.try_kubectl(&["get", "deployment", "steady"]).ok {
-        c.kubectl(&["rollout", "status", "deployment/steady", "--timeout=60s"]);
+    if c.try_kubectl("get deployment steady").ok {
+        c.kubectl("rollout status deployment/steady --timeout=60s");
     }
 }
 

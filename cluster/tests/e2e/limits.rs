@@ -1,6 +1,6 @@
 //! One object that asks for too much costs only itself.
 
-use crate::harness::{Cluster, Flow, WAIT, eventually, flow};
+use crate::harness::{Cluster, Flow, flow};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::fs;
@@ -32,7 +32,7 @@ const DEMO: &str = "localhost/keelson/demo:1.0";
 const GROWTH_KIB_MAX: u64 = 300 << 10;
 
 fn create(c: &Cluster, object: &Value) {
-    c.kubectl_with(&["create", "--validate=false", "-f", "-"], &object.to_string());
+    c.kubectl_with("create --validate=false -f -", &object.to_string());
 }
 
 /// A pod whose one container has these fields.
@@ -43,16 +43,15 @@ fn pod(name: &str, mut container: Value) -> Value {
 }
 
 /// Waits until the JSON path of an object shows `text`.
-fn shows(c: &Cluster, object: &[&str], path: &str, text: &str) {
-    eventually(text, WAIT, || {
-        let shown = c.kubectl(&[&["get", "-o", &format!("jsonpath={{{path}}}")], object].concat());
-        shown.contains(text).then_some(()).ok_or(shown)
+fn shows(c: &Cluster, object: &str, path: &str, text: &str) {
+    c.await_output(&format!("get -o jsonpath={{{path}}} {object}"), |shown| {
+        shown.contains(text)
     });
 }
 
 fn warned(c: &Cluster, name: &str, text: &str) {
     let selector = format!("--field-selector=type=Warning,involvedObject.name={name}");
-    shows(c, &["events", &selector], ".items[*].message", text);
+    shows(c, &format!("events {selector}"), ".items[*].message", text);
 }
 
 /// Runs `work`, during which the cluster's process may neither end nor grow much.
@@ -86,14 +85,14 @@ fn doubling(c: &Cluster) {
     assert!(c.keelson(&["down"]).ok && c.keelson(&["up"]).ok);
     stays_small(c, || {
         create(c, &pod("beside", json!({"image": DEMO})));
-        c.kubectl(&["wait", "pod/beside", "--for=condition=Ready", "--timeout=60s"]);
+        c.kubectl("wait pod/beside --for=condition=Ready --timeout=60s");
         shows(
             c,
-            &["pod", "doubling"],
+            "pod doubling",
             ".status.containerStatuses[0].state.waiting.message",
             why,
         );
-        c.kubectl(&["delete", "pod", "doubling", "beside", "--timeout=60s"]);
+        c.kubectl("delete pod doubling beside --timeout=60s");
     });
 }
 
@@ -108,8 +107,8 @@ fn large_ingress(c: &Cluster) {
             &json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
             "metadata": {"name": "large", "annotations": annotations}, "spec": {"rules": [rule]}}),
         );
-        shows(c, &["ingress", "large"], ".status.loadBalancer.ingress", "ip");
-        c.kubectl(&["delete", "ingress", "large"]);
+        shows(c, "ingress large", ".status.loadBalancer.ingress", "ip");
+        c.kubectl("delete ingress large");
     });
 }
 
@@ -125,7 +124,7 @@ fn large_service(c: &Cluster) {
             "spec": {"ports": ports, "externalIPs": addresses}}),
         );
         warned(c, "wide", "exceed the limit of 200000");
-        c.kubectl(&["delete", "service", "wide"]);
+        c.kubectl("delete service wide");
     });
 }
 
@@ -140,23 +139,18 @@ fn written_files(c: &Cluster) {
     for (name, file) in names.into_iter().zip(files) {
         let script = format!("dd if=/dev/zero of={file} bs=1M count=30; exec sleep 3600");
         let resources = json!({"limits": {"ephemeral-storage": "5Mi"}});
-        create(
-            c,
-            &pod(
-                name,
-                json!({"image": DEMO, "command": ["sh", "-c", script], "resources": resources}),
-            ),
-        );
+        let container = json!({"image": DEMO, "command": ["sh", "-c", script], "resources": resources});
+        create(c, &pod(name, container));
     }
     for name in names {
         shows(
             c,
-            &["pod", name],
+            &format!("pod {name}"),
             ".status.message",
             "ephemeral local storage usage exceeds",
         );
     }
-    c.kubectl(&[&["delete", "pod"], &names[..]].concat());
+    c.kubectl(&format!("delete pod {}", names.join(" ")));
 }
 
 /// An archive of an image without files, as `docker save` writes it.
@@ -188,20 +182,14 @@ fn image_of_user(tag: &str, user: &str) -> Vec<u8> {
 fn wrapped_user(c: &Cluster) {
     let (tag, file) = ("localhost/keelson/wrapped:1", c.dir.join("wrapped.tar"));
     fs::write(&file, image_of_user(tag, "4294967296")).unwrap();
-    let imported = c.keelson(&["images", "import", file.to_str().unwrap()]);
-    assert!(imported.ok, "{imported:?}");
-    create(
-        c,
-        &pod(
-            "wrapped",
-            json!({"image": tag, "securityContext": {"runAsNonRoot": true}}),
-        ),
-    );
+    c.keelson_ok(&["images", "import", file.to_str().unwrap()]);
+    let container = json!({"image": tag, "securityContext": {"runAsNonRoot": true}});
+    create(c, &pod("wrapped", container));
     warned(
         c,
         "wrapped",
         "container has runAsNonRoot and image has an invalid user id (4294967296)",
     );
-    c.kubectl(&["delete", "pod", "wrapped"]);
+    c.kubectl("delete pod wrapped");
     assert!(c.keelson(&["images", "remove", tag]).ok);
 }

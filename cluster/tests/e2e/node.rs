@@ -1,6 +1,6 @@
 //! Static pods, usage figures and eviction on a real node.
 
-use crate::harness::{Cluster, Flow, WAIT, eventually, flow};
+use crate::harness::{Cluster, Flow, flow};
 use serde_json::Value;
 
 const POD: &str = r#"
@@ -25,30 +25,19 @@ pub fn flows() -> Vec<Flow> {
     )]
 }
 
-fn until_printed(c: &Cluster, args: &[&str], expected: &str) {
-    eventually(expected, WAIT, || {
-        let printed = c.try_kubectl(args);
-        printed
-            .out
-            .contains(expected)
-            .then_some(())
-            .ok_or(format!("{printed:?}"))
-    });
-}
-
 /// The same pod runs from a file and from the API. Only the second can be evicted.
 fn static_pods_usage_and_eviction(c: &Cluster) {
-    let node = c.kubectl(&["get", "nodes", "-o", "jsonpath={.items[0].metadata.name}"]);
+    let node = c.kubectl("get nodes -o jsonpath={.items[0].metadata.name}");
     let (file, mirror) = (
         format!("/var/lib/keelson/{}/manifests/writer.yaml", c.name),
         format!("writer-{node}"),
     );
     std::fs::write(&file, POD).unwrap();
-    until_printed(c, &["get", "pod", &mirror], "Running");
-    until_printed(c, &["logs", &mirror], "written");
-    c.kubectl_with(&["create", "-f", "-"], POD);
+    c.await_text(&format!("get pod {mirror}"), "Running");
+    c.await_text(&format!("logs {mirror}"), "written");
+    c.kubectl_with("create -f -", POD);
 
-    let ask = |path: &str| c.kubectl(&["get", "--raw", &format!("/api/v1/nodes/{node}/proxy/{path}")]);
+    let ask = |path: &str| c.kubectl(&format!("get --raw /api/v1/nodes/{node}/proxy/{path}"));
     let summary: Value = serde_json::from_str(&ask("stats/summary")).unwrap();
     let pod = summary["pods"]
         .as_array()
@@ -82,19 +71,12 @@ fn static_pods_usage_and_eviction(c: &Cluster) {
         );
     }
 
-    until_printed(
-        c,
-        &[
-            "get",
-            "pod",
-            "writer",
-            "-o",
-            "jsonpath={.status.phase} {.status.reason}",
-        ],
+    c.await_text(
+        "get pod writer -o 'jsonpath={.status.phase} {.status.reason}'",
         "Failed Evicted",
     );
-    c.kubectl(&["delete", "pod", "writer"]);
-    assert_eq!(c.get(&["pod", &mirror])["status"]["phase"], "Running");
+    c.kubectl("delete pod writer");
+    assert_eq!(c.get(&format!("pod {mirror}"))["status"]["phase"], "Running");
     std::fs::remove_file(file).unwrap();
-    c.kubectl(&["wait", "--for=delete", "--timeout=60s", "pod", &mirror]);
+    c.kubectl(&format!("wait --for=delete --timeout=60s pod {mirror}"));
 }

@@ -14,10 +14,10 @@ pub fn flows() -> Vec<Flow> {
     ]
 }
 
-fn access(c: &Cluster) -> Vec<String> {
+pub fn access(c: &Cluster) -> [String; 4] {
     let e = &c.status()["etcd"];
     let field = |k: &str| e[k].as_str().unwrap().to_owned();
-    vec![
+    [
         format!("--endpoints={}", field("endpoint")),
         format!("--cacert={}", field("ca")),
         format!("--cert={}", field("cert")),
@@ -25,17 +25,18 @@ fn access(c: &Cluster) -> Vec<String> {
     ]
 }
 
+fn command(c: &Cluster, args: &[&str]) -> Command {
+    let mut command = Command::new(tool("ETCDCTL", "etcdctl"));
+    command.args(access(c)).args(args);
+    command
+}
+
 fn etcdctl(c: &Cluster, args: &[&str]) -> Printed {
-    let access = access(c);
-    let mut all: Vec<&str> = access.iter().map(String::as_str).collect();
-    all.extend(args);
-    run_tool(&tool("ETCDCTL", "etcdctl"), &all)
+    Printed::of(command(c, args).output().unwrap())
 }
 
 pub fn ok(c: &Cluster, args: &[&str]) -> String {
-    let p = etcdctl(c, args);
-    assert!(p.ok, "etcdctl {}: {}{}", args.join(" "), p.out, p.err);
-    p.out
+    etcdctl(c, args).success(&format!("etcdctl {}", args.join(" ")))
 }
 
 fn reads(c: &Cluster) {
@@ -52,20 +53,8 @@ fn writes(c: &Cluster) {
     assert_eq!(ok(c, &["put", "e2e/b", "2", "--prev-kv"]).lines().next(), Some("OK"));
     let got = ok(c, &["get", "e2e/", "--prefix"]);
     assert_eq!(got, "e2e/a\n1\ne2e/b\n2\n");
-    let mut txn = Command::new(tool("ETCDCTL", "etcdctl"));
-    txn.args(access(c))
-        .args(["txn"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped());
-    let mut child = txn.spawn().unwrap();
-    use std::io::Write;
-    child
-        .stdin
-        .take()
-        .unwrap()
-        .write_all(b"value(\"e2e/a\") = \"1\"\n\nput e2e/a 3\n\nput e2e/a 4\n\n")
-        .unwrap();
-    let out = String::from_utf8(child.wait_with_output().unwrap().stdout).unwrap();
+    let script = "value(\"e2e/a\") = \"1\"\n\nput e2e/a 3\n\nput e2e/a 4\n\n";
+    let out = Printed::with_input(command(c, &["txn"]), script).out;
     assert!(out.starts_with("SUCCESS"), "{out}");
     let json: serde_json::Value = serde_json::from_str(&ok(c, &["get", "e2e/a", "-w", "json"])).unwrap();
     let revision = json["header"]["revision"].as_u64().unwrap();
@@ -85,25 +74,16 @@ fn writes(c: &Cluster) {
 }
 
 fn watches(c: &Cluster) {
-    let mut watch = Command::new(tool("ETCDCTL", "etcdctl"));
-    watch
-        .args(access(c))
-        .args(["watch", "e2e/w", "--rev", "1"])
-        .stdout(Stdio::piped());
     // From a revision that is compacted: told so, and ended.
-    let out = watch.stderr(Stdio::piped()).output().unwrap();
-    let text = String::from_utf8_lossy(&out.stderr).into_owned() + &String::from_utf8_lossy(&out.stdout);
+    let printed = etcdctl(c, &["watch", "e2e/w", "--rev", "1"]);
+    let text = printed.err + &printed.out;
     assert!(text.contains("compacted"), "{text}");
 
     ok(c, &["put", "e2e/w", "before"]);
     let json: serde_json::Value = serde_json::from_str(&ok(c, &["get", "e2e/w", "-w", "json"])).unwrap();
     let from = json["kvs"][0]["mod_revision"].as_u64().unwrap().to_string();
-    let mut watch = Command::new(tool("ETCDCTL", "etcdctl"));
-    watch
-        .args(access(c))
-        .args(["watch", "e2e/w", "--rev", &from, "--prev-kv"])
-        .stdout(Stdio::piped());
-    let mut child = watch.spawn().unwrap();
+    let mut watch = command(c, &["watch", "e2e/w", "--rev", &from, "--prev-kv"]);
+    let mut child = watch.stdout(Stdio::piped()).spawn().unwrap();
     ok(c, &["put", "e2e/w", "after"]);
     ok(c, &["del", "e2e/w"]);
     let expected = [
@@ -134,11 +114,7 @@ fn leases(c: &Cluster) {
 }
 
 fn refuses(c: &Cluster) {
-    let e = c.status()["etcd"].clone();
-    let (endpoint, ca) = (
-        format!("--endpoints={}", e["endpoint"].as_str().unwrap()),
-        format!("--cacert={}", e["ca"].as_str().unwrap()),
-    );
+    let [endpoint, ca, _cert, _key] = access(c);
     let p = run_tool(
         &tool("ETCDCTL", "etcdctl"),
         &[&endpoint, &ca, "--dial-timeout=1s", "--command-timeout=2s", "get", "x"],

@@ -14,14 +14,6 @@ pub fn flows() -> Vec<Flow> {
     ]
 }
 
-fn kubectl(c: &Cluster, line: &str) -> String {
-    c.kubectl(&line.split(' ').collect::<Vec<_>>())
-}
-
-fn create(c: &Cluster, object: &Value) {
-    c.kubectl_with(&["create", "-f", "-"], &object.to_string());
-}
-
 fn pod_spec() -> Value {
     json!({"terminationGracePeriodSeconds": 1, "containers": [{"name": "c", "image": "localhost/keelson/demo:1.0"}]})
 }
@@ -39,7 +31,7 @@ fn status_of(c: &Cluster, component: &str, wanted: impl Fn(&Value) -> bool) -> V
 }
 
 fn extreme_times(c: &Cluster) {
-    kubectl(c, "create namespace times");
+    c.kubectl("create namespace times");
     for (n, time) in [
         "0000-01-01T00:00:00Z",
         "9999-12-31T23:59:59Z",
@@ -52,40 +44,26 @@ fn extreme_times(c: &Cluster) {
         let (metadata, labels) = (json!({"name": name, "namespace": "times"}), json!({"app": name}));
         let template = json!({"metadata": {"labels": labels, "creationTimestamp": time}, "spec": pod_spec()});
         let spec = json!({"selector": {"matchLabels": labels}, "template": template});
-        create(
-            c,
-            &json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec}),
-        );
-        kubectl(c, &format!("-n times rollout status deployment/{name} --timeout=90s"));
+        c.create(&json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec}));
+        c.kubectl(&format!("-n times rollout status deployment/{name} --timeout=90s"));
         let mut pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod_spec()});
         pod["metadata"]["managedFields"] = json!([{"manager": "m", "operation": "Update", "apiVersion": "v1", "time": time,
             "fieldsType": "FieldsV1", "fieldsV1": {"f:metadata": {"f:annotations": {"f:z": {}}}}}]);
-        create(c, &pod);
-        kubectl(
-            c,
-            &format!("-n times wait --for=condition=Ready pod/{name} --timeout=90s"),
-        );
+        c.create(&pod);
+        c.kubectl(&format!("-n times wait --for=condition=Ready pod/{name} --timeout=90s"));
     }
-    kubectl(c, "get deployments --all-namespaces");
+    c.kubectl("get deployments --all-namespaces");
     assert_eq!(c.status()["ready"], true);
-    kubectl(c, "delete namespace times --timeout=90s");
+    c.kubectl("delete namespace times --timeout=90s");
 }
 
 fn damaged_pod(c: &Cluster) {
     let metadata = json!({"name": "damaged", "namespace": "default"});
-    create(
-        c,
-        &json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod_spec()}),
-    );
-    kubectl(c, "wait --for=condition=Ready pod/damaged --timeout=90s");
-    let node = c.get(&["pod", "damaged"])["spec"]["nodeName"].take();
-    let is_on_node = || {
-        kubectl(
-            c,
-            &format!("get --raw /api/v1/nodes/{}/proxy/pods", node.as_str().unwrap()),
-        )
-        .contains("\"damaged\"")
-    };
+    c.create(&json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod_spec()}));
+    c.kubectl("wait --for=condition=Ready pod/damaged --timeout=90s");
+    let node = c.get("pod damaged")["spec"]["nodeName"].take();
+    let pods = format!("get --raw /api/v1/nodes/{}/proxy/pods", node.as_str().unwrap());
+    let is_on_node = || c.kubectl(&pods).contains("\"damaged\"");
     crate::store::ok(c, &["put", "/registry/pods/default/damaged", "garbage"]);
     for component in ["kubelet", "scheduler", "controller-manager"] {
         let status = status_of(c, component, |status| status["unreadableCount"] == 1);
@@ -98,19 +76,10 @@ fn damaged_pod(c: &Cluster) {
     }
     let text = c.keelson(&["status"]);
     assert!(text.ok && text.out.contains("pods default/damaged: "), "{text:?}");
-    eventually("an Event", WAIT, || {
-        let events = kubectl(
-            c,
-            "get events --field-selector=reason=Unreadable,involvedObject.name=damaged",
-        );
-        if events.contains("Warning") {
-            Ok(())
-        } else {
-            Err(events)
-        }
-    });
+    let events = "get events --field-selector=reason=Unreadable,involvedObject.name=damaged";
+    c.await_output(events, |events| events.contains("Warning"));
     assert!(is_on_node());
-    kubectl(c, "delete pod damaged");
+    c.kubectl("delete pod damaged");
     status_of(c, "kubelet", |status| status["unreadableCount"] == 0);
     eventually("the pod ends", WAIT, || {
         if is_on_node() { Err("it runs".into()) } else { Ok(()) }
@@ -121,20 +90,13 @@ fn damaged_pod(c: &Cluster) {
 fn cannot_list(c: &Cluster) {
     let role = "patch clusterrole keelson:network-policy --type=json -p";
     let allow = |resources: Value| {
-        kubectl(
-            c,
-            &format!(
-                "{role} {}",
-                json!([{"op": "replace", "path": "/rules/0/resources", "value": resources}])
-            ),
-        )
+        let patch = json!([{"op": "replace", "path": "/rules/0/resources", "value": resources}]);
+        c.kubectl(&format!("{role} {patch}"))
     };
     allow(json!(["namespaces"]));
     let spec = json!({"podSelector": {"matchLabels": {"app": "none"}}});
-    create(
-        c,
-        &json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "first"}, "spec": spec}),
-    );
+    c.create(&json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy",
+        "metadata": {"name": "first"}, "spec": spec}));
     let status = status_of(c, "network-policy", |status| status["healthy"] == false);
     let text = c.keelson(&["status"]);
     allow(json!(["pods", "namespaces"]));
@@ -144,5 +106,5 @@ fn cannot_list(c: &Cluster) {
     );
     assert!(!text.ok && text.out.contains("cannot list pods"), "{text:?}");
     status_of(c, "network-policy", |status| status["healthy"] == true);
-    kubectl(c, "delete networkpolicy first");
+    c.kubectl("delete networkpolicy first");
 }

@@ -16,34 +16,20 @@ pub fn flows() -> Vec<Flow> {
 }
 
 fn kubectl(c: &Cluster, line: &str) -> String {
-    c.kubectl(&["-n", "blog"].into_iter().chain(line.split(' ')).collect::<Vec<_>>())
-}
-
-fn keelson(c: &Cluster, command: &str) {
-    let p = c.keelson(&[command]);
-    assert!(p.ok, "{}{}", p.out, p.err);
+    c.kubectl(&format!("-n blog {line}"))
 }
 
 /// Repeats `script` in a pod of the Deployment until it prints `expected`.
 fn prints(c: &Cluster, deployment: &str, script: &str, expected: &str) {
     eventually(script, WAIT, || {
-        let p = c.try_kubectl(&[
-            "-n",
-            "blog",
-            "exec",
-            &format!("deploy/{deployment}"),
-            "--",
-            "sh",
-            "-ec",
-            script,
-        ]);
+        let p = c.try_kubectl(&format!("-n blog exec deploy/{deployment} -- sh -ec '{script}'"));
         (p.ok && p.out == expected).then_some(()).ok_or(format!("{p:?}"))
     });
 }
 
 fn blog(c: &Cluster) {
     kubectl(c, "create namespace blog");
-    c.kubectl_with(&["-n", "blog", "apply", "-f", "-"], BLOG);
+    c.kubectl_with("-n blog apply -f -", BLOG);
     prints(
         c,
         "database",
@@ -54,16 +40,11 @@ fn blog(c: &Cluster) {
     let read = "echo $DEMO_VERSION $(timeout 3 wget -qO- database:8080/row) $(cat /uploads/a) $(ls /cache)";
     prints(c, "site", read, "1.0 post photo page\n");
     let node = kubectl(c, "get nodes -o jsonpath={.items[0].metadata.name}");
-    eventually("the summary has the claim", WAIT, || {
-        let summary = kubectl(c, &format!("get --raw /api/v1/nodes/{node}/proxy/stats/summary"));
-        summary
-            .contains(r#""pvcRef":{"name":"uploads""#)
-            .then_some(())
-            .ok_or(summary)
-    });
+    let summary = format!("get --raw /api/v1/nodes/{node}/proxy/stats/summary");
+    c.await_output(&summary, |summary| summary.contains(r#""pvcRef":{"name":"uploads""#));
 
     lifecycle::kill(c);
-    keelson(c, "up");
+    c.keelson_ok(&["up"]);
     kubectl(
         c,
         "set image deploy/database deploy/site app=localhost/keelson/demo:2.0",
@@ -73,11 +54,11 @@ fn blog(c: &Cluster) {
 
     let class = kubectl(c, "get storageclass standard -o json");
     kubectl(c, "delete storageclass standard");
-    keelson(c, "down");
-    keelson(c, "up");
+    c.keelson_ok(&["down"]);
+    c.keelson_ok(&["up"]);
     prints(c, "site", read, "2.0 post photo\n");
     // This would fail if the start had brought the deleted class back.
-    c.kubectl_with(&["create", "-f", "-"], &class);
+    c.kubectl_with("create -f -", &class);
 
     let logs = || -> Vec<String> {
         let links = fs::read_dir(format!("/var/lib/keelson/{}/container-logs", c.name))
@@ -116,24 +97,20 @@ fn blog(c: &Cluster) {
 }
 
 fn refusals(c: &Cluster) {
-    let create = |object: serde_json::Value| c.kubectl_with(&["create", "-f", "-"], &object.to_string());
-    create(
-        json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "at-once"},
+    c.create(
+        &json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "at-once"},
         "provisioner": "keelson.io/local"}),
     );
     for (name, mode, size, why) in [
         ("shared", "ReadWriteMany", "1Mi", "do not support access modes"),
         ("huge", "ReadWriteOnce", "1Ei", "MiB are free"),
     ] {
-        create(
-            json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name},
+        c.create(
+            &json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name},
             "spec": {"storageClassName": "at-once", "accessModes": [mode],
                 "resources": {"requests": {"storage": size}}}}),
         );
-        eventually(why, WAIT, || {
-            let described = c.kubectl(&["describe", "pvc", name]);
-            described.contains(why).then_some(()).ok_or(described)
-        });
+        c.await_output(&format!("describe pvc {name}"), |text| text.contains(why));
     }
-    c.kubectl(&["delete", "pvc/shared", "pvc/huge", "storageclass/at-once"]);
+    c.kubectl("delete pvc/shared pvc/huge storageclass/at-once");
 }

@@ -44,57 +44,36 @@ fn http(address: (&str, u16)) -> Result<String, String> {
 
 /// A client pod that stays, to be used with exec.
 fn client(c: &Cluster) {
-    if c.try_kubectl(&["get", "pod", "client"]).ok {
+    if c.try_kubectl("get pod client").ok {
         return;
     }
-    c.kubectl(&[
-        "run",
-        "client",
-        "--image",
-        DEMO,
-        "--restart=Never",
-        "--",
-        "sh",
-        "-c",
-        "trap 'exit 0' TERM; sleep 3600 & wait",
-    ]);
-    c.kubectl(&["wait", "pod/client", "--for=condition=Ready", "--timeout=60s"]);
+    c.kubectl(&format!(
+        r#"run client --image {DEMO} --restart=Never -- sh -c "trap 'exit 0' TERM; sleep 3600 & wait""#
+    ));
+    c.kubectl("wait pod/client --for=condition=Ready --timeout=60s");
 }
 
 fn in_client(c: &Cluster, script: &str) -> Result<String, String> {
-    let p = c.try_kubectl(&["exec", "client", "--", "sh", "-c", script]);
+    let p = c.try_kubectl(&format!("exec client -- sh -c '{script}'"));
     if p.ok { Ok(p.out) } else { Err(p.out + &p.err) }
 }
 
 fn services(c: &Cluster) {
-    c.kubectl(&[
-        "create",
-        "deployment",
-        "web",
-        "--image",
-        DEMO,
-        "--replicas=2",
-        "--port=8080",
-    ]);
-    c.kubectl(&[
-        "expose",
-        "deployment",
-        "web",
-        "--type=NodePort",
-        "--port=80",
-        "--target-port=8080",
-    ]);
-    c.kubectl(&["rollout", "status", "deployment/web", "--timeout=60s"]);
+    c.kubectl(&format!(
+        "create deployment web --image {DEMO} --replicas=2 --port=8080"
+    ));
+    c.kubectl("expose deployment web --type=NodePort --port=80 --target-port=8080");
+    c.kubectl("rollout status deployment/web --timeout=60s");
     client(c);
     for name in ["web", "web.default", "web.default.svc.cluster.local"] {
         eventually(name, WAIT, || {
             in_client(c, &format!("timeout 3 wget -qO- http://{name}/")).map(|t| assert!(t.contains("hello from web-")))
         });
     }
-    let service = c.get(&["service", "web"]);
+    let service = c.get("service web");
     let ip = service["spec"]["clusterIP"].as_str().unwrap().to_owned();
     let node_port = u16::try_from(service["spec"]["ports"][0]["nodePort"].as_u64().unwrap()).unwrap();
-    let node_ip = c.kubectl(&["get", "nodes", "-o", "jsonpath={.items[0].status.addresses[0].address}"]);
+    let node_ip = c.kubectl("get nodes -o jsonpath={.items[0].status.addresses[0].address}");
     eventually("ClusterIP from the host", WAIT, || http((&ip, 80)));
     eventually("NodePort", WAIT, || http((&node_ip, node_port)));
     eventually("NodePort on loopback", WAIT, || http(("127.0.0.1", node_port)));
@@ -109,77 +88,36 @@ fn services(c: &Cluster) {
         }
     });
     // A pod that reaches itself through its Service.
-    let pod = c.kubectl(&[
-        "get",
-        "pods",
-        "-l",
-        "app=web",
-        "-o",
-        "jsonpath={.items[0].metadata.name}",
-    ]);
-    c.kubectl(&["scale", "deployment/web", "--replicas=1"]);
-    eventually("one endpoint", WAIT, || {
-        let e = c.kubectl(&[
-            "get",
-            "endpointslices",
-            "-l",
-            "kubernetes.io/service-name=web",
-            "-o",
-            "jsonpath={.items[*].endpoints[*].addresses[0]}",
-        ]);
-        if e.split_whitespace().count() == 1 {
-            Ok(())
-        } else {
-            Err(e)
-        }
-    });
-    let left = c.kubectl(&[
-        "get",
-        "pods",
-        "-l",
-        "app=web",
-        "--field-selector=status.phase=Running",
-        "-o",
-        "jsonpath={.items[0].metadata.name}",
-    ]);
+    let pod = c.kubectl("get pods -l app=web -o jsonpath={.items[0].metadata.name}");
+    c.kubectl("scale deployment/web --replicas=1");
+    let addresses = "jsonpath={.items[*].endpoints[*].addresses[0]}";
+    let endpoints = format!("get endpointslices -l kubernetes.io/service-name=web -o {addresses}");
+    c.await_output(&endpoints, |out| out.split_whitespace().count() == 1);
+    let left =
+        c.kubectl("get pods -l app=web --field-selector=status.phase=Running -o jsonpath={.items[0].metadata.name}");
     assert!(!left.is_empty() && !pod.is_empty());
     eventually("hairpin", WAIT, || {
-        let p = c.try_kubectl(&[
-            "exec",
-            "deployment/web",
-            "--",
-            "timeout",
-            "3",
-            "wget",
-            "-qO-",
-            "http://web/",
-        ]);
+        let p = c.try_kubectl("exec deployment/web -- timeout 3 wget -qO- http://web/");
         if p.ok { Ok(()) } else { Err(p.err) }
     });
-    c.kubectl(&["scale", "deployment/web", "--replicas=0"]);
+    c.kubectl("scale deployment/web --replicas=0");
     eventually("a Service without pods refuses at once", WAIT, || {
         match http((&ip, 80)) {
             Err(e) if e.contains("refused") => Ok(()),
             other => Err(format!("{other:?}")),
         }
     });
-    c.kubectl(&["scale", "deployment/web", "--replicas=2"]);
-    c.kubectl(&["rollout", "status", "deployment/web", "--timeout=60s"]);
+    c.kubectl("scale deployment/web --replicas=2");
+    c.kubectl("rollout status deployment/web --timeout=60s");
 }
 
 fn more_services(c: &Cluster) {
     client(c);
-    c.kubectl(&[
-        "create",
-        "deployment",
-        "peers",
-        "--image",
-        DEMO,
-        "--replicas=2",
-        "--port=8080",
-    ]);
-    c.kubectl(&["rollout", "status", "deployment/peers", "--timeout=60s"]);
-    c.kubectl(&["expose", "deployment", "peers", "--cluster-ip=None", "--port=8080"]);
+    c.kubectl(&format!(
+        "create deployment peers --image {DEMO} --replicas=2 --port=8080"
+    ));
+    c.kubectl("rollout status deployment/peers --timeout=60s");
+    c.kubectl("expose deployment peers --cluster-ip=None --port=8080");
     eventually("headless names give every pod", WAIT, || {
         let text = in_client(c, "nslookup -type=a peers.default.svc.cluster.local")?;
         let found = text
@@ -192,25 +130,11 @@ fn more_services(c: &Cluster) {
             Err(text)
         }
     });
-    c.kubectl(&[
-        "create",
-        "service",
-        "externalname",
-        "elsewhere",
-        "--external-name=peers.default.svc.cluster.local",
-    ]);
+    c.kubectl("create service externalname elsewhere --external-name=peers.default.svc.cluster.local");
     eventually("ExternalName", WAIT, || {
         in_client(c, "timeout 3 wget -qO- http://elsewhere:8080/")
     });
-    c.kubectl(&[
-        "expose",
-        "deployment",
-        "peers",
-        "--name=sticky",
-        "--port=80",
-        "--target-port=8080",
-        "--session-affinity=ClientIP",
-    ]);
+    c.kubectl("expose deployment peers --name=sticky --port=80 --target-port=8080 --session-affinity=ClientIP");
     eventually("the Service answers", WAIT, || {
         in_client(c, "timeout 3 wget -qO- http://sticky/")
     });
@@ -221,86 +145,61 @@ fn more_services(c: &Cluster) {
     .unwrap();
     let distinct: std::collections::BTreeSet<&str> = all.lines().collect();
     assert_eq!((all.lines().count(), distinct.len()), (10, 1), "{all}");
-    c.kubectl(&["delete", "service", "peers", "elsewhere", "sticky"]);
-    c.kubectl(&["delete", "deployment", "peers"]);
+    c.kubectl("delete service peers elsewhere sticky");
+    c.kubectl("delete deployment peers");
 }
 
-fn restarts(c: &Cluster, pod: &str) -> u64 {
-    c.get(&["pod", pod])["status"]["containerStatuses"][0]["restartCount"]
-        .as_u64()
-        .unwrap_or(0)
+fn await_restart(c: &Cluster, pod: &str) {
+    eventually(&format!("a restart of {pod}"), WAIT, || {
+        let status = &c.get(&format!("pod {pod}"))["status"]["containerStatuses"][0];
+        (status["restartCount"].as_u64() > Some(0))
+            .then_some(())
+            .ok_or(status.to_string())
+    });
 }
 
 fn healing(c: &Cluster) {
-    let pod = c.kubectl(&[
-        "get",
-        "pods",
-        "-l",
-        "app=web",
-        "-o",
-        "jsonpath={.items[0].metadata.name}",
-    ]);
-    c.kubectl(&["delete", "pod", &pod, "--grace-period=1"]);
-    c.kubectl(&[
-        "wait",
-        "deployment/web",
-        "--for=jsonpath={.status.availableReplicas}=2",
-        "--timeout=60s",
-    ]);
-    assert!(c.try_kubectl(&["get", "pod", &pod]).err.contains("NotFound"));
+    let pod = c.kubectl("get pods -l app=web -o jsonpath={.items[0].metadata.name}");
+    c.kubectl(&format!("delete pod {pod} --grace-period=1"));
+    c.kubectl("wait deployment/web --for=jsonpath={.status.availableReplicas}=2 --timeout=60s");
+    assert!(c.try_kubectl(&format!("get pod {pod}")).err.contains("NotFound"));
 
-    let pod = c.kubectl(&[
-        "get",
-        "pods",
-        "-l",
-        "app=web",
-        "-o",
-        "jsonpath={.items[0].metadata.name}",
-    ]);
+    let pod = c.kubectl("get pods -l app=web -o jsonpath={.items[0].metadata.name}");
     // The shell may be killed with the container before it can say that all went well.
-    c.try_kubectl(&["exec", &pod, "--", "sh", "-c", "kill -TERM 1"]);
-    eventually("the container is started again", WAIT, || match restarts(c, &pod) {
-        0 => Err("no restart yet".into()),
-        _ => Ok(()),
-    });
-    c.kubectl(&["wait", "pod", &pod, "--for=condition=Ready", "--timeout=60s"]);
+    c.try_kubectl(&format!("exec {pod} -- sh -c 'kill -TERM 1'"));
+    await_restart(c, &pod);
+    c.kubectl(&format!("wait pod {pod} --for=condition=Ready --timeout=60s"));
 
     let fragile = r#"{apiVersion: v1, kind: Pod, metadata: {name: fragile}, spec: {terminationGracePeriodSeconds: 1, containers: [{name: c, image: "localhost/keelson/demo:1.0",
       command: [sh, -c, "touch /tmp/ok; trap 'exit 0' TERM; sleep 3600 & wait"],
       livenessProbe: {exec: {command: [cat, /tmp/ok]}, periodSeconds: 1, failureThreshold: 1}}]}}"#;
-    c.kubectl_with(&["apply", "-f", "-"], fragile);
-    c.kubectl(&["wait", "pod/fragile", "--for=condition=Ready", "--timeout=60s"]);
-    c.kubectl(&["exec", "fragile", "--", "rm", "/tmp/ok"]);
-    eventually("liveness", WAIT, || match restarts(c, "fragile") {
-        0 => Err("no restart yet".into()),
-        _ => Ok(()),
-    });
-    let events = c.kubectl(&["events", "--for=pod/fragile"]);
+    c.kubectl_with("apply -f -", fragile);
+    c.kubectl("wait pod/fragile --for=condition=Ready --timeout=60s");
+    c.kubectl("exec fragile -- rm /tmp/ok");
+    await_restart(c, "fragile");
+    let events = c.kubectl("events --for=pod/fragile");
     assert!(events.contains("Unhealthy") && events.contains("Killing"), "{events}");
-    c.kubectl(&["delete", "pod", "fragile", "--grace-period=1"]);
+    c.kubectl("delete pod fragile --grace-period=1");
 }
 
 fn image_change(c: &Cluster) {
-    c.kubectl(&["run", "in-place", "--image", DEMO]);
-    c.kubectl(&["wait", "pod/in-place", "--for=condition=Ready", "--timeout=60s"]);
+    c.kubectl(&format!("run in-place --image {DEMO}"));
+    c.kubectl("wait pod/in-place --for=condition=Ready --timeout=60s");
     let ready = || {
         let condition = r#"jsonpath={.status.conditions[?(@.type=="Ready")]['status','lastTransitionTime']}"#;
-        c.kubectl(&["get", "pod/in-place", "-o", condition])
+        c.kubectl(&format!("get pod/in-place -o {condition}"))
     };
     let before = ready();
     assert!(before.starts_with("True 2"), "{before}");
     // The time of a transition counts whole seconds.
     std::thread::sleep(Duration::from_secs(1));
-    c.kubectl(&["set", "image", "pod/in-place", "*=localhost/keelson/demo:2.0"]);
-    eventually("the new container", WAIT, || match restarts(c, "in-place") {
-        0 => Err("no restart yet".into()),
-        _ => Ok(()),
-    });
+    c.kubectl("set image pod/in-place *=localhost/keelson/demo:2.0");
+    await_restart(c, "in-place");
     assert_eq!(ready(), before);
 
-    c.kubectl(&["set", "image", "pod/in-place", "*=localhost:1/missing:1.0"]);
-    c.kubectl(&["wait", "pod/in-place", "--for=condition=Ready=False", "--timeout=60s"]);
-    c.kubectl(&["delete", "pod/in-place"]);
+    c.kubectl("set image pod/in-place *=localhost:1/missing:1.0");
+    c.kubectl("wait pod/in-place --for=condition=Ready=False --timeout=60s");
+    c.kubectl("delete pod/in-place");
 }
 
 fn update(c: &Cluster) {
@@ -313,16 +212,16 @@ fn update(c: &Cluster) {
             lifecycle: {{preStop: {{sleep: {{seconds: 1}}}}}} }}] }} }} }} }}"#
         )
     };
-    c.kubectl_with(&["apply", "-f", "-"], &manifest(DEMO));
-    c.kubectl(&["rollout", "status", "deployment/careful", "--timeout=60s"]);
-    c.kubectl(&["expose", "deployment", "careful", "--port=80", "--target-port=8080"]);
-    let ip = c.kubectl(&["get", "service", "careful", "-o", "jsonpath={.spec.clusterIP}"]);
+    c.kubectl_with("apply -f -", &manifest(DEMO));
+    c.kubectl("rollout status deployment/careful --timeout=60s");
+    c.kubectl("expose deployment careful --port=80 --target-port=8080");
+    let ip = c.kubectl("get service careful -o jsonpath={.spec.clusterIP}");
     eventually("answers", WAIT, || http((&ip, 80)));
-    c.kubectl_with(&["apply", "-f", "-"], &manifest("localhost/keelson/demo:2.0"));
+    c.kubectl_with("apply -f -", &manifest("localhost/keelson/demo:2.0"));
     let began = Instant::now();
     let mut asked = 0;
     loop {
-        let d = c.get(&["deployment", "careful"]);
+        let d = c.get("deployment careful");
         let available = d["status"]["availableReplicas"].as_u64().unwrap_or(0);
         assert!(available >= 3, "available: {available}");
         for _ in 0..5 {
@@ -338,7 +237,7 @@ fn update(c: &Cluster) {
         assert!(began.elapsed() < Duration::from_secs(90), "{d}");
     }
     assert!(asked > 10 && http((&ip, 80)).unwrap().contains("demo 2.0"));
-    c.kubectl(&["delete", "deployment,service", "careful"]);
+    c.kubectl("delete deployment,service careful");
 }
 
 fn jobs(c: &Cluster) {
@@ -346,7 +245,7 @@ fn jobs(c: &Cluster) {
         let text = format!(
             r#"{{apiVersion: batch/v1, kind: Job, metadata: {{name: {name}}}, spec: {{{spec} template: {{spec: {{restartPolicy: Never, containers: [{{name: c, image: "{DEMO}", command: [sh, -c, "{command}"]}}]}}}}}}}}"#
         );
-        c.kubectl_with(&["apply", "-f", "-"], &text);
+        c.kubectl_with("apply -f -", &text);
     };
     job("fails", "backoffLimit: 1,", "exit 3");
     job("late", "activeDeadlineSeconds: 2,", "sleep 100");
@@ -355,48 +254,41 @@ fn jobs(c: &Cluster) {
         "completions: 3, parallelism: 3, completionMode: Indexed,",
         "echo index $JOB_COMPLETION_INDEX",
     );
-    c.kubectl(&["wait", "job/indexed", "--for=condition=Complete", "--timeout=60s"]);
-    c.kubectl(&["wait", "job/fails", "--for=condition=Failed", "--timeout=90s"]);
-    c.kubectl(&["wait", "job/late", "--for=condition=Failed", "--timeout=60s"]);
-    let reason = |name: &str| {
-        c.kubectl(&[
-            "get",
-            "job",
-            name,
-            "-o",
-            "jsonpath={.status.conditions[?(@.type==\"Failed\")].reason}",
-        ])
-    };
+    c.kubectl("wait job/indexed --for=condition=Complete --timeout=60s");
+    c.kubectl("wait job/fails --for=condition=Failed --timeout=90s");
+    c.kubectl("wait job/late --for=condition=Failed --timeout=60s");
+    let path = r#"{.status.conditions[?(@.type=="Failed")].reason}"#;
+    let reason = |name: &str| c.kubectl(&format!("get job {name} -o jsonpath={path}"));
     assert_eq!(
         (reason("fails").as_str(), reason("late").as_str()),
         ("BackoffLimitExceeded", "DeadlineExceeded")
     );
-    let i = c.get(&["job", "indexed"]);
+    let i = c.get("job indexed");
     assert_eq!(
         (&i["status"]["succeeded"], &i["status"]["completedIndexes"]),
         (&3.into(), &"0-2".into()),
         "{i}"
     );
-    c.kubectl(&["delete", "jobs", "--all"]);
+    c.kubectl("delete jobs --all");
 }
 
 fn config_change(c: &Cluster) {
-    c.kubectl(&["create", "configmap", "live", "--from-literal=k=one"]);
+    c.kubectl("create configmap live --from-literal=k=one");
     let pod = r#"{apiVersion: v1, kind: Pod, metadata: {name: reader}, spec: {terminationGracePeriodSeconds: 0, containers: [{name: c, image: "localhost/keelson/demo:1.0",
       volumeMounts: [{name: v, mountPath: /v}]}], volumes: [{name: v, configMap: {name: live}}]}}"#;
-    c.kubectl_with(&["apply", "-f", "-"], pod);
-    c.kubectl(&["wait", "pod/reader", "--for=condition=Ready", "--timeout=60s"]);
-    assert_eq!(c.kubectl(&["exec", "reader", "--", "cat", "/v/k"]), "one");
-    c.kubectl(&["patch", "configmap", "live", "-p", r#"{"data":{"k":"two"}}"#]);
+    c.kubectl_with("apply -f -", pod);
+    c.kubectl("wait pod/reader --for=condition=Ready --timeout=60s");
+    assert_eq!(c.kubectl("exec reader -- cat /v/k"), "one");
+    c.kubectl(r#"patch configmap live -p {"data":{"k":"two"}}"#);
     // The bound is the goal itself; a look costs about a tenth of it.
     eventually("the volume shows the change", Duration::from_secs(2), || {
-        match c.kubectl(&["exec", "reader", "--", "cat", "/v/k"]) {
+        match c.kubectl("exec reader -- cat /v/k") {
             s if s == "two" => Ok(()),
             s => Err(s),
         }
     });
-    c.kubectl(&["delete", "pod", "reader", "--grace-period=0", "--force"]);
-    c.kubectl(&["delete", "configmap", "live"]);
+    c.kubectl("delete pod reader --grace-period=0 --force");
+    c.kubectl("delete configmap live");
 }
 
 fn container_order(c: &Cluster) {
@@ -420,11 +312,11 @@ spec:
     volumeMounts: [{name: v, mountPath: /v}, {name: host, mountPath: /host}]
 "#;
     let host = c.dir.join("host");
-    c.kubectl_with(&["apply", "-f", "-"], &pod.replace("DIR", host.to_str().unwrap()));
-    c.kubectl(&["wait", "pod/ordered", "--for=condition=Ready", "--timeout=60s"]);
-    let log = c.kubectl(&["exec", "ordered", "-c", "main", "--", "cat", "/v/log", "/v/post"]);
+    c.kubectl_with("apply -f -", &pod.replace("DIR", host.to_str().unwrap()));
+    c.kubectl("wait pod/ordered --for=condition=Ready --timeout=60s");
+    let log = c.kubectl("exec ordered -c main -- cat /v/log /v/post");
     assert_eq!(log, "first\nside\nmain\npost\n");
-    c.kubectl(&["delete", "pod", "ordered"]);
+    c.kubectl("delete pod ordered");
     assert_eq!(std::fs::read_to_string(host.join("log")).unwrap(), "pre\nterm\n");
 }
 
@@ -455,9 +347,9 @@ spec:
     resources: {limits: {memory: 32Mi, cpu: 100m}}
     volumeMounts: [{name: mem, mountPath: /mem}, {name: all, mountPath: /all}]
 "#;
-    c.kubectl_with(&["apply", "-f", "-"], pod);
-    c.kubectl(&["wait", "pod/seer", "--for=condition=Ready", "--timeout=60s"]);
-    let sh = |script: &str| c.kubectl(&["exec", "seer", "--", "sh", "-c", script]).trim().to_owned();
+    c.kubectl_with("apply -f -", pod);
+    c.kubectl("wait pod/seer --for=condition=Ready --timeout=60s");
+    let sh = |script: &str| c.kubectl(&format!("exec seer -- sh -c \"{script}\"")).trim().to_owned();
     assert_eq!(sh("echo $BOTH; hostname; id -u"), "seer-33554432\nlooking\n1000");
     assert!(sh("grep ' /mem ' /proc/mounts").contains("tmpfs"));
     assert_eq!(sh("stat -c %a /mem"), "1777");
@@ -475,7 +367,7 @@ spec:
         sh("cat /var/run/secrets/kubernetes.io/serviceaccount/ca.crt") + "\n",
     )
     .unwrap();
-    let ip = c.kubectl(&["get", "service", "kubernetes", "-o", "jsonpath={.spec.clusterIP}"]);
+    let ip = c.kubectl("get service kubernetes -o jsonpath={.spec.clusterIP}");
     let ask = |path: &str| {
         let (url, header) = (format!("https://{ip}{path}"), format!("Authorization: Bearer {token}"));
         let args = [
@@ -496,50 +388,30 @@ spec:
         refused.ends_with("403") && refused.contains("system:serviceaccount:default:default"),
         "{refused}"
     );
-    c.kubectl(&["delete", "pod", "seer", "--grace-period=0", "--force"]);
+    c.kubectl("delete pod seer --grace-period=0 --force");
 }
 
 fn unschedulable(c: &Cluster) {
-    c.kubectl_with(
-        &["apply", "-f", "-"],
+    c.kubectl_with("apply -f -",
         r#"{apiVersion: v1, kind: Pod, metadata: {name: huge}, spec: {containers: [{name: c, image: i, resources: {requests: {cpu: "1000"}}}]}}"#,
     );
-    eventually("the condition says why", WAIT, || {
-        let m = c.kubectl(&[
-            "get",
-            "pod",
-            "huge",
-            "-o",
-            "jsonpath={.status.conditions[?(@.type==\"PodScheduled\")].message}",
-        ]);
-        if m.starts_with("0/1 nodes are available: 1 Insufficient cpu") {
-            Ok(())
-        } else {
-            Err(m)
-        }
-    });
-    assert!(c.kubectl(&["events", "--for=pod/huge"]).contains("FailedScheduling"));
-    c.kubectl(&["delete", "pod", "huge"]);
+    let why = r#"get pod huge -o jsonpath={.status.conditions[?(@.type=="PodScheduled")].message}"#;
+    c.await_output(why, |m| m.starts_with("0/1 nodes are available: 1 Insufficient cpu"));
+    assert!(c.kubectl("events --for=pod/huge").contains("FailedScheduling"));
+    c.kubectl("delete pod huge");
 }
 
 fn crash_loop(c: &Cluster) {
-    c.kubectl(&[
-        "run",
-        "crasher",
-        "--image",
-        DEMO,
-        "--",
-        "sh",
-        "-c",
-        "echo broken > /dev/termination-log; exit 4",
-    ]);
+    c.kubectl(&format!(
+        "run crasher --image {DEMO} -- sh -c 'echo broken > /dev/termination-log; exit 4'"
+    ));
     eventually("CrashLoopBackOff", WAIT, || {
-        let s = c.get(&["pod", "crasher"])["status"]["containerStatuses"][0].clone();
+        let s = c.get("pod crasher")["status"]["containerStatuses"][0].clone();
         let (waiting, last) = (&s["state"]["waiting"]["reason"], &s["lastState"]["terminated"]);
         let right = waiting == "CrashLoopBackOff" && last["exitCode"] == 4 && last["message"] == "broken\n";
         if right { Ok(()) } else { Err(s.to_string()) }
     });
-    let shown = c.kubectl(&["get", "pod", "crasher", "--no-headers"]);
+    let shown = c.kubectl("get pod crasher --no-headers");
     assert!(shown.contains("CrashLoopBackOff"), "{shown}");
-    c.kubectl(&["delete", "pod", "crasher", "--grace-period=1"]);
+    c.kubectl("delete pod crasher --grace-period=1");
 }
