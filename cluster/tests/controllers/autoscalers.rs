@@ -38,20 +38,19 @@ impl Transport for Adapter {
 async fn start() -> (World, Answers, DropGuard) {
     let w = World::without_components().await;
     define_boats(&w).await;
-    post(&w, BOATS, boat("web")).await.unwrap();
+    post(&w, BOATS, boat("web")).await;
     let core = "/api/v1/namespaces/default";
     post(
         &w,
         &format!("{core}/serviceaccounts"),
         json!({"metadata": {"name": "default"}}),
     )
-    .await
-    .unwrap();
+    .await;
     for name in ["a", "b"] {
         let containers =
             ["app", "log"].map(|c| json!({"name": c, "image": "i", "resources": {"requests": {"cpu": "1"}}}));
         let pod = json!({"metadata": {"name": name, "labels": {"app": "web"}}, "spec": {"containers": containers}});
-        post(&w, &format!("{core}/pods"), pod).await.unwrap();
+        post(&w, &format!("{core}/pods"), pod).await;
         let status = json!({"phase": "Running", "startTime": "2020-01-01T00:00:00Z",
             "conditions": [{"type": "Ready", "status": "True"}]});
         patch(&w, &format!("{core}/pods/{name}/status"), json!({"status": status})).await;
@@ -87,9 +86,7 @@ async fn start() -> (World, Answers, DropGuard) {
 async fn create(w: &World, name: &str, metrics: Value) {
     let target = json!({"apiVersion": "example.com/v1", "kind": "Boat", "name": "web"});
     let spec = json!({"scaleTargetRef": target, "maxReplicas": 10, "metrics": metrics});
-    post(w, AUTOSCALERS, json!({"metadata": {"name": name}, "spec": spec}))
-        .await
-        .unwrap();
+    post(w, AUTOSCALERS, json!({"metadata": {"name": name}, "spec": spec})).await;
 }
 
 /// Waits for a condition with this reason, and returns its message.

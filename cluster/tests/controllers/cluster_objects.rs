@@ -49,8 +49,7 @@ async fn aggregated_roles_gain_and_lose_rules() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_are_told_how_long_to_cache() {
-    let w = World::start().await;
-    w.node("n").await;
+    let w = World::with_node("n").await;
     w.collection("v1/nodes")
         .await_eq("n", "/metadata/annotations/node.alpha.kubernetes.io~1ttl", json!("0"))
         .await;

@@ -1,7 +1,7 @@
 //! The controllers crash after every write, or every second or third, and still do each thing once and in order.
 use crate::replication;
-use crate::statefulsets::{self, Journal, list, patch, template};
-use crate::world::{World, from, until};
+use crate::statefulsets::{self, Journal, template};
+use crate::world::{World, until};
 use k8s_openapi::api::apps::v1::{ControllerRevision, Deployment, ReplicaSet};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -75,39 +75,39 @@ async fn stateful_set(w: &World) {
     statefulsets::change(w, json!({"replicas": 2, "template": template("web", "v2")})).await;
     statefulsets::settled(w, 2, 2).await;
     journal.expect("+0:v1 +1:v1 +2:v1 -2 -1 +1:v2 -0 +0:v2").await;
-    assert_eq!(list::<ControllerRevision>(w).await.len(), 2);
-    let claims = list::<PersistentVolumeClaim>(w).await;
+    assert_eq!(w.objects::<ControllerRevision>().list().await.len(), 2);
+    let claims = w.objects::<PersistentVolumeClaim>().list().await;
     let owned: Vec<_> = claims.iter().map(|c| c.metadata.owner_references.is_some()).collect();
     assert_eq!(owned, [false, false, true]);
 }
 
 async fn deployment(w: &World) {
     let spec = json!({"replicas": 1, "selector": {"matchLabels": {"app": "d"}}, "template": template("d", "v1")});
-    let api = w.api::<Deployment>("default");
-    api.create(&from(json!({"metadata": {"name": "d"}, "spec": spec})))
-        .await
-        .unwrap();
+    let api = w.objects::<Deployment>();
+    api.create(json!({"metadata": {"name": "d"}, "spec": spec})).await;
     for image in ["v1", "v2"] {
-        patch::<Deployment>(w, "d", json!({"spec": {"template": template("d", image)}})).await;
+        w.objects::<Deployment>()
+            .merge("d", json!({"spec": {"template": template("d", image)}}))
+            .await;
         until("the Deployment has rolled", || async {
-            let d = api.get("d").await.unwrap();
+            let d = api.get("d").await;
             let s = d.status.filter(|s| s.observed_generation == d.metadata.generation)?;
             ([s.replicas?, s.updated_replicas?, s.available_replicas?] == [1; 3]).then_some(())
         })
         .await;
     }
-    assert_eq!(list::<ReplicaSet>(w).await.len(), 2);
+    assert_eq!(w.objects::<ReplicaSet>().list().await.len(), 2);
 }
 
 async fn job(w: &World) {
     let mut template = template("j", "v1");
     template["metadata"]["annotations"] = json!({"test/ends": "Succeeded"});
     template["spec"]["restartPolicy"] = "Never".into();
-    let job: Job =
-        from(json!({"metadata": {"name": "j"}, "spec": {"completions": 3, "parallelism": 2, "template": template}}));
-    w.api("default").create(&job).await.unwrap();
+    let job = json!({"metadata": {"name": "j"}, "spec": {"completions": 3, "parallelism": 2, "template": template}});
+    w.objects::<Job>().create(job).await;
     let status = until("the Job is complete", || async {
-        list::<Job>(w)
+        w.objects::<Job>()
+            .list()
             .await
             .pop()?
             .status

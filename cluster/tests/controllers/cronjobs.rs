@@ -1,9 +1,9 @@
 //! CronJobs through the API server. A `lastScheduleTime` in the past stands in for waiting.
-use crate::world::{World, from, until};
+use crate::world::{World, until};
 use k8s_openapi::api::batch::v1::{CronJob, Job};
-use k8s_openapi::api::core::v1::{Event, Pod};
+use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::{DeleteParams, ListParams, Patch, PatchParams};
+use keelson_client::Patch;
 use serde_json::{Value, json};
 
 const HOUR_S: i64 = 3600;
@@ -12,43 +12,23 @@ const HOUR_S: i64 = 3600;
 async fn make_due(w: &World, time: i64) {
     let last = Timestamp::from_second(time - HOUR_S).unwrap();
     let patch = Patch::Merge(json!({"status": {"lastScheduleTime": last}}));
-    w.api::<CronJob>("default")
-        .patch_status("c", &PatchParams::default(), &patch)
-        .await
-        .unwrap();
+    w.objects::<CronJob>().patch_status("c", &patch).await;
 }
 
 async fn change(w: &World, spec: Value) {
-    let patch = Patch::Merge(json!({"spec": spec}));
-    w.api::<CronJob>("default")
-        .patch("c", &PatchParams::default(), &patch)
-        .await
-        .unwrap();
+    w.objects::<CronJob>().merge("c", json!({"spec": spec})).await;
 }
 
 /// Waits until the run of `time` is the only Job and is listed as active. Returns its name.
 async fn only_job(w: &World, time: i64) -> String {
     let name = format!("c-{}", time / 60);
     until(&format!("{name} is the only Job"), || async {
-        let active = w.api::<CronJob>("default").get("c").await.unwrap().status?.active?;
-        let jobs = w
-            .api::<Job>("default")
-            .list(&ListParams::default())
-            .await
-            .unwrap()
-            .items;
+        let active = w.objects::<CronJob>().get("c").await.status?.active?;
+        let jobs = w.objects::<Job>().list().await;
         (jobs.len() == 1 && active.len() == 1 && active[0].name.as_ref() == Some(&name)).then_some(())
     })
     .await;
     name
-}
-
-async fn event(w: &World, reason: &str) {
-    let params = ListParams::fields(format!("reason={reason}"));
-    until(reason, || async {
-        w.api::<Event>("default").list(&params).await.unwrap().items.pop()
-    })
-    .await;
 }
 
 async fn start(policy: &str) -> World {
@@ -56,7 +36,7 @@ async fn start(policy: &str) -> World {
     let template = json!({"spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "v1"}]}});
     let cron = json!({"metadata": {"name": "c"}, "spec": {"schedule": "@every 1h", "concurrencyPolicy": policy,
         "successfulJobsHistoryLimit": 0, "jobTemplate": {"spec": {"template": template}}}});
-    w.api::<CronJob>("default").create(&from(cron)).await.unwrap();
+    w.objects::<CronJob>().create(cron).await;
     w
 }
 
@@ -67,25 +47,15 @@ async fn a_run_starts_by_the_timer_and_is_pruned_after_its_success() {
     make_due(&w, soon).await;
     only_job(&w, soon).await;
     assert!(Timestamp::now().as_second() >= soon);
-    let pods = w.api::<Pod>("default");
-    let pod = until("the pod", || async {
-        pods.list(&ListParams::default()).await.unwrap().items.pop()
-    })
-    .await;
+    let pods = w.objects::<Pod>();
+    let pod = until("the pod", || async { pods.list().await.pop() }).await;
     let done = Patch::Merge(json!({"status": {"phase": "Succeeded"}}));
-    pods.patch_status(&pod.metadata.name.unwrap(), &PatchParams::default(), &done)
-        .await
-        .unwrap();
+    pods.patch_status(&pod.metadata.name.unwrap(), &done).await;
     until("the Job is pruned with its pod", || async {
-        pods.list(&ListParams::default())
-            .await
-            .unwrap()
-            .items
-            .is_empty()
-            .then_some(())
+        pods.list().await.is_empty().then_some(())
     })
     .await;
-    let status = w.api::<CronJob>("default").get("c").await.unwrap().status.unwrap();
+    let status = w.objects::<CronJob>().get("c").await.status.unwrap();
     assert_eq!((status.active, status.last_successful_time.is_some()), (None, true));
     w.stop().await;
 }
@@ -100,14 +70,11 @@ async fn a_run_waits_for_the_one_before_or_replaces_it() {
     only_job(&w, first).await;
     change(&w, json!({"schedule": "@every 1h"})).await;
     change(&w, json!({"startingDeadlineSeconds": HOUR_S})).await;
-    event(&w, "JobAlreadyActive").await;
+    w.await_reason("JobAlreadyActive").await;
     only_job(&w, first).await;
     change(&w, json!({"concurrencyPolicy": "Replace"})).await;
     let second = only_job(&w, first + HOUR_S).await;
-    w.api::<Job>("default")
-        .delete(&second, &DeleteParams::default())
-        .await
-        .unwrap();
-    event(&w, "MissingJob").await;
+    w.objects::<Job>().delete(&second).await;
+    w.await_reason("MissingJob").await;
     w.stop().await;
 }

@@ -1,8 +1,8 @@
 //! DaemonSets through the API server and the scheduler, on hollow nodes.
 use crate::world::{World, from, until};
 use k8s_openapi::api::apps::v1::{ControllerRevision, DaemonSet};
-use k8s_openapi::api::core::v1::{Event, Node, Pod};
-use keelson_client::{Api, ListParams, Patch, PatchParams};
+use k8s_openapi::api::core::v1::{Node, Pod};
+use keelson_client::Patch;
 use serde_json::{Value, json};
 
 /// The template of an image. The pods of `broken` never become ready.
@@ -13,35 +13,24 @@ fn template(image: &str) -> Value {
 }
 
 async fn start() -> (World, Vec<Value>) {
-    let w = World::start().await;
-    w.node("n1").await;
+    let w = World::with_node("n1").await;
     w.node("n2").await;
     let set = json!({"metadata": {"name": "agent"},
         "spec": {"selector": {"matchLabels": {"app": "agent"}}, "template": template("v1")}});
-    w.api::<DaemonSet>("default").create(&from(set)).await.unwrap();
+    w.objects::<DaemonSet>().create(set).await;
     let pods = running(&w, "n1:v1 n2:v1").await;
     (w, pods)
 }
 
 async fn change(w: &World, spec: Value) {
-    let patch = Patch::Merge(json!({"spec": spec}));
-    w.api::<DaemonSet>("default")
-        .patch("agent", &PatchParams::default(), &patch)
-        .await
-        .unwrap();
+    w.objects::<DaemonSet>().merge("agent", json!({"spec": spec})).await;
 }
 
 /// Waits until exactly these pods run, each given as `node:image`, and returns their metadata in that order.
 async fn running(w: &World, expected: &str) -> Vec<Value> {
     until(expected, || async {
         let mut found = Vec::new();
-        for pod in w
-            .api::<Pod>("default")
-            .list(&ListParams::default())
-            .await
-            .unwrap()
-            .items
-        {
+        for pod in w.objects::<Pod>().list().await {
             pod.status?.phase.filter(|phase| phase == "Running")?;
             let spec = pod.spec?;
             found.push((
@@ -59,12 +48,7 @@ async fn running(w: &World, expected: &str) -> Vec<Value> {
 /// Waits until the revisions have these numbers, and returns the last.
 async fn history(w: &World, numbers: &[i64]) -> ControllerRevision {
     until(&format!("revisions {numbers:?}"), || async {
-        let mut all = w
-            .api::<ControllerRevision>("default")
-            .list(&ListParams::default())
-            .await
-            .unwrap()
-            .items;
+        let mut all = w.objects::<ControllerRevision>().list().await;
         all.sort_by_key(|r| r.revision);
         all.iter().map(|r| &r.revision).eq(numbers).then(|| all.pop())?
     })
@@ -73,7 +57,7 @@ async fn history(w: &World, numbers: &[i64]) -> ControllerRevision {
 
 async fn status(w: &World, field: &str, expected: i32) {
     until(&format!("{field} is {expected}"), || async {
-        let set = w.api::<DaemonSet>("default").get("agent").await.unwrap();
+        let set = w.objects::<DaemonSet>().get("agent").await;
         let status = set
             .status
             .filter(|s| s.observed_generation == set.metadata.generation)?;
@@ -85,13 +69,8 @@ async fn status(w: &World, field: &str, expected: i32) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn daemons_follow_the_nodes_and_replace_failed_pods() {
     let (w, _) = start().await;
-    let (nodes, params) = (Api::<Node>::all(w.admin.clone()), PatchParams::default());
-    let set_node = async |name, spec: Value| {
-        nodes
-            .patch(name, &params, &Patch::Merge(json!({"spec": spec})))
-            .await
-            .unwrap()
-    };
+    let nodes = w.objects_in::<Node>("");
+    let set_node = async |name, spec: Value| nodes.merge(name, json!({"spec": spec})).await;
     w.node("n3").await;
     running(&w, "n1:v1 n2:v1 n3:v1").await;
     set_node("n2", json!({"taints": [{"key": "k", "effect": "NoSchedule"}]})).await;
@@ -103,22 +82,18 @@ async fn daemons_follow_the_nodes_and_replace_failed_pods() {
     let mut pods = running(&w, "n1:v1 n2:v1").await;
     for _ in 0..2 {
         let failed = Patch::Merge(json!({"status": {"phase": "Failed"}}));
-        w.api::<Pod>("default")
-            .patch_status(pods[0]["name"].as_str().unwrap(), &params, &failed)
-            .await
-            .unwrap();
+        w.objects::<Pod>()
+            .patch_status(pods[0]["name"].as_str().unwrap(), &failed)
+            .await;
         pods = running(&w, "n1:v1 n2:v1").await;
     }
-    until("the event", || async {
-        let failures = ListParams::fields("reason=FailedDaemonPod");
-        w.api::<Event>("default").list(&failures).await.unwrap().items.pop()
-    })
-    .await;
+    w.await_reason("FailedDaemonPod").await;
 
     change(&w, json!({"template": {"spec": {"nodeSelector": {"disk": "ssd"}}}})).await;
     running(&w, "").await;
-    let label = Patch::Merge(json!({"metadata": {"labels": {"disk": "ssd"}}}));
-    nodes.patch("n1", &params, &label).await.unwrap();
+    nodes
+        .merge("n1", json!({"metadata": {"labels": {"disk": "ssd"}}}))
+        .await;
     running(&w, "n1:v1").await;
     w.stop().await;
 }
@@ -138,7 +113,7 @@ async fn a_stuck_rollout_is_undone_without_restarting_the_other_pods() {
     let mut copy = original;
     copy.revision = 4;
     copy.metadata = from(json!({"name": "copy", "labels": {"app": "agent", "controller-revision-hash": "other"}}));
-    w.api("default").create(&copy).await.unwrap();
+    w.objects::<ControllerRevision>().create(json!(copy)).await;
     history(&w, &[2, 4]).await;
     status(&w, "numberAvailable", 2).await;
 

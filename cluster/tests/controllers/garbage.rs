@@ -1,4 +1,5 @@
 //! Garbage collection and namespace deletion follow the server's discovery.
+use crate::plain::{delete, post};
 use crate::world::{World, until};
 use http::Method;
 use serde_json::{Value, json};
@@ -14,17 +15,6 @@ async fn get(w: &World, path: &str) -> Option<Value> {
         Err(e) if e.is_not_found() => None,
         answer => Some(answer.unwrap()),
     }
-}
-
-async fn post(w: &World, path: &str, object: Value) -> Value {
-    w.admin
-        .json(Method::POST, path, Some(object.to_string().into()))
-        .await
-        .unwrap()
-}
-
-async fn delete(w: &World, path: &str) {
-    w.admin.json::<Value>(Method::DELETE, path, None).await.unwrap();
 }
 
 async fn gone(w: &World, path: &str) {

@@ -1,10 +1,10 @@
 //! Our kube-controller-manager and the stock one (`$KUBE_CONTROLLER_MANAGER`) take turns in the middle of rollouts.
-use crate::world::{World, from, until};
+use crate::world::{World, until};
 use k8s_openapi::api::apps::v1::{ControllerRevision, DaemonSet, Deployment, ReplicaSet, StatefulSet};
 use k8s_openapi::api::core::v1::{Pod, ServiceAccount};
 use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
+use keelson_client::Patch;
 use keelson_client::api::Object;
-use keelson_client::{Api, ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -16,19 +16,17 @@ const KINDS: usize = 3;
 
 /// Creates the pods' ServiceAccount, and lets the managers act as it with all rights.
 async fn write_kubeconfig(w: &World, path: &Path) {
-    let accounts = w.api::<ServiceAccount>("default");
-    accounts
-        .create(&from(json!({"metadata": {"name": "default"}})))
-        .await
-        .unwrap();
+    let accounts = w.objects::<ServiceAccount>();
+    accounts.create(json!({"metadata": {"name": "default"}})).await;
     let binding = json!({"metadata": {"name": "managers"}, "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
         "subjects": [{"kind": "ServiceAccount", "namespace": "default", "name": "default"}]});
-    Api::<ClusterRoleBinding>::all(w.admin.clone())
-        .create(&from(binding))
+    w.objects_in::<ClusterRoleBinding>("").create(binding).await;
+    let request = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}});
+    let issued: Value = accounts
+        .0
+        .create_subresource("default", "token", &request)
         .await
         .unwrap();
-    let request = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}});
-    let issued: Value = accounts.create_subresource("default", "token", &request).await.unwrap();
     let server = format!("https://{}", w.server.local_addr());
     let config = json!({"apiVersion": "v1", "kind": "Config", "current-context": "t",
         "clusters": [{"name": "t", "cluster": {"server": server, "insecure-skip-tls-verify": true}}],
@@ -69,17 +67,15 @@ async fn create<K: Object>(w: &World, mut spec: Value) {
     spec["template"] = template(1);
     spec["template"]["metadata"]["labels"]["kind"] = K::KIND.into();
     let object = json!({"metadata": {"name": K::KIND.to_lowercase()}, "spec": spec});
-    w.api::<K>("default").create(&from(object)).await.unwrap();
+    w.objects::<K>().create(object).await;
 }
 
 /// Changes the spec, and waits until the manager has acted on it.
 async fn change<K: Object>(w: &World, spec: &Value) {
-    let (api, name) = (w.api::<K>("default"), K::KIND.to_lowercase());
-    api.patch(&name, &PatchParams::default(), &Patch::Merge(json!({"spec": spec})))
-        .await
-        .unwrap();
+    let (api, name) = (w.objects::<K>(), K::KIND.to_lowercase());
+    api.merge(&name, json!({"spec": spec})).await;
     until(&format!("the {name} is reconciled with {spec}"), || async {
-        let object = json!(api.get(&name).await.unwrap());
+        let object = json!(api.get(&name).await);
         (object["status"]["observedGeneration"] == object["metadata"]["generation"]).then_some(())
     })
     .await;
@@ -92,7 +88,7 @@ async fn change_all(w: &World, spec: Value) {
 }
 
 async fn list<K: Object>(w: &World) -> Vec<Value> {
-    let items = w.api::<K>("default").list(&ListParams::default()).await.unwrap().items;
+    let items = w.objects::<K>().list().await;
     items.iter().map(|object| json!(object)).collect()
 }
 
@@ -189,10 +185,7 @@ async fn a_handover_restarts_no_pod_and_adds_no_revision() {
             let ready = Patch::Strategic(json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}}));
             for pod in pods.iter().filter(|pod| !is_ready(pod)) {
                 let name = pod["metadata"]["name"].as_str().unwrap();
-                w.api::<Pod>("default")
-                    .patch_status(name, &PatchParams::default(), &ready)
-                    .await
-                    .unwrap();
+                w.objects::<Pod>().patch_status(name, &ready).await;
             }
         }
     }

@@ -4,7 +4,6 @@ use crate::world::{World, from, until};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Event, Pod};
-use keelson_client::ListParams;
 use serde_json::{Value, json};
 
 /// Its pods have a little more than 1 MiB beyond the ordinary size, so 15 of them fit.
@@ -17,9 +16,9 @@ fn large(name: &str, mut spec: Value) -> Value {
 }
 
 async fn warned(w: &World, name: &str, text: &str) {
-    let about = ListParams::fields(format!("reason=LimitExceeded,involvedObject.name={name}"));
+    let about = format!("reason=LimitExceeded,involvedObject.name={name}");
     until(name, || async {
-        let events = w.api::<Event>("default").list(&about).await.unwrap().items;
+        let events = w.objects::<Event>().with_fields(&about).await;
         events
             .iter()
             .any(|e| e.message.as_ref().unwrap().contains(text))
@@ -32,15 +31,15 @@ async fn warned(w: &World, name: &str, text: &str) {
 async fn a_large_template_is_copied_only_up_to_a_limit() {
     let w = World::start().await;
     let set = large("stateful", json!({"replicas": 100, "podManagementPolicy": "Parallel"}));
-    w.api::<StatefulSet>("default").create(&from(set)).await.unwrap();
+    w.objects::<StatefulSet>().create(set).await;
     let mut job = large("job", json!({"parallelism": 100, "manualSelector": true}));
     job["spec"]["template"]["spec"]["restartPolicy"] = "Never".into();
-    w.api::<Job>("default").create(&from(job)).await.unwrap();
+    w.objects::<Job>().create(job).await;
     for name in ["stateful", "job"] {
         warned(&w, name, "exceed the limit of 16777216 bytes").await;
-        let own = ListParams::labels(format!("app={name}"));
+        let own = format!("app={name}");
         let count = until(name, || async {
-            let pods = w.api::<Pod>("default").list(&own).await.unwrap().items.len();
+            let pods = w.objects::<Pod>().labelled(&own).await.len();
             (pods >= 15).then_some(pods)
         });
         assert_eq!(count.await, 15, "{name}");
@@ -56,7 +55,7 @@ async fn too_many_claims_for_one_pod_are_not_made() {
         .map(|n| json!({"metadata": {"name": format!("v{n}")}, "spec": spec}))
         .collect();
     let set = large("claims", json!({"volumeClaimTemplates": templates}));
-    w.api::<StatefulSet>("default").create(&from(set)).await.unwrap();
+    w.objects::<StatefulSet>().create(set).await;
     warned(&w, "claims", "the volumeClaimTemplates exceed the limit of 256").await;
 
     let template = json!({"metadata": {"name": "t"}, "spec": {"spec": {}}});
@@ -65,15 +64,14 @@ async fn too_many_claims_for_one_pod_are_not_made() {
         "/apis/resource.k8s.io/v1/namespaces/default/resourceclaimtemplates",
         template,
     )
-    .await
-    .unwrap();
+    .await;
     let claims: Value = (0..513)
         .map(|n| json!({"name": format!("c{n}"), "resourceClaimTemplateName": "t"}))
         .collect();
     let pod = json!({"metadata": {"name": "devices"},
         "spec": {"containers": [{"name": "c", "image": "i"}], "resourceClaims": claims}});
     until("the pod", || async {
-        w.api::<Pod>("default").create(&from(pod.clone())).await.ok()
+        w.objects::<Pod>().0.create(&from(pod.clone())).await.ok()
     })
     .await;
     warned(&w, "devices", "the pod's resourceClaims exceed the limit of 512").await;

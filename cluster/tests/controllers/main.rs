@@ -27,6 +27,7 @@ mod rest;
 mod scheduling;
 mod statefulsets;
 mod tokens;
+mod typed;
 mod unreadable;
 mod volume_binding;
 mod volumes;

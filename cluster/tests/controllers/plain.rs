@@ -11,8 +11,12 @@ pub async fn get(w: &World, path: &str) -> Value {
     w.admin.json(Method::GET, path, None).await.unwrap()
 }
 
-pub async fn post(w: &World, path: &str, object: Value) -> Result<Value> {
+pub async fn try_post(w: &World, path: &str, object: Value) -> Result<Value> {
     w.admin.json(Method::POST, path, Some(object.to_string().into())).await
+}
+
+pub async fn post(w: &World, path: &str, object: Value) -> Value {
+    try_post(w, path, object).await.unwrap()
 }
 
 pub async fn patch(w: &World, path: &str, patch: Value) {
@@ -43,9 +47,7 @@ pub async fn define_boats(w: &World) {
         "group": "example.com", "scope": "Namespaced", "names": {"plural": "boats", "kind": "Boat"},
         "versions": [{"name": "v1", "served": true, "storage": true, "subresources": {"scale": scale},
             "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}}}]}});
-    post(w, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
-        .await
-        .unwrap();
+    post(w, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition).await;
     until("boats are served", || async {
         w.admin.json::<Value>(Method::GET, BOATS, None).await.ok()
     })

@@ -1,5 +1,5 @@
 //! The quota controller together with admission.
-use crate::plain::{BOATS, boat, define_boats, delete, get, patch, post, shows};
+use crate::plain::{BOATS, boat, define_boats, delete, get, patch, shows, try_post};
 use crate::world::{World, until};
 use futures::future::join_all;
 use serde_json::{Value, json};
@@ -7,13 +7,12 @@ use serde_json::{Value, json};
 const CORE: &str = "/api/v1/namespaces/default";
 const QUOTA: &str = "/api/v1/namespaces/default/resourcequotas/q";
 
-async fn create(w: &World, plural: &str, name: &str, spec: Value) -> keelson_client::Result<Value> {
-    post(
-        w,
-        &format!("{CORE}/{plural}"),
-        json!({"metadata": {"name": name}, "spec": spec}),
-    )
-    .await
+async fn try_create(w: &World, plural: &str, name: &str, spec: Value) -> keelson_client::Result<Value> {
+    w.core(plural).try_create(name, json!({"spec": spec})).await
+}
+
+async fn create(w: &World, plural: &str, name: &str, spec: Value) {
+    try_create(w, plural, name, spec).await.unwrap();
 }
 
 async fn uses(w: &World, used: Value) {
@@ -25,7 +24,7 @@ async fn usage_follows_pods_services_and_the_spec() {
     let w = World::start().await;
     let pod = || json!({"containers": [{"name": "c", "image": "i", "resources": {"requests": {"memory": "512Mi"}}}]});
     until("a pod is admitted", || async {
-        create(&w, "pods", "a", pod()).await.ok()
+        try_create(&w, "pods", "a", pod()).await.ok()
     })
     .await;
     create(
@@ -34,11 +33,10 @@ async fn usage_follows_pods_services_and_the_spec() {
         "q",
         json!({"hard": {"memory": "1Gi", "count/pods": 5}}),
     )
-    .await
-    .unwrap();
+    .await;
     uses(&w, json!({"memory": "512Mi", "count/pods": "1"})).await;
-    create(&w, "pods", "b", pod()).await.unwrap();
-    let refusal = create(&w, "pods", "c", pod()).await.unwrap_err().to_string();
+    create(&w, "pods", "b", pod()).await;
+    let refusal = try_create(&w, "pods", "c", pod()).await.unwrap_err().to_string();
     assert!(refusal.ends_with("used: memory=1Gi, limited: memory=1Gi"), "{refusal}");
 
     create(
@@ -47,8 +45,7 @@ async fn usage_follows_pods_services_and_the_spec() {
         "scoped",
         json!({"hard": {"pods": 1}, "scopes": ["BestEffort"]}),
     )
-    .await
-    .unwrap();
+    .await;
     shows(
         &w,
         &format!("{CORE}/resourcequotas/scoped"),
@@ -57,12 +54,9 @@ async fn usage_follows_pods_services_and_the_spec() {
     )
     .await;
 
-    patch(
-        &w,
-        &format!("{CORE}/pods/a/status"),
-        json!({"status": {"phase": "Failed"}}),
-    )
-    .await;
+    w.core("pods")
+        .patch("a/status", json!({"status": {"phase": "Failed"}}))
+        .await;
     uses(&w, json!({"memory": "512Mi", "count/pods": "2"})).await;
     delete(&w, &format!("{CORE}/pods/b")).await;
     uses(&w, json!({"memory": "0", "count/pods": "1"})).await;
@@ -73,17 +67,13 @@ async fn usage_follows_pods_services_and_the_spec() {
         "s",
         json!({"type": "NodePort", "ports": [{"port": 80}]}),
     )
-    .await
-    .unwrap();
+    .await;
     let hard = json!({"memory": null, "count/pods": null, "services.nodeports": 1, "resourcequotas": 2});
     patch(&w, QUOTA, json!({"spec": {"hard": hard}})).await;
     uses(&w, json!({"services.nodeports": "1", "resourcequotas": "2"})).await;
-    patch(
-        &w,
-        &format!("{CORE}/services/s"),
-        json!({"spec": {"type": "ClusterIP"}}),
-    )
-    .await;
+    w.core("services")
+        .patch("s", json!({"spec": {"type": "ClusterIP"}}))
+        .await;
     uses(&w, json!({"services.nodeports": "0", "resourcequotas": "2"})).await;
 
     patch(
@@ -100,9 +90,7 @@ async fn usage_follows_pods_services_and_the_spec() {
 async fn a_custom_kind_is_counted_and_never_overspent() {
     const COUNT: &str = "count/boats.example.com";
     let w = World::start().await;
-    create(&w, "resourcequotas", "q", json!({"hard": {COUNT: 8}}))
-        .await
-        .unwrap();
+    create(&w, "resourcequotas", "q", json!({"hard": {COUNT: 8}})).await;
     shows(&w, QUOTA, "/status", json!({"hard": {COUNT: "8"}})).await;
     define_boats(&w).await;
     uses(&w, json!({COUNT: "0"})).await;
@@ -111,7 +99,10 @@ async fn a_custom_kind_is_counted_and_never_overspent() {
     let client = async |id: usize| {
         for round in 0..3 {
             let name = format!("b{id}-{round}");
-            until("a place is free", || async { post(&w, BOATS, boat(&name)).await.ok() }).await;
+            until("a place is free", || async {
+                try_post(&w, BOATS, boat(&name)).await.ok()
+            })
+            .await;
             let count = get(&w, BOATS).await["items"].as_array().unwrap().len();
             assert!(count <= 8, "{count} boats");
             if round < 2 || id >= 4 {
@@ -123,7 +114,7 @@ async fn a_custom_kind_is_counted_and_never_overspent() {
 
     // Admission charges this create before the store refuses it.
     let duplicate = || async {
-        post(&w, BOATS, boat("b0-2"))
+        try_post(&w, BOATS, boat("b0-2"))
             .await
             .err()
             .filter(|e| e.is_already_exists())

@@ -4,8 +4,7 @@ use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn claims_are_created_reserved_and_freed_with_their_pod() {
-    let w = World::start().await;
-    w.node("n").await;
+    let w = World::with_node("n").await;
     let claims = w.collection("resource.k8s.io/v1/namespaces/default/resourceclaims");
     let templates = w.collection("resource.k8s.io/v1/namespaces/default/resourceclaimtemplates");
     let claim = json!({"metadata": {"labels": {"team": "a"}},

@@ -42,6 +42,12 @@ impl World {
         message.as_str().unwrap().to_owned()
     }
 
+    /// Waits for an event of this reason about any object in the namespace `default`.
+    pub async fn await_reason(&self, reason: &str) {
+        let events = self.core(&format!("events?fieldSelector=reason%3D{reason}"));
+        events.await_set("", "/items/0").await;
+    }
+
     /// Binds `user` to a new ClusterRole with one rule, and waits until the authorizer knows.
     pub async fn grant(&self, user: &str, verb: &str, group: &str, resource: &str, name: Option<&str>) {
         let rbac = |plural| self.collection(&format!("rbac.authorization.k8s.io/v1/{plural}"));

@@ -1,5 +1,5 @@
 //! The scheduler alone on the real API server, under its own role. No kubelet runs, so a deleted pod stays terminating.
-use crate::plain::{delete, get, patch, post, shows};
+use crate::plain::{delete, get, patch, post, shows, try_post};
 use crate::world::{World, until};
 use keelson_client::transport::BoxError;
 use keelson_client::{Body, Client, Transport};
@@ -42,14 +42,9 @@ fn scheduler(w: &World, faults: &[&'static str]) -> DropGuard {
 
 async fn world(nodes: &[&str]) -> World {
     let w = World::without_components().await;
-    let account = || {
-        post(
-            &w,
-            "/api/v1/namespaces/default/serviceaccounts",
-            json!({"metadata": {"name": "default"}}),
-        )
-    };
-    until("the namespace exists", || async { account().await.ok() }).await;
+    let accounts = w.core("serviceaccounts");
+    let account = async || accounts.try_create("default", json!({})).await.ok();
+    until("the namespace exists", account).await;
     for name in nodes {
         add_node(&w, name).await;
     }
@@ -60,7 +55,7 @@ async fn world(nodes: &[&str]) -> World {
 async fn add_node(w: &World, name: &str) {
     let node = json!({"metadata": {"name": name, "labels": {"zone": name[..1]}},
         "status": {"allocatable": {"cpu": "2", "pods": "110"}}});
-    post(w, "/api/v1/nodes", node).await.unwrap();
+    post(w, "/api/v1/nodes", node).await;
 }
 
 /// Returns the pod's path. Its label `app` is its name up to the first hyphen.
@@ -69,7 +64,7 @@ async fn create(w: &World, name: &str, cpu: &str, mut spec: Value) -> String {
     spec["tolerations"] = json!([{"operator": "Exists"}]);
     let pod = json!({"metadata": {"name": name, "labels": {"app": name.split('-').next()}}, "spec": spec});
     until("admission knows account and class", || async {
-        post(w, PODS, pod.clone()).await.ok()
+        try_post(w, PODS, pod.clone()).await.ok()
     })
     .await;
     format!("{PODS}/{name}")
@@ -103,14 +98,10 @@ async fn kill(w: &World, pod: &str) {
 async fn preemption_spares_a_budget_and_survives_a_restart() {
     let w = world(&["a1", "b1"]).await;
     let class = json!({"metadata": {"name": "high"}, "value": 10});
-    post(&w, "/apis/scheduling.k8s.io/v1/priorityclasses", class)
-        .await
-        .unwrap();
+    post(&w, "/apis/scheduling.k8s.io/v1/priorityclasses", class).await;
     let budget = json!({"metadata": {"name": "db"},
         "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": "db"}}}});
-    post(&w, "/apis/policy/v1/namespaces/default/poddisruptionbudgets", budget)
-        .await
-        .unwrap();
+    post(&w, "/apis/policy/v1/namespaces/default/poddisruptionbudgets", budget).await;
     let db = create(&w, "db", "2", json!({"nodeName": "a1"})).await;
     let first = create(&w, "batch-1", "1", json!({"nodeName": "b1"})).await;
     let second = create(&w, "batch-2", "1", json!({"nodeName": "b1"})).await;

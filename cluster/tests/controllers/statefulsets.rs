@@ -1,9 +1,9 @@
 //! StatefulSets: order, revisions and claims.
-use crate::world::{World, from, until};
+use crate::world::{World, until};
 use k8s_openapi::api::apps::v1::{ControllerRevision, StatefulSet, StatefulSetStatus};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use keelson_client::api::Object;
-use keelson_client::{DeleteParams, Event, Informer, ListParams, Patch, PatchParams, Propagation};
+use keelson_client::{Event, Informer, ListParams, ObjectExt, Propagation};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -21,36 +21,17 @@ pub async fn create(w: &World, mut spec: Value) {
     spec["template"] = template("web", "v1");
     spec["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}}]);
-    let set: StatefulSet = from(json!({"metadata": {"name": "web"}, "spec": spec}));
-    w.api("default").create(&set).await.unwrap();
-}
-
-/// Applies a merge patch to an object of the default namespace.
-pub async fn patch<K: Object>(w: &World, name: &str, patch: Value) {
-    w.api::<K>("default")
-        .patch(name, &PatchParams::default(), &Patch::Merge(patch))
-        .await
-        .unwrap();
+    let set = json!({"metadata": {"name": "web"}, "spec": spec});
+    w.objects::<StatefulSet>().create(set).await;
 }
 
 pub async fn change(w: &World, spec: Value) {
-    patch::<StatefulSet>(w, "web", json!({"spec": spec})).await;
-}
-
-pub async fn list<K: Object>(w: &World) -> Vec<K> {
-    w.api("default").list(&ListParams::default()).await.unwrap().items
-}
-
-async fn delete<K: Object>(w: &World, name: &str) {
-    w.api::<K>("default")
-        .delete(name, &DeleteParams::default())
-        .await
-        .unwrap();
+    w.objects::<StatefulSet>().merge("web", json!({"spec": spec})).await;
 }
 
 async fn until_only<K: Object>(w: &World, names: &[&str]) {
     until(&format!("the only {}s are {names:?}", K::KIND), || async {
-        let all = list::<K>(w).await;
+        let all = w.objects::<K>().list().await;
         all.iter()
             .map(|o| o.metadata().name.as_ref().unwrap())
             .eq(names)
@@ -62,7 +43,7 @@ async fn until_only<K: Object>(w: &World, names: &[&str]) {
 /// Waits until the set has `replicas` available pods, of which `updated` have its template.
 pub async fn settled(w: &World, replicas: i32, updated: i32) -> StatefulSetStatus {
     until("the set has settled", || async {
-        let set: StatefulSet = w.api("default").get("web").await.unwrap();
+        let set = w.objects::<StatefulSet>().get("web").await;
         let status = set
             .status
             .filter(|s| s.observed_generation == set.metadata.generation)?;
@@ -83,15 +64,9 @@ impl Journal {
     pub async fn start(w: &World) -> Self {
         let lines = Arc::<Mutex<Vec<String>>>::default();
         let journal = Journal(lines.clone());
-        let pods = Informer::new(w.api::<Pod>("default"), ListParams::labels("app=web"));
+        let pods = Informer::new(w.objects::<Pod>().0, ListParams::labels("app=web"));
         pods.on_event(move |event| {
-            let ordinal = event
-                .object()
-                .metadata
-                .name
-                .as_ref()
-                .unwrap()
-                .trim_start_matches("web-");
+            let ordinal = event.object().name().trim_start_matches("web-");
             let image = event.object().spec.as_ref().unwrap().containers[0]
                 .image
                 .as_ref()
@@ -118,8 +93,7 @@ impl Journal {
 
 #[tokio::test]
 async fn a_set_rolls_by_partition_and_back_to_its_old_revision() {
-    let w = World::start().await;
-    w.node("n").await;
+    let w = World::with_node("n").await;
     let journal = Journal::start(&w).await;
     let partition = |at: i32| json!({"rollingUpdate": {"partition": at}});
     create(&w, json!({"replicas": 3})).await;
@@ -132,7 +106,7 @@ async fn a_set_rolls_by_partition_and_back_to_its_old_revision() {
     )
     .await;
     assert_eq!(settled(&w, 3, 1).await.current_revision.unwrap(), first);
-    delete::<Pod>(&w, "web-0").await;
+    w.objects::<Pod>().delete("web-0").await;
     journal.expect("-2 +2:v2 -0 +0:v1").await;
     change(&w, json!({"updateStrategy": partition(0)})).await;
     assert_ne!(settled(&w, 3, 3).await.current_revision.unwrap(), first);
@@ -146,11 +120,11 @@ async fn a_set_rolls_by_partition_and_back_to_its_old_revision() {
     assert_eq!(settled(&w, 1, 1).await.current_revision.unwrap(), first);
     journal.expect("-2 -1 -0 +0:v1").await;
     until_only::<ControllerRevision>(&w, &[&first]).await;
-    assert_eq!(list::<ControllerRevision>(&w).await[0].revision, 3);
-    assert_eq!(list::<PersistentVolumeClaim>(&w).await.len(), 3);
+    assert_eq!(w.objects::<ControllerRevision>().list().await[0].revision, 3);
+    assert_eq!(w.objects::<PersistentVolumeClaim>().list().await.len(), 3);
 
     // Protobuf shows the stored bytes, which upstream's controllers compare.
-    let path = w.api::<ControllerRevision>("default").path(Some(&first), None);
+    let path = w.objects::<ControllerRevision>().0.path(Some(&first), None);
     let protobuf = "application/vnd.kubernetes.protobuf";
     let stored = w
         .admin
@@ -163,8 +137,7 @@ async fn a_set_rolls_by_partition_and_back_to_its_old_revision() {
 
 #[tokio::test]
 async fn claims_go_with_their_pod_or_their_set() {
-    let w = World::start().await;
-    w.node("n").await;
+    let w = World::with_node("n").await;
     let spec = json!({"replicas": 2, "ordinals": {"start": 4}, "podManagementPolicy": "Parallel", "minReadySeconds": 2,
         "persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete", "whenDeleted": "Delete"}});
     create(&w, spec).await;
@@ -172,7 +145,7 @@ async fn claims_go_with_their_pod_or_their_set() {
     until_only::<PersistentVolumeClaim>(&w, &["data-web-4", "data-web-5"]).await;
     change(&w, json!({"replicas": 1})).await;
     until_only::<PersistentVolumeClaim>(&w, &["data-web-4"]).await;
-    delete::<StatefulSet>(&w, "web").await;
+    w.objects::<StatefulSet>().delete("web").await;
     until_only::<PersistentVolumeClaim>(&w, &[]).await;
     until_only::<ControllerRevision>(&w, &[]).await;
     w.stop().await;
@@ -180,26 +153,26 @@ async fn claims_go_with_their_pod_or_their_set() {
 
 #[tokio::test]
 async fn a_new_set_adopts_the_pods_and_revisions_of_its_predecessor() {
-    let w = World::start().await;
-    w.node("n").await;
+    let w = World::with_node("n").await;
     let journal = Journal::start(&w).await;
     create(&w, json!({"replicas": 2})).await;
     settled(&w, 2, 2).await;
-    let orphan = DeleteParams {
-        propagation: Some(Propagation::Orphan),
-        ..DeleteParams::default()
-    };
-    w.api::<StatefulSet>("default").delete("web", &orphan).await.unwrap();
+    w.objects::<StatefulSet>().delete_by("web", Propagation::Orphan).await;
     until_only::<StatefulSet>(&w, &[]).await;
     let mut stranger = template("web", "other");
     stranger["metadata"]["name"] = "web-x".into();
-    w.api::<Pod>("default").create(&from(stranger)).await.unwrap();
+    w.objects::<Pod>().create(stranger).await;
 
     create(&w, json!({"replicas": 3})).await;
     settled(&w, 3, 3).await;
     journal.expect("+0:v1 +1:v1 +x:other +2:v1").await;
     until("the revision is adopted", || async {
-        list::<ControllerRevision>(&w).await.pop()?.metadata.owner_references
+        w.objects::<ControllerRevision>()
+            .list()
+            .await
+            .pop()?
+            .metadata
+            .owner_references
     })
     .await;
     w.stop().await;
@@ -217,8 +190,8 @@ async fn a_revision_whose_name_is_taken_gets_another() {
     .await;
     let second = settled(&w, 0, 0).await.update_revision.unwrap();
     until_only::<ControllerRevision>(&w, &[&second]).await;
-    let foreign = from(json!({"metadata": {"name": name}, "data": {"a": 1}, "revision": 1}));
-    w.api::<ControllerRevision>("default").create(&foreign).await.unwrap();
+    let foreign = json!({"metadata": {"name": name}, "data": {"a": 1}, "revision": 1});
+    w.objects::<ControllerRevision>().create(foreign).await;
 
     change(&w, json!({"template": template("web", "v1")})).await;
     let status = settled(&w, 0, 0).await;

@@ -5,13 +5,15 @@ mod changes;
 #[path = "../../../apiserver/tests/api/generated/extremes.rs"]
 mod extremes;
 
+use crate::flows::deployment;
+use crate::plain::get;
 use crate::pointer::set;
-use crate::world::{World, from, until};
+use crate::world::{World, until};
 use changes::Generator;
 use http::Method;
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
 use k8s_openapi::api::core::v1::{Event, Namespace, Pod};
-use keelson_client::{DeleteParams, ListParams};
+use keelson_client::ObjectExt;
 use rand::prelude::*;
 use serde_json::{Value, json};
 use std::collections::HashSet;
@@ -30,22 +32,12 @@ const SERVERS_OWN: [&str; 4] = [
 ];
 const JSON: &str = "application/json";
 
-fn deployment(name: &str) -> Value {
-    json!({"metadata": {"name": name}, "spec": {"replicas": 1, "selector": {"matchLabels": {"app": name}},
-        "template": {"metadata": {"labels": {"app": name}},
-            "spec": {"terminationGracePeriodSeconds": 0, "containers": [{"name": "c", "image": "v1"}]}}}})
-}
-
 async fn send(w: &World, method: Method, path: &str, object: &Value) -> keelson_client::Result<Value> {
     let body = w
         .admin
         .exchange(method, path, JSON, JSON, Some(extremes::body(object)))
         .await?;
     keelson_client::json::decode(path, &body)
-}
-
-async fn get(w: &World, path: &str) -> Value {
-    w.admin.json(Method::GET, path, None).await.unwrap()
 }
 
 /// Creates a Deployment, and returns it once its pod runs.
@@ -60,14 +52,13 @@ async fn deploy(w: &World, namespace: &str, object: &Value) -> Value {
 }
 
 async fn namespace(w: &World, name: &str) {
-    let namespace = from(json!({"metadata": {"name": name}}));
-    w.api::<Namespace>("").create(&namespace).await.unwrap();
+    let namespace = json!({"metadata": {"name": name}});
+    w.objects_in::<Namespace>("").create(namespace).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deployment_with_any_time_gets_its_pods_and_keeps_the_time() {
-    let w = World::start().await;
-    w.node("n1").await;
+    let w = World::with_node("n1").await;
     let times = [
         "0000-01-01T00:00:00+23:00",
         "0000-01-01T00:00:00Z",
@@ -76,7 +67,7 @@ async fn a_deployment_with_any_time_gets_its_pods_and_keeps_the_time() {
         "9999-12-31T23:59:59-23:00",
     ];
     for (n, time) in times.into_iter().enumerate() {
-        let mut object = deployment(&format!("d{n}"));
+        let mut object = deployment(&format!("d{n}"), 1);
         object["spec"]["template"]["metadata"]["creationTimestamp"] = time.into();
         let running = deploy(&w, "default", &object).await;
         let sets = get(&w, &format!("/apis/apps/v1/replicasets?labelSelector=app%3Dd{n}")).await;
@@ -90,53 +81,42 @@ async fn a_deployment_with_any_time_gets_its_pods_and_keeps_the_time() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_object_is_neither_replaced_nor_orphaned_and_goes_with_its_namespace() {
-    let w = World::start().await;
-    w.node("n1").await;
+    let w = World::with_node("n1").await;
     namespace(&w, "team").await;
-    deploy(&w, "team", &deployment("web")).await;
-    let all = ListParams::default();
+    deploy(&w, "team", &deployment("web", 1)).await;
     let pods = async || {
-        let pods = w.api::<Pod>("team").list(&ListParams::labels("app=web")).await.unwrap();
-        pods.items
-            .into_iter()
+        let pods = w.objects_in::<Pod>("team").labelled("app=web").await;
+        pods.into_iter()
             .map(|pod| (pod.metadata.uid, pod.metadata.deletion_timestamp))
             .collect::<Vec<_>>()
     };
     let before = pods().await;
-    let name = w
-        .api::<ReplicaSet>("team")
-        .list(&all)
-        .await
-        .unwrap()
-        .items
-        .remove(0)
-        .metadata
-        .name
-        .unwrap();
+    let sets = w.objects_in::<ReplicaSet>("team").list().await;
+    let name = sets[0].name();
     w.damage(&format!("/registry/replicasets/team/{name}")).await;
-    let named = ListParams::fields(format!("reason=Unreadable,involvedObject.name={name}"));
+    let named = format!("reason=Unreadable,involvedObject.name={name}");
     until("an Event", || async {
-        w.api::<Event>("team").list(&named).await.unwrap().items.pop()
+        w.objects_in::<Event>("team").with_fields(&named).await.pop()
     })
     .await;
     let reported = ("replicasets.apps".to_owned(), format!("team/{name}"));
     assert!(w.health.unreadable().contains_key(&reported));
 
-    deploy(&w, "team", &deployment("other")).await;
+    deploy(&w, "team", &deployment("other", 1)).await;
     assert_eq!(pods().await, before);
-    assert_eq!(w.api::<ReplicaSet>("team").list(&all).await.unwrap().items.len(), 1);
+    assert_eq!(w.objects_in::<ReplicaSet>("team").list().await.len(), 1);
 
     // The only one of its kind there.
     w.damage("/registry/secrets/team/s").await;
-    let namespaces = w.api::<Namespace>("");
-    namespaces.delete("team", &DeleteParams::default()).await.unwrap();
+    let namespaces = w.objects_in::<Namespace>("");
+    namespaces.delete("team").await;
     until("the namespace is gone", || async {
-        let is_gone = namespaces.get_opt("team").await.unwrap().is_none();
+        let is_gone = namespaces.0.get_opt("team").await.unwrap().is_none();
         (is_gone && w.health.unreadable().is_empty()).then_some(())
     })
     .await;
     assert_eq!(get(&w, "/api/v1/secrets?includeDamaged=true").await["items"], json!([]));
-    assert!(w.api::<Deployment>("team").list(&all).await.unwrap().items.is_empty());
+    assert!(w.objects_in::<Deployment>("team").list().await.is_empty());
     w.stop().await;
 }
 
@@ -214,7 +194,7 @@ async fn run_components_on(cases: &[Case]) {
     w.components(options);
     w.node("n1").await;
     namespace(&w, "team").await;
-    let mut witness = deployment("witness");
+    let mut witness = deployment("witness", 1);
     // Generated pods may have taken the node's room.
     witness["spec"]["template"]["spec"]["priorityClassName"] = "system-node-critical".into();
     deploy(&w, "team", &witness).await;

@@ -120,8 +120,7 @@ async fn a_claim_is_provisioned_by_the_default_class_and_grows() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn storage_in_use_outlives_its_deletion() {
-    let w = World::start().await;
-    w.node("n").await;
+    let w = World::with_node("n").await;
     let class = json!({"driverName": "disks.example.com", "parameters": {"iops": "1"}});
     let kinds = [
         (w.collection("storage.k8s.io/v1/volumeattributesclasses"), class, "vac"),

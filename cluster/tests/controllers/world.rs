@@ -5,7 +5,6 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
 use keelson_apiserver as apiserver;
-use keelson_client::api::Object;
 use keelson_client::{Api, Client, DeleteParams, Event, Health, Informer, ListParams, Patch, PatchParams};
 use keelson_kvstore as kvstore;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
@@ -24,7 +23,7 @@ pub const GRACE: Duration = Duration::from_secs(2);
 
 pub struct World {
     pub server: Arc<apiserver::Server>,
-    store: Option<kvstore::Server>,
+    store: kvstore::Server,
     pub admin: Client,
     /// Of the informers of the controllers and the scheduler.
     pub health: Health,
@@ -57,6 +56,13 @@ impl World {
     pub async fn start_with(settings: keelson_controllers::Options) -> Self {
         let world = Self::without_components().await;
         world.components(settings);
+        world
+    }
+
+    /// Starts with one ready node.
+    pub async fn with_node(name: &str) -> Self {
+        let world = Self::start().await;
+        world.node(name).await;
         world
     }
 
@@ -103,7 +109,7 @@ impl World {
         );
         World {
             server,
-            store: Some(store),
+            store,
             health: Health::with_event_client(admin.clone()),
             admin,
             stop,
@@ -151,7 +157,7 @@ impl World {
     /// Stores a value under `key` that is no object.
     pub async fn damage(&self, key: &str) {
         use keelson_storage::{Guarded, Storage};
-        let storage = keelson_embedded_storage::new(self.store.as_ref().unwrap().kv());
+        let storage = keelson_embedded_storage::new(self.store.kv());
         until("the value is written", || async {
             let revision = storage
                 .get(key.as_bytes())
@@ -168,22 +174,16 @@ impl World {
         .await;
     }
 
-    pub fn api<K: Object>(&self, namespace: &str) -> Api<K> {
-        Api::namespaced(self.admin.clone(), namespace)
-    }
-
     /// A node whose pods are up as soon as they are bound, until the token is cancelled.
     pub async fn node(&self, name: &str) -> CancellationToken {
         let stop = self.stop.child_token();
         let allocatable = json!({"cpu": "4", "memory": "8Gi", "pods": "110"});
-        let node: Node = from(json!({"metadata": {"name": name}}));
-        let api = Api::<Node>::all(self.admin.clone());
-        api.create(&node).await.unwrap();
+        let nodes = self.objects_in::<Node>("");
+        nodes.create(json!({"metadata": {"name": name}})).await;
         let status = json!({"status": {"allocatable": allocatable, "capacity": allocatable,
             "conditions": [{"type": "Ready", "status": "True", "reason": "KubeletReady", "message": "",
                 "lastHeartbeatTime": now(), "lastTransitionTime": now()}]}});
-        let patch = Patch::Strategic(status);
-        api.patch_status(name, &PatchParams::default(), &patch).await.unwrap();
+        nodes.patch_status(name, &Patch::Strategic(status)).await;
         tokio::spawn(heartbeats(self.admin.clone(), name.to_owned(), stop.clone()));
         hollow_kubelet(self.admin.clone(), name, stop.clone());
         stop
@@ -195,12 +195,10 @@ impl World {
         tokio::spawn(heartbeats(self.admin.clone(), name.to_owned(), stop));
     }
 
-    pub async fn stop(mut self) {
+    pub async fn stop(self) {
         self.stop.cancel();
         self.server.shutdown().await;
-        if let Some(s) = self.store.take() {
-            s.shutdown().await;
-        }
+        self.store.shutdown().await;
     }
 }
 
