@@ -42,7 +42,7 @@ impl Database {
             "selector": {"matchLabels": {"app": name}}, "template": {"metadata": {"labels": {"app": name}}, "spec": pod},
         }});
         let kept = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "kept"}});
-        master.apply(&format!("{claim}\n{set}\n{kept}"));
+        master.apply(format!("{claim}\n{set}\n{kept}"));
         master.sh_eventually(&format!("kubectl wait --for=condition=Ready pod/{name}-0"));
         Database::adopt(node)
     }

@@ -22,8 +22,7 @@ pub fn cases() -> Vec<Case> {
 
 /// Starts the pod and the Service `web`. The pod has its addresses in variables.
 fn start_web(master: &Machine, node: &Machine) {
-    master.sh("kubectl create namespace dual");
-    master.sh_eventually("kubectl -n dual get serviceaccount default");
+    master.create_namespace("dual");
     let metadata = json!({"namespace": "dual", "name": "web", "labels": {"app": "web"}});
     let env = ["podIPs", "hostIPs"]
         .map(|name| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": format!("status.{name}")}}}));
@@ -32,7 +31,7 @@ fn start_web(master: &Machine, node: &Machine) {
         "containers": [{"name": "web", "image": IMAGE, "env": env, "readinessProbe": probe}]});
     let service = json!({"ipFamilyPolicy": "RequireDualStack", "selector": {"app": "web"}, "ports": [{"port": 8080}]});
     for (kind, spec) in [("Pod", pod), ("Service", service)] {
-        master.apply(&json!({"apiVersion": "v1", "kind": kind, "metadata": metadata, "spec": spec}).to_string());
+        master.apply(json!({"apiVersion": "v1", "kind": kind, "metadata": metadata, "spec": spec}));
     }
     master.sh_eventually("kubectl -n dual wait --for=condition=Ready pod/web");
 }

@@ -29,7 +29,7 @@ fn ingress(cluster: &Cluster) {
         "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"namespace": "ingress", "name": "web"},
         "spec": {"replicas": 2, "selector": {"matchLabels": {"app": "web"}}, "template": pod},
     });
-    master.apply(&deployment.to_string());
+    master.apply(deployment);
     master.sh(&format!("{KUBECTL} expose deployment web --port 80 --target-port 8080"));
 
     a_taken_port_is_an_event_until_it_is_free(cluster);
@@ -59,13 +59,10 @@ fn get(node: IpAddr) -> Result<String, String> {
         .ok_or(response)
 }
 
-fn wait_for_answers(
-    Cluster {
-        master, worker, client, ..
-    }: &Cluster,
-) {
-    for node in [master, worker].into_iter().flat_map(Machine::ips) {
-        client.in_network(|| eventually("an answer through the ingress", WAIT, || get(node)));
+fn wait_for_answers(c: &Cluster) {
+    for node in [&c.master, &c.worker].into_iter().flat_map(Machine::ips) {
+        c.client
+            .in_network(|| eventually("an answer through the ingress", WAIT, || get(node)));
     }
 }
 
@@ -88,11 +85,8 @@ fn a_taken_port_is_an_event_until_it_is_free(cluster: &Cluster) {
     wait_for_answers(cluster);
 }
 
-fn a_rolling_update_loses_no_request(
-    Cluster {
-        master, worker, client, ..
-    }: &Cluster,
-) {
+fn a_rolling_update_loses_no_request(c: &Cluster) {
+    let (master, worker, client) = (&c.master, &c.worker, &c.client);
     let old_pods = master.sh(&format!("{KUBECTL} get pods -o name")).replace('\n', " ");
     let answers = std::thread::scope(|scope| {
         let update = scope.spawn(|| {
@@ -113,11 +107,8 @@ fn a_rolling_update_loses_no_request(
     assert_ne!(answers.first(), answers.last(), "the client did not see the update");
 }
 
-fn nodes_read_only_the_secrets_of_routes(
-    Cluster {
-        master, worker, client, ..
-    }: &Cluster,
-) {
+fn nodes_read_only_the_secrets_of_routes(c: &Cluster) {
+    let (master, worker, client) = (&c.master, &c.worker, &c.client);
     master.sh(&format!("{KUBECTL} create secret generic private --from-literal a=b"));
     master.sh(&format!(
         "{KUBECTL} create ingress tls --rule 'tls.test/*=web:80,tls=site' --rule 'x.test/*=web:80,tls=private'"
@@ -129,7 +120,7 @@ fn nodes_read_only_the_secrets_of_routes(
             "apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "ingress", "name": "site"},
             "stringData": {"tls.crt": made.cert.pem(), "tls.key": made.signing_key.serialize_pem()},
         });
-        master.apply(&secret.to_string());
+        master.apply(secret);
         std::fs::write(client.path("/run/site.crt"), made.cert.pem()).unwrap();
         client.sh_eventually(&format!(
             "curl -fsS -m 30 --noproxy '*' --cacert /run/site.crt --resolve tls.test:443:{} https://tls.test",
@@ -163,7 +154,7 @@ fn gateway_api_is_noticed(cluster: &Cluster) {
             },
             "spec": {"group": group, "scope": scope, "names": {"kind": kind, "plural": plural}, "versions": [version]},
         });
-        master.apply(&definition.to_string());
+        master.apply(definition);
     }
     let gateway =
         json!({"gatewayClassName": "keelson", "listeners": [{"name": "web", "protocol": "HTTP", "port": 80}]});

@@ -1,10 +1,10 @@
 //! Tokens, and a worker's life from `join` to `leave`.
 
+use crate::database::DATA;
 use crate::harness::{Case, Cluster, IMAGE, Lab, Machine, alone, shared};
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime};
 
-const DATA: &str = "/var/lib/keelson/keelson";
 const AS_NODE: &str = "kubectl --kubeconfig /var/lib/keelson/keelson/node.kubeconfig";
 const NOTHING_LEFT: &str = "! { ls /var/lib /run; nft list tables; ip link; cat /proc/[0-9]*/comm || true; } | grep -E 'keelson|containerd-shim'";
 
@@ -22,17 +22,6 @@ pub fn cases() -> Vec<Case> {
             conversion,
         ),
     ]
-}
-
-#[track_caller]
-fn refused(machine: &Machine, line: &str, expected: &str) {
-    let printed = machine.try_sh(line);
-    assert!(
-        !printed.ok && printed.err.contains(expected),
-        "{line}: {}{}",
-        printed.out,
-        printed.err
-    );
 }
 
 fn refusals(cluster: &Cluster) {
@@ -57,27 +46,27 @@ fn refusals(cluster: &Cluster) {
         (format!("{line} --node-name kubernetes"), "reserved"),
         (format!("{line} --node-ip {}", master.ip), "--node-ip"),
     ] {
-        refused(&new, &line, expected);
+        new.refuses(&line, expected);
     }
     new.sh("ip route add 10.244.7.0/24 dev eth0");
-    refused(&new, line, "overlaps 10.244.7.0/24");
+    new.refuses(line, "overlaps 10.244.7.0/24");
     new.sh("ip route delete 10.244.7.0/24");
     new.sh("nft 'add table inet wall; add chain inet wall in { type filter hook input priority 0; tcp dport 10250 reject with tcp reset; }'");
-    refused(&new, line, &format!("cannot reach the kubelet at {}:10250", new.ip));
+    new.refuses(line, &format!("cannot reach the kubelet at {}:10250", new.ip));
     // Without its API balancer the node cannot become Ready before the interruption.
     new.sh("nft 'flush chain inet wall in; add rule inet wall in tcp dport 6443 reject with tcp reset'");
     let started = "until [ -e /run/keelson/keelson/containerd.sock ]; do kill -0 $!; sleep 0.05; done";
-    refused(&new, &format!("{line} & {started}; kill $!; wait $!"), "interrupted");
-    refused(master, "kubectl get node refused", "NotFound");
+    new.refuses(&format!("{line} & {started}; kill $!; wait $!"), "interrupted");
+    master.refuses("kubectl get node refused", "NotFound");
 
     master.keelson(&["token", "delete", id]);
     master.sh_eventually(&format!(
         "! kubectl get -n kube-public configmap cluster-info -o json | grep -F jws-kubeconfig-{id}"
     ));
-    refused(&new, line, "has expired or was deleted");
+    new.refuses(line, "has expired or was deleted");
     new.sh(NOTHING_LEFT);
-    refused(&cluster.worker, "keelson token create", "on a master");
-    refused(master, "keelson leave", "keelson down --purge");
+    cluster.worker.refuses("keelson token create", "on a master");
+    master.refuses("keelson leave", "keelson down --purge");
 }
 
 /// Files a certificate request with that kubectl, and returns the decision.
@@ -125,7 +114,7 @@ fn rights(cluster: &Cluster) {
         "get secrets -A --as system:kube-proxy",
         "delete node master --dry-run=server",
     ] {
-        refused(worker, &format!("{AS_NODE} {command}"), "Forbidden");
+        worker.refuses(&format!("{AS_NODE} {command}"), "Forbidden");
     }
     let here = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": ["worker"]});
     let of_another = json!({
@@ -142,8 +131,7 @@ fn rights(cluster: &Cluster) {
         (spec["accessModes"], spec["capacity"]) = (json!(["ReadWriteOnce"]), json!({"storage": "1"}));
         let metadata = json!({"name": "foreign", "annotations": {"keelson.io/local-node": "worker"}});
         let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec});
-        refused(
-            worker,
+        worker.refuses(
             &format!("echo '{volume}' | {AS_NODE} create --validate=false -f -"),
             why,
         );
@@ -180,7 +168,7 @@ fn foreign_address(cluster: &Cluster) {
         std::fs::write(worker.path("/run/node.json"), node.to_string()).unwrap();
         format!("{AS_NODE} replace --validate=false --raw /api/v1/nodes/worker/status -f /run/node.json")
     };
-    refused(worker, &list(&[master.ip.into()]), "of node \"master\"");
+    worker.refuses(&list(&[master.ip.into()]), "of node \"master\"");
     // The kubelet would put its own addresses back. Its API balancer stops with it.
     let pid = &status(worker)["pids"]["kubelet"];
     let direct = |line: &str| line.replace(AS_NODE, &format!("{AS_NODE} --server https://{}:6443", master.ip));
@@ -222,7 +210,7 @@ fn run_app(master: &Machine, node: &Machine) {
         "containers": [{"name": "app", "image": IMAGE, "volumeMounts": [{"name": "data", "mountPath": "/data"}]}],
         "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}],
     }});
-    master.apply(&format!("{claim}\n{pod}"));
+    master.apply(format!("{claim}\n{pod}"));
     master.sh_eventually("kubectl exec app -- touch /data/kept /tmp/same-container");
     node.sh(&format!("ls {DATA}/volumes/pvc-*/kept"));
 }
@@ -282,14 +270,10 @@ fn life() {
     master.sh_eventually("kubectl exec app -- ls /tmp/same-container");
     master.sh_eventually("kubectl top node worker");
 
-    refused(&worker, "keelson leave", "--delete-volumes");
+    worker.refuses("keelson leave", "--delete-volumes");
     master.sh("kubectl create pdb app --selector app=app --min-available 1");
     master.sh_eventually("kubectl wait pdb/app '--for=jsonpath={.status.currentHealthy}=1'");
-    refused(
-        &worker,
-        "keelson leave --delete-volumes --timeout 0s",
-        "disruption budget",
-    );
+    worker.refuses("keelson leave --delete-volumes --timeout 0s", "disruption budget");
     master.sh("kubectl delete pdb app");
     enable_unit(&worker);
     worker.sh("keelson leave --delete-volumes");
@@ -316,7 +300,7 @@ fn conversion() {
     let node = || {
         master.sh("kubectl get node -l rack=1 -o 'jsonpath={.items[*].spec.podCIDR} {..taints[?(@.key==\"own\")].key}'")
     };
-    refused(&master, "keelson token create", "keelson convert");
+    master.refuses("keelson token create", "keelson convert");
     assert!(master.sh("keelson convert").contains("--yes"));
     assert_eq!(node(), "10.244.0.0/16 own");
     master.sh("keelson convert --yes");

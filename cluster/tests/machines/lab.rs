@@ -11,7 +11,7 @@ const COMMAND_TIMEOUT: &str = "300";
 
 /// Calls the script, which must succeed.
 pub fn script(args: &[&str]) -> String {
-    succeeded(args, Printed::of(script_command(args).output().unwrap()))
+    Printed::of(script_command(args).output().unwrap()).success(&args.join(" "))
 }
 
 fn script_command(args: &[&str]) -> Command {
@@ -21,12 +21,6 @@ fn script_command(args: &[&str]) -> Command {
         .env("KEELSON_BIN", env!("CARGO_BIN_EXE_keelson"))
         .env("KUBECTL", tool("KUBECTL", "kubectl"));
     command
-}
-
-#[track_caller]
-fn succeeded(args: &[&str], printed: Printed) -> String {
-    assert!(printed.ok, "{}: {}{}", args.join(" "), printed.out, printed.err);
-    printed.out
 }
 
 /// A router and the machines added to it. Dropping it destroys them; a panic prints their logs first.
@@ -120,7 +114,7 @@ impl Machine {
     /// Runs a program, which must succeed, and returns its standard output.
     #[track_caller]
     pub fn run(&self, args: &[&str]) -> String {
-        succeeded(args, self.try_run(args))
+        self.try_run(args).success(&args.join(" "))
     }
 
     pub fn try_sh(&self, line: &str) -> Printed {
@@ -159,15 +153,21 @@ impl Machine {
     }
 
     #[track_caller]
-    pub fn apply(&self, manifest: &str) {
+    pub fn apply(&self, manifest: impl ToString) {
         let args = ["kubectl", "apply", "--validate=false", "-f", "-"];
-        succeeded(&args, self.try_run_with(&args, manifest));
+        self.try_run_with(&args, &manifest.to_string()).success(&args.join(" "));
     }
 
     /// `kubectl get -o json`.
     #[track_caller]
     pub fn get(&self, args: &[&str]) -> serde_json::Value {
         serde_json::from_str(&self.kubectl(&[&["get", "-o", "json"], args].concat())).unwrap()
+    }
+
+    /// Creates a namespace, and waits until pods can be created in it.
+    pub fn create_namespace(&self, name: &str) {
+        self.kubectl(&["create", "namespace", name]);
+        self.sh_eventually(&format!("kubectl -n {name} get serviceaccount default"));
     }
 
     /// Runs the line that `keelson token create FLAGS` prints on `master`, and waits until the node is Ready.

@@ -32,15 +32,14 @@ pub fn cases() -> Vec<Case> {
 
 /// Starts the pod `on-NODE` on each node, and returns the pods' addresses.
 fn start_pods(master: &Machine, namespace: &str, nodes: &[&Machine]) -> Vec<IpAddr> {
-    master.kubectl(&["create", "namespace", namespace]);
-    master.sh_eventually(&format!("kubectl -n {namespace} get serviceaccount default"));
+    master.create_namespace(namespace);
     for node in nodes {
         let pod = json!({
             "apiVersion": "v1", "kind": "Pod",
             "metadata": {"namespace": namespace, "name": format!("on-{}", node.name), "labels": {"app": "web"}},
             "spec": {"nodeName": node.name, "containers": [{"name": "web", "image": IMAGE}]},
         });
-        master.apply(&pod.to_string());
+        master.apply(pod);
     }
     master.sh_eventually(&format!("kubectl -n {namespace} wait --for=condition=Ready pod --all"));
     let ips = master.kubectl(&["-n", namespace, "get", "pods", "-o", "jsonpath={..podIPs[*].ip}"]);
@@ -58,7 +57,7 @@ fn balancer(master: &Machine, name: &str, port: u16, mut spec: serde_json::Value
     spec["selector"] = json!({"app": "web"});
     spec["ports"] = json!([{"port": port, "targetPort": 8080}]);
     let metadata = json!({"namespace": "balancers", "name": name});
-    master.apply(&json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec}).to_string());
+    master.apply(json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec}));
 }
 
 /// Waits until the Service has exactly `addresses`, and the finalizer or none.
@@ -88,11 +87,8 @@ fn remote_pods(Cluster { master, worker, .. }: &Cluster) {
     master.sh("kubectl delete namespace routes --wait=false");
 }
 
-fn node_addresses(
-    Cluster {
-        master, worker, client, ..
-    }: &Cluster,
-) {
+fn node_addresses(c: &Cluster) {
+    let (master, worker, client) = (&c.master, &c.worker, &c.client);
     start_pods(master, "balancers", &[worker]);
     balancer(
         master,
@@ -135,7 +131,7 @@ fn foreign_node(Cluster { lab, master, .. }: &Cluster) {
         "apiVersion": "v1", "kind": "Node", "metadata": {"name": stock.name},
         "status": {"addresses": [{"type": "InternalIP", "address": stock.ip}]},
     });
-    master.apply(&node.to_string());
+    master.apply(node);
     let command = "keelson pod-network --kubeconfig /run/kubeconfig --cluster-cidr 10.244.0.0/16,fd00:10:244::/56";
     stock.sh(&format!(
         "setsid flock -F /run/agent {command} </dev/null >/run/agent.log 2>&1 & echo $! >/run/agent.pid"

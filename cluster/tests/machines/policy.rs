@@ -11,12 +11,6 @@ pub fn cases() -> Vec<Case> {
     ]
 }
 
-fn create_namespace(c: &Cluster, name: &str) {
-    c.master.kubectl(&["create", "namespace", name]);
-    c.master
-        .sh_eventually(&format!("kubectl -n {name} get serviceaccount default"));
-}
-
 fn pod(namespace: &str, name: &str, node: &str) -> Value {
     let container = json!({
         "name": "main", "image": IMAGE, "ports": [{"name": "http", "containerPort": 8080}],
@@ -37,7 +31,7 @@ fn policy(name: &str, spec: Value) -> Value {
 /// Creates the objects, and waits until the pods of the namespace are ready.
 fn deploy(c: &Cluster, namespace: &str, items: &[Value]) {
     c.master
-        .apply(&json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string());
+        .apply(json!({"apiVersion": "v1", "kind": "List", "items": items}));
     c.master.sh(&format!(
         "kubectl -n {namespace} wait --for=condition=Ready pod --all --timeout=120s"
     ));
@@ -45,7 +39,7 @@ fn deploy(c: &Cluster, namespace: &str, items: &[Value]) {
 
 fn policies(c: &Cluster) {
     let m = &c.master;
-    create_namespace(c, "policy");
+    m.create_namespace("policy");
     let app = |name: &str| json!({"matchLabels": {"app": name}});
     let dns = json!({
         "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "kube-system"}},
@@ -108,7 +102,7 @@ fn policies(c: &Cluster) {
 
 fn dns(c: &Cluster) {
     let m = &c.master;
-    create_namespace(c, "dns");
+    m.create_namespace("dns");
     deploy(c, "dns", &["master", "worker"].map(|node| pod("dns", node, node)));
     let resolves = |query: &str, address: &str| {
         for pod in ["master", "worker"] {

@@ -80,34 +80,30 @@ fn master() {
     let [a, b, c] = three_masters(&lab);
     let database = Database::start(&a, &c);
     let sh = |machine: &Machine, lines: &str| machine.sh(&format!("D={DATA}; {lines}"));
+    let stopped = |machine: &Machine, lines: &str| sh(machine, &format!("{STOP_PROCESS}; {lines}"));
     let is_whole = |machine: &Machine| {
         wait_for_roles(machine, &THREE);
         machine.sh_eventually("kubectl get configmap kept; keelson status");
     };
 
-    sh(
-        &b,
-        &format!("{STOP_PROCESS}; cp -a $D/store /var/lib/earlier; keelson up"),
-    );
+    stopped(&b, "cp -a $D/store /var/lib/earlier; keelson up");
     b.sh_eventually("kubectl create configmap later || kubectl get configmap later");
     let leader = wait_for_roles(&a, &THREE);
-    sh(
+    stopped(
         &b,
-        &format!(
-            "{STOP_PROCESS}; rm -r $D/store; mv /var/lib/earlier $D/store; keelson up; kubectl get configmap later"
-        ),
+        "rm -r $D/store; mv /var/lib/earlier $D/store; keelson up; kubectl get configmap later",
     );
     assert_eq!(wait_for_roles(&a, &THREE), leader);
     a.sh("keelson logs | grep -i 'log is reverted'");
 
-    sh(&b, &format!("{STOP_PROCESS}; echo garbage >$D/masters.json"));
+    stopped(&b, "echo garbage >$D/masters.json");
     b.refuses("keelson up", "rm /var/lib/keelson/keelson/masters.json");
     sh(&b, "rm $D/masters.json; keelson up");
     is_whole(&b);
 
     let line = a.keelson(&["token", "create", "--master"]);
     for (damage, is_refilled) in [("rm -r $D/pki", false), ("rm -r $D/store", true)] {
-        sh(&c, &format!("{STOP_PROCESS}; {damage}"));
+        stopped(&c, damage);
         c.refuses("keelson up", "keelson token create --master");
         a.sh_eventually("keelson status --strict 2>&1 | grep 'cannot reach c'");
         assert_eq!(c.sh(&line).contains("joining the masters again"), is_refilled);

@@ -23,19 +23,18 @@ fn served_by(from: &Machine, ip: IpAddr, port: u16, node: &Machine) {
 
 fn policies(c: &Cluster) {
     let nodes = [&c.master, &c.worker];
-    c.master.kubectl(&["create", "namespace", "services"]);
-    c.master.sh_eventually("kubectl -n services get serviceaccount default");
+    c.master.create_namespace("services");
     for Machine { name, .. } in nodes {
         let pod = json!({"apiVersion": "v1", "kind": "Pod",
             "metadata": {"name": format!("on-{name}"), "namespace": "services", "labels": {"app": "web", "on": name}},
             "spec": {"nodeName": name, "terminationGracePeriodSeconds": 0, "containers": [{"name": "web", "image": IMAGE}]}});
-        c.master.apply(&pod.to_string());
+        c.master.apply(pod);
     }
     let expose = |name: &str, field: &str, value: Value| {
         let mut service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name, "namespace": "services"},
             "spec": {"type": "NodePort", "ipFamilyPolicy": "RequireDualStack", "selector": {"app": "web"}, "ports": [{"port": 8080}]}});
         service["spec"][field] = value;
-        c.master.apply(&service.to_string());
+        c.master.apply(service);
         let spec = &c.master.get(&["-n", "services", "service", name])["spec"];
         serde_json::from_value::<([IpAddr; 2], u16)>(json!([spec["clusterIPs"], spec["ports"][0]["nodePort"]])).unwrap()
     };

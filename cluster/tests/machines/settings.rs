@@ -60,11 +60,10 @@ fn change_and_stop() {
     let mut sidecar = logs("sidecar", 0);
     sidecar["restartPolicy"] = "Always".into();
     master.apply(
-        &json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "two"}, "spec": {
+        json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "two"}, "spec": {
             "initContainers": [sidecar], "containers": [logs("main", 1)],
             "volumes": [{"name": "v", "hostPath": {"path": "/var/lib/order", "type": "FileOrCreate"}}],
-        }})
-        .to_string(),
+        }}),
     );
     master.sh_eventually("kubectl logs two -c main | grep up");
     // An `up` that comes while pods are ending waits its turn.

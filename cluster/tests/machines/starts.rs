@@ -95,13 +95,10 @@ fn obstacles() {
         "clientConfig": {"service": {"namespace": "default", "name": "nobody"}}, "namespaceSelector": {"matchExpressions": [spared]},
         "rules": [{"apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"], "operations": ["CREATE", "UPDATE"]}],
     });
-    master.apply(
-        &json!({
-            "apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration",
-            "metadata": {"name": "all"}, "webhooks": [hook],
-        })
-        .to_string(),
-    );
+    master.apply(json!({
+        "apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration",
+        "metadata": {"name": "all"}, "webhooks": [hook],
+    }));
     master.sh_eventually("! kubectl create configmap c$$");
     master.power_off();
     master.boot();

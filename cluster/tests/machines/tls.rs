@@ -49,8 +49,7 @@ fn probes_take_any_form(machine: &Machine, judge: &Judge) {
         "readinessProbe": {"periodSeconds": 1, "httpGet": {"scheme": "HTTPS", "host": machine.ips()[0], "port": port}}})
     };
     let spec = json!({"terminationGracePeriodSeconds": 1, "containers": Vec::from_iter(servers.iter().map(container))});
-    machine
-        .apply(&json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "probed"}, "spec": spec}).to_string());
+    machine.apply(json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "probed"}, "spec": spec}));
     machine.sh("kubectl wait pod probed --for condition=Ready --timeout 120s");
 }
 
@@ -75,7 +74,7 @@ fn the_ingress_serves_and_calls_any_form(machine: &Machine, judge: &Judge) {
                     "rules": [{"host": host, "http": {"paths": [{"path": "/", "pathType": "Prefix", "backend": backend}]}}]}}),
         ]);
     }
-    machine.apply(&json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string());
+    machine.apply(json!({"apiVersion": "v1", "kind": "List", "items": objects}));
     for (form, port) in &servers {
         let call = || judge.call(&json!({"url": format!("https://{ip}/marked"), "sni": format!("{}.test", form.name)}));
         wait_for(&form.name, || {

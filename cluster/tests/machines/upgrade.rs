@@ -63,7 +63,7 @@ fn refusals(master: &Machine, worker: &Machine) {
     worker.sh_eventually("keelson upgrade --check");
     master.sh("kubectl annotate --overwrite node master keelson.io/version=0.0.1");
     worker.refuses("keelson upgrade", "\"master\" runs Keelson 0.0.1");
-    master.apply(&format!(
+    master.apply(format!(
         "apiVersion: coordination.k8s.io/v1\nkind: Lease\nmetadata: {{name: keelson-upgrade, namespace: kube-system}}\n\
          spec: {{holderIdentity: other, renewTime: '{:.6}'}}",
         jiff::Timestamp::now()

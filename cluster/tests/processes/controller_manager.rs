@@ -1,6 +1,6 @@
 //! `kube-controller-manager` with kubeadm's command line, on our API server and on a stock one.
 
-use crate::plane::{Plane, eventually, keelson, port};
+use crate::plane::{Plane, keelson, port};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use std::process::Command;
@@ -37,7 +37,7 @@ fn every_flag_of_the_stock_program_is_known() {
 
 #[test]
 fn it_manages_a_cluster_on_our_api_server() {
-    manage(&Plane::start(keelson().arg("kube-apiserver")));
+    manage(&Plane::ours());
 }
 
 #[test]
@@ -66,11 +66,7 @@ fn manage(plane: &Plane) {
     plane.run("-n kube-system get serviceaccount replicaset-controller");
     the_port_is_guarded(plane, first_port);
 
-    let scrape = |port, series: &str| {
-        eventually(series, &mut plane.curl(port, "/metrics", MONITOR), |out| {
-            out.contains(series)
-        })
-    };
+    let scrape = |port, series: &str| plane.answers(port, "/metrics", MONITOR, series);
     let waiting = scrape(second_port, "master_status{name=\"kube-controller-manager\"} 0");
     assert!(!waiting.contains("workqueue"), "only the leader works");
     scrape(first_port, "master_status{name=\"kube-controller-manager\"} 1");
@@ -121,6 +117,6 @@ fn the_port_is_guarded(plane: &Plane, port: u16) {
         ("/configz", &naming("monitor.pem"), r#"monitor\" cannot get"#),
     ];
     for (path, args, wanted) in cases {
-        eventually(wanted, &mut plane.curl(port, path, args), |out| out.contains(wanted));
+        plane.answers(port, path, args, wanted);
     }
 }

@@ -1,6 +1,6 @@
 //! `kubelet` joins a cluster with a token, on a containerd of its own. It needs root.
 
-use crate::plane::{Plane, Running, eventually, keelson, port};
+use crate::plane::{Plane, Running, eventually, port};
 use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
@@ -106,11 +106,8 @@ pub fn invite(plane: &Plane) {
 
 #[test]
 fn a_kubelet_bootstraps_and_rotates_its_certificates() {
-    let plane = Plane::start(keelson().arg("kube-apiserver"));
+    let plane = Plane::ours();
     let machine = Machine::new(&plane);
-    let answers = |port, path: &str, args: &[&str], text: &str| {
-        eventually(text, &mut plane.curl(port, path, args), |out| out.contains(text));
-    };
     invite(&plane);
     // It is healthy before anyone signs: the control plane may be its own static pods.
     let (kubelet, https) = machine.kubelet(
@@ -132,14 +129,14 @@ fn a_kubelet_bootstraps_and_rotates_its_certificates() {
     let serving = "get csr --field-selector=spec.signerName=kubernetes.io/kubelet-serving -o name";
     let pending = eventually("a request", &mut plane.kubectl(serving), |out| !out.is_empty());
     plane.run(&format!("certificate approve {pending}"));
-    answers(
+    plane.answers(
         https,
         "/configz",
         &["--no-insecure", "--cacert", "ca.crt", "--cert", "admin.pem"],
         r#""maxPods":7"#,
     );
-    answers(https, "/pods", &[], "Unauthorized");
-    answers(https, "/pods", &["--cert", "kube-scheduler.pem"], "Forbidden");
+    plane.answers(https, "/pods", &[], "Unauthorized");
+    plane.answers(https, "/pods", &["--cert", "kube-scheduler.pem"], "Forbidden");
     drop(kubelet);
 
     // The next start finds the kubeconfig, and signs its serving certificate itself.
@@ -163,9 +160,9 @@ fn a_kubelet_bootstraps_and_rotates_its_certificates() {
             "{slices}"
         );
     }
-    answers(https, "/pods", &[], "PodList");
-    answers(https, "/pods", &["-H", "Authorization: Bearer wrong"], "Unauthorized");
-    answers(https, "/exec/a/b/c", &[], "Debug endpoints are disabled");
+    plane.answers(https, "/pods", &[], "PodList");
+    plane.answers(https, "/pods", &["-H", "Authorization: Bearer wrong"], "Unauthorized");
+    plane.answers(https, "/exec/a/b/c", &[], "Debug endpoints are disabled");
     assert!(
         !plane
             .curl(https, "/pods", &["--tls-max", "1.2"])

@@ -14,7 +14,7 @@ use plane::{Plane, eventually, keelson, port};
 
 #[test]
 fn an_api_server_and_schedulers_run_on_a_store_of_their_own() {
-    let plane = Plane::start(keelson().arg("kube-apiserver"));
+    let plane = Plane::ours();
     let ports = [port(), port()];
     let schedulers = ports.map(|port| {
         plane.component(
@@ -38,11 +38,7 @@ fn an_api_server_and_schedulers_run_on_a_store_of_their_own() {
     let leader = ports[plane.leader("kube-scheduler", &schedulers)];
     // The authority of this certificate comes from the API server.
     let scheduled = r#"scheduler_schedule_attempts_total{profile="default-scheduler",result="scheduled"} 1"#;
-    let metrics = eventually(
-        "the binding is counted",
-        &mut plane.curl(leader, "/metrics", &["--cert", "monitor.pem"]),
-        |out| out.contains(scheduled),
-    );
+    let metrics = plane.answers(leader, "/metrics", &["--cert", "monitor.pem"], scheduled);
     for series in [
         r#"scheduler_pending_pods{queue="active"} 0"#,
         "scheduler_pod_scheduling_sli_duration_seconds_count{",

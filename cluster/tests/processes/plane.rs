@@ -115,6 +115,11 @@ pub struct Plane {
 }
 
 impl Plane {
+    /// With Keelson's API server and no further flags.
+    pub fn ours() -> Plane {
+        Plane::start(keelson().arg("kube-apiserver"))
+    }
+
     /// Starts `apiserver`, ours or a stock one, and waits until it is ready. Its own flags replace the usual ones.
     pub fn start(apiserver: &mut Command) -> Plane {
         let dir = tempfile::tempdir().unwrap();
@@ -149,7 +154,7 @@ impl Plane {
 
     /// Starts a component under upstream's program name, with the flags that kubeadm gives to each and with `flags`.
     pub fn component(&self, name: &str, port: u16, flags: &str) -> Running {
-        let link = self.dir.path().join(name);
+        let link = self.path(name);
         if !link.exists() {
             std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_keelson"), &link).unwrap();
         }
@@ -159,8 +164,7 @@ impl Plane {
              --leader-elect-lease-duration=10m --leader-elect-renew-deadline=5m
              --bind-address=127.0.0.1 --secure-port={port} {flags}"
         );
-        start(
-            self.dir.path(),
+        self.spawn(
             &format!("{name}-{port}"),
             Command::new(link).args(line.split_whitespace()),
         )
@@ -209,7 +213,7 @@ impl Plane {
     }
 
     pub fn create(&self, object: &Value) {
-        std::fs::write(self.dir.path().join("object.json"), object.to_string()).unwrap();
+        std::fs::write(self.path("object.json"), object.to_string()).unwrap();
         self.run("create --validate=false -f object.json");
     }
 
@@ -224,7 +228,7 @@ impl Plane {
         command
             .arg("explain")
             .args(line.split_whitespace())
-            .env("KUBECONFIG", self.dir.path().join("admin.conf"));
+            .env("KUBECONFIG", self.path("admin.conf"));
         eventually(line, &mut command, |out| out.contains(wanted));
     }
 
@@ -249,13 +253,18 @@ impl Plane {
         command
     }
 
+    /// Repeats a request until the answer contains `text`; returns that answer.
+    pub fn answers(&self, port: u16, path: &str, args: &[&str], text: &str) -> String {
+        eventually(text, &mut self.curl(port, path, args), |out| out.contains(text))
+    }
+
     /// The logs of the processes whose name begins so.
     pub fn logs(&self, prefix: &str) -> Vec<String> {
         let names = std::fs::read_dir(self.dir.path())
             .unwrap()
             .map(|e| e.unwrap().file_name().into_string().unwrap());
         let logs = names.filter(|name| name.starts_with(prefix) && name.ends_with(".log"));
-        logs.map(|name| std::fs::read_to_string(self.dir.path().join(name)).unwrap_or_default())
+        logs.map(|name| std::fs::read_to_string(self.path(&name)).unwrap_or_default())
             .collect()
     }
 }

@@ -57,12 +57,8 @@ fn webhooks(judge: &Judge, plane: &Plane, urls: impl Iterator<Item = String>) {
         "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["podtemplates"]}]})
     };
     let all = json!({"metadata": {"name": "all"}, "webhooks": Vec::from_iter(urls.enumerate().map(webhook))});
-    create(
-        judge,
-        plane,
-        "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations",
-        all,
-    );
+    let path = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
+    create(judge, plane, path, all);
     let template = json!({"metadata": {"name": "t"}, "template": {"spec": pod("", None)["spec"]}});
     create(judge, plane, "/api/v1/namespaces/default/podtemplates", template);
 }
@@ -77,21 +73,11 @@ fn conversion(judge: &Judge, plane: &Plane, form: &Form, port: u64) {
         "names": {"plural": "things", "kind": "Thing"}, "versions": [version("v1"), version("v2")],
         "conversion": {"strategy": "Webhook", "webhook": {"conversionReviewVersions": ["v1"],
             "clientConfig": {"url": url(port, "/marked"), "caBundle": judge.base64("roots.crt")}}}}});
-    create(
-        judge,
-        plane,
-        "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
-        definition,
-    );
+    let definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+    create(judge, plane, definitions, definition);
     let thing = json!({"apiVersion": format!("{group}/v2"), "kind": "Thing", "metadata": {"name": "a"}});
-    let write = || {
-        api(
-            judge,
-            plane.port,
-            &format!("/apis/{group}/v2/things"),
-            Some(thing.clone()),
-        )
-    };
+    let things = format!("/apis/{group}/v2/things");
+    let write = || api(judge, plane.port, &things, Some(thing.clone()));
     wait_for(&group, || (write().status != 404).then_some(()));
 }
 
@@ -103,12 +89,8 @@ fn aggregation(judge: &Judge, plane: &Plane) {
     for (form, port) in &servers {
         let spec = json!({"group": group(form), "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1,
             "caBundle": judge.base64("roots.crt"), "service": {"namespace": "default", "name": "tls", "port": port}});
-        create(
-            judge,
-            plane,
-            services,
-            json!({"metadata": {"name": format!("v1.{}", group(form))}, "spec": spec}),
-        );
+        let service = json!({"metadata": {"name": format!("v1.{}", group(form))}, "spec": spec});
+        create(judge, plane, services, service);
     }
     // The check of availability verifies nothing, so every form passes it.
     for (form, _) in &servers {
@@ -192,12 +174,8 @@ fn the_api_server_trusts_the_servers_that_go_trusts() {
     for (Form { name, .. }, port) in &servers {
         let status = json!({"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
             "daemonEndpoints": {"kubeletEndpoint": {"Port": port}}});
-        create(
-            &judge,
-            &plane,
-            "/api/v1/nodes",
-            json!({"metadata": {"name": name}, "status": status}),
-        );
+        let node = json!({"metadata": {"name": name}, "status": status});
+        create(&judge, &plane, "/api/v1/nodes", node);
         create(&judge, &plane, pods, pod(&format!("marked-{name}"), Some(name)));
         api(&judge, plane.port, &format!("{pods}/marked-{name}/log"), None);
     }
@@ -232,7 +210,7 @@ fn commands_and_the_scheduler_trust_the_servers_that_go_trusts() {
     }
     judge.assert_trusted("snapshot save", &servers);
 
-    let (plane, servers) = (Plane::start(keelson().arg("kube-apiserver")), judge.serve_all());
+    let (plane, servers) = (Plane::ours(), judge.serve_all());
     let extender = |(_, port): &(_, u64)| {
         json!({"urlPrefix": url(port, "/marked"), "filterVerb": "filter",
         "ignorable": true, "enableHTTPS": true, "tlsConfig": {"caFile": judge.roots()}})
@@ -297,7 +275,7 @@ fn audit_policy(judge: &Judge) -> String {
 
 #[test]
 fn every_server_serves_with_each_form_and_single_peers_are_judged_as_by_go() {
-    let (judge, plane) = (judge(), Plane::start(keelson().arg("kube-apiserver")));
+    let (judge, plane) = (judge(), Plane::ours());
     let machine = Machine::new(&plane);
     machine.act_as_administrator();
     for form in &judge.sample() {
@@ -353,7 +331,7 @@ fn every_server_serves_with_each_form_and_single_peers_are_judged_as_by_go() {
 fn every_server_accepts_the_clients_that_go_accepts() {
     let judge = judge();
     let trust = format!("--client-ca-file={}", judge.roots());
-    let plane = Plane::start(keelson().arg("kube-apiserver"));
+    let plane = Plane::ours();
     let (_server, api) = api_server(&plane, &format!("{trust} --data-dir=direct"));
     let behind = format!(
         "--requestheader-client-ca-file={} --requestheader-username-headers=X-User",
@@ -427,12 +405,8 @@ fn every_server_accepts_the_clients_that_go_accepts() {
     for Form { name, .. } in &judge.forms {
         let spec = json!({"request": judge.base64(&format!("{name}/tls.csr")), "usages": ["client auth"],
             "signerName": "kubernetes.io/kube-apiserver-client"});
-        create(
-            &judge,
-            &plane,
-            requests,
-            json!({"metadata": {"name": name, "labels": {"form": ""}}, "spec": spec}),
-        );
+        let request = json!({"metadata": {"name": name, "labels": {"form": ""}}, "spec": spec});
+        create(&judge, &plane, requests, request);
     }
     let names = Vec::from_iter(judge.forms.iter().map(|form| &*form.name));
     plane.run(&format!("certificate approve {}", names.join(" ")));
@@ -471,7 +445,7 @@ fn webhooks_go_through_proxies_and_follow_redirects_and_audit_batches_overlap() 
 
 #[test]
 fn a_kubeconfig_names_a_plugin_a_proxy_a_server_name_and_another_user() {
-    let (judge, plane) = (judge(), Plane::start(keelson().arg("kube-apiserver")));
+    let (judge, plane) = (judge(), Plane::ours());
     let proxy = judge.proxy();
     let cluster = json!({"server": format!("https://api.invalid:{}", plane.port), "tls-server-name": "localhost",
         "certificate-authority": plane.path("ca.crt"), "proxy-url": format!("http://127.0.0.1:{proxy}")});
@@ -498,7 +472,7 @@ fn a_kubeconfig_names_a_plugin_a_proxy_a_server_name_and_another_user() {
 
 #[test]
 fn the_flags_of_tls_act_on_the_port_of_each_component() {
-    let plane = Plane::start(keelson().arg("kube-apiserver"));
+    let plane = Plane::ours();
     let machine = Machine::new(&plane);
     machine.act_as_administrator();
     let [chosen, other] = ["ECDHE-ECDSA-AES256-GCM-SHA384", "ECDHE-ECDSA-AES128-GCM-SHA256"];

@@ -79,15 +79,13 @@ initial-advertise-peer-urls: {peer}\ninitial-cluster: a={peer}"));
         dir.path().join("pods").display()
     );
     let (_kubelet, https) = machine.kubelet(&flags);
-    eventually("the static pod", &mut plane.curl(https, "/pods", &[]), |pods| {
-        pods.contains(r#""defaultMode":416"#)
-    });
+    plane.answers(https, "/pods", &[], r#""defaultMode":416"#);
 }
 
 #[test]
 fn a_body_is_read_as_by_the_stock_server() {
     let mut stock = Command::new(std::env::var_os("KUBE_APISERVER").expect("KUBE_APISERVER names the stock server"));
-    let planes = [Plane::start(keelson().arg("kube-apiserver")), Plane::start(&mut stock)];
+    let planes = [Plane::ours(), Plane::start(&mut stock)];
     let values = "0644 0o644 0x1F 0b11 089 1_000 +1 -0 1e3 1.0 1.5 .5 1:30 yes No ON off y N ~ null Null 2001-01-01 \
         '0644' \"\\u00e9\" [a,b] {1:a} = 0. 1e 0x 9223372036854775807";
     let values = values.split(' ').chain([
