@@ -1,5 +1,6 @@
 //! What the API server serves, by its aggregated discovery: built-in, custom and aggregated kinds alike.
 use super::Error;
+use super::untyped::gvr;
 use keelson_client::{Client, GroupVersionResource, json};
 use serde::Deserialize;
 use std::collections::HashSet;
@@ -74,11 +75,7 @@ impl Served {
                 {
                     let verbs = r.verbs.unwrap_or_default();
                     let kind = Kind {
-                        gvr: GroupVersionResource {
-                            group: metadata.name.clone(),
-                            version: version.clone(),
-                            resource: r.resource,
-                        },
+                        gvr: gvr(&metadata.name, &version, &r.resource),
                         kind: r.response_kind.unwrap_or_default().kind,
                         namespaced: r.scope == "Namespaced",
                         delete_collection: verbs.iter().any(|v| v == "deletecollection"),

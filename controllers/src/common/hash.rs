@@ -1,6 +1,5 @@
 //! Names derived from content, as upstream's controllers derive them: FNV-1a, in an alphabet that spells no words.
 use serde::Serialize;
-use std::fmt::Write;
 
 /// No vowels and nothing that looks like one (upstream `k8s.io/apimachinery/pkg/util/rand`).
 const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
@@ -38,9 +37,7 @@ pub fn content_hash<T: Serialize>(object: &T, collision_count: Option<i32>) -> S
     if let Some(c) = collision_count {
         h = fnv1a_32(&u64::from(c.unsigned_abs()).to_le_bytes(), h);
     }
-    let mut text = String::new();
-    let _ = write!(text, "{h}");
-    safe_encode(&text)
+    safe_encode(&h.to_string())
 }
 
 #[cfg(test)]

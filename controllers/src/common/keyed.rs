@@ -1,5 +1,5 @@
 //! The shell of a controller that reconciles one key at a time. Its workers are compiled once for all such controllers.
-use super::{Context, Outcome, key};
+use super::{Context, Error, Outcome, key};
 use futures::future::BoxFuture;
 use keelson_client::informer::{HasMeta, InformerHandle};
 use keelson_client::{Event, WorkQueue};
@@ -9,6 +9,13 @@ use std::sync::Arc;
 pub trait Reconcile: Send + Sync + 'static {
     /// Brings what `key` names one step closer to its desired state.
     fn reconcile(&self, key: &str) -> impl Future<Output = Outcome> + Send;
+}
+
+/// For a controller that its event handlers share.
+impl<C: Reconcile> Reconcile for Arc<C> {
+    fn reconcile(&self, key: &str) -> impl Future<Output = Outcome> + Send {
+        C::reconcile(self, key)
+    }
 }
 
 type Erased = Arc<dyn Fn(String) -> BoxFuture<'static, Outcome> + Send + Sync>;
@@ -62,8 +69,13 @@ pub fn keys<K: HasMeta>(objects: Vec<Arc<K>>) -> Vec<String> {
 
 /// The outcome of a reconcile's last write. An object that is gone needs no more work.
 pub fn done<T>(written: keelson_client::Result<T>) -> Outcome {
+    unless_gone(written).map(|()| None)
+}
+
+/// The failure of a write, unless it is that the object is gone.
+pub fn unless_gone<T>(written: keelson_client::Result<T>) -> Result<(), Error> {
     match written {
         Err(e) if !e.is_not_found() => Err(e.into()),
-        _ => Ok(None),
+        _ => Ok(()),
     }
 }

@@ -8,6 +8,7 @@ pub mod history;
 pub mod keyed;
 pub mod limits;
 pub mod mapper;
+pub mod nodes;
 pub mod owned;
 pub mod owner;
 pub mod pod_control;
@@ -24,8 +25,12 @@ pub mod untyped;
 pub mod written;
 
 use crate::Options;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use keelson_client::api::Object;
+use keelson_client::events::object_ref;
+use keelson_client::informer::HasMeta;
 use keelson_client::workqueue::WorkQueue;
-use keelson_client::{Client, EventRecorder, InformerFactory};
+use keelson_client::{Api, Client, EventRecorder, InformerFactory, ObjectExt};
 use keelson_stdx::Backoff;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -85,11 +90,19 @@ impl<T: Eq + Hash> Behind<T> {
 }
 
 impl Context {
+    /// The objects of kind `K` in the namespace of `object`.
+    pub fn api_beside<K: Object>(&self, object: &impl HasMeta) -> Api<K> {
+        Api::namespaced(self.client.clone(), object.namespace())
+    }
+
+    /// Records an event about `object`; `kind` is `Normal` or `Warning`.
+    pub fn event<K: Object>(&self, object: &K, kind: &str, reason: &str, message: String) {
+        self.events.event(&object_ref(object), kind, reason, message);
+    }
+
     /// Reports an object that is past a limit. It is reconciled again when it changes.
-    pub fn refuse<K: keelson_client::api::Object>(&self, object: &K, why: &limits::Exceeded) -> Outcome {
-        let about = keelson_client::events::object_ref(object);
-        self.events
-            .event(&about, "Warning", limits::LIMIT_EXCEEDED, why.to_string());
+    pub fn refuse<K: Object>(&self, object: &K, why: &limits::Exceeded) -> Outcome {
+        self.event(object, "Warning", limits::LIMIT_EXCEEDED, why.to_string());
         Ok(None)
     }
 
@@ -146,12 +159,7 @@ pub fn key(meta: &k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta) ->
 }
 
 /// Resolves a number or a percentage of `total`; what does not parse is nothing.
-pub fn scaled_value(
-    value: Option<&k8s_openapi::apimachinery::pkg::util::intstr::IntOrString>,
-    total: i32,
-    round_up: bool,
-) -> i32 {
-    use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+pub fn scaled_value(value: Option<&IntOrString>, total: i32, round_up: bool) -> i32 {
     match value {
         None => 0,
         Some(IntOrString::Int(i)) => *i,
@@ -173,7 +181,6 @@ pub fn scaled_value(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
     #[test]
     fn conflicts_in_a_row_are_tried_ever_later() {

@@ -14,7 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::api::Object;
 use keelson_client::events::object_ref;
 use keelson_client::informer::OWNER_INDEX;
-use keelson_client::{Api, Event, Store, WorkQueue};
+use keelson_client::{Api, Event, ObjectExt, Store, WorkQueue};
 use keelson_machinery::labels::Selector;
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -243,8 +243,7 @@ impl<O: Owner> Owned<O> {
 
     /// The children that name `owner` as their controller, whether it selects them or not.
     pub fn controlled_by(&self, owner: &O) -> Vec<Arc<O::Child>> {
-        self.children
-            .by_index(OWNER_INDEX, owner.metadata().uid.as_deref().unwrap_or_default())
+        self.children.by_index(OWNER_INDEX, owner.uid())
     }
 
     /// Adopts and releases children, and returns those that the owner then has, in no order.
@@ -278,10 +277,7 @@ impl<O: Owner> Owned<O> {
 
     /// The API of kind `K` in the namespace of `owner`.
     pub fn api<K: Object>(&self, owner: &O) -> Api<K> {
-        Api::namespaced(
-            self.ctx.client.clone(),
-            owner.metadata().namespace.as_deref().unwrap_or_default(),
-        )
+        self.ctx.api_beside(owner)
     }
 
     /// Creates and deletes pods of `owner` under expectations. One reconcile may do both, several times.

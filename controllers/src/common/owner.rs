@@ -1,10 +1,11 @@
 //! Controlling owners: who owns an object, adoption of orphans, release of what no longer matches.
 use super::Error;
+use super::mapper::group_of;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use keelson_client::api::Object;
 use keelson_client::events::controller_ref;
 use keelson_client::informer::OWNER_INDEX;
-use keelson_client::{Api, Client, DynamicObject, Patch, PatchParams, Store};
+use keelson_client::{Api, Client, DynamicObject, ObjectExt, Patch, PatchParams, Store};
 use keelson_machinery::labels::Selector;
 use serde_json::json;
 use std::sync::Arc;
@@ -20,14 +21,10 @@ pub fn controller_of(meta: &ObjectMeta) -> Option<&OwnerReference> {
         .find(|r| r.controller == Some(true))
 }
 
-fn group(api_version: &str) -> &str {
-    api_version.split_once('/').map_or("", |(group, _)| group)
-}
-
 /// The key of the controlling owner, if it is of kind `K`.
 pub fn owner_key<K: Object>(meta: &ObjectMeta) -> Option<String> {
     let r = controller_of(meta)?;
-    (r.kind == K::KIND && group(&r.api_version) == group(K::API_VERSION))
+    (r.kind == K::KIND && group_of(&r.api_version) == group_of(K::API_VERSION))
         .then(|| format!("{}/{}", meta.namespace.as_deref().unwrap_or_default(), r.name))
 }
 
@@ -136,7 +133,7 @@ impl<'a> Claimant<'a> {
             .json::<DynamicObject>(http::Method::GET, &self.path, None)
             .await
         {
-            Ok(fresh) if fresh.metadata.uid == self.meta.uid && fresh.metadata.deletion_timestamp.is_none() => Ok(()),
+            Ok(fresh) if fresh.metadata.uid == self.meta.uid && !fresh.is_deleting() => Ok(()),
             Err(e) if !e.is_not_found() => Err(e.into()),
             _ => Err(Error::Behind),
         }

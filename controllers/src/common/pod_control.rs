@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{ObjectReference, Pod, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::api::Object;
 use keelson_client::events::controller_ref;
-use keelson_client::{Api, DeleteParams, Error, EventRecorder};
+use keelson_client::{Api, DeleteParams, Error, EventRecorder, ObjectExt};
 
 use std::future::Future;
 use std::sync::Arc;
@@ -57,10 +57,7 @@ pub async fn delete_pod(api: &Api<Pod>, pod: &Pod) -> Result<bool, Error> {
         precondition_uid: pod.metadata.uid.clone(),
         ..DeleteParams::default()
     };
-    match api
-        .delete(pod.metadata.name.as_deref().unwrap_or_default(), &params)
-        .await
-    {
+    match api.delete(pod.name(), &params).await {
         Ok(()) => Ok(true),
         Err(e) if e.is_not_found() || e.is_conflict() => Ok(false),
         Err(e) => Err(e),
@@ -115,7 +112,7 @@ impl PodControl<'_> {
         let (mut gone, mut failure) = (Vec::new(), None);
         for (pod, result) in pods.iter().zip(results) {
             if matches!(result, Ok(true)) {
-                let name = pod.metadata.name.as_deref().unwrap_or_default();
+                let name = pod.name();
                 self.event("Normal", "SuccessfulDelete", format!("Deleted pod: {name}"));
             } else {
                 self.expectations

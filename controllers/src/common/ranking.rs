@@ -3,13 +3,15 @@ use super::pods::{is_ready, node_name, phase, ready_since, restarts_max};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::ObjectExt;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
 
 const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 
-fn phase_order(pod: &Pod) -> u8 {
+/// How far a pod has come.
+pub fn phase_order(pod: &Pod) -> u8 {
     match phase(pod) {
         "Pending" => 0,
         "Unknown" => 1,
@@ -18,8 +20,7 @@ fn phase_order(pod: &Pod) -> u8 {
 }
 
 fn deletion_cost(pod: &Pod) -> i32 {
-    let text = pod.metadata.annotations.as_ref().and_then(|a| a.get(DELETION_COST));
-    text.and_then(|t| t.parse().ok()).unwrap_or(0)
+    pod.annotation(DELETION_COST).and_then(|t| t.parse().ok()).unwrap_or(0)
 }
 
 /// Ages in powers of two: among pods about equally old chance decides, not seconds (KEP-2185).
@@ -61,19 +62,15 @@ pub fn pods_to_delete(mut pods: Vec<Arc<Pod>>, related: &[Arc<Pod>], count: usiz
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use crate::common::untyped::patched;
     use serde_json::{Value, json};
 
     fn pod(name: &str, node: &str, phase: &str, ready: bool, extra: Value) -> Arc<Pod> {
-        let mut p = json!({"metadata": {"name": name, "uid": name, "creationTimestamp": "2026-01-01T00:00:00Z"},
+        let p = json!({"metadata": {"name": name, "uid": name, "creationTimestamp": "2026-01-01T00:00:00Z"},
             "spec": {"nodeName": node, "containers": []},
             "status": {"phase": phase, "conditions": [{"type": "Ready", "status": if ready {"True"} else {"False"},
                        "lastTransitionTime": "2026-01-01T00:00:00Z"}]}});
-        if let Value::Object(m) = extra {
-            for (k, v) in m {
-                p["metadata"][k] = v;
-            }
-        }
-        Arc::new(serde_json::from_value(p).unwrap())
+        Arc::new(patched(p, &json!({"metadata": extra})))
     }
 
     #[test]

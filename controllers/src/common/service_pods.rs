@@ -1,10 +1,14 @@
 //! Services and the pods behind them, as both endpoint controllers see them.
+use super::key;
 use super::limits::{EndpointsBudget, Exceeded, json_bytes};
 use super::pods::{is_ready, is_terminal, node_name};
-use k8s_openapi::api::core::v1::{Pod, Service, ServicePort, ServiceSpec};
+use k8s_openapi::api::core::v1::{ObjectReference, Pod, Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use keelson_client::informer::InformerHandle;
+use keelson_client::{Event, ObjectExt, Store, WorkQueue};
 use std::collections::{BTreeMap, HashSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 /// Endpoints in one slice (upstream `--max-endpoints-per-slice`).
 pub const ENDPOINTS_PER_SLICE_MAX: usize = 100;
@@ -19,8 +23,47 @@ pub fn selector(s: &Service) -> Option<&BTreeMap<String, String>> {
     spec.selector.as_ref().filter(|s| !s.is_empty())
 }
 
-pub fn selects(s: &Service, labels: Option<&BTreeMap<String, String>>) -> bool {
+fn selects(s: &Service, labels: Option<&BTreeMap<String, String>>) -> bool {
     selector(s).is_some_and(|sel| sel.iter().all(|(k, v)| labels.and_then(|l| l.get(k)) == Some(v)))
+}
+
+/// The pods that the Service selects.
+pub fn selected(pods: &Store<Pod>, service: &Service) -> Vec<Arc<Pod>> {
+    let mut found = pods.list_namespace(service.namespace());
+    found.retain(|pod| selects(service, pod.metadata.labels.as_ref()));
+    found
+}
+
+/// Queues the Services whose endpoints a change of a pod concerns.
+pub fn follow_pods(pods: &InformerHandle<Pod>, services: Store<Service>, queue: WorkQueue<String>) {
+    pods.on_event(move |event| {
+        let old = match event {
+            Event::Updated(old, new) if !matters(old, new) => return,
+            Event::Updated(old, _) => Some(old),
+            _ => None,
+        };
+        let pod = event.object();
+        for s in services.list_namespace(pod.namespace()) {
+            if [pod]
+                .into_iter()
+                .chain(old)
+                .any(|p| selects(&s, p.metadata.labels.as_ref()))
+            {
+                queue.add(key(&s.metadata));
+            }
+        }
+    });
+}
+
+/// How an endpoint refers to its pod.
+pub fn target_ref(pod: &Pod) -> ObjectReference {
+    ObjectReference {
+        kind: Some("Pod".into()),
+        namespace: pod.metadata.namespace.clone(),
+        name: pod.metadata.name.clone(),
+        uid: pod.metadata.uid.clone(),
+        ..ObjectReference::default()
+    }
 }
 
 /// Whether it has a cluster IP.
@@ -48,7 +91,7 @@ pub fn pod_ips(pod: &Pod) -> Vec<IpAddr> {
 
 /// Has an address and has not ended.
 pub fn may_serve(pod: &Pod, with_terminating: bool) -> bool {
-    !is_terminal(pod) && !pod_ips(pod).is_empty() && (with_terminating || pod.metadata.deletion_timestamp.is_none())
+    !is_terminal(pod) && !pod_ips(pod).is_empty() && (with_terminating || !pod.is_deleting())
 }
 
 /// Pods that have the same numbers behind the ports of a Service.
@@ -136,14 +179,14 @@ pub fn hostname<'a>(pod: &'a Pod, service: &Service) -> Option<&'a str> {
 }
 
 /// Whether a change of a pod can change endpoints.
-pub fn matters(old: &Pod, new: &Pod) -> bool {
+fn matters(old: &Pod, new: &Pod) -> bool {
     let view = |p: &Pod| {
         let spec = p.spec.as_ref();
         (
             pod_ips(p),
             is_ready(p),
             is_terminal(p),
-            p.metadata.deletion_timestamp.is_some(),
+            p.is_deleting(),
             node_name(p).to_owned(),
             spec.and_then(|s| s.hostname.clone()),
             spec.and_then(|s| s.subdomain.clone()),

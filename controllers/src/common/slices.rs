@@ -4,7 +4,7 @@ use super::{Context, key};
 use crate::common::bounded::join_bounded;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use keelson_client::informer::split_key;
-use keelson_client::{Api, Client, DeleteParams, Event, Result, Store};
+use keelson_client::{Api, Client, DeleteParams, Event, ObjectExt, Result, Store};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ pub struct Slices {
 /// The Service of a slice that `managed_by` makes.
 fn service_of(slice: &EndpointSlice, managed_by: &str) -> Option<String> {
     let labels = slice.metadata.labels.as_ref()?;
-    let namespace = slice.metadata.namespace.as_deref().unwrap_or_default();
+    let namespace = slice.namespace();
     let ours = labels.get(MANAGED_BY_LABEL).is_some_and(|m| m == managed_by);
     Some(format!("{namespace}/{}", labels.get(SERVICE_LABEL).filter(|_| ours)?))
 }
@@ -91,18 +91,15 @@ impl Slices {
             }
             r.map(|_| ())
         });
-        let updates = plan.update.iter().map(|s| async {
-            api.replace(s.metadata.name.as_deref().unwrap_or_default(), s)
-                .await
-                .map(|_| ())
-        });
+        let updates = plan
+            .update
+            .iter()
+            .map(|s| async { api.replace(s.name(), s).await.map(|_| ()) });
         let mut results = join_bounded(creations).await;
         results.extend(join_bounded(updates).await);
         // Deletions come last, so that no address is missing in between.
         let deletions = plan.delete.iter().map(|s| async {
-            let r = api
-                .delete(s.metadata.name.as_deref().unwrap_or_default(), &DeleteParams::default())
-                .await;
+            let r = api.delete(s.name(), &DeleteParams::default()).await;
             if r.is_err() {
                 self.expectations.deletion_observed(service, &key(&s.metadata));
             }

@@ -6,6 +6,7 @@ mod plan;
 mod tests;
 mod timetable;
 
+use crate::common::keyed::{Reconcile, serve};
 use crate::common::owner::{controller_of, owner_key};
 use crate::common::pod_control::namespace_terminating;
 use crate::common::status::write_status;
@@ -13,11 +14,9 @@ use crate::common::written::Written;
 use crate::common::{Context, Error, Outcome, key};
 use k8s_openapi::api::batch::v1::{CronJob, CronJobStatus, Job};
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::api::Object;
-use keelson_client::events::object_ref;
 use keelson_client::informer::OWNER_INDEX;
-use keelson_client::{Api, DeleteParams, Event, Propagation, Store, WorkQueue};
-use plan::{Plan, end_of, name, plan};
+use keelson_client::{DeleteParams, Event, ObjectExt, Propagation, Store, WorkQueue};
+use plan::{Plan, end_of, plan};
 use std::sync::Arc;
 
 struct Controller {
@@ -46,11 +45,7 @@ pub async fn run(ctx: Context) {
     jobs.on_event(move |event| handler.on_job(event));
     crons.wait_synced().await;
     jobs.wait_synced().await;
-    ctx.work(&queue, move |key| {
-        let controller = controller.clone();
-        async move { controller.reconcile(&key).await }
-    })
-    .await;
+    serve(&ctx, &queue, controller).await;
 }
 
 impl Controller {
@@ -81,40 +76,9 @@ impl Controller {
         enqueue(event.object());
     }
 
-    async fn reconcile(&self, key: &str) -> Outcome {
-        let Some(cron) = self.crons.get(key) else {
-            self.written.forget(key);
-            return Ok(None);
-        };
-        if self.written.is_behind(&cron.metadata) {
-            return Err(Error::Behind);
-        }
-        let plan = plan(&cron, &self.jobs_of(&cron).await?, Timestamp::now());
-        // Set here, so that the backoff after a failure cannot delay the next run.
-        if let Some(wait) = plan.wait {
-            self.queue.add_after(key.to_owned(), wait);
-        }
-        let mut status = plan.status.clone();
-        let started = self.start(&cron, &plan, &mut status).await;
-        match write_status(&self.api(&cron), &*cron, |c| &mut c.status, status).await {
-            Ok(Some(written)) => self.written.note(&written.metadata),
-            Err(e) if !e.is_not_found() => return Err(e.into()),
-            _ => {}
-        }
-        for (kind, reason, message) in plan.events {
-            self.event(&cron, kind, reason, message);
-        }
-        for job in &plan.prune {
-            self.delete(&cron, job).await?;
-        }
-        started.map(|()| None)
-    }
-
     /// The Jobs that `cron` controls or lists as active. The server is asked for those that the cache lacks.
     async fn jobs_of(&self, cron: &CronJob) -> Result<Vec<Arc<Job>>, Error> {
-        let mut jobs = self
-            .jobs
-            .by_index(OWNER_INDEX, cron.metadata.uid.as_deref().unwrap_or_default());
+        let mut jobs = self.jobs.by_index(OWNER_INDEX, cron.uid());
         jobs.retain(|job| job.metadata.namespace == cron.metadata.namespace);
         for reference in cron
             .status
@@ -124,7 +88,7 @@ impl Controller {
         {
             if jobs.iter().all(|job| job.metadata.uid != reference.uid)
                 && let Some(name) = &reference.name
-                && let Some(job) = self.api::<Job>(cron).get_opt(name).await?
+                && let Some(job) = self.ctx.api_beside::<Job>(cron).get_opt(name).await?
                 && job.metadata.uid == reference.uid
             {
                 jobs.push(Arc::new(job));
@@ -142,16 +106,22 @@ impl Controller {
             self.delete(cron, old).await?;
             plan::record_end(status, &old.metadata.uid);
         }
-        match self.api(cron).create(job).await {
+        match self.ctx.api_beside(cron).create(job).await {
             Ok(created) => {
-                self.event(cron, "Normal", "SuccessfulCreate", format!("Created job {}", name(job)));
+                self.ctx.event(
+                    cron,
+                    "Normal",
+                    "SuccessfulCreate",
+                    format!("Created job {}", job.name()),
+                );
                 plan::record_start(status, &created, *time);
                 Ok(())
             }
             // If the existing Job is ours, its event is on the way, and the next plan records it.
             Err(e) if e.is_already_exists() || namespace_terminating(&e) => Ok(()),
             Err(e) => {
-                self.event(cron, "Warning", "FailedCreate", format!("Error creating job: {e}"));
+                self.ctx
+                    .event(cron, "Warning", "FailedCreate", format!("Error creating job: {e}"));
                 Err(e.into())
             }
         }
@@ -163,25 +133,51 @@ impl Controller {
             precondition_uid: job.metadata.uid.clone(),
             ..DeleteParams::default()
         };
-        match self.api::<Job>(cron).delete(name(job), &params).await {
-            Ok(()) => self.event(cron, "Normal", "SuccessfulDelete", format!("Deleted job {}", name(job))),
+        match self.ctx.api_beside::<Job>(cron).delete(job.name(), &params).await {
+            Ok(()) => self.ctx.event(
+                cron,
+                "Normal",
+                "SuccessfulDelete",
+                format!("Deleted job {}", job.name()),
+            ),
             Err(e) if e.is_not_found() => {}
             Err(e) => {
-                self.event(cron, "Warning", "FailedDelete", format!("Deleted job: {e}"));
+                self.ctx
+                    .event(cron, "Warning", "FailedDelete", format!("Deleted job: {e}"));
                 return Err(e.into());
             }
         }
         Ok(())
     }
+}
 
-    fn api<K: Object>(&self, cron: &CronJob) -> Api<K> {
-        Api::namespaced(
-            self.ctx.client.clone(),
-            cron.metadata.namespace.as_deref().unwrap_or_default(),
-        )
-    }
-
-    fn event(&self, cron: &CronJob, kind: &str, reason: &str, message: String) {
-        self.ctx.events.event(&object_ref(cron), kind, reason, message);
+impl Reconcile for Controller {
+    async fn reconcile(&self, key: &str) -> Outcome {
+        let Some(cron) = self.crons.get(key) else {
+            self.written.forget(key);
+            return Ok(None);
+        };
+        if self.written.is_behind(&cron.metadata) {
+            return Err(Error::Behind);
+        }
+        let plan = plan(&cron, &self.jobs_of(&cron).await?, Timestamp::now());
+        // Set here, so that the backoff after a failure cannot delay the next run.
+        if let Some(wait) = plan.wait {
+            self.queue.add_after(key.to_owned(), wait);
+        }
+        let mut status = plan.status.clone();
+        let started = self.start(&cron, &plan, &mut status).await;
+        match write_status(&self.ctx.api_beside(&*cron), &*cron, |c| &mut c.status, status).await {
+            Ok(Some(written)) => self.written.note(&written.metadata),
+            Err(e) if !e.is_not_found() => return Err(e.into()),
+            _ => {}
+        }
+        for (kind, reason, message) in plan.events {
+            self.ctx.event(&*cron, kind, reason, message);
+        }
+        for job in &plan.prune {
+            self.delete(&cron, job).await?;
+        }
+        started.map(|()| None)
     }
 }

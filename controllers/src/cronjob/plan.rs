@@ -4,6 +4,7 @@ use crate::common::owner::controller_of;
 use k8s_openapi::api::batch::v1::{CronJob, CronJobSpec, CronJobStatus, Job};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::ObjectExt;
 use keelson_client::events::{controller_ref, object_ref};
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +41,7 @@ pub fn plan(cron: &CronJob, jobs: &[Arc<Job>], now: Timestamp) -> Plan {
     plan.track(jobs);
     plan.prune(cron, jobs, "Complete", spec.successful_jobs_history_limit);
     plan.prune(cron, jobs, "Failed", spec.failed_jobs_history_limit);
-    if cron.metadata.deletion_timestamp.is_none()
+    if !cron.is_deleting()
         && spec.suspend != Some(true)
         && let Some(time) = plan.due(cron, spec, now)
     {
@@ -69,15 +70,10 @@ impl Plan {
     fn recover_starts(&mut self, cron: &CronJob, jobs: &[Arc<Job>], now: Timestamp) {
         let recorded = self.status.last_schedule_time.as_ref().map(|t| t.0);
         for job in jobs {
-            let annotation = job
-                .metadata
-                .annotations
-                .as_ref()
-                .and_then(|a| a.get(SCHEDULED_ANNOTATION));
-            if let Some(time) = annotation.and_then(|text| text.parse().ok())
+            if let Some(time) = job.annotation(SCHEDULED_ANNOTATION).and_then(|text| text.parse().ok())
                 && recorded < Some(time)
                 && time <= now
-                && name(job) == job_name(cron, time)
+                && job.name() == job_name(cron, time)
             {
                 record_start(&mut self.status, job, time);
             }
@@ -89,12 +85,12 @@ impl Plan {
         for job in jobs {
             match (end_of(job), is_active(&self.status, job)) {
                 (None, false) => {
-                    let message = format!("Saw a job that the controller did not create or forgot: {}", name(job));
+                    let message = format!("Saw a job that the controller did not create or forgot: {}", job.name());
                     self.events.push(("Warning", "UnexpectedJob", message));
                 }
                 (Some(end), true) => {
                     record_end(&mut self.status, &job.metadata.uid);
-                    let message = format!("Saw completed job: {}, condition: {end}", name(job));
+                    let message = format!("Saw completed job: {}, condition: {end}", job.name());
                     self.events.push(("Normal", "SawCompletedJob", message));
                 }
                 _ => {}
@@ -119,12 +115,12 @@ impl Plan {
         };
         let mut ended: Vec<&Arc<Job>> = jobs
             .iter()
-            .filter(|job| end_of(job) == Some(end) && job.metadata.deletion_timestamp.is_none())
+            .filter(|job| end_of(job) == Some(end) && !job.is_deleting())
             .filter(|job| controller_of(&job.metadata).map(|owner| &owner.uid) == cron.metadata.uid.as_ref())
             .collect();
         ended.sort_by_key(|&job| {
             let started = job.status.as_ref().and_then(|s| s.start_time.as_ref());
-            (started.map_or(Timestamp::MAX, |t| t.0), name(job))
+            (started.map_or(Timestamp::MAX, |t| t.0), job.name())
         });
         ended.truncate(ended.len().saturating_sub(limit));
         self.prune.extend(ended.into_iter().cloned());
@@ -170,7 +166,7 @@ impl Plan {
     fn start(&mut self, cron: &CronJob, spec: &CronJobSpec, jobs: &[Arc<Job>], time: Timestamp) {
         let new = build_job(cron, spec, time);
         // `@every` can be due more than once in the minute that names a Job.
-        if jobs.iter().any(|job| name(job) == name(&new)) {
+        if jobs.iter().any(|job| job.name() == new.name()) {
             return;
         }
         let active: Vec<Arc<Job>> = jobs
@@ -191,11 +187,6 @@ impl Plan {
     }
 }
 
-/// The Job's name.
-pub fn name(job: &Job) -> &str {
-    job.metadata.name.as_deref().unwrap_or_default()
-}
-
 /// `Complete` or `Failed`, once the Job has finished.
 pub fn end_of(job: &Job) -> Option<&'static str> {
     let status = job.status.as_ref()?;
@@ -213,11 +204,7 @@ fn is_active(status: &CronJobStatus, job: &Job) -> bool {
 }
 
 fn job_name(cron: &CronJob, time: Timestamp) -> String {
-    format!(
-        "{}-{}",
-        cron.metadata.name.as_deref().unwrap_or_default(),
-        time.as_second() / 60
-    )
+    format!("{}-{}", cron.name(), time.as_second() / 60)
 }
 
 fn build_job(cron: &CronJob, spec: &CronJobSpec, time: Timestamp) -> Job {

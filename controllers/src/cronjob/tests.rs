@@ -1,7 +1,8 @@
 #![allow(clippy::unwrap_used)]
-use super::plan::{Plan, name, plan};
+use super::plan::{Plan, plan};
 use k8s_openapi::api::batch::v1::{CronJob, Job};
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::ObjectExt;
 use serde_json::{Value, from_value, json};
 use std::sync::Arc;
 
@@ -37,9 +38,9 @@ fn jobs(list: &str) -> Vec<Arc<Job>> {
 
 fn summary(plan: &Plan) -> String {
     let mut steps: Vec<String> = plan.events.iter().map(|event| event.1.to_owned()).collect();
-    steps.extend(plan.replace.iter().map(|job| format!("-{}", name(job))));
-    steps.extend(plan.start.iter().map(|(job, _)| format!("+{}", name(job))));
-    steps.extend(plan.prune.iter().map(|job| format!("-{}", name(job))));
+    steps.extend(plan.replace.iter().map(|job| format!("-{}", job.name())));
+    steps.extend(plan.start.iter().map(|(job, _)| format!("+{}", job.name())));
+    steps.extend(plan.prune.iter().map(|job| format!("-{}", job.name())));
     steps.extend(plan.wait.map(|wait| format!("{}m", wait.as_secs() / 60)));
     steps.join(" ")
 }

@@ -15,7 +15,6 @@ use backoff::Backoff;
 use k8s_openapi::api::apps::v1::{DaemonSet, DaemonSetSpec};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::events::object_ref;
 use keelson_client::{Event, Store};
 use keelson_machinery::labels::Selector;
 use keelson_pods::taints::taints;
@@ -84,7 +83,7 @@ impl Reconcile<DaemonSet> for Controller {
         };
         if look.selector.is_empty() {
             let message = "This daemon set is selecting all pods. A non-empty selector is required.";
-            self.event(set, "Warning", "SelectingAll", message.into());
+            self.frame.ctx.event(set, "Warning", "SelectingAll", message.into());
             return Ok(None);
         }
         let pods = self.frame.claim(look).await?;
@@ -125,16 +124,12 @@ impl Controller {
 
     async fn execute(&self, set: &DaemonSet, plan: Plan<'_>, template: &Template, hash: &str) -> Outcome {
         for (kind, reason, message) in plan.events {
-            self.event(set, kind, reason, message);
+            self.frame.ctx.event(set, kind, reason, message);
         }
         let new = |i: usize| template.pod_for(plan.create[i], hash);
         let control = self.frame.pods(set);
         let (_, not_created) = control.create(plan.create.len(), new).await;
         let (_, not_deleted) = control.delete(&plan.delete).await;
         not_created.or(not_deleted).map_or(Ok(plan.wait), |e| Err(e.into()))
-    }
-
-    fn event(&self, set: &DaemonSet, kind: &str, reason: &str, message: String) {
-        self.frame.ctx.events.event(&object_ref(set), kind, reason, message);
     }
 }

@@ -6,6 +6,7 @@ use k8s_openapi::api::apps::v1::{DaemonSet, DaemonSetSpec};
 use k8s_openapi::api::core::v1::{
     Node, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, Pod, PodSpec, Toleration,
 };
+use keelson_client::ObjectExt;
 use keelson_pods::affinity::NodeAffinity;
 use keelson_pods::taints::{may_schedule, may_stay};
 
@@ -49,12 +50,7 @@ impl Template {
         add_tolerations(pod.spec.get_or_insert_default());
         Template {
             affinity: NodeAffinity::of(&pod),
-            generation: set
-                .metadata
-                .annotations
-                .as_ref()
-                .and_then(|a| a.get(GENERATION_ANNOTATION))
-                .cloned(),
+            generation: set.annotation(GENERATION_ANNOTATION).map(str::to_owned),
             pod,
         }
     }

@@ -1,12 +1,12 @@
 //! The ControllerRevisions of a DaemonSet. Exactly one holds the current template, and it has the highest number.
 use super::Controller;
 use crate::common::Error;
-use crate::common::history::{REVISION_LABEL, Revision, Snapshot, name_of, next_number};
+use crate::common::history::{REVISION_LABEL, Revision, Snapshot, next_number};
 use crate::common::owned::Look;
 use k8s_openapi::api::apps::v1::{DaemonSet, DaemonSetSpec};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use keelson_client::{Patch, PatchParams};
+use keelson_client::{ObjectExt, Patch, PatchParams};
 use serde_json::json;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ fn hash_label(meta: &ObjectMeta) -> Option<&str> {
 
 /// The hash is read and never computed again: upstream's controller hashes the same template differently.
 fn hash_of(revision: &Revision) -> &str {
-    hash_label(&revision.metadata).unwrap_or(name_of(revision))
+    hash_label(&revision.metadata).unwrap_or(revision.name())
 }
 
 impl Controller {
@@ -78,10 +78,9 @@ impl Controller {
         }
         for pod in stale {
             let patch = Patch::Merge(json!({"metadata": {"uid": pod.metadata.uid, "labels": {REVISION_LABEL: hash}}}));
-            let name = pod.metadata.name.as_deref().unwrap_or_default();
             self.frame
                 .api::<Pod>(set)
-                .patch(name, &PatchParams::default(), &patch)
+                .patch(pod.name(), &PatchParams::default(), &patch)
                 .await?;
         }
         Err(Error::Behind)

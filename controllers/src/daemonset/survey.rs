@@ -4,6 +4,7 @@ use crate::common::pods::{is_available, is_ready, is_terminal, node_name};
 use k8s_openapi::api::apps::v1::{DaemonSetSpec, DaemonSetStatus};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::ObjectExt;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -28,10 +29,7 @@ pub struct Slot<'a> {
 impl<'a> Slot<'a> {
     /// The pods that are not being deleted.
     pub fn remaining(&self) -> impl Iterator<Item = Daemon<'a>> {
-        self.daemons
-            .iter()
-            .copied()
-            .filter(|d| d.pod.metadata.deletion_timestamp.is_none())
+        self.daemons.iter().copied().filter(|d| !d.pod.is_deleting())
     }
 }
 
@@ -55,10 +53,7 @@ impl<'a> Survey<'a> {
     ) -> Self {
         let mut by_node: BTreeMap<&str, Vec<Daemon>> = BTreeMap::new();
         // A deleted pod that has ended occupies nothing, however long a finalizer holds it.
-        for pod in pods
-            .iter()
-            .filter(|p| p.metadata.deletion_timestamp.is_none() || !is_terminal(p))
-        {
+        for pod in pods.iter().filter(|p| !p.is_deleting() || !is_terminal(p)) {
             if let Some(node) = target_node(pod) {
                 by_node.entry(node).or_default().push(Daemon {
                     pod,
@@ -83,7 +78,7 @@ impl<'a> Survey<'a> {
         });
         let slots = slots.collect();
         let homeless = by_node.into_values().flatten().map(|daemon| daemon.pod);
-        let stranded = homeless.filter(|pod| node_name(pod).is_empty() && pod.metadata.deletion_timestamp.is_none());
+        let stranded = homeless.filter(|pod| node_name(pod).is_empty() && !pod.is_deleting());
         Survey {
             slots,
             stranded: stranded.collect(),

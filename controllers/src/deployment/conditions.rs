@@ -4,6 +4,7 @@ use super::revision::max_unavailable;
 use crate::common::time::{remaining, truncate};
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentCondition, DeploymentStatus, ReplicaSet};
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::ObjectExt;
 use std::time::Duration;
 
 pub const PROGRESSING: &str = "Progressing";
@@ -109,24 +110,12 @@ pub fn calculate(view: &View, now: Timestamp) -> DeploymentStatus {
         ..old
     };
     let enough = available >= spec(d).replicas.unwrap_or(1) - max_unavailable(d);
-    let condition = if enough {
-        new(
-            AVAILABLE,
-            "True",
-            "MinimumReplicasAvailable",
-            "Deployment has minimum availability.".into(),
-            now,
-        )
-    } else {
-        new(
-            AVAILABLE,
-            "False",
-            "MinimumReplicasUnavailable",
-            "Deployment does not have minimum availability.".into(),
-            now,
-        )
+    let (status, reason, has) = match enough {
+        true => ("True", "MinimumReplicasAvailable", "has"),
+        false => ("False", "MinimumReplicasUnavailable", "does not have"),
     };
-    set(&mut s, condition);
+    let message = format!("Deployment {has} minimum availability.");
+    set(&mut s, new(AVAILABLE, status, reason, message, now));
     s
 }
 
@@ -152,8 +141,8 @@ pub fn rollout(view: &View, now: Timestamp) -> DeploymentStatus {
         s.replicas == s.updated_replicas && current.is_some_and(|c| c.reason.as_deref() == Some(NEW_AVAILABLE));
     if deadline_s(d).is_some() && !settled {
         let subject = match &view.new {
-            Some(rs) => format!("ReplicaSet {:?}", rs.metadata.name.as_deref().unwrap_or_default()),
-            None => format!("Deployment {:?}", d.metadata.name.as_deref().unwrap_or_default()),
+            Some(rs) => format!("ReplicaSet {:?}", rs.name()),
+            None => format!("Deployment {:?}", d.name()),
         };
         if is_complete(d, &s) {
             let m = format!("{subject} has successfully progressed.");

@@ -1,26 +1,22 @@
 //! Makes the steps of a plan.
 use super::conditions::{self, PROGRESSING};
-use super::plan::{Plan, Step, spec};
-use super::revision::{REVISION, same_template};
+use super::plan::{Plan, Step};
+use super::revision::{REVISION, has_template};
+use crate::common::keyed::unless_gone;
 use crate::common::owned::Owned;
 use crate::common::owner::controller_of;
 use crate::common::pod_control::namespace_terminating;
 use crate::common::{Context, Error, Outcome, key};
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::events::object_ref;
-use keelson_client::{Api, DeleteParams, Patch, PatchParams};
+use keelson_client::{Api, DeleteParams, ObjectExt, Patch, PatchParams};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 fn scaled(ctx: &Context, d: &Deployment, name: &str, from: i32, to: i32) {
     let direction = if to > from { "up" } else { "down" };
-    ctx.events.event(
-        &object_ref(d),
-        "Normal",
-        "ScalingReplicaSet",
-        format!("Scaled {direction} replica set {name} from {from} to {to}"),
-    );
+    let message = format!("Scaled {direction} replica set {name} from {from} to {to}");
+    ctx.event(d, "Normal", "ScalingReplicaSet", message);
 }
 
 pub async fn execute(frame: &Owned<Deployment>, d: &Deployment, plan: Plan) -> Outcome {
@@ -52,16 +48,12 @@ pub async fn execute(frame: &Owned<Deployment>, d: &Deployment, plan: Plan) -> O
                     scaled(&frame.ctx, d, &name, from, to);
                 }
             }
-            Step::Delete { name } => match api.delete(&name, &DeleteParams::default()).await {
-                Err(e) if !e.is_not_found() => return Err(e.into()),
-                _ => {}
-            },
+            Step::Delete { name } => unless_gone(api.delete(&name, &DeleteParams::default()).await)?,
         }
     }
     let mut current = d.clone();
     if let Some(revision) = plan.revision {
-        let annotations = current.metadata.annotations.get_or_insert_default();
-        annotations.insert(REVISION.to_owned(), revision);
+        current.annotate(REVISION, &revision);
         current.metadata.managed_fields = None;
         let name = current.metadata.name.clone().unwrap_or_default();
         current = frame.api(d).replace(&name, &current).await?;
@@ -109,11 +101,7 @@ async fn create(
                 None => api.get(&name).await?,
             };
             let ours = controller_of(&there.metadata).is_some_and(|r| Some(&r.uid) == d.metadata.uid.as_ref());
-            let same = there
-                .spec
-                .as_ref()
-                .and_then(|s| s.template.as_ref())
-                .is_some_and(|t| same_template(t, &spec(d).template));
+            let same = has_template(&there, d);
             if ours && same {
                 return Ok(());
             }
@@ -136,10 +124,7 @@ async fn create(
                 // The error below is what matters; it brings the reconcile back.
                 let _ = frame.write_status(d, |d| &mut d.status, status).await;
             }
-            frame
-                .ctx
-                .events
-                .event(&object_ref(d), "Warning", "ReplicaSetCreateError", message);
+            frame.ctx.event(d, "Warning", "ReplicaSetCreateError", message);
             Err(e.into())
         }
     }

@@ -16,9 +16,8 @@ use crate::common::{Context, Outcome};
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::events::object_ref;
 use keelson_client::informer::OWNER_INDEX;
-use keelson_client::{Event, Store};
+use keelson_client::{Event, ObjectExt, Store};
 use keelson_machinery::labels::Selector;
 use std::sync::Arc;
 
@@ -52,12 +51,8 @@ impl Reconcile<Deployment> for Controller {
     async fn reconcile(&self, look: &Look<Deployment>) -> Outcome {
         let d = &*look.owner;
         if look.selector.is_empty() {
-            self.frame.ctx.events.event(
-                &object_ref(d),
-                "Warning",
-                "SelectingAll",
-                "This deployment is selecting all pods. A non-empty selector is required.".into(),
-            );
+            let message = "This deployment is selecting all pods. A non-empty selector is required.";
+            self.frame.ctx.event(d, "Warning", "SelectingAll", message.into());
             return Ok(None);
         }
         let sets = self.frame.claim(look).await?;
@@ -91,7 +86,7 @@ impl Controller {
 
     fn has_running_pods(&self, rs: &ReplicaSet) -> bool {
         self.pods
-            .by_index(OWNER_INDEX, rs.metadata.uid.as_deref().unwrap_or_default())
+            .by_index(OWNER_INDEX, rs.uid())
             .iter()
             .any(|p| !is_terminal(p))
     }

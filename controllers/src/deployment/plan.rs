@@ -4,6 +4,7 @@ use super::revision::{self, REVISION, find_new, set_replicas_annotations};
 use super::scale;
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec, DeploymentStatus, ReplicaSet};
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::ObjectExt;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -141,7 +142,7 @@ impl View {
                     min_ready_seconds: min_ready,
                 });
             }
-            self.revision = revision::annotation(rs, REVISION).map(str::to_owned);
+            self.revision = rs.annotation(REVISION).map(str::to_owned);
             let known = d
                 .status
                 .as_ref()
@@ -174,11 +175,7 @@ impl View {
         let Some(limit) = spec(&self.deployment).revision_history_limit.filter(|l| *l != i32::MAX) else {
             return;
         };
-        let mut candidates: Vec<&ReplicaSet> = self
-            .old
-            .iter()
-            .filter(|rs| rs.metadata.deletion_timestamp.is_none())
-            .collect();
+        let mut candidates: Vec<&ReplicaSet> = self.old.iter().filter(|rs| !rs.is_deleting()).collect();
         candidates.sort_by_key(|rs| revision::revision(rs));
         let surplus = candidates.len().saturating_sub(usize::try_from(limit).unwrap_or(0));
         let steps: Vec<Step> = candidates
@@ -197,16 +194,19 @@ impl View {
         self.steps.extend(steps);
     }
 
+    fn clean_up_if_complete(&mut self) {
+        let status = self.deployment.status.clone().unwrap_or_default();
+        if conditions::is_complete(&self.deployment, &status) {
+            self.clean_up();
+        }
+    }
+
     fn pause_conditions(&mut self) {
         if conditions::deadline_s(&self.deployment).is_none() {
             return;
         }
-        let reason = self
-            .deployment
-            .status
-            .as_ref()
-            .and_then(|s| conditions::get(s, PROGRESSING))
-            .and_then(|c| c.reason.clone());
+        let status = self.deployment.status.as_ref();
+        let reason = status.and_then(|s| conditions::get(s, PROGRESSING)?.reason.clone());
         let paused = spec(&self.deployment).paused == Some(true);
         let known = reason.as_deref() == Some("DeploymentPaused");
         if reason.as_deref() == Some("ProgressDeadlineExceeded") {
@@ -244,10 +244,7 @@ impl View {
         }
         let smaller = scale::shrink_old(self);
         if smaller.is_empty() {
-            let status = self.deployment.status.clone().unwrap_or_default();
-            if conditions::is_complete(&self.deployment, &status) {
-                self.clean_up();
-            }
+            self.clean_up_if_complete();
         }
         for (name, size) in smaller {
             self.scale_if(&name, size);
@@ -276,10 +273,7 @@ impl View {
         if let Some(name) = self.new.as_ref().and_then(|rs| rs.metadata.name.clone()) {
             self.scale_if(&name, want);
         }
-        let status = self.deployment.status.clone().unwrap_or_default();
-        if conditions::is_complete(&self.deployment, &status) {
-            self.clean_up();
-        }
+        self.clean_up_if_complete();
     }
 }
 
@@ -308,7 +302,7 @@ pub fn plan(
         revision: None,
         now,
     };
-    let status = if d.metadata.deletion_timestamp.is_some() {
+    let status = if d.is_deleting() {
         conditions::calculate(&v, now)
     } else {
         v.pause_conditions();

@@ -4,6 +4,7 @@ use super::plan::spec;
 use crate::common::{scaled_value, time::now};
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
 use k8s_openapi::api::core::v1::PodTemplateSpec;
+use keelson_client::ObjectExt;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -25,12 +26,8 @@ fn is_own(key: &str) -> bool {
     )
 }
 
-pub fn annotation<'a>(rs: &'a ReplicaSet, key: &str) -> Option<&'a str> {
-    rs.metadata.annotations.as_ref()?.get(key).map(String::as_str)
-}
-
 pub fn revision(rs: &ReplicaSet) -> i64 {
-    annotation(rs, REVISION).and_then(|r| r.parse().ok()).unwrap_or(0)
+    rs.annotation(REVISION).and_then(|r| r.parse().ok()).unwrap_or(0)
 }
 
 /// Drops what an encoder may or may not write: nulls and empty lists and maps.
@@ -55,7 +52,7 @@ fn is_empty(v: &Value) -> bool {
 }
 
 /// Whether two templates are the same but for the hash label.
-pub fn same_template(a: &PodTemplateSpec, b: &PodTemplateSpec) -> bool {
+fn same_template(a: &PodTemplateSpec, b: &PodTemplateSpec) -> bool {
     if a == b {
         return true;
     }
@@ -73,15 +70,15 @@ pub fn same_template(a: &PodTemplateSpec, b: &PodTemplateSpec) -> bool {
     plain(a) == plain(b)
 }
 
+/// Whether the set makes the pods that the Deployment asks for.
+pub fn has_template(rs: &ReplicaSet, d: &Deployment) -> bool {
+    let template = rs.spec.as_ref().and_then(|s| s.template.as_ref());
+    template.is_some_and(|t| same_template(t, &spec(d).template))
+}
+
 /// The oldest set that serves the Deployment's template.
 pub fn find_new(d: &Deployment, sets: &[ReplicaSet]) -> Option<usize> {
-    let template = &spec(d).template;
-    sets.iter().position(|rs| {
-        rs.spec
-            .as_ref()
-            .and_then(|s| s.template.as_ref())
-            .is_some_and(|t| same_template(t, template))
-    })
+    sets.iter().position(|rs| has_template(rs, d))
 }
 
 /// At most what fits into 32 bits together with the replicas.

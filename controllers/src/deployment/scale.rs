@@ -1,7 +1,8 @@
 //! How many pods each ReplicaSet may have.
 use super::plan::{View, available_of, replicas_of, spec};
-use super::revision::{DESIRED_REPLICAS, MAX_REPLICAS, annotation, max_surge, max_unavailable};
+use super::revision::{DESIRED_REPLICAS, MAX_REPLICAS, max_surge, max_unavailable};
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
+use keelson_client::ObjectExt;
 
 fn desired(d: &Deployment) -> i32 {
     spec(d).replicas.unwrap_or(1)
@@ -24,7 +25,7 @@ pub fn new_set_size(view: &View, new: i32) -> i32 {
 /// Whether the Deployment was resized since its sets were last scaled.
 pub fn is_resized(view: &View) -> bool {
     view.all().filter(|rs| replicas_of(rs) > 0).any(|rs| {
-        annotation(rs, DESIRED_REPLICAS)
+        rs.annotation(DESIRED_REPLICAS)
             .and_then(|a| a.parse::<i32>().ok())
             .is_some_and(|n| n != desired(&view.deployment))
     })
@@ -33,7 +34,7 @@ pub fn is_resized(view: &View) -> bool {
 fn is_saturated(view: &View) -> bool {
     let want = desired(&view.deployment);
     view.new.as_ref().is_some_and(|rs| {
-        annotation(rs, DESIRED_REPLICAS).and_then(|a| a.parse().ok()) == Some(want)
+        rs.annotation(DESIRED_REPLICAS).and_then(|a| a.parse().ok()) == Some(want)
             && replicas_of(rs) == want
             && available_of(rs) == want
     })
@@ -109,7 +110,8 @@ fn fraction(rs: &ReplicaSet, d: &Deployment) -> i32 {
     if desired(d) == 0 {
         return -size;
     }
-    let before = annotation(rs, MAX_REPLICAS)
+    let before = rs
+        .annotation(MAX_REPLICAS)
         .and_then(|a| a.parse::<i32>().ok())
         .filter(|n| *n > 0)
         .or_else(|| d.status.as_ref().and_then(|s| s.replicas).filter(|n| *n > 0));

@@ -1,9 +1,10 @@
 #![allow(clippy::unwrap_used)]
 use super::plan::{Plan, Step, plan, replicas_of};
-use super::revision::{REVISION, REVISION_HISTORY, annotation};
+use super::revision::{REVISION, REVISION_HISTORY};
 use expect_test::{Expect, expect};
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet, ReplicaSetStatus};
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::ObjectExt;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -195,8 +196,8 @@ fn a_rollout_and_its_undo() {
     // kubectl rollout undo patches the old template back: the old set serves again under a new revision.
     w.set_image("v1");
     w.settle();
-    assert_eq!(annotation(&w.sets[0], REVISION), Some("3"));
-    assert_eq!(annotation(&w.sets[0], REVISION_HISTORY), Some("1"));
+    assert_eq!(w.sets[0].annotation(REVISION), Some("3"));
+    assert_eq!(w.sets[0].annotation(REVISION_HISTORY), Some("1"));
     assert_eq!(w.d.metadata.annotations.as_ref().unwrap()[REVISION], "3");
     assert_eq!(w.sets.len(), 2);
 }

@@ -6,6 +6,7 @@ use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec,
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::ObjectExt;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,8 +70,8 @@ pub fn disrupted(budget: &PodDisruptionBudget, pods: &[Arc<Pod>], now: Timestamp
     let Some(evicted) = budget.status.as_ref().and_then(|s| s.disrupted_pods.as_ref()) else {
         return out;
     };
-    for pod in pods.iter().filter(|p| p.metadata.deletion_timestamp.is_none()) {
-        let name = pod.metadata.name.as_deref().unwrap_or_default();
+    for pod in pods.iter().filter(|p| !p.is_deleting()) {
+        let name = pod.name();
         let Some(at) = evicted.get(name) else {
             continue;
         };
@@ -88,8 +89,8 @@ pub fn disrupted(budget: &PodDisruptionBudget, pods: &[Arc<Pod>], now: Timestamp
 /// Pods that are ready and not on their way out.
 pub fn healthy(pods: &[Arc<Pod>], disrupted: &Disrupted) -> i32 {
     let counts = |p: &&Arc<Pod>| {
-        let name = p.metadata.name.as_deref().unwrap_or_default();
-        p.metadata.deletion_timestamp.is_none() && !disrupted.pods.contains_key(name) && is_ready(p)
+        let name = p.name();
+        !p.is_deleting() && !disrupted.pods.contains_key(name) && is_ready(p)
     };
     i32::try_from(pods.iter().filter(counts).count()).unwrap_or(i32::MAX)
 }
@@ -156,6 +157,7 @@ fn set_allowed(s: &mut PodDisruptionBudgetStatus, value: &str, reason: &str, mes
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use crate::common::untyped::patched;
     use expect_test::expect;
     use serde_json::{Value, json};
 
@@ -163,11 +165,8 @@ mod tests {
         serde_json::from_value(json!({"metadata": {"generation": 2}, "spec": spec, "status": status})).unwrap()
     }
     fn pod(name: &str, ready: &str, extra: Value) -> Arc<Pod> {
-        let mut p = json!({"metadata": {"name": name}, "status": {"conditions": [{"type": "Ready", "status": ready}]}});
-        for (k, v) in extra.as_object().unwrap() {
-            p["metadata"][k] = v.clone();
-        }
-        Arc::new(serde_json::from_value(p).unwrap())
+        let p = json!({"metadata": {"name": name}, "status": {"conditions": [{"type": "Ready", "status": ready}]}});
+        Arc::new(patched(p, &json!({"metadata": extra})))
     }
     fn now() -> Timestamp {
         "2026-01-01T00:10:00Z".parse().unwrap()

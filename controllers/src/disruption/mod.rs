@@ -17,8 +17,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::api::Object;
-use keelson_client::events::object_ref;
-use keelson_client::{Api, Event, Patch, PatchParams, Store, WorkQueue};
+use keelson_client::{Api, Event, ObjectExt, Patch, PatchParams, Store, WorkQueue};
 use keelson_machinery::labels::Selector;
 use scale::{Owners, Unknown};
 use serde_json::json;
@@ -119,7 +118,7 @@ fn matters(old: &Pod, new: &Pod) -> bool {
     let view = |p: &Pod| {
         (
             is_ready(p),
-            p.metadata.deletion_timestamp.is_some(),
+            p.is_deleting(),
             controller_of(&p.metadata).map(|r| r.uid.clone()),
         )
     };
@@ -130,10 +129,7 @@ fn matters(old: &Pod, new: &Pod) -> bool {
 /// kubelet said so, which may take its time.
 fn target_until(pod: &Pod, now: Timestamp) -> Option<Duration> {
     let c = condition(pod, TARGET).filter(|c| c.status == "True")?;
-    if pod.metadata.deletion_timestamp.is_some()
-        || is_terminal(pod)
-        || c.reason.as_deref() == Some("TerminationByKubelet")
-    {
+    if pod.is_deleting() || is_terminal(pod) || c.reason.as_deref() == Some("TerminationByKubelet") {
         return None;
     }
     let since = c.last_transition_time.as_ref();
@@ -173,13 +169,12 @@ impl Controller {
         let Some(budget) = self.budgets.get(k) else {
             return Ok(None);
         };
-        let namespace = budget.metadata.namespace.as_deref().unwrap_or_default();
+        let namespace = budget.namespace();
         let api = Api::<PodDisruptionBudget>::namespaced(self.ctx.client.clone(), namespace);
         let pods = self.selected(&budget, namespace);
-        let about = object_ref(&*budget);
         if pods.is_empty() {
             let none = "No matching pods found".to_owned();
-            self.ctx.events.event(&about, "Normal", "NoPods", none);
+            self.ctx.event(&*budget, "Normal", "NoPods", none);
         }
         let time = Timestamp::now();
         let demand = match self.demand(&budget, namespace, &pods).await {
@@ -187,7 +182,7 @@ impl Controller {
             Err(e) => {
                 let message = format!("Failed to calculate the number of expected pods: {e}");
                 let reason = "CalculateExpectedPodCountFailed";
-                self.ctx.events.event(&about, "Warning", reason, message);
+                self.ctx.event(&*budget, "Warning", reason, message);
                 let failed = budget::failed(&budget, &e.to_string(), time);
                 write_status(&api, &*budget, |b| &mut b.status, failed).await?;
                 return match e {
@@ -199,9 +194,7 @@ impl Controller {
         let disrupted = budget::disrupted(&budget, &pods, time);
         for pod in &disrupted.stayed {
             let message = format!("Pod was expected by PDB {k} to be deleted but it wasn't");
-            self.ctx
-                .events
-                .event(&object_ref(&**pod), "Warning", "NotDeleted", message);
+            self.ctx.event(&**pod, "Warning", "NotDeleted", message);
         }
         let (healthy, check_after) = (budget::healthy(&pods, &disrupted), disrupted.check_after);
         let new = budget::status(&budget, demand, healthy, disrupted, time);
@@ -237,8 +230,7 @@ impl Controller {
                      behavior. To account for these pods please set \".spec.minAvailable\" field of the PDB to an \
                      integer value."
                 );
-                let about = object_ref(budget);
-                self.ctx.events.event(&about, "Warning", "UnmanagedPods", message);
+                self.ctx.event(budget, "Warning", "UnmanagedPods", message);
             }
         }
         let selected = i32::try_from(pods.len()).unwrap_or(i32::MAX);
@@ -261,13 +253,9 @@ impl Controller {
             "status": {"conditions": [{"type": TARGET, "status": "False", "reason": null, "message": null,
                 "lastTransitionTime": now(), "observedGeneration": pod.metadata.generation}]},
         });
-        let api = Api::<Pod>::namespaced(
-            self.ctx.client.clone(),
-            pod.metadata.namespace.as_deref().unwrap_or_default(),
-        );
-        let name = pod.metadata.name.as_deref().unwrap_or_default();
+        let api = self.ctx.api_beside::<Pod>(&*pod);
         match api
-            .patch_status(name, &PatchParams::default(), &Patch::Strategic(patch))
+            .patch_status(pod.name(), &PatchParams::default(), &Patch::Strategic(patch))
             .await
         {
             Err(e) if !e.is_not_found() => Err(e.into()),

@@ -1,11 +1,12 @@
 //! Endpoints from a Service and its pods.
 use crate::common::limits::Exceeded;
 use crate::common::pods::{is_ready, node_name};
-use crate::common::service_pods::{HEADLESS_LABEL, has_cluster_ip, hostname, may_serve, pod_ips, port_groups};
-use k8s_openapi::api::core::v1::{
-    EndpointAddress, EndpointPort, EndpointSubset, Endpoints, ObjectReference, Pod, Service,
+use crate::common::service_pods::{
+    HEADLESS_LABEL, has_cluster_ip, hostname, may_serve, pod_ips, port_groups, target_ref,
 };
+use k8s_openapi::api::core::v1::{EndpointAddress, EndpointPort, EndpointSubset, Endpoints, Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use keelson_client::ObjectExt;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -15,11 +16,7 @@ const MANAGED_BY: &str = "endpoints.kubernetes.io/managed-by";
 const OVER_CAPACITY: &str = "endpoints.kubernetes.io/over-capacity";
 
 pub fn is_ours(e: &Endpoints) -> bool {
-    e.metadata
-        .labels
-        .as_ref()
-        .and_then(|l| l.get(MANAGED_BY))
-        .is_some_and(|v| v == "endpoint-controller")
+    e.label(MANAGED_BY) == Some("endpoint-controller")
 }
 
 type Ports = Vec<(String, i32, String, Option<String>)>;
@@ -30,13 +27,7 @@ fn address(service: &Service, pod: &Pod, ip: String) -> EndpointAddress {
         ip,
         hostname: hostname(pod, service).map(str::to_owned),
         node_name: (!node.is_empty()).then(|| node.to_owned()),
-        target_ref: Some(ObjectReference {
-            kind: Some("Pod".into()),
-            namespace: pod.metadata.namespace.clone(),
-            name: pod.metadata.name.clone(),
-            uid: pod.metadata.uid.clone(),
-            ..ObjectReference::default()
-        }),
+        target_ref: Some(target_ref(pod)),
     }
 }
 

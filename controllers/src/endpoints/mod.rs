@@ -1,11 +1,12 @@
 //! The v1 Endpoints object beside each Service, which older clients read.
 mod build;
 
-use crate::common::service_pods::{matters, selector, selects};
+use crate::common::keyed::{Reconcile, enqueue_own, serve, unless_gone};
+use crate::common::service_pods::{follow_pods, selected, selector};
 use crate::common::{Context, Error, Outcome, key};
 use k8s_openapi::api::core::v1::{Endpoints, Pod, Service};
 use keelson_client::informer::split_key;
-use keelson_client::{Api, DeleteParams, Event, Store, WorkQueue};
+use keelson_client::{Api, DeleteParams, Event, ObjectExt, Store, WorkQueue};
 use std::sync::Arc;
 
 struct Controller {
@@ -27,10 +28,8 @@ pub async fn run(ctx: Context) {
         queue: WorkQueue::new("endpoint"),
         ctx: ctx.clone(),
     });
-    let q = c.queue.clone();
-    services.on_event(move |e| q.add(key(&e.object().metadata)));
-    let h = c.clone();
-    pods.on_event(move |e| h.on_pod(e));
+    enqueue_own(&services, &c.queue);
+    follow_pods(&pods, services.store(), c.queue.clone());
     let q = c.queue.clone();
     endpoints.on_event(move |e| {
         if !matches!(e, Event::Updated(..)) {
@@ -40,33 +39,10 @@ pub async fn run(ctx: Context) {
     services.wait_synced().await;
     pods.wait_synced().await;
     endpoints.wait_synced().await;
-    let queue = c.queue.clone();
-    ctx.work(&queue, move |k| {
-        let c = c.clone();
-        async move { c.reconcile(&k).await }
-    })
-    .await;
+    serve(&ctx, &c.queue, c.clone()).await;
 }
 
-impl Controller {
-    fn on_pod(&self, event: &Event<Pod>) {
-        let old = match event {
-            Event::Updated(old, new) if !matters(old, new) => return,
-            Event::Updated(old, _) => Some(old),
-            _ => None,
-        };
-        let pod = event.object();
-        for s in self
-            .services
-            .list_namespace(pod.metadata.namespace.as_deref().unwrap_or_default())
-        {
-            if selects(&s, pod.metadata.labels.as_ref()) || old.is_some_and(|o| selects(&s, o.metadata.labels.as_ref()))
-            {
-                self.queue.add(key(&s.metadata));
-            }
-        }
-    }
-
+impl Reconcile for Controller {
     async fn reconcile(&self, k: &str) -> Outcome {
         let (namespace, name) = split_key(k);
         let api = Api::<Endpoints>::namespaced(self.ctx.client.clone(), namespace);
@@ -74,22 +50,14 @@ impl Controller {
         let Some(service) = self.services.get(k) else {
             // Only what this controller made: others publish Endpoints without a Service, for elections say.
             if current.is_some_and(|e| build::is_ours(&e)) && self.services.get_unreadable(k).is_none() {
-                match api.delete(name, &DeleteParams::default()).await {
-                    Err(e) if !e.is_not_found() => return Err(e.into()),
-                    _ => {}
-                }
+                unless_gone(api.delete(name, &DeleteParams::default()).await)?;
             }
             return Ok(None);
         };
-        if selector(&service).is_none() || service.metadata.deletion_timestamp.is_some() {
+        if selector(&service).is_none() || service.is_deleting() {
             return Ok(None);
         }
-        let pods: Vec<_> = self
-            .pods
-            .list_namespace(namespace)
-            .into_iter()
-            .filter(|p| selects(&service, p.metadata.labels.as_ref()))
-            .collect();
+        let pods = selected(&self.pods, &service);
         let wanted = match build::endpoints(&service, &pods, current.as_deref()) {
             Ok(wanted) => wanted,
             Err(why) => return self.ctx.refuse(&*service, &why),

@@ -1,9 +1,10 @@
 //! The endpoints that a Service should have, by address type and ports.
 use crate::common::limits::Exceeded;
 use crate::common::pods::{is_ready, node_name};
-use crate::common::service_pods::{has_cluster_ip, hostname, may_serve, pod_ips, port_groups};
-use k8s_openapi::api::core::v1::{ObjectReference, Pod, Service, ServiceSpec};
+use crate::common::service_pods::{has_cluster_ip, hostname, may_serve, pod_ips, port_groups, target_ref};
+use k8s_openapi::api::core::v1::{Pod, Service, ServiceSpec};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointPort};
+use keelson_client::ObjectExt;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -61,7 +62,7 @@ pub fn address_types(spec: &ServiceSpec) -> Vec<&'static str> {
 fn endpoint(service: &Service, pod: &Pod, addresses: Vec<String>, zone: &impl Fn(&str) -> Option<String>) -> Endpoint {
     let publish = service.spec.as_ref().and_then(|s| s.publish_not_ready_addresses) == Some(true);
     let serving = is_ready(pod);
-    let terminating = pod.metadata.deletion_timestamp.is_some();
+    let terminating = pod.is_deleting();
     let node = node_name(pod);
     Endpoint {
         addresses,
@@ -73,13 +74,7 @@ fn endpoint(service: &Service, pod: &Pod, addresses: Vec<String>, zone: &impl Fn
         hostname: hostname(pod, service).map(str::to_owned),
         node_name: (!node.is_empty()).then(|| node.to_owned()),
         zone: zone(node),
-        target_ref: Some(ObjectReference {
-            kind: Some("Pod".into()),
-            namespace: pod.metadata.namespace.clone(),
-            name: pod.metadata.name.clone(),
-            uid: pod.metadata.uid.clone(),
-            ..ObjectReference::default()
-        }),
+        target_ref: Some(target_ref(pod)),
         ..Endpoint::default()
     }
 }

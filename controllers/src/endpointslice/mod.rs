@@ -6,13 +6,13 @@ mod plan;
 mod tests;
 mod topology;
 
-use crate::common::service_pods::{matters, selector, selects};
+use crate::common::keyed::{Reconcile, enqueue_own, serve};
+use crate::common::service_pods::{follow_pods, selected, selector};
 use crate::common::slices::Slices;
 use crate::common::{Context, Error, Outcome, key};
 use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use keelson_client::events::object_ref;
-use keelson_client::{Event, Store, WorkQueue};
+use keelson_client::{Event, ObjectExt, Store, WorkQueue};
 use std::sync::Arc;
 
 /// Value of the label `endpointslice.kubernetes.io/managed-by`.
@@ -43,10 +43,8 @@ pub async fn run(ctx: Context) {
         queue: WorkQueue::new("endpoint_slice"),
         ctx: ctx.clone(),
     });
-    let q = c.queue.clone();
-    services.on_event(move |e| q.add(key(&e.object().metadata)));
-    let h = c.clone();
-    pods.on_event(move |e| h.on_pod(e));
+    enqueue_own(&services, &c.queue);
+    follow_pods(&pods, services.store(), c.queue.clone());
     let h = c.clone();
     nodes.on_event(move |e| h.on_node(e));
     let h = c.clone();
@@ -55,42 +53,18 @@ pub async fn run(ctx: Context) {
     pods.wait_synced().await;
     nodes.wait_synced().await;
     slices.wait_synced().await;
-    let queue = c.queue.clone();
-    ctx.work(&queue, move |k| {
-        let c = c.clone();
-        async move { c.reconcile(&k).await }
-    })
-    .await;
+    serve(&ctx, &c.queue, c.clone()).await;
 }
 
 impl Controller {
-    fn on_pod(&self, event: &Event<Pod>) {
-        let old = match event {
-            Event::Updated(old, new) if !matters(old, new) => return,
-            Event::Updated(old, _) => Some(old),
-            _ => None,
-        };
-        let pod = event.object();
-        for s in self
-            .services
-            .list_namespace(pod.metadata.namespace.as_deref().unwrap_or_default())
-        {
-            if selects(&s, pod.metadata.labels.as_ref()) || old.is_some_and(|o| selects(&s, o.metadata.labels.as_ref()))
-            {
-                self.queue.add(key(&s.metadata));
-            }
-        }
-    }
-
     /// Endpoints carry the zone of their node, and automatic hints depend on all nodes.
     fn on_node(&self, event: &Event<Node>) {
         for service in self.topology.observe(event) {
             self.queue.add(service);
         }
-        let zone = |n: &Node| n.metadata.labels.as_ref().and_then(|l| l.get(ZONE_LABEL)).cloned();
         let changed = match event {
-            Event::Updated(old, new) => zone(old) != zone(new),
-            Event::Added(n) | Event::Deleted(n) => zone(n).is_some(),
+            Event::Updated(old, new) => old.label(ZONE_LABEL) != new.label(ZONE_LABEL),
+            Event::Added(n) | Event::Deleted(n) => n.label(ZONE_LABEL).is_some(),
         };
         if changed {
             for s in self.services.list() {
@@ -104,7 +78,9 @@ impl Controller {
             self.queue.add(service);
         }
     }
+}
 
+impl Reconcile for Controller {
     async fn reconcile(&self, k: &str) -> Outcome {
         let Some(service) = self.services.get(k) else {
             // The garbage collector takes the slices.
@@ -112,19 +88,13 @@ impl Controller {
             self.topology.forget(k);
             return Ok(None);
         };
-        if selector(&service).is_none() || service.metadata.deletion_timestamp.is_some() {
+        if selector(&service).is_none() || service.is_deleting() {
             return Ok(None);
         }
         if let Some(wait) = self.slices.pending(k) {
             return Ok(Some(wait));
         }
-        let namespace = service.metadata.namespace.as_deref().unwrap_or_default();
-        let pods: Vec<_> = self
-            .pods
-            .list_namespace(namespace)
-            .into_iter()
-            .filter(|p| selects(&service, p.metadata.labels.as_ref()))
-            .collect();
+        let pods = selected(&self.pods, &service);
         let zone = |node: &str| self.nodes.get(node)?.metadata.labels.as_ref()?.get(ZONE_LABEL).cloned();
         let mut wanted = match desired::desired(&service, &pods, zone) {
             Ok(wanted) => wanted,
@@ -139,12 +109,9 @@ impl Controller {
             Err(e) if e.is_not_found() => Err(Error::Behind),
             Err(e) => {
                 if !e.is_conflict() {
-                    self.ctx.events.event(
-                        &object_ref(&*service),
-                        "Warning",
-                        "FailedToUpdateEndpointSlices",
-                        format!("Error updating Endpoint Slices for Service {k}: {e}"),
-                    );
+                    let message = format!("Error updating Endpoint Slices for Service {k}: {e}");
+                    self.ctx
+                        .event(&*service, "Warning", "FailedToUpdateEndpointSlices", message);
                 }
                 Err(Error::Client(e))
             }

@@ -7,20 +7,14 @@ use crate::common::slices::{MANAGED_BY_LABEL, Plan, SERVICE_LABEL};
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use keelson_client::ObjectExt;
 use keelson_client::events::controller_ref;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 fn labels(service: &Service) -> BTreeMap<String, String> {
-    let reserved = |k: &str| matches!(k, SERVICE_LABEL | MANAGED_BY_LABEL | HEADLESS_LABEL);
-    let mut l: BTreeMap<String, String> = service
-        .metadata
-        .labels
-        .iter()
-        .flatten()
-        .filter(|(k, _)| !reserved(k))
-        .map(|(k, v)| (k.clone(), v.clone()))
-        .collect();
+    let mut l = service.metadata.labels.clone().unwrap_or_default();
+    l.remove(HEADLESS_LABEL);
     if !service.spec.as_ref().is_some_and(has_cluster_ip) {
         l.insert(HEADLESS_LABEL.into(), String::new());
     }
@@ -32,7 +26,7 @@ fn labels(service: &Service) -> BTreeMap<String, String> {
 fn new_slice(service: &Service, address_type: &str, ports: &PortKey, endpoints: Vec<Endpoint>) -> EndpointSlice {
     EndpointSlice {
         metadata: ObjectMeta {
-            generate_name: Some(format!("{}-", service.metadata.name.as_deref().unwrap_or_default())),
+            generate_name: Some(format!("{}-", service.name())),
             namespace: service.metadata.namespace.clone(),
             labels: Some(labels(service)),
             owner_references: Some(vec![controller_ref(service)]),
@@ -50,10 +44,6 @@ fn identity(e: &Endpoint) -> (Vec<String>, String, String) {
     let mut addresses = e.addresses.clone();
     addresses.sort();
     (addresses, t.name.unwrap_or_default(), t.uid.unwrap_or_default())
-}
-
-fn endpoints(s: &EndpointSlice) -> &[Endpoint] {
-    &s.endpoints
 }
 
 fn is_owned(s: &EndpointSlice, service: &Service) -> bool {
@@ -111,7 +101,7 @@ fn placeholder(service: &Service, kind: &str, have: BTreeMap<PortKey, Vec<&Arc<E
     let mut kept = false;
     for s in have.into_values().flatten() {
         let fits = s.ports.as_deref().unwrap_or_default().is_empty()
-            && endpoints(s).is_empty()
+            && s.endpoints.is_empty()
             && s.metadata.labels == want.metadata.labels;
         if fits && !kept {
             kept = true;
@@ -139,8 +129,8 @@ fn plan_group(
     let mut unchanged: Vec<&Arc<EndpointSlice>> = Vec::new();
     for s in have {
         let mut dirty = s.metadata.labels.as_ref() != Some(&labels);
-        let mut kept = Vec::with_capacity(endpoints(s).len());
-        for e in endpoints(s) {
+        let mut kept = Vec::with_capacity(s.endpoints.len());
+        for e in &s.endpoints {
             match missing.remove(&identity(e)) {
                 Some(want) => {
                     dirty |= want != *e;
@@ -169,10 +159,10 @@ fn plan_group(
     }
     if !missing.is_empty() {
         // Into the fullest unchanged slice that takes them all, else into a new one.
-        let fits = |s: &&&Arc<EndpointSlice>| endpoints(s).len() + missing.len() <= ENDPOINTS_PER_SLICE_MAX;
-        match unchanged.iter().filter(fits).max_by_key(|s| endpoints(s).len()) {
+        let fits = |s: &&&Arc<EndpointSlice>| s.endpoints.len() + missing.len() <= ENDPOINTS_PER_SLICE_MAX;
+        match unchanged.iter().filter(fits).max_by_key(|s| s.endpoints.len()) {
             Some(s) => {
-                let mut all = endpoints(s).to_vec();
+                let mut all = s.endpoints.to_vec();
                 all.append(&mut missing);
                 changed.push(((***s).clone(), all));
             }

@@ -3,9 +3,11 @@ use super::desired::Groups;
 use super::plan::plan;
 use crate::common::service_pods::ENDPOINTS_PER_SLICE_MAX;
 use crate::common::slices::Plan;
+use crate::common::untyped::patched;
 use expect_test::expect;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
+use keelson_client::ObjectExt;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,25 +16,25 @@ fn desired(service: &Service, pods: &[Arc<Pod>], zone: fn(&str) -> Option<String
     super::desired::desired(service, pods, zone).unwrap()
 }
 
+/// The plan for pods on nodes without a zone.
+fn planned(service: &Service, pods: &[Arc<Pod>], have: &[Arc<EndpointSlice>]) -> Plan {
+    plan(service, desired(service, pods, |_| None), have)
+}
+
 fn service(extra: Value) -> Service {
-    let mut spec = json!({"clusterIP": "10.0.0.1", "ipFamilies": ["IPv4"], "selector": {"app": "x"},
+    let spec = json!({"clusterIP": "10.0.0.1", "ipFamilies": ["IPv4"], "selector": {"app": "x"},
         "ports": [{"name": "http", "port": 80, "targetPort": "web", "protocol": "TCP"}]});
-    for (k, v) in extra.as_object().unwrap() {
-        spec[k] = v.clone();
-    }
-    serde_json::from_value(json!({"metadata": {"name": "svc", "namespace": "d", "uid": "s"}, "spec": spec})).unwrap()
+    let base = json!({"metadata": {"name": "svc", "namespace": "d", "uid": "s"}, "spec": spec});
+    patched(base, &json!({"spec": extra}))
 }
 
 fn pod(n: usize, port: u16, ready: bool, extra: Value) -> Arc<Pod> {
-    let mut p = json!({"metadata": {"name": format!("p{n}"), "namespace": "d", "uid": format!("u{n}"), "labels": {"app": "x"}},
+    let p = json!({"metadata": {"name": format!("p{n}"), "namespace": "d", "uid": format!("u{n}"), "labels": {"app": "x"}},
         "spec": {"nodeName": "n1", "containers": [{"name": "c", "ports": [{"name": "web", "containerPort": port, "protocol": "TCP"}]}]},
         "status": {"phase": "Running", "podIP": format!("10.1.{}.{}", n / 250, n % 250),
             "podIPs": [{"ip": format!("10.1.{}.{}", n / 250, n % 250)}],
             "conditions": [{"type": "Ready", "status": if ready {"True"} else {"False"}}]}});
-    for (k, v) in extra.as_object().unwrap() {
-        p["metadata"][k] = v.clone();
-    }
-    Arc::new(serde_json::from_value(p).unwrap())
+    Arc::new(patched(p, &json!({"metadata": extra})))
 }
 
 /// Slices as the server would hold them after the plan.
@@ -93,30 +95,17 @@ fn conditions_and_references() {
 #[test]
 fn publish_not_ready_and_headless() {
     let s = service(json!({"publishNotReadyAddresses": true, "clusterIP": "None", "ports": []}));
-    let p = plan(&s, desired(&s, &[pod(1, 80, false, json!({}))], |_| None), &[]);
+    let p = planned(&s, &[pod(1, 80, false, json!({}))], &[]);
     let e = &p.create[0].endpoints[0];
     assert_eq!(e.conditions.as_ref().unwrap().ready, Some(true));
     assert!(p.create[0].ports.as_ref().unwrap().is_empty());
-    assert!(
-        p.create[0]
-            .metadata
-            .labels
-            .as_ref()
-            .unwrap()
-            .contains_key("service.kubernetes.io/headless")
-    );
+    assert!(p.create[0].label("service.kubernetes.io/headless").is_some());
 }
 
 #[test]
 fn pods_that_name_their_ports_differently_are_apart() {
     let s = service(json!({}));
-    let p = plan(
-        &s,
-        desired(&s, &[pod(1, 80, true, json!({})), pod(2, 81, true, json!({}))], |_| {
-            None
-        }),
-        &[],
-    );
+    let p = planned(&s, &[pod(1, 80, true, json!({})), pod(2, 81, true, json!({}))], &[]);
     assert_eq!(p.create.len(), 2);
 }
 
@@ -124,24 +113,24 @@ fn pods_that_name_their_ports_differently_are_apart() {
 fn many_endpoints_fill_slices_and_one_change_writes_one_slice() {
     let (s, mut seq) = (service(json!({})), 0);
     let mut pods: Vec<_> = (0..250).map(|i| pod(i, 80, true, json!({}))).collect();
-    let mut have = apply(vec![], plan(&s, desired(&s, &pods, |_| None), &[]), &mut seq);
+    let mut have = apply(vec![], planned(&s, &pods, &[]), &mut seq);
     assert_eq!((have.len(), total(&have)), (3, 250));
     assert!(have.iter().all(|h| h.endpoints.len() <= ENDPOINTS_PER_SLICE_MAX));
-    let p = plan(&s, desired(&s, &pods, |_| None), &have);
+    let p = planned(&s, &pods, &have);
     assert!(p.create.is_empty() && p.update.is_empty() && p.delete.is_empty());
     pods[7] = pod(7, 80, false, json!({}));
-    let p = plan(&s, desired(&s, &pods, |_| None), &have);
+    let p = planned(&s, &pods, &have);
     assert_eq!((p.create.len(), p.update.len(), p.delete.len()), (0, 1, 0));
     have = apply(have, p, &mut seq);
     pods.push(pod(250, 80, true, json!({})));
-    let p = plan(&s, desired(&s, &pods, |_| None), &have);
+    let p = planned(&s, &pods, &have);
     assert_eq!((p.create.len(), p.update.len(), p.delete.len()), (0, 1, 0));
     have = apply(have, p, &mut seq);
     assert_eq!(total(&have), 251);
-    let p = plan(&s, desired(&s, &[], |_| None), &have);
+    let p = planned(&s, &[], &have);
     have = apply(have, p, &mut seq);
     assert_eq!((have.len(), total(&have)), (1, 0), "a placeholder stays");
-    let p = plan(&s, desired(&s, &[], |_| None), &have);
+    let p = planned(&s, &[], &have);
     assert!(p.create.is_empty() && p.update.is_empty() && p.delete.is_empty());
 }
 
@@ -159,7 +148,7 @@ fn ports_and_labels_are_repeated_only_up_to_a_limit() {
             .collect::<Vec<_>>()
     };
     for s in [with_ports, with_labels] {
-        assert_eq!(plan(&s, desired(&s, &pods(|_| 80), |_| None), &[]).create.len(), 2);
+        assert_eq!(planned(&s, &pods(|_| 80), &[]).create.len(), 2);
         let why = super::desired::desired(&s, &pods(|n| 80 + n), |_| None).unwrap_err();
         assert!(why.to_string().contains("exceed the limit of 8388608 bytes"), "{why}");
     }

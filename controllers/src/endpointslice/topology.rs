@@ -2,10 +2,10 @@
 use super::ZONE_LABEL;
 use super::desired::Groups;
 use super::hints::{self, Zones};
+use crate::common::nodes::is_ready;
 use crate::common::{Context, key};
 use k8s_openapi::api::core::v1::{Node, Service};
-use keelson_client::events::object_ref;
-use keelson_client::{Event, Store};
+use keelson_client::{Event, ObjectExt, Store};
 use keelson_machinery::quantity::Quantity;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
@@ -20,16 +20,8 @@ type Outcomes = BTreeMap<&'static str, Result<(), String>>;
 
 /// The zone and the millicores of a node that sends traffic.
 fn weight(node: &Node) -> Option<(&str, i64)> {
-    let (label, status) = (
-        |key: &str| node.metadata.labels.as_ref()?.get(key),
-        node.status.as_ref()?,
-    );
-    let is_ready = status
-        .conditions
-        .iter()
-        .flatten()
-        .any(|c| c.type_ == "Ready" && c.status == "True");
-    if !is_ready || CONTROL_PLANE_LABELS.iter().any(|key| label(key).is_some()) {
+    let status = node.status.as_ref()?;
+    if !is_ready(node) || CONTROL_PLANE_LABELS.iter().any(|key| node.label(key).is_some()) {
         return None;
     }
     let cpu = status
@@ -37,7 +29,7 @@ fn weight(node: &Node) -> Option<(&str, i64)> {
         .as_ref()
         .and_then(|all| Quantity::parse(&all.get("cpu")?.0).ok());
     Some((
-        label(ZONE_LABEL).map_or("", String::as_str),
+        node.label(ZONE_LABEL).unwrap_or_default(),
         cpu.map_or(0, Quantity::milli_value),
     ))
 }
@@ -109,12 +101,7 @@ impl Topology {
                     ),
                     Err(why) => ("Warning", "TopologyAwareHintsDisabled", why.as_str()),
                 };
-                ctx.events.event(
-                    &object_ref(service),
-                    kind,
-                    reason,
-                    format!("{text}, addressType: {family}"),
-                );
+                ctx.event(service, kind, reason, format!("{text}, addressType: {family}"));
             };
             if hints::is_auto(service) {
                 let outcome = hints::share(state.zones.get_or_insert_with(|| zones(nodes)), ready.collect());

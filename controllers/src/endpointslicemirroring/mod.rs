@@ -2,12 +2,12 @@
 //! DNS read.
 mod plan;
 
+use crate::common::keyed::{Reconcile, serve};
 use crate::common::slices::{Plan, Slices};
 use crate::common::{Context, Error, Outcome, key};
 use k8s_openapi::api::core::v1::{Endpoints, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use keelson_client::events::object_ref;
-use keelson_client::{Event, Store, WorkQueue};
+use keelson_client::{Event, ObjectExt, Store, WorkQueue};
 use std::sync::Arc;
 
 /// Value of the label `endpointslice.kubernetes.io/managed-by`.
@@ -65,12 +65,7 @@ pub async fn run(ctx: Context) {
     services.wait_synced().await;
     endpoints.wait_synced().await;
     slices.wait_synced().await;
-    let queue = c.queue.clone();
-    ctx.work(&queue, move |k| {
-        let c = c.clone();
-        async move { c.reconcile(&k).await }
-    })
-    .await;
+    serve(&ctx, &c.queue, c.clone()).await;
 }
 
 fn has_selector(s: &Service) -> bool {
@@ -79,12 +74,10 @@ fn has_selector(s: &Service) -> bool {
 }
 
 fn is_mirrored(e: &Endpoints) -> bool {
-    let skip = e.metadata.labels.as_ref().and_then(|l| l.get(SKIP_LABEL));
-    let annotations = e.metadata.annotations.as_ref();
-    skip.is_none_or(|v| v != "true") && !annotations.is_some_and(|a| a.contains_key(LEADER_ANNOTATION))
+    e.label(SKIP_LABEL) != Some("true") && e.annotation(LEADER_ANNOTATION).is_none()
 }
 
-impl Controller {
+impl Reconcile for Controller {
     async fn reconcile(&self, k: &str) -> Outcome {
         if let Some(wait) = self.slices.pending(k) {
             return Ok(Some(wait));
@@ -103,7 +96,7 @@ impl Controller {
             };
             return self.apply(k, delete).await;
         };
-        if endpoints.metadata.deletion_timestamp.is_some() {
+        if endpoints.is_deleting() {
             // The garbage collector takes the slices.
             return Ok(None);
         }
@@ -111,11 +104,10 @@ impl Controller {
             Ok(planned) => planned,
             Err(why) => return self.ctx.refuse(&*endpoints, &why),
         };
-        let about = object_ref(&*endpoints);
         if skipped.invalid > 0 {
             let n = skipped.invalid;
             let message = format!("Skipped {n} invalid IP addresses when mirroring to EndpointSlices");
-            self.ctx.events.event(&about, "Warning", "InvalidIPAddress", message);
+            self.ctx.event(&*endpoints, "Warning", "InvalidIPAddress", message);
         }
         if skipped.surplus > 0 {
             let message = format!(
@@ -124,11 +116,13 @@ impl Controller {
                 skipped.surplus + skipped.invalid
             );
             let reason = "TooManyAddressesToMirror";
-            self.ctx.events.event(&about, "Warning", reason, message);
+            self.ctx.event(&*endpoints, "Warning", reason, message);
         }
         self.apply(k, plan).await
     }
+}
 
+impl Controller {
     async fn apply(&self, k: &str, plan: Plan) -> Outcome {
         self.slices.apply(k, plan).await.map(|()| None).map_err(Error::Client)
     }

@@ -1,17 +1,13 @@
 use super::graph::*;
 use crate::common::discovery::Kind;
+use crate::common::untyped::{gvr, patched};
 use expect_test::{Expect, expect};
-use keelson_client::GroupVersionResource;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
 fn kind(name: &str) -> Arc<Kind> {
     Arc::new(Kind {
-        gvr: GroupVersionResource {
-            group: String::new(),
-            version: "v1".into(),
-            resource: name.into(),
-        },
+        gvr: gvr("", "v1", name),
         kind: name.into(),
         namespaced: true,
         delete_collection: true,
@@ -23,11 +19,8 @@ fn see(g: &mut Graph, uid: &str, owners: &[(&str, bool)], extra: Value) -> Vec<W
         .iter()
         .map(|(o, b)| json!({"apiVersion": "v1", "kind": "K", "name": o, "uid": o, "blockOwnerDeletion": b}))
         .collect();
-    let mut meta = json!({"name": uid, "namespace": "d", "uid": uid, "ownerReferences": refs});
-    for (k, v) in extra.as_object().unwrap() {
-        meta[k] = v.clone();
-    }
-    g.observe(&kind("K"), serde_json::from_value(meta).unwrap())
+    let meta = json!({"name": uid, "namespace": "d", "uid": uid, "ownerReferences": refs});
+    g.observe(&kind("K"), patched(meta, &extra))
 }
 fn check(mut work: Vec<Work>, want: Expect) {
     work.sort();

@@ -2,6 +2,7 @@
 use super::graph::{FOREGROUND, Graph, Node, ORPHAN, Uid, Work, has};
 use super::monitors::{LISTING_PAUSE, Monitors};
 use super::owners::{Owner, Owners, api, latest};
+use crate::common::keyed::unless_gone;
 use crate::common::{Context, Error, Outcome};
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::ObjectReference;
@@ -123,10 +124,7 @@ impl Collector {
             name = node.name,
             "collecting"
         );
-        match self.api_of(node).delete(&node.name, &params).await {
-            Err(e) if !e.is_not_found() => Err(e.into()),
-            _ => Ok(()),
-        }
+        unless_gone(self.api_of(node).delete(&node.name, &params).await)
     }
 
     /// How to delete: in the foreground where an owner waits and there are dependents in turn; otherwise as
@@ -210,10 +208,7 @@ impl Collector {
         change["resourceVersion"] = json!(latest.resource_version);
         let patch = Patch::Merge(json!({"metadata": change}));
         let name = latest.name.as_deref().unwrap_or_default();
-        match api.patch(name, &PatchParams::default(), &patch).await {
-            Err(e) if !e.is_not_found() => Err(e.into()),
-            _ => Ok(()),
-        }
+        unless_gone(api.patch(name, &PatchParams::default(), &patch).await)
     }
 
     async fn drop_owners(&self, api: &DynamicApi, latest: &ObjectMeta, uids: &[String]) -> Result<(), Error> {

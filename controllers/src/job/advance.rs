@@ -8,7 +8,7 @@ use crate::common::pods::is_ready;
 use k8s_openapi::api::batch::v1::{Job, JobStatus};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::events::object_ref;
+use keelson_client::ObjectExt;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +36,7 @@ impl Controller {
             tally.ready -= ready as i32;
             failure = e;
         } else {
-            let managed = look.expectations_met && job.metadata.deletion_timestamp.is_none();
+            let managed = look.expectations_met && !job.is_deleting();
             if managed {
                 let (now_active, e, wait) = self.manage(job, &mut tally, &pods, now).await;
                 active = now_active;
@@ -67,22 +67,19 @@ impl Controller {
 
     /// The Suspended condition, and the start time: it stays while the Job is suspended, and begins anew with its resume.
     fn suspension(&self, job: &Job, status: &mut JobStatus, now: Timestamp) {
-        let about = object_ref(job);
         if is_suspended(job) {
             if track::ensure(
                 status,
                 condition("Suspended", "True", "JobSuspended", "Job suspended", now),
             ) {
-                self.ctx
-                    .events
-                    .event(&about, "Normal", "Suspended", "Job suspended".into());
+                self.ctx.event(job, "Normal", "Suspended", "Job suspended".into());
             }
         } else if track::ensure(
             status,
             condition("Suspended", "False", "JobResumed", "Job resumed", now),
         ) {
             status.start_time = Some(crate::common::time::truncate(now));
-            self.ctx.events.event(&about, "Normal", "Resumed", "Job resumed".into());
+            self.ctx.event(job, "Normal", "Resumed", "Job resumed".into());
         }
     }
 

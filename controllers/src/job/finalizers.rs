@@ -2,13 +2,13 @@
 use super::tally::{self, Tally};
 use super::{Controller, has_finalizer, pods, track};
 use crate::common::bounded::join_bounded;
+use crate::common::keyed::done;
 use crate::common::owner::{controller_of, owner_key};
 use crate::common::{Error, Outcome};
 use k8s_openapi::api::batch::v1::{Job, JobCondition, JobStatus};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::events::object_ref;
-use keelson_client::{Api, Patch, PatchParams};
+use keelson_client::{ObjectExt, Patch, PatchParams};
 use serde_json::{Value, json};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -53,21 +53,16 @@ impl Controller {
     }
 
     fn tell_end(&self, job: &Job, status: &JobStatus, end: &JobCondition) {
-        let about = object_ref(job);
         let text = |t: &Option<String>| t.clone().unwrap_or_default();
         if end.type_ != "Complete" {
             let reason = text(&end.reason);
-            return self.ctx.events.event(&about, "Warning", &reason, text(&end.message));
+            return self.ctx.event(job, "Warning", &reason, text(&end.message));
         }
         if tally::completions(job).is_some_and(|c| status.succeeded.unwrap_or(0) > c) {
             let message = "Too many succeeded pods running after completion count reached";
-            self.ctx
-                .events
-                .event(&about, "Warning", "TooManySucceededPods", message.into());
+            self.ctx.event(job, "Warning", "TooManySucceededPods", message.into());
         }
-        self.ctx
-            .events
-            .event(&about, "Normal", "Completed", "Job completed".into());
+        self.ctx.event(job, "Normal", "Completed", "Job completed".into());
     }
 
     /// Removes the finalizers; returns the uids that are free, and a failure.
@@ -115,10 +110,9 @@ impl Controller {
     }
 
     async fn patch_pod(&self, pod: &Pod, patch: Value) -> Result<Pod, keelson_client::Error> {
-        let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
-        let api = Api::<Pod>::namespaced(self.ctx.client.clone(), namespace);
-        let name = pod.metadata.name.as_deref().unwrap_or_default();
-        api.patch(name, &PatchParams::default(), &Patch::Strategic(patch)).await
+        let api = self.ctx.api_beside::<Pod>(pod);
+        api.patch(pod.name(), &PatchParams::default(), &Patch::Strategic(patch))
+            .await
     }
 
     /// Takes the finalizer off a pod that no Job counts any more: its Job is gone, or gave it up.
@@ -135,9 +129,6 @@ impl Controller {
             "resourceVersion": pod.metadata.resource_version,
             "$deleteFromPrimitiveList/finalizers": [pods::FINALIZER],
         }});
-        match self.patch_pod(&pod, patch).await {
-            Err(e) if !e.is_not_found() => Err(e.into()),
-            _ => Ok(None),
-        }
+        done(self.patch_pod(&pod, patch).await)
     }
 }

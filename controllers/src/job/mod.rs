@@ -15,7 +15,7 @@ use crate::common::owner::owner_key;
 use crate::common::{Context, Outcome, key};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Pod;
-use keelson_client::{Event, WorkQueue};
+use keelson_client::{Event, ObjectExt, WorkQueue};
 use keelson_machinery::labels::Selector;
 use parking_lot::Mutex;
 use pods::has_finalizer;
@@ -87,7 +87,7 @@ impl Reconcile<Job> for Controller {
         // Read before the pods are: otherwise a pod that loses its finalizer in between would be counted twice.
         let leaving = self.leaving.lock().get(k).cloned().unwrap_or_default();
         let pods = self.frame.claim(look).await?;
-        if job.metadata.deletion_timestamp.is_some() {
+        if job.is_deleting() {
             // A Job that is being deleted releases nothing any more, and does not count what it no longer selects.
             let mut strays = self.frame.controlled_by(job);
             strays.retain(|p| !look.selector.matches_map(p.metadata.labels.as_ref()));
@@ -141,7 +141,7 @@ impl Controller {
     fn observe_left(&self, k: &str, pod: &Pod) {
         let mut leaving = self.leaving.lock();
         if let Some(set) = leaving.get_mut(k) {
-            set.remove(pod.metadata.uid.as_deref().unwrap_or_default());
+            set.remove(pod.uid());
             if set.is_empty() {
                 leaving.remove(k);
             }

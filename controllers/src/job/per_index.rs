@@ -8,6 +8,7 @@ use crate::common::pods::is_active;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::ObjectExt;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +28,7 @@ pub struct PerIndex {
 
 /// What cannot be read as a number from 0 on counts as none: users can write annotations.
 fn count(pod: &Pod, key: &str) -> i32 {
-    let text = pod.metadata.annotations.as_ref().and_then(|a| a.get(key));
+    let text = pod.annotation(key);
     text.and_then(|t| t.parse().ok()).filter(|n| *n >= 0).unwrap_or(0)
 }
 
@@ -66,7 +67,7 @@ impl PerIndex {
             .collect();
         let mut waiting: HashMap<i32, Arc<Pod>> = HashMap::new();
         for (i, pod) in held {
-            let uid = pod.metadata.uid.as_deref().unwrap_or_default();
+            let uid = pod.uid();
             let over = succeeded.contains(i) || failed.contains(i) || active.contains(&i);
             if over || leaving.contains(uid) || !is_failed(pod, job) {
                 continue;

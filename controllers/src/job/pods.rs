@@ -2,10 +2,12 @@
 use super::per_index::PerIndex;
 use super::tally::index_of;
 use crate::common::pod_control::pod_from_template;
-use crate::common::pods::{condition, is_ready, node_name, phase, ready_since, restarts_max};
+use crate::common::pods::{condition, is_ready, node_name, ready_since, restarts_max};
+use crate::common::ranking::phase_order;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Container, EnvVar, EnvVarSource, ObjectFieldSelector, Pod};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use keelson_client::ObjectExt;
 use keelson_pods::is_sidecar;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
@@ -19,7 +21,7 @@ const INDEX_ENV: &str = "JOB_COMPLETION_INDEX";
 const GENERATE_NAME_BYTES_MAX: usize = 58;
 
 pub fn has_finalizer(pod: &Pod) -> bool {
-    pod.metadata.finalizers.iter().flatten().any(|f| f == FINALIZER)
+    pod.has_finalizer(FINALIZER)
 }
 
 fn add_index_env(c: &mut Container) {
@@ -52,7 +54,7 @@ pub fn build(job: &Job) -> Pod {
 /// The pod for one index of an indexed Job.
 pub fn build_indexed(job: &Job, index: i32, per_index: Option<&PerIndex>) -> Pod {
     let mut pod = build(job);
-    let name = job.metadata.name.as_deref().unwrap_or_default();
+    let name = job.name();
     let suffix = format!("-{index}-");
     let prefix = name.get(..GENERATE_NAME_BYTES_MAX - suffix.len()).unwrap_or(name);
     pod.metadata.generate_name = Some(format!("{prefix}{suffix}"));
@@ -63,10 +65,7 @@ pub fn build_indexed(job: &Job, index: i32, per_index: Option<&PerIndex>) -> Pod
     put(&mut pod.metadata.annotations);
     let counts = per_index.map(|p| p.annotations(job, index));
     for (key, value) in counts.into_iter().flatten() {
-        pod.metadata
-            .annotations
-            .get_or_insert_default()
-            .insert(key.into(), value);
+        pod.annotate(key, &value);
     }
     if let Some(s) = &mut pod.spec {
         s.hostname = Some(format!("{name}-{index}"));
@@ -78,16 +77,11 @@ pub fn build_indexed(job: &Job, index: i32, per_index: Option<&PerIndex>) -> Pod
 
 /// Least worth keeping first.
 fn worth(p: &Pod) -> impl Ord + use<> {
-    let order = match phase(p) {
-        "Pending" => 0,
-        "Unknown" => 1,
-        _ => 2,
-    };
     let created = p.metadata.creation_timestamp.as_ref().map_or(Timestamp::MAX, |t| t.0);
     let ready = ready_since(p).map_or(Timestamp::MAX, |t| t.0);
     (
         !node_name(p).is_empty(),
-        order,
+        phase_order(p),
         is_ready(p),
         Reverse((ready, restarts_max(p), created)),
     )

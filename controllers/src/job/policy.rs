@@ -1,7 +1,9 @@
 //! podFailurePolicy (KEP-3329) and successPolicy (KEP-3998).
 use super::indexes::Indexes;
+use crate::common::pods::container_statuses;
 use k8s_openapi::api::batch::v1::{PodFailurePolicy, PodFailurePolicyOnExitCodesRequirement, SuccessPolicy};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use keelson_client::ObjectExt;
 
 /// What the policy says about one failed pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,20 +29,10 @@ fn exit_code_matches(r: &PodFailurePolicyOnExitCodesRequirement, s: &ContainerSt
 
 /// The first rule that matches decides.
 pub fn judge(policy: Option<&PodFailurePolicy>, pod: &Pod) -> Verdict {
-    let place = format!(
-        "{}/{}",
-        pod.metadata.namespace.as_deref().unwrap_or_default(),
-        pod.metadata.name.as_deref().unwrap_or_default()
-    );
+    let place = pod.sibling(pod.name());
     for (i, rule) in policy.iter().flat_map(|p| &p.rules).enumerate() {
-        let status = pod.status.as_ref();
         let message = if let Some(codes) = &rule.on_exit_codes {
-            status
-                .iter()
-                .flat_map(|s| {
-                    let own = s.container_statuses.iter().flatten();
-                    own.chain(s.init_container_statuses.iter().flatten())
-                })
+            container_statuses(pod)
                 .find_map(|c| Some((c, exit_code_matches(codes, c)?)))
                 .map(|(c, code)| {
                     format!(
@@ -50,7 +42,7 @@ pub fn judge(policy: Option<&PodFailurePolicy>, pod: &Pod) -> Verdict {
                 })
         } else {
             let patterns = rule.on_pod_conditions.as_deref().unwrap_or_default();
-            status
+            pod.status
                 .iter()
                 .flat_map(|s| s.conditions.iter().flatten())
                 .find(|c| {

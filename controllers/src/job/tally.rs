@@ -3,11 +3,12 @@ use super::indexes::Indexes;
 use super::per_index::PerIndex;
 use super::pods::{INDEX_KEY, finished_at, has_finalizer};
 use super::policy::{self, Verdict};
-use crate::common::pods::{is_active, is_ready, is_terminating, phase};
+use crate::common::pods::{container_statuses, is_active, is_ready, is_terminating, phase};
 use crate::common::time::{remaining, truncate};
 use k8s_openapi::api::batch::v1::{Job, JobCondition, JobSpec, JobStatus};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::ObjectExt;
 use std::collections::HashSet;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -35,8 +36,7 @@ pub fn replaces_only_failed(job: &Job) -> bool {
     spec(job).pod_replacement_policy.as_deref() == Some("Failed") || spec(job).pod_failure_policy.is_some()
 }
 pub fn index_of(pod: &Pod) -> Option<i32> {
-    let text = pod.metadata.annotations.as_ref()?.get(INDEX_KEY)?;
-    text.parse().ok().filter(|i| *i >= 0)
+    pod.annotation(INDEX_KEY)?.parse().ok().filter(|i| *i >= 0)
 }
 pub fn find<'a>(status: &'a JobStatus, kind: &str) -> Option<&'a JobCondition> {
     status
@@ -54,7 +54,7 @@ pub fn is_failed(pod: &Pod, job: &Job) -> bool {
     match phase(pod) {
         "Failed" => true,
         "Succeeded" => false,
-        _ => !replaces_only_failed(job) && pod.metadata.deletion_timestamp.is_some(),
+        _ => !replaces_only_failed(job) && pod.is_deleting(),
     }
 }
 
@@ -138,7 +138,7 @@ impl Tally {
         );
         let limit = completions(job).filter(|_| is_indexed(job));
         let fresh = |known: &[String], p: &Pod| {
-            let uid = p.metadata.uid.as_deref().unwrap_or_default();
+            let uid = p.uid();
             let valid = !is_indexed(job) || index_of(p).is_some_and(|i| limit.is_none_or(|l| i < l));
             valid && has_finalizer(p) && !leaving.contains(uid) && !known.iter().any(|k| k == uid)
         };
@@ -295,11 +295,7 @@ fn restarts_exceed(job: &Job, pods: &[Arc<Pod>], limit: i32) -> bool {
     let restarts: i64 = pods
         .iter()
         .filter(|p| matches!(phase(p), "Running" | "Pending"))
-        .flat_map(|p| p.status.iter())
-        .flat_map(|s| {
-            let own = s.container_statuses.iter().flatten();
-            own.chain(s.init_container_statuses.iter().flatten())
-        })
+        .flat_map(|p| container_statuses(p))
         .map(|c| i64::from(c.restart_count))
         .sum();
     if limit == 0 {

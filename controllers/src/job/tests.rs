@@ -2,6 +2,7 @@
 use super::pods::{build_indexed, to_delete};
 use super::tally::{Backoff, Tally};
 use super::{per_index, track};
+use crate::common::untyped::patched;
 use expect_test::expect;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Pod;
@@ -11,15 +12,10 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 fn job(spec: Value, status: Value) -> Job {
-    let mut s = json!({"parallelism": 2, "completions": 3, "backoffLimit": 2,
+    let base = json!({"parallelism": 2, "completions": 3, "backoffLimit": 2,
         "template": {"spec": {"restartPolicy": "Never", "containers": [{"name": "c"}]}}});
-    for (k, v) in spec.as_object().unwrap() {
-        s[k] = v.clone();
-    }
-    serde_json::from_value(
-        json!({"metadata": {"name": "j", "namespace": "d", "uid": "j"}, "spec": s, "status": status}),
-    )
-    .unwrap()
+    let job = json!({"metadata": {"name": "j", "namespace": "d", "uid": "j"}, "spec": base, "status": status});
+    patched(job, &json!({"spec": spec}))
 }
 
 fn pod(uid: &str, phase: &str, index: Option<i32>, end: &str) -> Arc<Pod> {
@@ -171,13 +167,10 @@ struct Indexed {
 
 impl Indexed {
     fn new(extra: Value) -> Self {
-        let mut spec =
+        let spec =
             json!({"completionMode": "Indexed", "parallelism": 3, "backoffLimit": i32::MAX, "backoffLimitPerIndex": 1});
-        for (k, v) in extra.as_object().unwrap() {
-            spec[k] = v.clone();
-        }
         let mut w = Indexed {
-            job: job(spec, json!({})),
+            job: job(patched(spec, &extra), json!({})),
             pods: Vec::new(),
             made: 0,
         };

@@ -9,6 +9,7 @@ use crate::common::pods::phase;
 use k8s_openapi::api::batch::v1::{Job, JobCondition, JobStatus, UncountedTerminatedPods};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::ObjectExt;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -74,7 +75,7 @@ pub fn step(
     for pod in pods.iter().filter(|p| has_finalizer(p)) {
         let uid = pod.metadata.uid.clone().unwrap_or_default();
         let failed = is_failed(pod, job);
-        let over = job.metadata.deletion_timestamp.is_some() || finish.is_some();
+        let over = job.is_deleting() || finish.is_some();
         if leaving.contains(&uid) || !(over || failed || phase(pod) == "Succeeded") {
             continue;
         }

@@ -1,4 +1,5 @@
 //! Waits for the first object of a resource, so that a controller of unused kinds costs one idle watch and no cache.
+use crate::common::untyped::gvr;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared, select_all};
 use keelson_client::informer::{Change, follow_metadata};
@@ -37,15 +38,8 @@ impl Triggers {
 pub fn parse(trigger: &str) -> (GroupVersionResource, Option<&str>) {
     let (path, fields) = trigger.split_once('?').map_or((trigger, None), |(p, f)| (p, Some(f)));
     let mut parts = path.rsplit('/');
-    let [resource, version, group] = std::array::from_fn(|_| parts.next().unwrap_or_default().to_owned());
-    (
-        GroupVersionResource {
-            group,
-            version,
-            resource,
-        },
-        fields,
-    )
+    let [resource, version, group] = std::array::from_fn(|_| parts.next().unwrap_or_default());
+    (gvr(group, version, resource), fields)
 }
 
 async fn first_object(client: Client, trigger: &'static str) {

@@ -45,79 +45,52 @@ impl Findings {
     }
 }
 
-fn wanted(f: &Findings) -> Vec<(&'static str, bool, &'static str, String)> {
-    let list = |m: &BTreeMap<String, usize>, verb: &str| {
-        let lines: Vec<String> = m
-            .iter()
-            .map(|(k, n)| format!("{k} {verb} {n} resource instances"))
-            .collect();
-        lines.join(", ")
+fn wanted(f: &Findings) -> [(&'static str, bool, &'static str, String); 5] {
+    let list = |m: &BTreeMap<String, usize>, what: &str, verb: &str| {
+        let lines = m.iter().map(|(k, n)| format!("{k} {verb} {n} resource instances"));
+        (!m.is_empty()).then(|| format!("{what} remaining: {}", Vec::from_iter(lines).join(", ")))
     };
     let mut errors = f.errors.clone();
     errors.sort();
-    let ok = |kind, reason, message: &str| (kind, false, reason, message.to_owned());
-    vec![
-        match &f.discovery {
-            None => ok(
-                "NamespaceDeletionDiscoveryFailure",
-                "ResourcesDiscovered",
-                "All resources successfully discovered",
-            ),
-            Some(why) => (
-                "NamespaceDeletionDiscoveryFailure",
-                true,
-                "DiscoveryFailed",
-                why.clone(),
-            ),
-        },
-        ok(
-            "NamespaceDeletionGroupVersionParsingFailure",
-            "ParsedGroupVersions",
-            "All legacy kube types successfully parsed",
+    let (count, errors) = (errors.len(), errors.join(", "));
+    let errors = (count > 0).then(|| format!("Failed to delete all resource types, {count} remaining: {errors}"));
+    let remaining = list(&f.remaining, "Some resources are", "has");
+    let finalizers = list(&f.finalizers, "Some content in the namespace has finalizers", "in");
+    // Each has its type, the reason and message of a problem, and those for when there is none.
+    let all = [
+        (
+            "NamespaceDeletionDiscoveryFailure",
+            f.discovery.clone().map(|why| ("DiscoveryFailed", why)),
+            ("ResourcesDiscovered", "All resources successfully discovered"),
         ),
-        if errors.is_empty() {
-            ok(
-                "NamespaceDeletionContentFailure",
+        (
+            "NamespaceDeletionGroupVersionParsingFailure",
+            None,
+            ("ParsedGroupVersions", "All legacy kube types successfully parsed"),
+        ),
+        (
+            "NamespaceDeletionContentFailure",
+            errors.map(|why| ("ContentDeletionFailed", why)),
+            (
                 "ContentDeleted",
                 "All content successfully deleted, may be waiting on finalization",
-            )
-        } else {
-            let message = format!(
-                "Failed to delete all resource types, {} remaining: {}",
-                errors.len(),
-                errors.join(", ")
-            );
-            (
-                "NamespaceDeletionContentFailure",
-                true,
-                "ContentDeletionFailed",
-                message,
-            )
-        },
-        if f.remaining.is_empty() {
-            ok(
-                "NamespaceContentRemaining",
-                "ContentRemoved",
-                "All content successfully removed",
-            )
-        } else {
-            let message = format!("Some resources are remaining: {}", list(&f.remaining, "has"));
-            ("NamespaceContentRemaining", true, "SomeResourcesRemain", message)
-        },
-        if f.finalizers.is_empty() {
-            ok(
-                "NamespaceFinalizersRemaining",
-                "ContentHasNoFinalizers",
-                "All content-preserving finalizers finished",
-            )
-        } else {
-            let message = format!(
-                "Some content in the namespace has finalizers remaining: {}",
-                list(&f.finalizers, "in")
-            );
-            ("NamespaceFinalizersRemaining", true, "SomeFinalizersRemain", message)
-        },
-    ]
+            ),
+        ),
+        (
+            "NamespaceContentRemaining",
+            remaining.map(|why| ("SomeResourcesRemain", why)),
+            ("ContentRemoved", "All content successfully removed"),
+        ),
+        (
+            "NamespaceFinalizersRemaining",
+            finalizers.map(|why| ("SomeFinalizersRemain", why)),
+            ("ContentHasNoFinalizers", "All content-preserving finalizers finished"),
+        ),
+    ];
+    all.map(|(kind, problem, (reason, message))| match problem {
+        Some((reason, message)) => (kind, true, reason, message),
+        None => (kind, false, reason, message.to_owned()),
+    })
 }
 
 pub fn update(status: &mut NamespaceStatus, findings: &Findings, now: Timestamp) {
@@ -132,14 +105,10 @@ pub fn update(status: &mut NamespaceStatus, findings: &Findings, now: Timestamp)
             last_transition_time: Some(truncate(now)),
         };
         match list.iter_mut().find(|c| c.type_ == kind) {
-            Some(old) => {
-                let since = old.last_transition_time.clone().filter(|_| old.status == text);
-                let since = since.or_else(|| new.last_transition_time.clone());
-                *old = NamespaceCondition {
-                    last_transition_time: since,
-                    ..new
-                };
+            Some(old) if old.status == text && old.last_transition_time.is_some() => {
+                (old.reason, old.message) = (new.reason, new.message);
             }
+            Some(old) => *old = new,
             None => list.push(new),
         }
     }

@@ -2,16 +2,16 @@
 mod conditions;
 
 use crate::common::discovery::{Kind, Served};
+use crate::common::keyed::{Reconcile, serve};
 use crate::common::status::write_status;
 use crate::common::{Context, Error, Outcome, key};
 use conditions::Findings;
 use k8s_openapi::api::core::v1::{Namespace, Pod};
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::{
-    Api, Client, DeleteParams, DynamicApi, DynamicObject, Event, ListParams, Propagation, Store, WorkQueue,
+    Api, Client, DeleteParams, DynamicApi, DynamicObject, Event, ListParams, ObjectExt, Propagation, Store, WorkQueue,
 };
 use serde_json::json;
-use std::sync::Arc;
 use std::time::Duration;
 
 const FINALIZER: &str = "kubernetes";
@@ -40,7 +40,7 @@ pub async fn run(ctx: Context) {
     let q = queue.clone();
     namespaces.on_event(move |e| {
         let n = e.object();
-        if !matches!(e, Event::Deleted(_)) && n.metadata.deletion_timestamp.is_some() {
+        if !matches!(e, Event::Deleted(_)) && n.is_deleting() {
             q.add_after(key(&n.metadata), ADMITTED_WRITES);
         }
     });
@@ -49,21 +49,17 @@ pub async fn run(ctx: Context) {
     pods.on_event(move |e| {
         if let Event::Deleted(p) = e
             && let Some(ns) = &p.metadata.namespace
-            && store.get(ns).is_some_and(|n| n.metadata.deletion_timestamp.is_some())
+            && store.get(ns).is_some_and(|n| n.is_deleting())
         {
             q.add_after(ns.clone(), POD_BATCH);
         }
     });
     namespaces.wait_synced().await;
-    let c = Arc::new(Controller {
+    let c = Controller {
         client: ctx.client.clone(),
         namespaces: namespaces.store(),
-    });
-    ctx.work(&queue, move |k| {
-        let c = c.clone();
-        async move { c.reconcile(&k).await }
-    })
-    .await;
+    };
+    serve(&ctx, &queue, c).await;
 }
 
 /// What a look at one resource found.
@@ -91,7 +87,7 @@ fn is_waiting(object: &DynamicObject) -> bool {
         && (meta.deletion_grace_period_seconds > Some(0) || meta.finalizers.as_ref().is_some_and(|f| !f.is_empty()))
 }
 
-impl Controller {
+impl Reconcile for Controller {
     async fn reconcile(&self, name: &str) -> Outcome {
         if !self.namespaces.contains(name) {
             return Ok(None);
@@ -101,7 +97,7 @@ impl Controller {
         let Some(mut ns) = api.get_opt(name).await? else {
             return Ok(None);
         };
-        if ns.metadata.deletion_timestamp.is_none() || finalizers(&ns).is_empty() {
+        if !ns.is_deleting() || finalizers(&ns).is_empty() {
             return Ok(None);
         }
         if ns.status.as_ref().and_then(|s| s.phase.as_deref()) != Some("Terminating") {
@@ -133,7 +129,9 @@ impl Controller {
         self.finalize(&ns).await?;
         Ok(None)
     }
+}
 
+impl Controller {
     /// Longer the longer it takes, so that a namespace stuck on a foreign finalizer costs little.
     fn next_look(&self, ns: &Namespace) -> Duration {
         let since = ns
@@ -203,10 +201,7 @@ impl Controller {
             api.delete_collection(&params, &ListParams::default()).await?;
         } else {
             for item in items {
-                match api
-                    .delete(item.metadata.name.as_deref().unwrap_or_default(), &params)
-                    .await
-                {
+                match api.delete(item.name(), &params).await {
                     Err(e) if !e.is_not_found() => return Err(e),
                     _ => {}
                 }
@@ -218,7 +213,7 @@ impl Controller {
 
     async fn finalize(&self, ns: &Namespace) -> Result<(), Error> {
         let left: Vec<&String> = finalizers(ns).iter().filter(|f| *f != FINALIZER).collect();
-        let name = ns.metadata.name.as_deref().unwrap_or_default();
+        let name = ns.name();
         let body = json!({
             "apiVersion": "v1",
             "kind": "Namespace",

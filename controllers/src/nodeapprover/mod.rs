@@ -9,11 +9,12 @@ mod rules;
 pub use address::{greeting, greeting_for};
 pub use rules::is_reserved;
 
+use crate::common::untyped::gvr;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::Method;
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1::{Node, NodeStatus};
-use keelson_client::{Api, Client, Config, DynamicApi, GroupVersionResource, Informer, ListParams, Store, WorkQueue};
+use keelson_client::{Api, Client, Config, DynamicApi, Informer, ListParams, Store, WorkQueue};
 use keelson_machinery::tree::{items, text};
 use keelson_machinery::well_known::{REMOVED_NAMESPACE, SOURCE_ADDRESS, removed_node_record};
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -60,11 +61,7 @@ struct Approver {
 
 /// Runs until `stop`.
 pub async fn run(admin: Client, options: Options, stop: CancellationToken) -> Result<()> {
-    let resource = GroupVersionResource {
-        group: "certificates.k8s.io".into(),
-        version: "v1".into(),
-        resource: "certificatesigningrequests".into(),
-    };
+    let resource = gvr("certificates.k8s.io", "v1", "certificatesigningrequests");
     let requests = DynamicApi::new(admin, resource, None);
     let queue = WorkQueue::<String>::new("node_approver");
     let informer = Informer::dynamic(requests.clone().metadata_only(), ListParams::default()).run(stop.clone());

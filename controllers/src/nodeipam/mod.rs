@@ -3,10 +3,10 @@ mod pool;
 
 pub use pool::{NodeRanges, Pool};
 
+use crate::common::keyed::{Reconcile, done, serve};
 use crate::common::{Context, Error, Outcome, key};
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1::Node;
-use keelson_client::events::object_ref;
 use keelson_client::{Api, Event, Patch, PatchParams, Store, WorkQueue};
 use parking_lot::Mutex;
 use serde_json::json;
@@ -50,22 +50,17 @@ pub async fn run(ctx: Context) {
         e if cidr(e.object()).is_none() => q.add(key(&e.object().metadata)),
         _ => {}
     });
-    ctx.work(&queue, move |k| {
-        let c = c.clone();
-        async move { c.reconcile(&k).await }
-    })
-    .await;
+    serve(&ctx, &queue, c).await;
 }
 
-impl Controller {
+impl Reconcile for Controller {
     async fn reconcile(&self, name: &str) -> Outcome {
         let Some(node) = self.nodes.get(name).filter(|n| cidr(n).is_none()) else {
             return Ok(None);
         };
         let Some(parts) = self.give(name) else {
-            let about = object_ref(&*node);
             let message = format!("Node {name} status is now: CIDRNotAvailable");
-            self.ctx.events.event(&about, "Normal", "CIDRNotAvailable", message);
+            self.ctx.event(&*node, "Normal", "CIDRNotAvailable", message);
             return Err(Error::Other(format!("no pod network is left for node {name}")));
         };
         let patch = json!({
@@ -73,12 +68,11 @@ impl Controller {
             "spec": {"podCIDR": parts.first(), "podCIDRs": parts},
         });
         let api = Api::<Node>::all(self.ctx.client.clone());
-        match api.patch(name, &PatchParams::default(), &Patch::Strategic(patch)).await {
-            Err(e) if !e.is_not_found() => Err(e.into()),
-            _ => Ok(None),
-        }
+        done(api.patch(name, &PatchParams::default(), &Patch::Strategic(patch)).await)
     }
+}
 
+impl Controller {
     /// A part of each pool; the same ones again if the node's patch has failed.
     fn give(&self, name: &str) -> Option<Vec<IpNet>> {
         let mut given = self.given.lock();

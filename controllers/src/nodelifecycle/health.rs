@@ -2,8 +2,8 @@
 use crate::common::taints::{NOT_READY, UNREACHABLE, taints};
 use crate::common::time::truncate;
 use k8s_openapi::api::core::v1::{Node, NodeCondition, Taint};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::ObjectExt;
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -90,15 +90,6 @@ const BY_CONDITION: &[(&str, &str, &str)] = &[
 ];
 const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
 
-fn taint(key: &str, effect: &str, since: Option<Time>) -> Taint {
-    Taint {
-        key: key.into(),
-        effect: effect.into(),
-        time_added: since,
-        value: None,
-    }
-}
-
 /// The node's taints as they should be; `None` when they are. `no_execute` says whether pods may be evicted now.
 pub fn wanted_taints(node: &Node, no_execute: bool, now: Timestamp) -> Option<Vec<Taint>> {
     let mut wanted: Vec<(&str, &str)> = BY_CONDITION
@@ -109,12 +100,7 @@ pub fn wanted_taints(node: &Node, no_execute: bool, now: Timestamp) -> Option<Ve
     if node.spec.as_ref().and_then(|s| s.unschedulable) == Some(true) {
         wanted.push((UNSCHEDULABLE, "NoSchedule"));
     }
-    let evicts = match ready(node) {
-        "False" => Some(NOT_READY),
-        "Unknown" => Some(UNREACHABLE),
-        _ => None,
-    };
-    if let (Some(key), true) = (evicts, no_execute) {
+    if let (Some(key), true) = (eviction_taint(node), no_execute) {
         wanted.push((key, "NoExecute"));
     }
     let is_ours = |t: &Taint| match t.effect.as_str() {
@@ -130,7 +116,12 @@ pub fn wanted_taints(node: &Node, no_execute: bool, now: Timestamp) -> Option<Ve
         .collect();
     for (key, effect) in wanted {
         if !new.iter().any(|t| t.key == key && t.effect == effect) {
-            new.push(taint(key, effect, Some(truncate(now))));
+            new.push(Taint {
+                key: key.into(),
+                effect: effect.into(),
+                time_added: Some(truncate(now)),
+                value: None,
+            });
         }
     }
     (new != old).then_some(new)
@@ -138,19 +129,20 @@ pub fn wanted_taints(node: &Node, no_execute: bool, now: Timestamp) -> Option<Ve
 
 /// Whether the node should have a NoExecute taint that it does not have.
 pub fn awaits_eviction(node: &Node) -> bool {
-    let key = match ready(node) {
-        "False" => NOT_READY,
-        "Unknown" => UNREACHABLE,
-        _ => return false,
-    };
-    !taints(node).iter().any(|t| t.key == key && t.effect == "NoExecute")
+    eviction_taint(node).is_some_and(|key| !taints(node).iter().any(|t| t.key == key && t.effect == "NoExecute"))
+}
+
+/// The key of the NoExecute taint that the node's state calls for.
+fn eviction_taint(node: &Node) -> Option<&'static str> {
+    match ready(node) {
+        "False" => Some(NOT_READY),
+        "Unknown" => Some(UNREACHABLE),
+        _ => None,
+    }
 }
 
 pub fn zone(node: &Node) -> String {
-    let label = |k: &str| {
-        let l = node.metadata.labels.as_ref().and_then(|l| l.get(k));
-        l.cloned().unwrap_or_default()
-    };
+    let label = |key| node.label(key).unwrap_or_default();
     format!("{}:{}", label(REGION), label(ZONE))
 }
 

@@ -5,15 +5,15 @@ mod health;
 
 pub use health::NodeEviction;
 
+use crate::common::keyed::{Reconcile, serve};
 use crate::common::pods::is_ready;
 use crate::common::taints::{NOT_READY, UNREACHABLE, taints};
 use crate::common::{Context, Error, Outcome, key};
 use health::{Pace, awaits_eviction, paces, ready, unknown_conditions, wanted_taints, zone};
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{Node, ObjectReference, Pod};
+use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::events::object_ref;
-use keelson_client::{Api, Event, Informer, ListParams, Patch, PatchParams, Store, WorkQueue};
+use keelson_client::{Api, Event, Informer, ListParams, ObjectExt, Patch, PatchParams, Store, WorkQueue};
 use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::HashMap;
@@ -71,7 +71,7 @@ pub async fn run(ctx: Context) {
             Event::Deleted(_) => false,
         };
         if renewed {
-            h.hear(e.object().metadata.name.as_deref().unwrap_or_default());
+            h.hear(e.object().name());
         }
     });
     let leases = leases.run(ctx.factory.stop.clone());
@@ -82,12 +82,7 @@ pub async fn run(ctx: Context) {
     leases.wait_synced().await;
     let h = c.clone();
     pods.on_event(move |e| h.on_pod(e));
-    let queue = c.queue.clone();
-    ctx.work(&queue, move |k| {
-        let c = c.clone();
-        async move { c.reconcile(&k).await }
-    })
-    .await;
+    serve(&ctx, &c.queue, c.clone()).await;
 }
 
 fn heartbeat(n: &Node) -> Option<k8s_openapi::apimachinery::pkg::apis::meta::v1::Time> {
@@ -150,49 +145,12 @@ impl Controller {
         }
     }
 
-    fn about(&self, node: &Node) -> ObjectReference {
-        object_ref(node)
-    }
-
     fn tell_change(&self, old: &Node, new: &Node) {
         if ready(old) == "True" {
-            let name = new.metadata.name.as_deref().unwrap_or_default();
+            let name = new.name();
             let message = format!("Node {name} status is now: NodeNotReady");
-            self.ctx
-                .events
-                .event(&self.about(new), "Normal", "NodeNotReady", message);
+            self.ctx.event(new, "Normal", "NodeNotReady", message);
         }
-    }
-
-    async fn reconcile(&self, name: &str) -> Outcome {
-        let Some(node) = self.nodes.get(name) else {
-            return Ok(None);
-        };
-        let grace = match health::condition(&node, "Ready") {
-            Some(_) => self.ctx.options.node_monitor_grace_period,
-            None => self.ctx.options.node_startup_grace_period,
-        };
-        let heard = *self.heard.lock().entry(name.to_owned()).or_insert_with(Instant::now);
-        let silent_in = grace.checked_sub(heard.elapsed()).filter(|d| !d.is_zero());
-        let now = Timestamp::now();
-        if silent_in.is_none() {
-            let unknown = unknown_conditions(&node, now);
-            if !unknown.is_empty() {
-                let patch = json!({"metadata": {"uid": node.metadata.uid}, "status": {"conditions": unknown}});
-                let api = Api::<Node>::all(self.ctx.client.clone());
-                api.patch_status(name, &PatchParams::default(), &Patch::Strategic(patch))
-                    .await?;
-                tracing::info!(node = name, "node is silent; its status is unknown now");
-                // The change itself brings the node back here, with its taints.
-                return Ok(None);
-            }
-        }
-        let wait = self.taint(&node, now).await?;
-        if ready(&node) != "True" {
-            self.mark_pods_not_ready(name).await?;
-        }
-        // Once it is known to be silent, only a heartbeat changes anything, and that is an event.
-        Ok(silent_in.into_iter().chain(wait).min())
     }
 
     /// Whether the node may be evicted now, or when.
@@ -234,18 +192,15 @@ impl Controller {
                 "spec": {"taints": new},
             });
             let api = Api::<Node>::all(self.ctx.client.clone());
-            let name = node.metadata.name.as_deref().unwrap_or_default();
-            api.patch(name, &PatchParams::default(), &Patch::Merge(patch)).await?;
+            api.patch(node.name(), &PatchParams::default(), &Patch::Merge(patch))
+                .await?;
         }
         Ok(wait)
     }
 
     async fn mark_pods_not_ready(&self, node: &str) -> Result<(), Error> {
         for pod in pods_on(&self.pods, node).into_iter().filter(|p| is_ready(p)) {
-            let api = Api::<Pod>::namespaced(
-                self.ctx.client.clone(),
-                pod.metadata.namespace.as_deref().unwrap_or_default(),
-            );
+            let api = self.ctx.api_beside::<Pod>(&*pod);
             let patch = json!({
                 "metadata": {"uid": pod.metadata.uid},
                 "status": {"conditions": [{
@@ -254,22 +209,52 @@ impl Controller {
                     "lastTransitionTime": crate::common::time::now(),
                 }]},
             });
-            let name = pod.metadata.name.as_deref().unwrap_or_default();
             match api
-                .patch_status(name, &PatchParams::default(), &Patch::Strategic(patch))
+                .patch_status(pod.name(), &PatchParams::default(), &Patch::Strategic(patch))
                 .await
             {
                 Ok(_) => {
-                    let about = object_ref(&*pod);
                     self.ctx
-                        .events
-                        .event(&about, "Warning", "NodeNotReady", "Node is not ready".into());
+                        .event(&*pod, "Warning", "NodeNotReady", "Node is not ready".into());
                 }
                 Err(e) if e.is_not_found() || e.is_conflict() => {}
                 Err(e) => return Err(e.into()),
             }
         }
         Ok(())
+    }
+}
+
+impl Reconcile for Controller {
+    async fn reconcile(&self, name: &str) -> Outcome {
+        let Some(node) = self.nodes.get(name) else {
+            return Ok(None);
+        };
+        let grace = match health::condition(&node, "Ready") {
+            Some(_) => self.ctx.options.node_monitor_grace_period,
+            None => self.ctx.options.node_startup_grace_period,
+        };
+        let heard = *self.heard.lock().entry(name.to_owned()).or_insert_with(Instant::now);
+        let silent_in = grace.checked_sub(heard.elapsed()).filter(|d| !d.is_zero());
+        let now = Timestamp::now();
+        if silent_in.is_none() {
+            let unknown = unknown_conditions(&node, now);
+            if !unknown.is_empty() {
+                let patch = json!({"metadata": {"uid": node.metadata.uid}, "status": {"conditions": unknown}});
+                let api = Api::<Node>::all(self.ctx.client.clone());
+                api.patch_status(name, &PatchParams::default(), &Patch::Strategic(patch))
+                    .await?;
+                tracing::info!(node = name, "node is silent; its status is unknown now");
+                // The change itself brings the node back here, with its taints.
+                return Ok(None);
+            }
+        }
+        let wait = self.taint(&node, now).await?;
+        if ready(&node) != "True" {
+            self.mark_pods_not_ready(name).await?;
+        }
+        // Once it is known to be silent, only a heartbeat changes anything, and that is an event.
+        Ok(silent_in.into_iter().chain(wait).min())
     }
 }
 

@@ -2,6 +2,7 @@
 use super::AutoscalerOptions;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use keelson_client::ObjectExt;
 use keelson_machinery::quantity::Quantity;
 use keelson_pods::status::{condition, is_ready, phase};
 use std::collections::HashMap;
@@ -174,11 +175,7 @@ impl Calculator<'_> {
             return Err(NO_PODS.into());
         }
         let [mut ready, mut unready, mut missing] = [Sums::default(); 3];
-        for pod in self
-            .pods
-            .iter()
-            .filter(|p| p.metadata.deletion_timestamp.is_none() && phase(p) != "Failed")
-        {
+        for pod in self.pods.iter().filter(|p| !p.is_deleting() && phase(p) != "Failed") {
             let requests = match goal {
                 Goal::Utilization {
                     resource, container, ..
@@ -223,7 +220,7 @@ impl Calculator<'_> {
 
 /// What a pod requests while it runs, or what one of its containers does.
 fn request(pod: &Pod, resource: &str, container: Option<&str>) -> Result<Quantity, String> {
-    let name = pod.metadata.name.as_deref().unwrap_or_default();
+    let name = pod.name();
     let pod_level = pod.spec.as_ref().and_then(|s| s.resources.as_ref()?.requests.as_ref());
     if container.is_none() && pod_level.is_some_and(|requests| !requests.is_empty()) {
         let amount = keelson_pods::requests(pod, Default::default()).remove(resource);

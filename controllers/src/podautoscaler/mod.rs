@@ -14,6 +14,7 @@ mod tests;
 
 pub use options::AutoscalerOptions;
 
+use crate::common::keyed::{Reconcile, serve};
 use crate::common::scale::Scales;
 use crate::common::untyped::{Resource, field};
 use crate::common::{Context, Error, Outcome, key};
@@ -21,7 +22,7 @@ use api::{Spec, Status};
 use behavior::History;
 use evaluation::Evaluation;
 use k8s_openapi::api::core::v1::{ObjectReference, Pod};
-use keelson_client::{DynamicObject, Event, Informer, ListParams, Store, WorkQueue};
+use keelson_client::{DynamicObject, Event, Informer, ListParams, ObjectExt, Store, WorkQueue};
 use keelson_machinery::labels::Selector;
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -59,20 +60,16 @@ pub async fn run(ctx: Context) {
         Event::Updated(old, new) if field(old, "spec") == field(new, "spec") => {}
         _ => q.add(key(&event.object().metadata)),
     });
-    let controller = Arc::new(Controller {
+    let controller = Controller {
         ctx: ctx.clone(),
         autoscalers: autoscalers.store(),
         pods: pods.store(),
         scales: Scales::new(ctx.client.clone()),
         selectors: Mutex::default(),
         memory: Mutex::default(),
-    });
+    };
     pods.wait_synced().await;
-    ctx.work(&queue, move |key| {
-        let c = controller.clone();
-        async move { c.reconcile(&key).await }
-    })
-    .await;
+    serve(&ctx, &queue, controller).await;
 }
 
 fn reference(autoscaler: &DynamicObject) -> ObjectReference {
@@ -88,7 +85,7 @@ fn reference(autoscaler: &DynamicObject) -> ObjectReference {
     }
 }
 
-impl Controller {
+impl Reconcile for Controller {
     async fn reconcile(&self, key: &str) -> Outcome {
         let memory = self.memory.lock().remove(key);
         let Some(object) = self.autoscalers.get(key) else {
@@ -108,7 +105,7 @@ impl Controller {
             controller: self,
             about: reference(&object),
             key,
-            namespace: object.metadata.namespace.as_deref().unwrap_or_default(),
+            namespace: object.namespace(),
             spec: &spec,
             status,
         };
@@ -128,7 +125,9 @@ impl Controller {
             .insert(key.to_owned(), Memory { uid, history, status });
         Ok(Some(self.ctx.options.autoscaler.sync_period))
     }
+}
 
+impl Controller {
     /// The keys of the autoscalers that select any of these pods.
     fn selecting(&self, namespace: &str, pods: &[Arc<Pod>]) -> Vec<String> {
         let prefix = format!("{namespace}/");

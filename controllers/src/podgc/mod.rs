@@ -2,10 +2,10 @@
 //! more, those deleted before they got a node, those on nodes declared out of service.
 use crate::common::pods::{is_terminal, node_name};
 use crate::common::taints::{OUT_OF_SERVICE, taints};
-use crate::common::{Context, Error, Outcome, key};
+use crate::common::{Context, Error, Outcome, key, nodes};
 use crate::nodelifecycle::{index_pods_by_node, pods_on};
 use k8s_openapi::api::core::v1::{Node, Pod};
-use keelson_client::{Api, DeleteParams, Event, Patch, PatchParams, Store, WorkQueue};
+use keelson_client::{Api, DeleteParams, Event, ObjectExt, Patch, PatchParams, Store, WorkQueue};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
@@ -101,7 +101,7 @@ impl Controller {
         {
             self.queue.add_after(Work::Ended, GATHER);
         }
-        if pod.metadata.deletion_timestamp.is_some() && before.is_none_or(|o| o.metadata.deletion_timestamp.is_none()) {
+        if pod.is_deleting() && before.is_none_or(|o| !o.is_deleting()) {
             self.queue.add(Work::Pod(key(&pod.metadata)));
         }
         let node = node_name(pod);
@@ -136,7 +136,7 @@ impl Controller {
                 }
             }
             Work::Pod(k) => {
-                let Some(p) = self.pods.get(&k).filter(|p| p.metadata.deletion_timestamp.is_some()) else {
+                let Some(p) = self.pods.get(&k).filter(|p| p.is_deleting()) else {
                     return Ok(None);
                 };
                 let node = node_name(&p);
@@ -150,11 +150,8 @@ impl Controller {
 
     /// Marks the pod failed, if it has not ended, and deletes it at once.
     async fn remove(&self, pod: &Pod, condition: Option<Value>) -> Result<(), Error> {
-        let api = Api::<Pod>::namespaced(
-            self.ctx.client.clone(),
-            pod.metadata.namespace.as_deref().unwrap_or_default(),
-        );
-        let name = pod.metadata.name.as_deref().unwrap_or_default();
+        let api = self.ctx.api_beside::<Pod>(pod);
+        let name = pod.name();
         let gone = |e: &keelson_client::Error| e.is_not_found() || e.is_conflict();
         if !is_terminal(pod) {
             let mut status = json!({"phase": "Failed"});
@@ -180,12 +177,7 @@ impl Controller {
 }
 
 fn is_out_of_service(n: &Node) -> bool {
-    let ready = n
-        .status
-        .iter()
-        .flat_map(|s| s.conditions.iter().flatten())
-        .any(|c| c.type_ == "Ready" && c.status == "True");
-    !ready && taints(n).iter().any(|t| t.key == OUT_OF_SERVICE)
+    !nodes::is_ready(n) && taints(n).iter().any(|t| t.key == OUT_OF_SERVICE)
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use crate::common::{Context, Outcome};
 use k8s_openapi::api::apps::v1::{ReplicaSet, ReplicaSetStatus};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::ObjectExt;
 use keelson_client::informer::OWNER_INDEX;
 use keelson_machinery::labels::Selector;
 use serde::Serialize;
@@ -73,7 +74,7 @@ impl<R: Replicated> Reconcile<R> for Controller<R> {
         let (active, inactive): (Vec<_>, Vec<_>) = self.frame.candidates(look).into_iter().partition(|p| is_active(p));
         let active = self.frame.claim_among(look, active).await?;
         let mut failure = None;
-        if look.expectations_met && rs.metadata.deletion_timestamp.is_none() {
+        if look.expectations_met && !rs.is_deleting() {
             failure = self.manage(&look.owner, &rs, &active).await;
         }
         let now = Timestamp::now();

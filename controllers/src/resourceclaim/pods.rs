@@ -5,7 +5,6 @@ use crate::common::limits::{self, Exceeded, RESOURCE_CLAIMS_MAX};
 use crate::common::untyped::field;
 use crate::common::{Context, Error, Outcome, key, pods};
 use k8s_openapi::api::core::v1::{Pod, PodResourceClaim, PodResourceClaimStatus};
-use keelson_client::events::object_ref;
 use keelson_client::{Api, DynamicObject, ObjectExt, Patch, PatchParams, Store};
 use parking_lot::Mutex;
 use serde_json::json;
@@ -92,9 +91,7 @@ impl Reconcile for Pods {
         for request in requests(&pod) {
             let name = self.ensure_claim(&pod, request).await.inspect_err(|why| {
                 let message = format!("PodResourceClaim {}: {why}", request.name);
-                self.ctx
-                    .events
-                    .event(&object_ref(&*pod), "Warning", "FailedResourceClaimCreation", message);
+                self.ctx.event(&*pod, "Warning", "FailedResourceClaimCreation", message);
             })?;
             if name.is_some() && name.as_deref() != claim_name(&pod, request) {
                 statuses.push(json!({"name": request.name, "resourceClaimName": name}));

@@ -11,7 +11,7 @@ use crate::common::{Context, Error, Outcome, key};
 use events::Events;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::{DynamicObject, Informer, ListParams, Store, WorkQueue};
+use keelson_client::{DynamicObject, Informer, ListParams, ObjectExt, Store, WorkQueue};
 use keelson_quota::{Amounts, Footprint, PODS, Quota, resource_of};
 use ledger::Ledger;
 use parking_lot::Mutex;
@@ -98,11 +98,7 @@ pub async fn run(ctx: Context) {
 }
 
 fn read(quota: &DynamicObject) -> Quota {
-    Quota::read(
-        quota.metadata.name.as_deref().unwrap_or_default(),
-        field(quota, "spec"),
-        field(quota, "status"),
-    )
+    Quota::read(quota.name(), field(quota, "spec"), field(quota, "status"))
 }
 
 /// The resources that a quota's spec limits.
@@ -172,7 +168,7 @@ impl Controller {
     }
 
     async fn count(&self, object: &DynamicObject, quota: &Quota, hard: &Amounts) -> Count {
-        let namespace = object.metadata.namespace.as_deref().unwrap_or_default();
+        let namespace = object.namespace();
         let mut count = Count::default();
         for resource in resources(object) {
             let now = Timestamp::now();

@@ -2,7 +2,7 @@
 use crate::common::{Context, Outcome, key};
 use k8s_openapi::api::core::v1::{Namespace, ServiceAccount};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use keelson_client::{Api, Event, WorkQueue};
+use keelson_client::{Api, Event, ObjectExt, WorkQueue};
 
 const DEFAULT: &str = "default";
 
@@ -41,7 +41,7 @@ pub async fn run(ctx: Context) {
 }
 
 pub fn is_active(n: &Namespace) -> bool {
-    n.metadata.deletion_timestamp.is_none() && n.status.as_ref().and_then(|s| s.phase.as_deref()) != Some("Terminating")
+    !n.is_deleting() && n.status.as_ref().and_then(|s| s.phase.as_deref()) != Some("Terminating")
 }
 
 async fn create(client: &keelson_client::Client, namespace: &str) -> Outcome {

@@ -4,14 +4,13 @@ use super::plan::{Plan, Source, Step, Task};
 use super::revisions::Revisions;
 use super::{claims, spec};
 use crate::common::Error;
-use crate::common::history::{name_of, template_of};
+use crate::common::history::template_of;
 use crate::common::limits::{self, LIMIT_EXCEEDED};
 use crate::common::owned::Owned;
 use crate::common::pod_control::{delete_pod, namespace_terminating, slow_start};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use keelson_client::events::object_ref;
-use keelson_client::{Patch, PatchParams};
+use keelson_client::{ObjectExt, Patch, PatchParams};
 
 type Answer = Result<(), keelson_client::Error>;
 
@@ -49,7 +48,7 @@ impl Executor<'_> {
                     }
                 }
                 Step::UpdateClaim(claim) => {
-                    let claim_name = claim.metadata.name.as_deref().unwrap_or_default();
+                    let claim_name = claim.name();
                     let answer = self.frame.api(self.set).replace(claim_name, &**claim).await;
                     self.record("Update", &name, answer.map(drop))?;
                 }
@@ -86,17 +85,17 @@ impl Executor<'_> {
     }
 
     fn pod(&self, ordinal: Ordinal, source: Source) -> Result<Pod, Error> {
-        let (current, update) = (&self.revisions.current, name_of(&self.revisions.update));
+        let (current, update) = (&self.revisions.current, self.revisions.update.name());
         Ok(match source {
-            Source::Current if name_of(current) != update => {
-                new_pod(self.set, ordinal, name_of(current), &template_of(current)?)
+            Source::Current if current.name() != update => {
+                new_pod(self.set, ordinal, current.name(), &template_of(current)?)
             }
             _ => new_pod(self.set, ordinal, update, &spec(self.set).template),
         })
     }
 
     async fn create_claim(&self, pod: &str, claim: &PersistentVolumeClaim) -> Result<(), Error> {
-        let (name, set) = (claim.metadata.name.as_deref().unwrap_or_default(), self.set_name());
+        let (name, set) = (claim.name(), self.set.name());
         if let Err(e) = self.frame.api(self.set).create(claim).await {
             return Err(self.failed("Create", &format!("Claim {name} for Pod {pod}"), e));
         }
@@ -110,7 +109,7 @@ impl Executor<'_> {
 
     fn record(&self, verb: &str, pod: &str, answer: Answer) -> Result<(), Error> {
         answer.map_err(|e| self.failed(verb, &format!("Pod {pod}"), e))?;
-        let message = format!("{verb} Pod {pod} in StatefulSet {} successful", self.set_name());
+        let message = format!("{verb} Pod {pod} in StatefulSet {} successful", self.set.name());
         self.event("Normal", &format!("Successful{verb}"), message);
         Ok(())
     }
@@ -121,20 +120,13 @@ impl Executor<'_> {
             return Error::Behind;
         }
         if !namespace_terminating(&error) {
-            let message = format!("{verb} {what} in StatefulSet {} failed error: {error}", self.set_name());
+            let message = format!("{verb} {what} in StatefulSet {} failed error: {error}", self.set.name());
             self.event("Warning", &format!("Failed{verb}"), message);
         }
         error.into()
     }
 
-    fn set_name(&self) -> &str {
-        self.set.metadata.name.as_deref().unwrap_or_default()
-    }
-
     fn event(&self, kind: &str, reason: &str, message: String) {
-        self.frame
-            .ctx
-            .events
-            .event(&object_ref(self.set), kind, reason, message);
+        self.frame.ctx.event(self.set, kind, reason, message);
     }
 }

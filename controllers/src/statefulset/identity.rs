@@ -4,6 +4,7 @@ use crate::common::history::REVISION_LABEL;
 use crate::common::pod_control::pod_from_template;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, Pod, PodTemplateSpec, Volume};
+use keelson_client::ObjectExt;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -29,16 +30,12 @@ pub fn split(name: &str) -> Option<(&str, Ordinal)> {
 
 /// The name of the pod `ordinal`.
 pub fn pod_name(set: &StatefulSet, ordinal: Ordinal) -> String {
-    format!("{}-{ordinal}", set.metadata.name.as_deref().unwrap_or_default())
+    format!("{}-{ordinal}", set.name())
 }
 
 /// The name of the revision that `pod` was created from.
 pub fn revision_of(pod: &Pod) -> &str {
-    label(pod, REVISION_LABEL).unwrap_or_default()
-}
-
-fn label<'a>(pod: &'a Pod, key: &str) -> Option<&'a str> {
-    pod.metadata.labels.as_ref()?.get(key).map(String::as_str)
+    pod.label(REVISION_LABEL).unwrap_or_default()
 }
 
 fn labels(set: &StatefulSet, ordinal: Ordinal) -> BTreeMap<String, String> {
@@ -94,7 +91,7 @@ pub fn new_pod(set: &StatefulSet, ordinal: Ordinal, revision: &str, template: &P
 /// as upstream, the event of that refusal tells the user to delete the pod.
 pub fn repair(set: &StatefulSet, ordinal: Ordinal, pod: &Pod) -> Option<Value> {
     let volumes = volumes_with_claims(set, ordinal, pod);
-    if volumes.is_none() && label(pod, POD_NAME_LABEL) == pod.metadata.name.as_deref() {
+    if volumes.is_none() && pod.label(POD_NAME_LABEL) == pod.metadata.name.as_deref() {
         return None;
     }
     let mut patch =

@@ -11,7 +11,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-use crate::common::history::{History, name_of};
+use crate::common::history::History;
 use crate::common::limits::{self, CLAIM_TEMPLATES_MAX};
 use crate::common::owned::{Look, Owned, Owner, Reconcile};
 use crate::common::pods::next_available;
@@ -21,7 +21,7 @@ use k8s_openapi::api::apps::v1::{ControllerRevision, StatefulSet, StatefulSetSpe
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::{Event, Store};
+use keelson_client::{Event, ObjectExt, Store};
 use keelson_machinery::labels::Selector;
 use std::sync::{Arc, LazyLock};
 
@@ -31,11 +31,6 @@ const CLAIM_INDEX: &str = "claim-prefix";
 fn spec(set: &StatefulSet) -> &StatefulSetSpec {
     static EMPTY: LazyLock<StatefulSetSpec> = LazyLock::new(StatefulSetSpec::default);
     set.spec.as_ref().unwrap_or(&EMPTY)
-}
-
-/// The key of the object `name` in the namespace of `set`.
-fn key_beside(set: &StatefulSet, name: &str) -> String {
-    format!("{}/{name}", set.metadata.namespace.as_deref().unwrap_or_default())
 }
 
 impl Owner for StatefulSet {
@@ -64,7 +59,7 @@ pub async fn run(ctx: Context) {
     let frame = Owned::<StatefulSet>::start(ctx, "statefulset").await;
     frame.owners.add_index(CLAIM_INDEX, |set| {
         claims::templates(set)
-            .map(|template| key_beside(set, &claims::prefix(set, template)))
+            .map(|template| set.sibling(&claims::prefix(set, template)))
             .collect()
     });
     let controller = Arc::new(Controller {
@@ -112,7 +107,7 @@ impl Reconcile<StatefulSet> for Controller {
         let (frame, set, now) = (&*self.frame, &*look.owner, Timestamp::now());
         let pods = frame.claim(look).await?;
         let mut status = set.status.clone().unwrap_or_default();
-        if set.metadata.deletion_timestamp.is_some() {
+        if set.is_deleting() {
             frame
                 .write_status(set, |s| &mut s.status, status::calculate(set, status, &pods, None, now))
                 .await?;
@@ -123,12 +118,12 @@ impl Reconcile<StatefulSet> for Controller {
             return frame.ctx.refuse(set, &why);
         }
         let revisions = &self.revisions(look).await?;
-        let claims = |name: &str| self.claims.get(&key_beside(set, name));
-        let plan = plan::plan(set, &pods, name_of(&revisions.update), &claims, now);
+        let claims = |name: &str| self.claims.get(&set.sibling(name));
+        let plan = plan::plan(set, &pods, revisions.update.name(), &claims, now);
         let executed = Executor { frame, set, revisions }.execute(&plan).await;
 
-        status.current_revision = Some(name_of(&revisions.current).to_owned());
-        status.update_revision = Some(name_of(&revisions.update).to_owned());
+        status.current_revision = Some(revisions.current.name().to_owned());
+        status.update_revision = Some(revisions.update.name().to_owned());
         status.collision_count = Some(revisions.collisions);
         let replaced = plan.replaced.as_deref().filter(|_| executed.is_ok());
         frame

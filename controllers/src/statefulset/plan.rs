@@ -6,6 +6,7 @@ use crate::common::pods::{is_available, is_terminal, phase};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::ObjectExt;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -75,12 +76,8 @@ fn partition(set: &StatefulSet) -> Option<i32> {
     spec(set).update_strategy.as_ref()?.rolling_update.as_ref()?.partition
 }
 
-fn is_deleted(pod: &Pod) -> bool {
-    pod.metadata.deletion_timestamp.is_some()
-}
-
 fn delete(pod: &Arc<Pod>) -> Vec<Step> {
-    (!is_deleted(pod))
+    (!pod.is_deleting())
         .then(|| Step::DeletePod(pod.clone()))
         .into_iter()
         .collect()
@@ -99,7 +96,7 @@ struct Planner<'a> {
 impl Planner<'_> {
     fn is_healthy(&self, pod: &Pod) -> bool {
         let min_ready = spec(self.set).min_ready_seconds.unwrap_or(0);
-        !is_deleted(pod) && is_running_and_ready(pod) && is_available(pod, min_ready, self.now)
+        !pod.is_deleting() && is_running_and_ready(pod) && is_available(pod, min_ready, self.now)
     }
 
     /// Adds a task to the last stage, and breaks when that is full.
@@ -121,7 +118,7 @@ impl Planner<'_> {
             let steps = match pod {
                 None => self.create(ordinal),
                 Some(pod) if is_terminal(pod) => delete(pod),
-                Some(pod) if is_deleted(pod) => self.retain_claims(ordinal, pod),
+                Some(pod) if pod.is_deleting() => self.retain_claims(ordinal, pod),
                 Some(pod) => self.maintain(ordinal, pod),
             };
             self.add(ordinal, steps)?;
@@ -168,7 +165,7 @@ impl Planner<'_> {
             let Some(&pod) = self
                 .pods
                 .get(&ordinal)
-                .filter(|pod| !is_deleted(pod) && !is_terminal(pod))
+                .filter(|pod| !pod.is_deleting() && !is_terminal(pod))
             else {
                 return;
             };
@@ -189,8 +186,8 @@ impl Planner<'_> {
             if claims::is_stale(set, ordinal, &claim) {
                 return Vec::new();
             }
-            if claim.metadata.deletion_timestamp.is_some() {
-                let (pod, set) = (pod_name(set, ordinal), set.metadata.name.as_deref().unwrap_or_default());
+            if claim.is_deleting() {
+                let (pod, set) = (pod_name(set, ordinal), set.name());
                 let message =
                     format!("Create Pod {pod} in StatefulSet {set} failed error: pvc {name} is being deleted");
                 self.plan.warnings.push(("FailedCreate", message));

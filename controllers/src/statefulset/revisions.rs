@@ -2,10 +2,11 @@
 use super::identity::revision_of;
 use super::{Controller, spec};
 use crate::common::Error;
-use crate::common::history::{Revision, Snapshot, name_of, next_number};
+use crate::common::history::{Revision, Snapshot, next_number};
 use crate::common::owned::Look;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
+use keelson_client::ObjectExt;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -31,9 +32,9 @@ impl Revisions {
         // A negative limit keeps all.
         let limit =
             usize::try_from(spec(set).revision_history_limit.unwrap_or(HISTORY_LIMIT_DEFAULT)).unwrap_or(usize::MAX);
-        let mut used = HashSet::from([name_of(&self.current), name_of(&self.update)]);
+        let mut used = HashSet::from([self.current.name(), self.update.name()]);
         used.extend(pods.iter().map(|pod| revision_of(pod)));
-        let mut unused: Vec<_> = self.all.iter().filter(|r| !used.contains(name_of(r))).collect();
+        let mut unused: Vec<_> = self.all.iter().filter(|r| !used.contains(r.name())).collect();
         unused.truncate(unused.len().saturating_sub(limit));
         unused
     }
@@ -49,7 +50,7 @@ impl Controller {
         // The cache may lack the revisions of the last reconcile. Without the current one, pods below the partition
         // would be created from the new template.
         for name in current.into_iter().chain(last_update) {
-            if all.iter().all(|r| name_of(r) != name) {
+            if all.iter().all(|r| r.name() != name) {
                 let fresh = self.frame.api(set).get_opt(name).await?;
                 all.extend(fresh.map(Arc::new));
                 all.sort_by_key(|r| r.revision);
@@ -70,7 +71,7 @@ impl Controller {
         Ok(Revisions {
             current: all
                 .iter()
-                .find(|r| Some(name_of(r)) == current)
+                .find(|r| Some(r.name()) == current)
                 .unwrap_or(&update)
                 .clone(),
             update,

@@ -6,6 +6,7 @@ use crate::common::pods::{is_available, is_ready, phase};
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetStatus};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
+use keelson_client::ObjectExt;
 use std::sync::Arc;
 
 /// Whether `pod` counts as ready; a pod that has ended may still have the condition.
@@ -24,8 +25,7 @@ pub fn calculate(
 ) -> StatefulSetStatus {
     let count =
         |test: &dyn Fn(&Pod) -> bool| i32::try_from(pods.iter().filter(|p| test(p)).count()).unwrap_or(i32::MAX);
-    let stays =
-        |p: &Pod| p.metadata.deletion_timestamp.is_none() && replaced.is_none_or(|r| r.metadata.uid != p.metadata.uid);
+    let stays = |p: &Pod| !p.is_deleting() && replaced.is_none_or(|r| r.metadata.uid != p.metadata.uid);
     let of_revision = |name: Option<&str>| count(&|p| stays(p) && Some(revision_of(p)) == name);
     // Zero is left out where Go has `omitempty`.
     let nonzero = |n: i32| (n > 0).then_some(n);

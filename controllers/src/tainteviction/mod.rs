@@ -1,14 +1,16 @@
 //! Deletes pods from nodes whose NoExecute taints they do not tolerate, or no longer.
+use crate::common::keyed::{Reconcile, serve};
+use crate::common::pod_control::delete_pod;
 use crate::common::pods::{is_terminal, node_name};
 use crate::common::taints::{taints, tolerates};
 use crate::common::{Context, Outcome, key};
 use crate::nodelifecycle::{index_pods_by_node, pods_on};
 use k8s_openapi::api::core::v1::{Node, Pod, Taint, Toleration};
-use keelson_client::events::object_ref;
-use keelson_client::{Api, DeleteParams, Event, Patch, PatchParams, Store, WorkQueue};
+use keelson_client::{Event, ObjectExt, Patch, PatchParams, Store, WorkQueue};
 use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -38,12 +40,7 @@ pub async fn run(ctx: Context) {
     nodes.on_event(move |e| h.on_node(e));
     let h = c.clone();
     pods.on_event(move |e| h.on_pod(e));
-    let queue = c.queue.clone();
-    ctx.work(&queue, move |k| {
-        let c = c.clone();
-        async move { c.reconcile(&k).await }
-    })
-    .await;
+    serve(&ctx, &c.queue, c.clone()).await;
 }
 
 fn no_execute(n: &Node) -> Vec<Taint> {
@@ -86,7 +83,7 @@ impl Controller {
             Event::Deleted(_) => true,
         };
         if changed {
-            for p in pods_on(&self.pods, node.metadata.name.as_deref().unwrap_or_default()) {
+            for p in pods_on(&self.pods, node.name()) {
                 self.queue.add(key(&p.metadata));
             }
         }
@@ -114,15 +111,39 @@ impl Controller {
         }
     }
 
+    async fn evict(&self, k: &str, pod: &Pod) -> Outcome {
+        let message = format!("Marking for deletion Pod {k}");
+        self.ctx.event(pod, "Normal", "TaintManagerEviction", message);
+        let api = self.ctx.api_beside::<Pod>(pod);
+        let patch = json!({
+            "metadata": {"uid": pod.metadata.uid},
+            "status": {"conditions": [{
+                "type": "DisruptionTarget",
+                "status": "True",
+                "reason": "DeletionByTaintManager",
+                "message": "Taint manager: deleting due to NoExecute taint",
+                "lastTransitionTime": crate::common::time::now(),
+            }]},
+        });
+        let marked = api
+            .patch_status(pod.name(), &PatchParams::default(), &Patch::Strategic(patch))
+            .await;
+        match marked {
+            Ok(_) => drop(delete_pod(&api, pod).await?),
+            Err(e) if e.is_not_found() || e.is_conflict() => {}
+            Err(e) => return Err(e.into()),
+        }
+        self.running.lock().remove(k);
+        Ok(None)
+    }
+}
+
+impl Reconcile for Controller {
     async fn reconcile(&self, k: &str) -> Outcome {
-        let Some(pod) = self.pods.get(k) else {
+        let Some(pod) = self.pods.get(k).filter(|p| !is_terminal(p) && !p.is_deleting()) else {
             self.running.lock().remove(k);
             return Ok(None);
         };
-        if is_terminal(&pod) || pod.metadata.deletion_timestamp.is_some() {
-            self.running.lock().remove(k);
-            return Ok(None);
-        }
         let taints = self
             .nodes
             .get(node_name(&pod))
@@ -137,25 +158,15 @@ impl Controller {
             Fate::Stays => {
                 if self.running.lock().remove(k).is_some() {
                     let message = format!("Cancelling deletion of Pod {k}");
-                    let about = object_ref(&*pod);
-                    self.ctx.events.event(&about, "Normal", "TaintManagerEviction", message);
+                    self.ctx.event(&*pod, "Normal", "TaintManagerEviction", message);
                 }
                 Ok(None)
             }
             Fate::GoesAfter(after) => {
                 let uid = pod.metadata.uid.clone().unwrap_or_default();
-                let since = {
-                    let mut running = self.running.lock();
-                    let e = running
-                        .entry(k.to_owned())
-                        .and_modify(|(u, t)| {
-                            if *u != uid {
-                                *t = Instant::now();
-                                u.clone_from(&uid);
-                            }
-                        })
-                        .or_insert_with(|| (uid, Instant::now()));
-                    e.1
+                let since = match self.running.lock().entry(k.to_owned()) {
+                    Entry::Occupied(known) if known.get().0 == uid => known.get().1,
+                    other => other.insert_entry((uid, Instant::now())).get().1,
                 };
                 match after.checked_sub(since.elapsed()).filter(|d| !d.is_zero()) {
                     Some(left) => Ok(Some(left)),
@@ -163,46 +174,6 @@ impl Controller {
                 }
             }
             Fate::Goes => self.evict(k, &pod).await,
-        }
-    }
-
-    async fn evict(&self, k: &str, pod: &Pod) -> Outcome {
-        let message = format!("Marking for deletion Pod {k}");
-        self.ctx
-            .events
-            .event(&object_ref(pod), "Normal", "TaintManagerEviction", message);
-        let api = Api::<Pod>::namespaced(
-            self.ctx.client.clone(),
-            pod.metadata.namespace.as_deref().unwrap_or_default(),
-        );
-        let name = pod.metadata.name.as_deref().unwrap_or_default();
-        let patch = json!({
-            "metadata": {"uid": pod.metadata.uid},
-            "status": {"conditions": [{
-                "type": "DisruptionTarget",
-                "status": "True",
-                "reason": "DeletionByTaintManager",
-                "message": "Taint manager: deleting due to NoExecute taint",
-                "lastTransitionTime": crate::common::time::now(),
-            }]},
-        });
-        let marked = api
-            .patch_status(name, &PatchParams::default(), &Patch::Strategic(patch))
-            .await;
-        let params = DeleteParams {
-            precondition_uid: pod.metadata.uid.clone(),
-            ..DeleteParams::default()
-        };
-        let result = match marked {
-            Ok(_) => api.delete(name, &params).await,
-            Err(e) => Err(e),
-        };
-        match result {
-            Err(e) if !e.is_not_found() && !e.is_conflict() => Err(e.into()),
-            _ => {
-                self.running.lock().remove(k);
-                Ok(None)
-            }
         }
     }
 }

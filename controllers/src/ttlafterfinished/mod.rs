@@ -5,7 +5,7 @@ use crate::job::{find, job_is_finished};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::{Api, Client, DeleteParams, Event, Propagation, Store, WorkQueue};
+use keelson_client::{Api, Client, DeleteParams, Event, ObjectExt, Propagation, Store, WorkQueue};
 
 pub async fn run(ctx: Context) {
     let jobs = ctx.factory.informer::<Job>();
@@ -28,7 +28,7 @@ pub async fn run(ctx: Context) {
 /// When the Job ended and how long it stays after that; `None` for one that is not to be deleted.
 fn end(job: &Job) -> Option<(Time, i64)> {
     let ttl = job.spec.as_ref()?.ttl_seconds_after_finished?;
-    if job.metadata.deletion_timestamp.is_some() || !job_is_finished(job) {
+    if job.is_deleting() || !job_is_finished(job) {
         return None;
     }
     let status = job.status.as_ref()?;
@@ -48,15 +48,10 @@ async fn expire(jobs: &Store<Job>, client: Client, k: &str) -> Outcome {
     }
     let params = DeleteParams {
         propagation: Some(Propagation::Foreground),
-        precondition_uid: job.metadata.uid.clone(),
-        precondition_resource_version: job.metadata.resource_version.clone(),
-        ..DeleteParams::default()
+        ..job.if_unchanged()
     };
-    let api = Api::<Job>::namespaced(client, job.metadata.namespace.as_deref().unwrap_or_default());
-    match api
-        .delete(job.metadata.name.as_deref().unwrap_or_default(), &params)
-        .await
-    {
+    let api = Api::<Job>::namespaced(client, job.namespace());
+    match api.delete(job.name(), &params).await {
         Err(e) if !e.is_not_found() => Err(e.into()),
         _ => Ok(None),
     }

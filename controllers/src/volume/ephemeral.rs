@@ -4,7 +4,7 @@ use crate::common::keyed::{Reconcile, enqueue, keys, serve};
 use crate::common::{Context, Error, Outcome, key};
 use k8s_openapi::api::core::v1::{Pod, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use keelson_client::events::{controller_ref, object_ref};
+use keelson_client::events::controller_ref;
 use keelson_client::{Api, ObjectExt, Store, WorkQueue};
 use keelson_volumes::Claim;
 
@@ -55,9 +55,7 @@ impl Reconcile for Ephemeral {
                 },
             };
             let message = format!("ephemeral volume {volume}: {why}");
-            self.ctx
-                .events
-                .event(&object_ref(&*pod), "Warning", "FailedBinding", message.clone());
+            self.ctx.event(&*pod, "Warning", "FailedBinding", message.clone());
             return Err(Error::Other(message));
         }
         Ok(None)

@@ -6,11 +6,12 @@ pub use snapshot::{Snapshot, template_of};
 use super::Error;
 use super::owned::{Look, Owned, Owner};
 use super::owner::{Claimant, candidates, claim_all, controller_of, index_orphans};
+use crate::common::keyed::unless_gone;
 use k8s_openapi::api::apps::v1::ControllerRevision;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::api::Object;
 use keelson_client::events::controller_ref;
-use keelson_client::{Api, Client, DeleteParams, Event, Patch, PatchParams, Store};
+use keelson_client::{Api, Client, DeleteParams, Event, ObjectExt, Patch, PatchParams, Store};
 use keelson_machinery::go_text;
 use serde_json::json;
 use std::sync::Arc;
@@ -123,7 +124,7 @@ impl History {
         let patch = Patch::Merge(json!({"metadata": {"resourceVersion": meta.resource_version}, "revision": number}));
         match self
             .api(meta)
-            .patch(name_of(revision), &PatchParams::default(), &patch)
+            .patch(revision.name(), &PatchParams::default(), &patch)
             .await
         {
             Err(e) if e.is_not_found() => Err(Error::Behind),
@@ -137,16 +138,8 @@ impl History {
             precondition_uid: revision.metadata.uid.clone(),
             ..DeleteParams::default()
         };
-        match self.api(&revision.metadata).delete(name_of(revision), &params).await {
-            Err(e) if !e.is_not_found() => Err(e.into()),
-            _ => Ok(()),
-        }
+        unless_gone(self.api(&revision.metadata).delete(revision.name(), &params).await)
     }
-}
-
-/// The name of `revision`.
-pub fn name_of(revision: &ControllerRevision) -> &str {
-    revision.metadata.name.as_deref().unwrap_or_default()
 }
 
 /// The number that follows all of `revisions`.
@@ -163,6 +156,6 @@ fn age(revision: &ControllerRevision) -> impl Ord {
     (
         revision.revision,
         &revision.metadata.creation_timestamp,
-        name_of(revision),
+        revision.name(),
     )
 }

@@ -6,7 +6,7 @@ use crate::common::Error;
 use crate::common::hash::{fnv1_32, safe_encode};
 use k8s_openapi::api::apps::v1::ControllerRevision;
 use k8s_openapi::api::core::v1::PodTemplateSpec;
-use keelson_client::json;
+use keelson_client::{ObjectExt, json};
 use keelson_machinery::schema::TypeId;
 use keelson_machinery::{codec, defaults, go_text, resources};
 use serde_json::{Value, json};
@@ -57,7 +57,7 @@ impl Snapshot {
 
 /// The pod template that `revision` holds.
 pub fn template_of(revision: &ControllerRevision) -> Result<PodTemplateSpec, Error> {
-    let name = revision.metadata.name.as_deref().unwrap_or_default();
+    let name = revision.name();
     let template = revision.data.as_ref().and_then(|data| data.0.pointer("/spec/template"));
     json::from_value(template.cloned().unwrap_or_default())
         .map_err(|e| Error::Other(format!("ControllerRevision {name} holds no pod template: {e}")))

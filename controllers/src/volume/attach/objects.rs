@@ -1,7 +1,7 @@
 //! What the attach-detach controller reads from volumes, attachments, nodes and pods.
 use super::plan::Attachment;
-use crate::common::pods;
 use crate::common::untyped::field;
+use crate::common::{nodes, pods};
 use k8s_openapi::api::core::v1::{AttachedVolume, Node, Pod};
 use keelson_client::{DynamicObject, ObjectExt};
 use keelson_volumes::Volume;
@@ -78,13 +78,12 @@ pub struct NodeView<'a> {
 impl<'a> NodeView<'a> {
     pub fn of(node: &'a Node) -> Self {
         let status = node.status.as_ref();
-        let mut conditions = status.iter().flat_map(|s| s.conditions.iter().flatten());
         let mut taints = node.spec.iter().flat_map(|s| s.taints.iter().flatten());
         NodeView {
             managed: node
                 .annotation("volumes.kubernetes.io/controller-managed-attach-detach")
                 .is_some(),
-            ready: conditions.any(|c| c.type_ == "Ready" && c.status == "True"),
+            ready: nodes::is_ready(node),
             out_of_service: taints.any(|t| t.key == "node.kubernetes.io/out-of-service"),
             attached: status.and_then(|s| s.volumes_attached.as_deref()).unwrap_or_default(),
             in_use: status.and_then(|s| s.volumes_in_use.as_deref()).unwrap_or_default(),

@@ -7,7 +7,6 @@ use crate::common::untyped::field;
 use crate::common::{Context, Error, Outcome, key, pods};
 use crate::volume::{BY_CLAIM, uses};
 use k8s_openapi::api::core::v1::{AttachedVolume, Node, Pod};
-use keelson_client::events::object_ref;
 use keelson_client::{Api, DeleteParams, DynamicObject, ObjectExt, Patch, PatchParams, Store};
 use keelson_machinery::tree::text;
 use keelson_volumes::{Claim, ClaimExt, Volume};
@@ -186,9 +185,7 @@ impl Attacher {
                 self.report(node.as_deref(), unique, attached).await?;
                 for pod in site.pods.iter().filter(|_| attached) {
                     let message = format!("AttachVolume.Attach succeeded for {volume} ");
-                    self.ctx
-                        .events
-                        .event(&object_ref(&**pod), "Normal", "SuccessfulAttachVolume", message);
+                    self.ctx.event(&**pod, "Normal", "SuccessfulAttachVolume", message);
                 }
             }
             Step::Detach => {
@@ -220,9 +217,7 @@ impl Attacher {
 
     fn warn(&self, site: &Site, message: impl Fn(&Pod) -> String) {
         for pod in &site.pods {
-            self.ctx
-                .events
-                .event(&object_ref(&**pod), "Warning", "FailedAttachVolume", message(pod));
+            self.ctx.event(&**pod, "Warning", "FailedAttachVolume", message(pod));
         }
     }
 }

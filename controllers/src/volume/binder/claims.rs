@@ -68,9 +68,7 @@ impl Reconcile for Claims {
             ClaimStep::Lost(reason, message) => {
                 self.confirm(&claim, volumes.first().map(|v| &**v)).await?;
                 self.set_status(&claim, "Lost", None).await?;
-                self.ctx
-                    .events
-                    .event(&object_ref(&*claim), "Warning", reason, message.into());
+                self.ctx.event(&*claim, "Warning", reason, message.into());
                 Ok(None)
             }
         }
@@ -118,7 +116,7 @@ impl Claims {
 
     /// Events expire, so the reason for waiting is repeated each period.
     async fn wait(&self, claim: &Claim, kind: &str, reason: &str, message: String) -> Outcome {
-        self.ctx.events.event(&object_ref(claim), kind, reason, message);
+        self.ctx.event(claim, kind, reason, message);
         self.set_status(claim, "Pending", None).await?;
         Ok(Some(self.ctx.options.claim_binder_sync_period).filter(|period| !period.is_zero()))
     }

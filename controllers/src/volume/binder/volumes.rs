@@ -31,7 +31,7 @@ impl Reconcile for Volumes {
             VolumeStep::ModeMismatch => claim.iter().for_each(|claim| self.warn_of_modes(&volume, claim)),
             VolumeStep::Fail(reason, message) => {
                 set_phase(&self.ctx, &volume, "Failed", &message).await?;
-                self.ctx.events.event(&object_ref(&*volume), "Warning", reason, message);
+                self.ctx.event(&*volume, "Warning", reason, message);
             }
         }
         Ok(None)

@@ -6,10 +6,10 @@ mod plan;
 
 pub use plan::{Claims, LOCAL_PROVISIONER};
 
+use crate::common::keyed::done;
 use crate::common::{Context, Error, Outcome};
 use crate::manager::triggers::Triggers;
 use futures::future::BoxFuture;
-use keelson_client::events::object_ref;
 use keelson_client::{Api, Client, EventRecorder, InformerFactory, ObjectExt, Store, WorkQueue};
 use keelson_volumes::{Claim, ClaimExt, Volume};
 use plan::Reclaim;
@@ -140,9 +140,7 @@ impl Provisioner {
         };
         let class = claim.class().unwrap_or_default();
         let message = format!("failed to provision volume with StorageClass {class:?}: {error}");
-        self.ctx
-            .events
-            .event(&object_ref(&*claim), "Warning", "ProvisioningFailed", message);
+        self.ctx.event(&*claim, "Warning", "ProvisioningFailed", message);
         match error {
             Error::Other(_) => Ok(Some(RETRY)),
             other => Err(other),
@@ -161,9 +159,7 @@ impl Provisioner {
         self.on_disk(name, move |d, name| d.create(name, bytes)).await?;
         self.api().create(&volume).await?;
         let message = format!("Successfully provisioned volume {name}");
-        self.ctx
-            .events
-            .event(&object_ref(claim), "Normal", "ProvisioningSucceeded", message);
+        self.ctx.event(claim, "Normal", "ProvisioningSucceeded", message);
         Ok(())
     }
 
@@ -174,8 +170,7 @@ impl Provisioner {
             && let Err(error) = self.on_disk(volume.name(), |d, name| d.remove(name)).await
         {
             self.ctx
-                .events
-                .event(&object_ref(volume), "Warning", "VolumeFailedDelete", error.to_string());
+                .event(volume, "Warning", "VolumeFailedDelete", error.to_string());
             return Ok(Some(RETRY));
         }
         let written = match step {
@@ -187,9 +182,6 @@ impl Provisioner {
                 .map(drop),
             _ => self.api().delete(volume.name(), &volume.if_unchanged()).await,
         };
-        match written {
-            Err(e) if !e.is_not_found() => Err(e.into()),
-            _ => Ok(None),
-        }
+        done(written)
     }
 }
