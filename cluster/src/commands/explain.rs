@@ -48,8 +48,7 @@ fn object_name(name: &str) -> Result<String, String> {
 }
 
 pub fn run(Subject::Pod(args): Subject) -> Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.context(|| "start the runtime")?.block_on(explain(args))
+    crate::commands::join::api::block_on(explain(args))
 }
 
 async fn explain(args: PodArgs) -> Result<()> {

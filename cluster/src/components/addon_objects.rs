@@ -3,6 +3,7 @@
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use keelson_client::api::Object;
 use keelson_client::{Api, Client};
+use keelson_machinery::meta;
 use keelson_stdx::failure::{Context, Result};
 use serde_json::{Value, json};
 
@@ -20,10 +21,7 @@ pub async fn set(client: &Client, collection: &str, object: Value) -> Result<()>
 
 /// Like [`set`]. Returns whether it had to write.
 async fn change(client: &Client, collection: &str, object: Value) -> Result<bool> {
-    let path = format!(
-        "{collection}/{}",
-        object["metadata"]["name"].as_str().unwrap_or_default()
-    );
+    let path = format!("{collection}/{}", meta::name(&object));
     loop {
         let (method, target, body) = match client.json::<Value>(http::Method::GET, &path, None).await {
             Ok(old) => {
@@ -118,6 +116,11 @@ pub fn binding(name: &str, role: &str, subject: Value) -> Value {
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role},
         "subjects": [subject],
     })
+}
+
+/// A rule of a role, for one resource.
+pub fn rule(group: &str, resource: &str, verbs: &[&str]) -> Value {
+    json!({"apiGroups": [group], "resources": [resource], "verbs": verbs})
 }
 
 /// Creates what is missing. Idempotent.

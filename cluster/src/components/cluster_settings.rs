@@ -37,17 +37,12 @@ pub fn parse(text: &str) -> Result<ClusterSettings> {
 
 pub fn start(ctx: &Context) {
     let own = ctx.clone();
-    ctx.supervisor.keep("settings", move |stop| {
-        let ctx = own.clone();
-        async move {
-            stop.run_until_cancelled(follow(&ctx, stop.clone()))
-                .await
-                .unwrap_or(Ok(()))
-        }
-    });
+    ctx.supervisor.run_until_stop("settings", move || follow(own.clone()));
 }
 
-async fn follow(ctx: &Context, stop: CancellationToken) -> Result<()> {
+async fn follow(ctx: Context) -> Result<()> {
+    let stop = CancellationToken::new();
+    let _informer = stop.clone().drop_guard();
     let client = ctx
         .master
         .as_ref()

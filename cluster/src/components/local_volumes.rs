@@ -1,6 +1,6 @@
 //! The default StorageClass of `keelson up`, and the directories of its volumes.
 
-use crate::components::addon_objects::{binding, create};
+use crate::components::addon_objects::{binding, create, rule};
 use crate::state::data::delete;
 use crate::state::layout::Layout;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
@@ -74,7 +74,6 @@ async fn install(client: &Client) -> Result<()> {
         let created = client.json::<Value>(http::Method::POST, CLASSES, Some(class.to_string().into_bytes()));
         created.await.context(|| format!("create StorageClass {CLASS:?}"))?;
     }
-    let rule = |group: &str, resource: &str, verbs: &[&str]| json!({"apiGroups": [group], "resources": [resource], "verbs": verbs});
     let rules = [
         rule(
             "",

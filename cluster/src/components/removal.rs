@@ -11,17 +11,13 @@ use tokio_util::sync::CancellationToken;
 
 pub fn start(ctx: &Context) {
     let own = ctx.clone();
-    ctx.supervisor.keep("registration", move |stop| {
-        let ctx = own.clone();
-        async move {
-            stop.run_until_cancelled(follow(&ctx, stop.clone()))
-                .await
-                .unwrap_or(Ok(()))
-        }
-    });
+    ctx.supervisor
+        .run_until_stop("registration", move || follow(own.clone()));
 }
 
-async fn follow(ctx: &Context, stop: CancellationToken) -> Result<()> {
+async fn follow(ctx: Context) -> Result<()> {
+    let stop = CancellationToken::new();
+    let _informer = stop.clone().drop_guard();
     let client = ctx.reporting("registration", ctx.node_client("keelson"));
     let (name, api) = (&ctx.state.node_name, Api::<Node>::all(client));
     let nodes = Informer::new(api.clone(), ListParams::fields(format!("metadata.name={name}"))).run(stop);

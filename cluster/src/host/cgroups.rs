@@ -69,15 +69,12 @@ pub fn remove(parent: &str) -> Result<()> {
     for h in hierarchies() {
         let dir = h.join(parent.trim_start_matches('/'));
         let mut tries = 0;
-        loop {
-            match remove_groups(&dir) {
-                Ok(()) => break,
-                Err(e) if tries < REMOVE_RETRIES_MAX && e.raw_os_error() == Some(nix::libc::EBUSY) => {
-                    tries += 1;
-                    std::thread::sleep(REMOVE_RETRY_PAUSE);
-                }
-                Err(e) => return Err(Failure::new(format!("remove cgroup {}: {e}", dir.display()))),
+        while let Err(e) = remove_groups(&dir) {
+            if tries >= REMOVE_RETRIES_MAX || e.raw_os_error() != Some(nix::libc::EBUSY) {
+                return Err(Failure::new(format!("remove cgroup {}: {e}", dir.display())));
             }
+            tries += 1;
+            std::thread::sleep(REMOVE_RETRY_PAUSE);
         }
     }
     Ok(())

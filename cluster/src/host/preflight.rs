@@ -1,6 +1,6 @@
 //! What must hold before anything is started; each failure is one line that says how to mend it.
 
-use keelson_stdx::failure::{Failure, Result};
+use keelson_stdx::failure::{Context, Failure, Result};
 use std::path::{Path, PathBuf};
 
 /// Free space that a first start wants below the data folder, bytes: images, the log's prewritten segments.
@@ -123,16 +123,12 @@ fn kernel() -> Result<()> {
         .stdout(std::process::Stdio::null())
         .stderr(std::process::Stdio::piped())
         .spawn()
-        .map_err(|e| Failure::new(format!("run nft: {e}")))?;
+        .context(|| "run nft")?;
     if let Some(mut input) = child.stdin.take() {
         use std::io::Write;
-        input
-            .write_all(table.as_bytes())
-            .map_err(|e| Failure::new(format!("write to nft: {e}")))?;
+        input.write_all(table.as_bytes()).context(|| "write to nft")?;
     }
-    let out = child
-        .wait_with_output()
-        .map_err(|e| Failure::new(format!("run nft: {e}")))?;
+    let out = child.wait_with_output().context(|| "run nft")?;
     if out.status.success() {
         return Ok(());
     }

@@ -26,42 +26,45 @@ mod withdraw;
 
 pub use keys::share;
 
-use crate::state::pki::Pki;
+use crate::state::State;
+use crate::state::layout::Layout;
+use crate::state::pki::{Pair, Pki, SUPER_ADMIN};
 use keelson_client::config::{Auth, Source};
 use keelson_client::{Client, Config};
 use keelson_stdx::failure::Result;
+use record::Record;
 use std::path::PathBuf;
 
 /// Whether this machine is one of several masters.
-pub fn has_others(layout: &crate::state::layout::Layout, state: &crate::state::State) -> Result<bool> {
-    Ok(record::Record::load(layout)?.is_some_and(|record| !record.others(state).is_empty()))
+pub fn has_others(layout: &Layout, state: &State) -> Result<bool> {
+    Ok(Record::load(layout)?.is_some_and(|record| !record.others(state).is_empty()))
 }
 
 /// Whether this master has, or had, others. The record may be damaged.
-pub fn has_record(layout: &crate::state::layout::Layout) -> bool {
-    record::Record::exists(layout)
+pub fn has_record(layout: &Layout) -> bool {
+    Record::exists(layout)
 }
 
 /// Whether other masters are there to mend this one, as far as the record tells.
-pub fn has_record_of_others(layout: &crate::state::layout::Layout) -> bool {
-    record::Record::load(layout).map_or(true, |record| {
+pub fn has_record_of_others(layout: &Layout) -> bool {
+    Record::load(layout).map_or(true, |record| {
         record.is_some_and(|record| record.masters.len() > 1 || record.pending.is_some())
     })
 }
 
 /// Whether a join or a recovery is under way, during which the datastore's folder may be incomplete.
-pub fn is_changing(layout: &crate::state::layout::Layout) -> Result<bool> {
-    Ok(record::Record::load(layout)?.is_some_and(|record| record.pending.is_some()))
+pub fn is_changing(layout: &Layout) -> Result<bool> {
+    Ok(Record::load(layout)?.is_some_and(|record| record.pending.is_some()))
 }
 
 /// The port for other masters, or the usual one while none is chosen. The datastore's start reports a damaged record.
-pub fn peer_port(layout: &crate::state::layout::Layout) -> u16 {
-    let record = record::Record::load(layout).ok().flatten();
+pub fn peer_port(layout: &Layout) -> u16 {
+    let record = Record::load(layout).ok().flatten();
     record.map_or(record::PEER_PORT, |record| record.peer_port)
 }
 
 /// A client's settings, without a server.
-pub fn credentials(ca: PathBuf, pair: crate::state::pki::Pair) -> Config {
+pub fn credentials(ca: PathBuf, pair: Pair) -> Config {
     let mut config = Config::new("");
     config.ca = Some(Source::File(ca));
     config.auth = Auth::ClientCertificate {
@@ -73,8 +76,5 @@ pub fn credentials(ca: PathBuf, pair: crate::state::pki::Pair) -> Config {
 
 /// An administrator's client of the API server at `HOST:PORT`.
 fn admin_at(server: &str, keys: &Pki) -> Result<Client> {
-    crate::components::api_balancer::client_of(
-        server,
-        &credentials(keys.ca(), keys.pair(crate::state::pki::SUPER_ADMIN)),
-    )
+    crate::components::api_balancer::client_of(server, &credentials(keys.ca(), keys.pair(SUPER_ADMIN)))
 }

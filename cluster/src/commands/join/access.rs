@@ -1,6 +1,6 @@
 //! The objects that let other machines join and work. A cluster has none of them before its first token.
 
-use crate::components::addon_objects::{RBAC, binding, set};
+use crate::components::addon_objects::{RBAC, binding, rule, set};
 use crate::components::cluster_settings;
 use crate::components::identity::NODE_COMPONENTS;
 use keelson_client::Client;
@@ -10,10 +10,6 @@ use serde_json::{Value, json};
 /// The group of the tokens that `keelson token create` makes.
 pub const JOINING: &str = "system:bootstrappers:keelson";
 const NODES: &str = "system:nodes";
-
-fn rule(group: &str, resource: &str, verbs: &[&str]) -> Value {
-    json!({"apiGroups": [group], "resources": [resource], "verbs": verbs})
-}
 
 fn read_one(group: &str, resource: &str, name: &str, verbs: &[&str]) -> Value {
     json!([{"apiGroups": [group], "resources": [resource], "resourceNames": [name], "verbs": verbs}])

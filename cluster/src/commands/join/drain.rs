@@ -2,7 +2,8 @@
 
 use super::api::{self, NODES};
 use keelson_client::Client;
-use keelson_machinery::tree::{items, text};
+use keelson_machinery::meta;
+use keelson_machinery::tree::items;
 use keelson_print::println;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::{Value, json};
@@ -20,12 +21,7 @@ fn must_go(pod: &Value) -> bool {
 }
 
 fn pod_path(pod: &Value) -> String {
-    let metadata = &pod["metadata"];
-    format!(
-        "/api/v1/namespaces/{}/pods/{}",
-        text(&metadata["namespace"]),
-        text(&metadata["name"])
-    )
+    format!("/api/v1/namespaces/{}/pods/{}", meta::namespace(pod), meta::name(pod))
 }
 
 /// Cordons the node, and evicts its pods as their disruption budgets allow. Returns when they have ended.
@@ -37,7 +33,8 @@ pub async fn drain(client: &Client, node: &str, timeout: Duration) -> Result<()>
     )
     .await?;
     let began = Instant::now();
-    let list = api::get(client, &format!("/api/v1/pods?fieldSelector=spec.nodeName%3D{node}")).await?;
+    let on_node = format!("/api/v1/pods?fieldSelector=spec.nodeName%3D{node}");
+    let list = api::get(client, &on_node).await?;
     // Only these: the replacement of a pod that tolerates the cordon may come here again.
     let uids: Vec<&Value> = items(&list["items"])
         .iter()
@@ -45,7 +42,7 @@ pub async fn drain(client: &Client, node: &str, timeout: Duration) -> Result<()>
         .map(|pod| &pod["metadata"]["uid"])
         .collect();
     loop {
-        let pods = api::get(client, &format!("/api/v1/pods?fieldSelector=spec.nodeName%3D{node}")).await?;
+        let pods = api::get(client, &on_node).await?;
         let mut waiting = Vec::new();
         for pod in items(&pods["items"])
             .iter()
@@ -69,7 +66,7 @@ pub async fn drain(client: &Client, node: &str, timeout: Duration) -> Result<()>
 /// Returns why the pod is still there.
 async fn evict(client: &Client, pod: &Value) -> Result<String> {
     let metadata = &pod["metadata"];
-    let name = format!("pod {}/{}", text(&metadata["namespace"]), text(&metadata["name"]));
+    let name = format!("pod {}/{}", meta::namespace(pod), meta::name(pod));
     if metadata["deletionTimestamp"].is_null() {
         let eviction = json!({
             "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": metadata["name"]},

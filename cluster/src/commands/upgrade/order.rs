@@ -5,6 +5,8 @@ use crate::state::{Role, State};
 use http::Method;
 use jiff::Timestamp;
 use keelson_client::Client;
+use keelson_machinery::meta;
+use keelson_machinery::tree::items;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::{Value, json};
 
@@ -42,10 +44,8 @@ pub async fn check_nodes(client: &Client, state: &State, new: Version) -> Result
             .json(Method::GET, &path, None)
             .await
             .context(|| "list the Nodes")?;
-        page["items"]
-            .as_array()
-            .into_iter()
-            .flatten()
+        items(&page["items"])
+            .iter()
             .try_for_each(|node| check_node(node, state, new))?;
         token = page["metadata"]["continue"].as_str().unwrap_or_default().into();
         if token.is_empty() {
@@ -55,10 +55,7 @@ pub async fn check_nodes(client: &Client, state: &State, new: Version) -> Result
 }
 
 fn check_node(node: &Value, state: &State, new: Version) -> Result<()> {
-    let (name, annotations) = (
-        node["metadata"]["name"].as_str().unwrap_or_default(),
-        &node["metadata"]["annotations"],
-    );
+    let (name, annotations) = (meta::name(node), &node["metadata"]["annotations"]);
     let Some(other) = annotations[VERSION].as_str().filter(|_| name != state.node_name) else {
         return Ok(());
     };
@@ -68,7 +65,7 @@ fn check_node(node: &Value, state: &State, new: Version) -> Result<()> {
     } else {
         Role::Worker
     };
-    let mut conditions = node["status"]["conditions"].as_array().into_iter().flatten();
+    let mut conditions = items(&node["status"]["conditions"]).iter();
     if state.is_master() && role == Role::Master && !conditions.any(|c| c["type"] == "Ready" && c["status"] == "True") {
         return Err(not_ready(name));
     }
