@@ -4,7 +4,7 @@ use crate::ports::{self, Port};
 use k8s_openapi::api::core::v1::{LoadBalancerIngress, Node, NodeStatus, Service, ServiceSpec};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use keelson_client::informer::InformerHandle;
-use keelson_client::{Api, Client, Informer, ListParams, Store};
+use keelson_client::{Api, Client, Informer, ListParams, ObjectExt, Store};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use tokio_util::sync::CancellationToken;
@@ -22,7 +22,7 @@ pub fn is_foreign(service: &Service) -> bool {
 
 /// The spec of a Service that wants a load balancer of ours.
 pub fn balanced(service: &Service) -> Option<&ServiceSpec> {
-    let is_ours = !is_foreign(service) && service.metadata.deletion_timestamp.is_none();
+    let is_ours = !is_foreign(service) && !service.is_deleting();
     service
         .spec
         .as_ref()
@@ -110,15 +110,11 @@ impl NodeView {
         let status = node.status.as_ref();
         let mut conditions = status.iter().flat_map(|status| status.conditions.iter().flatten());
         let is_ready = conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True");
-        let is_excluded = node
-            .metadata
-            .labels
-            .as_ref()
-            .is_some_and(|labels| labels.contains_key(EXCLUDE_LABEL));
+        let is_excluded = node.label(EXCLUDE_LABEL).is_some();
         let addresses = status.iter().flat_map(|status| status.addresses.iter().flatten());
         let addresses = addresses.filter(|address| ["InternalIP", "ExternalIP"].contains(&address.type_.as_str()));
         NodeView {
-            serves: is_ready && !is_excluded && node.metadata.deletion_timestamp.is_none(),
+            serves: is_ready && !is_excluded && !node.is_deleting(),
             addresses: addresses.filter_map(|address| address.address.parse().ok()).collect(),
             reserved: ports::reserved_by(node),
         }

@@ -4,6 +4,7 @@ use crate::Options;
 use crate::links::Link;
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1::Node;
+use keelson_client::ObjectExt;
 use std::net::{IpAddr, Ipv6Addr};
 
 /// A Node with this label set to `true` exchanges all pod traffic through the tunnel.
@@ -30,17 +31,12 @@ impl Peer {
             .filter_map(|address| address.address.parse::<IpAddr>().ok())
             .filter(|ip| !ip.is_loopback() && !ip.is_unspecified() && !ip.is_multicast());
         let ranges = node.spec.iter().flat_map(|spec| spec.pod_cidrs.iter().flatten());
-        let label = node
-            .metadata
-            .labels
-            .as_ref()
-            .and_then(|labels| labels.get(TUNNEL_LABEL));
         Peer {
             addresses: addresses.collect(),
             ranges: ranges
                 .filter_map(|range| Some(range.parse::<IpNet>().ok()?.trunc()))
                 .collect(),
-            always_tunnel: label.is_some_and(|value| value == "true"),
+            always_tunnel: node.label(TUNNEL_LABEL) == Some("true"),
         }
     }
 

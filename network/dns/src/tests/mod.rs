@@ -45,11 +45,14 @@ fn populate(s: &Served) {
     for name in ["default", "empty"] {
         s.put("namespaces", json!({"metadata": {"name": name}}));
     }
-    let services = [
+    let headless = |name: &str| {
         service(
-            "many",
+            name,
             json!({"clusterIP": "None", "ports": [{"name": "pg", "port": 5432}]}),
-        ),
+        )
+    };
+    let services = [
+        headless("many"),
         external("alias", "ext.default.svc.cluster.local"),
         external("lost", "nothing.default.svc.cluster.local"),
         external("circle", "circle.default.svc.cluster.local"),
@@ -60,14 +63,8 @@ fn populate(s: &Served) {
             "web",
             json!({"clusterIP": "10.96.0.5", "clusterIPs": ["10.96.0.5"], "ports": ports}),
         ),
-        service(
-            "db",
-            json!({"clusterIP": "None", "ports": [{"name": "pg", "port": 5432}]}),
-        ),
-        service(
-            "ext",
-            json!({"type": "ExternalName", "externalName": "web.default.svc.cluster.local"}),
-        ),
+        headless("db"),
+        external("ext", "web.default.svc.cluster.local"),
     ];
     services.into_iter().for_each(|service| s.put("services", service));
     s.put("endpointslices", slice);
@@ -145,14 +142,19 @@ impl Served {
         until("the server", async || TcpStream::connect(self.address).await.is_ok()).await;
     }
 
+    /// Asks for `NAME TYPE`.
+    async fn reply(&self, question: &str) -> Message {
+        let (name, kind) = question.split_once(' ').unwrap();
+        ask(self, name, kind.parse().unwrap()).await
+    }
+
     /// The records for "NAME TYPE", or the code if there are none.
     async fn lookup(&self, question: &str) -> String {
-        let (name, kind) = question.split_once(' ').unwrap();
-        let reply = ask(self, name, kind.parse().unwrap()).await;
+        let reply = self.reply(question).await;
         let Some(first) = reply.answers.first() else {
             return format!("{:?}", reply.metadata.response_code);
         };
-        assert_eq!(first.name.to_ascii(), name);
+        assert_eq!(first.name.to_ascii(), question.split(' ').next().unwrap());
         data(&reply).join(", ")
     }
 

@@ -5,56 +5,32 @@ use super::*;
 #[test]
 fn names_of_services_resolve_as_the_specification_says() {
     with_server(async |s| {
-        let cases: [(&str, RecordType, &[&str]); 10] = [
-            ("web.default.svc.cluster.local.", RecordType::A, &["A 10.96.0.5"]),
-            ("WEB.default.svc.Cluster.Local.", RecordType::A, &["A 10.96.0.5"]),
+        let (web, ext) = (
+            "CNAME web.default.svc.cluster.local.",
+            "CNAME ext.default.svc.cluster.local.",
+        );
+        let cases = [
+            ("web.default.svc.cluster.local. A", "A 10.96.0.5"),
+            ("WEB.default.svc.Cluster.Local. A", "A 10.96.0.5"),
+            ("db.default.svc.cluster.local. A", "A 10.244.0.20, A 10.244.0.21"),
+            ("db-0.db.default.svc.cluster.local. A", "A 10.244.0.20"),
+            ("10-244-0-21.db.default.svc.cluster.local. A", "A 10.244.0.21"),
             (
-                "db.default.svc.cluster.local.",
-                RecordType::A,
-                &["A 10.244.0.20", "A 10.244.0.21"],
+                "_http._tcp.web.default.svc.cluster.local. SRV",
+                "SRV 0 100 80 web.default.svc.cluster.local.",
             ),
-            ("db-0.db.default.svc.cluster.local.", RecordType::A, &["A 10.244.0.20"]),
+            ("ext.default.svc.cluster.local. A", &format!("A 10.96.0.5, {web}")),
             (
-                "10-244-0-21.db.default.svc.cluster.local.",
-                RecordType::A,
-                &["A 10.244.0.21"],
+                "alias.default.svc.cluster.local. A",
+                &format!("A 10.96.0.5, {ext}, {web}"),
             ),
-            (
-                "_http._tcp.web.default.svc.cluster.local.",
-                RecordType::SRV,
-                &["SRV 0 100 80 web.default.svc.cluster.local."],
-            ),
-            (
-                "ext.default.svc.cluster.local.",
-                RecordType::A,
-                &["A 10.96.0.5", "CNAME web.default.svc.cluster.local."],
-            ),
-            (
-                "alias.default.svc.cluster.local.",
-                RecordType::A,
-                &[
-                    "A 10.96.0.5",
-                    "CNAME ext.default.svc.cluster.local.",
-                    "CNAME web.default.svc.cluster.local.",
-                ],
-            ),
-            (
-                "5.0.96.10.in-addr.arpa.",
-                RecordType::PTR,
-                &["PTR web.default.svc.cluster.local."],
-            ),
-            ("10-9-8-7.default.pod.cluster.local.", RecordType::A, &["A 10.9.8.7"]),
+            ("5.0.96.10.in-addr.arpa. PTR", "PTR web.default.svc.cluster.local."),
+            ("10-9-8-7.default.pod.cluster.local. A", "A 10.9.8.7"),
         ];
-        for (name, kind, expected) in cases {
-            let m = ask(&s, name, kind).await;
-            assert_eq!(
-                (data(&m).as_slice(), m.metadata.authoritative),
-                (
-                    expected.iter().map(|s| (*s).to_owned()).collect::<Vec<_>>().as_slice(),
-                    true
-                ),
-                "{name}"
-            );
+        for (question, expected) in cases {
+            let m = s.reply(question).await;
+            assert_eq!(data(&m).join(", "), expected, "{question}");
+            assert!(m.metadata.authoritative, "{question}");
         }
     });
 }
@@ -63,38 +39,22 @@ fn names_of_services_resolve_as_the_specification_says() {
 fn absence_is_told_apart_from_emptiness() {
     with_server(async |s| {
         let cases = [
-            (
-                "nothing.default.svc.cluster.local.",
-                RecordType::A,
-                ResponseCode::NXDomain,
-            ),
-            (
-                "web.default.svc.cluster.local.",
-                RecordType::AAAA,
-                ResponseCode::NoError,
-            ),
-            ("default.svc.cluster.local.", RecordType::A, ResponseCode::NoError),
-            ("other.svc.cluster.local.", RecordType::A, ResponseCode::NXDomain),
-            ("cluster.local.", RecordType::A, ResponseCode::NoError),
-            ("example.org.", RecordType::A, ResponseCode::NXDomain),
+            ("nothing.default.svc.cluster.local. A", ResponseCode::NXDomain),
+            ("web.default.svc.cluster.local. AAAA", ResponseCode::NoError),
+            ("default.svc.cluster.local. A", ResponseCode::NoError),
+            ("other.svc.cluster.local. A", ResponseCode::NXDomain),
+            ("cluster.local. A", ResponseCode::NoError),
+            ("example.org. A", ResponseCode::NXDomain),
             // A namespace exists without Services; a pod's name does not without its namespace.
-            ("empty.svc.cluster.local.", RecordType::A, ResponseCode::NoError),
-            ("empty.pod.cluster.local.", RecordType::A, ResponseCode::NoError),
-            ("other.pod.cluster.local.", RecordType::A, ResponseCode::NXDomain),
-            (
-                "10-9-8-7.other.pod.cluster.local.",
-                RecordType::A,
-                ResponseCode::NXDomain,
-            ),
-            (
-                "number.default.svc.cluster.local.",
-                RecordType::A,
-                ResponseCode::NXDomain,
-            ),
+            ("empty.svc.cluster.local. A", ResponseCode::NoError),
+            ("empty.pod.cluster.local. A", ResponseCode::NoError),
+            ("other.pod.cluster.local. A", ResponseCode::NXDomain),
+            ("10-9-8-7.other.pod.cluster.local. A", ResponseCode::NXDomain),
+            ("number.default.svc.cluster.local. A", ResponseCode::NXDomain),
         ];
-        for (name, kind, code) in cases {
-            let m = ask(&s, name, kind).await;
-            assert_eq!((m.metadata.response_code, m.answers.len()), (code, 0), "{name}");
+        for (question, code) in cases {
+            let m = s.reply(question).await;
+            assert_eq!((m.metadata.response_code, m.answers.len()), (code, 0), "{question}");
         }
     });
 }
@@ -169,19 +129,12 @@ fn rubbish_is_answered_with_an_error() {
 fn both_families_are_served_on_both_listeners() {
     with_server(async |mut s| {
         let ports = json!([{"name": "http", "port": 80}]);
-        s.put(
-            "services",
-            service(
-                "dual",
-                json!({"clusterIPs": ["10.96.0.6", "fd00:96::6"], "ports": ports}),
-            ),
-        );
+        let spec = json!({"clusterIPs": ["10.96.0.6", "fd00:96::6"], "ports": ports});
+        s.put("services", service("dual", spec));
         let meta = json!({"name": "db-6", "labels": {"kubernetes.io/service-name": "db"}});
         let endpoints = json!([{"addresses": ["fd00::20"], "hostname": "db-0"}, {"addresses": ["fd00::21"]}]);
-        s.put(
-            "endpointslices",
-            json!({"metadata": meta, "addressType": "IPv6", "endpoints": endpoints}),
-        );
+        let slice = json!({"metadata": meta, "addressType": "IPv6", "endpoints": endpoints});
+        s.put("endpointslices", slice);
         let reverse = |ip: &str| Name::from(ip.parse::<std::net::IpAddr>().unwrap()).to_ascii();
         let cases = [
             ("dual.default.svc.cluster.local. A", "A 10.96.0.6"),
@@ -221,10 +174,8 @@ fn an_answer_is_bounded_whatever_ports_times_endpoints_are() {
         let labels = json!({"kubernetes.io/service-name": "big"});
         let metadata = json!({"name": "big-1", "namespace": "default", "labels": labels});
         s.put("services", service("big", json!({"clusterIP": "None"})));
-        s.put(
-            "endpointslices",
-            json!({"metadata": metadata, "addressType": "IPv4", "ports": ports, "endpoints": endpoints}),
-        );
+        let slice = json!({"metadata": metadata, "addressType": "IPv4", "ports": ports, "endpoints": endpoints});
+        s.put("endpointslices", slice);
         s.restart().await;
         for (name, kind) in [
             ("big", RecordType::SRV),

@@ -2,7 +2,7 @@
 
 use crate::sources::Watcher;
 use k8s_openapi::api::core::v1::Node;
-use keelson_client::{Api, Event, Informer, ListParams, Store};
+use keelson_client::{Api, Event, Informer, ListParams, ObjectExt, Store};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -47,10 +47,8 @@ fn addresses(node: &Node) -> Option<Vec<IpAddr>> {
         .flatten()
         .any(|condition| condition.type_ == "Ready" && condition.status == "True");
     let is_excluded = node
-        .metadata
-        .labels
-        .iter()
-        .any(|labels| labels.contains_key("node.kubernetes.io/exclude-from-external-load-balancers"));
+        .label("node.kubernetes.io/exclude-from-external-load-balancers")
+        .is_some();
     let of_type = |kind: &str| -> Vec<IpAddr> {
         let matching = status
             .addresses

@@ -5,7 +5,7 @@ use crate::json::{Fields, Parts};
 use crate::translate::{GATEWAY_GROUP, Plan};
 use serde_json::{Value, json};
 
-fn class() -> Value {
+pub fn class() -> Value {
     object("GatewayClass", "class", json!({"controllerName": crate::CONTROLLER}))
 }
 
@@ -26,7 +26,7 @@ fn rule(when: Value, service: &str) -> Value {
     json!({"matches": [when], "backendRefs": [{"name": service, "port": 80}]})
 }
 
-fn status<'a>(plan: &'a Plan, name: &str) -> &'a Value {
+pub fn status<'a>(plan: &'a Plan, name: &str) -> &'a Value {
     &plan
         .statuses
         .iter()

@@ -1,4 +1,5 @@
 //! No object costs the product of its lists, or it fails alone. No text of it becomes a header.
+use super::gateways::{class, status};
 use super::{Fixture, ingress, object};
 use crate::backends::Backends;
 use crate::json::{Fields, Parts};
@@ -141,11 +142,7 @@ async fn certificates_are_paid_for_by_secret_and_by_host() {
 #[tokio::test]
 async fn hostnames_times_matches_times_listeners_times_parents_are_paid_for() {
     let f = Fixture::new().await;
-    let mut all = vec![object(
-        "GatewayClass",
-        "class",
-        json!({"controllerName": crate::CONTROLLER}),
-    )];
+    let mut all = vec![class()];
     all.extend((0..32).map(|g| {
         let listeners = many(
             64,
@@ -172,7 +169,7 @@ async fn hostnames_times_matches_times_listeners_times_parents_are_paid_for() {
     all.push(object("HTTPRoute", "small", small));
     let plan = f.apply(&all);
     assert_warned(&plan, "big", NAMESPACE_BYTES_MAX);
-    let (_, status) = plan.statuses.iter().find(|(object, _)| object.name() == "big").unwrap();
+    let status = status(&plan, "big");
     let accepted = |parent: usize| status["parents"][parent]["conditions"][0].text("reason");
     assert_eq!([accepted(0), accepted(31)], ["Accepted", LIMIT_EXCEEDED]);
     f.check(&[("GET small/", "<a ")]).await;

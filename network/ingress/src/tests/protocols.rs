@@ -23,6 +23,12 @@ async fn read_until(stream: &mut TcpStream, end: &str) {
     }
 }
 
+/// Sends `text`, and reads up to `end`.
+async fn exchange(stream: &mut TcpStream, text: &str, end: &str) {
+    stream.write_all(text.as_bytes()).await.unwrap();
+    read_until(stream, end).await;
+}
+
 #[tokio::test]
 async fn the_proxy_writes_forwarding_headers_and_drops_hop_by_hop_ones() {
     one_route()
@@ -80,14 +86,10 @@ async fn requests_move_to_another_endpoint_only_where_that_is_safe() {
 async fn bodies_stream_both_ways_and_finish_after_the_port_closes() {
     let mut f = one_route().await;
     let mut stream = f.connect(80).await;
-    stream
-        .write_all(b"POST /echo HTTP/1.1\r\nHost: h\r\nContent-Length: 9\r\n\r\nfirst")
-        .await
-        .unwrap();
-    read_until(&mut stream, "first").await;
+    let request = "POST /echo HTTP/1.1\r\nHost: h\r\nContent-Length: 9\r\n\r\nfirst";
+    exchange(&mut stream, request, "first").await;
     f.ports.clear();
-    stream.write_all(b"last").await.unwrap();
-    read_until(&mut stream, "last").await;
+    exchange(&mut stream, "last", "last").await;
     f.proxy.tasks.close();
     f.proxy.tasks.wait().await;
 }
@@ -96,13 +98,9 @@ async fn bodies_stream_both_ways_and_finish_after_the_port_closes() {
 async fn a_websocket_is_tunnelled() {
     let f = one_route().await;
     let mut stream = f.connect(80).await;
-    stream
-        .write_all(b"GET /socket HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
-        .await
-        .unwrap();
-    read_until(&mut stream, "101 Switching").await;
-    stream.write_all(b"ping").await.unwrap();
-    read_until(&mut stream, "\r\n\r\nping").await;
+    let request = "GET /socket HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n";
+    exchange(&mut stream, request, "101 Switching").await;
+    exchange(&mut stream, "ping", "\r\n\r\nping").await;
 }
 
 #[tokio::test]

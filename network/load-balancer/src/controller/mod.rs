@@ -14,7 +14,7 @@ use ipnet::IpNet;
 use k8s_openapi::api::core::v1::{Node, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::informer::key_of;
-use keelson_client::{Api, Client, Event, Informer, ListParams, WorkQueue};
+use keelson_client::{Api, Client, Event, Informer, ListParams, ObjectExt, WorkQueue};
 use nodes::Nodes;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -36,17 +36,8 @@ pub fn run(ranges: Vec<IpNet>, client: Client, stop: CancellationToken) -> Task 
     })
 }
 
-fn has_finalizer(service: &Service) -> bool {
-    service
-        .metadata
-        .finalizers
-        .iter()
-        .flatten()
-        .any(|name| name == FINALIZER)
-}
-
 fn is_ours(service: &Service) -> bool {
-    balanced(service).is_some() || (has_finalizer(service) && !objects::is_foreign(service))
+    balanced(service).is_some() || (service.has_finalizer(FINALIZER) && !objects::is_foreign(service))
 }
 
 fn node_ports(service: &Service) -> Vec<String> {

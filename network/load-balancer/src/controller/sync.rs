@@ -2,7 +2,7 @@
 
 use super::claims::{Claim, Claims};
 use super::nodes::Nodes;
-use super::{BALANCED, BY_NODE_PORT, has_finalizer, is_ours, write};
+use super::{BALANCED, BY_NODE_PORT, FINALIZER, is_ours, write};
 use crate::objects::{self, balanced};
 use crate::ports::{self, Port};
 use ipnet::IpNet;
@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{LoadBalancerIngress, PortStatus, Service, Servi
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use keelson_client::events::object_ref;
 use keelson_client::informer::key_of;
-use keelson_client::{Client, EventRecorder, Result, Store, WorkQueue};
+use keelson_client::{Client, EventRecorder, ObjectExt, Result, Store, WorkQueue};
 use parking_lot::Mutex;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -102,7 +102,7 @@ impl Controller {
     /// Returns the claims that the Service's status now shows.
     async fn ensure(&mut self, key: &str, service: &Service, spec: &ServiceSpec) -> Result<Vec<Claim>> {
         let mut service = service.clone();
-        if !has_finalizer(&service) {
+        if !service.has_finalizer(FINALIZER) {
             service = write::finalizer(&self.client, &service, true).await?;
             self.event(&service, "Normal", "EnsuringLoadBalancer", "Ensuring load balancer");
         }

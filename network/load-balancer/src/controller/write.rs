@@ -3,7 +3,7 @@
 use super::FINALIZER;
 use k8s_openapi::api::core::v1::{LoadBalancerIngress, Service};
 use keelson_client::informer::{key_of, split_key};
-use keelson_client::{Api, Client, ListParams, Patch, PatchParams, Result};
+use keelson_client::{Api, Client, ListParams, ObjectExt, Patch, PatchParams, Result};
 use serde_json::json;
 
 /// Marks the finalizer as ours: other implementations use the same one.
@@ -49,12 +49,7 @@ pub async fn release_all(client: &Client) -> Result<()> {
         .list_readable(&ListParams::default())
         .await?
     {
-        if service
-            .metadata
-            .annotations
-            .as_ref()
-            .is_some_and(|all| all.contains_key(MANAGED))
-        {
+        if service.annotation(MANAGED).is_some() {
             finalizer(client, &status(client, &service, &[]).await?, false).await?;
         }
     }

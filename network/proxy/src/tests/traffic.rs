@@ -160,25 +160,8 @@ fn a_client_keeps_its_pod_as_long_as_it_comes_back_in_time() {
 }
 
 /// `9m59s992ms`
-fn milliseconds(text: &str) -> u64 {
-    let (mut total, mut number) = (0, String::new());
-    let mut rest = text;
-    while let Some(at) = rest.find(|c: char| !c.is_ascii_digit()) {
-        number.clear();
-        number.push_str(&rest[..at]);
-        let unit = rest[at..]
-            .find(|c: char| c.is_ascii_digit())
-            .map_or(rest.len(), |n| at + n);
-        let worth = match &rest[at..unit] {
-            "h" => 3_600_000,
-            "m" => 60_000,
-            "s" => 1000,
-            _ => 1,
-        };
-        total += number.parse::<u64>().unwrap() * worth;
-        rest = &rest[unit..];
-    }
-    total
+fn milliseconds(text: &str) -> u128 {
+    keelson_stdx::duration::parse(text).unwrap().as_millis()
 }
 
 #[test]
