@@ -91,7 +91,7 @@ pub struct Config {
 }
 
 /// A null is an absent field, as Go reads it.
-fn drop_nulls(value: &mut Value) {
+pub(crate) fn drop_nulls(value: &mut Value) {
     match value {
         Value::Object(map) => {
             map.retain(|_, v| !v.is_null());

@@ -13,12 +13,8 @@ enum Shape {
 }
 use Shape::{Api, List, Object, Plain};
 
-const PLUGINS: Shape = Object(&[
-    ("enabled", List(&Object(&[("name", Plain), ("weight", Plain)]))),
-    ("disabled", List(&Object(&[("name", Plain), ("weight", Plain)]))),
-]);
-
-const RESOURCES: Shape = List(&Object(&[("name", Plain), ("weight", Plain)]));
+const WEIGHTED: Shape = List(&Object(&[("name", Plain), ("weight", Plain)]));
+const PLUGINS: Shape = Object(&[("enabled", WEIGHTED), ("disabled", WEIGHTED)]);
 const POINTS: Shape = List(&Object(&[("utilization", Plain), ("score", Plain)]));
 
 static CONFIGURATION: Shape = Object(&[
@@ -119,54 +115,36 @@ static ARGS: &[(&str, Shape)] = &[
     (
         "DefaultPreemption",
         Object(&[
-            ("apiVersion", Plain),
-            ("kind", Plain),
             ("minCandidateNodesPercentage", Plain),
             ("minCandidateNodesAbsolute", Plain),
         ]),
     ),
     (
         "DynamicResources",
-        Object(&[
-            ("apiVersion", Plain),
-            ("kind", Plain),
-            ("filterTimeout", Plain),
-            ("bindingTimeout", Plain),
-        ]),
+        Object(&[("filterTimeout", Plain), ("bindingTimeout", Plain)]),
     ),
     (
         "InterPodAffinity",
         Object(&[
-            ("apiVersion", Plain),
-            ("kind", Plain),
             ("hardPodAffinityWeight", Plain),
             ("ignorePreferredTermsOfExistingPods", Plain),
         ]),
     ),
     (
         "NodeAffinity",
-        Object(&[
-            ("apiVersion", Plain),
-            ("kind", Plain),
-            ("addedAffinity", Api("io.k8s.api.core.v1.NodeAffinity")),
-        ]),
+        Object(&[("addedAffinity", Api("io.k8s.api.core.v1.NodeAffinity"))]),
     ),
-    (
-        "NodeResourcesBalancedAllocation",
-        Object(&[("apiVersion", Plain), ("kind", Plain), ("resources", RESOURCES)]),
-    ),
+    ("NodeResourcesBalancedAllocation", Object(&[("resources", WEIGHTED)])),
     (
         "NodeResourcesFit",
         Object(&[
-            ("apiVersion", Plain),
-            ("kind", Plain),
             ("ignoredResources", Plain),
             ("ignoredResourceGroups", Plain),
             (
                 "scoringStrategy",
                 Object(&[
                     ("type", Plain),
-                    ("resources", RESOURCES),
+                    ("resources", WEIGHTED),
                     ("requestedToCapacityRatio", Object(&[("shape", POINTS)])),
                 ]),
             ),
@@ -175,8 +153,6 @@ static ARGS: &[(&str, Shape)] = &[
     (
         "PodTopologySpread",
         Object(&[
-            ("apiVersion", Plain),
-            ("kind", Plain),
             (
                 "defaultConstraints",
                 List(&Api("io.k8s.api.core.v1.TopologySpreadConstraint")),
@@ -186,12 +162,7 @@ static ARGS: &[(&str, Shape)] = &[
     ),
     (
         "VolumeBinding",
-        Object(&[
-            ("apiVersion", Plain),
-            ("kind", Plain),
-            ("bindTimeoutSeconds", Plain),
-            ("shape", POINTS),
-        ]),
+        Object(&[("bindTimeoutSeconds", Plain), ("shape", POINTS)]),
     ),
 ];
 
@@ -250,8 +221,13 @@ pub fn check(configuration: &Value) -> Result<(), String> {
             let Some((_, shape)) = ARGS.iter().find(|(name, _)| *name == plugin) else {
                 continue;
             };
+            let mut args = config["args"].clone();
+            if let Some(fields) = args.as_object_mut() {
+                // The arguments of every plugin may name their own type.
+                fields.retain(|name, _| name != "apiVersion" && name != "kind");
+            }
             let mut inner = Vec::new();
-            find(shape, &config["args"], "", &mut inner);
+            find(shape, &args, "", &mut inner);
             unknown.extend(error(&inner).map(|e| {
                 format!(
                     "decoding .profiles[{i}].pluginConfig[{j}]: strict decoding error: decoding args for plugin {plugin}: {e}"

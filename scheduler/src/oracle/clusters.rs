@@ -1,6 +1,7 @@
 //! Generates small clusters. Labels have few values, so that rules meet.
 use super::claims;
 use super::dice::Dice;
+use crate::config::drop_nulls;
 use serde_json::{Value, json};
 
 pub const ZONE: &str = "topology.kubernetes.io/zone";
@@ -64,17 +65,6 @@ fn drop_port_conflicts(case: &mut Value) {
                 }
             }
         }
-    }
-}
-
-fn drop_nulls(value: &mut Value) {
-    match value {
-        Value::Object(members) => {
-            members.retain(|_, member| !member.is_null());
-            members.values_mut().for_each(drop_nulls);
-        }
-        Value::Array(items) => items.iter_mut().for_each(drop_nulls),
-        _ => {}
     }
 }
 
