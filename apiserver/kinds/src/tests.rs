@@ -216,12 +216,12 @@ fn any_shape_is_survived() {
 #[test]
 fn nobody_else_tells_kinds_apart() {
     let asked = regex::Regex::new(r#"\.plural\s*[!=]=\s*"|match &?\*?[\w.]*\.plural\b[^,{]*\{"#).unwrap();
-    let mut folders = vec![std::path::PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/src"))];
+    let mut folders = vec![std::path::PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))];
     let (mut seen, mut found) = (0, Vec::new());
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
-            if path.is_dir() && !path.ends_with("src/kinds") {
+            if path.is_dir() && !path.ends_with("../kinds") && !path.ends_with("../tests") {
                 folders.push(path);
             } else if path.extension().is_some_and(|e| e == "rs") {
                 seen += 1;
