@@ -396,7 +396,6 @@ fn parse_mounts(mountinfo: &str) -> Vec<Hierarchy> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -217,7 +217,6 @@ fn choose(node: &Path, resolved: &Path) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -100,7 +100,6 @@ pub fn of(root: &Path, uid: &str) -> Result<Option<pb::UserNamespace>> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

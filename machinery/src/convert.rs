@@ -58,7 +58,6 @@ fn rename(map: &mut Map<String, Value>, names: &[(&str, &str)], back: bool) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::{resources, schema, strict};
     use serde_json::json;

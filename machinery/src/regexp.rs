@@ -68,7 +68,6 @@ pub fn compile(text: &str) -> Result<Regex, String> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

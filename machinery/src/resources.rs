@@ -179,7 +179,6 @@ pub fn type_of(group: &str, version: &str, kind: &str) -> Option<TypeId> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use expect_test::expect;
 

@@ -199,7 +199,6 @@ pub fn object_meta() -> Option<TypeId> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// The GA groups and what they refer to; a change here means that the sources changed.

@@ -232,7 +232,6 @@ pub(crate) fn too_deep() -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

@@ -52,7 +52,6 @@ pub fn prune_unknown(id: TypeId, value: &mut Value) -> Result<Vec<String>, Strin
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::resources::type_of;
     use serde_json::json;

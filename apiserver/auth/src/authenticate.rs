@@ -224,7 +224,6 @@ impl Authenticator for Authentication {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use keelson_kinds::objects::memory::Memory;
     use serde_json::json;

@@ -77,7 +77,6 @@ fn of_secret(stored: &Value, id: &str, secret: &str) -> Option<UserInfo> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use keelson_kinds::objects::memory::Memory;
     use serde_json::json;

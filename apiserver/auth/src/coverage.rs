@@ -166,7 +166,6 @@ impl<'a> Coverage<'a> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use rand::{Rng, SeedableRng, rngs::StdRng};
 

@@ -382,7 +382,6 @@ impl Authorizer for Rbac {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn fixture() -> Rbac {

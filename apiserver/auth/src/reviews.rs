@@ -199,7 +199,6 @@ fn user_json(u: &UserInfo) -> Value {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::authenticate::Authentication;
     use crate::rbac::Rbac;

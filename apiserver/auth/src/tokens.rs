@@ -396,7 +396,6 @@ fn user_of(c: &Claims) -> UserInfo {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use keelson_kinds::objects::memory::Memory;
 

@@ -184,7 +184,6 @@ pub fn range_warnings(field: &Field, found: &mut Vec<String>) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

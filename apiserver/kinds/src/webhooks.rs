@@ -160,7 +160,7 @@ fn resources(list: &Field, errors: &mut Errors) {
     }
 }
 
-/// Expressions are not compiled: no webhook is called that they could keep from being called.
+/// The `matchConditions` of a webhook or a policy.
 pub fn conditions(list: &Field, compiler: &Compiler, errors: &mut Errors) {
     list.at_most_items(CONDITIONS_MAX, errors);
     let mut seen = HashSet::new();

@@ -244,7 +244,6 @@ async fn openapi_v2(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

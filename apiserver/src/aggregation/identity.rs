@@ -29,7 +29,6 @@ const PLAIN: &[u8] = b"!#$&'*+-.^_`|~";
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use keelson_auth::front_proxy::FrontProxy;
 

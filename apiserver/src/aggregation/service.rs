@@ -105,7 +105,6 @@ fn endpoints(slices: &[&Value], port_name: &str) -> Vec<Place> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

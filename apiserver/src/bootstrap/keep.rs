@@ -117,7 +117,6 @@ pub(super) fn united(first: &[u8], second: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use rcgen::{CertificateParams, KeyPair};
 

@@ -165,7 +165,6 @@ async fn ensure(objects: &Arc<dyn Objects>, wanted: Vec<Wanted>) -> Result<(), A
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use keelson_api_common::{Attributes, UserInfo};
     use keelson_auth::rbac::Rbac;

@@ -37,7 +37,6 @@ pub(super) fn add(data: &mut Map<String, Value>, proxy: &FrontProxy, pem: &[u8])
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use rcgen::{CertificateParams, KeyPair};
 

@@ -125,7 +125,6 @@ pub(super) fn watch(o: &WatchOptions) -> Result<Start, ApiError> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn of(version: &str, matching: &str, limit: u64) -> Result<Read, u16> {

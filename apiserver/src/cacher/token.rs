@@ -94,7 +94,6 @@ pub(super) fn inconsistent(start: &[u8], prefix: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -145,7 +145,6 @@ fn rank(name: Name, mut versions: Vec<(Priority, Version)>) -> (i64, Group) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

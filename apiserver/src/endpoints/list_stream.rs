@@ -137,7 +137,6 @@ impl http_body::Body for Pieces {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     use keelson_storage::KeyValue;

@@ -207,7 +207,6 @@ fn unsupported(kind: &str) -> ApiError {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn wanted(text: &str) -> Result<(Encoding, Form), u16> {

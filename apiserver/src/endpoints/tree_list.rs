@@ -105,7 +105,6 @@ fn yaml(head: &Value, key: &str, items: impl Iterator<Item = Result<Value, ApiEr
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use http_body_util::BodyExt;
     use serde_json::json;

@@ -39,7 +39,6 @@ pub(super) fn choose(pod: &Value, wanted: &str) -> Result<String, ApiError> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

@@ -67,7 +67,6 @@ fn drop_bearer_protocols(headers: &mut HeaderMap) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn map(pairs: &[(&str, &str)]) -> HeaderMap {

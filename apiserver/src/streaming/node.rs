@@ -72,7 +72,6 @@ fn locate(node: &Value, types: &[String]) -> Result<Backend, ApiError> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

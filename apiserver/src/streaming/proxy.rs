@@ -118,7 +118,6 @@ fn through_proxy(text: &str, prefix: &str, backend: &Backend, host: &HeaderValue
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -261,7 +261,6 @@ pub(crate) fn percent_encode(text: &str, plain: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

@@ -63,7 +63,6 @@ async fn compact(storage: &dyn Storage, turn: Turn) -> Result<Turn, Error> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::super::memory::Memory;
     use super::*;
 

@@ -283,7 +283,6 @@ impl Calls for Grpc {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::super::{Guarded, Storage};
     use super::*;
 

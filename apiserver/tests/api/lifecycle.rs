@@ -29,7 +29,7 @@ async fn propagation_becomes_finalizers_and_preconditions_hold() {
     for (name, policy, finalizer) in [("f", "Foreground", "foregroundDeletion"), ("o", "Orphan", "orphan")] {
         admin.create(DEPLOYMENTS, deployment(name, 1)).await;
         let path = format!("{DEPLOYMENTS}/{name}");
-        let options = json!({"kind": "DeleteOptions",  "apiVersion": "v1", "propagationPolicy": policy});
+        let options = json!({"kind": "DeleteOptions", "apiVersion": "v1", "propagationPolicy": policy});
         let going = admin.delete_with(&path, options).await.ok();
         assert_eq!(going["metadata"]["finalizers"], json!([finalizer]));
     }

@@ -65,7 +65,6 @@ fn tune(file: &Path, options: &mut Options) -> Result<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use keelson_kubelet::Signal;
 

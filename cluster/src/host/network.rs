@@ -172,7 +172,6 @@ pub fn write_cni_file(folder: &Path, name: &str, own: &Peer, address_store: &Pat
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use rustix::thread::{UnshareFlags, unshare_unsafe};
 

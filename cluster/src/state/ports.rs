@@ -70,7 +70,6 @@ fn pick_port(flag: &str, wanted: u16, usual: u16, ip: Ipv4Addr, taken: &dyn Fn(u
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

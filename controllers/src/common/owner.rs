@@ -196,7 +196,6 @@ pub async fn claim_all<K: Object>(owner: &Claimant<'_>, candidates: Vec<Arc<K>>)
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn meta(v: serde_json::Value) -> ObjectMeta {

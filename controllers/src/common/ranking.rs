@@ -60,7 +60,6 @@ pub fn pods_to_delete(mut pods: Vec<Arc<Pod>>, related: &[Arc<Pod>], count: usiz
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::common::untyped::patched;
     use serde_json::{Value, json};

@@ -155,7 +155,6 @@ fn set_allowed(s: &mut PodDisruptionBudgetStatus, value: &str, reason: &str, mes
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::common::untyped::patched;
     use expect_test::expect;

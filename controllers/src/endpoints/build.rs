@@ -137,7 +137,6 @@ pub fn differ(current: &Endpoints, wanted: &Endpoints) -> bool {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use expect_test::expect;
     use serde_json::json;

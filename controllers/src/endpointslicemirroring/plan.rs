@@ -238,7 +238,6 @@ pub fn plan(of: &Endpoints, existing: &[Arc<EndpointSlice>]) -> Result<(Plan, Sk
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use expect_test::expect;
     use serde_json::{Value, json};

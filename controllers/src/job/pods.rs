@@ -141,7 +141,6 @@ pub fn finished_at(p: &Pod) -> Timestamp {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::{from_value, json};
 

@@ -89,7 +89,6 @@ pub fn success(policy: Option<&SuccessPolicy>, completions: i32, succeeded: &Ind
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

@@ -193,7 +193,6 @@ pub fn paces<'a>(nodes: impl Iterator<Item = &'a Node>, limits: &NodeEviction) -
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::{Value, json};
 

@@ -182,7 +182,6 @@ fn is_out_of_service(n: &Node) -> bool {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

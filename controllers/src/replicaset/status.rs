@@ -69,7 +69,6 @@ fn conditions(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use expect_test::expect;
     use serde_json::json;

@@ -180,7 +180,6 @@ impl Reconcile for Controller {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::Value;
 

@@ -59,7 +59,6 @@ async fn expire(jobs: &Store<Job>, client: Client, k: &str) -> Outcome {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

@@ -129,8 +129,6 @@ impl Shrinking<'_> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
-
     use super::*;
     use crate::checker::register::{Replay, Search};
     use crate::checker::testing::{anomalies, evidence, history};

@@ -198,7 +198,6 @@ pub fn choose(words: &[String], seed: u64, target: &Target, top: Layer) -> Resul
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

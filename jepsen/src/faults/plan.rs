@@ -86,7 +86,6 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     const TIME: Duration = Duration::from_secs(120);

@@ -105,7 +105,6 @@ pub(super) fn both(a: &[usize], b: &[usize]) -> Vec<Flow> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use rand::SeedableRng;
     use rand::rngs::StdRng;

@@ -80,7 +80,6 @@ impl WallClock {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use std::process::Command;
     use std::time::{SystemTime, UNIX_EPOCH};

@@ -69,7 +69,6 @@ pub fn check(pod: &Pod, allowed: &[String], kernel: &str) -> Result<(), String> 
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

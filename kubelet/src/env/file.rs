@@ -60,7 +60,6 @@ pub fn value(text: &str, key: &str) -> Result<Option<String>, String> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -38,7 +38,6 @@ pub fn nine_digits(time: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -230,7 +230,6 @@ fn reopened(path: &Path, inode: u64) -> Option<File> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use std::io::Write;
     use std::sync::Arc;

@@ -35,7 +35,6 @@ pub fn offset(file: &mut File, lines: u64) -> std::io::Result<u64> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use std::io::Write;
 

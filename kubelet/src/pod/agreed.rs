@@ -73,7 +73,6 @@ pub fn applied(pod: &Arc<Pod>, resources: &Resources) -> Arc<Pod> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

@@ -170,7 +170,6 @@ pub fn sandbox_hostname(pod: &Pod, cluster_domain: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn pod(spec: &str) -> Pod {

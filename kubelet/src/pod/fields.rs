@@ -108,7 +108,6 @@ fn resources_of<'a>(pod: &'a Pod, name: &str) -> Option<&'a Option<ResourceRequi
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -45,7 +45,6 @@ pub fn content(pod: &Pod, ips: &[String], cluster_domain: &str, node_hosts: &str
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -255,7 +255,6 @@ pub fn pod_limits(pod: &Pod) -> PodLimits {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn pod(resources: &str) -> Pod {

@@ -229,7 +229,6 @@ pub fn default_seccomp(pod: &Pod, c: &Container, context: &mut pb::LinuxContaine
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -51,7 +51,6 @@ pub fn environment<'a>(services: impl IntoIterator<Item = &'a Service>) -> BTree
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -298,7 +298,6 @@ fn kill(c: &ContainerView, reason: KillReason) -> Kill {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::cri::SandboxView;
     use serde_json::json;

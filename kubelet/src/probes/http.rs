@@ -155,7 +155,6 @@ async fn once(t: &HttpTarget) -> Result<(u16, Option<String>, Bytes), Failure> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 

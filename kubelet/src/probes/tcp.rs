@@ -13,7 +13,6 @@ pub async fn run(host: &str, port: u16, timeout: Duration) -> Outcome {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[tokio::test]

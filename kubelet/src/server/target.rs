@@ -92,7 +92,6 @@ pub async fn running(cri: &Cri) -> Result<Vec<Arc<Pod>>, Refusal> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

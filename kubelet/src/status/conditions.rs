@@ -240,7 +240,6 @@ fn initialized(pod: &Pod, init: &[ContainerStatus], main: &[ContainerStatus], ph
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

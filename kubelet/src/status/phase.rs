@@ -94,7 +94,6 @@ pub fn compute(pod: &Pod, init: &[ContainerStatus], main: &[ContainerStatus], te
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

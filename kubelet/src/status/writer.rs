@@ -189,7 +189,6 @@ fn patch(pod: &Pod, status: &PodStatus) -> Option<Value> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn pod(status: Value) -> Pod {

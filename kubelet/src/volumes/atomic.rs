@@ -191,7 +191,6 @@ fn collect(root: &Path, dir: &Path, found: &mut BTreeSet<String>, depth: usize) 
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn payload(files: &[(&str, &str)]) -> Payload {

@@ -39,7 +39,6 @@ pub fn check(source: &HostPathVolumeSource) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -95,7 +95,6 @@ pub(crate) fn second_meta_offsets() -> impl Iterator<Item = u64> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -217,7 +217,6 @@ async fn places(urls: &[Url]) -> Result<Vec<String>, String> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn settings(name: &str, advertised: &str, cluster: &str) -> Settings {

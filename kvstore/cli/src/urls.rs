@@ -234,7 +234,6 @@ pub fn format_cluster(members: &UrlsMap) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[track_caller]

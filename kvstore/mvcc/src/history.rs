@@ -149,7 +149,6 @@ fn bare_tombstone(record: &Bytes) -> Result<Bytes, StorageError> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

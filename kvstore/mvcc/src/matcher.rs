@@ -251,7 +251,6 @@ impl<W: PartialEq> Matcher<W> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use proptest::prelude::*;
 

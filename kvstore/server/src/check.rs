@@ -183,7 +183,6 @@ impl Deletes {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn op(request: Request) -> pb::RequestOp {

@@ -204,7 +204,6 @@ pub fn raft(error: &RaftError) -> Status {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -42,7 +42,6 @@ pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use std::{os::unix::fs::PermissionsExt, path::PathBuf};
 

@@ -162,7 +162,6 @@ pub(crate) fn payload_is_intact(salt: u32, header: &Header, frame: &[u8]) -> boo
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn sample() -> Vec<u8> {

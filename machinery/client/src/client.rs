@@ -262,7 +262,6 @@ fn reason_of(code: StatusCode) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::fake::Fake;
     use crate::{Api, DeleteParams, Patch, PatchParams, Propagation};

@@ -175,7 +175,6 @@ pub fn controller_ref<K: crate::api::Object>(o: &K) -> OwnerReference {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::fake::Fake;
     use k8s_openapi::api::core::v1::Pod;

@@ -93,7 +93,6 @@ compiled! { KINDS: Kind =
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::fake::Fake;
     use serde_json::{Value, json};

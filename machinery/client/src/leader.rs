@@ -322,7 +322,6 @@ fn now() -> MicroTime {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::fake::{Exchange, Fake};
     use serde_json::{Value, json};

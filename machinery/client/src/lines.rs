@@ -77,7 +77,6 @@ impl Lines {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::transport::BoxError;
     use http_body::Frame;

@@ -106,7 +106,6 @@ pub(crate) fn stream<K: DeserializeOwned + Send + 'static>(body: Body) -> BoxStr
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::transport::full;
     use futures::StreamExt;

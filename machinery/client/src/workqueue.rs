@@ -304,7 +304,6 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use std::sync::atomic::{AtomicU32, Ordering};
 

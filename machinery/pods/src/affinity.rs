@@ -105,7 +105,6 @@ impl NodeAffinity {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn node(v: serde_json::Value) -> Node {

@@ -74,7 +74,6 @@ pub fn host_ports(pod: &Pod) -> HostPorts {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::{Value, json};
 

@@ -67,7 +67,6 @@ fn cpu_and_memory(list: List) -> (Option<Quantity>, Option<Quantity>) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use k8s_openapi::api::core::v1::Pod;
     use serde_json::json;

@@ -133,7 +133,6 @@ fn raise<'a>(list: &mut ResourceList<'a>, floors: impl IntoIterator<Item = (&'a 
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use k8s_openapi::api::core::v1::Pod;
     use serde_json::{Value, json};

@@ -41,7 +41,6 @@ pub fn may_stay(pod: &Pod, node: &Node) -> bool {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::{from_value, json};
 

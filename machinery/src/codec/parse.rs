@@ -133,7 +133,6 @@ impl<'de> Visitor<'de> for Level {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -373,7 +373,6 @@ fn canonical_string_len(bytes: &[u8]) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn canonical(json: &str) -> String {

@@ -87,7 +87,6 @@ pub(crate) fn parse_base64(text: &str) -> Option<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn written(put: impl FnOnce(&mut Vec<u8>)) -> String {

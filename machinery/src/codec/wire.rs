@@ -196,7 +196,6 @@ pub fn put_nested<E>(tag: u32, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

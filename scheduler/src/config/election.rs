@@ -81,7 +81,6 @@ impl Election {
 
 #[cfg(test)]
 pub mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     pub fn by_default() -> LeaderElection {

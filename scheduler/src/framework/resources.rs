@@ -124,7 +124,6 @@ pub fn pod_requests(pod: &Pod, with_defaults: bool) -> Resources {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn pod(v: serde_json::Value) -> Pod {

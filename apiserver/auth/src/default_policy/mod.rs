@@ -182,7 +182,6 @@ pub fn cluster_role_rules(name: &str) -> Vec<Rule> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn find(plural: &str, name: &str) -> Value {

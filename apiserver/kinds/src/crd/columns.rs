@@ -121,7 +121,6 @@ fn cell(kind: &str, value: &Value, now: Timestamp) -> Value {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

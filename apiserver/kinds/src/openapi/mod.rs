@@ -224,7 +224,6 @@ pub fn closure(types: impl IntoIterator<Item = TypeId>) -> BTreeSet<TypeId> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn references(value: &Value, found: &mut BTreeSet<String>) {

@@ -135,7 +135,6 @@ fn replace(value: &mut Value, by: &dyn Fn(&str) -> Option<Value>) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
 

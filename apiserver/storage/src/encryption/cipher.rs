@@ -135,7 +135,6 @@ impl Cipher for Secretbox {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

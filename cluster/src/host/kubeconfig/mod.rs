@@ -155,7 +155,6 @@ pub fn remove(path: &Path, name: &str) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn entry(name: &str) -> Entry<'_> {

@@ -196,7 +196,6 @@ pub fn syn_reply(stream: u32) -> Bytes {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn decode(bytes: &[u8], piece: usize) -> Vec<Frame> {

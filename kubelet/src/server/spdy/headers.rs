@@ -50,7 +50,6 @@ fn number(out: &mut Vec<u8>, n: usize) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

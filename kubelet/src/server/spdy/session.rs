@@ -179,7 +179,6 @@ impl<R: AsyncRead + Unpin> Reader<R> {
 
 #[cfg(test)]
 pub mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// The other end of a connection, driven by hand.

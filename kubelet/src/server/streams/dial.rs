@@ -63,7 +63,6 @@ pub async fn upgrade(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::server::streams::upgrade::spdy_headers;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -253,7 +253,6 @@ pub async fn port_forward(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -121,7 +121,6 @@ where
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::server::streams::upgrade::config;
     use tokio_tungstenite::tungstenite::protocol::Role;

@@ -105,7 +105,6 @@ impl Versions for KeyIter<'_> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

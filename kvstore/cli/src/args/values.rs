@@ -62,7 +62,6 @@ impl std::fmt::Display for Span {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

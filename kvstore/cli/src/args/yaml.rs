@@ -295,7 +295,6 @@ fn set_urls(settings: &mut Settings, key: &str, flag: &Flag, text: &str) -> Resu
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn load(text: &str) -> Result<Loaded, String> {

@@ -95,7 +95,6 @@ fn console(line: &Line<'_>, now: &Zoned) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::notice::Level;
 

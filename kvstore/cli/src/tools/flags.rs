@@ -108,7 +108,6 @@ impl Given {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn parsed(args: &[&str]) -> Result<Given, String> {

@@ -97,7 +97,6 @@ pub fn is_sensible(key: &[u8], range_end: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use proptest::prelude::*;
 

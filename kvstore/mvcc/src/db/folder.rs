@@ -197,7 +197,6 @@ impl StagedFolder {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::db::Cf;
     use bytes::Bytes;

@@ -40,7 +40,6 @@ pub fn check(wanted: &Recorded, record: &[u8]) -> Result<(), StorageError> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::revision::{Rev, Version};
 

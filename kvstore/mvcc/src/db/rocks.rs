@@ -366,7 +366,6 @@ impl<'a> RocksBatch<'a> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::db::{Home, KeyMeta};
     use crate::revision::Rev;

@@ -78,7 +78,6 @@ fn token(headers: &HeaderMap) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use rustls_pki_types::CertificateDer;
 

@@ -105,7 +105,6 @@ fn make_room(tokens: &mut AHashMap<String, Token>, now: u64) {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn at(seconds: u64) -> Duration {

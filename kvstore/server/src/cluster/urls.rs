@@ -66,7 +66,6 @@ async fn resolved(urls: &[String]) -> Option<BTreeSet<String>> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn judge(url: &str) -> Result<Vec<String>, String> {

@@ -170,7 +170,6 @@ fn assemble(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn record(host: &str, last: u8) -> Record {

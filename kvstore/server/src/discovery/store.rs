@@ -367,7 +367,6 @@ fn after_prefix(prefix: &str) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use keelson_proto::mvccpb::KeyValue;
 

@@ -128,7 +128,6 @@ fn take_value(unread: &mut BytesMut, ended: bool) -> Taken {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn take(text: &str, ended: bool) -> (Taken, usize) {

@@ -44,7 +44,6 @@ pub fn from_headers(headers: &HeaderMap) -> MetadataMap {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -129,7 +129,6 @@ async fn send(out: &mut (impl SinkExt<Message, Error = axum::Error> + Unpin), li
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -480,7 +480,6 @@ impl HttpBody for Watched {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

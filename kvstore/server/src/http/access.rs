@@ -101,7 +101,6 @@ fn names_a_user(request: &Request) -> bool {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -27,7 +27,6 @@ pub fn has(uri: &Uri, name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

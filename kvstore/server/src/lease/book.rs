@@ -141,7 +141,6 @@ impl LeaseBook {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn at(seconds: u64) -> Duration {

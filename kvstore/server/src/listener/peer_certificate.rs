@@ -42,7 +42,6 @@ fn common_name(leaf: &CertificateDer<'_>) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use rcgen::{CertificateParams, DnType, KeyPair};
 

@@ -200,7 +200,6 @@ delegate_io!(Stream: Plain, Tls);
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn wanted(path: &Path) -> ClientListener {

@@ -3,7 +3,7 @@
 //! What is counted on the way is counted in atomics; what the member knows anyway (revisions, sizes,
 //! watchers, raft) is read when somebody asks. Names of Go's runtime are left out: there is no such runtime here.
 //! `keelson_tasks` counts tasks, where a dashboard would look at goroutines. What etcd has and this has not is listed,
-//! with reasons, in `tests/metrics.rs`.
+//! with reasons, in `tests/server/metrics.rs`.
 
 mod calls;
 mod collect;

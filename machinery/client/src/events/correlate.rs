@@ -194,7 +194,6 @@ impl<K: Eq + Hash, V> Memory<K, V> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn event(message: &str) -> Event {

@@ -225,7 +225,6 @@ impl<K> Index<K> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use k8s_openapi::api::core::v1::ConfigMap;
 

@@ -174,7 +174,6 @@ fn end_of_value(json: &[u8], start: usize) -> usize {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::json::{from_slice, to_vec};
     use k8s_openapi::api::apps::v1::Deployment;

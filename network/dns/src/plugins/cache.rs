@@ -140,7 +140,6 @@ impl Cache {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::corefile::{fqdn, syntax};
     use crate::plugins::authoritative;

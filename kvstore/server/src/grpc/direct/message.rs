@@ -108,7 +108,6 @@ pub fn framed(message: &impl Message) -> Result<Bytes, Status> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
     use tonic::Code;
 
