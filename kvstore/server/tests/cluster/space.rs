@@ -1,4 +1,4 @@
-//! A store that is full, and a downgrade, on three members.
+//! A store that is full, on three members.
 
 use crate::common::requests::delete;
 use crate::fixture::*;
