@@ -392,9 +392,9 @@ spec:
 }
 
 fn unschedulable(c: &Cluster) {
-    c.kubectl_with("apply -f -",
-        r#"{apiVersion: v1, kind: Pod, metadata: {name: huge}, spec: {containers: [{name: c, image: i, resources: {requests: {cpu: "1000"}}}]}}"#,
-    );
+    let pod = r#"{apiVersion: v1, kind: Pod, metadata: {name: huge},
+        spec: {containers: [{name: c, image: i, resources: {requests: {cpu: "1000"}}}]}}"#;
+    c.kubectl_with("apply -f -", pod);
     let why = r#"get pod huge -o jsonpath={.status.conditions[?(@.type=="PodScheduled")].message}"#;
     c.await_output(why, |m| m.starts_with("0/1 nodes are available: 1 Insufficient cpu"));
     assert!(c.kubectl("events --for=pod/huge").contains("FailedScheduling"));
