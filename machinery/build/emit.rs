@@ -28,6 +28,7 @@ pub fn table(
         .collect();
     let mut out = String::new();
     let w = &mut out;
+    put(w, format_args!("pub const FIELDS_MAX: usize = {FIELDS_MAX};\n"));
     put(w, format_args!("pub static TYPES: [Type; {}] = [\n", named.len()));
     for (name, message) in &named {
         let definition = definitions.get(&name.to_lowercase());
@@ -56,9 +57,13 @@ pub fn table(
         }
         let mut by_tag: Vec<usize> = (0..rows.len()).collect();
         by_tag.sort_by_key(|&i| rows[i].tag);
-        let mut by_json: Vec<usize> = (0..rows.len()).filter(|&i| !rows[i].json.is_empty()).collect();
-        by_json.sort_by(|&a, &b| rows[a].json.cmp(&rows[b].json));
-        put(w, format_args!("], by_tag: &{by_tag:?}, by_json: &{by_json:?} }},\n"));
+        let last_tag = rows.iter().map(|row| row.tag).max().unwrap_or(0);
+        let at_tag: Vec<_> = (0..=last_tag)
+            .map(|tag| rows.iter().position(|row| row.tag == tag))
+            .collect();
+        let name_lengths: Vec<_> = rows.iter().map(|row| row.json.len()).collect();
+        put(w, format_args!("], by_tag: &{by_tag:?}, at_tag: &{at_tag:?}, "));
+        put(w, format_args!("name_lengths: &{name_lengths:?} }},\n"));
     }
     put(w, format_args!("];\n"));
     let props = named

@@ -100,6 +100,9 @@ impl Field {
     }
 }
 
+/// No type has more fields.
+pub(crate) const FIELDS_MAX: usize = table::FIELDS_MAX;
+
 #[derive(Debug)]
 pub struct Type {
     /// OpenAPI name, e.g. `io.k8s.api.core.v1.Pod`
@@ -112,8 +115,10 @@ pub struct Type {
     pub fields: &'static [Field],
     /// Indices of `fields`, ordered by tag.
     pub(crate) by_tag: &'static [u8],
-    /// Indices of the `fields` that have a JSON name, ordered by it.
-    pub(crate) by_json: &'static [u8],
+    /// The index in `fields` of each tag.
+    pub(crate) at_tag: &'static [Option<u8>],
+    /// The length of each field's JSON name. It leaves one or two names to compare.
+    pub(crate) name_lengths: &'static [u8],
 }
 
 impl Type {
@@ -123,7 +128,7 @@ impl Type {
         if let Some(i) = self.own_index(json) {
             return self.fields.get(i);
         }
-        if self.by_json.len() == self.fields.len() || json.is_empty() {
+        if !self.name_lengths.contains(&0) || json.is_empty() {
             return None;
         }
         self.fields
@@ -133,18 +138,16 @@ impl Type {
     }
     /// Index in `fields` of the field of that JSON name, inlined types apart.
     pub(crate) fn own_index(&self, json: &str) -> Option<usize> {
-        let at = |i: &u8| self.fields.get(usize::from(*i)).map_or("", |f| f.json);
-        let found = self.by_json.binary_search_by(|i| at(i).cmp(json)).ok()?;
-        self.by_json.get(found).map(|i| usize::from(*i))
+        let wanted = u8::try_from(json.len()).ok().filter(|length| *length > 0)?;
+        let mut fields = self.name_lengths.iter().zip(self.fields);
+        fields.position(|(length, field)| *length == wanted && field.json == json)
     }
     pub fn field_by_tag(&self, tag: u32) -> Option<&'static Field> {
         self.fields.get(self.tag_index(tag)?)
     }
     /// Index in `fields` of the field of that tag.
     pub(crate) fn tag_index(&self, tag: u32) -> Option<usize> {
-        let at = |i: &u8| self.fields.get(usize::from(*i)).map_or(0, |f| f.tag);
-        let found = self.by_tag.binary_search_by_key(&tag, at).ok()?;
-        self.by_tag.get(found).map(|i| usize::from(*i))
+        self.at_tag.get(tag as usize)?.map(usize::from)
     }
     /// All fields as JSON shows them: those of inlined types in place of the inlined field.
     pub fn flat_fields(&self) -> Vec<&'static Field> {
@@ -180,7 +183,8 @@ pub fn get(id: TypeId) -> &'static Type {
         type_meta: false,
         fields: &[],
         by_tag: &[],
-        by_json: &[],
+        at_tag: &[],
+        name_lengths: &[],
     };
     // Every TypeId comes from the table; a foreign one has no fields rather than a panic.
     table::TYPES.get(usize::from(id.0)).unwrap_or(&EMPTY)
@@ -233,6 +237,8 @@ mod tests {
                     assert!(f.message().is_some(), "{} {}", t.name, f.tag);
                 }
             }
+            assert!(t.field("").is_none() && t.field(&"x".repeat(260)).is_none());
+            assert!(t.field_by_tag(0).is_none() && t.field_by_tag(u32::MAX).is_none());
             assert!(std::ptr::eq(get(by_name(t.name).unwrap()), t));
         }
     }

@@ -42,9 +42,16 @@ fn message(
     if depth > DEPTH_MAX {
         return Err(too_deep());
     }
-    for i in t.by_tag {
-        if let Some(field) = t.fields.get(usize::from(*i)) {
-            put_field(field, object, out, depth)?;
+    // An object has fewer members than its type has fields, so the members are looked up.
+    let mut values = [None; schema::FIELDS_MAX];
+    for (name, value) in object.into_iter().flatten().filter(|(_, value)| !value.is_null()) {
+        if let Some(slot) = t.own_index(name).and_then(|i| values.get_mut(i)) {
+            *slot = Some(value);
+        }
+    }
+    for i in t.by_tag.iter().copied().map(usize::from) {
+        if let (Some(field), Some(value)) = (t.fields.get(i), values.get(i)) {
+            put_field(field, object, *value, out, depth)?;
         }
     }
     Ok(())
@@ -53,6 +60,7 @@ fn message(
 fn put_field(
     field: &'static Field,
     object: Option<&Map<String, Value>>,
+    value: Option<&Value>,
     out: &mut Vec<u8>,
     depth: usize,
 ) -> Result<(), Error> {
@@ -66,7 +74,6 @@ fn put_field(
             _ => Ok(()),
         };
     }
-    let value = object.and_then(|o| o.get(field.json)).filter(|v| !v.is_null());
     if let (Some(object), Some(value), true) = (object, value, raw_json::is_raw(field.kind)) {
         return put_raw(field, object, value, out);
     }

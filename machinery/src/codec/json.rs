@@ -112,7 +112,7 @@ impl Writer<'_> {
         if t.fields.len() <= 8 {
             self.fields_in(t, raw, empty, place, depth, &mut [Slot::default(); 8])
         } else {
-            self.fields_in(t, raw, empty, place, depth, &mut [Slot::default(); 64])
+            self.fields_in(t, raw, empty, place, depth, &mut [Slot::default(); schema::FIELDS_MAX])
         }
     }
 
@@ -145,6 +145,10 @@ impl Writer<'_> {
             slot.end = record.end as u32;
         }
         for (field, slot) in t.fields.iter().zip(slots.iter()) {
+            // Most fields of most messages are absent and not shown.
+            if slot.end == 0 && field.omit_empty && (field.pointer || field.shape != Shape::Single) {
+                continue;
+            }
             self.field(field, raw, *slot, empty, place, depth)?;
         }
         Ok(())

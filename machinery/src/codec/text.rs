@@ -4,6 +4,14 @@ use std::borrow::Cow;
 
 /// Appends a JSON string. Bytes that are not UTF-8 become U+FFFD, as in Go.
 pub fn put_string(bytes: &[u8], out: &mut Vec<u8>) {
+    let is_plain = |byte: &u8| (0x20..0x80).contains(byte) && *byte != b'"' && *byte != b'\\';
+    // Without an early exit, the compiler checks many bytes at once.
+    if bytes.iter().fold(true, |so_far, byte| so_far & is_plain(byte)) {
+        out.push(b'"');
+        out.extend_from_slice(bytes);
+        out.push(b'"');
+        return;
+    }
     let text = match std::str::from_utf8(bytes) {
         Ok(text) => Cow::Borrowed(text),
         Err(_) => String::from_utf8_lossy(bytes),

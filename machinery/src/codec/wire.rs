@@ -6,6 +6,7 @@ pub(crate) const FIXED64: u8 = 1;
 pub(crate) const BYTES: u8 = 2;
 pub(crate) const FIXED32: u8 = 5;
 
+#[cold]
 fn cut_short() -> Error {
     Error::Decode("protobuf: unexpected end of data".to_owned())
 }
@@ -42,7 +43,18 @@ impl<'a> Records<'a> {
     pub fn from(data: &'a [u8], at: usize) -> Self {
         Records { data, at }
     }
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn varint(&mut self) -> Result<u64, Error> {
+        match self.data.get(self.at) {
+            Some(&byte) if byte < 0x80 => {
+                self.at += 1;
+                Ok(u64::from(byte))
+            }
+            _ => self.long_varint(),
+        }
+    }
+    #[inline(never)]
+    fn long_varint(&mut self) -> Result<u64, Error> {
         let mut value = 0_u64;
         for shift in (0..64).step_by(7) {
             let byte = *self.data.get(self.at).ok_or_else(cut_short)?;
@@ -61,6 +73,8 @@ impl<'a> Records<'a> {
         Ok(bytes)
     }
     /// The next record, or `None` at the end.
+    // Unoptimized, inlining would only enlarge the frames of the recursive callers.
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn next_record(&mut self) -> Result<Option<Record<'a>>, Error> {
         if self.at >= self.data.len() {
             return Ok(None);
