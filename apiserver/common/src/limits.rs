@@ -24,6 +24,8 @@ const SLOWDOWN: u64 = if cfg!(debug_assertions) { 10 } else { 1 };
 pub const SHORT_POLL_MAX: Duration = Duration::from_micros(250 * SLOWDOWN);
 /// Longer stretches of one tenant get one part in so many of a shared thread. Beyond that, its requests take turns.
 pub const UNPACED_TIME_DIVISOR: u32 = 2;
+/// Computing that such tenants may have in progress without turns, while no other tenant has a request.
+pub const UNPACED_BACKLOG_MAX: Duration = Duration::from_millis(25 * SLOWDOWN);
 /// Processor time that a light request may take at a stretch.
 pub const LIGHT_POLL_MAX: Duration = Duration::from_millis(2 * SLOWDOWN);
 /// Longer stretches of one tenant get one part in so many of a shared thread. Beyond that, all its requests are heavy.

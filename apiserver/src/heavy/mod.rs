@@ -135,12 +135,12 @@ impl Lanes {
             is_abandoned: AtomicBool::new(false),
             held: Mutex::default(),
         });
-        let (mut is_begun, mut turn) = (false, None);
+        let (mut is_begun, mut turn, in_progress) = (false, None, self.busy.begin(job.slot));
         let light = poll_fn(|cx| {
             if job.is_heavy() {
                 return Poll::Ready(None);
             }
-            if turn.is_some() || (job.terms.follows_tenant && self.busy.is_busy(job.slot)) {
+            if turn.is_some() || (job.terms.follows_tenant && self.busy.takes_turns(job.slot)) {
                 let _ = ready!(Pin::new(turn.get_or_insert_with(|| self.pacer.ask())).poll(cx));
                 turn = None;
             }
@@ -150,6 +150,7 @@ impl Lanes {
         if let Some(outcome) = light.await {
             return outcome;
         }
+        drop(in_progress);
         on_heavy();
         // One that has begun may have written, and is refused only for the object that it is about to decode.
         let may_refuse = !is_begun || job.is_large.load(Ordering::Relaxed);
