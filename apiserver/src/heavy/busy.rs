@@ -84,7 +84,7 @@ impl Busy {
         self.is_busy(slot) && self.backlog.load(Ordering::Relaxed) > micros(UNPACED_BACKLOG_MAX)
     }
 
-    fn is_busy(&self, slot: Slot) -> bool {
+    pub fn is_busy(&self, slot: Slot) -> bool {
         let paid_at = self.paid_at[slot.0].load(Ordering::Relaxed);
         paid_at > 0 && paid_at > self.micros(Instant::now() + SHORT_POLL_MAX * BURST_POLLS)
     }
