@@ -113,9 +113,11 @@ impl Registry {
             allocation.await?;
         }
         let errors = keelson_kinds::validate_update(&context, &new, old);
-        // An object that an earlier build accepted may be invalid as it stands. Its finalizers must still come off.
-        let is_no_worse =
-            || meta::deletion_timestamp(old).is_some() && errors == keelson_kinds::validate_update(&context, old, old);
+        // An earlier build or a write of the status may have left the object invalid. Its finalizers must still come off.
+        let is_no_worse = || {
+            meta::deletion_timestamp(old).is_some()
+                && errors.is_subset(&keelson_kinds::validate_update(&context, old, old))
+        };
         if !errors.is_empty() && !is_no_worse() {
             return Err(ApiError::invalid(&r.group, &r.kind, &ask.name, &errors));
         }

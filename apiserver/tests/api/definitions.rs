@@ -216,6 +216,17 @@ async fn the_objects_go_with_their_definition() {
 }
 
 #[tokio::test]
+async fn a_definition_whose_status_names_an_unknown_version_can_be_deleted() {
+    let c = Cluster::start().await;
+    let (admin, path) = (c.admin(), format!("{DEFINITIONS}/shirts.example.com"));
+    define(&admin, shirts()).await;
+    let status = json!({"status": {"storedVersions": ["v0"]}});
+    admin.merge(&format!("{path}/status"), status).await;
+    admin.delete(&path).await.ok();
+    admin.until_code(&path, 404).await;
+}
+
+#[tokio::test]
 async fn the_objects_go_though_no_version_is_served() {
     let c = Cluster::start().await;
     let admin = c.admin();

@@ -33,6 +33,11 @@ impl FieldErrors {
         self.dropped > 0
     }
 
+    /// Whether `others` has each of these errors.
+    pub fn is_subset(&self, others: &FieldErrors) -> bool {
+        self.dropped <= others.dropped && self.list.iter().all(|error| others.list.contains(error))
+    }
+
     /// Adds an error that is cheap to write.
     pub fn push(&mut self, error: FieldError) {
         self.push_with(|| error);

@@ -137,11 +137,13 @@ impl Subject<'_> {
             self.write(self.ours, change, ""),
             self.write(self.peer, change, "?dryRun=All")
         );
-        let (ours, peer) = (ours.ok_or("no response")?, peer.map_or(500, |answer| answer.code));
+        let (mut ours, peer) = (ours.ok_or("no response")?, peer.map_or(500, |answer| answer.code));
+        // A controller within the server has written the status first.
+        while is_status && ours.code == 409 {
+            ours = self.write(self.ours, change, "").await.ok_or("no response")?;
+        }
         let checked = match ours.code {
             ..300 => self.read_back().await.map(|()| true),
-            // A controller within the server has written the status first.
-            409 if is_status => Ok(false),
             400..500 if peer >= 300 || REFUSED.is_match(&change.title) => Ok(false),
             _ => succeeded(&format!("upstream responds {peer}, we"), ours).map(|_| false),
         };
