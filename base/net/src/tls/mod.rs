@@ -22,10 +22,12 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 /// How long a handshake may take.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long and how much a refused client may still send.
+const LINGER: (Duration, u64) = (Duration::from_millis(500), 64 << 10);
 
 /// Decides whether the other side's chain is good. A client's check also gets the name that it has called.
 pub type Check = Arc<dyn Fn(&[CertificateDer<'_>], &str) -> Result<(), VerifyError> + Send + Sync>;
@@ -130,13 +132,46 @@ pub async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
     let handshake = async {
         let start = tokio_rustls::LazyConfigAcceptor::new(Default::default(), stream).await?;
         let config = choose(start.client_hello().server_name().unwrap_or_default())?;
-        start.into_stream(config).await
+        io::Result::Ok(start.into_stream(config).into_fallible().await)
     };
     let outcome = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await;
-    outcome.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "TLS handshake timed out"))?
+    match outcome.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "TLS handshake timed out"))?? {
+        Ok(stream) => Ok(stream),
+        Err((error, stream)) => {
+            let _ = tokio::time::timeout(LINGER.0, linger(stream)).await;
+            Err(error)
+        }
+    }
+}
+
+/// A client of TLS 1.3 writes before it reads the alert. On a closed socket it would see a broken pipe, not the reason.
+async fn linger(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<u64> {
+    stream.shutdown().await?;
+    tokio::io::copy(&mut stream.take(LINGER.1), &mut tokio::io::sink()).await
 }
 
 /// The certificates that a client has shown, its own first.
 pub fn client_chain<S>(stream: &TlsStream<S>) -> Vec<CertificateDer<'static>> {
     stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refused_client_may_write_until_it_has_read_the_alert() {
+        let no_certificate = Arc::new(rustls::server::ResolvesServerCertUsingSni::new());
+        let server = Policy::default().server_builder().with_no_client_auth();
+        let server = Arc::new(server.with_cert_resolver(no_certificate));
+        let client = client_config(&Policy::default(), None, trust_anyone());
+        let mut client = rustls::ClientConnection::new(client, "a".try_into().unwrap()).unwrap();
+        let (mut hello, (mut near, far)) = (Vec::new(), tokio::io::duplex(1 << 16));
+        client.write_tls(&mut hello).unwrap();
+        let refusing = tokio::spawn(accept(far, |_| Ok(server)));
+        near.write_all(&hello).await.unwrap();
+        assert!(near.read_to_end(&mut Vec::new()).await.unwrap() > 0);
+        near.write_all(b"request").await.unwrap();
+        assert!(refusing.await.unwrap().is_err());
+    }
 }
