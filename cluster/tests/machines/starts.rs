@@ -30,7 +30,7 @@ fn quota() {
     let lab = Lab::new();
     let master = lab.add("master");
     master.refuses("keelson up --quota-backend-bytes 1Mi", "at least 16Mi");
-    master.sh("keelson up --quota-backend-bytes 16Mi; kubectl create namespace full");
+    master.sh("keelson up --quota-backend-bytes 17Mi; kubectl create namespace full");
     master.sh_eventually(&format!("kubectl -n full run pod --image {IMAGE}"));
     master.sh_eventually("kubectl -n full wait --for=condition=Ready pod/pod");
     // One object whose history is larger than the quota.
@@ -44,7 +44,8 @@ fn quota() {
     ));
     master.sh_eventually("kubectl -n full create configmap e$$ --from-literal a=$(head -c 99000 /run/large) || true; keelson status 2>&1 | grep 'store: full'");
     master.refuses("keelson status", "--quota-backend-bytes");
-    master.sh("kubectl get --raw /readyz; keelson restart");
+    // With the same quota, the compaction after the start could bring it just below the limit.
+    master.sh("kubectl get --raw /readyz; keelson up --quota-backend-bytes 16Mi");
     master.sh_eventually("kubectl get componentstatus etcd-0 | grep Unhealthy");
     master.sh("kubectl delete namespace full");
     master.sh_eventually("keelson status; kubectl create configmap small");

@@ -179,6 +179,8 @@ async fn work_grows_with_the_length_of_every_list_and_not_faster() {
                     }
                     _ => format!("long-{count}-{length}"),
                 };
+                // A definition outlives its deletion for a moment.
+                admin.until_code(&format!("{}/{name}", kind.path), 404).await;
                 let before = steps(&cluster).await;
                 let answers = case.send(&admin, kind, &name, length).await;
                 taken.push(steps(&cluster).await - before);
