@@ -219,11 +219,14 @@ async fn the_objects_go_with_their_definition() {
 async fn a_definition_whose_status_names_an_unknown_version_can_be_deleted() {
     let c = Cluster::start().await;
     let (admin, path) = (c.admin(), format!("{DEFINITIONS}/shirts.example.com"));
-    define(&admin, shirts()).await;
-    let status = json!({"status": {"storedVersions": ["v0"]}});
-    admin.merge(&format!("{path}/status"), status).await;
-    admin.delete(&path).await.ok();
-    admin.until_code(&path, 404).await;
+    for count in [1, 1200] {
+        define(&admin, shirts()).await;
+        let versions = Vec::from_iter((0..count).map(|i| format!("x{i}")));
+        let status = json!({"status": {"storedVersions": versions}});
+        admin.merge(&format!("{path}/status"), status).await;
+        admin.delete(&path).await.ok();
+        admin.until_code(&path, 404).await;
+    }
 }
 
 #[tokio::test]

@@ -48,7 +48,9 @@ impl Strategy for CustomResourceDefinition {
 
     fn prepare_for_update(&self, c: &Context<'_>, object: &mut Value, old: &Value) {
         standard::prepare_for_update(c, object, old);
-        if c.subresource.is_empty() {
+        // Removing a finalizer must change nothing else: the status may have more errors than a refusal lists.
+        let is_ending = old["metadata"]["deletionTimestamp"].is_string() && object["spec"] == old["spec"];
+        if c.subresource.is_empty() && !is_ending {
             remember_stored(object);
         }
     }
