@@ -196,7 +196,7 @@ fn policy_local_drops_outsiders_and_serves_the_cluster() {
         let mut stream = net.client.connect(&format!("{NODE}:{port}")).ok()?;
         stream
             .write_all(b"GET / HTTP/1.1\r\nHost: n1\r\nConnection: close\r\n\r\n")
-            .unwrap();
+            .ok()?;
         let mut text = String::new();
         stream.read_to_string(&mut text).ok()?;
         Some((text[9..12].to_owned(), text))
