@@ -22,6 +22,8 @@ pub(super) struct Busy {
     poll_length: [AtomicU64; SLOTS],
     /// The sum of the weights of all light requests in progress.
     backlog: AtomicU64,
+    /// When the backlog may next be too small, in microseconds since `epoch`.
+    backlog_stale_at: AtomicU64,
     hasher: RandomState,
     epoch: Instant,
 }
@@ -45,6 +47,7 @@ impl Busy {
             paid_at: [const { AtomicU64::new(0) }; SLOTS],
             poll_length: [const { AtomicU64::new(0) }; SLOTS],
             backlog: AtomicU64::new(0),
+            backlog_stale_at: AtomicU64::new(0),
             hasher: RandomState::new(),
             epoch: Instant::now(),
         }
@@ -80,11 +83,21 @@ impl Busy {
         InProgress(&self.backlog, weight)
     }
 
+    /// The backlog lacks the requests that the runtime has not polled yet. So now and then a busy tenant's new requests
+    /// yield, until the first of them resumes. Yielding every time would cost a fifth of the tenant's rate.
+    pub async fn let_others_begin(&self, slot: Slot) {
+        if self.is_busy(slot) && self.micros(Instant::now()) >= self.backlog_stale_at.load(Ordering::Relaxed) {
+            tokio::task::yield_now().await;
+            let stale_at = self.micros(Instant::now() + UNPACED_BACKLOG_MAX);
+            self.backlog_stale_at.store(stale_at, Ordering::Relaxed);
+        }
+    }
+
     pub fn takes_turns(&self, slot: Slot) -> bool {
         self.is_busy(slot) && self.backlog.load(Ordering::Relaxed) > micros(UNPACED_BACKLOG_MAX)
     }
 
-    pub fn is_busy(&self, slot: Slot) -> bool {
+    fn is_busy(&self, slot: Slot) -> bool {
         let paid_at = self.paid_at[slot.0].load(Ordering::Relaxed);
         paid_at > 0 && paid_at > self.micros(Instant::now() + SHORT_POLL_MAX * BURST_POLLS)
     }

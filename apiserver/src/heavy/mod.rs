@@ -136,10 +136,7 @@ impl Lanes {
             held: Mutex::default(),
         });
         let (mut is_begun, mut turn, in_progress) = (false, None, self.busy.begin(job.slot));
-        if self.busy.is_busy(job.slot) {
-            // The tenant's other requests that are ready join the backlog before this one computes.
-            tokio::task::yield_now().await;
-        }
+        self.busy.let_others_begin(job.slot).await;
         let light = poll_fn(|cx| {
             if job.is_heavy() {
                 return Poll::Ready(None);
