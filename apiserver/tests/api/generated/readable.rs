@@ -139,8 +139,10 @@ impl Subject<'_> {
         );
         let (mut ours, peer) = (ours.ok_or("no response")?, peer.map_or(500, |answer| answer.code));
         // A controller within the server has written the status first.
-        while is_status && ours.code == 409 {
-            ours = self.write(self.ours, change, "").await.ok_or("no response")?;
+        for _ in 0..10 {
+            if is_status && ours.code == 409 {
+                ours = self.write(self.ours, change, "").await.ok_or("no response")?;
+            }
         }
         let checked = match ours.code {
             ..300 => self.read_back().await.map(|()| true),
