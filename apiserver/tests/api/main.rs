@@ -24,6 +24,9 @@ mod extension;
 mod fairness;
 mod filters;
 mod forms;
+#[allow(dead_code, reason = "other test programs use the rest")]
+#[path = "../../../kvstore/server/tests/common/free.rs"]
+mod free;
 mod generated;
 mod harness;
 mod https;

@@ -1,7 +1,7 @@
 //! The stock kube-apiserver, on a store of ours that listens, to be asked what our server is asked.
 use super::harness::{Cluster, Store, User, store_options, write};
 use rcgen::KeyPair;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -29,11 +29,6 @@ impl Drop for Peer {
             );
         }
     }
-}
-
-fn free_port() -> u16 {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    listener.local_addr().unwrap().port()
 }
 
 fn flags(certificates: &Path, own: &Path, store: &str, port: u16) -> Vec<String> {
@@ -81,7 +76,7 @@ impl Peer {
         // Upstream takes no private key of this form for a public one.
         let key = std::fs::read_to_string(certificates.join("sa.key")).unwrap();
         write(dir.path(), "sa.pub", &KeyPair::from_pem(&key).unwrap().public_key_pem());
-        let port = free_port();
+        let port = crate::free::port();
         let log = std::fs::File::create(dir.path().join("log")).unwrap();
         let child = Command::new(binary)
             .args(flags(certificates, dir.path(), endpoint, port))

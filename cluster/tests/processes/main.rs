@@ -5,6 +5,8 @@
 #[path = "../certificates/mod.rs"]
 mod certificates;
 mod controller_manager;
+#[path = "../../../kvstore/server/tests/common/free.rs"]
+mod free;
 mod kubelet;
 mod plane;
 mod tls;

@@ -1,8 +1,8 @@
 //! A datastore and an API server as processes, with keys for the components that join them.
 
+pub use crate::free::port;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::{Value, json};
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -36,11 +36,6 @@ fn start(dir: &Path, name: &str, command: &mut Command) -> Running {
         .spawn()
         .unwrap();
     Running(child)
-}
-
-/// A port that was free a moment ago.
-pub fn port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
 fn subject(name: &str, group: &str) -> CertificateParams {
@@ -123,7 +118,7 @@ impl Plane {
     /// Starts `apiserver`, ours or a stock one, and waits until it is ready. Its own flags replace the usual ones.
     pub fn start(apiserver: &mut Command) -> Plane {
         let dir = tempfile::tempdir().unwrap();
-        let [client, peer] = [port(), port()].map(|port| format!("http://127.0.0.1:{port}"));
+        let [client, peer] = [(); 2].map(|()| crate::free::url());
         let api = port();
         keys(dir.path(), api);
         let store = format!(

@@ -1,7 +1,6 @@
 //! A script that drives the commands, on a cluster's folder of the first release.
 
 use serde_json::Value;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -30,12 +29,6 @@ impl Drop for Purged {
     }
 }
 
-/// Ports that were free a moment ago, all different.
-fn ports() -> [String; 3] {
-    let held = [(); 3].map(|()| TcpListener::bind("0.0.0.0:0").unwrap());
-    held.each_ref().map(|l| l.local_addr().unwrap().port().to_string())
-}
-
 #[test]
 fn a_cluster_goes_on() {
     let dir = tempfile::tempdir().unwrap();
@@ -56,7 +49,7 @@ fn a_cluster_goes_on() {
         "{}",
         text(&asked.stderr)
     );
-    let [api, etcd, kubelet] = ports();
+    let [api, etcd, kubelet] = [(); 3].map(|()| crate::free::port().to_string());
     let flags = [
         "up",
         "--api-port",

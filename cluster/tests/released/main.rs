@@ -6,6 +6,9 @@
 mod client;
 mod cluster;
 mod datastore;
+#[allow(dead_code, reason = "other test programs use the rest")]
+#[path = "../../../kvstore/server/tests/common/free.rs"]
+mod free;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,7 +1,7 @@
 //! Command lines that no member can be started with: this program and a real etcd say the same of them.
 
+use crate::program::free_port;
 use std::io::Read;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -70,16 +70,9 @@ fn sentence(text: &str) -> String {
         .unwrap_or_else(|| text.lines().next().unwrap_or_default().to_owned())
 }
 
-/// Two free ports: for clients and for peers.
-fn free_ports() -> (u16, u16) {
-    let open = || TcpListener::bind("127.0.0.1:0").unwrap();
-    let (a, b) = (open(), open());
-    (a.local_addr().unwrap().port(), b.local_addr().unwrap().port())
-}
-
 /// Arguments with `CLIENT` and `PEER` replaced by free ports; `LISTEN` stands for a whole set of good URLs.
 fn arguments(text: &str) -> Vec<String> {
-    let (client, peer) = free_ports();
+    let (client, peer) = (free_port(), free_port());
     let listen = "--listen-client-urls http://127.0.0.1:CLIENT --advertise-client-urls http://127.0.0.1:CLIENT \
                   --listen-peer-urls http://127.0.0.1:PEER --initial-advertise-peer-urls http://127.0.0.1:PEER";
     let text = text.replace("LISTEN", listen);
