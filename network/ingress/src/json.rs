@@ -2,6 +2,7 @@
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use keelson_client::DynamicObject;
+use keelson_machinery::tree;
 use serde_json::Value;
 
 /// Typed access to the fields of a JSON object.
@@ -27,7 +28,7 @@ impl Fields for Value {
         self[field].as_str().unwrap_or(default)
     }
     fn list(&self, field: &str) -> &[Value] {
-        self[field].as_array().map_or(&[], Vec::as_slice)
+        tree::items(&self[field])
     }
     fn number(&self, field: &str) -> Option<u16> {
         self[field].as_u64()?.try_into().ok()
@@ -77,7 +78,7 @@ pub fn is_applied(wanted: &Value, actual: &Value) -> bool {
     match wanted {
         Value::Object(fields) => fields.iter().all(|(name, value)| is_applied(value, &actual[name])),
         Value::Array(items) => {
-            let actual = actual.as_array().map_or(&[][..], Vec::as_slice);
+            let actual = tree::items(actual);
             items.len() == actual.len()
                 && items
                     .iter()
