@@ -1,13 +1,13 @@
 //! The built-in ingress: a proxy on every node, and its controller.
 
-use super::{Context, Identity, Master};
-use crate::state::{Part, State};
+use super::{CLUSTER_DOMAIN, Context, Identity, Master};
+use crate::state::Part;
 use keelson_ingress::{Options, run_controller, run_proxy};
 use std::sync::Arc;
 
 const READ: &[&str] = &["list", "watch"];
 
-/// It has no right to Secrets here. The controller grants single ones by Roles, which the proxy watches.
+/// It has no right to Secrets or ConfigMaps here. The controller grants single ones by Roles, which it watches.
 static IDENTITY: Identity = Identity {
     role: "keelson:ingress",
     user: "system:keelson-ingress",
@@ -18,7 +18,15 @@ static IDENTITY: Identity = Identity {
         ("discovery.k8s.io", &["endpointslices"], READ),
         (
             "gateway.networking.k8s.io",
-            &["gatewayclasses", "gateways", "httproutes", "referencegrants"],
+            &[
+                "gatewayclasses",
+                "gateways",
+                "httproutes",
+                "grpcroutes",
+                "tlsroutes",
+                "backendtlspolicies",
+                "referencegrants",
+            ],
             READ,
         ),
         ("networking.k8s.io", &["ingresses", "ingressclasses"], READ),
@@ -27,7 +35,8 @@ static IDENTITY: Identity = Identity {
 };
 
 /// `None` if the ingress is disabled.
-fn options(state: &State) -> Option<Options> {
+fn options(ctx: &Context) -> Option<Options> {
+    let state = &ctx.state;
     let cluster = &state.cluster;
     cluster.is_enabled(Part::Ingress).then(|| Options {
         gateway_addresses: cluster.is_enabled(Part::LoadBalancer) && !cluster.load_balancer_ranges.is_empty(),
@@ -42,12 +51,15 @@ fn options(state: &State) -> Option<Options> {
         tls: cluster.tls_policy().unwrap_or_default(),
         node_name: state.node_name.clone(),
         proxy_user: IDENTITY.user.into(),
+        name_servers: state.link_ips().into_iter().map(|ip| (ip, 53).into()).collect(),
+        cluster_domain: CLUSTER_DOMAIN.into(),
+        access_log: ctx.layout.ingress_log(),
     })
 }
 
 /// Starts the node's proxy.
 pub fn start(ctx: &Context) {
-    let Some(options) = options(&ctx.state) else { return };
+    let Some(options) = options(ctx) else { return };
     let client = ctx.reporting("ingress", ctx.client(&IDENTITY));
     ctx.supervisor.keep("ingress", move |stop| {
         let (options, client) = (options.clone(), client.clone());
@@ -60,7 +72,7 @@ pub fn start(ctx: &Context) {
 
 /// Starts the controller. It grants access to Secrets, so it cannot have an [`Identity`], which every node may use.
 pub fn start_controller(ctx: &Context, master: &Master) {
-    let Some(options) = options(&ctx.state) else { return };
+    let Some(options) = options(ctx) else { return };
     let client = ctx.reporting("ingress-controller", master.admin.with_user_agent("keelson-ingress"));
     ctx.keep_on_one_master("ingress-controller", "keelson-ingress", move |leading| {
         let (options, client) = (options.clone(), leading.guard(client.clone()));

@@ -99,6 +99,10 @@ impl Layout {
     pub fn log_file(&self) -> PathBuf {
         self.data.join("log/keelson.log")
     }
+    /// The access log of the ingress.
+    pub fn ingress_log(&self) -> PathBuf {
+        self.data.join("log/ingress.log")
+    }
     pub fn containerd_log(&self) -> PathBuf {
         self.data.join("log/containerd.log")
     }

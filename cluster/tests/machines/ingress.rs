@@ -35,6 +35,7 @@ fn ingress(cluster: &Cluster) {
     a_taken_port_is_an_event_until_it_is_free(cluster);
     a_rolling_update_loses_no_request(cluster);
     nodes_read_only_the_secrets_of_routes(cluster);
+    cluster_names_resolve_and_settings_reach_the_nodes(cluster);
     master.sh(&format!("{KUBECTL} delete ingress --all"));
     wait_for_closed_ports(cluster);
     master.sh_eventually(&format!("{KUBECTL} get roles,rolebindings 2>&1 | grep 'No resources'"));
@@ -133,6 +134,23 @@ fn nodes_read_only_the_secrets_of_routes(c: &Cluster) {
         ));
         assert_eq!(asked.out.trim(), answer, "{what}");
     }
+}
+
+fn cluster_names_resolve_and_settings_reach_the_nodes(c: &Cluster) {
+    let (master, node, name) = (&c.master, c.worker.ip, "web.ingress.svc.cluster.local");
+    master.sh(&format!(
+        "{KUBECTL} create service externalname alias --external-name {name}"
+    ));
+    master.sh(&format!(
+        "{KUBECTL} create ingress alias --rule 'alias.test/*=alias:80' \
+         --annotation nginx.ingress.kubernetes.io/auth-url=http://{name}/"
+    ));
+    master.sh("kubectl -n kube-system create configmap keelson-ingress --from-literal enable-metrics=true");
+    let curl = "curl -fsS -m 30 --noproxy '*'";
+    c.client.sh_eventually(&format!(
+        "{curl} -H 'Host: alias.test' http://{node} && {curl} http://{node}:10254/metrics | grep alias.test"
+    ));
+    master.sh("kubectl -n kube-system delete configmap keelson-ingress");
 }
 
 fn gateway_api_is_noticed(cluster: &Cluster) {

@@ -9,6 +9,7 @@ use keelson_client::informer::split_key;
 use parking_lot::RwLock;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -19,6 +20,49 @@ pub struct Endpoint {
     /// The value of an affinity cookie. It is the same on all nodes.
     pub id: String,
     pub pool: Pool,
+}
+
+impl Endpoint {
+    /// An endpoint without connections.
+    pub fn new(address: SocketAddr) -> Arc<Endpoint> {
+        let id = hex::encode(&Sha256::digest(address.to_string())[..16]);
+        Arc::new(Endpoint {
+            address,
+            id,
+            pool: Pool::default(),
+        })
+    }
+}
+
+/// Which endpoint a request should get.
+#[derive(Clone, Copy)]
+pub enum Preference<'a> {
+    None,
+    /// The one with this id.
+    Id(&'a str),
+    /// The same one for the same hash, on all nodes. An endpoint that comes or goes moves only its own share.
+    Hash(u64),
+}
+
+impl Preference<'_> {
+    /// The preference of requests with this key.
+    pub fn for_key(key: &[u8]) -> Self {
+        Preference::Hash(hash(key))
+    }
+
+    /// The preferred one of the `endpoints` that have not `failed`.
+    pub fn among<'e>(self, endpoints: &'e [Arc<Endpoint>], failed: &[SocketAddr]) -> Option<&'e Arc<Endpoint>> {
+        let mut usable = endpoints.iter().filter(|endpoint| !failed.contains(&endpoint.address));
+        match self {
+            Preference::None => None,
+            Preference::Id(id) => usable.find(|endpoint| endpoint.id == id),
+            Preference::Hash(key) => usable.max_by_key(|endpoint| hash((key, &endpoint.id))),
+        }
+    }
+}
+
+fn hash(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
 }
 
 #[derive(Default)]
@@ -132,9 +176,9 @@ impl Backends {
         self.0.read().by_key.iter().filter_map(problem).collect()
     }
 
-    /// Whether the backend has a ready endpoint.
+    /// Whether the backend has a ready endpoint. An external one is taken to have.
     pub fn is_ready(&self, backend: &Backend) -> bool {
-        self.with_port(backend, |port| port.ready.first().cloned()).is_some()
+        backend.external.is_some() || self.with_port(backend, |port| port.ready.first().cloned()).is_some()
     }
 
     /// Whether the backend has a ready endpoint with this id.
@@ -145,16 +189,16 @@ impl Backends {
         .is_some()
     }
 
-    /// The endpoint with the id `sticky`, else the next in turn. It is none of those that have `failed`.
-    pub fn choose(&self, backend: &Backend, sticky: Option<&str>, failed: &[SocketAddr]) -> Option<Arc<Endpoint>> {
+    /// The preferred endpoint, else the next in turn. It is none of those that have `failed`.
+    pub fn choose(&self, backend: &Backend, preference: Preference, failed: &[SocketAddr]) -> Option<Arc<Endpoint>> {
         self.with_port(backend, |port| {
             let turn = port.turn.fetch_add(1, Ordering::Relaxed);
-            let sticky = sticky.and_then(|id| port.ready.iter().find(|endpoint| endpoint.id == id));
+            let preferred = preference.among(&port.ready, failed);
             let in_turn = [&port.ready, &port.draining].into_iter().flat_map(|endpoints| {
                 let (before, after) = endpoints.split_at(turn % endpoints.len().max(1));
                 after.iter().chain(before)
             });
-            sticky
+            preferred
                 .into_iter()
                 .chain(in_turn)
                 .find(|endpoint| !failed.contains(&endpoint.address))
@@ -219,14 +263,11 @@ fn port(slices: &[(&EndpointSlice, u16)], known: &HashMap<SocketAddr, &Arc<Endpo
     }
     let mut port = Port::default();
     for (address, ready) in serving {
-        let endpoint = known.get(&address).copied().cloned().unwrap_or_else(|| {
-            let id = hex::encode(&Sha256::digest(address.to_string())[..16]);
-            Arc::new(Endpoint {
-                address,
-                id,
-                pool: Pool::default(),
-            })
-        });
+        let endpoint = known
+            .get(&address)
+            .copied()
+            .cloned()
+            .unwrap_or_else(|| Endpoint::new(address));
         if ready { &mut port.ready } else { &mut port.draining }.push(endpoint);
     }
     port

@@ -80,14 +80,20 @@ impl Users {
     }
 
     fn claimed(&self, authorization: &str) -> Option<(&User, String)> {
-        let (scheme, encoded) = authorization.split_once(' ')?;
-        if !scheme.eq_ignore_ascii_case("basic") || encoded.len() > CREDENTIALS_BYTES_MAX {
-            return None;
-        }
-        let decoded = String::from_utf8(BASE64_STANDARD.decode(encoded.trim()).ok()?).ok()?;
-        let (name, password) = decoded.split_once(':')?;
-        Some((self.0.get(name)?, password.to_owned()))
+        let (name, password) = credentials(authorization)?;
+        Some((self.0.get(&name)?, password))
     }
+}
+
+/// The name and password in an `Authorization` header.
+pub fn credentials(authorization: &str) -> Option<(String, String)> {
+    let (scheme, encoded) = authorization.split_once(' ')?;
+    if !scheme.eq_ignore_ascii_case("basic") || encoded.len() > CREDENTIALS_BYTES_MAX {
+        return None;
+    }
+    let decoded = String::from_utf8(BASE64_STANDARD.decode(encoded.trim()).ok()?).ok()?;
+    let (name, password) = decoded.split_once(':')?;
+    Some((name.into(), password.into()))
 }
 
 fn verify(password: &[u8], hash: &str) -> bool {

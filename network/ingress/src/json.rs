@@ -11,6 +11,8 @@ pub trait Fields {
     fn text_or<'a>(&'a self, field: &str, default: &'a str) -> &'a str;
     /// The items of a list.
     fn list(&self, field: &str) -> &[Value];
+    /// The fields that are strings.
+    fn entries(&self) -> impl Iterator<Item = (&str, &str)>;
     /// A port or a status code.
     fn number(&self, field: &str) -> Option<u16>;
     /// A string.
@@ -24,6 +26,10 @@ pub trait Fields {
 }
 
 impl Fields for Value {
+    fn entries(&self) -> impl Iterator<Item = (&str, &str)> {
+        let fields = self.as_object().into_iter().flatten();
+        fields.filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)))
+    }
     fn text_or<'a>(&'a self, field: &str, default: &'a str) -> &'a str {
         self[field].as_str().unwrap_or(default)
     }

@@ -21,6 +21,13 @@ pub const GATEWAY_API: [Kind; 4] = [
     Kind(GATEWAY_GROUP, "v1", "httproutes", "HTTPRoute"),
     Kind(GATEWAY_GROUP, "v1", "referencegrants", "ReferenceGrant"),
 ];
+/// The kinds that older releases of Gateway API lack.
+pub const GATEWAY_API_OPTIONAL: [Kind; 3] = [
+    Kind(GATEWAY_GROUP, "v1", "grpcroutes", "GRPCRoute"),
+    Kind(GATEWAY_GROUP, "v1", "tlsroutes", "TLSRoute"),
+    Kind(GATEWAY_GROUP, "v1", "backendtlspolicies", "BackendTLSPolicy"),
+];
+pub const CONFIG_MAPS: Kind = Kind("", "v1", "configmaps", "ConfigMap");
 pub const DEFINITION: Kind = Kind(
     "apiextensions.k8s.io",
     "v1",
@@ -35,21 +42,33 @@ impl Kind {
         format!("{}/{}", self.0, self.1).trim_start_matches('/').into()
     }
 
-    /// Waits until a new definition is served, and returns the version to watch. Before Gateway API 1.5,
-    /// ReferenceGrant has no `v1`.
+    /// Waits until a new definition is served, and returns the version to watch.
     pub async fn served(self, client: &Client) -> Kind {
+        loop {
+            if let Some(kind) = self.newest(client).await {
+                return kind;
+            }
+            sleep(PROBE_PAUSE).await;
+        }
+    }
+
+    /// The newest version that may be listed now. Older releases of Gateway API have no `v1` of some kinds.
+    pub async fn newest(self, client: &Client) -> Option<Kind> {
         let one = ListParams {
             limit: Some(1),
             ..ListParams::default()
         };
-        loop {
-            for kind in [self, Kind(self.0, "v1beta1", self.2, self.3)] {
-                if kind.api(client, "").list_page(&one).await.is_ok() {
-                    return kind;
+        for version in ["v1", "v1beta1", "v1alpha3", "v1alpha2"] {
+            let kind = Kind(self.0, version, self.2, self.3);
+            loop {
+                match kind.api(client, "").list_page(&one).await {
+                    Ok(_) => return Some(kind),
+                    Err(error) if matches!(error.code(), 403 | 404) => break,
+                    Err(_) => sleep(PROBE_PAUSE).await,
                 }
             }
-            sleep(PROBE_PAUSE).await;
         }
+        None
     }
 
     /// Access to the kind in one namespace, or in all if it is empty.

@@ -6,7 +6,8 @@
 //!
 //! Invariants: no port is open and no Service is watched until an Ingress or Gateway of ours exists. A change of
 //! endpoints does not rebuild the table. A route whose access rule cannot be enforced refuses every request. A request
-//! is sent twice only if it is idempotent and has no body. A node reads only the Secrets that routes name.
+//! is sent twice only if it is idempotent and has no body. A node reads only the Secrets and ConfigMaps that routes name.
+//! No route reaches the loopback or link-local addresses of the node.
 //!
 //! Entry points: [`run_proxy`] and [`run_controller`].
 //!
@@ -46,6 +47,12 @@ pub struct Options {
     pub node_name: String,
     /// The user as whom the proxies reach the API. The controller lets this user read the Secrets that routes name.
     pub proxy_user: String,
+    /// The cluster's DNS servers, which resolve ExternalNames and the hosts of URLs in annotations.
+    pub name_servers: Vec<std::net::SocketAddr>,
+    /// The domain of Services' names, such as `cluster.local`.
+    pub cluster_domain: String,
+    /// The file of the access log. It is created when the first request is logged.
+    pub access_log: std::path::PathBuf,
 }
 
 /// The name of the built-in IngressClass and GatewayClass.
@@ -54,5 +61,7 @@ const CLASS: &str = "keelson";
 const CONTROLLER: &str = "keelson.io/ingress";
 /// The name of the Roles and RoleBindings that open Secrets to the proxies.
 const ROLE: &str = "keelson:ingress";
+/// The ConfigMap with the settings for all routes.
+const CONFIG_MAP: &str = "kube-system/keelson-ingress";
 /// The source of Events, and the proxy name on the Services of Gateways.
 const COMPONENT: &str = "keelson-ingress";

@@ -1,6 +1,8 @@
 //! The proxy of one node: keeps its table, endpoints and ports in step with the API.
 
 use crate::Options;
+use crate::serve::egress::{Egress, is_routable};
+use crate::serve::observe::METRICS_PORT;
 use crate::serve::{Listen, Proxy};
 use crate::sources::{Reader, Sources};
 use crate::translate::{Plan, Problem};
@@ -27,9 +29,12 @@ pub async fn run_proxy(options: Options, client: Client, listen: Listen, stop: C
         listen,
         open: BTreeMap::new(),
     };
-    let policy = options.tls.clone();
-    let mut sources = Sources::new(options, client, Reader::Proxy);
-    let proxy = Proxy::new(sources.secrets.secrets.clone(), policy);
+    let mut sources = Sources::new(options.clone(), client, Reader::Proxy);
+    let proxy = Proxy::new(
+        sources.secrets.secrets.clone(),
+        &options,
+        Egress::new(&options, is_routable),
+    );
     stop.run_until_cancelled(follow(&mut sources, &proxy, ports)).await;
     proxy.tasks.close();
     if tokio::time::timeout(DRAIN_TIMEOUT, proxy.tasks.wait()).await.is_err() {
@@ -62,13 +67,14 @@ async fn follow(sources: &mut Sources, proxy: &Arc<Proxy>, mut ports: Ports) {
         loop {
             ports.update(proxy, &plan);
             tokio::select! {
-                () = &mut changed => break,
-                _ = upkeep.tick(), if plan.in_use => {
-                    // Not at once, because requests that the old table has routed still need their backends.
-                    proxy.backends.retain(&plan.services);
-                    proxy.backends.close_idle();
-                }
-            }
+                            () = &mut changed => break,
+                            _ = upkeep.tick(), if plan.in_use => {
+                                // Not at once, because requests that the old table has routed still need their backends.
+                                proxy.backends.retain(&plan.services);
+                                proxy.backends.close_idle();
+            proxy.egress.close_idle();
+                            }
+                        }
         }
     }
 }
@@ -104,19 +110,27 @@ fn service_of(slice: &EndpointSlice) -> Option<String> {
 struct Ports {
     node: String,
     listen: Listen,
-    open: BTreeMap<u16, DropGuard>,
+    /// By number, and whether it serves the metrics.
+    open: BTreeMap<(u16, bool), DropGuard>,
     warnings: Warnings,
 }
 
 impl Ports {
     fn update(&mut self, proxy: &Arc<Proxy>, plan: &Plan) {
-        self.open.retain(|port, _| plan.ports.contains_key(port));
+        let is_metrics = |port| plan.has_metrics && port == METRICS_PORT;
+        self.open
+            .retain(|(port, was_metrics), _| plan.ports.contains_key(port) && *was_metrics == is_metrics(*port));
         let mut problems = proxy.backends.problems(&plan.services);
         for (&port, users) in &plan.ports {
-            let Entry::Vacant(entry) = self.open.entry(port) else {
+            let Entry::Vacant(entry) = self.open.entry((port, is_metrics(port))) else {
                 continue;
             };
-            match proxy.open(port, &self.listen) {
+            let opened = if is_metrics(port) {
+                proxy.open_metrics(&self.listen)
+            } else {
+                proxy.open(port, &self.listen)
+            };
+            match opened {
                 Ok(guard) => {
                     entry.insert(guard);
                 }

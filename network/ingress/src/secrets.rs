@@ -4,32 +4,83 @@ use crate::htpasswd::Users;
 use k8s_openapi::api::core::v1::Secret;
 use keelson_client::informer::{InformerHandle, split_key};
 use keelson_client::{Api, Client, Event, Informer, ListParams};
-use keelson_net::tls::Identity;
-use keelson_pki::KeyPair;
+use keelson_net::tls::{self, CertificateDer, Identity};
+use keelson_pki::{Certificate, KeyPair, Purpose, Roots, VerifyError};
 use parking_lot::RwLock;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use tokio::sync::Notify;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The parsed contents of Secrets, by `namespace/name`.
 #[derive(Default)]
-pub struct Secrets(RwLock<HashMap<String, Contents>>);
+pub struct Secrets(RwLock<HashMap<String, Arc<Contents>>>);
 
-struct Contents {
-    certificate: Option<Identity>,
-    users: Option<Arc<Users>>,
+/// What one version of a Secret holds.
+pub struct Contents {
+    pub certificate: Option<Identity>,
+    pub authorities: Option<Arc<Authorities>>,
+    /// By [`UsersFormat`].
+    pub users: [Option<Arc<Users>>; 2],
+}
+
+/// How a Secret lists users.
+#[derive(Clone, Copy, PartialEq)]
+pub enum UsersFormat {
+    /// An htpasswd file under the key `auth`.
+    File,
+    /// A key for each user, with the hash of the password.
+    Map,
+}
+
+/// Trusted certificates, and the serial numbers that they have revoked.
+pub struct Authorities {
+    pub roots: Roots,
+    revoked: HashSet<Vec<u8>>,
+}
+
+impl Authorities {
+    fn parse(bundle: &[u8], revocations: Option<&[u8]>) -> Option<Arc<Authorities>> {
+        let revoked = revocations
+            .map(Certificate::revoked_serials)
+            .transpose()
+            .ok()?
+            .unwrap_or_default();
+        Some(Arc::new(Authorities {
+            roots: Roots::from_pem(bundle).ok()?,
+            revoked,
+        }))
+    }
+
+    /// Verifies the first certificate of `chain` by at most `depth` of those that follow, and returns it.
+    pub fn verify(&self, chain: &[CertificateDer], depth: usize, purpose: Purpose) -> Result<Certificate, VerifyError> {
+        let chain = chain.get(..=depth).unwrap_or(chain);
+        let leaf = tls::verify(&self.roots, chain, purpose)?;
+        if chain
+            .iter()
+            .flat_map(|der| Certificate::from_der(der))
+            .any(|shown| self.revoked.contains(&shown.serial))
+        {
+            return Err(VerifyError::Invalid("x509: certificate has been revoked".into()));
+        }
+        Ok(leaf)
+    }
 }
 
 impl Secrets {
+    /// The current version of a Secret.
+    pub fn get(&self, key: &str) -> Option<Arc<Contents>> {
+        self.0.read().get(key).cloned()
+    }
+
     /// The certificate of a Secret, if it is valid and matches the key.
     pub fn certificate(&self, key: &str) -> Option<Identity> {
         self.0.read().get(key)?.certificate.clone()
     }
 
-    /// The htpasswd file of a Secret.
-    pub fn users(&self, key: &str) -> Option<Arc<Users>> {
-        self.0.read().get(key)?.users.clone()
+    /// The users of a Secret.
+    pub fn users(&self, key: &str, format: UsersFormat) -> Option<Arc<Users>> {
+        self.0.read().get(key)?.users[format as usize].clone()
     }
 
     /// Stores a new version of a Secret.
@@ -38,13 +89,24 @@ impl Secrets {
             let bytes = secret.data.as_ref()?.get(name)?.0.as_slice();
             Some(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes))
         };
+        let lines = secret
+            .data
+            .iter()
+            .flatten()
+            .map(|(user, hash)| [user.as_bytes(), b":", &hash.0, b"\n"].concat());
+        let map = Vec::from_iter(lines.flatten());
+        // A token comes with the cluster's `ca.crt`, which must not make it readable for nodes.
+        let is_token = secret.type_.as_deref() == Some("kubernetes.io/service-account-token");
         let contents = Contents {
+            authorities: file("ca.crt")
+                .filter(|_| !is_token)
+                .and_then(|bundle| Authorities::parse(bundle, file("ca.crl"))),
             certificate: file("tls.crt")
                 .zip(file("tls.key"))
                 .and_then(|(chain, key)| Some(KeyPair::from_pem(chain, key).ok()?.into())),
-            users: file("auth").and_then(Users::parse).map(Arc::new),
+            users: [file("auth"), Some(&map)].map(|file| file.and_then(Users::parse).map(Arc::new)),
         };
-        self.0.write().insert(key.to_owned(), contents);
+        self.0.write().insert(key.to_owned(), Arc::new(contents));
     }
 }
 

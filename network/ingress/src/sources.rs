@@ -1,15 +1,17 @@
 //! Follows the API. A kind is watched only from the moment when something needs it.
 
 use crate::json::{Fields, Parts};
-use crate::kinds::{DEFINITION, GATEWAY_API, INGRESS, INGRESS_CLASS, Kind, NAMESPACE, ROLES};
+use crate::kinds::{
+    CONFIG_MAPS, DEFINITION, GATEWAY_API, GATEWAY_API_OPTIONAL, INGRESS, INGRESS_CLASS, Kind, NAMESPACE, ROLES,
+};
 use crate::secrets::Watches;
-use crate::translate::{self, Input, Object, Objects, Plan, Regexes};
-use crate::{Options, ROLE};
+use crate::translate::{self, Cache, Input, Object, Objects, Plan};
+use crate::{CONFIG_MAP, Options, ROLE};
 use k8s_openapi::api::core::v1::Service;
-use keelson_client::informer::{InformerHandle, key_of};
+use keelson_client::informer::{InformerHandle, key_of, split_key};
 use keelson_client::{Client, DynamicObject, Event, Informer, InformerFactory, ListParams};
 use parking_lot::Mutex;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +24,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 const BATCH: Duration = Duration::from_millis(20);
 /// How long Gateway API or a Secret may hold up everything else while it is first read.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How soon a kind is tried again that is defined and cannot be listed.
+const UNSERVED_PAUSE: Duration = Duration::from_secs(2);
 
 /// An informer that wakes the translation, and stops when it is dropped.
 pub struct Watch {
@@ -52,12 +57,18 @@ pub struct Watcher {
     pub factory: InformerFactory,
     pub changed: Arc<Notify>,
     reader: Reader,
+    /// Whether a kind has to be tried again.
+    has_unserved: bool,
 }
 
 impl Watcher {
     /// Watches a kind in all namespaces.
     pub fn watch(&self, kind: Kind, params: ListParams) -> Watch {
-        let mut api = kind.api(&self.factory.client, "");
+        self.watch_in("", kind, params)
+    }
+
+    fn watch_in(&self, namespace: &str, kind: Kind, params: ListParams) -> Watch {
+        let mut api = kind.api(&self.factory.client, namespace);
         // Definitions are large, also in their annotations, and only their names matter.
         let names_only = kind.3 == DEFINITION.3;
         api.metadata_only = names_only;
@@ -65,11 +76,15 @@ impl Watcher {
             // The items of a list come without these.
             object.api_version = kind.api_version();
             object.kind = kind.3.into();
-            object.metadata.annotations.take_if(|_| names_only);
+            object
+                .metadata
+                .annotations
+                .take_if(|_| names_only || kind.3 == CONFIG_MAPS.3);
         });
         let (changed, reader) = (self.changed.clone(), self.reader);
         informer.on_event(move |event| {
             let only_status = matches!(event, Event::Updated(old, new) if old.metadata.generation.is_some()
+                && old.part("data") == new.part("data")
                 && old.spec() == new.spec() && old.metadata.annotations == new.metadata.annotations && old.metadata.labels == new.metadata.labels);
             if reader == Reader::Controller || !only_status {
                 changed.notify_one();
@@ -90,7 +105,10 @@ impl Watcher {
 
     /// Returns when something has changed.
     pub async fn wait(&self) {
-        self.changed.notified().await;
+        tokio::select! {
+            () = self.changed.notified() => {}
+            () = sleep(UNSERVED_PAUSE), if self.has_unserved => {}
+        }
         sleep(BATCH).await;
     }
 }
@@ -105,11 +123,15 @@ pub struct Sources {
     definitions: Watch,
     /// The kinds of [`GATEWAY_API`], and Namespaces.
     gateway_api: Option<([Watch; 4], Watch)>,
+    /// Those of [`GATEWAY_API_OPTIONAL`] that are installed.
+    optional: [Option<Watch>; 3],
+    /// By key. Each has a watch of its own, as Secrets have.
+    config_maps: HashMap<String, Watch>,
     roles: Option<Watch>,
     services: Option<InformerHandle<Service>>,
     /// The Services that the last translation looked for. Changes of others are ignored.
     looked_up: Arc<Mutex<HashSet<String>>>,
-    regexes: Regexes,
+    cache: Cache,
     _stop: DropGuard,
 }
 
@@ -121,6 +143,7 @@ impl Sources {
             factory: InformerFactory::new(client, stop.clone()),
             changed: Arc::default(),
             reader,
+            has_unserved: false,
         };
         let [ingress_classes, ingresses, definitions] =
             [INGRESS_CLASS, INGRESS, DEFINITION].map(|kind| watcher.watch(kind, ListParams::default()));
@@ -135,7 +158,9 @@ impl Sources {
             roles: None,
             services: None,
             looked_up: Arc::default(),
-            regexes: Regexes::new(),
+            cache: Cache::default(),
+            optional: Default::default(),
+            config_maps: HashMap::new(),
             _stop: stop.drop_guard(),
         }
     }
@@ -152,18 +177,31 @@ impl Sources {
         }
         let gateways_read = timeout(SYNC_TIMEOUT, self.follow_gateway_api()).await.is_ok();
         loop {
-            let secrets_read = timeout(SYNC_TIMEOUT, self.secrets.wait_synced()).await.is_ok();
+            let synced = async {
+                for watch in self.config_maps.values() {
+                    watch.informer.wait_synced().await;
+                }
+                self.secrets.wait_synced().await;
+            };
+            let secrets_read = timeout(SYNC_TIMEOUT, synced).await.is_ok();
+            // The settings may hold a guard, so nothing is served without them.
+            let settings_read = self
+                .config_maps
+                .get(CONFIG_MAP)
+                .is_none_or(|watch| watch.informer.has_synced());
             let mut plan = off_the_workers(|| self.translate(node_addresses, gateways_read));
-            self.regexes = std::mem::take(&mut plan.regexes);
+            self.cache = std::mem::take(&mut plan.cache);
+            tracing::debug!(objects = plan.translated, "the ingress has translated");
             if plan.in_use && self.services.is_none() {
                 self.follow_services().await;
                 continue;
             }
-            let readable = self.readable(&plan.named_secrets).await;
-            if self
+            let config_maps = self.readable("configmaps", &plan.named_config_maps, plan.in_use).await;
+            let secrets = self.readable("secrets", &plan.named_secrets, plan.in_use).await;
+            let has_new_secret = self
                 .secrets
-                .follow(&self.watcher.factory.client, &readable, &self.watcher.changed)
-            {
+                .follow(&self.watcher.factory.client, &secrets, &self.watcher.changed);
+            if self.follow_config_maps(config_maps) || has_new_secret || !settings_read {
                 continue;
             }
             if !(gateways_read && secrets_read) {
@@ -173,13 +211,30 @@ impl Sources {
         }
     }
 
+    /// Watches exactly the ConfigMaps `keys`. Returns whether that has changed anything.
+    fn follow_config_maps(&mut self, keys: BTreeSet<String>) -> bool {
+        let before = self.config_maps.len();
+        self.config_maps.retain(|key, _| keys.contains(key));
+        let is_same = self.config_maps.len() == before && before == keys.len();
+        for key in keys {
+            self.config_maps.entry(key).or_insert_with_key(|key| {
+                let (namespace, name) = split_key(key);
+                self.watcher.watch_in(
+                    namespace,
+                    CONFIG_MAPS,
+                    ListParams::fields(format!("metadata.name={name}")),
+                )
+            });
+        }
+        !is_same
+    }
+
     async fn follow_gateway_api(&mut self) {
         let definitions = self.definitions.informer.store();
-        if !GATEWAY_API
-            .iter()
-            .all(|kind| definitions.contains(&format!("{}.{}", kind.2, kind.0)))
-        {
-            self.gateway_api = None;
+        let is_defined = |kind: &Kind| definitions.contains(&format!("{}.{}", kind.2, kind.0));
+        self.watcher.has_unserved = false;
+        if !GATEWAY_API.iter().all(is_defined) {
+            (self.gateway_api, self.optional) = Default::default();
             return;
         }
         let mut served = GATEWAY_API;
@@ -188,11 +243,20 @@ impl Sources {
                 *kind = kind.served(&self.watcher.factory.client).await;
             }
         }
+        for (kind, watch) in GATEWAY_API_OPTIONAL.iter().zip(&mut self.optional) {
+            if !is_defined(kind) {
+                *watch = None;
+            } else if watch.is_none() {
+                let served = kind.newest(&self.watcher.factory.client).await;
+                *watch = served.map(|kind| self.watcher.watch(kind, ListParams::default()));
+                self.watcher.has_unserved |= watch.is_none();
+            }
+        }
         let watch = |kind| self.watcher.watch(kind, ListParams::default());
         let (kinds, namespaces) = &*self
             .gateway_api
             .get_or_insert_with(|| (served.map(watch), watch(NAMESPACE)));
-        for watch in kinds.iter().chain([namespaces]) {
+        for watch in kinds.iter().chain([namespaces]).chain(self.optional.iter().flatten()) {
             watch.informer.wait_synced().await;
         }
     }
@@ -208,9 +272,12 @@ impl Sources {
         services.wait_synced().await;
     }
 
-    async fn readable(&mut self, named: &BTreeSet<String>) -> BTreeSet<String> {
+    async fn readable(&mut self, resource: &str, named: &BTreeSet<String>, in_use: bool) -> BTreeSet<String> {
         if self.watcher.reader == Reader::Controller || named.is_empty() {
             return named.clone();
+        }
+        if !in_use {
+            return BTreeSet::new();
         }
         let roles = &self
             .roles
@@ -219,10 +286,11 @@ impl Sources {
         roles.wait_synced().await;
         let mut granted = BTreeSet::new();
         for role in roles.store().list() {
+            let rules = keelson_machinery::tree::items(role.part("rules")).iter();
             granted.extend(
-                role.part("rules")[0]
-                    .texts("resourceNames")
-                    .iter()
+                rules
+                    .filter(|rule| rule["resources"][0] == resource)
+                    .flat_map(|rule| rule.texts("resourceNames"))
                     .map(|name| format!("{}/{name}", role.namespace())),
             );
         }
@@ -234,6 +302,12 @@ impl Sources {
         let [gateway_classes, gateways, http_routes, grants] = gateway_api
             .map(|(kinds, _)| kinds.each_ref().map(Watch::oldest_first))
             .unwrap_or_default();
+        let [grpc_routes, tls_routes, backend_policies] = self.optional.each_ref().map(|watch| {
+            gateway_api
+                .and(watch.as_ref())
+                .map(Watch::oldest_first)
+                .unwrap_or_default()
+        });
         let (ingress_classes, ingresses) = (self.ingress_classes.oldest_first(), self.ingresses.oldest_first());
         self.looked_up.lock().clear();
         translate::translate(&Input {
@@ -243,7 +317,8 @@ impl Sources {
                 ingresses,
                 gateway_classes,
                 gateways,
-                http_routes,
+                routes: [http_routes, grpc_routes, tls_routes].concat(),
+                backend_policies,
                 grants,
             },
             service: &|key| {
@@ -254,7 +329,8 @@ impl Sources {
             namespace: &|name| gateway_api?.1.informer.store().get(name),
             secrets: &self.secrets.secrets,
             node_addresses,
-            regexes: &self.regexes,
+            cache: &self.cache,
+            config_map: &|key| self.config_maps.get(key)?.informer.store().get(key),
             now: &format!("{:.0}", jiff::Timestamp::now()),
         })
     }

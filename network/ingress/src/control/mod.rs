@@ -1,5 +1,5 @@
 //! The controller: writes the built-in classes, statuses, Events, the Services of Gateways, and the Roles by which
-//! proxies read Secrets.
+//! proxies read Secrets and ConfigMaps.
 
 mod addresses;
 mod writer;
@@ -81,19 +81,26 @@ async fn control(options: Options, client: Client) {
     }
 }
 
-/// A Role and a RoleBinding for each namespace that has Secrets for the proxies.
+/// A Role and a RoleBinding for each namespace that has Secrets or ConfigMaps for the proxies.
 fn secret_grants(plan: &Plan, user: &str, bindings: &Watch) -> (Vec<Value>, Vec<Value>) {
-    let mut by_namespace = BTreeMap::<_, Vec<_>>::new();
-    for (namespace, name) in plan.valid_secrets.iter().map(|key| split_key(key)) {
-        by_namespace.entry(namespace).or_default().push(name);
+    let mut by_namespace = BTreeMap::<_, [Vec<_>; 2]>::new();
+    for (index, keys) in [&plan.valid_secrets, &plan.valid_config_maps].into_iter().enumerate() {
+        for (namespace, name) in keys.iter().map(|key| split_key(key)) {
+            by_namespace.entry(namespace).or_default()[index].push(name);
+        }
     }
     let grants = by_namespace.into_iter().map(|(namespace, names)| {
         // A proxy asks for a Secret as soon as the Role names it, so the binding has to be there first.
         let is_bound = bindings.informer.store().contains(&format!("{namespace}/{ROLE}"));
-        let rule =
-            json!({"apiGroups": [""], "resources": ["secrets"], "resourceNames": names, "verbs": ["list", "watch"]});
+        // A rule without names would grant all objects.
+        let named = ["secrets", "configmaps"]
+            .into_iter()
+            .zip(names)
+            .filter(|(_, names)| is_bound && !names.is_empty());
+        let rules = Vec::from_iter(named.map(|(resource, names)| {
+json!({"apiGroups": [""], "resources": [resource], "resourceNames": names, "verbs": ["list", "watch"]}) }));
         let metadata = json!({"name": ROLE, "namespace": namespace});
-        let role = json!({"metadata": metadata, "rules": is_bound.then_some(rule).as_slice()});
+        let role = json!({"metadata": metadata, "rules": rules});
         let binding = json!({
             "metadata": metadata,
             "roleRef": {"apiGroup": ROLES.0, "kind": "Role", "name": ROLE},

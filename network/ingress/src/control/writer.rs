@@ -1,7 +1,7 @@
 //! The controller's writes. One that fails does not hold up the others.
 
 use crate::json::{Fields, Parts, is_applied};
-use crate::kinds::{GATEWAY_API, INGRESS, Kind};
+use crate::kinds::{GATEWAY_API, GATEWAY_API_OPTIONAL, INGRESS, Kind};
 use crate::sources::Watch;
 use crate::translate::Object;
 use http::Method;
@@ -66,11 +66,14 @@ impl Writer<'_> {
     pub async fn write_status(&mut self, object: &Object, status: &Value) {
         let kind = GATEWAY_API
             .into_iter()
+            .chain(GATEWAY_API_OPTIONAL)
             .find(|kind| kind.3 == object.kind)
             .unwrap_or(INGRESS);
+        // The object may have been read in an older version.
         let path = kind
             .api(self.client, object.namespace())
-            .path(Some(object.name()), Some("status"));
+            .path(Some(object.name()), Some("status"))
+            .replacen(&kind.api_version(), &object.api_version, 1);
         let patch = json!({"metadata": {"resourceVersion": object.metadata.resource_version}, "status": status});
         self.send(Method::PATCH, path, &patch).await;
     }

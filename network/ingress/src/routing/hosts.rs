@@ -32,6 +32,11 @@ impl<T: Default> Hosts<T> {
         map.entry(key.to_owned()).or_default()
     }
 
+    /// Whether there is no value.
+    pub fn is_empty(&self) -> bool {
+        self.exact.is_empty() && self.one_label.is_empty() && self.many_labels.is_empty() && self.any.is_none()
+    }
+
     /// All values, in no order.
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
         let maps = [&mut self.exact, &mut self.one_label, &mut self.many_labels];

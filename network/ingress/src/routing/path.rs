@@ -3,6 +3,9 @@
 use percent_encoding::percent_decode_str;
 use std::borrow::Cow;
 
+/// A certificate authority fetches these paths over HTTP before the host has a certificate.
+pub const ACME_CHALLENGES: &str = "/.well-known/acme-challenge/";
+
 /// Decodes unreserved characters, merges slashes and resolves dot segments (RFC 3986, section 6.2.2). Returns `None`
 /// for a relative path, a broken escape, a NUL, or a path that leaves the root.
 pub fn normalise(path: &str) -> Option<Cow<'_, str>> {
@@ -47,6 +50,14 @@ pub fn lenient(path: &str) -> Option<String> {
         .split(['/', '\\'])
         .map(|segment| segment.split(';').next().unwrap_or_default());
     resolve(segments).map(|path| of_rule(&path))
+}
+
+/// Whether some backend finds one of the `segments` in a path.
+pub fn has_segment(path: &str, segments: &[&str]) -> bool {
+    percent_decode_str(path)
+        .decode_utf8_lossy()
+        .split(['/', '\\', ';'])
+        .any(|segment| segments.contains(&segment))
 }
 
 fn resolve<'a>(segments: impl Iterator<Item = &'a str>) -> Option<String> {

@@ -1,15 +1,20 @@
 //! What happens to a request that a route has taken.
 
+use super::access::{Access, HostGuard};
+use super::pattern::Pattern;
+use super::template::{Template, Url};
 use super::{PathMatch, TextMatch};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
-use ipnet::IpNet;
+use keelson_net::tls::ClientConfig;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The filters of a route and its backends. What the paths of an Ingress have in common is shared, and has no `Clone`:
 /// copies would cost the product of its size and their number.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Rule {
+    pub origin: Arc<Origin>,
+    pub host_guard: Option<Arc<HostGuard>>,
     pub filters: Arc<Filters>,
     /// It applies after the access checks.
     pub redirect: Option<Arc<(StatusCode, Location)>>,
@@ -17,6 +22,42 @@ pub struct Rule {
     /// Backends and their weights. The share of an invalid one is answered with its status.
     pub backends: Vec<(u32, Result<Backend, StatusCode>)>,
     pub canary: Option<(Arc<Canary>, Backend)>,
+}
+
+impl Rule {
+    /// The rule that refuses all requests in place of this one.
+    pub fn closed(self) -> Rule {
+        let access = Access {
+            closed: true,
+            ..Access::default()
+        };
+        Rule {
+            filters: Arc::new(Filters {
+                access,
+                ..Filters::default()
+            }),
+            ..self
+        }
+    }
+
+    /// Whether it checks something that `other` does not check in the same way.
+    pub fn is_stricter_than(&self, other: &Rule) -> bool {
+        let guard = |rule: &Rule| rule.host_guard.as_ref().map(Arc::as_ptr);
+        let (own, others) = (&self.filters, &other.filters);
+        (guard(self).is_some() && guard(self) != guard(other))
+            || (!Arc::ptr_eq(own, others) && own.access.is_restricted() && own.access != others.access)
+    }
+}
+
+/// Where a rule was written and what it names, for variables, the log and metrics.
+#[derive(Default)]
+pub struct Origin {
+    pub namespace: String,
+    pub name: String,
+    pub host: String,
+    pub path: String,
+    pub service: String,
+    pub port: String,
 }
 
 /// The filters that do not depend on the path, in the order in which they apply.
@@ -27,11 +68,81 @@ pub struct Filters {
     pub cors: Option<Cors>,
     pub body_bytes_max: Option<u64>,
     pub request_headers: HeaderEdits,
-    pub response_headers: HeaderEdits,
+    /// Request headers whose values have variables.
+    pub computed_headers: Vec<(HeaderName, Template)>,
+    pub mirrors: Vec<Mirror>,
     pub affinity: Option<Affinity>,
-    /// Overrides the `appProtocol` of the Service.
-    pub protocol: Option<Protocol>,
+    /// Requests for which this is the same go to the same endpoint.
+    pub hash_by: Option<Template>,
+    /// Overrides the `appProtocol` of the Service, for a plain request and for one over TLS.
+    pub protocols: Option<[Protocol; 2]>,
+    pub backend_tls: Option<Arc<BackendTls>>,
     pub timeouts: Timeouts,
+    pub retries: Option<Retries>,
+    /// Takes the requests of a backend without endpoints, and makes error pages.
+    pub default_backend: Option<Backend>,
+    pub response_edits: Option<Box<ResponseEdits>>,
+    pub response_headers: HeaderEdits,
+    pub bandwidth: Option<Bandwidth>,
+    /// Overrides the setting for all routes.
+    pub access_log: Option<bool>,
+}
+
+/// Gets copies of requests.
+pub struct Mirror {
+    pub target: MirrorTarget,
+    /// From 0 to 1.
+    pub share: f64,
+    pub with_body: bool,
+}
+
+/// Where copies go.
+pub enum MirrorTarget {
+    Backend(Backend),
+    /// With the `Host` header, if it is not that of the URL.
+    Url(Url, Option<Template>),
+}
+
+/// When a request goes to another endpoint, beside a failed connection.
+pub struct Retries {
+    /// Endpoints in all.
+    pub tries: usize,
+    pub after_timeout: bool,
+    pub statuses: Vec<StatusCode>,
+}
+
+/// The changes of a response that depend on its request.
+pub struct ResponseEdits {
+    /// Responses with these statuses are replaced by error pages.
+    pub error_statuses: Vec<StatusCode>,
+    /// Whether that includes the backend's own.
+    pub intercepts_backend: bool,
+    pub redirect: Option<Replacement>,
+    pub cookie_domain: Option<Replacement>,
+    pub cookie_path: Option<Replacement>,
+}
+
+/// A change of text in a header.
+pub struct Replacement {
+    pub from: Needle,
+    pub to: Template,
+}
+
+/// What a [`Replacement`] looks for.
+pub enum Needle {
+    Prefix(Template),
+    Domain(Template),
+    /// A match replaces the whole text.
+    Pattern(Arc<Pattern>),
+}
+
+/// How fast one response is sent.
+#[derive(Clone, Copy)]
+pub struct Bandwidth {
+    /// At least 1,024.
+    pub bytes_per_second: u64,
+    /// What is sent at full speed first.
+    pub free_bytes: u64,
 }
 
 /// When a plain request is redirected to HTTPS.
@@ -41,24 +152,6 @@ pub enum HttpsRedirect {
     Never,
     IfHostHasTls,
     Always,
-}
-
-/// Who may use a route.
-#[derive(Default, PartialEq)]
-pub struct Access {
-    /// The route asks for a check that cannot be made, so nobody may.
-    pub closed: bool,
-    pub allow: Option<Vec<IpNet>>,
-    pub deny: Vec<IpNet>,
-    /// The key of the Secret with the passwords, and the `WWW-Authenticate` challenge.
-    pub basic_auth: Option<(String, HeaderValue)>,
-}
-
-impl Access {
-    /// Whether some requests are refused.
-    pub fn is_restricted(&self) -> bool {
-        *self != Access::default()
-    }
 }
 
 /// Cross-origin resource sharing.
@@ -71,8 +164,9 @@ pub struct Cors {
 
 /// The target of a redirect.
 pub enum Location {
-    /// A URL, in which `$request_uri` stands for the path and query of the request.
-    Url(String),
+    Url(Template),
+    /// A URL that is followed by the request's query.
+    Rewritten(Template),
     /// The URL of the request with some parts replaced.
     Parts {
         scheme: Option<String>,
@@ -86,33 +180,7 @@ pub enum Location {
 pub enum Rewrite {
     Full(String),
     Prefix(String),
-    /// `${1}` stands for the first group of the route's regular expression.
-    Template(String),
-}
-
-impl Rewrite {
-    /// The new path of a request that `matched` has taken.
-    pub fn apply(&self, matched: &PathMatch, path: &str) -> String {
-        let mut new = String::new();
-        match (self, matched) {
-            (Rewrite::Prefix(to), PathMatch::Prefix(from)) => {
-                new.extend([to.trim_end_matches('/'), path.strip_prefix(from).unwrap_or_default()]);
-            }
-            (Rewrite::Template(template), PathMatch::Regex(regex, _)) => {
-                if let Some(groups) = regex.captures(path.as_bytes()) {
-                    let mut bytes = Vec::new();
-                    groups.expand(template.as_bytes(), &mut bytes);
-                    new.push_str(&String::from_utf8_lossy(&bytes));
-                }
-            }
-            (Rewrite::Full(to), _) => new.push_str(to),
-            _ => new.push_str(path),
-        }
-        if !new.starts_with('/') {
-            new.insert(0, '/');
-        }
-        new
-    }
+    Template(Template),
 }
 
 /// Changes of headers.
@@ -139,13 +207,31 @@ impl HeaderEdits {
 }
 
 /// A port of a Service.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Backend {
     /// `namespace/name`.
     pub service: String,
     /// The name under which EndpointSlices list the port.
     pub port: String,
     pub protocol: Protocol,
+    /// From a BackendTLSPolicy.
+    pub tls: Option<Arc<BackendTls>>,
+    /// Takes the place of EndpointSlices.
+    pub external: Option<Arc<External>>,
+}
+
+/// A server that is known by its DNS name or address.
+pub struct External {
+    pub host: String,
+    pub port: u16,
+}
+
+/// How a backend is verified, and which certificate it is shown.
+pub struct BackendTls {
+    /// Random. Only requests with the same share connections.
+    pub id: u64,
+    pub config: Arc<ClientConfig>,
+    pub server_name: Option<String>,
 }
 
 /// How the proxy speaks to a backend.
@@ -168,12 +254,14 @@ pub struct Canary {
 pub struct Affinity {
     pub cookie: String,
     pub attributes: String,
+    /// Whether the cookie also keeps a client with the canary or away from it.
+    pub pins_canary: bool,
 }
 
 impl Affinity {
     /// The `Set-Cookie` header for the endpoint `id`, on a route that has `matched`.
     pub fn header(&self, id: &str, matched: &PathMatch) -> String {
-        let Affinity { cookie, attributes } = self;
+        let Affinity { cookie, attributes, .. } = self;
         // Two Services on one host must not overwrite each other's cookie.
         let scope = match matched {
             _ if attributes.contains("; Path=") => return format!("{cookie}={id}{attributes}"),

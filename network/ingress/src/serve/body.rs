@@ -1,10 +1,12 @@
 //! Streams bodies in both directions, within the limits of the rule.
 
+use super::limiter::Slot;
+use super::mirror::{Copied, Tap};
 use super::pool::Lease;
 use super::{BoxError, Peer};
 use crate::routing::rule::Timeouts;
 use bytes::Bytes;
-use http::StatusCode;
+use http::{Response, StatusCode, Version};
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
@@ -15,7 +17,7 @@ use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until};
 
-type Polled = Poll<Option<Result<Frame<Bytes>, BoxError>>>;
+pub(super) type Polled = Poll<Option<Result<Frame<Bytes>, BoxError>>>;
 
 /// A request in flight. Data in either direction postpones its timeout.
 pub(super) struct Exchange {
@@ -24,21 +26,38 @@ pub(super) struct Exchange {
     pub refused: OnceLock<StatusCode>,
     deadline: Mutex<Instant>,
     end: Instant,
-    _in_flight: (Arc<Peer>, OwnedSemaphorePermit),
+    pub peer: Arc<Peer>,
+    _in_flight: (OwnedSemaphorePermit, Option<Slot>),
 }
 
 impl Exchange {
-    /// Returns `None` if too many requests are in flight.
-    pub fn begin(peer: &Arc<Peer>, timeouts: Timeouts) -> Option<Arc<Exchange>> {
-        let permit = peer.proxy.requests.clone().try_acquire_owned().ok()?;
+    /// Fails if too many requests are in flight.
+    pub fn begin(peer: &Arc<Peer>, timeouts: Timeouts, slot: Option<Slot>) -> Result<Arc<Exchange>, StatusCode> {
+        let permit = peer
+            .proxy
+            .requests
+            .clone()
+            .try_acquire_owned()
+            .map_err(|_| StatusCode::SERVICE_UNAVAILABLE)?;
         let end = Instant::now() + timeouts.total;
-        Some(Arc::new(Exchange {
+        Ok(Arc::new(Exchange {
             timeouts,
             refused: OnceLock::new(),
             deadline: Mutex::new(end),
             end,
-            _in_flight: (peer.clone(), permit),
+            peer: peer.clone(),
+            _in_flight: (permit, slot),
         }))
+    }
+
+    /// The body of its request, without a limit.
+    pub fn upload(self: &Arc<Self>, body: Option<Incoming>) -> Upload {
+        Upload {
+            source: body.map_or(Source::Empty, Source::Client),
+            taps: Vec::new(),
+            bytes_left: u64::MAX,
+            exchange: self.clone(),
+        }
     }
 
     /// Allows `pause` from now until the next progress.
@@ -70,9 +89,16 @@ impl Exchange {
 
 /// The body of a request to a backend.
 pub(super) struct Upload {
-    pub body: Option<Incoming>,
+    pub source: Source,
+    pub taps: Vec<Tap>,
     pub bytes_left: u64,
     pub exchange: Arc<Exchange>,
+}
+
+pub(super) enum Source {
+    Empty,
+    Client(Incoming),
+    Copy(Copied),
 }
 
 impl Body for Upload {
@@ -80,38 +106,52 @@ impl Body for Upload {
     type Error = BoxError;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Polled {
+        let frame = ready!(match &mut self.source {
+            Source::Empty => return Poll::Ready(None),
+            Source::Client(body) => Pin::new(body).poll_frame(cx).map_err(Into::into),
+            Source::Copy(body) => body.poll_frame(cx),
+        });
+        let ended = frame.is_none() || self.is_end_stream();
         let Upload {
-            body: Some(body),
+            taps,
             bytes_left,
             exchange,
-        } = &mut *self
-        else {
-            return Poll::Ready(None);
-        };
-        let frame = ready!(Pin::new(&mut *body).poll_frame(cx));
-        let ended = frame.is_none() || body.is_end_stream();
+            ..
+        } = &mut *self;
         exchange.allow(if ended {
             exchange.timeouts.read
         } else {
             exchange.timeouts.send
         });
         let refuse = |status| BoxError::from(exchange.refused.get_or_init(|| status).to_string());
-        Poll::Ready(frame.map(|frame| {
+        let frame = frame.map(|frame| {
             let frame = frame.map_err(|_| refuse(StatusCode::BAD_REQUEST))?;
             let length = frame.data_ref().map_or(0, Bytes::len) as u64;
             *bytes_left = bytes_left
                 .checked_sub(length)
                 .ok_or_else(|| refuse(StatusCode::PAYLOAD_TOO_LARGE))?;
             Ok(frame)
-        }))
+        });
+        if let Ok(frame) = frame.as_ref().map(Result::as_ref).transpose() {
+            taps.retain(|tap| tap.feed(&exchange.peer.proxy.mirrors, frame, ended).is_some());
+        }
+        Poll::Ready(frame)
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.as_ref().is_none_or(Body::is_end_stream)
+        match &self.source {
+            Source::Empty => true,
+            Source::Client(body) => body.is_end_stream(),
+            Source::Copy(_) => false,
+        }
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.as_ref().map_or(SizeHint::with_exact(0), Body::size_hint)
+        match &self.source {
+            Source::Empty => SizeHint::with_exact(0),
+            Source::Client(body) => body.size_hint(),
+            Source::Copy(body) => body.size,
+        }
     }
 }
 
@@ -125,6 +165,20 @@ pub(super) enum Reply {
         /// Created when the backend first makes the client wait.
         timer: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
     },
+}
+
+impl Reply {
+    /// A backend's response as one for the client.
+    pub fn relay(mut response: Response<Incoming>, lease: Lease, exchange: Arc<Exchange>) -> Response<Reply> {
+        exchange.allow(exchange.timeouts.read);
+        *response.version_mut() = Version::HTTP_11;
+        response.map(|body| Reply::Relayed {
+            body,
+            lease: Some(lease),
+            exchange,
+            timer: None,
+        })
+    }
 }
 
 impl Body for Reply {

@@ -1,54 +1,175 @@
 //! The filters that answer a request without a backend: access checks, redirects and CORS.
 
-use super::headers;
+use super::limiter::Slot;
 use super::request::{Outcome, Routed, page};
+use super::{client_auth, external_auth, headers};
 use crate::routing::Table;
+use crate::routing::access::{BasicAuth, ExternalAuth, HostGuard, is_in};
+use crate::routing::path::ACME_CHALLENGES;
 use crate::routing::rule::{Cors, HttpsRedirect, Location};
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 
-/// A certificate authority fetches these paths over HTTP before the host has a certificate.
-const ACME_CHALLENGES: &str = "/.well-known/acme-challenge/";
+/// What the access checks leave for the rest of a request.
+#[derive(Default)]
+pub(super) struct Admission {
+    /// Headers for the backend, in place of the client's.
+    pub headers: Vec<(HeaderName, Option<HeaderValue>)>,
+    /// What an authentication service sets in the response.
+    pub cookies: Vec<HeaderValue>,
+    pub slot: Option<Slot>,
+}
 
 /// The proxy's own answer, or `None` if the request goes to a backend.
-pub(super) async fn intercept(request: &Routed<'_>, table: &Table, head: &Parts) -> Option<Outcome> {
-    let rule = &*request.route.rule;
+pub(super) async fn intercept(
+    request: &Routed<'_>,
+    table: &Table,
+    head: &Parts,
+    admission: &mut Admission,
+) -> Option<Outcome> {
+    let (rule, client) = (&*request.route.rule, request.client);
+    let access = &rule.filters.access;
     if needs_https(request, table) {
-        let url = format!("https://{}{}", request.host, request.with_query(request.path));
-        return Some(redirect(StatusCode::PERMANENT_REDIRECT, url));
+        let host = client
+            .authority
+            .as_ref()
+            .map_or(request.host, |authority| authority.host());
+        return Some(redirect(
+            table.config.redirect_status,
+            format!("https://{host}{}", request.target()),
+        ));
     }
-    if rule.filters.access.closed {
-        return Some(Err(StatusCode::SERVICE_UNAVAILABLE));
+    match rule.host_guard.as_deref() {
+        _ if access.closed => return Some(Err(StatusCode::SERVICE_UNAVAILABLE)),
+        Some(HostGuard::Closed) => return Some(Err(StatusCode::SERVICE_UNAVAILABLE)),
+        Some(HostGuard::Certificate(auth))
+            if let Some(refusal) = client_auth::check(auth, request, head, admission) =>
+        {
+            return Some(refusal);
+        }
+        _ => {}
     }
-    let is_in = |ranges: &[ipnet::IpNet]| ranges.iter().any(|range| range.contains(&request.peer.remote.ip()));
-    if is_in(&rule.filters.access.deny) || !rule.filters.access.allow.as_deref().is_none_or(is_in) {
+    if let Some(limits) = &access.limits {
+        match request.peer.proxy.limiter.admit(limits, client.ip, &table.config) {
+            Ok(slot) => admission.slot = slot,
+            Err(status) => return Some(Err(status)),
+        }
+    }
+    let (by_address, has_login) = (
+        access.admits(client.ip),
+        access.basic_auth.is_some() || access.external_auth.is_some(),
+    );
+    if is_in(&table.config.blocked, client.ip) || (by_address == Some(false) && !(access.satisfy_any && has_login)) {
         return Some(Err(StatusCode::FORBIDDEN));
     }
     // A preflight request carries no password.
     if rule.filters.cors.is_some() && head.method == Method::OPTIONS {
         return Some(Ok(page(StatusCode::NO_CONTENT)));
     }
-    if let Some((secret, challenge)) = &rule.filters.access.basic_auth {
-        let Some(users) = request.peer.proxy.secrets.users(secret) else {
-            return Some(Err(StatusCode::SERVICE_UNAVAILABLE));
-        };
-        if !users
-            .admit(headers::text(&head.headers, &header::AUTHORIZATION).unwrap_or_default())
-            .await
-        {
-            let mut response = page(StatusCode::UNAUTHORIZED);
-            response
-                .headers_mut()
-                .insert(header::WWW_AUTHENTICATE, challenge.clone());
-            return Some(Ok(response));
-        }
+    if has_login && let Some(refusal) = Box::pin(check_login(request, head, by_address == Some(true), admission)).await
+    {
+        return Some(refusal);
     }
     let (status, target) = rule.redirect.as_deref()?;
-    Some(redirect(*status, location(request, target)))
+    Some(redirect(*status, location(request, head, target)))
+}
+
+/// The refusal by the password or the authentication service, if any.
+async fn check_login(
+    request: &Routed<'_>,
+    head: &Parts,
+    is_listed: bool,
+    admission: &mut Admission,
+) -> Option<Outcome> {
+    let access = &request.route.rule.filters.access;
+    let (mut has_passed, mut refusal) = (is_listed, None);
+    if let Some(auth) = access
+        .basic_auth
+        .as_ref()
+        .filter(|_| !(access.satisfy_any && has_passed))
+    {
+        refusal = check_password(auth, request, head).await;
+        has_passed = refusal.is_none();
+    }
+    let known = admission.headers.len();
+    // The backend learns no password, and takes no identity from the client, whichever check lets the request in.
+    admission
+        .headers
+        .extend(access.basic_auth.as_ref().map(|_| (header::AUTHORIZATION, None)));
+    let Some(auth) = &access.external_auth else {
+        return refusal;
+    };
+    admission
+        .headers
+        .extend(auth.response_headers.iter().map(|name| (name.clone(), None)));
+    let is_decided = if access.satisfy_any {
+        has_passed
+    } else {
+        refusal.is_some()
+    };
+    if is_decided {
+        return refusal;
+    }
+    let Ok(decision) = external_auth::decide(auth, request, head, &admission.headers[..known]).await else {
+        return Some(Err(StatusCode::INTERNAL_SERVER_ERROR));
+    };
+    let own = follow_decision(auth, &decision, request, head, admission)?;
+    refusal.filter(|_| auth.sign_in.is_none()).or(Some(own))
+}
+
+async fn check_password(auth: &BasicAuth, request: &Routed<'_>, head: &Parts) -> Option<Outcome> {
+    let Some(users) = request.peer.proxy.secrets.users(&auth.secret, auth.format) else {
+        return Some(Err(StatusCode::SERVICE_UNAVAILABLE));
+    };
+    let is_valid = users
+        .admit(headers::text(&head.headers, &header::AUTHORIZATION).unwrap_or_default())
+        .await;
+    (!is_valid).then(|| unauthorized([&auth.challenge]))
+}
+
+fn follow_decision(
+    auth: &ExternalAuth,
+    decision: &external_auth::Decision,
+    request: &Routed,
+    head: &Parts,
+    admission: &mut Admission,
+) -> Option<Outcome> {
+    admission
+        .cookies
+        .extend(decision.headers.get_all(header::SET_COOKIE).iter().cloned());
+    match (decision.status.as_u16(), &auth.sign_in) {
+        (200..300, _) => {
+            for name in auth
+                .response_headers
+                .iter()
+                .filter(|name| decision.headers.contains_key(*name))
+            {
+                let values = Vec::from_iter(decision.headers.get_all(name).iter().map(HeaderValue::as_bytes));
+                admission
+                    .headers
+                    .push((name.clone(), values.join(&b", "[..]).try_into().ok()));
+            }
+            None
+        }
+        (401, Some(url)) => Some(redirect(StatusCode::FOUND, request.text(url, head))),
+        (401, None) => Some(unauthorized(decision.headers.get_all(header::WWW_AUTHENTICATE))),
+        (403, _) => Some(Err(StatusCode::FORBIDDEN)),
+        _ => Some(Err(StatusCode::INTERNAL_SERVER_ERROR)),
+    }
+}
+
+fn unauthorized<'a>(challenges: impl IntoIterator<Item = &'a HeaderValue>) -> Outcome {
+    let mut response = page(StatusCode::UNAUTHORIZED);
+    response.headers_mut().extend(
+        challenges
+            .into_iter()
+            .map(|value| (header::WWW_AUTHENTICATE, value.clone())),
+    );
+    Ok(response)
 }
 
 fn needs_https(request: &Routed, table: &Table) -> bool {
-    if request.peer.tls || request.path.starts_with(ACME_CHALLENGES) {
+    if request.client.https || request.path.starts_with(ACME_CHALLENGES) {
         return false;
     }
     match request.route.rule.filters.https_redirect {
@@ -56,13 +177,14 @@ fn needs_https(request: &Routed, table: &Table) -> bool {
         HttpsRedirect::Always => true,
         // A certificate for all hosts (no literal characters) does not count.
         HttpsRedirect::IfHostHasTls => table
-            .0
+            .sites
             .get(&(None, 443))
             .is_some_and(|site| site.certificates.matching(request.host).any(|(literal, _)| literal > 0)),
     }
 }
 
-fn redirect(status: StatusCode, url: String) -> Outcome {
+/// A response that sends the client to `url`.
+pub(super) fn redirect(status: StatusCode, url: String) -> Outcome {
     let mut response = page(status);
     response.headers_mut().insert(
         header::LOCATION,
@@ -71,9 +193,10 @@ fn redirect(status: StatusCode, url: String) -> Outcome {
     Ok(response)
 }
 
-fn location(request: &Routed, target: &Location) -> String {
+fn location(request: &Routed, head: &Parts, target: &Location) -> String {
     match target {
-        Location::Url(url) => url.replacen("$request_uri", &request.with_query(request.path), 1),
+        Location::Url(url) => request.text(url, head),
+        Location::Rewritten(url) => request.rewritten(url, head),
         Location::Parts {
             scheme,
             host,
@@ -81,20 +204,17 @@ fn location(request: &Routed, target: &Location) -> String {
             path,
         } => {
             // A new scheme implies its standard port.
-            let port = port.or(scheme.is_none().then(|| request.peer.local.port()));
-            let scheme = scheme.as_deref().unwrap_or(request.peer.scheme());
+            let port = port.or(scheme.is_none().then_some(request.client.port));
+            let scheme = scheme.as_deref().unwrap_or(request.client.scheme());
             let port = match (scheme, port) {
                 (_, None) | ("http", Some(80)) | ("https", Some(443)) => String::new(),
                 (_, Some(port)) => format!(":{port}"),
             };
             let host = host.as_deref().unwrap_or(request.host);
-            let path = path
+            let target = path
                 .as_ref()
-                .map(|rewrite| rewrite.apply(&request.route.when.path, request.path));
-            format!(
-                "{scheme}://{host}{port}{}",
-                request.with_query(path.as_deref().unwrap_or(request.path))
-            )
+                .map_or_else(|| request.target(), |rewrite| request.rewrite(rewrite, head));
+            format!("{scheme}://{host}{port}{target}")
         }
     }
 }

@@ -1,21 +1,37 @@
 //! The data plane: accepts connections and answers their requests by the current routing table.
 
 mod body;
+mod client_auth;
+mod download;
+pub mod egress;
+mod external_auth;
 mod filters;
 mod forward;
+mod front;
 pub mod headers;
+mod limiter;
+mod mirror;
+pub mod observe;
 pub mod pool;
+mod recent;
 mod request;
+mod response;
+mod stream;
 mod tls;
+mod upstream;
+mod variables;
 
+use crate::Options;
 use crate::backends::Backends;
-use crate::routing::Table;
+use crate::routing::access::is_in;
+use crate::routing::{Destination, Table};
 use crate::secrets::Secrets;
 use arc_swap::ArcSwap;
-use http::HeaderValue;
+use front::Client;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use keelson_net::Connections;
+use keelson_net::tls::HANDSHAKE_TIMEOUT;
 use rustix::net::sockopt;
 use std::convert::Infallible;
 use std::io;
@@ -26,7 +42,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
@@ -56,6 +72,11 @@ pub struct Proxy {
     pub secrets: Arc<Secrets>,
     /// The listeners and connections.
     pub tasks: TaskTracker,
+    pub egress: egress::Egress,
+    pub observer: observe::Observer,
+    limiter: Arc<limiter::Limiter>,
+    decisions: external_auth::Cache,
+    mirrors: mirror::Room,
     connections: Connections,
     requests: Arc<Semaphore>,
     tls: tls::Acceptor,
@@ -65,22 +86,17 @@ pub struct Proxy {
 struct Peer {
     proxy: Arc<Proxy>,
     local: SocketAddr,
-    remote: SocketAddr,
-    /// `remote` as a header.
-    address: HeaderValue,
+    /// The other end, or whom its PROXY header names.
+    client: Client,
+    has_proxy_header: bool,
+    presented: Option<Box<client_auth::Presented>>,
     tls: bool,
     used: AtomicBool,
 }
 
-impl Peer {
-    fn scheme(&self) -> &'static str {
-        if self.tls { "https" } else { "http" }
-    }
-}
-
 impl Proxy {
     /// A proxy without routes or ports.
-    pub fn new(secrets: Arc<Secrets>, policy: keelson_net::tls::Policy) -> Arc<Proxy> {
+    pub fn new(secrets: Arc<Secrets>, options: &Options, egress: egress::Egress) -> Arc<Proxy> {
         let connections = Connections::new(CONNECTIONS_MAX);
         let limit = connections.capacity();
         Arc::new(Proxy {
@@ -88,10 +104,15 @@ impl Proxy {
             backends: Backends::default(),
             secrets,
             tasks: TaskTracker::new(),
+            egress,
+            observer: observe::Observer::new(options.access_log.clone()),
+            limiter: Arc::default(),
+            decisions: Default::default(),
+            mirrors: Default::default(),
             connections,
             requests: Arc::new(Semaphore::new(limit)),
             tls: tls::Acceptor {
-                policy,
+                policy: options.tls.clone(),
                 fallback: Default::default(),
             },
         })
@@ -99,21 +120,17 @@ impl Proxy {
 
     /// Serves `port` until the guard is dropped. Requests that are running then may finish.
     pub fn open(self: &Arc<Self>, port: u16, listen: &Listen) -> io::Result<DropGuard> {
-        let listener = match listen((Ipv6Addr::UNSPECIFIED, port).into()) {
-            Ok(listener) => listener,
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Err(error),
-            // The machine has no IPv6.
-            Err(_) => listen((Ipv4Addr::UNSPECIFIED, port).into())?,
-        };
-        listener.set_nonblocking(true)?;
-        // Accepted sockets inherit these options.
-        sockopt::set_tcp_nodelay(&listener, true)?;
-        sockopt::set_tcp_user_timeout(&listener, UNREAD_MS_MAX)?;
         let stop = CancellationToken::new();
-        let accept = self
-            .clone()
-            .accept(TcpListener::from_std(listener)?, port, stop.clone());
+        let accept = self.clone().accept(bind(port, listen)?, port, stop.clone());
         self.tasks.spawn(stop.clone().run_until_cancelled_owned(accept));
+        Ok(stop.drop_guard())
+    }
+
+    /// Serves the metrics until the guard is dropped.
+    pub fn open_metrics(&self, listen: &Listen) -> io::Result<DropGuard> {
+        let stop = CancellationToken::new();
+        let serve = observe::serve_metrics(self.observer.registry.clone(), bind(observe::METRICS_PORT, listen)?);
+        self.tasks.spawn(stop.clone().run_until_cancelled_owned(serve));
         Ok(stop.drop_guard())
     }
 
@@ -127,33 +144,67 @@ impl Proxy {
 
     async fn connection(
         self: Arc<Self>,
-        stream: TcpStream,
+        mut stream: TcpStream,
         remote: SocketAddr,
         port: u16,
         stop: CancellationToken,
     ) -> Result<(), BoxError> {
         let local = SocketAddr::new(stream.local_addr()?.ip().to_canonical(), port);
-        let tls = self.table.load().site(local).ok_or("no listener has this address")?.tls;
-        let stream: Box<dyn Stream> = if tls {
-            Box::pin(tls::accept(&self, local, stream)).await?
+        let traits = self
+            .table
+            .load()
+            .site(local)
+            .map(|site| (site.tls, site.proxy_protocol, !site.streams.is_empty()));
+        let (tls, has_proxy_header, has_streams) = traits.ok_or("no listener has this address")?;
+        let mut client = Client::new(remote.ip(), tls, port);
+        if has_proxy_header {
+            let stated = timeout(HANDSHAKE_TIMEOUT, front::read_proxy_header(&mut stream)).await??;
+            if let Some((ip, port)) = stated.filter(|_| is_in(&self.table.load().config.trusted, client.ip)) {
+                // A load balancer that ends TLS says so only by the port.
+                client = Client::new(ip, tls || port == 443, port);
+            }
+        }
+        let mut peer = Peer {
+            proxy: self,
+            local,
+            client,
+            has_proxy_header,
+            presented: None,
+            tls,
+            used: AtomicBool::new(false),
+        };
+        let mut stream: Box<dyn Stream> = if has_streams {
+            let (name, stream) = timeout(HANDSHAKE_TIMEOUT, Box::pin(stream::server_name(stream))).await??;
+            let destination = peer.proxy.table.load().site(local).map(|site| site.destination(&name));
+            match destination {
+                Some(Destination::Http) => stream,
+                Some(Destination::Stream { rule, terminates }) => {
+                    return Box::pin(stream::relay(peer, stream, rule, terminates)).await;
+                }
+                Some(Destination::None) | None => return Err("no route has this server name".into()),
+            }
         } else {
             Box::new(stream)
         };
-        let address = remote.ip().to_string().try_into()?;
-        serve(
-            stream,
-            Peer {
-                proxy: self,
-                local,
-                remote,
-                address,
-                tls,
-                used: AtomicBool::new(false),
-            },
-            stop,
-        )
-        .await
+        if tls {
+            (stream, peer.presented) = Box::pin(tls::accept(&peer, stream, true)).await?;
+        }
+        serve(stream, peer, stop).await
     }
+}
+
+fn bind(port: u16, listen: &Listen) -> io::Result<TcpListener> {
+    let listener = match listen((Ipv6Addr::UNSPECIFIED, port).into()) {
+        Ok(listener) => listener,
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Err(error),
+        // The machine has no IPv6.
+        Err(_) => listen((Ipv4Addr::UNSPECIFIED, port).into())?,
+    };
+    listener.set_nonblocking(true)?;
+    // Accepted sockets inherit these options.
+    sockopt::set_tcp_nodelay(&listener, true)?;
+    sockopt::set_tcp_user_timeout(&listener, UNREAD_MS_MAX)?;
+    TcpListener::from_std(listener)
 }
 
 async fn serve(stream: Box<dyn Stream>, peer: Peer, stop: CancellationToken) -> Result<(), BoxError> {

@@ -3,7 +3,8 @@
 use super::body::Upload;
 use super::{BoxError, HEAD_BYTES_MAX, Stream, tls};
 use crate::backends::Endpoint;
-use crate::routing::rule::Protocol;
+use crate::limits::RESPONSE_HEADERS_MAX;
+use crate::routing::rule::{BackendTls, Protocol};
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use parking_lot::Mutex;
@@ -21,13 +22,32 @@ pub const RECENTLY: Duration = Duration::from_secs(1);
 /// Servers commonly allow 100 streams or more on a connection.
 const STREAMS_MAX: usize = 100;
 
+/// How a connection is made.
+#[derive(Clone, Copy)]
+pub(super) struct Link<'a> {
+    pub protocol: Protocol,
+    pub tls: Option<&'a BackendTls>,
+    /// The name of an external backend.
+    pub name: Option<&'a str>,
+}
+
+/// What requests must agree on to share a connection: one that is unverified, or has shown another route's
+/// certificate, is not as good as any.
+type Key = (Protocol, Option<u64>);
+
+impl Link<'_> {
+    fn key(self) -> Key {
+        (self.protocol, self.tls.map(|tls| tls.id))
+    }
+}
+
 /// The connections that can take a request, the most recently used last.
 #[derive(Default)]
 pub struct Pool(Mutex<Vec<Pooled>>);
 
 struct Pooled {
     sender: Sender,
-    protocol: Protocol,
+    key: Key,
     used: Instant,
 }
 
@@ -43,14 +63,14 @@ impl Pool {
         self.0.lock().retain(|pooled| pooled.used.elapsed() < IDLE_TIME_MAX);
     }
 
-    fn put(&self, sender: Sender, protocol: Protocol) {
+    fn put(&self, sender: Sender, key: Key) {
         let mut pool = self.0.lock();
         if pool.len() >= IDLE_CONNECTIONS_MAX {
             pool.remove(0);
         }
         pool.push(Pooled {
             sender,
-            protocol,
+            key,
             used: Instant::now(),
         });
     }
@@ -59,17 +79,18 @@ impl Pool {
 /// The use of a connection for one exchange.
 pub(super) struct Lease {
     sender: Sender,
-    protocol: Protocol,
+    key: Key,
     pub endpoint: Arc<Endpoint>,
 }
 
 impl Lease {
     /// A pooled connection. One of HTTP/1.1 has been idle for less than `idle_max`.
-    pub fn reuse(endpoint: &Arc<Endpoint>, protocol: Protocol, idle_max: Duration) -> Option<Lease> {
+    pub fn reuse(endpoint: &Arc<Endpoint>, link: Link, idle_max: Duration) -> Option<Lease> {
+        let key = link.key();
         let mut pool = endpoint.pool.0.lock();
         let now = Instant::now();
         let at = pool.iter().rposition(|pooled| {
-            pooled.protocol == protocol
+            pooled.key == key
                 && match &pooled.sender {
                     Sender::Http1(sender) => sender.is_ready() && now - pooled.used < idle_max,
                     Sender::Http2(sender) => sender.is_ready() && Arc::strong_count(sender) <= STREAMS_MAX,
@@ -82,17 +103,18 @@ impl Lease {
         };
         Some(Lease {
             sender,
-            protocol,
+            key,
             endpoint: endpoint.clone(),
         })
     }
 
     /// A new connection. Its later errors reach the requests that use it.
-    pub async fn connect(endpoint: Arc<Endpoint>, protocol: Protocol) -> Result<Lease, BoxError> {
+    pub async fn connect(endpoint: Arc<Endpoint>, link: Link<'_>) -> Result<Lease, BoxError> {
+        let (protocol, key) = (link.protocol, link.key());
         let stream = TcpStream::connect(endpoint.address).await?;
         stream.set_nodelay(true)?;
         let stream: Box<dyn Stream> = if protocol.tls {
-            tls::connect(stream, protocol.http2).await?
+            tls::connect(stream, link).await?
         } else {
             Box::new(stream)
         };
@@ -104,23 +126,20 @@ impl Lease {
                 .await?;
             tokio::spawn(connection);
             let shared = Arc::new(sender);
-            endpoint.pool.put(Sender::Http2(shared.clone()), protocol);
+            endpoint.pool.put(Sender::Http2(shared.clone()), key);
             Sender::Http2(shared)
         } else {
             let mut builder = http1::Builder::new();
             let (sender, connection) = builder
                 .title_case_headers(true)
+                .max_headers(RESPONSE_HEADERS_MAX)
                 .max_buf_size(HEAD_BYTES_MAX as usize)
                 .handshake(TokioIo::new(stream))
                 .await?;
             tokio::spawn(connection.with_upgrades());
             Sender::Http1(sender)
         };
-        Ok(Lease {
-            sender,
-            protocol,
-            endpoint,
-        })
+        Ok(Lease { sender, key, endpoint })
     }
 
     /// Sends a request. The error returns it if none of it was written.
@@ -137,7 +156,7 @@ impl Lease {
     /// Returns the connection to the pool. It is not reused unless hyper reports that its exchange is complete.
     pub fn release(self) {
         if matches!(&self.sender, Sender::Http1(sender) if !sender.is_closed()) {
-            self.endpoint.pool.put(self.sender, self.protocol);
+            self.endpoint.pool.put(self.sender, self.key);
         }
     }
 }

@@ -9,7 +9,7 @@ pub fn class() -> Value {
     object("GatewayClass", "class", json!({"controllerName": crate::CONTROLLER}))
 }
 
-fn gateway(name: &str, protocol: &str, port: u16) -> Value {
+pub fn gateway(name: &str, protocol: &str, port: u16) -> Value {
     let listener = json!({"name": "l", "protocol": protocol, "port": port, "hostname": "*.g"});
     object(
         "Gateway",
@@ -18,11 +18,11 @@ fn gateway(name: &str, protocol: &str, port: u16) -> Value {
     )
 }
 
-fn route(rules: Value) -> Value {
+pub fn route(rules: Value) -> Value {
     object("HTTPRoute", "r", json!({"parentRefs": [{"name": "g"}], "rules": rules}))
 }
 
-fn rule(when: Value, service: &str) -> Value {
+pub fn rule(when: Value, service: &str) -> Value {
     json!({"matches": [when], "backendRefs": [{"name": service, "port": 80}]})
 }
 
@@ -35,7 +35,7 @@ pub fn status<'a>(plan: &'a Plan, name: &str) -> &'a Value {
         .1
 }
 
-fn reasons(holder: &Value) -> Vec<&str> {
+pub fn reasons(holder: &Value) -> Vec<&str> {
     holder
         .list("conditions")
         .iter()
@@ -192,4 +192,103 @@ async fn a_status_is_written_once_and_other_controllers_keep_their_entries() {
     }
     assert!(f.apply(&objects).statuses.is_empty());
     assert_eq!(*status(&f.apply(&objects[..1]), "r"), foreign);
+}
+
+#[tokio::test]
+async fn grpc_routes_match_service_and_method_and_speak_http2() {
+    let f = Fixture::new().await;
+    let mut grpc = route(json!([
+        rule(json!({"method": {"method": "Get"}}), "b"),
+        rule(json!({"method": {"service": "p.S"}}), "a"),
+        rule(json!({"method": {"service": "p.S", "method": "Put"}}), "b"),
+        rule(
+            json!({"method": {"type": "RegularExpression", "service": "q\\..*"}}),
+            "a"
+        ),
+        rule(json!({"headers": [{"name": "v", "value": "1"}]}), "missing"),
+    ]));
+    grpc["kind"] = "GRPCRoute".into();
+    f.apply(&[class(), gateway("g", "HTTP", 80), grpc]);
+    f.check(&[
+        ("POST x.g/p.S/Get", "<a http://x.g/p.S/Get>"),
+        ("POST x.g/p.S/Put", "<b "),
+        ("POST x.g/p.T/Get\nV: 1", "<b "),
+        ("POST x.g/q.T/Put", "<a "),
+        ("POST x.g/p.Sx/Put", "404 Not"),
+        ("POST x.g/p.T/Put\nV: 1", "503 Service"),
+    ])
+    .await;
+}
+
+#[tokio::test]
+async fn a_mirror_gets_its_share_and_a_broken_one_is_left_out() {
+    let (mut f, (port, mut copies)) = (Fixture::new().await, super::peers::scripted().await);
+    f.b = port;
+    let rules = [("/none", "b", 0), ("/broken", "missing", 100), ("/all", "b", 100)].map(|(path, service, percent)| {
+        let mut rule = rule(json!({"path": {"value": path}}), "a");
+        rule["filters"] = json!([{"type": "RequestMirror", "requestMirror": {"backendRef": {"name": service, "port": 80}, "percent": percent}}]);
+        rule
+    });
+    let plan = f.apply(&[class(), gateway("g", "HTTP", 80), route(json!(rules))]);
+    assert_eq!(
+        reasons(&status(&plan, "r")["parents"][0]),
+        ["Accepted", "BackendNotFound"]
+    );
+    f.check(&[
+        ("GET x.g/none", "<a "),
+        ("GET x.g/broken", "<a "),
+        ("GET x.g/all", "<a "),
+    ])
+    .await;
+    assert!(
+        tokio::time::timeout(super::WAIT, copies.recv())
+            .await
+            .unwrap()
+            .unwrap()
+            .starts_with("GET /all ")
+    );
+}
+
+#[tokio::test]
+async fn a_change_translates_only_what_has_read_it() {
+    let f = Fixture::new().await;
+    let service = |port| object("Service", "b", json!({"ports": [{"name": "web", "port": port}]}));
+    let login = [
+        ("auth-type", "basic"),
+        ("auth-secret", "users"),
+        ("use-regex", "true"),
+        ("load-balance", "ewma"),
+    ];
+    let mut all = vec![
+        service(80),
+        class(),
+        gateway("g", "HTTP", 80),
+        route(json!([rule(json!({}), "b")])),
+        ingress("login/ Prefix a", &login),
+    ];
+    all.extend((0..20).map(|n| ingress(&format!("h{n}/ Prefix a"), &[])));
+    assert_eq!(f.apply(&all).translated, 22);
+    f.secret("x/users", &[("auth", "u:{SHA}x")]);
+    let [first, again] = [f.apply(&all), f.apply(&all)];
+    assert_eq!([first.translated, again.translated], [1, 0]);
+    let effects = |plan: Plan| {
+        (
+            super::messages(&plan),
+            Vec::from_iter(plan.services.into_keys()),
+            plan.named_secrets,
+            plan.valid_secrets,
+        )
+    };
+    assert_eq!(effects(first), effects(again));
+    for (index, changed) in [(0, service(81)), (5, ingress("h0/ Prefix b", &[]))] {
+        all[index] = changed;
+        assert_eq!(f.apply(&all).translated, 1);
+    }
+    f.check(&[
+        ("GET x.g/", "500 Internal"),
+        ("GET h0/", "<b "),
+        ("GET h1/", "<a "),
+        ("GET login/", "401 Un"),
+    ])
+    .await;
 }

@@ -109,7 +109,7 @@ async fn annotations_rewrite_redirect_and_limit() {
         ("OPTIONS c/", "204 No"),
         ("GET c/\nOrigin: https://a.ok", "allow-origin: https://a.ok"),
         ("GET c/\nOrigin: https://a.ok.no", "!allow-origin"),
-        ("GET u/", "<a "),
+        ("GET u/", "503 Service"),
     ])
     .await;
 }
@@ -129,13 +129,13 @@ async fn access_rules_hold_or_close_the_route() {
         ingress("h/admin Prefix a", &[("auth-type", "basic"), ("auth-secret", "users")]),
         ingress("h/office Prefix a", &[("allowlist-source-range", "192.0.2.0/24")]),
         ingress("h/denied Prefix a", &[("denylist-source-range", "127.0.0.1")]),
-        ingress("h/0 Prefix a", &[("auth-url", "http://auth")]),
+        ingress("h/0 Prefix a", &[("auth-url", "auth")]),
         ingress("h/1 Prefix a", &[("whitelist-source-range", "typo")]),
         ingress("h/2 Prefix a", &[("auth-type", "basic")]),
         ingress("h/3 Prefix a", &[("auth-type", "basic"), ("auth-secret", "y/users")]),
         ingress("h/4 Prefix a", &[("auth-type", "basic"), ("auth-secret", "token")]),
         ingress(
-            "h/5(?!x) Prefix a",
+            "h/5(?R1) Prefix a",
             &[("use-regex", "true"), ("denylist-source-range", "127.0.0.1")],
         ),
     ]);

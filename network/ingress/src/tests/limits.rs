@@ -4,7 +4,7 @@ use super::{Fixture, ingress, object};
 use crate::backends::Backends;
 use crate::json::{Fields, Parts};
 use crate::limits::*;
-use crate::routing::rule::{Backend, Protocol};
+use crate::routing::rule::Backend;
 use crate::translate::{Object, Plan, RoutedPorts};
 use serde_json::{Value, from_value, json};
 use std::sync::Arc;
@@ -47,14 +47,15 @@ async fn the_paths_of_an_ingress_share_its_settings() {
     let plan = f.apply(&[with_paths(2000, |n| format!("/{n}"), &annotations)]);
     assert!(plan.warnings.is_empty());
     let (table, head) = (f.proxy.table.load(), http::Request::new(()).into_parts().0);
-    let rule = &table.0[&(None, 80)].route("big", "/1999", &head).unwrap().rule;
+    let rule = &table.sites[&(None, 80)].route("big", "/1999", &head).unwrap().rule;
     assert_eq!(rule.filters.access.deny.len(), 50_000);
     assert_eq!(
         [
             Arc::strong_count(&rule.filters),
             Arc::strong_count(rule.redirect.as_ref().unwrap())
         ],
-        [2000; 2]
+        // The kept translation has one more.
+        [2001; 2]
     );
 }
 
@@ -68,7 +69,7 @@ async fn regular_expressions_are_paid_for_and_those_beyond_stay_closed() {
         small,
     ]);
     assert_warned(&plan, "big", NAMESPACE_BYTES_MAX);
-    assert!(plan.regexes.len() < 40, "{}", plan.regexes.len());
+    assert!(f.cache.lock().regexes.len() < 40);
     f.check(&[
         ("GET big/p0/", "<a "),
         ("GET big/P1999/", "503"),
@@ -81,7 +82,7 @@ async fn regular_expressions_are_paid_for_and_those_beyond_stay_closed() {
         |n| format!("/service-{n}/api/v[0-9]+(/|$)(.*)"),
         &annotations,
     )]);
-    assert!(usual.warnings.is_empty() && usual.regexes.len() == 2000);
+    assert!(usual.warnings.is_empty() && f.cache.lock().regexes.len() == 2000);
     for (pattern, limit) in [
         ("/".repeat(5000), PATTERN_BYTES_MAX),
         ("/(a{1000}){1000}".into(), REGEX_SIZES_BYTES[2]),
@@ -117,7 +118,7 @@ async fn certificates_are_paid_for_by_secret_and_by_host() {
     let name = |n: usize| format!("{}{n}", "s".repeat(240));
     (0..10).for_each(|n| f.secret(&format!("x/{}", name(n)), &[("tls.crt", &chain), ("tls.key", &key)]));
     let keys_of_a_host = || {
-        f.proxy.table.load().0[&(None, 443)]
+        f.proxy.table.load().sites[&(None, 443)]
             .certificates
             .matching("h7")
             .next()
@@ -197,7 +198,7 @@ fn only_routed_ports_have_endpoints_and_a_namespace_has_a_limit() {
         let backend = |n| Backend {
             service: service.into(),
             port: format!("p{n:05}"),
-            protocol: Protocol::default(),
+            ..Backend::default()
         };
         (0..20_000).filter(|n| backends.is_ready(&backend(*n))).count()
     };
@@ -256,4 +257,23 @@ async fn no_annotation_or_path_adds_a_header() {
     f.apply(&[with_paths(1, |_| "/a\r\nforged: 1".into(), &cookie)]);
     f.check(&[("GET big/a%0D%0Aforged:%201", "Path=/a%0D%0Aforged:%201\r\n")])
         .await;
+}
+
+#[tokio::test]
+async fn variables_cannot_multiply_a_request_or_a_response() {
+    let mut f = Fixture::new().await;
+    f.a = super::peers::scripted().await.0;
+    let (many, long) = ("$http_a".repeat(TEMPLATE_VARIABLES_MAX), "a".repeat(20_000));
+    let cookie = "; Path=/".repeat(20);
+    for annotation in [
+        ("x-forwarded-prefix", &*many),
+        ("permanent-redirect", &many),
+        ("proxy-cookie-path", "/ $http_a"),
+    ] {
+        f.apply(&[ingress("h/ Prefix a", &[annotation])]);
+        for (value, expected) in [("a", "!500 Internal"), (&long, "500 Internal")] {
+            f.check(&[(&format!("GET h/\nA: {value}\nReply: Set-Cookie: a=1{cookie}"), expected)])
+                .await;
+        }
+    }
 }

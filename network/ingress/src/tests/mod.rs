@@ -1,24 +1,36 @@
 //! Objects go in, and requests go over loopback through the real proxy to real backends.
 
+mod annotations;
+mod certificates;
+mod config;
+mod external;
 mod gateways;
 mod ingresses;
 mod limits;
+mod peers;
 mod protocols;
 
 use crate::Options;
+use crate::json::Fields;
+use crate::serve::egress::Egress;
 use crate::serve::{Listen, Proxy};
-use crate::translate::{Input, Objects, Plan, translate};
+use crate::translate::{Cache, Input, Object, Objects, Plan, translate};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use k8s_openapi::api::core::v1::Service;
 use parking_lot::Mutex;
 use serde_json::{Value, from_value, json};
 use std::collections::HashMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
 use tokio_util::sync::DropGuard;
+
+const WAIT: Duration = Duration::from_secs(60);
 
 /// A proxy whose ports 80 and 443 are free ports of loopback, and the Services `a` and `b` in every namespace.
 struct Fixture {
@@ -27,24 +39,38 @@ struct Fixture {
     a: u16,
     b: u16,
     options: Options,
+    cache: Mutex<Cache>,
+    /// By their JSON. As in an informer, an object that has not changed keeps its address.
+    objects: Mutex<HashMap<String, Object>>,
+    services: Mutex<HashMap<String, Arc<Service>>>,
+    _directory: tempfile::TempDir,
 }
 
 impl Fixture {
     async fn new() -> Fixture {
-        let proxy = Proxy::new(Arc::default(), Default::default());
-        let ports = [80, 443].map(|port| {
-            let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-            let address = listener.local_addr().unwrap();
-            let listener = Mutex::new(Some(listener));
-            let listen: Listen = Arc::new(move |_| Ok(listener.lock().take().unwrap()));
-            (port, (address, proxy.open(port, &listen).unwrap()))
-        });
+        Fixture::reaching(|address| address.is_loopback()).await
+    }
+
+    /// With a guard for external addresses. The tests' own servers are on loopback, which the real one refuses.
+    async fn reaching(may_reach: fn(IpAddr) -> bool) -> Fixture {
+        let directory = tempfile::tempdir().unwrap();
         let options = Options {
-            tls: Default::default(),
             reserved_ports: vec![6443],
+            name_servers: vec![peers::name_server().await],
+            cluster_domain: "cluster.local".into(),
+            access_log: directory.path().join("access.log"),
             ..Options::default()
         };
+        let proxy = Proxy::new(Arc::default(), &options, Egress::new(&options, may_reach));
+        let ports = [80, 443].map(|port| {
+            let (address, listen) = listener();
+            (port, (address, proxy.open(port, &listen).unwrap()))
+        });
         Fixture {
+            cache: Mutex::default(),
+            objects: Mutex::default(),
+            services: Mutex::default(),
+            _directory: directory,
             proxy,
             ports: ports.into(),
             a: backend("a").await,
@@ -57,10 +83,13 @@ impl Fixture {
     fn apply(&self, all: &[Value]) -> Plan {
         let of = |kind: &str| {
             all.iter()
-                .filter(|o| o["kind"] == kind)
-                .map(|o| from_value(o.clone()).unwrap())
+                .filter(|o| o.text("kind").ends_with(kind))
+                .map(|o| shared(&self.objects, o))
                 .collect()
         };
+        let key_of = |o: &Value| format!("{}/{}", o["metadata"].text("namespace"), o["metadata"].text("name"));
+        let find = |kind: &str, key: &str| all.iter().find(|o| o["kind"] == kind && key_of(o) == key);
+        let mut cache = self.cache.lock();
         let service = json!({"spec": {"ports": [{"name": "web", "port": 80}]}, "status": {"loadBalancer": {"ingress": [{"ip": "127.0.0.1"}]}}});
         let mut plan = translate(&Input {
             options: &self.options,
@@ -69,16 +98,21 @@ impl Fixture {
                 ingresses: of("Ingress"),
                 gateway_classes: of("GatewayClass"),
                 gateways: of("Gateway"),
-                http_routes: of("HTTPRoute"),
+                routes: of("Route"),
+                backend_policies: of("BackendTLSPolicy"),
                 grants: of("ReferenceGrant"),
             },
-            service: &|key| (!key.ends_with("missing")).then(|| from_value(service.clone()).unwrap()),
+            service: &|key| {
+                (!key.ends_with("missing")).then(|| shared(&self.services, find("Service", key).unwrap_or(&service)))
+            },
+            config_map: &|key| Some(shared(&self.objects, find("ConfigMap", key)?)),
             namespace: &|_| None,
             secrets: &self.proxy.secrets,
             node_addresses: &[[192, 0, 2, 1].into()],
-            regexes: &HashMap::new(),
+            cache: &cache,
             now: &jiff::Timestamp::now().to_string(),
         });
+        *cache = std::mem::take(&mut plan.cache);
         self.proxy.backends.add(&plan.services, &|_| Vec::new());
         for service in plan.services.keys() {
             self.endpoints(service, &[(if service.ends_with('a') { self.a } else { self.b }, true)]);
@@ -117,16 +151,7 @@ impl Fixture {
 
     /// Sends `METHOD host/path`, followed by headers and a body, one on each line. Returns the whole response.
     async fn ask(&self, request: &str) -> String {
-        let (head, body) = request.split_once("\n\n").unwrap_or((request, ""));
-        let (method, rest) = head.split_once(' ').unwrap();
-        let (host, rest) = rest.split_at(rest.find('/').unwrap());
-        let (path, headers) = rest.split_at(rest.find('\n').unwrap_or(rest.len()));
-        let text = format!("{method} {path} HTTP/1.1\nHost: {host}{headers}\nConnection: close\n\n{body}");
-        let mut stream = self.connect(80).await;
-        stream.write_all(text.replace('\n', "\r\n").as_bytes()).await.unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).await.unwrap();
-        response
+        ask_on(self.connect(80).await, request).await
     }
 
     /// Each response must contain its text, or lack it if the text begins with `!`.
@@ -205,4 +230,67 @@ fn ingress(rule: &str, annotations: &[(&str, &str)]) -> Value {
         ingress["metadata"]["annotations"][format!("nginx.ingress.kubernetes.io/{name}")] = json!(value);
     }
     ingress
+}
+
+fn config_map(name: &str, data: &[(&str, &str)]) -> Value {
+    let mut map = object("ConfigMap", name, Value::Null);
+    map["data"] = data.iter().copied().collect();
+    map
+}
+
+/// The ConfigMap with the settings for all routes.
+fn settings(data: &[(&str, &str)]) -> Value {
+    let mut map = config_map("keelson-ingress", data);
+    map["metadata"]["namespace"] = "kube-system".into();
+    map
+}
+
+/// The warnings, one on each line.
+fn messages(plan: &Plan) -> String {
+    plan.warnings
+        .iter()
+        .flat_map(|(_, problem)| [problem.0, " ", &problem.1, "\n"])
+        .collect()
+}
+
+fn shared<T: k8s_openapi::serde::de::DeserializeOwned>(
+    known: &Mutex<HashMap<String, Arc<T>>>,
+    object: &Value,
+) -> Arc<T> {
+    known
+        .lock()
+        .entry(object.to_string())
+        .or_insert_with(|| from_value(object.clone()).unwrap())
+        .clone()
+}
+
+fn listener() -> (SocketAddr, Listen) {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let (address, listener) = (listener.local_addr().unwrap(), Mutex::new(Some(listener)));
+    (address, Arc::new(move |_| Ok(listener.lock().take().unwrap())))
+}
+
+/// Like [`Fixture::ask`], on any connection. An error of the connection follows what was read.
+async fn ask_on(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &str) -> String {
+    let (head, body) = request.split_once("\n\n").unwrap_or((request, ""));
+    let (method, rest) = head.split_once(' ').unwrap();
+    let (host, rest) = rest.split_at(rest.find('/').unwrap());
+    let (path, headers) = rest.split_at(rest.find('\n').unwrap_or(rest.len()));
+    let text = format!("{method} {path} HTTP/1.1\nHost: {host}{headers}\nConnection: close\n\n{body}");
+    let mut response = Vec::new();
+    let exchange = async {
+        stream.write_all(text.replace('\n', "\r\n").as_bytes()).await?;
+        stream.read_to_end(&mut response).await
+    };
+    let error = timeout(WAIT, exchange).await.unwrap().err();
+    String::from_utf8(response).unwrap() + &error.map(|error| error.to_string()).unwrap_or_default()
+}
+
+async fn until(mut is_done: impl FnMut() -> bool) {
+    let poll = async {
+        while !is_done() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    timeout(WAIT, poll).await.unwrap();
 }

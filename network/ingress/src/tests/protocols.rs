@@ -24,7 +24,7 @@ async fn read_until(stream: &mut TcpStream, end: &str) {
 }
 
 /// Sends `text`, and reads up to `end`.
-async fn exchange(stream: &mut TcpStream, text: &str, end: &str) {
+pub async fn exchange(stream: &mut TcpStream, text: &str, end: &str) {
     stream.write_all(text.as_bytes()).await.unwrap();
     read_until(stream, end).await;
 }
@@ -36,13 +36,10 @@ async fn the_proxy_writes_forwarding_headers_and_drops_hop_by_hop_ones() {
         .check(&[
             ("GET h/\nConnection: x-forwarded-for", "x-forwarded-for: 127.0.0.1"),
             (
-                "GET h/\nX-Forwarded-For: forged\nX_Real_IP: forged\nForwarded: forged",
+                "GET h/\nX-Forwarded-Host: forged\nX_Real_IP: forged\nForwarded: forged",
                 "!forged",
             ),
-            (
-                "GET h/\nConnection: private\nPrivate: hop\nKeep-Alive: hop\nUpgrade: hop",
-                "!hop",
-            ),
+            ("GET h/\nConnection: private\nPrivate: hop\nKeep-Alive: hop", "!hop"),
             ("GET h/\nCookie: a=1\nCookie: b=2", "cookie: a=1; b=2"),
             (
                 "GET h/\nContent-Length: 1\nTransfer-Encoding: chunked\n\n4\nbody\n0\n\n",

@@ -1,7 +1,8 @@
 //! The conditions in Gateway API's statuses.
 
 use super::{Object, Problem, Translator};
-use crate::json::Fields;
+use crate::CONTROLLER;
+use crate::json::{Fields, Parts};
 use serde_json::{Value, json};
 
 /// The type, the status, and why.
@@ -15,6 +16,28 @@ impl Condition {
 }
 
 impl Translator<'_> {
+    /// Replaces our entries in a `list` of a status that several controllers share. Each has its reference in `field`.
+    pub(super) fn set_entries(&mut self, object: &Object, list: &str, field: &str, new: Vec<(Value, Vec<Condition>)>) {
+        let (old, foreign): (Vec<_>, Vec<_>) = object
+            .part("status")
+            .list(list)
+            .iter()
+            .partition(|entry| entry["controllerName"] == CONTROLLER);
+        let mut entries = Vec::from_iter(new.into_iter().map(|(reference, conditions)| {
+            let conditions = self.conditions(
+                object,
+                old.iter().copied().find(|old| old[field] == reference),
+                conditions,
+            );
+            json!({field: reference, "controllerName": CONTROLLER, "conditions": conditions})
+        }));
+        // Only our entries are compared, or two controllers would fight over the order.
+        if !entries.iter().eq(old) {
+            entries.extend(foreign.into_iter().cloned());
+            self.plan.statuses.push((object.clone(), json!({list: entries})));
+        }
+    }
+
     /// The list that replaces the conditions of `old`. One whose status stays keeps its time. Other controllers' types,
     /// which have a domain prefix, stay as they are.
     pub(super) fn conditions(&self, object: &Object, old: Option<&Value>, new: Vec<Condition>) -> Value {

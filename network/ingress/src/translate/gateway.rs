@@ -15,6 +15,10 @@ use std::net::IpAddr;
 const ADDRESSES_MAX: usize = 16;
 /// Gateway API's names for what is implemented, sorted.
 const FEATURES: &[&str] = &[
+    "BackendTLSPolicy",
+    "BackendTLSPolicySANValidation",
+    "GRPCRoute",
+    "GRPCRouteNamedRouteRule",
     "Gateway",
     "GatewayHTTPListenerIsolation",
     "GatewayPort8080",
@@ -34,10 +38,16 @@ const FEATURES: &[&str] = &[
     "HTTPRoutePathRewrite",
     "HTTPRoutePortRedirect",
     "HTTPRouteQueryParamMatching",
+    "HTTPRouteRequestMirror",
+    "HTTPRouteRequestMultipleMirrors",
+    "HTTPRouteRequestPercentageMirror",
     "HTTPRouteRequestTimeout",
     "HTTPRouteResponseHeaderModification",
     "HTTPRouteSchemeRedirect",
     "ReferenceGrant",
+    "TLSRoute",
+    "TLSRouteModeMixed",
+    "TLSRouteModeTerminate",
 ];
 
 /// A Gateway of one of our classes.
@@ -93,9 +103,13 @@ impl Translator<'_> {
                 },
             );
         }
-        for route in &objects.http_routes {
-            self.http_route(route, &mut gateways);
+        if !gateways.is_empty() {
+            self.backend_policies();
         }
+        for route in &objects.routes {
+            self.route(route, &mut gateways);
+        }
+        self.policy_statuses();
         for gateway in gateways.values() {
             self.program(gateway);
         }
@@ -149,12 +163,20 @@ impl Translator<'_> {
                     .entry(listener.port)
                     .or_default()
                     .push((*object).clone());
-                let site = self.plan.table.0.entry((*address, listener.port)).or_default();
+                let site = self.plan.table.sites.entry((*address, listener.port)).or_default();
                 site.tls = listener.tls;
-                site.certificates
-                    .entry(listener.hostname, Wildcard::ManyLabels)
-                    .clone_from(&listener.certificates);
-                let routes = site.listeners.entry(listener.hostname, Wildcard::ManyLabels);
+                if listener.terminates {
+                    site.certificates
+                        .entry(listener.hostname, Wildcard::ManyLabels)
+                        .clone_from(&listener.certificates);
+                }
+                let routes = if listener.is_stream {
+                    let stream = site.streams.entry(listener.hostname, Wildcard::ManyLabels);
+                    stream.terminates = listener.terminates;
+                    &mut stream.routes
+                } else {
+                    site.listeners.entry(listener.hostname, Wildcard::ManyLabels)
+                };
                 for (host, route) in &listener.routes {
                     routes.add(host, Wildcard::ManyLabels, route.clone());
                 }

@@ -1,219 +1,161 @@
-//! Ingresses: which are ours, and their rules as routes.
+//! One Ingress: whether it is ours, and its rules as routes.
 
 use super::annotations::Settings;
+use super::config::Defaults;
+use super::references::Port;
 use super::{Object, Problem, Translator};
 use crate::json::{Fields, Parts};
 use crate::limits::PATH_SHOWN_BYTES_MAX;
-use crate::routing::hosts::Wildcard;
-use crate::routing::rule::{Access, Backend, Canary, Filters, Location, Rule};
-use crate::routing::{Match, PathMatch, Route, Routes, path};
+use crate::routing::rule::{Location, Origin, Rule};
+use crate::routing::{Match, PathMatch, Route, path};
 use crate::{CLASS, CONTROLLER};
 use http::StatusCode;
-use serde_json::{Value, json};
-use std::collections::{BTreeSet, HashMap, HashSet};
+use serde_json::Value;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A large cluster does not write all its nodes into every Ingress.
-const ADDRESSES_MAX: usize = 32;
-
-/// Canaries by the namespace, host and path of the route whose traffic they share.
-type Canaries<'a> = HashMap<(&'a str, &'a str, &'a str), (Arc<Canary>, Backend)>;
+/// What an Ingress asks for, before it meets the others on its hosts.
+pub struct Translated {
+    pub settings: Settings,
+    /// The origin of each rule has its host.
+    pub routes: Vec<Arc<Route>>,
+    /// The key of the Secret of each `tls` entry, if it is valid.
+    pub certificates: Vec<Option<String>>,
+}
 
 impl Translator<'_> {
-    /// Translates all Ingresses.
-    pub(super) fn ingresses(&mut self) {
-        let input = self.input;
-        let ours = input
-            .objects
-            .ingresses
-            .iter()
-            .filter(|ingress| is_ours(ingress, &input.objects.ingress_classes));
-        let ours: Vec<_> = ours.map(|ingress| (ingress, self.settings(ingress))).collect();
-        if ours.is_empty() {
-            return;
-        }
-        self.plan.in_use = true;
-        let canaries = self.canaries(&ours);
-        let addresses: Value = input
-            .node_addresses
-            .iter()
-            .take(ADDRESSES_MAX)
-            .map(|ip| json!({"ip": ip}))
-            .collect();
-        let mut routes = Routes::default();
-        for (ingress, settings) in &ours {
-            self.set_status(ingress, json!({"loadBalancer": {"ingress": addresses}}));
-            if settings.canary.is_none() {
-                self.add_certificates(ingress);
-                self.add_paths(ingress, settings, &canaries, &mut routes);
-            }
-        }
-        // An Ingress that consists of a default backend has the first claim to the hosts that no rule names.
-        let mut by_claim: Vec<_> = ours.iter().filter(|(_, settings)| settings.canary.is_none()).collect();
-        by_claim.sort_by_key(|(ingress, _)| hosts(ingress).next().is_some());
-        for (ingress, settings) in by_claim {
-            if let Some(backend) = ingress.spec().get("defaultBackend") {
-                let rule = Rule {
-                    rewrite: None,
-                    ..self.ingress_rule(ingress, settings, backend)
-                };
-                let fallback = route(PathMatch::Fallback, rule);
-                for host in hosts(ingress).chain([""]) {
-                    routes.add(host, Wildcard::OneLabel, fallback.clone());
-                }
-            }
-        }
-        routes.sort();
-        let routes = Arc::new(routes);
-        for (port, tls) in [(80, false), (443, true)] {
-            let site = self.plan.table.0.entry((None, port)).or_default();
-            (site.tls, site.ingresses) = (tls, routes.clone());
-            self.plan
-                .ports
-                .entry(port)
-                .or_default()
-                .extend(ours.iter().map(|(ingress, _)| (*ingress).clone()));
-        }
-    }
-
-    fn canaries<'a>(&mut self, ours: &[(&'a Object, Settings)]) -> Canaries<'a> {
-        let mains = ours.iter().filter(|(_, settings)| settings.canary.is_none());
-        let mains: HashSet<_> = mains
-            .flat_map(|(ingress, _)| paths(ingress).map(|(host, spec)| (ingress.namespace(), host, spec.text("path"))))
-            .collect();
-        let mut canaries = Canaries::new();
-        for (ingress, settings) in ours {
-            let Some(canary) = &settings.canary else { continue };
-            for (host, spec) in paths(ingress) {
-                let key = (ingress.namespace(), host, spec.text("path"));
-                if !mains.contains(&key) || canaries.contains_key(&key) {
-                    let message = format!(
-                        "{host}{} needs a main Ingress in this namespace, and takes one canary",
-                        key.2
-                    );
-                    self.warn(ingress, Problem("CanaryIgnored", message));
-                } else if let Some(backend) = self.ingress_backend(ingress, &spec["backend"]) {
-                    canaries.insert(key, (canary.clone(), backend));
-                }
-            }
-        }
-        canaries
-    }
-
-    fn add_certificates(&mut self, ingress: &Object) {
-        let all_hosts: BTreeSet<_> = hosts(ingress).chain([""]).collect();
-        let (mut for_all_hosts, mut added) = (HashSet::new(), HashSet::new());
-        for tls in ingress.spec().list("tls") {
-            let key = tls["secretName"].as_str().and_then(|name| {
-                self.certificate(ingress, ingress.namespace(), name)
-                    .map_err(|problem| self.warn(ingress, problem))
-                    .ok()
-            });
-            let mut names = tls.texts("hosts");
-            if names.is_empty() && for_all_hosts.insert(key.clone()) {
-                let each = key.as_ref().map_or(0, |key| 2 * (size_of::<String>() + key.len()));
-                if self.spend(ingress, all_hosts.len() * each).is_ok() {
-                    names.extend(&all_hosts);
-                }
-            }
-            let site = self.plan.table.0.entry((None, 443)).or_default();
-            for name in names.into_iter().filter(|name| added.insert((*name, key.clone()))) {
-                site.certificates.entry(name, Wildcard::OneLabel).extend(key.clone());
-            }
-        }
-    }
-
-    fn add_paths(&mut self, ingress: &Object, settings: &Settings, canaries: &Canaries, routes: &mut Routes) {
-        if let Some(root) = &settings.app_root {
+    /// Translates one Ingress.
+    pub(super) fn ingress(&mut self, ingress: &Object, defaults: &Defaults) -> Translated {
+        let settings = self.settings(ingress, defaults);
+        let tls = ingress.spec().list("tls").iter().filter(|_| settings.canary.is_none());
+        let certificates = Vec::from_iter(tls.map(|tls| {
+            self.certificate(ingress, ingress.namespace(), tls["secretName"].as_str()?)
+                .map_err(|problem| self.warn(ingress, problem))
+                .ok()
+        }));
+        let (mut routes, mut own_hosts) = (Vec::new(), BTreeSet::from_iter(hosts(ingress)));
+        if let Some(root) = settings.app_root.as_ref().filter(|_| settings.canary.is_none()) {
             let redirect = Some(Arc::new((StatusCode::FOUND, Location::Url(root.clone()))));
-            let to_root = route(
-                PathMatch::Exact("/".into()),
-                Rule {
-                    redirect,
+            for host in &own_hosts {
+                let rule = Rule {
+                    origin: Arc::new(origin(ingress, host)),
+                    redirect: redirect.clone(),
                     filters: settings.filters.clone(),
                     ..Rule::default()
-                },
-            );
-            hosts(ingress).for_each(|host| routes.add(host, Wildcard::OneLabel, to_root.clone()));
-        }
-        for (host, spec) in paths(ingress) {
-            let text = spec.text("path");
-            let mut rule = self.ingress_rule(ingress, settings, &spec["backend"]);
-            rule.canary = canaries.get(&(ingress.namespace(), host, text)).cloned();
-            // ingress-nginx does not rewrite a path to itself, and many manifests have `/` for both.
-            if settings.rewrite_target == Some(text) {
-                rule.rewrite = None;
+                };
+                routes.push(route(PathMatch::Exact("/".into()), rule));
             }
-            let matched = match spec.text("pathType") {
-                "Exact" => Ok(PathMatch::Exact(path::of_rule(text))),
-                _ if settings.use_regex || rule.rewrite.is_some() => self
-                    .regex(ingress, format!("(?i)^(?:{text})"))
-                    .map(|regex| PathMatch::Regex(regex, text.len())),
-                "Prefix" => Ok(PathMatch::prefix(text)),
-                _ => Ok(PathMatch::StartsWith(path::of_rule(text))),
-            };
-            match matched {
-                Ok(matched) => routes.add(host, Wildcard::OneLabel, route(matched, rule)),
+        }
+        routes.extend(paths(ingress).filter_map(|(host, spec)| self.path_route(ingress, &settings, host, spec)));
+        if let Some(backend) = ingress.spec().get("defaultBackend") {
+            // Only an Ingress without rules takes the requests for other hosts.
+            own_hosts.extend(own_hosts.is_empty().then_some(""));
+            for host in own_hosts {
+                let rule = Rule {
+                    rewrite: None,
+                    ..self.ingress_rule(ingress, &settings, host, "", backend)
+                };
+                routes.push(route(PathMatch::Fallback, rule));
+            }
+        }
+        Translated {
+            settings,
+            routes,
+            certificates,
+        }
+    }
+
+    fn path_route(&mut self, ingress: &Object, settings: &Settings, host: &str, spec: &Value) -> Option<Arc<Route>> {
+        let text = spec.text("path");
+        let mut rule = self.ingress_rule(ingress, settings, host, text, &spec["backend"]);
+        // ingress-nginx does not rewrite a path to itself, and many manifests have `/` for both.
+        let rewrites = settings.rewrite_target.as_ref().is_some_and(|target| target != text);
+        rule.rewrite.take_if(|_| !rewrites);
+        // A path that was written for another controller may be an expression without saying so.
+        let is_closed_pattern = settings.filters.access.closed && text.contains(['(', '[', '{', '*', '~']);
+        let stand_in = || PathMatch::StartsLike(literal_start(text).into(), text.len());
+        let matched = match spec.text("pathType") {
+            "Exact" => PathMatch::Exact(path::of_rule(text)),
+            _ if settings.use_regex || rewrites => match self.regex(ingress, format!("(?i)^(?:{text})")) {
+                Ok(regex) => PathMatch::Regex(regex, text.len()),
                 Err(why) => {
                     let shown = &text[..text.floor_char_boundary(PATH_SHOWN_BYTES_MAX)];
                     self.warn(ingress, Problem("InvalidPath", format!("path {shown}: {why}")));
                     // Without this route, its requests would reach a shorter one that has no access rule.
-                    let literal = text
-                        .split(|c: char| !c.is_ascii_alphanumeric() && !"/-_".contains(c))
-                        .next()
-                        .unwrap_or_default();
-                    if rule.filters.access.is_restricted() {
-                        let access = Access {
-                            closed: true,
-                            ..Access::default()
-                        };
-                        rule.filters = Arc::new(Filters {
-                            access,
-                            ..Filters::default()
-                        });
-                        let matched = PathMatch::StartsLike(literal.to_owned(), text.len());
-                        routes.add(host, Wildcard::OneLabel, route(matched, rule));
-                    }
+                    return rule
+                        .filters
+                        .access
+                        .is_restricted()
+                        .then(|| route(stand_in(), rule.closed()));
                 }
-            }
-        }
+            },
+            _ if is_closed_pattern => stand_in(),
+            "Prefix" => PathMatch::prefix(text),
+            _ => PathMatch::StartsWith(path::of_rule(text)),
+        };
+        Some(route(matched, rule))
     }
 
-    fn ingress_rule(&mut self, ingress: &Object, settings: &Settings, backend: &Value) -> Rule {
+    fn ingress_rule(&mut self, ingress: &Object, settings: &Settings, host: &str, path: &str, backend: &Value) -> Rule {
+        let (service, port) = (backend["service"].text("name"), &backend["service"]["port"]);
+        let port = port.number("number").map_or_else(
+            || Port::Name(port.text("name").into()),
+            |number| Port::Number(number.into()),
+        );
         let mut rule = Rule {
+            origin: Arc::new(Origin {
+                path: path.into(),
+                service: service.into(),
+                port: port.to_string(),
+                ..origin(ingress, host)
+            }),
             filters: settings.filters.clone(),
             redirect: settings.redirect.clone(),
             rewrite: settings.rewrite.clone(),
             ..Rule::default()
         };
-        if rule.redirect.is_none() {
-            rule.backends.push((
-                1,
-                self.ingress_backend(ingress, backend)
-                    .ok_or(StatusCode::SERVICE_UNAVAILABLE),
-            ));
+        if rule.redirect.is_none() || settings.canary.is_some() {
+            let found = match service {
+                "" => Err(Problem("InvalidKind", "a backend must be a Service".into())),
+                _ => self.backend(ingress, format!("{}/{service}", ingress.namespace()), port),
+            };
+            let found = found.map_err(|problem| self.warn(ingress, problem));
+            rule.backends.push((1, found.or(Err(StatusCode::SERVICE_UNAVAILABLE))));
         }
         rule
     }
+}
 
-    fn ingress_backend(&mut self, ingress: &Object, backend: &Value) -> Option<Backend> {
-        let found = match backend.get("service") {
-            Some(service) => {
-                let key = format!("{}/{}", ingress.namespace(), service.text("name"));
-                self.backend(
-                    ingress,
-                    key,
-                    service["port"].number("number"),
-                    service["port"].text("name"),
-                )
-            }
-            None => Err(Problem("InvalidKind", "a backend must be a Service".into())),
-        };
-        found.map_err(|problem| self.warn(ingress, problem)).ok()
+/// What all paths begin with that an expression matches. Kong marks one by `/~`.
+fn literal_start(pattern: &str) -> &str {
+    let pattern = pattern.strip_prefix("/~").unwrap_or(pattern);
+    pattern
+        .split(|c: char| !c.is_ascii_alphanumeric() && !"/-_".contains(c))
+        .next()
+        .unwrap_or_default()
+}
+
+/// The origin of a rule without a backend.
+pub fn origin(object: &Object, host: &str) -> Origin {
+    Origin {
+        namespace: object.namespace().into(),
+        name: object.name().into(),
+        host: host.into(),
+        ..Origin::default()
     }
 }
 
-fn route(path: PathMatch, rule: Rule) -> Arc<Route> {
+/// Whether an Ingress only answers the challenges of a certificate authority, which has no login.
+pub fn is_acme_solver(ingress: &Object) -> bool {
+    let is_challenge = |path: &str| {
+        path.strip_prefix(path::ACME_CHALLENGES)
+            .is_some_and(|token| literal_start(token) == token)
+    };
+    ingress.spec().get("defaultBackend").is_none() && paths(ingress).all(|(_, spec)| is_challenge(spec.text("path")))
+}
+
+/// A route that looks only at the path.
+pub fn route(path: PathMatch, rule: Rule) -> Arc<Route> {
     Arc::new(Route {
         when: Match {
             path,
@@ -223,7 +165,8 @@ fn route(path: PathMatch, rule: Rule) -> Arc<Route> {
     })
 }
 
-fn hosts(ingress: &Object) -> impl Iterator<Item = &str> {
+/// The host of each rule. It is empty in a rule for all hosts.
+pub fn hosts(ingress: &Object) -> impl Iterator<Item = &str> {
     ingress.spec().list("rules").iter().map(|rule| rule.text("host"))
 }
 
@@ -232,7 +175,8 @@ fn paths(ingress: &Object) -> impl Iterator<Item = (&str, &Value)> {
     rules.flat_map(|rule| rule["http"].list("paths").iter().map(|path| (rule.text("host"), path)))
 }
 
-fn is_ours(ingress: &Object, classes: &[Object]) -> bool {
+/// Whether the built-in ingress serves an Ingress.
+pub fn is_ours(ingress: &Object, classes: &[Object]) -> bool {
     fn annotation<'a>(object: &'a Object, name: &str) -> Option<&'a str> {
         object.metadata.annotations.as_ref()?.get(name).map(String::as_str)
     }

@@ -4,6 +4,7 @@ use super::conditions::Condition;
 use super::{GATEWAY_GROUP, Object, Problem, Translator};
 use crate::json::{Fields, Parts};
 use crate::routing::Route;
+use crate::serve::observe::METRICS_PORT;
 use keelson_client::informer::key_of;
 use keelson_machinery::labels::Selector;
 use serde_json::{Value, json};
@@ -16,14 +17,19 @@ pub struct Listener<'a> {
     pub hostname: &'a str,
     pub port: u16,
     pub tls: bool,
+    /// Whether it routes connections by their server name, not requests.
+    pub is_stream: bool,
+    /// Whether it needs a certificate.
+    pub terminates: bool,
     pub certificates: Vec<String>,
-    /// The keys of the attached HTTPRoutes.
+    /// The kinds and keys of the attached routes.
     pub attached: BTreeSet<String>,
     pub routes: Vec<(&'a str, Arc<Route>)>,
     namespaces: &'a Value,
     /// That of `namespaces`, if it has a valid one.
     selector: Option<Selector>,
-    takes_http_routes: bool,
+    /// The kinds of routes that it takes.
+    kinds: Vec<&'static str>,
     rejected: Option<Problem>,
     conflict: Option<Problem>,
     unresolved: Option<Problem>,
@@ -37,7 +43,7 @@ impl Listener<'_> {
 
     /// Whether it also has what it needs to answer.
     pub fn is_served(&self) -> bool {
-        self.is_accepted() && (!self.tls || !self.certificates.is_empty())
+        self.is_accepted() && (!self.terminates || !self.certificates.is_empty())
     }
 }
 
@@ -56,13 +62,18 @@ impl<'a> Claims<'a> {
         let own: Vec<_> = listeners
             .iter()
             .filter(|listener| listener.is_accepted())
-            .map(|listener| (listener.port, listener.tls))
+            .map(|listener| (listener.port, listener.tls, listener.hostname))
             .collect();
         for listener in listeners.iter_mut().filter(|listener| listener.is_accepted()) {
             let Listener {
                 port, tls, hostname, ..
             } = *listener;
-            if own.contains(&(port, !tls)) || (shared && *self.tls.entry(port).or_insert(tls) != tls) {
+            // HTTPS and TLS may share a port, but not a host name.
+            let is_ambiguous = own.iter().filter(|other| **other == (port, tls, hostname)).count() > 1;
+            if is_ambiguous
+                || own.iter().any(|other| (other.0, other.1) == (port, !tls))
+                || (shared && *self.tls.entry(port).or_insert(tls) != tls)
+            {
                 listener.conflict = Some(Problem(
                     "ProtocolConflict",
                     format!("port {port} serves another protocol"),
@@ -83,13 +94,21 @@ impl Translator<'_> {
     /// Reads and checks one listener.
     pub(super) fn listener<'a>(&mut self, gateway: &Object, spec: &'a Value) -> Listener<'a> {
         let (protocol, port) = (spec.text("protocol"), spec.number("port").unwrap_or_default());
-        let is_http = matches!(protocol, "HTTP" | "HTTPS");
-        let rejected = if !is_http {
+        let mut kinds = match protocol {
+            "HTTP" | "HTTPS" => vec!["HTTPRoute", "GRPCRoute"],
+            "TLS" => vec!["TLSRoute"],
+            _ => Vec::new(),
+        };
+        let terminates = protocol == "HTTPS" || (protocol == "TLS" && spec["tls"]["mode"] != "Passthrough");
+        let rejected = if kinds.is_empty() {
             Some(Problem(
                 "UnsupportedProtocol",
-                format!("protocol {protocol} is not supported; use HTTP or HTTPS"),
+                format!("protocol {protocol} is not supported; use HTTP, HTTPS or TLS"),
             ))
-        } else if port == 0 || self.input.options.reserved_ports.contains(&port) {
+        } else if port == 0
+            || self.input.options.reserved_ports.contains(&port)
+            || (self.plan.has_metrics && port == METRICS_PORT)
+        {
             Some(Problem(
                 "PortUnavailable",
                 format!("the cluster itself uses port {port}"),
@@ -98,13 +117,21 @@ impl Translator<'_> {
             let options = spec["tls"]["options"].as_object().filter(|options| !options.is_empty());
             options.map(|_| Problem("UnsupportedValue", "tls.options is not supported".into()))
         };
-        let kinds = spec["allowedRoutes"].list("kinds");
-        let is_http_route =
-            |kind: &Value| kind.text_or("group", GATEWAY_GROUP) == GATEWAY_GROUP && kind["kind"] == "HTTPRoute";
-        let mut unresolved = (!kinds.iter().all(is_http_route))
-            .then(|| Problem("InvalidRouteKinds", "only HTTPRoute is supported".into()));
+        let allowed = spec["allowedRoutes"].list("kinds");
+        let is =
+            |named: &Value, kind: &str| named.text_or("group", GATEWAY_GROUP) == GATEWAY_GROUP && named["kind"] == kind;
+        let mut unresolved = allowed
+            .iter()
+            .find(|named| !kinds.iter().any(|kind| is(named, kind)))
+            .map(|named| {
+                Problem(
+                    "InvalidRouteKinds",
+                    format!("{} is not supported with protocol {protocol}", named.text("kind")),
+                )
+            });
+        kinds.retain(|kind| allowed.is_empty() || allowed.iter().any(|named| is(named, kind)));
         let mut certificates = Vec::new();
-        for reference in spec["tls"].list("certificateRefs").iter().filter(|_| is_http) {
+        for reference in spec["tls"].list("certificateRefs").iter().filter(|_| terminates) {
             match self.certificate_ref(gateway, reference) {
                 Ok(key) => certificates.push(key),
                 Err(problem) => unresolved = Some(problem),
@@ -116,13 +143,15 @@ impl Translator<'_> {
             name: spec.text("name"),
             hostname: spec.text("hostname"),
             port,
-            tls: protocol == "HTTPS",
+            tls: matches!(protocol, "HTTPS" | "TLS"),
+            is_stream: protocol == "TLS",
+            terminates,
             certificates,
             attached: BTreeSet::new(),
             routes: Vec::new(),
             namespaces,
             selector: selector.and_then(|selector| Selector::from_structured(&selector).ok()),
-            takes_http_routes: is_http && (kinds.is_empty() || kinds.iter().any(is_http_route)),
+            kinds,
             rejected,
             conflict: None,
             unresolved,
@@ -140,8 +169,9 @@ impl Translator<'_> {
         self.certificate(gateway, namespace, reference.text("name"))
     }
 
-    /// Whether HTTPRoutes of `namespace` may attach to a listener.
-    pub(super) fn allows(&self, gateway: &Object, listener: &Listener, namespace: &str) -> bool {
+    /// Whether a route may attach to a listener.
+    pub(super) fn allows(&self, gateway: &Object, listener: &Listener, route: &Object) -> bool {
+        let namespace = route.namespace();
         let is_selected = || {
             let namespace = (self.input.namespace)(namespace)?;
             Some(
@@ -151,7 +181,7 @@ impl Translator<'_> {
                     .matches_map(namespace.metadata.labels.as_ref()),
             )
         };
-        listener.takes_http_routes
+        listener.kinds.contains(&route.kind.as_str())
             && match listener.namespaces.text_or("from", "Same") {
                 "All" => true,
                 "Same" => namespace == gateway.namespace(),
@@ -182,11 +212,13 @@ impl Translator<'_> {
             .list("listeners")
             .iter()
             .find(|old| old["name"] == listener.name);
-        let kind = listener
-            .takes_http_routes
-            .then(|| json!({"group": GATEWAY_GROUP, "kind": "HTTPRoute"}));
+        let kinds: Value = listener
+            .kinds
+            .iter()
+            .map(|kind| json!({"group": GATEWAY_GROUP, "kind": kind}))
+            .collect();
         json!({
-            "name": listener.name, "supportedKinds": kind.as_slice(), "attachedRoutes": listener.attached.len(),
+            "name": listener.name, "supportedKinds": kinds, "attachedRoutes": listener.attached.len(),
             "conditions": self.conditions(gateway, old, conditions),
         })
     }

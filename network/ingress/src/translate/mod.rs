@@ -1,25 +1,29 @@
 //! Turns API objects into a routing table, statuses and warnings. It does no I/O and reads no clock.
 
-mod annotations;
+pub mod annotations;
+mod backend_policy;
+mod cache;
 mod conditions;
+mod config;
 mod gateway;
-mod http_route;
-mod http_rule;
 mod ingress;
+mod ingress_hosts;
 mod listener;
+mod references;
 mod regexes;
+mod route;
+mod route_rule;
 mod values;
 
-use crate::Options;
-use crate::json::{Fields, Parts};
-use crate::limits::{Budget, LIMIT_EXCEEDED, SECRET_BYTES, WARNINGS_PER_OBJECT_MAX};
-use crate::routing::rule::{Backend, Protocol};
+use crate::json::Parts;
+use crate::limits::{Budget, LIMIT_EXCEEDED, WARNINGS_PER_OBJECT_MAX};
 use crate::routing::{Routes, Table};
 use crate::secrets::Secrets;
+use crate::serve::observe::METRICS_PORT;
+use crate::{CONFIG_MAP, Options};
+pub use cache::Cache;
 use k8s_openapi::api::core::v1::Service;
 use keelson_client::DynamicObject;
-use keelson_machinery::names::{dns_label, dns_subdomain};
-pub use regexes::Regexes;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -43,7 +47,9 @@ pub struct Objects {
     pub ingresses: Vec<Object>,
     pub gateway_classes: Vec<Object>,
     pub gateways: Vec<Object>,
-    pub http_routes: Vec<Object>,
+    /// The HTTPRoutes, GRPCRoutes and TLSRoutes.
+    pub routes: Vec<Object>,
+    pub backend_policies: Vec<Object>,
     pub grants: Vec<Object>,
 }
 
@@ -54,9 +60,11 @@ pub struct Input<'a> {
     /// Finds a Service by `namespace/name`.
     pub service: &'a dyn Fn(&str) -> Option<Arc<Service>>,
     pub namespace: &'a dyn Fn(&str) -> Option<Object>,
+    pub config_map: &'a dyn Fn(&str) -> Option<Object>,
     pub secrets: &'a Secrets,
     pub node_addresses: &'a [IpAddr],
-    pub regexes: &'a Regexes,
+    /// That of the last plan.
+    pub cache: &'a Cache,
     /// The time of conditions that change.
     pub now: &'a str,
 }
@@ -69,18 +77,25 @@ pub struct Plan {
     pub table: Table,
     /// The ports to open, and the objects that need each.
     pub ports: BTreeMap<u16, Vec<Object>>,
+    /// Whether [`METRICS_PORT`] among them is for the metrics.
+    pub has_metrics: bool,
     /// The Services that are backends.
     pub services: RoutedPorts,
     /// The Secrets that are named and may be used.
     pub named_secrets: BTreeSet<String>,
     /// Those of them that hold what they are named for. Nodes may read no others.
     pub valid_secrets: BTreeSet<String>,
+    /// The same for ConfigMaps.
+    pub named_config_maps: BTreeSet<String>,
+    pub valid_config_maps: BTreeSet<String>,
     /// Objects whose status is out of date, and the merge patch for it.
     pub statuses: Vec<(Object, Value)>,
     /// The LoadBalancer Services of Gateways.
     pub load_balancers: Vec<Value>,
     pub warnings: Vec<(Object, Problem)>,
-    pub regexes: Regexes,
+    pub cache: Cache,
+    /// How many Ingresses, routes and policies were not taken from the last plan.
+    pub translated: usize,
 }
 
 /// The reason and message of a condition or an Event.
@@ -89,149 +104,71 @@ pub struct Problem(pub &'static str, pub String);
 
 /// Translates all objects.
 pub fn translate(input: &Input) -> Plan {
+    let config = (input.config_map)(CONFIG_MAP);
+    let shared = Vec::from_iter(config.iter().chain(&input.objects.grants).cloned());
     let mut translator = Translator {
         input,
         plan: Plan::default(),
         budget: Budget::default(),
         ports: HashMap::new(),
         warned: HashMap::new(),
+        services: HashMap::new(),
+        policies: Default::default(),
+        journal: None,
+        refuses_external_names: false,
+        may_reuse: shared
+            .iter()
+            .map(Arc::as_ptr)
+            .eq(input.cache.shared.iter().map(Arc::as_ptr)),
     };
+    let defaults = config
+        .as_ref()
+        .map(|config| translator.configure(config))
+        .unwrap_or_default();
     translator.gateways();
-    translator.ingresses();
-    for site in translator.plan.table.0.values_mut() {
+    translator.ingresses(&defaults);
+    let mut plan = translator.plan;
+    for (address, site) in &mut plan.table.sites {
         site.listeners.values_mut().for_each(Routes::sort);
+        site.proxy_protocol = plan.table.config.proxy_protocol && matches!(address, (None, 80 | 443));
     }
-    translator.plan
+    // Also before the first route, so that no node serves one without the settings.
+    plan.named_config_maps.insert(CONFIG_MAP.into());
+    if let Some(config) = config {
+        plan.valid_config_maps.insert(CONFIG_MAP.into());
+        if plan.has_metrics && plan.in_use {
+            plan.ports.insert(METRICS_PORT, vec![config]);
+        }
+    }
+    plan.cache.shared = shared;
+    plan
 }
 
 struct Translator<'a> {
     input: &'a Input<'a>,
     plan: Plan,
     budget: Budget,
-    /// By the key of their Service. Each is read once, however many routes name it.
-    ports: HashMap<String, Result<Ports, &'static str>>,
+    services: HashMap<String, Option<Arc<Service>>>,
+    /// By the key of their Service. Each is indexed once, however many routes name it.
+    ports: HashMap<String, HashMap<references::Port, usize>>,
+    policies: backend_policy::Policies,
+    refuses_external_names: bool,
+    /// Whether the objects that all translations read are those of the last plan.
+    may_reuse: bool,
+    /// Of the object that is being translated.
+    journal: Option<Vec<cache::Step>>,
     /// The number of warnings, by the address of their object and by reason.
     warned: HashMap<(usize, &'static str), usize>,
 }
 
-/// The TCP ports of one Service.
-#[derive(Default)]
-struct Ports {
-    by_name: HashMap<String, Protocol>,
-    names: HashMap<i32, String>,
-}
-
-impl Ports {
-    fn of(service: Option<&Service>) -> Result<Ports, &'static str> {
-        let spec = service
-            .and_then(|service| service.spec.as_ref())
-            .ok_or("does not exist")?;
-        if spec.type_.as_deref() == Some("ExternalName") {
-            return Err("is of type ExternalName, which is not supported");
-        }
-        let mut ports = Ports::default();
-        let all = spec.ports.iter().flatten();
-        for port in all.filter(|port| port.protocol.as_deref().unwrap_or("TCP") == "TCP") {
-            let protocol = Protocol {
-                tls: matches!(port.app_protocol.as_deref(), Some("https" | "kubernetes.io/wss")),
-                http2: matches!(port.app_protocol.as_deref(), Some("grpc" | "kubernetes.io/h2c")),
-            };
-            let name = port.name.clone().unwrap_or_default();
-            ports.by_name.insert(name.clone(), protocol);
-            ports.names.insert(port.port, name);
-        }
-        Ok(ports)
-    }
-}
-
 impl Translator<'_> {
-    /// The TCP port of a Service that has this number, or else this name.
-    fn backend(&mut self, object: &Object, key: String, number: Option<u16>, name: &str) -> Result<Backend, Problem> {
-        let problem = |what: &str| Problem("BackendNotFound", format!("Service {key} {what}"));
-        let read = || Ports::of((self.input.service)(&key).as_deref());
-        let ports = self.ports.entry(key.clone()).or_insert_with(read);
-        let ports = ports.as_ref().map_err(|why| problem(why))?;
-        let found = match number {
-            Some(number) => ports.names.get(&i32::from(number)).map(String::as_str),
-            None => Some(name),
-        };
-        let Some((port, protocol)) = found.and_then(|name| ports.by_name.get_key_value(name)) else {
-            let port = number.map_or(name.to_owned(), |n| n.to_string());
-            return Err(problem(&format!("has no TCP port {port}")));
-        };
-        let routed = self.plan.services.entry(key.clone()).or_default();
-        routed.entry(port.clone()).or_insert_with(|| object.clone());
-        Ok(Backend {
-            service: key,
-            port: port.clone(),
-            protocol: *protocol,
-        })
-    }
-
     /// Charges `object` with `bytes`. If they are too many, it gets a warning.
     fn spend(&mut self, object: &Object, bytes: usize) -> Result<(), Problem> {
         let spent = self
             .budget
             .spend(object, bytes)
             .map_err(|why| Problem(LIMIT_EXCEEDED, why));
-        spent.inspect_err(|problem| self.warn(object, problem.clone()))
-    }
-
-    /// Notes that a Secret is needed, and returns its key if `is_valid` accepts it.
-    fn secret(
-        &mut self,
-        object: &Object,
-        namespace: &str,
-        name: &str,
-        is_valid: fn(&Secrets, &str) -> bool,
-    ) -> Option<String> {
-        // The names become part of a URL and of a selector.
-        if !dns_label(namespace).is_empty() || !dns_subdomain(name).is_empty() {
-            return None;
-        }
-        let key = format!("{namespace}/{name}");
-        if !self.plan.named_secrets.contains(&key) {
-            self.spend(object, SECRET_BYTES).ok()?;
-            self.plan.named_secrets.insert(key.clone());
-        }
-        let valid = is_valid(self.input.secrets, &key).then_some(key);
-        self.plan.valid_secrets.extend(valid.clone());
-        valid
-    }
-
-    fn certificate(&mut self, object: &Object, namespace: &str, name: &str) -> Result<String, Problem> {
-        self.secret(object, namespace, name, |secrets, key| {
-            secrets.certificate(key).is_some()
-        })
-        .ok_or_else(|| {
-            Problem(
-                "InvalidCertificateRef",
-                format!("Secret {namespace}/{name} does not exist or has no valid tls.crt and tls.key"),
-            )
-        })
-    }
-
-    /// The namespace of the core object that `reference` names, if `from` may refer to it.
-    fn permitted<'r>(&self, from: &'r Object, kind: &str, reference: &'r Value) -> Result<&'r str, Problem> {
-        let (namespace, name) = (reference.text_or("namespace", from.namespace()), reference.text("name"));
-        let is_source = |source: &Value| {
-            source["group"] == GATEWAY_GROUP && source["kind"] == from.kind && source["namespace"] == from.namespace()
-        };
-        let is_target = |target: &Value| {
-            target.text("group").is_empty() && target["kind"] == kind && target.text_or("name", name) == name
-        };
-        let allows = |grant: &Object| {
-            grant.namespace() == namespace
-                && grant.spec().list("from").iter().any(is_source)
-                && grant.spec().list("to").iter().any(is_target)
-        };
-        if namespace == from.namespace() || self.input.objects.grants.iter().any(allows) {
-            return Ok(namespace);
-        }
-        Err(Problem(
-            "RefNotPermitted",
-            format!("no ReferenceGrant allows the reference to {kind} {namespace}/{name}"),
-        ))
+        spent.inspect_err(|problem| self.report(object, problem))
     }
 
     fn set_status(&mut self, object: &Object, status: Value) {
@@ -241,12 +178,16 @@ impl Translator<'_> {
     }
 
     fn warn(&mut self, object: &Object, problem: Problem) {
+        self.note(object, cache::Step::Warning(problem));
+    }
+
+    fn report(&mut self, object: &Object, problem: &Problem) {
         // Many warnings must not push other objects' Events out of the queue, nor hide that a limit is their cause.
         let kind = (Arc::as_ptr(object).addr(), problem.0);
         let count = self.warned.entry(kind).or_default();
         if *count < WARNINGS_PER_OBJECT_MAX {
             *count += 1;
-            self.plan.warnings.push((object.clone(), problem));
+            self.plan.warnings.push((object.clone(), problem.clone()));
         }
     }
 }

@@ -2,21 +2,29 @@
 //!
 //! They match bytes, and their classes are ASCII, as those of nginx and Envoy are. Unicode classes would let a short
 //! pattern take seconds and megabytes before any limit on its program applies.
+use super::cache::Step;
 use super::{Object, Translator};
 use crate::limits::{PATTERN_BYTES_MAX, REGEX_SIZES_BYTES};
-use regex::bytes::{Regex, RegexBuilder};
+use crate::routing::pattern::Pattern;
 use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Compiled expressions, which one translation hands to the next, each with the index of the size that it took.
 pub type Regexes = HashMap<String, (usize, Compiled)>;
 
-type Compiled = Result<Arc<Regex>, String>;
+type Compiled = Result<Arc<Pattern>, String>;
 
 impl Translator<'_> {
     /// The expression `pattern` of `object`. One that this translation has compiled already costs nothing more.
     pub(super) fn regex(&mut self, object: &Object, pattern: String) -> Compiled {
-        if let Some((_, compiled)) = self.plan.regexes.get(&pattern) {
+        let compiled = self.compiled(object, &pattern);
+        self.note(object, Step::Regex(pattern, compiled.is_ok()));
+        compiled
+    }
+
+    /// The same, without a step in the journal.
+    pub(super) fn compiled(&mut self, object: &Object, pattern: &str) -> Compiled {
+        if let Some((_, compiled)) = self.plan.cache.regexes.get(pattern) {
             return compiled.clone();
         }
         if pattern.len() > PATTERN_BYTES_MAX {
@@ -24,10 +32,10 @@ impl Translator<'_> {
                 "the regular expression exceeds the limit of {PATTERN_BYTES_MAX} bytes; shorten it"
             ));
         }
-        if sets_unicode(&pattern) {
+        if sets_unicode(pattern) {
             return Err("invalid regular expression (the flag u is not supported)".into());
         }
-        let (known, mut paid) = (self.input.regexes.get(&pattern), 0);
+        let (known, mut paid) = (self.input.cache.regexes.get(pattern), 0);
         let mut outcome = None;
         for (index, size) in REGEX_SIZES_BYTES.into_iter().enumerate() {
             // The program is there forwards and backwards.
@@ -35,7 +43,7 @@ impl Translator<'_> {
             paid = 2 * size;
             let compiled = match known {
                 Some((needed, compiled)) => (*needed == index).then(|| compiled.clone()),
-                None => compile(&pattern, size),
+                None => Pattern::compile(pattern, size).map(|compiled| compiled.map(Arc::new)),
             };
             outcome = compiled.map(|compiled| (index, compiled));
             if outcome.is_some() {
@@ -52,28 +60,8 @@ impl Translator<'_> {
                 )),
             )
         });
-        self.plan.regexes.insert(pattern, outcome.clone());
+        self.plan.cache.regexes.insert(pattern.into(), outcome.clone());
         outcome.1
-    }
-}
-
-/// `None` if the program is larger than `size`.
-fn compile(pattern: &str, size: usize) -> Option<Compiled> {
-    match RegexBuilder::new(pattern)
-        .unicode(false)
-        .size_limit(size)
-        .dfa_size_limit(2 * size)
-        .build()
-    {
-        Ok(regex) => Some(Ok(Arc::new(regex))),
-        Err(regex::Error::CompiledTooBig(_)) => None,
-        Err(error) => {
-            let text = error.to_string();
-            Some(Err(format!(
-                "invalid regular expression ({})",
-                text.lines().last().unwrap_or_default()
-            )))
-        }
     }
 }
 

@@ -1,27 +1,21 @@
-//! Attaches an HTTPRoute to the listeners of its parents, and writes its status.
+//! Attaches a route of Gateway API to the listeners of its parents, and writes its status.
 
 use super::conditions::Condition;
 use super::gateway::Gateway;
 use super::listener::Listener;
 use super::{GATEWAY_GROUP, Object, Problem, Translator};
-use crate::CONTROLLER;
 use crate::json::{Fields, Parts};
 use crate::limits::ATTACHMENT_BYTES;
 use crate::routing::Route;
 use crate::routing::hosts::intersect;
 use keelson_client::informer::key_of;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl Translator<'_> {
-    /// Translates one HTTPRoute.
-    pub(super) fn http_route<'a>(&mut self, route: &'a Object, gateways: &mut BTreeMap<String, Gateway<'a>>) {
-        let (old, foreign): (Vec<_>, Vec<_>) = route
-            .part("status")
-            .list("parents")
-            .iter()
-            .partition(|parent| parent["controllerName"] == CONTROLLER);
+    /// Translates one HTTPRoute, GRPCRoute or TLSRoute.
+    pub(super) fn route<'a>(&mut self, route: &'a Object, gateways: &mut BTreeMap<String, Gateway<'a>>) {
         let (mut parents, mut rules) = (Vec::new(), None);
         for parent in route.spec().list("parentRefs") {
             let is_gateway = parent.text_or("group", GATEWAY_GROUP) == GATEWAY_GROUP
@@ -34,8 +28,11 @@ impl Translator<'_> {
             let Some(gateway) = gateways.get_mut(&key).filter(|_| is_gateway) else {
                 continue;
             };
-            let rules = rules.get_or_insert_with(|| self.http_rules(route));
+            let rules = rules.get_or_insert_with(|| self.cached(route, |translator| translator.rules(route)));
             let detached = self.attach(route, parent, gateway, &rules.routes).err();
+            for service in rules.services.iter().filter(|_| detached.is_none()) {
+                self.policies.add_ancestor(service, &key);
+            }
             let rejected = detached.or(rules.unsupported.clone().filter(|_| !rules.any_valid));
             let partly = rules.unsupported.clone().filter(|_| rejected.is_none());
             let mut conditions = vec![
@@ -43,18 +40,9 @@ impl Translator<'_> {
                 Condition::unless("ResolvedRefs", rules.unresolved.clone()),
             ];
             conditions.extend(partly.map(|problem| Condition("PartiallyInvalid", true, problem)));
-            let conditions = self.conditions(
-                route,
-                old.iter().copied().find(|old| old["parentRef"] == *parent),
-                conditions,
-            );
-            parents.push(json!({"parentRef": parent, "controllerName": CONTROLLER, "conditions": conditions}));
+            parents.push((parent.clone(), conditions));
         }
-        // Only our entries are compared, or two controllers would fight over the order.
-        if !parents.iter().eq(old) {
-            parents.extend(foreign.into_iter().cloned());
-            self.plan.statuses.push((route.clone(), json!({"parents": parents})));
-        }
+        self.set_entries(route, "parents", "parentRef", parents);
     }
 
     fn attach<'a>(
@@ -75,11 +63,11 @@ impl Translator<'_> {
                 "no listener has this sectionName and port".into(),
             ));
         }
-        listeners.retain(|listener| self.allows(gateway.object, listener, route.namespace()));
+        listeners.retain(|listener| self.allows(gateway.object, listener, route));
         if listeners.is_empty() {
             return Err(Problem(
                 "NotAllowedByListeners",
-                "no listener allows HTTPRoutes from this namespace".into(),
+                format!("no listener allows {}s from this namespace", route.kind),
             ));
         }
         let mut hostnames = route.spec().texts("hostnames");
@@ -99,7 +87,7 @@ impl Translator<'_> {
                 "no listener has one of the route's hostnames".into(),
             ));
         }
-        let key = key_of(&**route);
+        let key = format!("{} {}", route.kind, key_of(&**route));
         listeners.retain(|listener| !listener.attached.contains(&key));
         let hosts: usize = listeners.iter().map(|listener| hosts_on(listener).len()).sum();
         // A host name that is new to a listener also gets a list of its own, which takes as much as a few matches.

@@ -1,0 +1,97 @@
+//! Connections that are relayed as bytes: those routed by their TLS server name, and upgraded ones.
+
+use super::body::Exchange;
+use super::upstream::Target;
+use super::{BoxError, HEAD_BYTES_MAX, Peer, Stream, forward, tls};
+use crate::routing::access::is_in;
+use crate::routing::rule::{Rule, Timeouts};
+use std::io::Cursor;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+use tokio_util::io::InspectReader;
+
+/// How long a connection that is routed by its server name may be silent.
+const SILENCE: Duration = Duration::from_secs(3600);
+
+/// Reads the server name of a TLS handshake. The returned stream begins with the handshake again.
+pub(super) async fn server_name(mut stream: TcpStream) -> Result<(String, Box<dyn Stream>), BoxError> {
+    let (mut parser, mut bytes, mut parsed) = (rustls::server::Acceptor::default(), Vec::with_capacity(2048), 0);
+    loop {
+        if parsed == bytes.len() && (parsed > HEAD_BYTES_MAX as usize || stream.read_buf(&mut bytes).await? == 0) {
+            return Err("the TLS handshake is incomplete".into());
+        }
+        parsed += std::num::NonZero::new(parser.read_tls(&mut &bytes[parsed..])?)
+            .ok_or("the TLS handshake has ended")?
+            .get();
+        if let Some(accepted) = parser.accept().map_err(|(error, _)| error)? {
+            let name = accepted.client_hello().server_name().unwrap_or_default().to_owned();
+            let (reader, writer) = stream.into_split();
+            return Ok((
+                name,
+                Box::new(tokio::io::join(Cursor::new(bytes).chain(reader), writer)),
+            ));
+        }
+    }
+}
+
+/// Relays a connection to a backend of `rule`, after a handshake of its own if the listener `terminates` TLS.
+pub(super) async fn relay(
+    peer: Peer,
+    mut client: Box<dyn Stream>,
+    rule: Arc<Rule>,
+    terminates: bool,
+) -> Result<(), BoxError> {
+    let (peer, access) = (Arc::new(peer), &rule.filters.access);
+    let (config, ip) = (peer.proxy.table.load().config.clone(), peer.client.ip);
+    // Nothing but the address can be checked here.
+    let needs_requests = access.basic_auth.is_some() || access.external_auth.is_some() || rule.host_guard.is_some();
+    if access.closed || needs_requests || access.admits(ip) == Some(false) || is_in(&config.blocked, ip) {
+        return Err("the route refuses this client".into());
+    }
+    let refused = |status| format!("the connection is refused: {status}");
+    let slot = access
+        .limits
+        .as_ref()
+        .map_or(Ok(None), |limits| peer.proxy.limiter.admit(limits, ip, &config))
+        .map_err(refused)?;
+    let target = Target::new(forward::by_weight(&rule).map_err(refused)?);
+    if terminates {
+        client = tls::accept(&peer, client, false).await?.0;
+    }
+    let timeouts = Timeouts {
+        read: SILENCE,
+        ..rule.filters.timeouts
+    };
+    let exchange = Exchange::begin(&peer, timeouts, slot).map_err(refused)?;
+    let backend = target
+        .connect(&exchange)
+        .await
+        .ok_or("no endpoint takes the connection")?;
+    backend.set_nodelay(true)?;
+    let backend: Box<dyn Stream> = match target.link.tls {
+        Some(_) if terminates => tls::connect(backend, target.link).await?,
+        _ => Box::new(backend),
+    };
+    splice(client, backend, &exchange).await
+}
+
+/// Copies in both directions until both have ended, or are silent for the read timeout.
+pub(super) async fn splice(
+    client: Box<dyn Stream>,
+    backend: Box<dyn Stream>,
+    exchange: &Exchange,
+) -> Result<(), BoxError> {
+    let progress = |_: &[u8]| exchange.allow(exchange.timeouts.read);
+    progress(&[]);
+    let (mut client, mut backend) = (
+        InspectReader::new(client, progress),
+        InspectReader::new(backend, progress),
+    );
+    exchange
+        .in_time(tokio::io::copy_bidirectional(&mut client, &mut backend))
+        .await
+        .ok_or("timed out")??;
+    Ok(())
+}
