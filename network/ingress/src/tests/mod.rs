@@ -7,6 +7,7 @@ mod external;
 mod gateways;
 mod ingresses;
 mod limits;
+mod nginx;
 mod peers;
 mod protocols;
 
