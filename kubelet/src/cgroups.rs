@@ -8,6 +8,7 @@ pub mod usage;
 pub use driver::CgroupDriver;
 
 use crate::pod::PodExt;
+use crate::pod::huge_pages::Pool;
 use crate::pod::resources::{self, PodLimits};
 use crate::{Error, Result};
 use k8s_openapi::api::core::v1::Pod;
@@ -63,7 +64,9 @@ impl Cgroups {
         Cgroups {
             hierarchies: vec![Hierarchy {
                 mount: dir.to_owned(),
-                controllers: ["blkio", "cpu", "cpuacct", "memory", "pids"].map(str::to_owned).into(),
+                controllers: ["blkio", "cpu", "cpuacct", "hugetlb", "memory", "pids"]
+                    .map(str::to_owned)
+                    .into(),
                 v2: false,
             }],
             parent: String::new(),
@@ -140,6 +143,34 @@ impl Cgroups {
         self.ensure(&path)?;
         self.apply(&path, &resources::pod_limits(pod));
         Ok(())
+    }
+
+    /// Whether a runtime can limit the huge pages of a container.
+    pub fn has_hugetlb(&self) -> bool {
+        self.unified() || self.hierarchies.iter().any(|h| h.controllers.contains("hugetlb"))
+    }
+
+    /// Limits the pod to the huge pages that it requests.
+    pub fn limit_huge_pages(&self, pod: &Pod, pools: &[Pool]) {
+        for h in self
+            .hierarchies
+            .iter()
+            .filter(|h| h.v2 || h.controllers.contains("hugetlb"))
+        {
+            let (dir, limit) = (
+                h.mount.join(self.pod_path(pod)),
+                if h.v2 { "max" } else { "limit_in_bytes" },
+            );
+            for pool in pools {
+                let (size, bytes) = (
+                    pool.cgroup_name(),
+                    resources::pod_request(pod, &pool.resource()).to_string(),
+                );
+                set(&dir.join(format!("hugetlb.{size}.{limit}")), &bytes);
+                // With this one `mmap` fails, and a program can fall back to small pages instead of dying of SIGBUS.
+                set(&dir.join(format!("hugetlb.{size}.rsvd.{limit}")), &bytes);
+            }
+        }
     }
 
     /// Limits the processes and threads of the pod.

@@ -22,6 +22,13 @@ impl Error {
         let what = what.into();
         move |source| Error::Io { what, source }
     }
+    /// The text without gRPC's code.
+    pub(crate) fn message(&self) -> String {
+        match self {
+            Error::Cri(status) => status.message().to_owned(),
+            other => other.to_string(),
+        }
+    }
     /// The runtime says that there is no such thing.
     pub fn is_cri_not_found(&self) -> bool {
         matches!(self, Error::Cri(s) if s.code() == tonic::Code::NotFound)
@@ -31,5 +38,16 @@ impl Error {
 impl From<tonic::Status> for Error {
     fn from(s: tonic::Status) -> Self {
         Error::Cri(Box::new(s))
+    }
+}
+
+/// A few errors as Kubernetes joins them: each once, and several in brackets.
+pub(crate) fn aggregate(mut errors: Vec<String>) -> String {
+    let mut seen = std::collections::HashSet::new();
+    errors.retain(|error| seen.insert(error.clone()));
+    if errors.len() > 1 {
+        format!("[{}]", errors.join(", "))
+    } else {
+        errors.concat()
     }
 }

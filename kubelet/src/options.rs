@@ -73,6 +73,8 @@ pub struct Options {
     /// Pod directories live under `<root_dir>/pods`.
     pub root_dir: PathBuf,
     pub pod_logs_dir: PathBuf,
+    /// Where sysfs is mounted. Huge pages and the state of SELinux are read from it.
+    pub sysfs: PathBuf,
     /// Gets a link to the log of each container, for log collectors.
     pub container_logs_dir: Option<PathBuf>,
     /// Put on the Node when it has none; empty leaves it to others. A comma separates the ranges of two families.
@@ -150,6 +152,7 @@ impl Options {
             cri_endpoint: cri_endpoint.into(),
             root_dir: PathBuf::from("/var/lib/kubelet"),
             pod_logs_dir: PathBuf::from("/var/log/pods"),
+            sysfs: PathBuf::from("/sys"),
             container_logs_dir: None,
             pod_cidr: String::new(),
             cluster_dns: Vec::new(),

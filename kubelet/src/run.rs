@@ -54,7 +54,7 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
     let services = Informer::new(Api::<Service>::all(client.clone()), ListParams::default())
         .with_transform(|s| s.metadata.managed_fields = None)
         .run(stop.child_token());
-    let machine = Machine::detect(&options.root_dir);
+    let machine = Machine::detect(&options);
     // All but what is reserved: the node is under pressure before the kernel has to kill.
     let memory_bytes = machine.memory_bytes - options.reserved.memory_bytes;
     cgroups.ensure_node(machine.allocatable(&options).cpu_milli, memory_bytes)?;
@@ -85,6 +85,7 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
         options,
     });
     pods.set_agent(agent.clone());
+    crate::volumes::resume(&agent);
 
     let (ready, is_ready) = watch::channel(false);
     let tasks = TaskTracker::new();

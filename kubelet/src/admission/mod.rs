@@ -92,16 +92,15 @@ impl Admission {
             ("cpu", free.cpu_milli),
             ("memory", free.memory_bytes),
             ("ephemeral-storage", free.ephemeral_storage_bytes),
-            // The node offers no huge pages.
-            ("hugepages-1Gi", 0),
-            ("hugepages-2Mi", 0),
         ];
+        let allocatable = allocatable.map(|(name, amount)| (name.to_owned(), amount));
+        let huge_pages = machine.huge_pages.iter().map(|pool| (pool.resource(), pool.bytes));
         Admission {
             ledger: Mutex::default(),
             last_turn: Mutex::default(),
             pressures: Mutex::default(),
             shutting_down: AtomicBool::new(false),
-            allocatable: allocatable.map(|(name, amount)| (name.to_owned(), amount)).into(),
+            allocatable: allocatable.into_iter().chain(huge_pages).collect(),
             allowed_sysctls: options.allowed_unsafe_sysctls.clone(),
             kernel: machine.kernel_version.clone(),
             cgroups,
@@ -171,7 +170,7 @@ impl Admission {
         })?;
         let wants = Held::of(pod);
         let mut ledger = self.ledger.lock();
-        let shortages = ledger.shortages(&wants, &self.with_extended_resources(node));
+        let shortages = ledger.shortages(&wants, &self.allocatable_for(pod, node));
         if let Some(shortage) = shortages.first().filter(|_| !is_critical(pod)) {
             return Err(shortage.refusal.clone());
         }
@@ -184,7 +183,8 @@ impl Admission {
     }
 
     /// An extended resource that the Node does not list belongs to the cluster, and is not checked.
-    fn with_extended_resources(&self, node: &Node) -> Amounts {
+    /// A size of huge pages that the machine lacks is.
+    fn allocatable_for(&self, pod: &Pod, node: &Node) -> Amounts {
         let listed = node
             .status
             .iter()
@@ -192,7 +192,15 @@ impl Admission {
         let extended = listed
             .filter(|(name, _)| name.contains('/'))
             .map(|(name, amount)| (name.clone(), resources::parse(amount).value()));
-        self.allocatable.iter().cloned().chain(extended).collect()
+        let mut lacking = crate::pod::huge_pages::requested(pod);
+        lacking.retain(|name| self.allocatable.iter().all(|(known, _)| known != name));
+        let lacking = lacking.into_iter().map(|name| (name, 0));
+        self.allocatable
+            .iter()
+            .cloned()
+            .chain(extended)
+            .chain(lacking)
+            .collect()
     }
 
     /// Allocates the resources of `wanted` to a pod that has those of `current`, or says why not: `Infeasible` for

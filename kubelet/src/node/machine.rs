@@ -1,4 +1,5 @@
 //! What this machine is and has.
+use crate::pod::huge_pages::Pool;
 use crate::{Options, Signal};
 use std::fs;
 use std::path::Path;
@@ -10,6 +11,9 @@ pub struct Machine {
     pub memory_bytes: i64,
     pub swap_bytes: i64,
     pub disk_bytes: i64,
+    pub huge_pages: Vec<Pool>,
+    /// Whether SELinux is enforcing or permissive.
+    pub selinux: bool,
     pub machine_id: String,
     pub system_uuid: String,
     pub boot_id: String,
@@ -77,7 +81,7 @@ fn os_release(text: &str) -> String {
 }
 
 impl Machine {
-    pub fn detect(root_dir: &Path) -> Self {
+    pub fn detect(options: &Options) -> Self {
         let memory = fs::read_to_string("/proc/meminfo").unwrap_or_default();
         let machine_id = match line("/etc/machine-id") {
             id if id.is_empty() => line("/var/lib/dbus/machine-id"),
@@ -91,7 +95,10 @@ impl Machine {
             cpus: std::thread::available_parallelism().map_or(1, |n| i64::try_from(n.get()).unwrap_or(1)),
             memory_bytes: meminfo(&memory, "MemTotal"),
             swap_bytes: meminfo(&memory, "SwapTotal"),
-            disk_bytes: Disk::of(root_dir).map_or(0, |d| d.total),
+            huge_pages: Pool::detect(&options.sysfs),
+            // The classes appear when a policy is loaded.
+            selinux: options.sysfs.join("fs/selinux/class/file").exists(),
+            disk_bytes: Disk::of(&options.root_dir).map_or(0, |d| d.total),
             machine_id,
             system_uuid,
             boot_id: line("/proc/sys/kernel/random/boot_id"),
@@ -105,9 +112,14 @@ impl Machine {
         }
     }
 
-    /// The capacity less reservations and hard eviction thresholds.
+    /// The capacity less reservations, huge pages and hard eviction thresholds.
     pub fn allocatable(&self, options: &Options) -> Allocatable {
         let reserved = &options.reserved;
+        let memory = self
+            .huge_pages
+            .iter()
+            .map(|pool| pool.bytes)
+            .fold(reserved.memory_bytes, i64::saturating_add);
         let left = |capacity: i64, reserved: i64, signal| {
             capacity
                 .saturating_sub(reserved)
@@ -116,7 +128,7 @@ impl Machine {
         };
         Allocatable {
             cpu_milli: (self.cpus * 1000).saturating_sub(reserved.cpu_milli).max(0),
-            memory_bytes: left(self.memory_bytes, reserved.memory_bytes, Signal::Memory),
+            memory_bytes: left(self.memory_bytes, memory, Signal::Memory),
             ephemeral_storage_bytes: left(self.disk_bytes, reserved.ephemeral_storage_bytes, Signal::NodeFs),
         }
     }

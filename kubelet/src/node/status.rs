@@ -19,8 +19,6 @@ fn resources(cpu: String, memory: i64, storage: i64, pods: u32) -> BTreeMap<Stri
         ("cpu", cpu),
         ("memory", format!("{}Ki", memory / 1024)),
         ("ephemeral-storage", format!("{}Ki", storage / 1024)),
-        ("hugepages-1Gi", "0".to_owned()),
-        ("hugepages-2Mi", "0".to_owned()),
         ("pods", pods.to_string()),
     ]
     .into_iter()
@@ -88,6 +86,14 @@ pub fn compute(
         }),
         ..Default::default()
     };
+    for list in status.capacity.iter_mut().chain(&mut status.allocatable) {
+        list.extend(
+            machine
+                .huge_pages
+                .iter()
+                .map(|pool| (pool.resource(), Quantity(pool.capacity()))),
+        );
+    }
     agent.devices.plugins.advertise(&mut status);
     status
 }

@@ -1,6 +1,8 @@
 //! `$(NAME)` in environment values, commands and arguments (upstream: third_party/forked/golang/expansion).
 
 use crate::limits::{Budget, Exceeded};
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 
 /// Replaces `$(NAME)` by what `get` knows; an unknown reference stays as written, `$$` is a dollar. The result is
 /// measured and taken from `budget` before it is built.
@@ -11,6 +13,27 @@ pub fn expand<'a>(text: &str, get: impl Fn(&str) -> Option<&'a str>, budget: &mu
     let mut out = String::with_capacity(bytes);
     pieces(text, &get, |piece| out.push_str(piece));
     Ok(out)
+}
+
+/// As [`expand`], but an unknown or empty variable is an error: a subPath without it would show more of the volume.
+pub fn expand_strictly<'a>(
+    text: &str,
+    get: impl Fn(&str) -> Option<&'a str>,
+    budget: &mut Budget,
+) -> Result<String, String> {
+    let missing = RefCell::new(BTreeSet::new());
+    let get = |name: &str| {
+        let value = get(name).filter(|value| !value.is_empty());
+        if value.is_none() {
+            missing.borrow_mut().insert(name.to_owned());
+        }
+        value
+    };
+    let expanded = expand(text, get, budget)?;
+    match Vec::from_iter(missing.into_inner()).as_slice() {
+        [] => Ok(expanded),
+        names => Err(format!("missing value for {}", names.join(", "))),
+    }
 }
 
 /// Expands a command or its arguments.

@@ -11,6 +11,10 @@ use std::sync::Arc;
 impl Worker {
     pub(super) fn adopt(&mut self, pod: &Arc<Pod>, view: &PodView) {
         self.resizing.adopt(pod, view, self.agent.machine.memory_bytes);
+        if view.ready_sandbox().is_some() {
+            let mounts = pod.containers().flat_map(|c| c.volume_mounts.iter().flatten());
+            self.volumes.checked.extend(mounts.map(|mount| mount.name.clone()));
+        }
         for c in pod.containers() {
             let Some(v) = view.latest(&c.name).filter(|v| v.running()) else {
                 continue;

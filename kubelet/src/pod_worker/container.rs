@@ -38,8 +38,8 @@ impl Worker {
         };
         if let Some(dead) = start.after.as_ref().filter(|v| v.exited()) {
             self.crash_loops.count(c, dead.finished_at, now_nanos());
-            volumes::forget_subpaths(&agent.options.root_dir, pod.uid(), &c.name);
         }
+        volumes::forget_subpaths(&agent.options.root_dir, pod.uid(), &c.name);
         self.remove_unstarted(&c.name).await;
         let facts = agent.facts(pod, &sandbox.ips);
         let target = match self.debug_target(pod, c) {

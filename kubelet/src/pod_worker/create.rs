@@ -68,7 +68,10 @@ impl Making<'_> {
             namespaces.pid = pb::NamespaceMode::Target as i32;
             namespaces.target_id = id;
         }
-        let limits = resources::container_resources(pod, c, agent.machine.memory_bytes);
+        let mut limits = resources::container_resources(pod, c, agent.machine.memory_bytes);
+        if agent.cgroups.has_hugetlb() {
+            limits.hugepage_limits = agent.machine.huge_pages.iter().map(|pool| pool.limit(pod, c)).collect();
+        }
         let mut config = pb::ContainerConfig {
             metadata: Some(pb::ContainerMetadata {
                 name: c.name.clone(),

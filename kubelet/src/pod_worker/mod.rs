@@ -25,6 +25,7 @@ mod sandbox;
 pub mod stop_all;
 mod sync;
 mod terminate;
+mod volumes;
 
 use crate::admission::Turn;
 use crate::agent::Agent;
@@ -88,8 +89,7 @@ struct Worker {
     resizing: Resizing,
     adopted: bool,
     cgroup_ready: bool,
-    /// The volumes' last failure, so that it is told once a while only.
-    volume_failure: Option<(String, Instant)>,
+    volumes: volumes::VolumeState,
     sandbox_failures: u32,
     devices_failing_since: Option<Instant>,
     torn_down: bool,
@@ -134,7 +134,7 @@ impl Worker {
             resizing: Resizing::default(),
             adopted: false,
             cgroup_ready: false,
-            volume_failure: None,
+            volumes: Default::default(),
             sandbox_failures: 0,
             devices_failing_since: None,
             torn_down: false,

@@ -5,7 +5,7 @@ use crate::env::Variables;
 use crate::limits::Budget;
 use crate::pod::fields::Facts;
 use crate::pod::files::Writable;
-use crate::pod::{PodExt, dns, expand, hosts};
+use crate::pod::{PodExt, dns, expand, hosts, paths};
 use crate::volumes::{self, Ready};
 use crate::{Error, Result};
 use k8s_openapi::api::core::v1::{Container, Pod, VolumeMount};
@@ -44,7 +44,7 @@ impl Making<'_> {
             c.volume_mounts
                 .iter()
                 .flatten()
-                .any(|m| Path::new(&container_path(m)) == Path::new(path))
+                .any(|m| paths::in_container(&m.mount_path) == paths::in_container(path))
         };
         if !has(HOSTS) {
             out.push(etc_hosts(agent, pod, self.facts)?);
@@ -66,6 +66,9 @@ impl Making<'_> {
         let path = termination_path(c);
         if !has(&path) {
             out.push(termination_log(agent, pod, c, path)?);
+        }
+        for mount in &mut out {
+            mount.selinux_relabel &= agent.machine.selinux;
         }
         Ok(out)
     }
@@ -112,7 +115,9 @@ impl Making<'_> {
 
 pub fn termination_path(c: &Container) -> String {
     let path = c.termination_message_path.as_deref().filter(|p| !p.is_empty());
-    path.unwrap_or(TERMINATION_LOG).to_owned()
+    paths::in_container(path.unwrap_or(TERMINATION_LOG))
+        .display()
+        .to_string()
 }
 
 fn volume(
@@ -139,6 +144,7 @@ fn volume(
         container_path: container_path(m),
         host_path: host_path.to_string_lossy().into_owned(),
         readonly: m.read_only == Some(true) || ready.read_only.contains(&m.name),
+        selinux_relabel: ready.relabel.contains(&m.name),
         propagation: match m.mount_propagation.as_deref() {
             Some("HostToContainer") => pb::MountPropagation::PropagationHostToContainer as i32,
             Some("Bidirectional") => pb::MountPropagation::PropagationBidirectional as i32,
@@ -151,15 +157,15 @@ fn volume(
 fn sub_path(m: &VolumeMount, env: &Variables, budget: &mut Budget) -> Result<String, String> {
     let sub = match (m.sub_path.as_deref(), m.sub_path_expr.as_deref()) {
         (Some(s), _) if !s.is_empty() => s.to_owned(),
-        (_, Some(e)) => expand::expand(e, |name| env.get(name), budget)?,
+        (_, Some(e)) => expand::expand_strictly(e, |name| env.get(name), budget)?,
         _ => String::new(),
     };
     // The API server has not seen what the variables hold, and the subPath of an image goes to the runtime as it is.
-    if sub.starts_with('/') || sub.split('/').any(|part| part == "..") {
-        return Err(format!(
-            "the subPath of volume {:?} must be relative and may not contain \"..\"",
-            m.name
-        ));
+    if sub.starts_with('/') {
+        return Err(format!("error SubPath `{sub}` must not be an absolute path"));
+    }
+    if sub.split('/').any(|part| part == "..") {
+        return Err(format!("unable to provision SubPath `{sub}`: must not contain '..'"));
     }
     Ok(sub)
 }
@@ -213,6 +219,7 @@ fn recursive(m: &VolumeMount, possible: bool) -> Result<bool> {
 fn mount(container_path: &str, host_path: &Path) -> pb::Mount {
     pb::Mount {
         container_path: container_path.to_owned(),
+        selinux_relabel: true,
         host_path: host_path.to_string_lossy().into_owned(),
         ..Default::default()
     }

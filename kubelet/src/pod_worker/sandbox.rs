@@ -166,6 +166,7 @@ impl Worker {
         if !self.cgroup_ready {
             let started = std::time::Instant::now();
             self.agent.cgroups.ensure_pod(pod)?;
+            self.agent.cgroups.limit_huge_pages(pod, &self.agent.machine.huge_pages);
             if let Some(limit) = self.agent.options.pod_pids_max {
                 self.agent.cgroups.limit_pids(pod, limit)?;
             }

@@ -15,10 +15,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Between tries of volumes that could not be made; a changed object wakes the pod sooner.
-const VOLUME_RETRY: Duration = Duration::from_secs(2);
-/// The same volume failure is told again after this.
-const VOLUME_TELL_AGAIN: Duration = Duration::from_secs(60);
 /// A sandbox that fails is tried again after this, doubled up to the maximum.
 const SANDBOX_RETRY: Duration = Duration::from_millis(500);
 const SANDBOX_RETRY_MAX: Duration = Duration::from_secs(30);
@@ -120,11 +116,9 @@ impl Worker {
         let nothing_to_start = plan.sandbox.is_none() && due.is_empty();
         // Volumes of a running pod follow the objects behind them.
         let ips = view.sandboxes.first().map(|s| s.ips.clone()).unwrap_or_default();
-        let ready = match self.volumes(pod, &ips).await {
-            Ok(r) => r,
-            Err(retry) => return Next::Wait(earlier(Some(retry), deadline)),
+        let Some((ready, renew)) = self.sync_volumes(pod, &ips).await else {
+            return Next::Again;
         };
-        let renew = ready.renew_at.map(instant_of);
         if nothing_to_start || ready.pending {
             self.collect_dead(pod, view).await;
             return Next::Wait(earlier(held, earlier(deadline, renew)));
@@ -204,33 +198,6 @@ impl Worker {
         self.to_restart.retain(|id| view.containers.iter().any(|c| c.id == *id));
         self.context.waiting.retain(|name, _| !running(name));
         self.holds.retain(|name, _| !running(name));
-    }
-
-    async fn volumes(&mut self, pod: &Arc<Pod>, ips: &[String]) -> Result<volumes::Ready, Instant> {
-        let agent = self.agent.clone();
-        let facts = agent.facts(pod, ips);
-        let made = tokio::select! {
-            r = volumes::setup(&agent, pod, &facts) => r,
-            () = self.interrupted() => return Err(Instant::now()),
-        };
-        match made {
-            Ok(ready) => {
-                self.volume_failure = None;
-                Ok(ready)
-            }
-            Err((volume, e)) => {
-                let message = format!("MountVolume.SetUp failed for volume {volume:?} : {e}");
-                let news = match &self.volume_failure {
-                    Some((told, at)) => *told != message || at.elapsed() >= VOLUME_TELL_AGAIN,
-                    None => true,
-                };
-                if news {
-                    self.agent.warning(pod, None, "FailedMount", message.clone());
-                    self.volume_failure = Some((message, Instant::now()));
-                }
-                Err(Instant::now() + VOLUME_RETRY)
-            }
-        }
     }
 
     pub(super) fn sync_probes(&mut self, pod: &Arc<Pod>, view: &PodView, terminating: bool) {

@@ -1,8 +1,8 @@
 //! The node's side of CSI, as a driver sees it.
 use super::claims::{CLAIM, as_device, bind, run};
 use super::{NODE, delete, reported, started, until};
+use crate::fixture::Node;
 use crate::fixture::csi::{Driver, NAME};
-use crate::fixture::{Node, path};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::os::unix::fs::MetadataExt;
@@ -93,6 +93,12 @@ async fn a_volume_is_staged_once_and_in_use_until_it_is_unstaged() {
         driver.state.borrow().published.staging_target_path,
         staged.staging_target_path
     );
+    let published = driver.state.borrow().published.target_path.clone();
+    for mount in [&staged.staging_target_path, &published] {
+        let data = std::fs::read_to_string(Path::new(mount).with_file_name("vol_data.json")).unwrap();
+        let data: Value = data.parse().unwrap();
+        assert!(data["driverName"] == NAME && data["volumeHandle"] == "h", "{data}");
+    }
     let used = r#"kubelet_volume_stats_used_bytes{namespace="x",persistentvolumeclaim="p-v"} 300"#;
     // A measurement that takes long is missing from the first answer.
     let measured = async { while node.ask("/metrics").await.matches(used).count() != 1 {} };
@@ -102,17 +108,16 @@ async fn a_volume_is_staged_once_and_in_use_until_it_is_unstaged() {
     delete(&node, "a").await;
     assert_eq!(driver.calls(), ["stage", "publish", "publish", "unpublish"]);
     driver.fail(&[("unstage", Code::Internal)]);
-    node.api.delete(&path("b"), 1);
+    delete(&node, "b").await;
     driver.until(|s| s.calls.ends_with(&["unstage", "unstage"])).await;
-    assert!(in_use(&node.api.get(NODE)) && !node.api.get(&path("b")).is_null());
+    assert!(in_use(&node.api.get(NODE)));
 
     // The next agent finishes from its records alone.
-    node.api.delete(&path("b"), 0);
     node.api.delete(CLAIM, 0);
     node.restart().await;
     driver.fail(&[]);
     until(&node, NODE, |n| n["status"]["volumesInUse"].is_null()).await;
-    assert!(!Path::new(&staged.staging_target_path).exists());
+    assert!(!Path::new(&staged.staging_target_path).parent().unwrap().exists());
     assert_eq!(driver.data.join("file").metadata().unwrap().gid(), 5);
 }
 
@@ -130,6 +135,7 @@ async fn only_a_call_with_an_open_outcome_is_undone() {
         run(&node, "p", json!({}));
         reported(&node, &format!("failed for volume \"pv\" : rpc error: code = {code:?}")).await;
         delete(&node, "p").await;
+        driver.until(|s| s.calls.ends_with(undone)).await;
         let calls: Vec<_> = driver.calls().into_iter().filter(|c| c.starts_with("un")).collect();
         assert_eq!(calls, undone, "{call} {code:?}");
     }
@@ -196,4 +202,24 @@ async fn a_block_volume_grows_while_it_is_used() {
     );
     delete(&node, "p").await;
     assert!(!Path::new(&device.host_path).exists());
+}
+
+#[tokio::test]
+async fn a_new_pod_takes_over_a_volume_that_could_not_be_unstaged() {
+    let (node, driver) = start(json!({"attachRequired": false})).await;
+    driver.fail(&[("unstage", Code::Internal)]);
+    bind(&node, json!({"csi": {"driver": NAME, "volumeHandle": "h"}}));
+    run(&node, "a", json!({}));
+    started(&node, "a").await;
+    delete(&node, "a").await;
+    run(&node, "b", json!({}));
+    started(&node, "b").await;
+    driver.fail(&[]);
+    delete(&node, "b").await;
+    driver
+        .until(|s| {
+            s.calls
+                .ends_with(&["unstage", "stage", "publish", "unpublish", "unstage"])
+        })
+        .await;
 }

@@ -1,5 +1,5 @@
 //! A pod that asks for too much fails alone, with an Event that names the limit, and can be deleted.
-use super::{delete, in_phase, started};
+use super::{delete, in_phase, mounting_all, started};
 use crate::fixture::{Node, PODS, pod};
 use crate::limits::*;
 use serde_json::{Value, json};
@@ -136,7 +136,13 @@ async fn every_way_to_multiply_files_is_bounded_before_one_is_written() {
             many(1000, |n| json!({"name": format!("v{n}"), "configMap": {"name": "big"}})),
         ),
     ] {
-        fails_alone(case, json!({"volumes": volumes}), "FailedMount", VOLUME_FILES_BYTES_MAX).await;
+        fails_alone(
+            case,
+            mounting_all(json!({"volumes": volumes})),
+            "FailedMount",
+            VOLUME_FILES_BYTES_MAX,
+        )
+        .await;
     }
 }
 
@@ -183,7 +189,7 @@ async fn a_large_pod_within_the_limits_runs() {
     let mut spec = with_container(json!({"env": env}));
     let items = many(100, |n| json!({"key": "k", "path": n.to_string()}));
     spec["volumes"] = json!([{"name": "v", "configMap": {"name": "big", "items": items}}]);
-    node.run("p", spec);
+    node.run("p", mounting_all(spec));
     in_phase(&node, "p", "Running").await;
     assert_eq!(started(&node, "c").await.envs.len(), 5000);
     let file = node.volume_path("p", "configmap/v/99");

@@ -17,9 +17,10 @@ mod settings;
 mod shutdown;
 mod static_pods;
 mod text;
+mod volumes;
 
 use crate::fixture::{Node, State, path};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const NODE: &str = "/api/v1/nodes/n1";
 
@@ -74,4 +75,18 @@ fn condition<'a>(pod: &'a Value, kind: &str) -> &'a Value {
 /// For [`crate::fixture::Api::until`]: something, when it is so.
 fn when(is: bool) -> Option<()> {
     is.then_some(())
+}
+
+/// Makes the first container of `spec` mount each of its volumes at `/<name>`.
+fn mounting_all(mut spec: Value) -> Value {
+    use keelson_machinery::tree::{items, text};
+    let names = items(&spec["volumes"]).iter().map(|volume| text(&volume["name"]));
+    let mounts = names
+        .map(|name| json!({"name": name, "mountPath": format!("/{name}")}))
+        .collect();
+    if spec["containers"].is_null() {
+        spec["containers"] = json!([{"name": "c", "image": "app:1"}]);
+    }
+    spec["containers"][0]["volumeMounts"] = mounts;
+    spec
 }

@@ -1,5 +1,5 @@
 //! A user's text stays text wherever the kubelet writes it.
-use super::in_phase;
+use super::{in_phase, mounting_all};
 use crate::fixture::{Node, PODS, pod};
 use serde_json::json;
 
@@ -34,6 +34,7 @@ async fn no_text_begins_a_line_of_a_pods_files() {
         }),
     );
     p["metadata"]["annotations"] = json!({"k": HOSTILE.concat()});
+    p["spec"] = mounting_all(p["spec"].take());
     node.api.create(PODS, p);
     in_phase(&node, "p", "Running").await;
     let read = |file: &str| std::fs::read_to_string(node.options.root_dir.join("pods/uid-p").join(file)).unwrap();
@@ -58,23 +59,15 @@ async fn no_text_becomes_a_selector_a_path_or_a_second_variable() {
         json!({"volumes": [{"name": "v", "emptyDir": {}}], "containers": [{"name": "c", "image": "app:1",
             "env": [{"name": "A", "value": value}], "volumeMounts": [mount]}]})
     };
-    let named = |name: &str| json!({"volumes": [{"name": "v", "configMap": {"name": name}}]});
+    let named = |name: &str| mounting_all(json!({"volumes": [{"name": "v", "configMap": {"name": name}}]}));
     for (spec, reason, expected) in [
         (
             container("secret\0B=1"),
             "Failed",
             "Error: variable \"A\": the value contains a NUL byte; mount it as a file",
         ),
-        (
-            container("a/../.."),
-            "Failed",
-            "must be relative and may not contain \"..\"",
-        ),
-        (
-            container("/etc"),
-            "Failed",
-            "must be relative and may not contain \"..\"",
-        ),
+        (container("a/../.."), "Failed", "must not contain '..'"),
+        (container("/etc"), "Failed", "must not be an absolute path"),
         (named("a,metadata.namespace=y"), "FailedMount", "not found"),
         (named("../secrets/a"), "FailedMount", "not found"),
     ] {

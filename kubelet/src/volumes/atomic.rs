@@ -63,6 +63,34 @@ pub fn write(dir: &Path, payload: &Payload, group: Option<u32>) -> Result<bool> 
     Ok(true)
 }
 
+/// Whether `dir` shows a payload.
+pub fn is_written(dir: &Path) -> bool {
+    dir.join(DATA).is_dir()
+}
+
+/// Creates directories on which other volumes are mounted. They are outside of `..data`, and outlast every write.
+pub fn make_mount_points(dir: &Path, paths: &[String], group: Option<u32>) -> Result<()> {
+    for path in paths {
+        check(path)?;
+        if !dir.join(path).exists() {
+            make_dirs(dir, Path::new(path), group)?;
+        }
+    }
+    Ok(())
+}
+
+/// Creates each missing directory of `below`, whatever the umask is.
+fn make_dirs(dir: &Path, below: &Path, group: Option<u32>) -> Result<()> {
+    let mut at = dir.to_owned();
+    for name in below {
+        at.push(name);
+        if !at.is_dir() {
+            make_dir(&at, group)?;
+        }
+    }
+    Ok(())
+}
+
 fn check(path: &str) -> Result<()> {
     let bad = |why: &str| Err(Error::Config(format!("invalid volume path {path:?}: {why}")));
     if path.is_empty() || path.len() > PATH_BYTES_MAX {
@@ -109,8 +137,8 @@ fn mode_of(entry: &FileEntry, group: Option<u32>) -> u32 {
 fn fill(dir: &Path, payload: &Payload, group: Option<u32>) -> Result<()> {
     for (path, entry) in payload {
         let file = dir.join(path);
-        if let Some(above) = file.parent().filter(|a| *a != dir) {
-            make_dir(above, group)?;
+        if let Some(above) = Path::new(path).parent() {
+            make_dirs(dir, above, group)?;
         }
         let what = || format!("write {}", file.display());
         let mut f = fs::OpenOptions::new()
@@ -155,6 +183,8 @@ fn sweep(dir: &Path, keep: &Path, payload: &Payload) {
             continue;
         }
         let gone = match entry.file_type() {
+            // A mount point or a subPath. Removing it would take the mount out of its containers.
+            Ok(t) if t.is_dir() && !name.starts_with("..") => continue,
             Ok(t) if t.is_dir() => fs::remove_dir_all(entry.path()),
             _ => fs::remove_file(entry.path()),
         };

@@ -30,7 +30,7 @@ pub fn check(source: &HostPathVolumeSource) -> Result<()> {
         }
         "Directory" | "DirectoryOrCreate" => must_be(fs::FileType::is_dir, "a directory"),
         "File" | "FileOrCreate" => must_be(fs::FileType::is_file, "a file"),
-        "Socket" => must_be(fs::FileType::is_socket, "a socket"),
+        "Socket" => must_be(fs::FileType::is_socket, "a socket file"),
         "CharDevice" => must_be(fs::FileType::is_char_device, "a character device"),
         "BlockDevice" => must_be(fs::FileType::is_block_device, "a block device"),
         other => Err(Error::Config(format!("unknown hostPath type {other:?}"))),

@@ -10,26 +10,40 @@ use std::path::{Component, Path, PathBuf};
 
 /// Of a file that is read whole.
 const TEXT_BYTES_MAX: u64 = 1 << 20;
+/// Of a subPath that is created. It is the kernel's limit.
+const PATH_BYTES_MAX: usize = 4096;
 
 fn open_root(volume: &Path) -> rustix::io::Result<OwnedFd> {
     let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
     rustix::fs::open(volume, flags, Mode::empty())
 }
 
+/// Resolves the links in the part of `sub` that exists. They may be absolute, but must end in the volume.
+fn without_links(volume: &Path, sub: &str) -> std::io::Result<PathBuf> {
+    let (volume, sub) = (volume.canonicalize()?, Path::new(sub));
+    for known in sub.ancestors() {
+        let resolved = match volume.join(known).canonicalize() {
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound && sub.as_os_str().len() <= PATH_BYTES_MAX => continue,
+            other => other?,
+        };
+        return match (resolved.strip_prefix(&volume), sub.strip_prefix(known)) {
+            (Ok(inside), Ok(missing)) => Ok(inside.join(missing)),
+            _ => Err(std::io::Error::other("it leads out of the volume")),
+        };
+    }
+    Err(std::io::ErrorKind::NotFound.into())
+}
+
 /// Opens `sub` inside `volume`, making missing directories, and never leaving the volume by a symbolic link.
 fn open_inside(volume: &Path, sub: &str) -> Result<OwnedFd> {
     let what = || format!("subPath {sub:?} of {}", volume.display());
-    let root = open_root(volume).map_err(io(what()))?;
-    let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_MAGICLINKS;
+    let mut at = open_root(volume).map_err(io(what()))?;
+    let path = without_links(volume, sub).map_err(Error::io(what()))?;
+    // A link that a container has made since is refused by the kernel.
+    let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS;
     let flags = OFlags::PATH | OFlags::CLOEXEC;
-    match rustix::fs::openat2(&root, sub, flags, Mode::empty(), resolve) {
-        Ok(fd) => return Ok(fd),
-        Err(rustix::io::Errno::NOENT) => {}
-        Err(e) => return Err(io(what())(e)),
-    }
     let mode = fs::metadata(volume).map_or(0o755, |m| m.permissions().mode() & 0o7777);
-    let mut at = root;
-    for part in Path::new(sub).components() {
+    for part in path.components() {
         let Component::Normal(name) = part else {
             if matches!(part, Component::CurDir) {
                 continue;
@@ -99,6 +113,8 @@ pub fn bind_subpath(volume: &Path, sub: &str, target: &Path) -> Result<()> {
         .map_err(Error::io(format!("subPath {sub:?}")))?
         .is_dir();
     let make = || -> std::io::Result<()> {
+        // At the last start of the container the subPath may have been of the other type.
+        super::mounts::remove_mount_point(target)?;
         if is_dir {
             return fs::create_dir_all(target);
         }
@@ -129,6 +145,12 @@ mod tests {
         assert!(open_inside(&volume, "a/b").is_ok());
         assert!(volume.join("a/b").is_dir());
         assert!(open_inside(&volume, "way-out").is_err());
+        assert!(open_inside(&volume, "way-out/new").is_err() && !outside.join("new").exists());
+        for (link, target) in [("up", "../../a".into()), ("absolute", volume.join("a"))] {
+            std::os::unix::fs::symlink(target, volume.join("a/b").join(link)).unwrap();
+            open_inside(&volume, &format!("./a/b/{link}//{link}/new/")).unwrap();
+            assert!(volume.join("a").join(link).join("new").is_dir());
+        }
         assert!(open_inside(&volume, "../o").is_err());
         assert!(open_inside(&volume, "new/../../o").is_err());
     }

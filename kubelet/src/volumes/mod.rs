@@ -4,6 +4,7 @@
 //! `<root>/pods/<uid>/volume-subpaths`. Everything here may be called again at any time: what stands is kept.
 //! Volumes whose files the kubelet writes itself are set up here, and all others in [`external`].
 pub mod atomic;
+mod empty_dir;
 mod external;
 mod host_path;
 pub mod inside;
@@ -11,20 +12,20 @@ pub mod mounts;
 pub mod payload;
 pub mod token;
 pub mod tree;
+mod usage;
 
 pub use external::csi::Registration as CsiRegistration;
-pub use external::{Figures, Volumes, figures, node_registered};
+pub use external::{Figures, Volumes, figures, node_registered, resume};
 
 use crate::agent::Agent;
 use crate::pod::PodExt;
 use crate::pod::fields::Facts;
-use crate::pod::resources;
 use crate::{Error, Result};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, EmptyDirVolumeSource, Pod, Volume};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, chown};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -38,13 +39,14 @@ pub struct Ready {
     pub read_only: BTreeSet<String>,
     /// Supplemental groups that PersistentVolumes ask for.
     pub groups: BTreeSet<i64>,
-    /// Some volume is still being mounted. The pod is woken when it is.
+    /// Volumes that get the container's SELinux label, on a machine that has SELinux.
+    pub relabel: BTreeSet<String>,
+    /// Some volume has never been set up, so no container may start.
     pub pending: bool,
+    /// Why volumes could not be set up or refreshed, by their names.
+    pub failures: BTreeMap<String, String>,
     pub renew_at: Option<Timestamp>,
 }
-
-/// `(<volume>, why)`
-pub type Failed = (String, Error);
 
 pub fn pod_dir(root: &Path, uid: &str) -> PathBuf {
     root.join("pods").join(uid)
@@ -57,79 +59,92 @@ fn volume_dir(root: &Path, uid: &str, kind: &str, name: &str) -> PathBuf {
         .join(name)
 }
 
-/// Makes or refreshes all volumes of the pod but those of images, which the runtime mounts itself.
-/// One volume that fails does not hold up the others.
-pub async fn setup(agent: &Arc<Agent>, pod: &Arc<Pod>, facts: &Facts) -> Result<Ready, Failed> {
-    let (mut ready, mut failed) = (Ready::default(), None);
+/// Makes or refreshes the volumes that the pod uses, but those of images, which the runtime mounts itself. One volume
+/// that fails does not hold up the others, and one that was set up once stays usable.
+///
+/// `checked` remembers the hostPath volumes that have passed their check.
+pub async fn setup(agent: &Arc<Agent>, pod: &Arc<Pod>, facts: &Facts, checked: &mut BTreeSet<String>) -> Ready {
+    let (mut ready, used) = (Ready::default(), usage::used(pod));
     // All files are gathered before any is written, so a pod that is over its budget takes no room.
-    let (mut gatherer, mut own) = (payload::Gatherer::new(agent, pod, facts), Vec::new());
-    for volume in pod.spec().volumes.iter().flatten().filter(|v| v.image.is_none()) {
+    let (mut gatherer, mut gathered) = (payload::Gatherer::new(agent, pod, facts), Vec::new());
+    let volumes = pod.spec().volumes.iter().flatten();
+    for volume in volumes.filter(|v| v.image.is_none() && used.contains(&*v.name)) {
+        let dir = |kind| volume_dir(&agent.options.root_dir, pod.uid(), kind, &volume.name);
         if external::handles(volume) {
             external::request(agent, pod, volume, &mut ready);
-            continue;
-        }
-        match gatherer.gather(volume).await {
-            Ok(files) => own.push((volume, files)),
-            Err(e) if gatherer.is_over_budget() => return Err((volume.name.clone(), e)),
-            Err(e) => failed = failed.or(Some((volume.name.clone(), e))),
+        } else if let Some(source) = &volume.host_path {
+            let outcome = if checked.contains(&volume.name) {
+                Ok(())
+            } else {
+                host_path::check(source)
+            };
+            checked.extend(outcome.is_ok().then(|| volume.name.clone()));
+            ready.add(volume, outcome.map(|()| PathBuf::from(&source.path)));
+        } else if let Some(source) = &volume.empty_dir {
+            let dir = dir("empty-dir");
+            ready.add(volume, empty_dir::ensure(&dir, source, pod, facts).map(|()| dir));
+        } else if let Some(kind) = payload::kind(volume) {
+            let files = match gatherer.is_over_budget() {
+                true => None,
+                false => Some(gatherer.gather(volume).await),
+            };
+            gathered.push((volume, dir(kind), files));
+        } else {
+            let why = format!("volume {:?} is of a type that this node does not support", volume.name);
+            ready.add(volume, Err(Error::Config(why)));
         }
     }
-    for (volume, files) in own {
-        match one(agent, pod, volume, files, &mut ready).await {
-            Ok(path) => ready.paths.extend([(volume.name.clone(), path)]),
-            Err(e) => failed = failed.or(Some((volume.name.clone(), e))),
-        }
+    for (volume, dir, files) in gathered {
+        let outcome = match files {
+            Some(Ok(files)) if !gatherer.is_over_budget() => {
+                ready.renew_at = ready.renew_at.into_iter().chain(files.renew_at).min();
+                write_files(&dir, volume, files, pod, facts).await
+            }
+            Some(Err(error)) => Err(error),
+            _ => Ok(()),
+        };
+        ready
+            .failures
+            .extend(outcome.err().map(|error| (volume.name.clone(), error.to_string())));
+        ready.pending |= !atomic::is_written(&dir);
+        ready.read_only.insert(volume.name.clone());
+        ready.add(volume, Ok(dir));
     }
-    failed.map_or(Ok(ready), Err)
+    ready
 }
 
-async fn one(
-    agent: &Agent,
-    pod: &Pod,
-    volume: &Volume,
-    files: Option<payload::Gathered>,
-    ready: &mut Ready,
-) -> Result<PathBuf> {
-    let root = &agent.options.root_dir;
-    let group = fs_group(pod);
-    if let Some(source) = &volume.host_path {
-        host_path::check(source)?;
-        return Ok(PathBuf::from(&source.path));
-    }
-    if let Some(source) = &volume.empty_dir {
-        let dir = volume_dir(root, pod.uid(), "empty-dir", &volume.name);
-        empty_dir(&dir, source, pod, group)?;
-        return Ok(dir);
-    }
-    if let Some(got) = files {
-        ready.read_only.insert(volume.name.clone());
-        let (kind, in_memory) = if volume.config_map.is_some() {
-            ("configmap", false)
-        } else if volume.secret.is_some() {
-            ("secret", true)
-        } else if volume.downward_api.is_some() {
-            ("downward-api", true)
-        } else {
-            ("projected", true)
-        };
-        let dir = volume_dir(root, pod.uid(), kind, &volume.name);
-        make_dir(&dir, 0o777)?;
-        if in_memory {
-            mounts::tmpfs(&dir, None, 0o1777)?;
+impl Ready {
+    fn add(&mut self, volume: &Volume, path: Result<PathBuf>) {
+        match path {
+            Ok(path) => {
+                self.paths.insert(volume.name.clone(), path);
+                // A new label would lock the host's own programs out of their files.
+                self.relabel
+                    .extend(volume.host_path.is_none().then(|| volume.name.clone()));
+            }
+            Err(error) => {
+                self.failures.insert(volume.name.clone(), error.to_string());
+                self.pending = true;
+            }
         }
-        if let Some(at) = got.renew_at {
-            ready.renew_at = Some(ready.renew_at.map_or(at, |t| t.min(at)));
-        }
-        // Ends on another thread: a tmpfs is fast, a configMap's disk may not be.
-        let target = dir.clone();
-        let written = tokio::task::spawn_blocking(move || atomic::write(&target, &got.files, group)).await;
-        written.map_err(|e| Error::Config(format!("write volume {}: {e}", volume.name)))??;
-        return Ok(dir);
     }
-    Err(Error::Config(format!(
-        "volume {:?} is of a type that this node does not support",
-        volume.name
-    )))
+}
+
+async fn write_files(dir: &Path, volume: &Volume, gathered: payload::Gathered, pod: &Pod, facts: &Facts) -> Result<()> {
+    let place = EmptyDirVolumeSource {
+        medium: volume.config_map.is_none().then(|| "Memory".to_owned()),
+        size_limit: None,
+    };
+    empty_dir::ensure(dir, &place, pod, facts)?;
+    let (dir, group) = (dir.to_owned(), fs_group(pod));
+    // Ends on another thread: a tmpfs is fast, a configMap's disk may not be.
+    let written = tokio::task::spawn_blocking(move || {
+        atomic::make_mount_points(&dir, &gathered.mount_points, group)?;
+        atomic::write(&dir, &gathered.files, group).map(drop)
+    });
+    written
+        .await
+        .map_err(|e| Error::Config(format!("write volume {}: {e}", volume.name)))?
 }
 
 /// Runs `work` on `path` on a thread that may block. `verb` begins the error message.
@@ -159,32 +174,6 @@ fn make_dir(dir: &Path, mode: u32) -> Result<()> {
     fs::set_permissions(dir, fs::Permissions::from_mode(mode)).map_err(Error::io(what()))
 }
 
-fn empty_dir(dir: &Path, source: &EmptyDirVolumeSource, pod: &Pod, group: Option<u32>) -> Result<()> {
-    let fresh = !dir.is_dir();
-    make_dir(dir, 0o777)?;
-    match source.medium.as_deref().unwrap_or_default() {
-        "" => {}
-        "Memory" => {
-            let limit = source.size_limit.as_ref().map(|q| resources::parse(q).value());
-            let pods = Some(resources::pod_limits(pod).memory_bytes).filter(|b| *b > 0);
-            let size = match (limit.filter(|l| *l > 0), pods) {
-                (Some(a), Some(b)) => Some(a.min(b)),
-                (a, b) => a.or(b),
-            };
-            // Upstream mounts with the kernel's default mode, which is sticky.
-            mounts::tmpfs(dir, size, 0o1777)?;
-        }
-        other => return Err(Error::Config(format!("emptyDir medium {other:?} is not supported"))),
-    }
-    if let (true, Some(group)) = (fresh, group) {
-        let what = || format!("set the group of {}", dir.display());
-        chown(dir, None, Some(group)).map_err(Error::io(what()))?;
-        let mode = fs::metadata(dir).map_err(Error::io(what()))?.permissions().mode();
-        fs::set_permissions(dir, fs::Permissions::from_mode(mode | 0o2000)).map_err(Error::io(what()))?;
-    }
-    Ok(())
-}
-
 /// What the runtime mounts for a subPath.
 pub fn subpath(
     agent: &Agent,
@@ -200,7 +189,14 @@ pub fn subpath(
         .join(volume)
         .join(&c.name)
         .join(index.to_string());
-    inside::bind_subpath(base, sub, &target)?;
+    inside::bind_subpath(base, sub, &target).map_err(|error| {
+        // The cause would show the pod's owner what exists outside of the volume.
+        tracing::warn!(pod = pod.full_name(), %error, "prepare a subPath");
+        Error::Config(format!(
+            "failed to prepare subPath for volumeMount {volume:?} of container {:?}",
+            c.name
+        ))
+    })?;
     Ok(target)
 }
 

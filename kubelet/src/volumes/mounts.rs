@@ -20,14 +20,7 @@ pub fn share_mount(dir: &Path) -> Result<()> {
     let dir = fs::create_dir_all(dir)
         .and_then(|()| dir.canonicalize())
         .map_err(Error::io(what()))?;
-    let table = table();
-    let mounts = table
-        .lines()
-        .filter_map(|line| Some((unescape(line.split(' ').nth(4)?), line)));
-    let holder = mounts
-        .filter(|(point, _)| dir.starts_with(point))
-        .max_by_key(|(point, _)| point.len());
-    if holder.is_some_and(|(_, line)| line.contains(" shared:")) {
+    if holder(&table(), &dir).is_some_and(|line| line.contains(" shared:")) {
         return Ok(());
     }
     if !is_mounted(&dir) {
@@ -111,23 +104,37 @@ pub fn remove_mount_point(path: &Path) -> std::io::Result<()> {
 }
 
 /// `size` in bytes; `None` is the kernel's own bound, half of memory.
-pub fn tmpfs(dir: &Path, size: Option<i64>, mode: u32) -> Result<()> {
-    if is_mounted(dir) {
-        return Ok(());
-    }
-    let mut options = format!("mode={mode:o}");
-    if let Some(size) = size.filter(|s| *s > 0) {
-        options.push_str(&format!(",size={size}"));
-    }
+pub fn tmpfs(dir: &Path, size: Option<i64>) -> Result<()> {
+    let size = size.map(|bytes| format!("size={bytes},")).unwrap_or_default();
+    // Secrets must not reach a swap device. Linux has the option since 6.4, and not in user namespaces.
+    mount("tmpfs", dir, "tmpfs", &format!("{size}noswap")).or_else(|_| mount("tmpfs", dir, "tmpfs", &size))
+}
+
+/// Mounts a filesystem whose files consist of huge pages.
+pub fn hugetlbfs(dir: &Path, page_bytes: i64) -> Result<()> {
+    mount("nodev", dir, "hugetlbfs", &format!("pagesize={page_bytes}"))
+}
+
+fn mount(source: &str, dir: &Path, kind: &str, options: &str) -> Result<()> {
     let options = std::ffi::CString::new(options).unwrap_or_default();
-    rustix::mount::mount(
-        "tmpfs",
-        dir,
-        "tmpfs",
-        MountFlags::NOSUID | MountFlags::NODEV,
-        options.as_c_str(),
-    )
-    .map_err(io(format!("mount tmpfs on {}", dir.display())))
+    rustix::mount::mount(source, dir, kind, MountFlags::empty(), options.as_c_str())
+        .map_err(io(format!("mount {kind} on {}", dir.display())))
+}
+
+/// Whether the filesystem of `path` keeps an SELinux label for each file.
+pub fn has_labels(path: &Path) -> bool {
+    let is_labelled = |line: &str| line.split([' ', ',']).any(|option| option == "seclabel");
+    path.canonicalize()
+        .is_ok_and(|path| holder(&table(), &path).is_some_and(is_labelled))
+}
+
+/// The line of the mount table for the mount that `path` is on.
+fn holder<'a>(table: &'a str, path: &Path) -> Option<&'a str> {
+    let mounts = table
+        .lines()
+        .filter_map(|line| Some((unescape(line.split(' ').nth(4)?), line)));
+    let above = mounts.filter(|(point, _)| path.starts_with(point));
+    above.max_by_key(|(point, _)| point.len()).map(|(_, line)| line)
 }
 
 /// Unmounts everything at or below `dir`. What is busy goes when its last user does.

@@ -1,24 +1,48 @@
 //! The files of configMap, secret, downwardAPI and projected volumes.
 use super::atomic::{FileEntry, Payload};
+use super::usage::{self, MountPoints};
 use crate::agent::Agent;
 use crate::limits::Budget;
-use crate::objects::{ObjectKey, Source};
+use crate::objects::{Object, ObjectKey, Source};
 use crate::pod::fields::{self, Facts};
-use crate::pod::{PodExt, security};
+use crate::pod::{PodExt, paths, security};
 use crate::{Error, Result};
 use bytes::Bytes;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{
     Container, DownwardAPIVolumeFile, KeyToPath, Pod, ProjectedVolumeSource, ServiceAccountTokenProjection, Volume,
+    VolumeMount,
 };
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 const MODE_DEFAULT: i32 = 0o644;
+/// The failed sources of a projected volume that its event names.
+const ERRORS_MAX: usize = 4;
+
+/// The directory of the volume's kind, if the kubelet writes its files.
+pub fn kind(volume: &Volume) -> Option<&'static str> {
+    let kinds = [
+        (volume.config_map.is_some(), "configmap"),
+        (volume.secret.is_some(), "secret"),
+        (volume.downward_api.is_some(), "downward-api"),
+        (volume.projected.is_some(), "projected"),
+    ];
+    kinds.into_iter().find_map(|(is, kind)| is.then_some(kind))
+}
+
+fn may_be_a_file(pod: &Pod, mount: &VolumeMount) -> bool {
+    let mut volumes = pod.spec().volumes.iter().flatten();
+    mount.sub_path.is_some()
+        || mount.sub_path_expr.is_some()
+        || volumes.any(|v| v.name == mount.name && v.host_path.is_some())
+}
 
 /// A volume's files, and when they must be looked at again.
 #[derive(Debug, Default)]
 pub struct Gathered {
     pub files: Payload,
+    /// Directories on which other volumes are mounted.
+    pub mount_points: Vec<String>,
     pub renew_at: Option<Timestamp>,
 }
 
@@ -28,6 +52,7 @@ pub struct Gatherer<'a> {
     pod: &'a Pod,
     facts: &'a Facts,
     budget: Budget,
+    nested: BTreeMap<&'a str, MountPoints<'a>>,
     /// The texts of the downward API, by field path.
     fields: HashMap<&'a str, Bytes>,
     /// The volume in hand.
@@ -41,6 +66,7 @@ impl<'a> Gatherer<'a> {
             pod,
             facts,
             budget: Budget::for_volumes(),
+            nested: usage::nested(pod),
             fields: HashMap::new(),
             out: Gathered::default(),
         }
@@ -51,8 +77,8 @@ impl<'a> Gatherer<'a> {
         self.budget.is_exceeded()
     }
 
-    /// `None` for volumes of other kinds.
-    pub async fn gather(&mut self, volume: &'a Volume) -> Result<Option<Gathered>> {
+    /// The files of a volume that has a [`kind`].
+    pub async fn gather(&mut self, volume: &'a Volume) -> Result<Gathered> {
         self.out = Gathered::default();
         if let Some(s) = &volume.config_map {
             let key = ObjectKey::new(Source::ConfigMap, self.pod.namespace(), &s.name);
@@ -65,30 +91,49 @@ impl<'a> Gatherer<'a> {
             self.downward(s.items.as_deref(), s.default_mode.unwrap_or(MODE_DEFAULT))?;
         } else if let Some(s) = &volume.projected {
             self.projected(s).await?;
-        } else {
-            return Ok(None);
         }
-        Ok(Some(std::mem::take(&mut self.out)))
+        for (path, mount) in self.nested.remove(&*volume.name).unwrap_or_default() {
+            // A single file that replaces one of the volume's has its mount point already.
+            if !(self.out.files.contains_key(&path) && may_be_a_file(self.pod, mount)) {
+                self.budget
+                    .spend_file(&path, 0)
+                    .map_err(|why| Error::Config(why.into()))?;
+                self.out.mount_points.push(path);
+            }
+        }
+        Ok(std::mem::take(&mut self.out))
     }
 
     async fn projected(&mut self, volume: &'a ProjectedVolumeSource) -> Result<()> {
-        let mode = volume.default_mode.unwrap_or(MODE_DEFAULT);
+        let (mode, mut errors) = (volume.default_mode.unwrap_or(MODE_DEFAULT), Vec::new());
         for source in volume.sources.iter().flatten() {
-            if let Some(s) = &source.config_map {
+            let outcome = if let Some(s) = &source.config_map {
                 let key = ObjectKey::new(Source::ConfigMap, self.pod.namespace(), &s.name);
-                self.keys(key, s.items.as_deref(), Some(mode), s.optional).await?;
+                self.keys(key, s.items.as_deref(), Some(mode), s.optional).await
             } else if let Some(s) = &source.secret {
                 let key = ObjectKey::new(Source::Secret, self.pod.namespace(), &s.name);
-                self.keys(key, s.items.as_deref(), Some(mode), s.optional).await?;
+                self.keys(key, s.items.as_deref(), Some(mode), s.optional).await
             } else if let Some(s) = &source.downward_api {
-                self.downward(s.items.as_deref(), mode)?;
+                self.downward(s.items.as_deref(), mode)
             } else if let Some(s) = &source.service_account_token {
-                self.token(s, mode).await?;
+                self.token(s, mode).await
+            } else if source.cluster_trust_bundle.is_some() || source.pod_certificate.is_some() {
+                Err(Error::Config(
+                    "clusterTrustBundle and podCertificate sources are not supported".into(),
+                ))
             } else {
-                return Err(Error::Config("unsupported source of a projected volume".into()));
+                Ok(())
+            };
+            errors.extend(outcome.err().map(|error| error.to_string()));
+            if errors.len() >= ERRORS_MAX {
+                break;
             }
         }
-        Ok(())
+        if errors.is_empty() {
+            Ok(())
+        } else {
+            Err(Error::Config(crate::error::aggregate(errors)))
+        }
     }
 
     async fn token(&mut self, projection: &ServiceAccountTokenProjection, mode: i32) -> Result<()> {
@@ -121,10 +166,10 @@ impl<'a> Gatherer<'a> {
             if object.get(&item.key).is_some() {
                 self.file(&item.path, object.share(&item.key), item.mode.unwrap_or(mode), None)?;
             } else if optional != Some(true) {
-                return Err(Error::Config(format!(
-                    "references non-existent config key: {}",
-                    item.key
-                )));
+                return Err(Error::Config(match object {
+                    Object::ConfigMap(_) => format!("configmap references non-existent config key: {}", item.key),
+                    Object::Secret(_) => format!("references non-existent secret key: {}", item.key),
+                }));
             }
         }
         Ok(())
@@ -162,7 +207,9 @@ impl<'a> Gatherer<'a> {
             .spend_file(path, data.len())
             .map_err(|why| Error::Config(why.into()))?;
         let mode = u32::try_from(mode).unwrap_or(0o644) & 0o7777;
-        self.out.files.insert(path.to_owned(), FileEntry { data, mode, uid });
+        self.out
+            .files
+            .insert(paths::in_volume(path), FileEntry { data, mode, uid });
         Ok(())
     }
 }

@@ -22,10 +22,13 @@ fn open(parent: BorrowedFd<'_>, name: &CStr, flags: OFlags) -> Result<OwnedFd, E
 }
 
 /// Visits `name` and everything below it, a directory after its entries. A mount point is visited, but not entered.
+/// The walk goes on after an entry has failed, and returns the first failure at its end.
 fn walk(top: BorrowedFd<'_>, name: &CStr, visit: Visit<'_>) -> io::Result<()> {
-    let visit = |parent: BorrowedFd<'_>, name: &CStr| match visit(parent, name) {
-        Err(Errno::NOENT) => Ok(()),
-        other => other,
+    let mut first = Ok(());
+    let mut note = |outcome: Result<(), Errno>| {
+        if outcome != Err(Errno::NOENT) {
+            first = first.and(outcome);
+        }
     };
     let mut stack: Vec<(Dir, std::ffi::CString)> = Vec::new();
     let mut next = Some(name.to_owned());
@@ -33,19 +36,19 @@ fn walk(top: BorrowedFd<'_>, name: &CStr, visit: Visit<'_>) -> io::Result<()> {
         if let Some(name) = next.take() {
             let parent = stack.last().map_or(Ok(top), |(dir, _)| dir.fd())?;
             match open(parent, &name, DIRECTORY) {
-                Ok(_) if stack.len() >= DEPTH_MAX => return Err(Errno::NAMETOOLONG.into()),
+                Ok(_) if stack.len() >= DEPTH_MAX => note(Err(Errno::NAMETOOLONG)),
                 Ok(fd) => stack.push((Dir::new(fd)?, name)),
-                Err(Errno::NOTDIR | Errno::LOOP | Errno::XDEV | Errno::NOENT) => visit(parent, &name)?,
-                Err(e) => return Err(e.into()),
+                Err(Errno::NOTDIR | Errno::LOOP | Errno::XDEV | Errno::NOENT) => note(visit(parent, &name)),
+                Err(e) => note(Err(e)),
             }
         }
         let Some((dir, _)) = stack.last_mut() else {
-            return Ok(());
+            return Ok(first?);
         };
         if let Some(entry) = dir.read() {
             next = Some(entry?.file_name().to_owned()).filter(|n| !matches!(n.to_bytes(), b"." | b".."));
         } else if let Some((_, name)) = stack.pop() {
-            visit(stack.last().map_or(Ok(top), |(dir, _)| dir.fd())?, &name)?;
+            note(visit(stack.last().map_or(Ok(top), |(dir, _)| dir.fd())?, &name));
         }
     }
 }
@@ -141,5 +144,18 @@ mod tests {
         remove_tree(&at("volume")).unwrap();
         remove_tree(&at("volume")).unwrap();
         assert!(at("other/data").exists() && !at("volume").exists());
+    }
+
+    #[test]
+    fn an_entry_that_fails_does_not_end_the_walk() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir_all(dir.path().join("a/immutable")).unwrap();
+        let visited = std::cell::RefCell::new(Vec::new());
+        let outcome = walk(fs::File::open(&dir).unwrap().as_fd(), c".", &|_, name| {
+            visited.borrow_mut().push(name.to_str().unwrap().to_owned());
+            if name == c"immutable" { Err(Errno::PERM) } else { Ok(()) }
+        });
+        assert_eq!(outcome.unwrap_err().kind(), io::ErrorKind::PermissionDenied);
+        assert_eq!(visited.into_inner(), ["immutable", "a", "."]);
     }
 }

@@ -43,6 +43,10 @@ impl Plugin for Local {
         }
     }
 
+    fn is_relabelled(&self, _target: &Path) -> bool {
+        true
+    }
+
     async fn stage(&self, job: &Job<'_>) -> Result<()> {
         let (record, staged) = (&job.record, disk_mount(job.root(), &job.record));
         if !is_disk(record)? || record.block || mounts::is_mounted(&staged) {

@@ -133,12 +133,9 @@ pub fn handles(volume: &Volume) -> bool {
         || volume.nfs.is_some()
 }
 
-/// Starts to mount the volume, and adds it to `ready` once it is mounted. One that no container uses is skipped.
+/// Starts to mount the volume, and adds it to `ready` once it is mounted.
 pub fn request(agent: &Arc<Agent>, pod: &Arc<Pod>, volume: &Volume, ready: &mut Ready) {
     let name = volume.name.clone();
-    if source::Usage::of(pod, &name) == source::Usage::default() {
-        return;
-    }
     let entry = {
         let mut entries = agent.volumes.entries.lock();
         entries
@@ -158,12 +155,16 @@ pub fn request(agent: &Arc<Agent>, pod: &Arc<Pod>, volume: &Volume, ready: &mut 
         ready.read_only.insert(name.clone());
     }
     ready.groups.extend(record.group);
+    let target = record.target(&agent.options.root_dir);
+    if agent.machine.selinux && record.kind.plugin().is_relabelled(&target) {
+        ready.relabel.insert(name.clone());
+    }
     let paths = if record.block {
         &mut ready.devices
     } else {
         &mut ready.paths
     };
-    paths.insert(name, record.target(&agent.options.root_dir));
+    paths.insert(name, target);
 }
 
 /// Unmounts the external volumes of a pod whose containers have ended.
@@ -179,6 +180,13 @@ pub async fn release(agent: &Arc<Agent>, uid: &str) -> Result<()> {
     }
     agent.volumes.entries.lock().remove(uid);
     Ok(())
+}
+
+/// Goes on unstaging the volumes that an earlier agent's pods have left.
+pub fn resume(agent: &Arc<Agent>) {
+    for entry in agent.volumes.of_pod(record::NO_POD) {
+        task::ensure(agent, &entry, None);
+    }
 }
 
 /// Brings the CSINode and `volumesInUse` up to date, before the Node becomes Ready.

@@ -89,6 +89,11 @@ pub trait Plugin: Sync {
         false
     }
 
+    /// Whether the runtime gives the files at `target` the SELinux label of the container.
+    fn is_relabelled(&self, _target: &Path) -> bool {
+        false
+    }
+
     /// Whether a mounted volume needs periodic calls of `refresh` and `expand`.
     fn needs_refresh(&self) -> bool {
         false

@@ -8,6 +8,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 const DIRECTORY: &str = "volume-records";
+/// The `pod_uid` of a volume that is still staged after its last pod. Its record is in the kubelet's root.
+pub const NO_POD: &str = "";
+
+fn directory(root: &Path, pod_uid: &str) -> PathBuf {
+    match pod_uid {
+        NO_POD => root.join(DIRECTORY),
+        uid => pod_dir(root, uid).join(DIRECTORY),
+    }
+}
 
 /// How far a volume may have come. A call that timed out, or during which the agent died, may have succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -52,9 +61,7 @@ impl Record {
     }
 
     fn file(&self, root: &Path) -> PathBuf {
-        pod_dir(root, &self.pod_uid)
-            .join(DIRECTORY)
-            .join(format!("{}.json", self.volume))
+        directory(root, &self.pod_uid).join(format!("{}.json", self.volume))
     }
 
     /// Replaces the file as a whole.
@@ -83,9 +90,9 @@ impl Record {
             }
             Ok(record)
         };
-        let pods = pods_on_disk(root).into_iter();
+        let pods = pods_on_disk(root).into_iter().chain([NO_POD.to_owned()]);
         let files = pods
-            .flat_map(|uid| fs::read_dir(pod_dir(root, &uid).join(DIRECTORY)))
+            .flat_map(|uid| fs::read_dir(directory(root, &uid)))
             .flatten()
             .flatten();
         let mut records = Vec::new();

@@ -59,14 +59,14 @@ impl Source {
 }
 
 /// How the containers of a pod use a volume.
-#[derive(Default, PartialEq, Eq)]
-pub struct Usage {
+#[derive(Default)]
+struct Usage {
     mount: bool,
     device: bool,
 }
 
 impl Usage {
-    pub fn of(pod: &Pod, volume: &str) -> Self {
+    fn of(pod: &Pod, volume: &str) -> Self {
         let regular = pod.containers();
         let ephemeral = pod.spec().ephemeral_containers.iter().flatten();
         let all = regular.map(|c| (&c.volume_mounts, &c.volume_devices));

@@ -1,8 +1,8 @@
 //! The life of one volume of one pod: mount it, refresh it while the pod runs, and unmount it.
 use super::failure::{self, Failure};
-use super::plugin::{Job, Ownership};
-use super::record::{Phase, Record};
-use super::{Entry, attach, source};
+use super::plugin::{Job, Kind, Ownership};
+use super::record::{NO_POD, Phase, Record};
+use super::{Entry, attach, csi, source};
 use crate::agent::Agent;
 use crate::pod::PodExt;
 use crate::volumes::{blocking, fs_group, tree};
@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 const REFRESH_PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The same failure becomes an event again after this.
 const REPEAT_EVENT: Duration = Duration::from_secs(60);
+/// How long a pod that has ended waits for its volume to be unstaged.
+const UNSTAGE_WAIT: Duration = Duration::from_secs(1);
 
 struct Task {
     agent: Arc<Agent>,
@@ -202,7 +204,7 @@ impl Task {
     }
 
     async fn release(&self, attachable: bool) -> Result<()> {
-        let agent = &*self.agent;
+        let (agent, mut successor) = (&*self.agent, None);
         if let Some(record) = self.entry.record() {
             let plugin = record.kind.plugin();
             let _lock = agent.volumes.lock(&record).await;
@@ -216,17 +218,51 @@ impl Task {
             }
             let last = agent.volumes.others(&record).iter().all(|r| r.phase == Phase::Reserved);
             if last && record.phase >= Phase::MaybeStaged {
-                plugin.unstage(agent, &record).await?;
+                if record.pod_uid != NO_POD && record.claim.is_some() && matches!(record.kind, Kind::Csi | Kind::Local)
+                {
+                    successor = Some(self.leave_to_node(&record).await);
+                } else {
+                    plugin.unstage(agent, &record).await?;
+                }
             }
             record
                 .remove(&agent.options.root_dir)
                 .map_err(Error::io("remove the volume's record"))?;
             *self.entry.record.lock() = None;
         }
+        if let Some(entry) = successor {
+            entry
+                .released
+                .run_until_cancelled(tokio::time::sleep(UNSTAGE_WAIT))
+                .await;
+        }
         if attachable {
             attach::report_in_use(agent).await?;
         }
         Ok(())
+    }
+
+    /// Passes the unstaging to a task of its own, so that a failing driver does not keep the pod from being replaced.
+    async fn leave_to_node(&self, record: &Record) -> Arc<Entry> {
+        let record = Record {
+            pod_uid: NO_POD.to_owned(),
+            volume: csi::digest(&[&record.id]),
+            phase: Phase::MaybeStaged,
+            ..record.clone()
+        };
+        let (root, copy) = (self.agent.options.root_dir.clone(), record.clone());
+        // A full disk must not keep a pod from ending.
+        if let Err(error) = blocking("record the volume in", root, move |root| copy.save(root)).await {
+            tracing::warn!(volume = record.name, %error, "record a staged volume");
+        }
+        let (name, entry) = (record.volume.clone(), Arc::new(Entry::default()));
+        *entry.record.lock() = Some(record);
+        let mut entries = self.agent.volumes.entries.lock();
+        let of_node = entries.entry(NO_POD.to_owned()).or_default();
+        of_node.retain(|_, entry| !entry.released.is_cancelled());
+        of_node.insert(name, entry.clone());
+        ensure(&self.agent, &entry, None);
+        entry
     }
 }
 
@@ -254,6 +290,8 @@ async fn set_group(job: &Job<'_>) -> Result<()> {
         ErrorKind::PermissionDenied,
         ErrorKind::ReadOnlyFilesystem,
         ErrorKind::Unsupported,
+        ErrorKind::InvalidInput,
+        ErrorKind::QuotaExceeded,
     ];
     match blocking("set the group of", job.target(), move |dir| {
         tree::set_group(dir, group, on_root_mismatch)
@@ -262,7 +300,10 @@ async fn set_group(job: &Job<'_>) -> Result<()> {
     {
         // As upstream, the pod starts on a filesystem that refuses, such as NFS with root_squash.
         Err(Error::Io { source, .. }) if refusals.contains(&source.kind()) => {
-            let message = format!("fsGroup was not applied to volume {:?}: {source}", job.record.name);
+            let message = format!(
+                "fsGroup was not applied to all of volume {:?}: {source}",
+                job.record.name
+            );
             job.agent
                 .warning(job.pod, None, "VolumePermissionChangeFailed", message);
             Ok(())

@@ -11,12 +11,26 @@ use parking_lot::Mutex;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
+use tonic::service::interceptor::{InterceptedService, Interceptor};
 use tonic::transport::Channel;
 
 /// Between attempts to take a driver out of the API.
 const RETRY: Duration = Duration::from_secs(2);
 /// The API's lower bound of `nodeAllocatableUpdatePeriodSeconds`.
 const UPDATE_SECONDS_MIN: u64 = 10;
+
+type Client = NodeClient<InterceptedService<Channel, Deadline>>;
+
+/// Sends the timeout with each call. Drivers bound their own waiting by it.
+#[derive(Clone)]
+pub struct Deadline;
+
+impl Interceptor for Deadline {
+    fn call(&mut self, mut request: tonic::Request<()>) -> Result<tonic::Request<()>, tonic::Status> {
+        request.set_timeout(TIMEOUT);
+        Ok(request)
+    }
+}
 
 pub struct Driver {
     plugin: Plugin,
@@ -25,12 +39,12 @@ pub struct Driver {
 
 impl Driver {
     /// A new connection: the driver's container may have restarted without its registrar.
-    pub fn client(&self) -> NodeClient<Channel> {
-        NodeClient::new(keelson_grpc::unix_channel(&self.plugin.endpoint))
+    pub fn client(&self) -> Client {
+        NodeClient::with_interceptor(keelson_grpc::unix_channel(&self.plugin.endpoint), Deadline)
     }
 
     /// A new connection, and what the driver supports.
-    pub async fn connect(&self) -> Result<(NodeClient<Channel>, Vec<Feature>)> {
+    pub async fn connect(&self) -> Result<(Client, Vec<Feature>)> {
         let mut client = self.client();
         let answer = within(TIMEOUT, client.node_get_capabilities(pb::Empty {})).await;
         // Not passed on as a gRPC status, which could mean that the volume may have been mounted.

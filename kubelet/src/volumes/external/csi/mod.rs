@@ -4,6 +4,7 @@ mod drivers;
 mod expand;
 mod node_info;
 mod requests;
+mod volume_data;
 
 pub use drivers::{Drivers, Registration, node_registered};
 
@@ -58,9 +59,11 @@ fn volume_at(record: &Record, path: &Path) -> pb::VolumeAt {
     }
 }
 
-/// Removes a mount point that the driver has left, and its parent unless that has other entries.
+/// Removes a mount point that the driver has left, its description, and its parent unless that has other entries.
 fn clean_up(path: &Path) -> Result<()> {
-    mounts::remove_mount_point(path).map_err(Error::io(format!("remove {}", path.display())))?;
+    for path in [path, &path.with_file_name(volume_data::FILE)] {
+        mounts::remove_mount_point(path).map_err(Error::io(format!("remove {}", path.display())))?;
+    }
     match path.parent().map(mounts::remove_mount_point) {
         Some(Err(e)) if e.kind() != std::io::ErrorKind::DirectoryNotEmpty => {
             Err(Error::io(format!("remove the parent of {}", path.display()))(e))
@@ -108,6 +111,7 @@ impl Plugin for Csi {
         };
         let request = requests::stage(job, &features).await?;
         make_dir(&path, 0o750)?;
+        volume_data::write_staged(&job.record, &path)?;
         let outcome = within(TIMEOUT, client.node_stage_volume(request)).await;
         if outcome.as_ref().is_err_and(is_final)
             && let Err(error) = clean_up(&path)
@@ -121,12 +125,17 @@ impl Plugin for Csi {
         let (mut client, features) = job.agent.volumes.drivers.get(&job.record)?.connect().await?;
         let request = requests::publish(job, &features).await?;
         make_dir(job.target().parent().unwrap_or(job.root()), 0o750)?;
+        volume_data::write_published(job)?;
         within(TIMEOUT, client.node_publish_volume(request)).await?;
         Ok(requests::ownership(&job.source, &features))
     }
 
     fn had_no_effect(&self, error: &Error) -> bool {
         is_final(error)
+    }
+
+    fn is_relabelled(&self, target: &Path) -> bool {
+        mounts::has_labels(target)
     }
 
     fn needs_refresh(&self) -> bool {
@@ -138,7 +147,8 @@ impl Plugin for Csi {
             job.source.publish_context = attach::publish_context(job.agent, &job.record).await?;
             self.mount(job).await?;
         }
-        Ok(())
+        // The release that mounted the volume may not have written it.
+        volume_data::write_published(job)
     }
 
     async fn expand(&self, job: &mut Job<'_>) -> Result<()> {
@@ -155,6 +165,10 @@ impl Plugin for Csi {
     async fn unstage(&self, agent: &Agent, record: &Record) -> Result<()> {
         if record.claim.is_none() {
             return Ok(());
+        }
+        if record.block {
+            let data = volume_data::block_dir(&agent.options.root_dir, record).join("data");
+            clean_up(&data.join(volume_data::FILE)).and_then(|()| clean_up(&data))?;
         }
         let (mut client, features) = agent.volumes.drivers.get(record)?.connect().await?;
         let Some(path) = staging_path(&agent.options.root_dir, record, &features) else {
