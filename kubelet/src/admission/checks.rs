@@ -2,6 +2,7 @@
 use super::Refusal;
 use crate::eviction::Pressure;
 use crate::pod::resources::is_critical;
+use crate::pod::security::app_armor_profile;
 use crate::pod::{PodExt, is_static};
 use k8s_openapi::api::core::v1::{Node, Pod, Taint};
 use keelson_pods::affinity::NodeAffinity;
@@ -53,10 +54,10 @@ pub fn operating_system(pod: &Pod) -> Result<(), Refusal> {
 /// A runtime ignores the default profile on a kernel without AppArmor, and the pod would run unconfined.
 pub fn app_armor(pod: &Pod, enabled: impl FnOnce() -> bool) -> Result<(), Refusal> {
     let of_pod = pod.security_context().and_then(|s| s.app_armor_profile.as_ref());
-    let containers = pod.containers();
-    let mut profiles = containers
-        .filter_map(|c| c.security_context.as_ref()?.app_armor_profile.as_ref())
-        .chain(of_pod);
+    let mut profiles = pod
+        .containers()
+        .filter_map(|c| app_armor_profile(pod, c))
+        .chain(of_pod.cloned());
     if profiles.any(|profile| profile.type_ != "Unconfined") && !enabled() {
         return Err(Refusal::new(
             "AppArmor",

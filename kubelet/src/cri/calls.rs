@@ -28,6 +28,8 @@ pub struct Cri {
     images: ImageServiceClient<Channel>,
     channel: Channel,
     pub(super) metrics: Arc<Metrics>,
+    pub(super) known: super::events::Known,
+    name: Arc<tokio::sync::OnceCell<String>>,
 }
 
 fn request<T>(message: T, timeout: Duration) -> tonic::Request<T> {
@@ -79,6 +81,8 @@ impl Cri {
                 .max_encoding_message_size(MESSAGE_BYTES_MAX),
             channel,
             metrics,
+            known: Arc::default(),
+            name: Arc::default(),
         })
     }
 
@@ -295,7 +299,11 @@ impl Cri {
         sandbox: Option<pb::PodSandboxConfig>,
     ) -> Result<String> {
         let m = pb::PullImageRequest {
-            image: Some(image_spec(image)),
+            image: Some(pb::ImageSpec {
+                // Snapshotters and sandboxed runtimes read the pod's annotations here.
+                annotations: sandbox.as_ref().map(|s| s.annotations.clone()).unwrap_or_default(),
+                ..image_spec(image)
+            }),
             auth,
             sandbox_config: sandbox,
         };
@@ -325,6 +333,12 @@ impl Cri {
     pub async fn pod_view(&self, uid: &str) -> Result<PodView> {
         let (sandboxes, containers) =
             tokio::try_join!(self.list_sandboxes(Some(uid)), self.list_containers(Some(uid)))?;
+        // Otherwise nothing would wake the pod for a container that comes and goes between two relists.
+        for (id, state) in super::events::states(&containers, &sandboxes) {
+            self.known.lock().entry(id).or_insert(state);
+        }
+        let name = || async { self.version().await.map(|version| version.runtime_name) };
+        let runtime = self.name.get_or_try_init(name).await?.clone();
         let sandboxes = futures::future::try_join_all(sandboxes.iter().map(|s| self.sandbox_status(&s.id)));
         let containers = futures::future::try_join_all(containers.iter().map(|c| async {
             match self.container_status(&c.id).await {
@@ -335,10 +349,11 @@ impl Cri {
             }
         }));
         let (sandboxes, containers) = tokio::try_join!(sandboxes, containers)?;
-        Ok(PodView::new(
-            sandboxes.into_iter().map(SandboxView::from).collect(),
-            containers.into_iter().flatten().collect(),
-        ))
+        let sandboxes = sandboxes.into_iter().map(SandboxView::from).collect();
+        Ok(PodView {
+            runtime,
+            ..PodView::new(sandboxes, containers.into_iter().flatten().collect())
+        })
     }
 }
 

@@ -36,7 +36,7 @@ const SANDBOX_OFFSET: i32 = 16;
 pub type Wake = Arc<dyn Fn(&str) + Send + Sync>;
 
 /// Containers and sandboxes by id: their pod, and the state last seen.
-type Known = Arc<Mutex<HashMap<String, (String, i32)>>>;
+pub(super) type Known = Arc<Mutex<HashMap<String, (String, i32)>>>;
 
 /// Whom and how to watch.
 pub struct Watch {
@@ -62,7 +62,7 @@ enum Word {
 impl Watch {
     /// Watches the runtime until `stop`.
     pub async fn run(self, stop: CancellationToken) {
-        let known: Known = Arc::default();
+        let known = self.cri.known.clone();
         let forever = async {
             let mut backoff = Backoff::new(RECONNECT_PAUSE, RELIST_WITHOUT_STREAM);
             loop {
@@ -212,6 +212,16 @@ async fn settled(cri: &Cri, id: &str) -> Option<i32> {
     None
 }
 
+/// By id: the pod and the state of each listed container and sandbox.
+pub(super) fn states(containers: &[pb::Container], sandboxes: &[pb::PodSandbox]) -> HashMap<String, (String, i32)> {
+    let containers = containers.iter().map(|c| (&c.id, &c.labels, c.state));
+    let sandboxes = sandboxes.iter().map(|s| (&s.id, &s.labels, SANDBOX_OFFSET + s.state));
+    containers
+        .chain(sandboxes)
+        .filter_map(|(id, labels, state)| Some((id.clone(), (labels.get(labels::POD_UID)?.clone(), state))))
+        .collect()
+}
+
 /// Compares all states with the last ones and wakes the pods that differ. Returns whether the runtime answered.
 async fn relist(cri: &Cri, known: &Known, wake: &Wake) -> bool {
     let durations = cri.metrics.relist.with(&[]);
@@ -224,16 +234,7 @@ async fn relist(cri: &Cri, known: &Known, wake: &Wake) -> bool {
             return false;
         }
     };
-    let containers = containers.into_iter().map(|c| (c.id, c.labels, c.state));
-    let sandboxes = sandboxes
-        .into_iter()
-        .map(|s| (s.id, s.labels, SANDBOX_OFFSET + s.state));
-    let mut now = HashMap::new();
-    for (id, labels, state) in containers.chain(sandboxes) {
-        if let Some(uid) = labels.get(labels::POD_UID) {
-            now.insert(id, (uid.clone(), state));
-        }
-    }
+    let now = states(&containers, &sandboxes);
     let mut woken: Vec<String> = Vec::new();
     {
         let mut before = known.lock();

@@ -26,7 +26,7 @@ pub struct ContainerView {
     pub reason: String,
     pub message: String,
     pub image: String,
-    /// Digest or id by which the runtime knows the image.
+    /// `name@digest`, or the id of an image that no registry has.
     pub image_ref: String,
     pub restart_count: u32,
     pub hash: String,
@@ -79,7 +79,7 @@ impl ContainerView {
             reason: s.reason,
             message: s.message,
             image: s.image.unwrap_or_default().image,
-            image_ref: if s.image_id.is_empty() { s.image_ref } else { s.image_id },
+            image_ref: s.image_ref,
             log_path: s.log_path,
         }
     }
@@ -138,6 +138,8 @@ impl From<pb::PodSandboxStatus> for SandboxView {
 /// Everything the runtime knows of one pod; newest first.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PodView {
+    /// The runtime's name, with which container ids begin in the API.
+    pub runtime: String,
     pub sandboxes: Vec<SandboxView>,
     pub containers: Vec<ContainerView>,
 }
@@ -146,7 +148,11 @@ impl PodView {
     pub fn new(mut sandboxes: Vec<SandboxView>, mut containers: Vec<ContainerView>) -> Self {
         sandboxes.sort_by_key(|s| std::cmp::Reverse(s.created_at));
         containers.sort_by_key(|c| std::cmp::Reverse((c.restart_count, c.created_at)));
-        PodView { sandboxes, containers }
+        PodView {
+            runtime: String::new(),
+            sandboxes,
+            containers,
+        }
     }
     /// The newest container of that name.
     pub fn latest(&self, name: &str) -> Option<&ContainerView> {

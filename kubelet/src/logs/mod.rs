@@ -13,66 +13,61 @@ use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
 /// As upstream: a message of one container, and what is taken of the log instead.
-const MESSAGE_BYTES_MAX: usize = 4096;
+const MESSAGE_BYTES_MAX: u64 = 4096;
 const FALLBACK_LINES_MAX: usize = 80;
-const FALLBACK_BYTES_MAX: u64 = 2048;
+const FALLBACK_BYTES_MAX: usize = 2048;
+/// What is read to find those: more than the runtime's longest line, which has 16 KiB.
+const FALLBACK_READ_BYTES: u64 = 64 << 10;
 
-/// What a dead container wanted to say (terminationMessagePath and terminationMessagePolicy).
+/// The runtime's message about a dead container, and then its own (terminationMessagePath, terminationMessagePolicy).
 pub fn termination_message(c: &ContainerView) -> String {
-    let said = c
-        .termination_message_file
-        .as_ref()
-        .map(|f| head(Path::new(f)))
-        .unwrap_or_default();
-    if !said.is_empty() || c.exit_code == 0 || c.termination_message_policy != "FallbackToLogsOnError" {
-        return said;
+    let file = c.termination_message_file.as_ref();
+    let mut own = file.map_or(Vec::new(), |file| end_of(Path::new(file), MESSAGE_BYTES_MAX));
+    if own.is_empty() && c.exit_code != 0 && c.termination_message_policy == "FallbackToLogsOnError" {
+        own = last_lines(&end_of(Path::new(&c.log_path), FALLBACK_READ_BYTES));
     }
-    last_lines(&tail_bytes(Path::new(&c.log_path)))
+    let separator = if own.is_empty() || c.message.is_empty() {
+        ""
+    } else {
+        ": "
+    };
+    format!("{}{separator}{}", c.message, String::from_utf8_lossy(&own))
 }
 
 /// What the container wrote, from lines in the runtime's format.
-fn last_lines(log: &[u8]) -> String {
+fn last_lines(log: &[u8]) -> Vec<u8> {
     let lines: Vec<_> = log.split(|b| *b == b'\n').filter_map(line::parse).collect();
     let mut text = Vec::new();
     for line in lines.iter().skip(lines.len().saturating_sub(FALLBACK_LINES_MAX)) {
         text.extend_from_slice(line.content);
         text.extend((!line.partial).then_some(b'\n'));
     }
-    String::from_utf8_lossy(&text).into_owned()
+    text.split_off(text.len().saturating_sub(FALLBACK_BYTES_MAX))
 }
 
 /// The path may be a `subPath` that a container has made, such as a FIFO, which must not hold the thread.
-fn head(path: &Path) -> String {
-    let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
-    let is_file = path.metadata().is_ok_and(|found| found.is_file());
-    let Some(Ok(file)) = is_file.then(|| rustix::fs::open(path, flags, Mode::empty()).map(File::from)) else {
-        return String::new();
-    };
-    let mut bytes = Vec::new();
-    let read = file.take(MESSAGE_BYTES_MAX as u64).read_to_end(&mut bytes);
-    if let Err(e) = read {
-        return format!("Error on reading termination log {}: {e}", path.display());
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
-/// The end of the file, from the start of a line.
-fn tail_bytes(path: &Path) -> Vec<u8> {
-    let read = || -> std::io::Result<Vec<u8>> {
-        let mut file = File::open(path)?;
-        let length = file.metadata()?.len();
-        let from = length.saturating_sub(FALLBACK_BYTES_MAX);
-        file.seek(SeekFrom::Start(from))?;
+fn end_of(path: &Path, bytes_max: u64) -> Vec<u8> {
+    let read = || {
+        let length = path.metadata().ok().filter(|found| found.is_file())?.len();
+        let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+        let mut file = File::from(rustix::fs::open(path, flags, Mode::empty()).ok()?);
+        file.seek(SeekFrom::Start(length.saturating_sub(bytes_max))).ok()?;
         let mut bytes = Vec::new();
-        file.take(FALLBACK_BYTES_MAX).read_to_end(&mut bytes)?;
-        if from > 0
-            && let Some(at) = bytes.iter().position(|b| *b == b'\n')
-        {
-            bytes.drain(..=at);
-        }
-        Ok(bytes)
+        file.take(bytes_max).read_to_end(&mut bytes).ok().map(|_| bytes)
     };
     read().unwrap_or_default()
+}
+
+/// How often a container was started, by the numbers of the logs in its directory.
+pub fn starts(dir: &Path) -> u32 {
+    let number = |entry: std::fs::DirEntry| entry.file_name().to_str()?.split_once(".log")?.0.parse::<u32>().ok();
+    let last = std::fs::read_dir(dir)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter_map(number)
+        .max();
+    last.map_or(0, |last| last.saturating_add(1))
 }
 
 /// Removes a container's log and what was rotated away from it.
@@ -98,6 +93,24 @@ mod tests {
     #[test]
     fn only_whole_lines_end_in_a_newline() {
         let log = b"t stdout P a\nt stdout F b\nt stdout P DONE\n";
-        assert_eq!(super::last_lines(log), "ab\nDONE");
+        assert_eq!(super::last_lines(log), b"ab\nDONE");
+    }
+
+    #[test]
+    fn the_end_of_a_long_message_is_kept() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("t stdout F {}end\n", "x".repeat(9000))).unwrap();
+        let mut c = crate::cri::ContainerView::new(Default::default(), "");
+        (c.exit_code, c.message, c.log_path) = (1, "runtime".into(), file.path().display().to_string());
+        c.termination_message_policy = "FallbackToLogsOnError".into();
+        assert_eq!(
+            super::termination_message(&c),
+            format!("runtime: {}end\n", "x".repeat(2044))
+        );
+        c.termination_message_file = Some(c.log_path.clone());
+        assert_eq!(
+            super::termination_message(&c),
+            format!("runtime: {}end\n", "x".repeat(4092))
+        );
     }
 }

@@ -3,6 +3,7 @@ use crate::Result;
 use crate::agent::Agent;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
+use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta, OwnerReference};
 use keelson_client::{Api, Patch, PatchParams};
 use keelson_stdx::Backoff;
@@ -15,10 +16,10 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(7);
 
 /// Renews for ever; the caller aborts the task.
-pub async fn keep(agent: Arc<Agent>, node_uid: String) {
+pub async fn keep(agent: Arc<Agent>) {
     let mut backoff = Backoff::new(RETRY_AFTER, RETRY_AFTER_MAX);
     loop {
-        let wait = match renew(&agent, &node_uid).await {
+        let wait = match renew(&agent).await {
             Ok(()) => {
                 backoff.reset();
                 Duration::from_secs(agent.options.registration.lease_seconds.into()) / 4
@@ -32,7 +33,7 @@ pub async fn keep(agent: Arc<Agent>, node_uid: String) {
     }
 }
 
-async fn renew(agent: &Agent, node_uid: &str) -> Result<()> {
+async fn renew(agent: &Agent) -> Result<()> {
     let api = Api::<Lease>::namespaced(agent.client.clone(), NAMESPACE);
     let name = &agent.options.node_name;
     let now = MicroTime(Timestamp::now());
@@ -48,6 +49,10 @@ async fn renew(agent: &Agent, node_uid: &str) -> Result<()> {
         Err(e) if e.is_not_found() => {}
         Err(e) => return Err(e.into()),
     }
+    // The Node may have been replaced, and the garbage collector deletes a Lease whose owner is gone.
+    let Some(node) = Api::<Node>::all(agent.client.clone()).get_opt(name).await? else {
+        return Ok(());
+    };
     let lease = Lease {
         metadata: ObjectMeta {
             name: Some(name.clone()),
@@ -56,7 +61,7 @@ async fn renew(agent: &Agent, node_uid: &str) -> Result<()> {
                 api_version: "v1".to_owned(),
                 kind: "Node".to_owned(),
                 name: name.clone(),
-                uid: node_uid.to_owned(),
+                uid: node.metadata.uid.unwrap_or_default(),
                 ..Default::default()
             }]),
             ..Default::default()

@@ -1,6 +1,6 @@
 //! This machine as a Node: registered, kept Ready, its Lease renewed (upstream: pkg/kubelet/kubelet_node_status.go).
 //!
-//! Idle cost: a CRI Status call every ten seconds; a write every five minutes.
+//! Idle cost: three CRI calls every ten seconds; a write every five minutes.
 mod follow;
 mod lease;
 pub mod machine;
@@ -59,12 +59,9 @@ pub async fn run(agent: Arc<Agent>, ready: watch::Sender<bool>) {
 
 async fn keep(agent: Arc<Agent>, ready: watch::Sender<bool>, overwritten: &AtomicBool) {
     let settings = &agent.options.registration;
-    let version = runtime_version(&agent).await;
+    let mut version = runtime_version(&agent).await;
     let mut node = register_until_done(&agent, &version).await;
-    let lease = tokio::spawn(lease::keep(
-        agent.clone(),
-        node.metadata.uid.clone().unwrap_or_default(),
-    ));
+    let lease = tokio::spawn(lease::keep(agent.clone()));
     let _end = tokio_util::task::AbortOnDropHandle::new(lease);
     agent.node_event("Normal", "Starting", "Starting kubelet.");
     let mut written: Option<(NodeStatus, Instant)> = None;
@@ -74,6 +71,8 @@ async fn keep(agent: Arc<Agent>, ready: watch::Sender<bool>, overwritten: &Atomi
             (written, node.status) = (None, None);
         }
         let health = health(&agent).await;
+        // The runtime may be upgraded under a running agent.
+        version = current_version(&agent).await.unwrap_or(version);
         let have = node
             .status
             .as_ref()
@@ -120,12 +119,18 @@ async fn health(agent: &Agent) -> RuntimeHealth {
     }
 }
 
-/// `containerd://1.6.20`; waits for the runtime to answer at all.
+/// `containerd://1.6.20`
+async fn current_version(agent: &Agent) -> Result<String> {
+    let v = agent.cri.version().await?;
+    Ok(format!("{}://{}", v.runtime_name, v.runtime_version))
+}
+
+/// Waits for the runtime to answer at all.
 async fn runtime_version(agent: &Agent) -> String {
     let pauses = Pauses::new();
     loop {
-        match agent.cri.version().await {
-            Ok(v) => return format!("{}://{}", v.runtime_name, v.runtime_version),
+        match current_version(agent).await {
+            Ok(version) => return version,
             Err(e) => tracing::debug!(error = %e, "waiting for the container runtime"),
         }
         tokio::time::sleep(pauses.next()).await;

@@ -130,10 +130,16 @@ pub fn container_resources(pod: &Pod, c: &Container, memory_capacity: i64) -> pb
     // Programs size themselves by their own cgroup, so it shows the pod-level limit if it has none.
     let of_pod = Amounts::of(pod.spec().resources.as_ref());
     let or_else = |own: i64, inherited: i64| if own > 0 { own } else { inherited };
+    let cpu_limit = or_else(a.cpu_limit_milli, of_pod.cpu_limit_milli);
+    let requests_cpu = c
+        .resources
+        .iter()
+        .flat_map(|r| &r.requests)
+        .any(|r| r.contains_key("cpu"));
     pb::LinuxContainerResources {
         cpu_period: CPU_PERIOD_US,
-        cpu_quota: cpu_quota(or_else(a.cpu_limit_milli, of_pod.cpu_limit_milli)),
-        cpu_shares: cpu_shares(a.cpu_request_milli),
+        cpu_quota: cpu_quota(cpu_limit),
+        cpu_shares: cpu_shares(if requests_cpu { a.cpu_request_milli } else { cpu_limit }),
         memory_limit_in_bytes: or_else(a.memory_limit, of_pod.memory_limit),
         oom_score_adj: oom_score_adj(pod, c, memory_capacity),
         ..Default::default()

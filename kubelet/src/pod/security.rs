@@ -97,20 +97,72 @@ fn supplemental_groups(pod: &Pod) -> Vec<i64> {
     groups
 }
 
-fn is_privileged(c: &Container) -> bool {
-    c.security_context.as_ref().and_then(|s| s.privileged) == Some(true)
+fn groups_policy(pod: &Pod) -> i32 {
+    match pod
+        .security_context()
+        .and_then(|s| s.supplemental_groups_policy.as_deref())
+    {
+        Some("Strict") => pb::SupplementalGroupsPolicy::Strict as i32,
+        _ => pb::SupplementalGroupsPolicy::Merge as i32,
+    }
+}
+
+/// The security contexts of the pod's containers, ephemeral ones included.
+pub fn contexts(pod: &Pod) -> impl Iterator<Item = &SecurityContext> {
+    let ephemeral = pod
+        .spec()
+        .ephemeral_containers
+        .iter()
+        .flatten()
+        .map(|c| &c.security_context);
+    pod.containers().map(|c| &c.security_context).chain(ephemeral).flatten()
+}
+
+/// The container's AppArmor profile. A static pod may name it in the annotation that the API server would convert.
+pub fn app_armor_profile(pod: &Pod, c: &Container) -> Option<AppArmorProfile> {
+    let annotated = || {
+        let text = super::annotation(
+            pod,
+            &format!("container.apparmor.security.beta.kubernetes.io/{}", c.name),
+        )?;
+        let (kind, localhost_profile) = match text {
+            "runtime/default" => ("RuntimeDefault", None),
+            "unconfined" => ("Unconfined", None),
+            _ => ("Localhost", Some(text.strip_prefix("localhost/")?.to_owned())),
+        };
+        Some(AppArmorProfile {
+            type_: kind.to_owned(),
+            localhost_profile,
+        })
+    };
+    let own = c.security_context.as_ref().and_then(|s| s.app_armor_profile.clone());
+    own.or_else(annotated)
+        .or_else(|| pod.security_context()?.app_armor_profile.clone())
+}
+
+/// The counters of thermal throttling are a side channel between containers.
+fn thermal_paths() -> impl Iterator<Item = String> {
+    let cpus = std::fs::read_dir("/sys/devices/system/cpu")
+        .into_iter()
+        .flatten()
+        .flatten();
+    let paths = cpus.map(|cpu| cpu.path().join("thermal_throttle"));
+    paths
+        .filter(|path| path.exists())
+        .map(|path| path.display().to_string())
 }
 
 pub fn sandbox(pod: &Pod, users: Option<pb::UserNamespace>) -> pb::LinuxSandboxSecurityContext {
     let spec = pod.spec();
     let sc = spec.security_context.as_ref();
-    let privileged = pod.containers().any(is_privileged);
+    let privileged = contexts(pod).any(|context| context.privileged == Some(true));
     pb::LinuxSandboxSecurityContext {
         namespace_options: Some(namespaces(pod, users)),
         run_as_user: number(sc.and_then(|s| s.run_as_user)),
         run_as_group: number(sc.filter(|s| s.run_as_user.is_some()).and_then(|s| s.run_as_group)),
         selinux_options: selinux(sc.and_then(|s| s.se_linux_options.as_ref())),
         readonly_rootfs: false,
+        supplemental_groups_policy: groups_policy(pod),
         supplemental_groups: supplemental_groups(pod),
         privileged,
         // Never the pod's own profile, which may be fitted to its application: the pause process is another.
@@ -180,10 +232,8 @@ pub fn container(
         .seccomp_profile
         .as_ref()
         .or(pod_sc.and_then(|s| s.seccomp_profile.as_ref()));
-    let apparmor_profile = sc
-        .app_armor_profile
-        .as_ref()
-        .or(pod_sc.and_then(|s| s.app_armor_profile.as_ref()));
+    let mut masked_paths = paths(MASKED_PATHS);
+    masked_paths.extend(thermal_paths().filter(|_| !unmasked));
     let group = sc.run_as_group.or(pod_sc.and_then(|s| s.run_as_group));
     pb::LinuxContainerSecurityContext {
         capabilities,
@@ -197,18 +247,15 @@ pub fn container(
         run_as_group: number(group),
         readonly_rootfs: sc.read_only_root_filesystem == Some(true),
         supplemental_groups: supplemental_groups(pod),
-        supplemental_groups_policy: match pod_sc.and_then(|s| s.supplemental_groups_policy.as_deref()) {
-            Some("Strict") => pb::SupplementalGroupsPolicy::Strict as i32,
-            _ => pb::SupplementalGroupsPolicy::Merge as i32,
-        },
+        supplemental_groups_policy: groups_policy(pod),
         no_new_privs: sc.allow_privilege_escalation == Some(false),
-        masked_paths: paths(MASKED_PATHS),
+        masked_paths,
         readonly_paths: paths(READONLY_PATHS),
         seccomp: Some(match privileged {
             true => seccomp(None, root_dir),
             false => seccomp(seccomp_profile, root_dir),
         }),
-        apparmor: apparmor(apparmor_profile),
+        apparmor: apparmor(app_armor_profile(pod, c).as_ref()),
         selinux_options: selinux(
             sc.se_linux_options
                 .as_ref()
@@ -272,5 +319,16 @@ mod tests {
         assert_eq!(label(sandbox(&pod, None).selinux_options).unwrap(), "u/r//s0:c1,c2");
         assert_eq!(of(0).unwrap(), "u/r//s0:c1,c2");
         assert_eq!(of(1).unwrap(), "//spc_t/");
+    }
+
+    #[test]
+    fn a_privileged_container_of_any_kind_needs_a_privileged_sandbox() {
+        for list in ["containers", "initContainers", "ephemeralContainers"] {
+            let spec = serde_json::json!({list: [{"name": "x", "securityContext": {"privileged": true}}]});
+            assert!(
+                sandbox(&crate::fixture::typed_pod("p", spec), None).privileged,
+                "{list}"
+            );
+        }
     }
 }

@@ -34,7 +34,10 @@ impl Worker {
         };
         let (image, image_volumes) = match pulled {
             Ok(both) => both,
-            Err(f) => return self.failed_start(c, f.reason, f.message, f.retry_after),
+            Err(f) => {
+                agent.warning(pod, Some(&c.name), "Failed", format!("Error: {}", f.reason));
+                return self.failed_start(c, f.reason, f.message, f.retry_after);
+            }
         };
         if let Some(dead) = start.after.as_ref().filter(|v| v.exited()) {
             self.crash_loops.count(c, dead.finished_at, now_nanos());
@@ -52,7 +55,7 @@ impl Worker {
             container: c,
             target,
             image: &image,
-            attempt: self.next_attempt(c, start.section),
+            attempt: self.next_attempt(pod, c, start.section),
             ready,
             image_volumes: &image_volumes,
             facts: &facts,
@@ -68,16 +71,16 @@ impl Worker {
         let id = match agent.cri.create_container(&sandbox.id, config, sandbox_config).await {
             Ok(id) => id,
             Err(e) => {
-                agent.warning(pod, Some(&c.name), "Failed", format!("Error: {e}"));
-                return self.failed_start(c, "CreateContainerError", e.to_string(), RUNTIME_RETRY);
+                agent.warning(pod, Some(&c.name), "Failed", format!("Error: {}", e.message()));
+                return self.failed_start(c, "CreateContainerError", e.message(), RUNTIME_RETRY);
             }
         };
         agent.metrics.started_containers.with(&[start.section.label()]).inc();
         self.resizing.created(&id, resources);
         agent.normal(pod, Some(&c.name), "Created", "Container created");
         if let Err(e) = agent.cri.start_container(&id).await {
-            agent.warning(pod, Some(&c.name), "Failed", format!("Error: {e}"));
-            return self.failed_start(c, "RunContainerError", e.to_string(), Duration::ZERO);
+            agent.warning(pod, Some(&c.name), "Failed", format!("Error: {}", e.message()));
+            return self.failed_start(c, "RunContainerError", e.message(), Duration::ZERO);
         }
         crate::logs::links::add(&agent.options, pod, &c.name, &id, &log_path);
         agent.normal(pod, Some(&c.name), "Started", "Container started");
@@ -146,8 +149,8 @@ impl Worker {
         }
     }
 
-    /// How often the container was started before, by the runtime's word or else the API's.
-    fn next_attempt(&self, c: &Container, section: Section) -> u32 {
+    /// How often the container was started before, by the runtime, or else by its status and its logs.
+    fn next_attempt(&self, pod: &Pod, c: &Container, section: Section) -> u32 {
         if let Some(v) = self.last_view.latest(&c.name) {
             return match v.state {
                 RunState::Created => v.restart_count,
@@ -160,6 +163,8 @@ impl Worker {
             Section::Ephemeral => return 0,
         };
         let known: Option<&ContainerStatus> = list.iter().flatten().find(|s| s.name == c.name);
-        known.and_then(|s| u32::try_from(s.restart_count).ok()).unwrap_or(0)
+        let logs = super::log_dir(&self.agent.options.pod_logs_dir, pod.namespace(), pod.name(), pod.uid());
+        let by_status = known.and_then(|s| u32::try_from(s.restart_count).ok()).unwrap_or(0);
+        by_status.max(crate::logs::starts(&logs.join(&c.name)))
     }
 }

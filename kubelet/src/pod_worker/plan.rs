@@ -1,7 +1,9 @@
 //! What a pod needs next, from what the runtime has: a pure function (upstream: computePodActions and
 //! computeInitContainerActions in pkg/kubelet/kuberuntime).
 use crate::cri::{ContainerView, PodView, RunState};
-use crate::pod::{PodExt, container_hash, ephemeral_as_container, is_sidecar, restarts_after};
+use crate::pod::{
+    PodExt, RestartPolicy, container_hash, container_policy, ephemeral_as_container, is_sidecar, restarts_after,
+};
 use crate::probes::results::Health;
 use k8s_openapi::api::core::v1::{Container, Pod};
 
@@ -67,6 +69,8 @@ pub trait Knowledge {
     fn health(&self, id: &str) -> Health;
     /// It was ended to be started again, whatever the restart policy says of its exit code.
     fn to_restart(&self, id: &str) -> bool;
+    /// The exit code of a container that the runtime no longer has, by its name. `None` if it has never run.
+    fn lost_exit_code(&self, name: &str) -> Option<i32>;
 }
 
 pub fn plan(pod: &Pod, view: &PodView, known: &dyn Knowledge) -> Plan {
@@ -104,7 +108,10 @@ impl Planner<'_> {
             Init::Pending => false,
         };
         self.ephemeral(&mut plan);
-        if initialized && !self.main(&mut plan) {
+        if initialized {
+            self.main(&mut plan);
+        }
+        if self.all_ended() {
             plan.done = true;
             plan.starts.clear();
             // Sidecars and debuggers end with the pod.
@@ -124,22 +131,30 @@ impl Planner<'_> {
 
     /// Without a sandbox: whether the pod has run to its end.
     fn finished(&self) -> bool {
-        let init = self.pod.init_containers().iter().filter(|c| !is_sidecar(c));
-        let init_failed = init
-            .filter_map(|c| Some((c, self.view.latest(&c.name)?)))
-            .any(|(c, v)| v.exited() && v.exit_code != 0 && !restarts_after(self.pod, c, true, v.exit_code));
-        let main = &self.pod.spec().containers;
-        let all_ended = main.iter().all(|c| {
-            self.view
-                .latest(&c.name)
-                .is_some_and(|v| v.exited() && !self.restarts(c, v))
-        });
-        init_failed || (!main.is_empty() && all_ended)
+        let mut init = self.pod.init_containers().iter().filter(|c| !is_sidecar(c));
+        let is_failed = |c: &Container| self.final_exit_code(c, true).is_some_and(|code| code != 0);
+        // A new sandbox would run its init containers a second time.
+        let never_restarts = |c| container_policy(self.pod, c, false) == RestartPolicy::Never;
+        let runs_once = self.pod.spec().containers.iter().all(never_restarts) && !self.view.containers.is_empty();
+        init.any(is_failed) || self.all_ended() || runs_once
     }
 
-    /// Whether a main container that has ended is started again.
-    fn restarts(&self, c: &Container, v: &ContainerView) -> bool {
-        self.known.to_restart(&v.id) || restarts_after(self.pod, c, false, v.exit_code)
+    /// Whether no main container runs or will run again.
+    fn all_ended(&self) -> bool {
+        self.pod
+            .spec()
+            .containers
+            .iter()
+            .all(|c| self.final_exit_code(c, false).is_some())
+    }
+
+    /// The exit code of a container that has ended and is not started again, also if the runtime has lost it.
+    fn final_exit_code(&self, c: &Container, init: bool) -> Option<i32> {
+        let code = match self.view.latest(&c.name) {
+            Some(v) => (v.exited() && !self.known.to_restart(&v.id)).then_some(v.exit_code),
+            None => self.known.lost_exit_code(&c.name),
+        };
+        code.filter(|code| !restarts_after(self.pod, c, init, *code))
     }
 
     fn kill_all(&self, reason: KillReason, which: impl Fn(&ContainerView) -> bool) -> Vec<Kill> {
@@ -152,9 +167,14 @@ impl Planner<'_> {
     fn init(&self, sandbox: &str, plan: &mut Plan) -> Init {
         let main = &self.pod.spec().containers;
         let of_sandbox = |name: &str| self.view.latest(name).filter(|v| v.sandbox_id == sandbox);
-        // Once a main container was made in this sandbox, regular init containers are history.
-        let passed = main.iter().any(|c| of_sandbox(&c.name).is_some());
-        for c in self.pod.init_containers() {
+        let all = self.pod.init_containers().iter().chain(main).enumerate();
+        // What comes before a container of this sandbox has run, even if someone has removed it since.
+        let reached = all
+            .filter(|(_, c)| of_sandbox(&c.name).is_some())
+            .last()
+            .map_or(0, |(at, _)| at);
+        for (at, c) in self.pod.init_containers().iter().enumerate() {
+            let passed = at < reached;
             let found = of_sandbox(&c.name);
             if is_sidecar(c) {
                 match self.sidecar(c, found, plan) {
@@ -184,6 +204,7 @@ impl Planner<'_> {
                     plan.starts.push(start(Section::Init, c, None));
                     return Init::Pending;
                 }
+                None if self.final_exit_code(c, true).is_some_and(|code| code != 0) => return Init::Failed,
                 None => {
                     plan.starts.push(start(Section::Init, c, self.view.latest(&c.name)));
                     return Init::Pending;
@@ -225,23 +246,17 @@ impl Planner<'_> {
         (health.started == Some(false)).then_some(KillReason::Startup)
     }
 
-    /// Returns false when no main container runs or will run again.
-    fn main(&self, plan: &mut Plan) -> bool {
-        let mut alive = false;
+    fn main(&self, plan: &mut Plan) {
         for c in &self.pod.spec().containers {
             match self.view.latest(&c.name) {
+                _ if self.final_exit_code(c, false).is_some() => {}
                 None => plan.starts.push(start(Section::Main, c, None)),
                 Some(v) if v.running() => {
-                    alive = true;
                     if let Some(reason) = self.sick(c, v) {
                         plan.kills.push(kill(v, reason));
                     }
                 }
-                Some(v) if v.exited() => {
-                    if self.restarts(c, v) {
-                        plan.starts.push(start(Section::Main, c, Some(v)));
-                    }
-                }
+                Some(v) if v.exited() => plan.starts.push(start(Section::Main, c, Some(v))),
                 Some(v) => {
                     if v.state == RunState::Unknown {
                         plan.kills.push(kill(v, KillReason::Unknown));
@@ -250,7 +265,6 @@ impl Planner<'_> {
                 }
             }
         }
-        alive || plan.starts.iter().any(|s| s.section == Section::Main)
     }
 
     /// Debuggers start once and are never restarted.
@@ -354,6 +368,9 @@ mod tests {
         fn to_restart(&self, id: &str) -> bool {
             id == self.to_restart
         }
+        fn lost_exit_code(&self, _: &str) -> Option<i32> {
+            None
+        }
     }
     fn started() -> Known {
         Known {
@@ -444,5 +461,12 @@ mod tests {
         let p = plan(&pod("OnFailure"), &view, &known);
         assert!(!p.done);
         assert_eq!(p.starts.len(), 1);
+    }
+
+    #[test]
+    fn an_init_container_runs_once() {
+        check(&pod("Always"), vec![running("s")], "start a,b kill  done false");
+        let dead = PodView::new(vec![sandbox(false)], vec![exited("i", 0)]);
+        assert!(plan(&pod("Never"), &dead, &started()).done);
     }
 }

@@ -49,14 +49,9 @@ pub fn config(agent: &Agent, pod: &Pod, attempt: u32) -> Result<pb::PodSandboxCo
             namespace: pod.namespace().to_owned(),
             attempt,
         }),
-        hostname: dns::sandbox_hostname(pod, &options.cluster_domain),
+        hostname: dns::sandbox_hostname(pod, &options.cluster_domain)?,
         log_directory: logs.to_string_lossy().into_owned(),
-        dns_config: Some(dns::config(
-            pod,
-            &agent.resolver(),
-            &options.cluster_dns,
-            &options.cluster_domain,
-        )),
+        dns_config: Some(dns::config(pod, &agent.resolver(), options).0),
         port_mappings: port_mappings(pod),
         labels,
         annotations,
@@ -131,15 +126,43 @@ impl Worker {
         let handler = self.runtime_handler(pod).await.map_err(failed)?;
         self.own_users(pod, &handler).await.map_err(failed)?;
         let config = config(&self.agent, pod, attempt).map_err(failed)?;
-        if let Some(option) = dns::unwritable_option(pod) {
-            let message = format!("A DNS option has a control character and is left out of resolv.conf: {option:?}");
-            self.agent.warning(pod, None, "DNSConfigForming", message);
-        }
+        self.warn_about_settings(pod).await;
         self.agent.metrics.started_pods.with(&[]).inc();
         let id = self.agent.cri.run_sandbox(config, &handler).await;
         let id = id.map_err(|e| failed(e.to_string()))?;
         tracing::debug!(pod = pod.full_name(), sandbox = id, "sandbox runs");
         Ok(())
+    }
+
+    /// Reports what the pod asks for and starts without.
+    async fn warn_about_settings(&self, pod: &Pod) {
+        let agent = &self.agent;
+        for message in dns::config(pod, &agent.resolver(), &agent.options).1 {
+            agent.warning(pod, None, "DNSConfigForming", message);
+        }
+        if dns::wants_cluster_dns(pod) && agent.options.cluster_dns.is_empty() {
+            let message = "kubelet does not have ClusterDNS IP configured and cannot create Pod using \"ClusterFirst\" \
+                           policy. Falling back to \"Default\" policy.";
+            agent.node_event("Warning", "MissingClusterDNS", message);
+            agent.warning(
+                pod,
+                None,
+                "MissingClusterDNS",
+                format!("pod: {:?}. {message}", pod.full_name()),
+            );
+        }
+        let has_label = security::contexts(pod).any(|s| s.se_linux_options.is_some())
+            || pod.security_context().is_some_and(|s| s.se_linux_options.is_some());
+        if has_label && agent.machine.selinux {
+            let runtime = agent.cri.configuration().await.unwrap_or_default();
+            if runtime
+                .parse::<serde_json::Value>()
+                .is_ok_and(|config| config["enableSelinux"] == false)
+            {
+                let message = "seLinuxOptions have no effect: containerd runs without enable_selinux";
+                agent.warning(pod, None, "SELinuxNotEnabled", message);
+            }
+        }
     }
 
     /// A pod with `hostUsers: false` gets ids of its own, or does not start.

@@ -7,7 +7,7 @@ use crate::images::now_nanos;
 use crate::pod::files::Writable;
 use crate::pod::{PodExt, RestartPolicy, container_hash, container_policy};
 use crate::probes::results::Health;
-use crate::status::Waiting;
+use crate::status::{EXIT_CODE_UNKNOWN, Waiting};
 use crate::volumes;
 use k8s_openapi::api::core::v1::{Container, Pod};
 use keelson_stdx::Backoff;
@@ -25,6 +25,23 @@ impl Knowledge for Worker {
     }
     fn to_restart(&self, id: &str) -> bool {
         self.to_restart.contains(id)
+    }
+    fn lost_exit_code(&self, name: &str) -> Option<i32> {
+        let lists = [
+            &self.last_status.container_statuses,
+            &self.last_status.init_container_statuses,
+        ];
+        let status = lists.into_iter().flatten().flatten().find(|s| s.name == name)?;
+        let state = status.state.as_ref()?;
+        match &state.terminated {
+            Some(ended) => Some(ended.exit_code),
+            None if state.running.is_some() => Some(EXIT_CODE_UNKNOWN),
+            None => {
+                // It waits for a restart, so an earlier success was not its end.
+                let code = status.last_state.as_ref()?.terminated.as_ref()?.exit_code;
+                Some(if code == 0 { EXIT_CODE_UNKNOWN } else { code })
+            }
+        }
     }
 }
 
@@ -214,14 +231,29 @@ impl Worker {
             let container = pod.container(&k.name);
             let restart = match k.reason {
                 KillReason::Changed => true,
-                KillReason::Liveness | KillReason::Startup => {
+                KillReason::Liveness | KillReason::Startup | KillReason::SandboxGone | KillReason::Unknown => {
                     container.is_some_and(|c| container_policy(pod, c, false) != RestartPolicy::Never)
                 }
-                KillReason::SandboxGone | KillReason::PodDone | KillReason::Unknown => false,
+                KillReason::PodDone => false,
             };
             if restart {
                 self.to_restart.insert(k.id.clone());
             }
+        }
+        let interrupted = self.interrupted();
+        tokio::select! {
+        () = self.kill_planned(pod, plan) => {}
+        // The pod is to end: termination takes over with its own grace.
+        () = interrupted => {}
+        }
+    }
+
+    async fn kill_planned(&self, pod: &Pod, plan: &Plan) {
+        if plan.sandbox.is_some() {
+            return super::kill::kill_view(&self.agent, pod, &self.last_view, pod.grace_seconds()).await;
+        }
+        for k in &plan.kills {
+            let container = pod.container(&k.name);
             let probe = match k.reason {
                 KillReason::Liveness => container.and_then(|c| c.liveness_probe.as_ref()),
                 KillReason::Startup => container.and_then(|c| c.startup_probe.as_ref()),
@@ -229,13 +261,8 @@ impl Worker {
             };
             let grace = probe.and_then(|probe| probe.termination_grace_period_seconds);
             let grace = grace.unwrap_or(pod.grace_seconds());
-            let message = kill_message(k, restart);
-            let interrupted = self.interrupted();
-            tokio::select! {
-                () = self.kill_one(pod, &k.name, &k.id, &message, grace) => {}
-                // The pod is to end: termination takes over with its own grace.
-                () = interrupted => return,
-            }
+            let message = kill_message(pod, k, self.to_restart.contains(&k.id));
+            self.kill_one(pod, &k.name, &k.id, &message, grace).await;
         }
     }
 
@@ -304,7 +331,7 @@ impl Worker {
     }
 }
 
-fn kill_message(k: &Kill, restart: bool) -> String {
+fn kill_message(pod: &Pod, k: &Kill, restart: bool) -> String {
     let what = match k.reason {
         KillReason::Liveness => "failed liveness probe",
         KillReason::Startup => "failed startup probe",
@@ -313,6 +340,9 @@ fn kill_message(k: &Kill, restart: bool) -> String {
             return format!("Stopping container {}", k.name);
         }
     };
+    if pod.init_containers().iter().any(|c| c.name == k.name) {
+        return format!("Init container {} {what}", k.name);
+    }
     let then = if restart { ", will be restarted" } else { "" };
     format!("Container {} {what}{then}", k.name)
 }

@@ -1,37 +1,44 @@
 //! The standard gRPC health check: SERVING is success.
 use super::Outcome;
+use super::http::USER_AGENT;
 use keelson_grpc::Dialer;
 use keelson_net::client::{Route, authority};
 use keelson_proto::health::{HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient};
 use std::time::Duration;
-use tonic::transport::Endpoint;
+use tokio::time::timeout_at;
+use tonic::transport::{Channel, Endpoint};
+
+/// Between attempts to connect.
+const RECONNECT: Duration = Duration::from_secs(1);
 
 pub async fn run(host: &str, port: u16, service: &str, timeout: Duration) -> Outcome {
-    let address = authority(host, port);
-    let checked = check(Route::new(host, port, None), &address, service);
-    match tokio::time::timeout(timeout, checked).await {
-        Ok(outcome) => outcome,
-        Err(_) => Outcome::Failure(format!(
-            "timeout: health rpc to {address:?} did not complete within {}s",
-            timeout.as_secs()
-        )),
-    }
-}
-
-async fn check(route: Route, address: &str, service: &str) -> Outcome {
-    let endpoint = match Endpoint::from_shared(format!("http://{address}")) {
-        Ok(e) => e,
+    let (address, deadline) = (authority(host, port), tokio::time::Instant::now() + timeout);
+    let limit = keelson_stdx::duration::format(timeout);
+    let endpoint = match Endpoint::from_shared(format!("http://{address}")).and_then(|e| e.user_agent(USER_AGENT)) {
+        Ok(endpoint) => endpoint,
         Err(e) => return Outcome::Error(e.to_string()),
     };
-    let channel = match Dialer::tcp(route).connect(endpoint).await {
-        Ok(c) => c,
-        Err(e) => {
-            return Outcome::Failure(format!(
-                "failed to connect to {address:?}: {}",
-                keelson_stdx::error_chain(&e)
-            ));
+    let connect = async {
+        loop {
+            match Dialer::tcp(Route::new(host, port, None))
+                .connect(endpoint.clone())
+                .await
+            {
+                Ok(channel) => return channel,
+                Err(_) => tokio::time::sleep(RECONNECT).await,
+            }
         }
     };
+    let Ok(channel) = timeout_at(deadline, connect).await else {
+        return Outcome::Failure(format!(
+            "timeout: failed to connect service {address:?} within {limit}: context deadline exceeded"
+        ));
+    };
+    let outcome = timeout_at(deadline, check(channel, service)).await;
+    outcome.unwrap_or_else(|_| Outcome::Failure(format!("timeout: health rpc did not complete within {limit}")))
+}
+
+async fn check(channel: Channel, service: &str) -> Outcome {
     let request = HealthCheckRequest {
         service: service.to_owned(),
     };
@@ -43,6 +50,10 @@ async fn check(route: Route, address: &str, service: &str) -> Outcome {
                 Outcome::Failure(format!("service unhealthy (responded with {name:?})"))
             }
         },
-        Err(e) => Outcome::Failure(format!("health rpc failed: {}", e.message())),
+        Err(e) if e.code() == tonic::Code::Unimplemented => Outcome::Failure(format!(
+            "error: this server does not implement the grpc health protocol (grpc.health.v1.Health): {}",
+            e.message()
+        )),
+        Err(e) => Outcome::Failure(format!("error: health rpc probe failed: {}", crate::Error::from(e))),
     }
 }

@@ -1,14 +1,15 @@
 //! An HTTP GET: 200 to 399 is success (upstream: pkg/probe/http).
 use super::{OUTPUT_BYTES_MAX, Outcome};
-use bytes::Bytes;
-use http_body_util::{BodyExt, Limited};
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
 use keelson_net::client::{Route, authority, is_not_tls};
 use keelson_net::tls;
 use std::time::Duration;
+use tokio::time::timeout_at;
 use url::Url;
 
 const REDIRECTS_MAX: usize = 10;
-const USER_AGENT: &str = "kube-probe/1.35";
+pub(super) const USER_AGENT: &str = "kube-probe/1.35";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpTarget {
@@ -49,23 +50,47 @@ impl HttpTarget {
 }
 
 pub async fn probe(target: &HttpTarget, timeout: Duration) -> Outcome {
-    match tokio::time::timeout(timeout, get(target)).await {
-        Ok(Ok((200..300, _))) => Outcome::Success,
-        Ok(Ok((300..400, body))) => Outcome::Warning(format!(
-            "Probe terminated redirects, Response body: {}",
-            super::clipped(&body)
-        )),
-        Ok(Ok((code, _))) => Outcome::Failure(format!("HTTP probe failed with statuscode: {code}")),
-        Ok(Err(why)) => Outcome::Failure(format!("Get {:?}: {why}", target.url())),
-        Err(_) => Outcome::Failure(format!(
-            "Get {:?}: context deadline exceeded (Client.Timeout exceeded while awaiting headers)",
-            target.url()
-        )),
+    let deadline = tokio::time::Instant::now() + timeout;
+    let late = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)";
+    let (code, body) = match timeout_at(deadline, send(target))
+        .await
+        .unwrap_or_else(|_| Err(other(late)))
+    {
+        Ok(response) => response,
+        Err(why) => return Outcome::Failure(format!("Get {:?}: {why}", target.url())),
+    };
+    // A body that breaks off or stalls counts neither for nor against the container.
+    let late = "context deadline exceeded (Client.Timeout or context cancellation while reading body)";
+    match (
+        code,
+        timeout_at(deadline, read_start(body))
+            .await
+            .unwrap_or_else(|_| Err(other(late))),
+    ) {
+        (_, Err(why)) => Outcome::Error(why.to_string()),
+        (200..300, _) => Outcome::Success,
+        (300..400, Ok(body)) => Outcome::Warning(format!("Probe terminated redirects, Response body: {body}")),
+        _ => Outcome::Failure(format!("HTTP probe failed with statuscode: {code}")),
     }
 }
 
-/// The status and the body. Redirects are followed on the same host only; one elsewhere is the answer.
-pub async fn get(target: &HttpTarget) -> Result<(u16, Bytes), Failure> {
+/// Returns when the response has ended, in whatever way.
+pub async fn get(target: &HttpTarget) -> Result<(), Failure> {
+    read_start(send(target).await?.1).await.map(drop).or(Ok(()))
+}
+
+async fn read_start(mut body: Incoming) -> Result<String, Failure> {
+    let mut bytes = Vec::new();
+    while bytes.len() < OUTPUT_BYTES_MAX
+        && let Some(frame) = body.frame().await
+    {
+        bytes.extend_from_slice(&frame.map_err(other)?.into_data().unwrap_or_default());
+    }
+    Ok(super::clipped(&bytes))
+}
+
+/// The status and the body. Redirects are followed on the same host only; one elsewhere is the response.
+async fn send(target: &HttpTarget) -> Result<(u16, Incoming), Failure> {
     let mut at = target.clone();
     for _ in 0..REDIRECTS_MAX {
         let (code, location, body) = once(&at).await?;
@@ -108,7 +133,7 @@ fn follow(at: &HttpTarget, location: &str) -> Result<Option<HttpTarget>, Failure
     Ok(Some(next))
 }
 
-async fn once(t: &HttpTarget) -> Result<(u16, Option<String>, Bytes), Failure> {
+async fn once(t: &HttpTarget) -> Result<(u16, Option<String>, Incoming), Failure> {
     // As upstream: a container's certificate is its own affair, and no proxy is used.
     let config = t
         .tls
@@ -121,24 +146,34 @@ async fn once(t: &HttpTarget) -> Result<(u16, Option<String>, Bytes), Failure> {
             other(error)
         }
     })?;
-    let mut request = http::Request::get(&t.path);
-    let named = |n: &str| t.headers.iter().any(|(k, _)| k.eq_ignore_ascii_case(n));
-    if !named("host") {
-        request = request.header("Host", t.authority());
+    let first = |name: &str| {
+        t.headers
+            .iter()
+            .find(|(k, _)| k.eq_ignore_ascii_case(name))
+            .map(|(_, v)| v.trim())
+    };
+    let host = first("host")
+        .filter(|host| !host.is_empty())
+        .map_or_else(|| t.authority(), str::to_owned);
+    let mut request = http::Request::get(&t.path).header("Host", host);
+    // An empty value removes these two.
+    for (name, value) in [
+        ("User-Agent", first("user-agent").unwrap_or(USER_AGENT)),
+        ("Accept", first("accept").map_or("*/*", |_| "")),
+    ] {
+        if !value.is_empty() {
+            request = request.header(name, value);
+        }
     }
-    if !named("user-agent") {
-        request = request.header("User-Agent", USER_AGENT);
+    for (name, value) in &t.headers {
+        match name.to_ascii_lowercase().as_str() {
+            "host" | "user-agent" | "content-length" | "transfer-encoding" | "trailer" => {}
+            "accept" if first("accept") == Some("") => {}
+            _ => request = request.header(name, value.trim()),
+        }
     }
-    if !named("accept") {
-        request = request.header("Accept", "*/*");
-    }
-    request = request.header("Connection", "close");
-    for (k, v) in t
-        .headers
-        .iter()
-        .filter(|(k, v)| !(k.eq_ignore_ascii_case("accept") && v.is_empty()))
-    {
-        request = request.header(k, v);
+    if first("connection") != Some("close") {
+        request = request.header("Connection", "close");
     }
     let request = request.body(keelson_client::transport::empty()).map_err(other)?;
     let answer = sender.send_request(request).await.map_err(other)?;
@@ -148,9 +183,7 @@ async fn once(t: &HttpTarget) -> Result<(u16, Option<String>, Bytes), Failure> {
         .get("location")
         .and_then(|l| l.to_str().ok())
         .map(str::to_owned);
-    // A body that is too long or cut off does not fail the probe.
-    let body = Limited::new(answer.into_body(), OUTPUT_BYTES_MAX).collect().await;
-    Ok((code, location, body.map(|body| body.to_bytes()).unwrap_or_default()))
+    Ok((code, location, answer.into_body()))
 }
 
 #[cfg(test)]
@@ -193,6 +226,8 @@ mod tests {
         let failed = Outcome::Failure("HTTP probe failed with statuscode: 500".into());
         let (t, _) = server(vec![BROKEN]).await;
         assert_eq!(probe(&t, BOUND).await, failed);
+        let (t, _) = server(vec!["HTTP/1.1 200 x\r\ncontent-length: 9\r\n\r\ncut"]).await;
+        assert!(matches!(probe(&t, BOUND).await, Outcome::Error(_)));
         for (answer, then, asked) in [
             (
                 "HTTP/1.1 302 x\r\nlocation: /login\r\ncontent-length: 0\r\n\r\n",

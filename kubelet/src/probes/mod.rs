@@ -5,6 +5,7 @@
 mod exec;
 mod grpc;
 mod http;
+mod request_target;
 pub mod results;
 mod tcp;
 pub use http::{Failure as HttpFailure, HttpTarget, get as http_get};
@@ -22,6 +23,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// Output kept for an event, in bytes.
 pub(crate) const OUTPUT_BYTES_MAX: usize = 10 << 10;
+/// Attempts of one probe that cannot run.
+const ATTEMPTS_MAX: usize = 3;
+/// A new container that is not ready is probed again this often, a second apart, before its period applies.
+const EARLY_PROBES: u32 = 2;
 
 /// What one attempt found.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,7 +121,13 @@ async fn watch(target: Target, kind: Kind, probe: Probe, started_at: i64) {
         results.wait_started(&target.container_id).await;
     }
     let since_start = crate::images::now_nanos().saturating_sub(started_at).max(0);
-    let delay = seconds(probe.initial_delay_seconds, 0);
+    let mut delay = seconds(probe.initial_delay_seconds, 0);
+    let is_new = kind == Kind::Readiness && delay.is_zero() && results.get(&target.container_id).ready.is_none();
+    let mut early = if is_new { EARLY_PROBES } else { 0 };
+    if kind != Kind::Readiness {
+        // Manifests count on upstream's ticker, which starts just before the container and skips ticks within the delay.
+        delay = Duration::from_secs((delay.as_secs() + 1).next_multiple_of(period.as_secs()));
+    }
     let left = delay.saturating_sub(Duration::from_nanos(u64::try_from(since_start).unwrap_or(0)));
     tokio::time::sleep(left).await;
     let mut tick = tokio::time::interval(period);
@@ -125,9 +136,18 @@ async fn watch(target: Target, kind: Kind, probe: Probe, started_at: i64) {
     loop {
         tick.tick().await;
         let began = std::time::Instant::now();
-        let outcome = attempt(&target, &probe, timeout).await;
+        let outcome = attempt_with_retries(&target, &probe, timeout).await;
         results.count(&target.pod, &target.container.name, kind, &outcome, began.elapsed());
-        tell(&target, kind, &outcome);
+        // Hardly any program listens in the instant of its start.
+        if early != EARLY_PROBES || !matches!(outcome, Outcome::Failure(_)) {
+            tell(&target, kind, &outcome);
+        }
+        if early > 0 && matches!(outcome, Outcome::Failure(_)) {
+            early -= 1;
+            tick.reset_after(Duration::from_secs(1));
+        } else {
+            early = 0;
+        }
         let ok = match outcome {
             Outcome::Success | Outcome::Warning(_) => true,
             Outcome::Failure(_) => false,
@@ -173,6 +193,16 @@ fn tell(target: &Target, kind: Kind, outcome: &Outcome) {
     target.agent.warning(&target.pod, Some(name), reason, message);
 }
 
+async fn attempt_with_retries(target: &Target, probe: &Probe, timeout: Duration) -> Outcome {
+    let mut attempts = 1;
+    loop {
+        match attempt(target, probe, timeout).await {
+            Outcome::Error(_) if attempts < ATTEMPTS_MAX => attempts += 1,
+            outcome => return outcome,
+        }
+    }
+}
+
 async fn attempt(target: &Target, probe: &Probe, timeout: Duration) -> Outcome {
     if let Some(exec) = &probe.exec {
         return match exec::expanded(exec, &target.pod, &target.container) {
@@ -215,7 +245,7 @@ pub fn port(c: &Container, port: &IntOrString) -> Result<u16, String> {
             let named = c.ports.iter().flatten().find(|p| p.name.as_deref() == Some(name));
             match named.map(|p| p.container_port).or_else(|| name.parse().ok()) {
                 Some(n) => n,
-                None => return Err(format!("couldn't find port: {name:?} in container {}", c.name)),
+                None => return Err(format!("strconv.Atoi: parsing {name:?}: invalid syntax")),
             }
         }
     };
@@ -234,10 +264,7 @@ pub fn http_target(c: &Container, action: &HTTPGetAction, pod_ip: &str) -> Resul
             .is_some_and(|s| s.eq_ignore_ascii_case("https")),
         host: host(action.host.as_deref(), pod_ip).to_owned(),
         port: port(c, &action.port)?,
-        path: match action.path.as_deref().unwrap_or("/") {
-            p if p.starts_with('/') => p.to_owned(),
-            p => format!("/{p}"),
-        },
+        path: request_target::from_path(action.path.as_deref().unwrap_or_default()),
         headers: headers.map(|h| (h.name.clone(), h.value.clone())).collect(),
     })
 }

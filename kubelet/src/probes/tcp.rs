@@ -1,13 +1,13 @@
 //! A connection that opens is success.
 use super::Outcome;
+use keelson_net::client::{Route, authority};
 use std::time::Duration;
-use tokio::net::TcpStream;
 
 pub async fn run(host: &str, port: u16, timeout: Duration) -> Outcome {
-    match tokio::time::timeout(timeout, TcpStream::connect((host, port))).await {
+    match tokio::time::timeout(timeout, Route::new(host, port, None).tcp()).await {
         Ok(Ok(_)) => Outcome::Success,
-        Ok(Err(e)) => Outcome::Failure(format!("dial tcp {host}:{port}: {e}")),
-        Err(_) => Outcome::Failure(format!("dial tcp {host}:{port}: i/o timeout")),
+        Ok(Err(e)) => Outcome::Failure(e.to_string()),
+        Err(_) => Outcome::Failure(format!("dial tcp {}: i/o timeout", authority(host, port))),
     }
 }
 

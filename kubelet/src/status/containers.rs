@@ -22,7 +22,8 @@ pub struct Waiting {
 /// Termination messages already read, by container id.
 pub type Messages = HashMap<String, String>;
 
-const EXIT_CODE_UNKNOWN: i32 = 137;
+/// Of a container that the runtime has lost.
+pub const EXIT_CODE_UNKNOWN: i32 = 137;
 
 pub struct Source<'a> {
     pub agent: &'a Agent,
@@ -35,12 +36,12 @@ pub struct Source<'a> {
     pub init: bool,
 }
 
-/// `containerd://<id>`
-pub fn container_id(id: &str) -> String {
-    format!("containerd://{id}")
-}
-
 impl Source<'_> {
+    /// `containerd://<id>`
+    fn container_id(&self, view: &ContainerView) -> String {
+        format!("{}://{}", self.view.runtime, view.id)
+    }
+
     pub fn status(&self, c: &Container) -> ContainerStatus {
         let old = self.old.iter().find(|s| s.name == c.name);
         let mut status = match self.view.latest(&c.name) {
@@ -51,14 +52,16 @@ impl Source<'_> {
         self.set_health(c, &mut status);
         let view = self.view.latest(&c.name);
         status.volume_mounts = volume_mounts(c, view);
-        status.resources = resources(c, view);
-        status.user = view.and_then(user);
-        status.allocated_resources = c.resources.as_ref().and_then(|r| r.requests.clone());
+        if let Some(view) = view {
+            status.resources = Some(resources(c, view));
+            status.user = user(view);
+            status.allocated_resources = c.resources.as_ref().and_then(|r| r.requests.clone());
+        }
         status
     }
 
     fn seen(&self, c: &Container, view: &ContainerView, old: Option<&ContainerStatus>) -> ContainerStatus {
-        let id = container_id(&view.id);
+        let id = self.container_id(view);
         let state = match view.state {
             RunState::Running => ContainerState {
                 running: Some(ContainerStateRunning {
@@ -100,13 +103,12 @@ impl Source<'_> {
     }
 
     fn terminated(&self, view: &ContainerView, old: Option<&ContainerStatus>) -> ContainerStateTerminated {
-        let id = container_id(&view.id);
+        let id = self.container_id(view);
         let known = old
             .and_then(|o| o.state.as_ref()?.terminated.as_ref())
             .filter(|t| t.container_id.as_deref() == Some(&id))
             .and_then(|t| t.message.clone());
         let read = self.messages.get(&view.id).cloned().filter(|m| !m.is_empty());
-        let runtime = Some(view.message.clone()).filter(|m| !m.is_empty());
         let reason = match (view.reason.as_str(), view.exit_code) {
             ("", 0) => "Completed",
             ("", _) => "Error",
@@ -116,7 +118,7 @@ impl Source<'_> {
             container_id: Some(id),
             exit_code: view.exit_code,
             reason: Some(reason.to_owned()),
-            message: read.or(known).or(runtime),
+            message: read.or(known),
             signal: None,
             // Never started: the epoch, as the runtime has it.
             started_at: timestamp(view.started_at.max(1)).map(whole_seconds),
@@ -239,10 +241,10 @@ fn user(view: &ContainerView) -> Option<ContainerUser> {
 }
 
 /// Those of the specification; for a container that runs, with the limits that are in force.
-fn resources(c: &Container, view: Option<&ContainerView>) -> Option<ResourceRequirements> {
-    let mut said = c.resources.clone()?;
-    let Some(now) = view.filter(|v| v.running()).and_then(|v| v.resources.as_ref()) else {
-        return Some(said);
+fn resources(c: &Container, view: &ContainerView) -> ResourceRequirements {
+    let mut said = c.resources.clone().unwrap_or_default();
+    let Some(now) = view.resources.as_ref().filter(|_| view.running()) else {
+        return said;
     };
     let wanted = Amounts::of(Some(&said));
     let put = |list: &mut Option<BTreeMap<String, Quantity>>, name: &str, value: Option<Quantity>| {
@@ -254,7 +256,7 @@ fn resources(c: &Container, view: Option<&ContainerView>) -> Option<ResourceRequ
     put(&mut said.limits, "cpu", in_force.cpu_limit);
     put(&mut said.limits, "memory", in_force.memory_limit);
     put(&mut said.requests, "cpu", in_force.cpu_request);
-    Some(said)
+    said
 }
 
 fn volume_mounts(c: &Container, view: Option<&ContainerView>) -> Option<Vec<VolumeMountStatus>> {

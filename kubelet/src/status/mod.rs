@@ -5,7 +5,7 @@ mod phase;
 mod terminal;
 mod writer;
 
-pub use containers::{Messages, Waiting};
+pub use containers::{EXIT_CODE_UNKNOWN, Messages, Waiting};
 pub use writer::StatusWriter;
 
 use crate::admission::Refusal;
@@ -110,7 +110,11 @@ pub fn compute(
         Some((r, m)) => (Some(r.clone()), Some(m.clone())),
         None => (last.reason.clone(), last.message.clone()),
     };
-    let ips = pod_ips(agent, pod, view, last);
+    let ips = if never_began && last.pod_ip.is_none() {
+        Vec::new()
+    } else {
+        pod_ips(agent, pod, view, last)
+    };
     let mut conditions = conditions::all(pod, view, &init, &main, phase, last);
     if !context.terminal {
         conditions.extend(conditions::of_resize(pod, &context.resize, last));
@@ -150,10 +154,7 @@ pub fn whole_seconds(t: Timestamp) -> Time {
 
 fn pod_ips(agent: &Agent, pod: &Pod, view: &PodView, last: &PodStatus) -> Vec<String> {
     if pod.host_network() {
-        return match view.sandboxes.is_empty() && last.pod_ip.is_none() {
-            true => Vec::new(),
-            false => agent.options.node_ips(),
-        };
+        return agent.options.node_ips();
     }
     match view.sandboxes.iter().find(|s| !s.ips.is_empty()) {
         Some(s) => agent.options.pod_ips(&s.ips),

@@ -1,5 +1,5 @@
 //! Containers that die are noticed, and those that live are left alone.
-use super::{container, until_runtime, when};
+use super::{container, in_phase, until, until_runtime, when};
 use crate::fixture::{Node, path};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -106,4 +106,60 @@ async fn a_repaired_container_does_not_wait_for_its_past() {
         began.elapsed() < Duration::from_secs(8),
         "it waited for the other image"
     );
+}
+
+/// A node whose pod `p` has this spec, once its status shows a running container.
+async fn running(spec: Value) -> Node {
+    let node = Node::start().await;
+    node.run("p", spec);
+    until(&node, &path("p"), |p| p["status"].to_string().contains("startedAt")).await;
+    until_runtime(&node, "events are followed", |s| s.count("Subscribe", "") > 0).await;
+    node
+}
+
+#[tokio::test]
+async fn a_lost_container_counts_as_a_failed_one() {
+    for (policy, name) in [("Never", "c"), ("Never", "i"), ("OnFailure", "c"), ("Always", "i")] {
+        for with_sandbox in [false, true] {
+            let init = (name == "i").then(|| json!([{"name": "i", "image": "app:1"}]));
+            let node = running(json!({"restartPolicy": policy, "initContainers": init})).await;
+            let id = node.runtime.running(name).await;
+            node.with_runtime(|s| {
+                s.containers.clear();
+                s.sandboxes.retain(|_, _| !with_sandbox);
+            });
+            node.runtime.shared.tell_exit(&id);
+            if policy == "Never" {
+                let status = in_phase(&node, "p", "Failed").await["status"].to_string();
+                assert!(status.contains("ContainerStatusUnknown"), "{status}");
+                assert_eq!(node.state().count("CreateContainer", name), 1);
+            } else {
+                assert_eq!(super::started(&node, name).await.metadata.unwrap().attempt, 1);
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_container_that_was_stopped_with_its_sandbox_has_not_succeeded() {
+    let node = running(json!({"restartPolicy": "OnFailure"})).await;
+    let id = node.state().sandboxes.keys().next().unwrap().clone();
+    node.state().sandboxes.get_mut(&id).unwrap().ready = false;
+    node.runtime.shared.tell_exit(&id);
+    until(&node, &path("p"), |p| container(p, "c")["restartCount"] == 1).await;
+}
+
+#[tokio::test]
+async fn only_a_readiness_probe_runs_before_its_first_period_is_over() {
+    let node = Node::start().await;
+    let calls = AtomicUsize::new(0);
+    node.state().exec = Arc::new(move |_, _| Ok((calls.fetch_add(1, Ordering::Relaxed) == 0).into()));
+    let probe = json!({"exec": {"command": ["x"]}, "periodSeconds": 600, "failureThreshold": 1});
+    let kinds = ["startupProbe", "livenessProbe", "readinessProbe"];
+    node.run(
+        "p",
+        json!({"containers": kinds.map(|kind| json!({"name": kind, "image": "app:1", kind: probe}))}),
+    );
+    until(&node, &path("p"), |p| container(p, kinds[2])["ready"] == true).await;
+    assert_eq!(kinds.map(|kind| node.state().count("ExecSync", kind)), [0, 0, 2]);
 }

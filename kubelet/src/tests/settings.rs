@@ -45,3 +45,38 @@ async fn seccomp_default_confines_containers_without_a_profile() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_new_node_object_and_a_new_runtime_are_noticed() {
+    const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/n1";
+    let node = Node::start_with(|options, _| {
+        options.registration.lease_seconds = 1;
+        options.registration.update_period = std::time::Duration::from_millis(50);
+    })
+    .await;
+    until(&node, LEASE, |lease| lease.is_object()).await;
+    node.api.put("nodes", "n1", json!({"metadata": {"uid": "new"}}));
+    node.api.delete(LEASE, 0);
+    node.state().version = "9";
+    until(&node, LEASE, |lease| {
+        lease["metadata"]["ownerReferences"][0]["uid"] == "new"
+    })
+    .await;
+    until(&node, NODE, |n| {
+        n["status"]["nodeInfo"]["containerRuntimeVersion"] == "containerd://9"
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_status_has_the_name_of_the_runtime_and_the_digest_of_the_image() {
+    let node = Node::start().await;
+    node.state().name = "cri-o";
+    node.run("p", json!({}));
+    let status = &super::in_phase(&node, "p", "Running").await["status"]["containerStatuses"][0];
+    assert_eq!(
+        status["containerID"],
+        format!("cri-o://{}", node.runtime.running("c").await)
+    );
+    assert_eq!(status["imageID"], "app@sha256:digest");
+}
