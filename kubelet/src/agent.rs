@@ -14,6 +14,7 @@ use crate::pod::memory::MemoryPolicy;
 use crate::pod::{PodExt, field_path};
 use crate::pods::Pods;
 use crate::probes::results::ProbeResults;
+use crate::registry_auth::Provider;
 use crate::stats::Stats;
 use crate::userns::UserNamespaces;
 use crate::volumes::Volumes;
@@ -39,6 +40,7 @@ pub struct Agent {
     pub tokens: Tokens,
     pub volumes: Volumes,
     pub images: Images,
+    pub credential_providers: Vec<Provider>,
     pub user_namespaces: UserNamespaces,
     pub machine: Machine,
     pub memory: MemoryPolicy,

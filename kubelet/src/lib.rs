@@ -64,6 +64,7 @@ pub use node::{Registration, VERSION};
 pub use options::{ImageGc, Options, Reserved, SwapBehavior, resolv_conf_for_pods};
 pub use pod_worker::network_gate::NetworkGate;
 pub use pod_worker::stop_all::{StopAll, StopProgress, stop_all};
+pub use registry_auth::{CredentialProvider, docker_config_files};
 pub use server::Serving;
 pub use shutdown::settings::Shutdown;
 pub use volumes::mounts::{below as mounts_below, is_mounted, share_mount, unmount_below};

@@ -1,6 +1,6 @@
 //! How a node agent is started.
 use crate::pod::dns::Resolver;
-use crate::{CgroupDriver, Eviction, Registration, Serving, Shutdown};
+use crate::{CgroupDriver, CredentialProvider, Eviction, Registration, Serving, Shutdown};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -103,6 +103,10 @@ pub struct Options {
     pub labels: BTreeMap<String, String>,
     /// Image of sandboxes: never collected.
     pub pause_image: String,
+    /// Where the node's own registry logins may be, after `config.json` in `root_dir`.
+    pub docker_config_files: Vec<PathBuf>,
+    /// Programs that return registry logins.
+    pub credential_providers: Vec<CredentialProvider>,
     pub reserved: Reserved,
     pub image_gc: ImageGc,
     pub eviction: Eviction,
@@ -170,6 +174,8 @@ impl Options {
             seccomp_default: false,
             labels: BTreeMap::new(),
             pause_image: "registry.k8s.io/pause:3.10.1".to_owned(),
+            docker_config_files: Vec::new(),
+            credential_providers: Vec::new(),
             reserved: Reserved::default(),
             image_gc: ImageGc::default(),
             eviction: Eviction::default(),

@@ -13,6 +13,7 @@ use crate::plugins;
 use crate::pod::memory::MemoryPolicy;
 use crate::pods::{self, Pods};
 use crate::probes::results::ProbeResults;
+use crate::registry_auth::Provider;
 use crate::server;
 use crate::static_pods::{self, Mirrors};
 use crate::stats::Stats;
@@ -76,6 +77,7 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
         tokens: Tokens::new(client.clone()),
         volumes: Volumes::load(&options.root_dir, wake.clone()),
         images: Images::new(&options.root_dir),
+        credential_providers: options.credential_providers.iter().map(Provider::new).collect(),
         user_namespaces: UserNamespaces::default(),
         machine,
         probes: ProbeResults::new(wake.clone()),

@@ -5,7 +5,7 @@
 //!
 //! `image_manager/pulling` names what is being pulled, `image_manager/pulled` says how an image came; files and their
 //! format are upstream's. A crash between the two leaves the name under `pulling`, and the image is for nobody unasked.
-use crate::registry_auth::Login;
+use crate::registry_auth::{Login, ObjectId, Owner};
 use crate::{Error, Result};
 use jiff::Timestamp;
 use keelson_proto::cri as pb;
@@ -21,15 +21,14 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 const API_VERSION: &str = "kubelet.config.k8s.io/v1beta1";
-/// Secrets that are remembered of one image.
+/// Secrets, and ServiceAccounts, that are remembered of one image.
 const SECRETS_MAX: usize = 100;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Secret {
-    uid: String,
-    namespace: String,
-    name: String,
+    #[serde(flatten)]
+    id: ObjectId,
     credential_hash: String,
 }
 
@@ -38,6 +37,8 @@ struct Secret {
 struct Credentials {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     kubernetes_secrets: Vec<Secret>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    kubernetes_service_accounts: Vec<ObjectId>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     node_pods_accessible: bool,
 }
@@ -141,20 +142,6 @@ fn remove(path: &Path) {
     }
 }
 
-impl Secret {
-    fn of(login: &Login) -> Secret {
-        Secret {
-            uid: login.secret_uid.clone(),
-            namespace: login.secret_namespace.clone(),
-            name: login.secret_name.clone(),
-            credential_hash: login.hash(),
-        }
-    }
-    fn same_object(&self, other: &Secret) -> bool {
-        (&self.uid, &self.namespace, &self.name) == (&other.uid, &other.namespace, &other.name)
-    }
-}
-
 impl Access {
     pub fn new(root_dir: &Path) -> Self {
         Access {
@@ -213,16 +200,29 @@ impl Access {
         let mut record = self.record(image_ref).unwrap_or_else(|| Record::closed(image_ref));
         let known = record.credential_mapping.entry(bare(image).to_owned()).or_default();
         let before = known.clone();
-        match login.map(Secret::of) {
+        match login.map(|login| (&login.owner, login.hash())) {
             _ if known.node_pods_accessible => {}
-            None => {
-                known.node_pods_accessible = true;
-                known.kubernetes_secrets.clear();
+            None | Some((Owner::Node, _)) => {
+                *known = Credentials {
+                    node_pods_accessible: true,
+                    ..Default::default()
+                }
             }
-            Some(secret) => {
-                known.kubernetes_secrets.retain(|s| !s.same_object(&secret));
-                known.kubernetes_secrets.insert(0, secret);
+            Some((Owner::Secret(id), credential_hash)) => {
+                known.kubernetes_secrets.retain(|s| s.id != *id);
+                known.kubernetes_secrets.insert(
+                    0,
+                    Secret {
+                        id: id.clone(),
+                        credential_hash,
+                    },
+                );
                 known.kubernetes_secrets.truncate(SECRETS_MAX);
+            }
+            Some((Owner::ServiceAccount(id), _)) => {
+                known.kubernetes_service_accounts.retain(|other| other != id);
+                known.kubernetes_service_accounts.insert(0, id.clone());
+                known.kubernetes_service_accounts.truncate(SECRETS_MAX);
             }
         }
         if *known == before {
@@ -251,12 +251,16 @@ impl Access {
         let Some(known) = record.as_ref().and_then(|r| r.credential_mapping.get(bare(image))) else {
             return false;
         };
-        let fits = |login: &&Login| {
-            let own = Secret::of(login);
-            let known = &known.kubernetes_secrets;
-            known
-                .iter()
-                .any(|s| s.credential_hash == own.credential_hash || s.same_object(&own))
+        let fits = |login: &&Login| match &login.owner {
+            Owner::Node => false,
+            Owner::Secret(id) => {
+                let hash = login.hash();
+                known
+                    .kubernetes_secrets
+                    .iter()
+                    .any(|s| s.credential_hash == hash || s.id == *id)
+            }
+            Owner::ServiceAccount(id) => known.kubernetes_service_accounts.contains(id),
         };
         let Some(login) = logins.iter().find(fits) else {
             return false;
@@ -286,6 +290,13 @@ impl Access {
 mod tests {
     use super::*;
 
+    fn login() -> Login {
+        Login {
+            auth: Default::default(),
+            owner: Owner::Secret(ObjectId::default()),
+        }
+    }
+
     #[test]
     fn names_without_tag_and_digest() {
         for (image, want) in [
@@ -303,7 +314,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let access = Access::new(dir.path());
         for id in ["old", "kept", "new"] {
-            access.begin("x/y:1").unwrap().record(id, Some(&Login::default()));
+            access.begin("x/y:1").unwrap().record(id, Some(&login()));
         }
         let aged = fs::File::open(access.path("pulled", "old")).unwrap();
         aged.set_modified(SystemTime::UNIX_EPOCH).unwrap();
@@ -328,6 +339,6 @@ mod tests {
         next.begin("x/y:1").unwrap().record("id", None);
         assert!(next.is_open("x/y:1", "id"));
         fs::write(next.path("pulled", "id"), "{").unwrap();
-        assert!(!next.is_open("x/y:1", "id") && !next.knows_any("x/y:1", "id", &[Login::default()]));
+        assert!(!next.is_open("x/y:1", "id") && !next.knows_any("x/y:1", "id", &[login()]));
     }
 }

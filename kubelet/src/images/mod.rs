@@ -1,17 +1,20 @@
 //! Images: pull policies with their backoff, who may use what, and garbage collection (upstream: pkg/kubelet/images).
 mod access;
 pub mod collect;
+pub mod reference;
 
 use crate::agent::Agent;
 use crate::limits::IMAGE_BYTES_MAX;
 use crate::pod::PodExt;
-use crate::registry_auth::{self, Login};
+use crate::registry_auth::{self, Login, Owner};
 use access::Access;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, Pod};
+use keelson_machinery::go_text::quote;
 use keelson_proto::cri as pb;
 use keelson_stdx::Backoff;
 use parking_lot::Mutex;
+use reference::Reference;
 use std::collections::HashMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -121,27 +124,26 @@ impl Images {
         sandbox: &pb::PodSandboxConfig,
     ) -> Result<Present, PullFailure> {
         let (image, name) = (wanted.image, wanted.container);
-        let inspect = |e: crate::Error| PullFailure {
-            reason: "ImageInspectError",
-            message: format!("Failed to inspect image {image:?}: {e}"),
-            retry_after: BACKOFF_FIRST,
-        };
-        if image.is_empty() || image.len() > IMAGE_BYTES_MAX {
-            let message = match image {
-                "" => "Failed to apply default image tag \"\": couldn't parse image name".to_owned(),
-                _ => format!("The characters of the image's name exceed the limit of {IMAGE_BYTES_MAX}; correct it"),
-            };
+        let failed = |reason, message: String, retry_after| {
             agent.warning(pod, name, "InspectFailed", message.clone());
-            return Err(PullFailure {
-                reason: "InvalidImageName",
+            PullFailure {
+                reason,
                 message,
-                retry_after: BACKOFF_MAX,
-            });
-        }
+                retry_after,
+            }
+        };
+        let inspect = |e| {
+            failed(
+                "ImageInspectError",
+                format!("Failed to inspect image {image:?}: {e}"),
+                BACKOFF_FIRST,
+            )
+        };
+        let reference = parse(image).map_err(|why| failed("InvalidImageName", why, BACKOFF_MAX))?;
         let policy = wanted.policy();
         if policy != "Always"
-            && let Some(found) = agent.cri.image_status(image).await.map_err(inspect)?
-            && self.may_use(agent, pod, image, &found.id).await
+            && let Some(found) = agent.cri.image_status(&reference.tagged).await.map_err(inspect)?
+            && self.may_use(agent, pod, image, &reference, &found.id).await
         {
             let message =
                 format!("Container image {image:?} already present on machine and can be accessed by the pod");
@@ -158,14 +160,14 @@ impl Images {
                 retry_after: BACKOFF_FIRST,
             });
         }
-        self.pull(agent, pod, wanted, sandbox).await.map(present)
+        self.pull(agent, pod, wanted, &reference, sandbox).await.map(present)
     }
 
-    async fn may_use(&self, agent: &Agent, pod: &Pod, image: &str, image_ref: &str) -> bool {
+    async fn may_use(&self, agent: &Agent, pod: &Pod, image: &str, reference: &Reference, image_ref: &str) -> bool {
         if self.access.is_open(image, image_ref) {
             return true;
         }
-        let logins = registry_auth::logins(agent, pod, image).await;
+        let logins = registry_auth::logins(agent, pod, &reference.repository).await;
         self.access.knows_any(image, image_ref, &logins)
     }
 
@@ -174,6 +176,7 @@ impl Images {
         agent: &Agent,
         pod: &Pod,
         wanted: Wanted<'_>,
+        reference: &Reference,
         sandbox: &pb::PodSandboxConfig,
     ) -> Result<pb::Image, PullFailure> {
         let (image, name) = (wanted.image, wanted.container);
@@ -181,38 +184,41 @@ impl Images {
         if let Some((left, error)) = self.left(&key) {
             let message = format!("Back-off pulling image {image:?}");
             agent.normal(pod, name, "BackOff", message.clone());
-            agent.warning(pod, name, "Failed", "Error: ImagePullBackOff");
             return Err(PullFailure {
                 reason: "ImagePullBackOff",
-                message: format!("{message}: ErrImagePull: {error}"),
+                message: format!("{message}: {error}"),
                 retry_after: left,
             });
         }
+        let logins = registry_auth::logins(agent, pod, &reference.repository).await;
         agent.normal(pod, name, "Pulling", format!("Pulling image {image:?}"));
         let asked = Instant::now();
         let _turn = self.pulls.acquire().await;
         let started = Instant::now();
-        match self.fetch(agent, pod, image, sandbox).await {
+        match self.fetch(agent, image, reference, &logins, sandbox).await {
             Ok(found) => {
                 self.backoff.lock().remove(&key);
-                let (took, waited) = (started.elapsed(), asked.elapsed());
+                let [took, waited] = [started, asked].map(|since| {
+                    let elapsed = since.elapsed();
+                    keelson_stdx::duration::format(Duration::new(
+                        elapsed.as_secs(),
+                        elapsed.subsec_millis() * 1_000_000,
+                    ))
+                });
                 let message = format!(
-                    "Successfully pulled image {image:?} in {}ms ({}ms including waiting). Image size: {} bytes.",
-                    took.as_millis(),
-                    waited.as_millis(),
+                    "Successfully pulled image {image:?} in {took} ({waited} including waiting). Image size: {} bytes.",
                     found.size
                 );
                 agent.normal(pod, name, "Pulled", message);
                 Ok(found)
             }
             Err(e) => {
-                self.next(key, e.to_string());
-                let message = format!("Failed to pull image {image:?}: {e}");
-                agent.warning(pod, name, "Failed", message.clone());
-                agent.warning(pod, name, "Failed", "Error: ErrImagePull");
+                agent.warning(pod, name, "Failed", format!("Failed to pull image {image:?}: {e}"));
+                let (reason, message) = classify(image, e.to_string());
+                self.next(key, format!("{reason}: {message}"));
                 Err(PullFailure {
-                    reason: "ErrImagePull",
-                    message: e.to_string(),
+                    reason,
+                    message,
                     // Then it is told as a back-off.
                     retry_after: TELL_BACKOFF_AFTER,
                 })
@@ -224,32 +230,38 @@ impl Images {
     async fn fetch(
         &self,
         agent: &Agent,
-        pod: &Pod,
         image: &str,
+        reference: &Reference,
+        logins: &[Login],
         sandbox: &pb::PodSandboxConfig,
     ) -> crate::Result<pb::Image> {
-        let logins = registry_auth::logins(agent, pod, image).await;
-        let tries: Vec<Option<&Login>> = match logins.is_empty() {
-            true => vec![None],
-            false => logins.iter().map(Some).collect(),
-        };
+        let mut tries: Vec<Option<&Login>> = logins.iter().map(Some).collect();
+        // An expired login of the node must not keep every pod from public images.
+        if logins.iter().all(|login| login.owner == Owner::Node) {
+            tries.push(None);
+        }
         let mut pulling = self.access.begin(image)?;
-        let mut last = None;
+        let mut errors = Vec::new();
         for login in tries {
             let auth = login.map(|l| l.auth.clone());
-            match agent.cri.pull_image(image, auth, Some(sandbox.clone())).await {
+            match agent
+                .cri
+                .pull_image(&reference.tagged, auth, Some(sandbox.clone()))
+                .await
+            {
                 Ok(_) => {
                     pulling.arrived();
                     sync_images(agent).await;
-                    let found = agent.cri.image_status(image).await?;
+                    let found = agent.cri.image_status(&reference.tagged).await?;
                     let found = found.ok_or_else(|| crate::Error::Config("the image is gone after its pull".into()))?;
                     pulling.record(&found.id, login);
                     return Ok(found);
                 }
-                Err(e) => last = Some(e),
+                Err(crate::Error::Cri(s)) if s.code() == tonic::Code::Unknown => errors.push(s.message().to_owned()),
+                Err(e) => errors.push(e.to_string()),
             }
         }
-        Err(last.unwrap_or_else(|| crate::Error::Config("nothing was tried".into())))
+        Err(crate::Error::Config(crate::error::aggregate(errors)))
     }
 
     fn left(&self, key: &str) -> Option<(Duration, String)> {
@@ -268,6 +280,31 @@ impl Images {
         let since = Instant::now();
         backoff.insert(key, FailedPull { delay, since, error });
     }
+}
+
+fn parse(image: &str) -> Result<Reference, String> {
+    if image.len() > IMAGE_BYTES_MAX {
+        return Err(format!(
+            "The characters of the image's name exceed the limit of {IMAGE_BYTES_MAX}; correct it"
+        ));
+    }
+    Reference::parse(image).map_err(|why| {
+        let image = quote(image);
+        format!("Failed to apply default image tag {image}: couldn't parse image name {image}: {why}")
+    })
+}
+
+/// The reason and message of a failed pull. CRI has two errors that are reasons of their own.
+fn classify(image: &str, error: String) -> (&'static str, String) {
+    for (reason, cause) in [
+        ("RegistryUnavailable", "the registry is unavailable"),
+        ("SignatureValidationFailed", "the signature validation failed"),
+    ] {
+        if let Some(rest) = error.strip_prefix(reason) {
+            return (reason, format!("image pull failed for {image} because {cause}{rest}"));
+        }
+    }
+    ("ErrImagePull", error)
 }
 
 /// So that a status's times sort with those of the runtime.

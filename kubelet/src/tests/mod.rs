@@ -11,6 +11,7 @@ mod images;
 mod isolation;
 mod lifecycle;
 mod limits;
+mod logins;
 mod resources;
 mod restarts;
 mod settings;
