@@ -171,6 +171,17 @@ async fn the_guards_of_other_controllers_and_unknown_ones_close_the_ingress() {
 }
 
 #[tokio::test]
+async fn a_guard_on_a_service_closes_its_paths() {
+    let f = Fixture::new().await;
+    for name in crate::translate::annotations::foreign::SERVICE_GUARDS {
+        let mut service = object("Service", "a", json!({"ports": [{"name": "web", "port": 80}]}));
+        service["metadata"]["annotations"][name] = "x".into();
+        assert!(messages(&f.apply(&[ingress("h/ Prefix a", &[]), service])).contains(name));
+        f.check(&[("GET h/", "503 Service")]).await;
+    }
+}
+
+#[tokio::test]
 async fn a_default_backend_serves_only_the_hosts_of_its_ingress() {
     let f = Fixture::new().await;
     let mut own = ingress("own/a Prefix a", &[]);

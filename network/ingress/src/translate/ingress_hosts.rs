@@ -249,7 +249,8 @@ impl Translator<'_> {
                 && !host.is_empty()
                 && servers.owners.get(host) == Some(&namespace);
             if settings.passes_tls && !passes_tls {
-                let why = "ssl-passthrough needs the path / of a host whose oldest Ingress is in this namespace; other rules end TLS here";
+                let why = "ssl-passthrough needs the path / of a host whose oldest Ingress is in this namespace; \
+                           other rules end TLS here";
                 self.warn(ingress, Problem("PassthroughIgnored", why.into()));
             }
             let aliases = servers.all.get(&(namespace, host)).map(|server| &server.aliases);

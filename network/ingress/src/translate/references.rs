@@ -1,5 +1,6 @@
 //! Follows the references of an object to Services, Secrets and ConfigMaps.
 
+use super::annotations::foreign::SERVICE_GUARDS;
 use super::cache::Step;
 use super::{GATEWAY_GROUP, Object, Problem, Translator, values};
 use crate::json::{Fields, Parts};
@@ -73,6 +74,19 @@ impl Translator<'_> {
             .as_ref()
             .and_then(|service| service.spec.as_ref())
             .ok_or_else(|| problem("does not exist"))?;
+        if let Some(annotations) = service
+            .as_ref()
+            .and_then(|service| service.metadata.annotations.as_ref())
+            && object.kind == "Ingress"
+            && let Some(guard) = SERVICE_GUARDS
+                .iter()
+                .find(|name| annotations.get(**name).is_some_and(|value| !value.is_empty()))
+        {
+            let message = format!(
+                "{guard} of Service {key} is for another controller; it may restrict access, so it gets no requests"
+            );
+            return Err(Problem("UnsupportedAnnotation", message));
+        }
         let ports = spec.ports.as_deref().unwrap_or_default();
         let port = self
             .ports

@@ -118,6 +118,25 @@ const HTTPS_ONLY: &[(&str, &[&str])] = &[
     ("allow-http", &["false"]),
 ];
 
+/// The guards that Kong and HAProxy also read on a Service.
+pub const SERVICE_GUARDS: &[&str] = &[
+    "konghq.com/plugins",
+    "haproxy.org/allow-list",
+    "haproxy.org/deny-list",
+    "haproxy.org/whitelist",
+    "haproxy.org/blacklist",
+    "haproxy.org/auth-type",
+    "haproxy.org/route-acl",
+    "haproxy.org/backend-config-snippet",
+    "haproxy-ingress.github.io/allowlist-source-range",
+    "haproxy-ingress.github.io/denylist-source-range",
+    "haproxy-ingress.github.io/whitelist-source-range",
+    "haproxy-ingress.github.io/auth-secret",
+    "haproxy-ingress.github.io/auth-url",
+    "haproxy-ingress.github.io/oauth",
+    "haproxy-ingress.github.io/config-backend",
+];
+
 /// What an annotation that we do not implement does to its Ingress.
 #[derive(Debug, PartialEq)]
 pub enum Effect {
