@@ -3,7 +3,7 @@
 
 use crate::state::State;
 use crate::state::layout::Layout;
-use keelson_kubelet::{Eviction, Options};
+use keelson_kubelet::{CredentialProvider, Eviction, Options};
 use keelson_standalone::configuration::{Configuration, invalid};
 use keelson_standalone::fields::Overrides;
 use keelson_standalone::kubelet::{Schema, options};
@@ -38,6 +38,7 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
     let mut options = Options::new(&state.node_name, state.node_ip(), endpoint);
     options.eviction = Eviction::for_shared_machine();
     options.serving.tls = state.cluster.tls_policy()?;
+    options.credential_providers = credential_providers(state)?;
     let Some(file) = &state.kubelet_config else {
         return Ok((options, Vec::new()));
     };
@@ -48,6 +49,16 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
         ))
     })?;
     Ok((options, warnings))
+}
+
+/// The image credential providers of this machine.
+pub fn credential_providers(state: &State) -> Result<Vec<CredentialProvider>> {
+    let config = state.image_credential_provider_config.as_deref();
+    CredentialProvider::load(config, state.image_credential_provider_bin_dir.as_deref()).map_err(|error| {
+        Failure::new(format!(
+            "--image-credential-provider-config: {error} (the flag without a value forgets the providers)"
+        ))
+    })
 }
 
 fn tune(file: &Path, options: &mut Options) -> Result<Vec<String>> {

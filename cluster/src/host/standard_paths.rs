@@ -13,6 +13,8 @@ use std::{fs, io};
 
 const KUBELET: &str = "/var/lib/kubelet";
 const DEVICE_PLUGINS: &str = "device-plugins";
+/// The node's registry logins, which an administrator may put there before the first start.
+const LOGINS: &str = "config.json";
 const POD_LOGS: &str = "/var/log/pods";
 const CONTAINER_LOGS: &str = "/var/log/containers";
 
@@ -42,6 +44,11 @@ fn effective((own, standard): (PathBuf, &Path)) -> PathBuf {
 pub fn configure(layout: &Layout, options: &mut keelson_kubelet::Options) {
     let [root, pod_logs, container_logs] = pairs(layout).map(effective);
     options.root_dir = root;
+    options.docker_config_files = [
+        vec![Path::new(KUBELET).join(LOGINS)],
+        keelson_kubelet::docker_config_files(),
+    ]
+    .concat();
     options.pod_logs_dir = pod_logs;
     options.container_logs_dir = Some(container_logs);
 }
@@ -76,7 +83,8 @@ fn taken_marker(layout: &Layout, standard: &Path) -> PathBuf {
 /// Whatever its root directory, a stock kubelet leaves its socket for device plugins here when it ends.
 fn is_used(standard: &Path) -> io::Result<bool> {
     let mut entries = fs::read_dir(standard)?;
-    let has_files = entries.any(|entry| !entry.is_ok_and(|entry| entry.file_name() == DEVICE_PLUGINS));
+    let has_files = entries
+        .any(|entry| !entry.is_ok_and(|entry| entry.file_name() == DEVICE_PLUGINS || entry.file_name() == LOGINS));
     Ok(has_files || UnixStream::connect(standard.join(DEVICE_PLUGINS).join("kubelet.sock")).is_ok())
 }
 
@@ -90,6 +98,15 @@ fn take(own: &Path, standard: &Path) -> io::Result<()> {
     fs::create_dir_all(standard)?;
     if standard.is_symlink() || is_used(standard)? || !mounts_below(standard).is_empty() {
         return Err(io::Error::other("another cluster or kubelet uses it"));
+    }
+    // The mount hides the file.
+    let modified = |dir: &Path| dir.join(LOGINS).metadata().and_then(|file| file.modified()).ok();
+    if modified(standard) > modified(own) {
+        keelson_stdx::atomic::write(
+            &own.join(LOGINS),
+            &fs::read(standard.join(LOGINS))?,
+            keelson_stdx::atomic::PRIVATE,
+        )?;
     }
     rustix::mount::mount_bind(own, standard)?;
     // In the peer group of its source, each mount of a pod would also appear below `own`.
@@ -142,7 +159,9 @@ mod tests {
         assert!(take(&first, &standard).is_err());
         // Closing is not enough while a child of another test still holds the descriptor.
         rustix::net::shutdown(&kubelet, rustix::net::Shutdown::Both).unwrap();
+        fs::write(standard.join(LOGINS), "{}").unwrap();
         take(&first, &standard).unwrap();
+        assert_eq!(fs::read(standard.join(LOGINS)).unwrap(), b"{}");
         give_back(&first, &standard, false).unwrap();
         assert!(socket.exists());
     }

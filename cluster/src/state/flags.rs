@@ -63,6 +63,12 @@ pub struct MachineFlags {
     /// A KubeletConfiguration with limits of pods, reservations, eviction and shutdown; without a value, none
     #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text))]
     pub kubelet_config: Option<Option<PathBuf>>,
+    /// A CredentialProviderConfig, or a directory of them: programs that return logins of registries; without a value, none
+    #[arg(long, value_name = "PATH", value_parser = |text: &str| std::path::absolute(text))]
+    pub image_credential_provider_config: Option<Option<PathBuf>>,
+    /// Directory of those programs
+    #[arg(long, value_name = "DIR", value_parser = |text: &str| std::path::absolute(text))]
+    pub image_credential_provider_bin_dir: Option<PathBuf>,
 }
 
 /// Accepts a DNS subdomain.
@@ -175,6 +181,13 @@ impl MachineFlags {
         }
         if let Some(file) = &self.kubelet_config {
             state.kubelet_config.clone_from(file);
+        }
+        if let Some(path) = &self.image_credential_provider_config {
+            state.image_credential_provider_config.clone_from(path);
+            state.image_credential_provider_bin_dir.take_if(|_| path.is_none());
+        }
+        if let Some(dir) = &self.image_credential_provider_bin_dir {
+            state.image_credential_provider_bin_dir = Some(dir.clone());
         }
         for ip in &self.node_ip {
             // A service names its address at every start, also before the link is up.

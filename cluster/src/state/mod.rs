@@ -68,6 +68,12 @@ pub struct State {
     /// The absolute path of a KubeletConfiguration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubelet_config: Option<std::path::PathBuf>,
+    /// The absolute path of a CredentialProviderConfig, or of a directory of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_credential_provider_config: Option<std::path::PathBuf>,
+    /// The absolute path of the directory of their programs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_credential_provider_bin_dir: Option<std::path::PathBuf>,
     #[serde(default)]
     pub snapshots: crate::commands::backup::Schedule,
 }

@@ -1,7 +1,7 @@
 //! The state that a command line asks for, checked before anything is changed.
 
 use crate::commands::UpArgs;
-use crate::components::{Settings, apiserver_options};
+use crate::components::{Settings, apiserver_options, kubelet_options};
 use crate::state::State;
 use crate::state::layout::Layout;
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -44,6 +44,9 @@ pub fn settings(layout: &Layout, state: &State) -> Result<(Settings, Vec<String>
     if let Some(file) = &state.kubelet_config {
         lines.push(format!("configuration of the kubelet: {}", file.display()));
     }
+    if let Some(path) = &state.image_credential_provider_config {
+        lines.push(format!("image credential providers: {}", path.display()));
+    }
     lines.extend(of_api.into_iter().chain(of_kubelet));
     Ok((Settings { api, kubelet }, lines))
 }
@@ -63,6 +66,9 @@ fn digest(state: &State) -> Result<String> {
     let files = of_api.map(|(_, path)| path).chain(state.kubelet_config.as_deref());
     for file in files.filter(|file| Path::is_file(file)) {
         hash.update(std::fs::read(file).unwrap_or_default());
+    }
+    for provider in kubelet_options::credential_providers(state).unwrap_or_default() {
+        hash.update(serde_json::to_vec(&provider).context(|| "encode the settings")?);
     }
     Ok(hex::encode(hash.finalize()))
 }

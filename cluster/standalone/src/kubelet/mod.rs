@@ -15,7 +15,7 @@ use crate::unsupported_flags::Others;
 use clap::Args;
 use keelson_client::{Client, Transport};
 use keelson_kubelet::credentials::{ClientCredentials, ClientSettings, ServingCertificate};
-use keelson_kubelet::{CgroupDriver, Kubelet, Options};
+use keelson_kubelet::{CgroupDriver, CredentialProvider, Kubelet, Options};
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -43,6 +43,12 @@ pub struct KubeletArgs {
     /// Folder of volumes, plugins' sockets and checkpoints
     #[arg(long, value_name = "DIR", default_value = "/var/lib/kubelet", value_parser = folder)]
     root_dir: PathBuf,
+    /// A CredentialProviderConfig, or a directory of them: programs that return logins of registries
+    #[arg(long, value_name = "PATH")]
+    image_credential_provider_config: Option<String>,
+    /// Directory of those programs
+    #[arg(long, value_name = "DIR")]
+    image_credential_provider_bin_dir: Option<String>,
     /// Print the version of Kubernetes that this kubelet implements
     #[arg(long)]
     version: bool,
@@ -79,6 +85,13 @@ impl KubeletArgs {
         let mut options = self.node.options(config)?;
         options.root_dir.clone_from(&self.root_dir);
         options.container_logs_dir = Some("/var/log/containers".into());
+        let in_working_dir = ["config.json", ".dockercfg"].map(PathBuf::from);
+        options.docker_config_files = [in_working_dir.into(), keelson_kubelet::docker_config_files()].concat();
+        options.credential_providers = CredentialProvider::load(
+            absolute(&self.image_credential_provider_config)?.as_deref(),
+            absolute(&self.image_credential_provider_bin_dir)?.as_deref(),
+        )
+        .context(|| "load the image credential providers")?;
         options::apply(config, &mut options)?;
         Ok(options)
     }

@@ -99,6 +99,7 @@ fn wrong_values_stop_the_start() {
         ("", "--register-with-taints=a:Never", "taint effect"),
         ("", "--cgroups-per-qos=false", "only the default"),
         ("", "--cloud-provider=external", "not built"),
+        ("", "--image-credential-provider-bin-dir=/bin", "give both"),
     ] {
         let error = load(&[file], flags).err().expect(message).to_string();
         assert!(error.contains(message), "{error}");

@@ -6,7 +6,6 @@ use crate::unsupported_flags::{Flags, Row};
 const CADVISOR: Verdict = Idle("there is no cAdvisor");
 const LOG: Verdict = Idle("the log is plain, unbuffered text");
 const DEAD: Verdict = Idle("one dead predecessor of each container is kept");
-const PROVIDERS: Verdict = Only(&[""], "image credential providers are not built");
 const LOCK: Verdict = Only(&["", "false"], "the lock file is not built");
 
 pub struct Kubelet;
@@ -14,8 +13,6 @@ pub struct Kubelet;
 impl Flags for Kubelet {
     const ROWS: &[Row] = &[
         ("cloud-provider", false, Only(&[""], "cloud providers are not built")),
-        ("image-credential-provider-config", false, PROVIDERS),
-        ("image-credential-provider-bin-dir", false, PROVIDERS),
         ("lock-file", false, LOCK),
         ("exit-on-lock-contention", true, LOCK),
         ("experimental-mounter-path", false, Idle("no mount helper is run")),
