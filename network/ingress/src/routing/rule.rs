@@ -120,6 +120,22 @@ pub struct ResponseEdits {
     pub redirect: Option<Replacement>,
     pub cookie_domain: Option<Replacement>,
     pub cookie_path: Option<Replacement>,
+    pub headers: Vec<ResponseHeader>,
+}
+
+/// A header of the response that a snippet sets. An empty value is not sent.
+pub struct ResponseHeader {
+    pub mode: HeaderMode,
+    pub name: HeaderName,
+    pub value: Template,
+}
+
+/// When a [`ResponseHeader`] is sent, and whether others of its name stay.
+#[derive(Clone, Copy, PartialEq)]
+pub enum HeaderMode {
+    Replace,
+    Add,
+    AddOnSuccess,
 }
 
 /// A change of text in a header.

@@ -4,7 +4,7 @@ use super::body::{Exchange, Reply};
 use super::headers;
 use super::request::{Outcome, Routed, page};
 use super::upstream::Target;
-use crate::routing::rule::{Backend, Needle, Replacement, ResponseEdits};
+use crate::routing::rule::{Backend, HeaderMode, Needle, Replacement, ResponseEdits, ResponseHeader};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Method, Request, Response, StatusCode, header};
 
@@ -57,6 +57,21 @@ pub(super) async fn edit(
             if let Some(new) = new.and_then(|new| new.try_into().ok()) {
                 *value = new;
             }
+        }
+    }
+    let is_success = matches!(
+        response.status().as_u16(),
+        200 | 201 | 204 | 206 | 301..=304 | 307 | 308
+    );
+    for ResponseHeader { mode, name, value } in &edits.headers {
+        if *mode == HeaderMode::Replace {
+            response.headers_mut().remove(name);
+        }
+        if let Some(value) = request
+            .header(value, head)
+            .filter(|_| is_success || *mode != HeaderMode::AddOnSuccess)
+        {
+            response.headers_mut().append(name, value);
         }
     }
     response

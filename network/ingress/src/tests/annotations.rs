@@ -311,3 +311,29 @@ async fn a_search_that_runs_out_of_steps_reaches_no_other_route() {
     ])
     .await;
 }
+
+#[tokio::test]
+async fn a_snippet_sets_headers_or_closes_its_ingress() {
+    let f = Fixture::new().await;
+    for (snippet, expected) in [
+        (
+            "# deny all;\nmore_set_headers 'X-A: 1' \"X-B: $host; 'b'\";",
+            "x-b: h; 'b'\r",
+        ),
+        ("more_set_headers 'X-A: 1'; more_clear_headers X-A;", "!x-a"),
+        (
+            "proxy_set_header Upgrade $http_upgrade;\nproxy_set_header Connection \"upgrade\";",
+            "<a ",
+        ),
+        ("add_header X-A 1; deny all;", "503 Service"),
+        ("add_header X-A a#b; deny all;", "503 Service"),
+        ("if ($http_a) { add_header X-A 1; }", "503 Service"),
+        ("more_set_headers -s 404 'X-A: 1';", "503 Service"),
+        ("more_clear_headers X-*;", "503 Service"),
+        ("add_header Content-Length 1;", "503 Service"),
+        ("add_header X-A '1;", "503 Service"),
+    ] {
+        f.apply(&[ingress("h/ Prefix a", &[("configuration-snippet", snippet)])]);
+        f.check(&[("GET h/", expected)]).await;
+    }
+}

@@ -84,7 +84,8 @@ pub fn list<'a, T>(text: &'a str, read: impl Fn(&'a str) -> Result<T, String>) -
     )
 }
 
-fn bounded<T>(items: Vec<T>) -> Result<Vec<T>, String> {
+/// Refuses more than [`ANNOTATION_ITEMS_MAX`].
+pub fn bounded<T>(items: Vec<T>) -> Result<Vec<T>, String> {
     Some(items)
         .filter(|items| items.len() <= ANNOTATION_ITEMS_MAX)
         .ok_or_else(|| format!("it exceeds the limit of {ANNOTATION_ITEMS_MAX} items"))
@@ -157,25 +158,6 @@ pub fn unquote(text: &str) -> &str {
         .iter()
         .find_map(|quote| text.strip_prefix(*quote)?.strip_suffix(*quote))
         .unwrap_or(text)
-}
-
-/// A snippet that consists of `proxy_set_header` directives.
-pub fn header_directives(text: &str) -> Result<Vec<(HeaderName, Template)>, String> {
-    let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
-    let directives = lines
-        .flat_map(|line| line.split(';'))
-        .map(str::trim)
-        .filter(|directive| !directive.is_empty());
-    let read = |directive: &str| {
-        let arguments = directive
-            .strip_prefix("proxy_set_header ")
-            .and_then(|rest| rest.trim().split_once(char::is_whitespace));
-        let (name, value) = arguments
-            .filter(|(_, value)| !unquote(value).contains(['"', '\'', '\\']))
-            .ok_or("only proxy_set_header is supported")?;
-        Ok((header_name(unquote(name))?, Template::parse(unquote(value))?))
-    };
-    bounded(directives.map(read).collect::<Result<_, String>>()?)
 }
 
 /// An `auth-cache-duration`: groups of statuses and a time, as nginx's `proxy_cache_valid` takes them.

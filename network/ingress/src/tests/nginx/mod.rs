@@ -120,6 +120,8 @@ async fn record(program: &str, servers: &[Server], backend: u16, certificates: &
     let mut nginx = command
         .args(["-e", "stderr", "-c", "nginx.conf", "-p"])
         .arg(directory.path())
+        // nginx would read it as a list of inherited sockets.
+        .env_remove("NGINX")
         .kill_on_drop(true)
         .spawn()
         .unwrap();

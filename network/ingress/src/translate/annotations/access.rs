@@ -80,7 +80,10 @@ impl Reader<'_, '_, '_> {
         let redirect = self.take("auth-request-redirect", url);
         request_headers.extend(redirect.map(|value| (HeaderName::from_static("x-auth-request-redirect"), value)));
         request_headers.extend(self.headers("auth-proxy-set-headers", |_, value| Template::parse(value)));
-        request_headers.extend(self.take("auth-snippet", values::header_directives).unwrap_or_default());
+        request_headers.extend(
+            self.take("auth-snippet", super::snippet::parse_for_request)
+                .unwrap_or_default(),
+        );
         let parameter = self.take("auth-signin-redirect-param", line).unwrap_or("rd");
         let sign_in = self.take("auth-signin", |text| url(&with_return_address(text, parameter)));
         self.unread.entry("auth-cache-duration").or_insert("200 202 401 5m");

@@ -4,6 +4,7 @@ mod access;
 mod backend;
 pub mod foreign;
 mod response;
+mod snippet;
 pub mod table;
 
 use super::config::Defaults;
@@ -137,6 +138,7 @@ impl<'a> Reader<'a, '_, '_> {
         let headers = [("upstream-vhost", "host"), ("x-forwarded-prefix", "x-forwarded-prefix")];
         let headers =
             headers.map(|(name, header)| Some((HeaderName::from_static(header), self.take(name, Template::parse)?)));
+        let snippet = self.take("configuration-snippet", snippet::parse).unwrap_or_default();
         Filters {
             https_redirect: match (self.is_on("force-ssl-redirect"), self.take("ssl-redirect", flag)) {
                 (true, _) => HttpsRedirect::Always,
@@ -147,7 +149,7 @@ impl<'a> Reader<'a, '_, '_> {
             cors: self.cors(),
             body_bytes_max: self.take("proxy-body-size", size).filter(|bytes| *bytes > 0),
             request_headers: HeaderEdits::default(),
-            computed_headers: headers.into_iter().flatten().collect(),
+            computed_headers: headers.into_iter().flatten().chain(snippet.request).collect(),
             mirrors: Vec::from_iter(self.mirror()),
             affinity: self.affinity(),
             hash_by: self.take("upstream-hash-by", Template::parse),
@@ -162,7 +164,7 @@ impl<'a> Reader<'a, '_, '_> {
                     .backend(reader.ingress, key, super::references::Port::First)
                     .map_err(|problem| problem.1)
             }),
-            response_edits: self.response_edits().map(Box::new),
+            response_edits: self.response_edits(snippet.response).map(Box::new),
             response_headers: HeaderEdits {
                 set: self.custom_headers(),
                 ..HeaderEdits::default()

@@ -1,7 +1,7 @@
 //! The annotations that make or change a response.
 
 use super::Reader;
-use crate::routing::rule::{Bandwidth, Cors, Location, Needle, Replacement, ResponseEdits};
+use crate::routing::rule::{Bandwidth, Cors, Location, Needle, Replacement, ResponseEdits, ResponseHeader};
 use crate::routing::template::Template;
 use crate::translate::values::{flag, line, list, parse, require, status, unquote, url};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
@@ -42,7 +42,7 @@ impl Reader<'_, '_, '_> {
             .or(rewritten.map(|url| (StatusCode::FOUND, Location::Rewritten(url))))
     }
 
-    pub(super) fn response_edits(&mut self) -> Option<ResponseEdits> {
+    pub(super) fn response_edits(&mut self, headers: Vec<ResponseHeader>) -> Option<ResponseEdits> {
         let to = self.take("proxy-redirect-to", line).filter(|to| *to != "off");
         let redirect = self.take_with("proxy-redirect-from", |reader, from| match (line(from)?, to) {
             // `default` replaces the name of nginx's own upstream, which no backend learns.
@@ -50,6 +50,7 @@ impl Reader<'_, '_, '_> {
             (from, Some(to)) => reader.replacement(from, to, Needle::Prefix).map(Some),
         });
         let edits = ResponseEdits {
+            headers,
             error_statuses: self
                 .take("custom-http-errors", |text| list(text, status(300..=599)))
                 .unwrap_or_default(),
@@ -59,7 +60,7 @@ impl Reader<'_, '_, '_> {
             cookie_path: self.cookie_replacement("proxy-cookie-path", Needle::Prefix),
         };
         let replaces = edits.redirect.is_some() || edits.cookie_domain.is_some() || edits.cookie_path.is_some();
-        (replaces || !edits.error_statuses.is_empty()).then_some(edits)
+        (replaces || !edits.headers.is_empty() || !edits.error_statuses.is_empty()).then_some(edits)
     }
 
     fn cookie_replacement(&mut self, name: &'static str, literal: fn(Template) -> Needle) -> Option<Replacement> {

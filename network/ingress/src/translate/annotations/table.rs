@@ -73,7 +73,11 @@ pub const ANNOTATIONS: &[(&str, Support, &str)] = &[
     ("canary-weight", Guard, "30|0"),
     ("canary-weight-total", Guard, "1000"),
     ("client-body-buffer-size", Ignored, ""),
-    ("configuration-snippet", Closes, ""),
+    (
+        "configuration-snippet",
+        Guard,
+        "more_set_headers 'Request-Id: $req_id';|proxy_set_header X-A $host;",
+    ),
     ("connection-proxy-header", Ignored, "keep-alive"),
     ("cors-allow-credentials", Guard, "true|false"),
     ("cors-allow-headers", Tuning, "X-A, X-B|*"),
