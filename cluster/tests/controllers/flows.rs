@@ -197,7 +197,12 @@ async fn a_namespace_comes_furnished_and_goes_with_all_in_it() {
         (j.status?.ready == Some(1)).then_some(())
     })
     .await;
+    let deleted = std::time::Instant::now();
     namespaces.delete("x").await;
+    // `kubectl delete -f` has time for the rest of its file, also when pods go meanwhile.
+    deployments.delete("web").await;
+    maps.await_gone("kube-root-ca.crt").await;
+    assert!(deleted.elapsed().as_secs() >= 5);
     namespaces.await_gone("x").await;
     assert!(w.objects_in::<Pod>("x").list().await.is_empty());
     assert!(maps.list().await.is_empty());

@@ -13,10 +13,12 @@ mod extenders;
 mod flows;
 mod garbage;
 mod handover;
+mod held_endpoints;
 mod hints;
 mod jobs;
 mod limits;
 mod mirrored;
+mod node_failures;
 mod plain;
 #[path = "../../../apiserver/tests/api/pointer.rs"]
 mod pointer;

@@ -1,7 +1,8 @@
 //! What pods say about themselves.
 use super::time::remaining;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::jiff::Timestamp;
+use std::collections::HashSet;
 use std::time::Duration;
 
 pub use keelson_pods::status::*;
@@ -30,7 +31,20 @@ pub fn node_name(pod: &Pod) -> &str {
         .unwrap_or_default()
 }
 
-/// Restarts of the pod's containers: of the sidecars and the rest, each by maximum.
-pub fn restarts_max(pod: &Pod) -> i32 {
-    container_statuses(pod).map(|c| c.restart_count).max().unwrap_or(0)
+/// The statuses of the init containers that run beside the main ones.
+pub fn sidecar_statuses(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
+    let init = pod.spec.iter().flat_map(|s| s.init_containers.iter().flatten());
+    let sidecars: HashSet<&String> = init.filter(|c| keelson_pods::is_sidecar(c)).map(|c| &c.name).collect();
+    let statuses = pod
+        .status
+        .iter()
+        .flat_map(|s| s.init_container_statuses.iter().flatten());
+    statuses.filter(move |status| sidecars.contains(&status.name))
+}
+
+/// The most restarts of a main container, and of a sidecar. Other init containers do not count.
+pub fn restarts_max(pod: &Pod) -> (i32, i32) {
+    let main = pod.status.iter().flat_map(|s| s.container_statuses.iter().flatten());
+    let most = |most: i32, status: &ContainerStatus| most.max(status.restart_count);
+    (main.fold(0, most), sidecar_statuses(pod).fold(0, most))
 }

@@ -24,9 +24,8 @@ fn deletion_cost(pod: &Pod) -> i32 {
 }
 
 /// Ages in powers of two: among pods about equally old chance decides, not seconds (KEP-2185).
-fn age_rank(t: &Time, now: Timestamp) -> u32 {
-    let seconds = (now.as_second() - t.0.as_second()).max(1).unsigned_abs();
-    seconds.ilog2()
+fn age_rank(t: &Time, now: Timestamp) -> Option<u32> {
+    now.duration_since(t.0).as_nanos().checked_ilog2()
 }
 
 /// The pod with the lowest rank is deleted first. `doubled` counts the related pods on each node.
@@ -106,5 +105,30 @@ mod tests {
         let now: Timestamp = "2026-01-01T01:00:00Z".parse().unwrap();
         let gone = pods_to_delete(vec![old, Arc::new(young)], &[], 1, now);
         assert_eq!(gone[0].metadata.name.as_deref(), Some("b"));
+    }
+
+    #[test]
+    fn restarts_of_main_containers_count_before_those_of_sidecars() {
+        let restarted = |name, [main, sidecar, init]: [i32; 3]| {
+            let status = |name, count| json!({"name": name, "restartCount": count});
+            let change = json!({
+            "spec": {"initContainers": [{"name": "sidecar", "restartPolicy": "Always"}, {"name": "init"}]},
+            "status": {"containerStatuses": [status("main", main)],
+                "initContainerStatuses": [status("sidecar", sidecar), status("init", init)]}});
+            Arc::new(patched(json!(*pod(name, "n", "Running", true, json!({}))), &change))
+        };
+        let pods = vec![
+            restarted("a", [0, 0, 9]),
+            restarted("b", [0, 5, 0]),
+            restarted("c", [1, 0, 0]),
+        ];
+        let gone = pods_to_delete(pods, &[], 2, Timestamp::now());
+        assert_eq!([gone[0].name(), gone[1].name()], ["c", "b"]);
+    }
+
+    #[test]
+    fn ages_are_powers_of_two_of_nanoseconds() {
+        let rank = |age| age_rank(&Time(Timestamp::UNIX_EPOCH), Timestamp::from_second(age).unwrap());
+        assert!(rank(0) < rank(1) && rank(63) == rank(68) && rank(68) < rank(69));
     }
 }

@@ -20,6 +20,24 @@ pub struct Plan {
     pub delete: Vec<Arc<EndpointSlice>>,
 }
 
+impl Plan {
+    /// For an owner that is being deleted, whose new slices the garbage collector would have to chase. Slices that would
+    /// be deleted take the content of the new ones, as far as there are any.
+    pub fn avoid_creations(&mut self) {
+        for mut new in std::mem::take(&mut self.create) {
+            let fits = |old: &Arc<EndpointSlice>| {
+                old.address_type == new.address_type && old.metadata.owner_references == new.metadata.owner_references
+            };
+            if let Some(at) = self.delete.iter().position(fits) {
+                let labels = new.metadata.labels.take();
+                new.metadata.clone_from(&self.delete.swap_remove(at).metadata);
+                new.metadata.labels = labels;
+                self.update.push(new);
+            }
+        }
+    }
+}
+
 /// The slices of one controller, by Service.
 pub struct Slices {
     store: Store<EndpointSlice>,
@@ -48,8 +66,11 @@ impl Slices {
         }
     }
 
+    /// The slices of a Service, except deleted ones that a finalizer holds.
     pub fn of(&self, service: &str) -> Vec<Arc<EndpointSlice>> {
-        self.store.by_index(self.managed_by, service)
+        let mut slices = self.store.by_index(self.managed_by, service);
+        slices.retain(|slice| !slice.is_deleting());
+        slices
     }
 
     /// Notes a change and returns the Services that it concerns.
@@ -61,6 +82,9 @@ impl Slices {
             (Event::Added(_), Some(k)) => self.expectations.creation_observed(&k),
             (Event::Deleted(_), Some(k)) => self.expectations.deletion_observed(&k, &key(&slice.metadata)),
             (Event::Updated(old, _), now) => {
+                if let Some(k) = now.as_ref().filter(|_| slice.is_deleting()) {
+                    self.expectations.deletion_observed(k, &key(&slice.metadata));
+                }
                 concerned.extend(service_of(old, self.managed_by).filter(|k| Some(k) != now.as_ref()));
             }
             _ => {}

@@ -135,7 +135,7 @@ impl<'a> Plan<'a> {
     /// Deletes old pods. Those that are unavailable already cost nothing, and go at once.
     fn roll(&mut self, survey: &Survey<'a>, max_unavailable: usize) {
         let single = || survey.slots.iter().filter_map(only);
-        let unavailable = survey.slots.len() - single().filter(|daemon| daemon.available).count();
+        let unavailable = survey.slots.len() + survey.lost - single().filter(|daemon| daemon.available).count();
         let old = || single().filter(|daemon| !daemon.current);
         self.delete(old().filter(|daemon| !daemon.available));
         self.delete(

@@ -39,6 +39,8 @@ pub struct Survey<'a> {
     pub slots: Vec<Slot<'a>>,
     /// Unbound pods whose node is gone. The pod garbage collector deletes only bound ones.
     pub stranded: Vec<&'a Arc<Pod>>,
+    /// Deleted nodes that still have a pod, but no available one. They count against a rollout's budget.
+    pub lost: usize,
 }
 
 impl<'a> Survey<'a> {
@@ -77,11 +79,14 @@ impl<'a> Survey<'a> {
             (fit == Fit::Wanted || !daemons.is_empty()).then_some(Slot { node, fit, daemons })
         });
         let slots = slots.collect();
+        let serves = |daemon: &Daemon| daemon.available && !daemon.pod.is_deleting();
+        let lost = by_node.values().filter(|daemons| !daemons.iter().any(serves)).count();
         let homeless = by_node.into_values().flatten().map(|daemon| daemon.pod);
         let stranded = homeless.filter(|pod| node_name(pod).is_empty() && !pod.is_deleting());
         Survey {
             slots,
             stranded: stranded.collect(),
+            lost,
         }
     }
 

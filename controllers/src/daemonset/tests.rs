@@ -89,6 +89,8 @@ fn cases() {
         (roll, "old | old", "-a1"),
         (roll, "old.deleted | old", ""),
         (roll, " | old", "+a"),
+        (roll, "gone new.unready | old", ""),
+        (roll, "gone new | old", "-b1"),
         (roll, "new.fresh | old", ""),
         (roll, "new | old", "-b1"),
         (roll, "old | old.unready | old.unready", "-b1 -c1"),

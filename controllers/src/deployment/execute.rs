@@ -1,7 +1,8 @@
 //! Makes the steps of a plan.
 use super::conditions::{self, PROGRESSING};
 use super::plan::{Plan, Step};
-use super::revision::{REVISION, has_template};
+use super::revision::REVISION;
+use super::template::has_template;
 use crate::common::keyed::unless_gone;
 use crate::common::owned::Owned;
 use crate::common::owner::controller_of;

@@ -6,6 +6,7 @@ mod execute;
 mod plan;
 mod revision;
 mod scale;
+mod template;
 #[cfg(test)]
 mod tests;
 

@@ -1,7 +1,8 @@
 //! One look at a Deployment: what to do, and what to say about it.
 use super::conditions::{self, PROGRESSING};
-use super::revision::{self, REVISION, find_new, set_replicas_annotations};
+use super::revision::{self, REVISION, set_replicas_annotations};
 use super::scale;
+use super::template::find_new;
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec, DeploymentStatus, ReplicaSet};
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::ObjectExt;

@@ -1,11 +1,8 @@
-//! Revisions: which ReplicaSet serves the current template, and the numbers in annotations that
-//! `kubectl rollout history` and `undo` read.
+//! Revisions: the numbers in annotations that `kubectl rollout history` and `undo` read, and the next ReplicaSet.
 use super::plan::spec;
 use crate::common::{scaled_value, time::now};
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
-use k8s_openapi::api::core::v1::PodTemplateSpec;
 use keelson_client::ObjectExt;
-use serde_json::Value;
 use std::collections::BTreeMap;
 
 pub const HASH_LABEL: &str = "pod-template-hash";
@@ -28,57 +25,6 @@ fn is_own(key: &str) -> bool {
 
 pub fn revision(rs: &ReplicaSet) -> i64 {
     rs.annotation(REVISION).and_then(|r| r.parse().ok()).unwrap_or(0)
-}
-
-/// Drops what an encoder may or may not write: nulls and empty lists and maps.
-fn strip_empty(v: &mut Value) {
-    match v {
-        Value::Object(m) => {
-            m.values_mut().for_each(strip_empty);
-            m.retain(|_, v| !is_empty(v));
-        }
-        Value::Array(a) => a.iter_mut().for_each(strip_empty),
-        _ => {}
-    }
-}
-
-fn is_empty(v: &Value) -> bool {
-    match v {
-        Value::Null => true,
-        Value::Object(m) => m.is_empty(),
-        Value::Array(a) => a.is_empty(),
-        _ => false,
-    }
-}
-
-/// Whether two templates are the same but for the hash label.
-fn same_template(a: &PodTemplateSpec, b: &PodTemplateSpec) -> bool {
-    if a == b {
-        return true;
-    }
-    let plain = |t: &PodTemplateSpec| {
-        let mut v = keelson_client::json::to_value(t).unwrap_or(Value::Null);
-        if let Some(l) = v.pointer_mut("/metadata/labels").and_then(Value::as_object_mut) {
-            l.remove(HASH_LABEL);
-        }
-        if let Some(m) = v.pointer_mut("/metadata").and_then(Value::as_object_mut) {
-            m.remove("creationTimestamp");
-        }
-        strip_empty(&mut v);
-        v
-    };
-    plain(a) == plain(b)
-}
-
-/// Whether the set makes the pods that the Deployment asks for.
-pub fn has_template(rs: &ReplicaSet, d: &Deployment) -> bool {
-    let template = rs.spec.as_ref().and_then(|s| s.template.as_ref());
-    template.is_some_and(|t| same_template(t, &spec(d).template))
-}
-
-/// The oldest set that serves the Deployment's template.
-pub fn find_new(d: &Deployment, sets: &[ReplicaSet]) -> Option<usize> {
-    sets.iter().position(|rs| has_template(rs, d))
 }
 
 /// At most what fits into 32 bits together with the replicas.

@@ -70,7 +70,7 @@ pub fn resize(view: &View) -> Vec<(String, i32)> {
     let to_add = allowed - active.iter().map(|rs| replicas_of(rs)).sum::<i32>();
     // The largest first; among equals the newer grows and the older shrinks.
     active.sort_by(|a, b| {
-        let created = |rs: &ReplicaSet| rs.metadata.creation_timestamp.clone();
+        let created = |rs: &ReplicaSet| (rs.metadata.creation_timestamp.clone(), name(rs));
         let age = created(a).cmp(&created(b));
         replicas_of(b)
             .cmp(&replicas_of(a))
@@ -133,6 +133,10 @@ pub fn shrink_old(view: &View) -> Vec<(String, i32)> {
     let budget = total - min_available - new_unavailable;
     let mut old: Vec<ReplicaSet> = view.old.iter().filter(|rs| replicas_of(rs) > 0).cloned().collect();
     if budget <= 0 || old.is_empty() {
+        return Vec::new();
+    }
+    // The status still counts pods that are being deleted. Trusting it would take down more than maxUnavailable.
+    if old.iter().any(|rs| available_of(rs) > replicas_of(rs)) {
         return Vec::new();
     }
     // Pods that are not available first: they only stand in the way.

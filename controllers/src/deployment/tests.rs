@@ -328,3 +328,68 @@ fn replicas_and_the_largest_surge_fit_into_32_bits() {
     let d = serde_json::from_value(serde_json::json!({"spec": spec})).unwrap();
     assert_eq!(super::revision::max_surge(&d), i32::MAX - 3);
 }
+
+/// Merges `change` into the pod spec of the template.
+fn change_template(w: &mut World, change: &Value) {
+    w.d = crate::common::untyped::patched(json!(w.d), &json!({"spec": {"template": {"spec": change}}}));
+}
+
+#[test]
+fn a_rollout_starts_when_the_meaning_of_the_template_changes() {
+    let affinity =
+        |term| json!({"affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}});
+    let container = |field: &str, value: Value| json!({"containers": [{"name": "c", "image": "v1", field: value}]});
+    let memory = |amount| container("resources", json!({"limits": {"memory": amount}}));
+    let scratch = |amount| json!({"volumes": [{"name": "v", "emptyDir": {"sizeLimit": amount}}]});
+    let cases = [
+        (affinity(json!({})), affinity(json!({"namespaceSelector": {}})), true),
+        (affinity(json!({"labelSelector": {}})), affinity(json!({})), true),
+        (json!({}), container("securityContext", json!({})), true),
+        (json!({}), container("resources", json!({})), false),
+        (json!({}), json!({"nodeSelector": {}, "tolerations": []}), false),
+        (memory("1Ki"), memory("1024"), false),
+        (memory("1Ki"), memory("1k"), true),
+        (scratch("1e3"), scratch("1k"), false),
+        (
+            container("args", json!(["1Ki"])),
+            container("args", json!(["1024"])),
+            true,
+        ),
+    ];
+    for (before, after, rolls) in cases {
+        for strategy in [rolling(json!(1), json!(0)), json!({"type": "Recreate"})] {
+            let mut w = World::new(deployment(2, "v1", strategy));
+            change_template(&mut w, &before);
+            w.settle();
+            change_template(&mut w, &after);
+            w.d.metadata.generation = Some(2);
+            w.settle();
+            let sizes: Vec<i32> = w.sets.iter().map(replicas_of).collect();
+            assert_eq!(sizes, if rolls { vec![0, 2] } else { vec![2] }, "{before} to {after}");
+        }
+    }
+}
+
+#[test]
+fn a_change_that_an_earlier_release_overlooked_waits_for_the_next_change() {
+    let mut w = World::new(deployment(2, "v1", rolling(json!(1), json!(0))));
+    w.settle();
+    change_template(&mut w, &json!({"affinity": {}}));
+    assert_eq!(w.step().steps, []);
+    w.d.metadata.generation = Some(2);
+    w.settle();
+    assert_eq!(w.sets.len(), 2);
+}
+
+#[test]
+fn pods_that_a_late_status_still_counts_are_not_available() {
+    let mut w = World::new(deployment(10, "v1", rolling(json!(0), json!(3))));
+    w.settle();
+    w.set_image("v2");
+    w.step();
+    w.step();
+    // The old set went from 10 to 7, and still reports 10.
+    w.sets[1].status.get_or_insert_default().available_replicas = Some(1);
+    w.step();
+    assert!(w.available() >= 7, "{:?}", w.log);
+}

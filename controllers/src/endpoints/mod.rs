@@ -2,11 +2,12 @@
 mod build;
 
 use crate::common::keyed::{Reconcile, enqueue_own, serve, unless_gone};
+use crate::common::pod_control::namespace_terminating;
 use crate::common::service_pods::{follow_pods, selected, selector};
 use crate::common::{Context, Error, Outcome, key};
 use k8s_openapi::api::core::v1::{Endpoints, Pod, Service};
 use keelson_client::informer::split_key;
-use keelson_client::{Api, DeleteParams, Event, ObjectExt, Store, WorkQueue};
+use keelson_client::{Api, DeleteParams, Event, Store, WorkQueue};
 use std::sync::Arc;
 
 struct Controller {
@@ -54,7 +55,7 @@ impl Reconcile for Controller {
             }
             return Ok(None);
         };
-        if selector(&service).is_none() || service.is_deleting() {
+        if selector(&service).is_none() {
             return Ok(None);
         }
         let pods = selected(&self.pods, &service);
@@ -65,7 +66,7 @@ impl Reconcile for Controller {
         match current {
             None => match api.create(&wanted).await {
                 Err(e) if e.is_already_exists() => return Err(Error::Behind),
-                Err(e) if e.is_not_found() => return Ok(None),
+                Err(e) if e.is_not_found() || namespace_terminating(&e) => return Ok(None),
                 other => other.map(|_| ())?,
             },
             Some(c) if build::differ(&c, &wanted) => match api.replace(name, &wanted).await {

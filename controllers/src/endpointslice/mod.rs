@@ -88,7 +88,7 @@ impl Reconcile for Controller {
             self.topology.forget(k);
             return Ok(None);
         };
-        if selector(&service).is_none() || service.is_deleting() {
+        if selector(&service).is_none() {
             return Ok(None);
         }
         if let Some(wait) = self.slices.pending(k) {
@@ -102,7 +102,10 @@ impl Reconcile for Controller {
         };
         self.topology.add_hints(&self.ctx, &self.nodes, &service, &mut wanted);
         let existing = self.slices.of(k);
-        let plan = plan::plan(&service, wanted, &existing);
+        let mut plan = plan::plan(&service, wanted, &existing);
+        if service.is_deleting() {
+            plan.avoid_creations();
+        }
         match self.slices.apply(k, plan).await {
             Ok(()) => Ok(None),
             // A slice or the namespace is gone, and the informers will say so.

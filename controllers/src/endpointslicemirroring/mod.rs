@@ -96,14 +96,13 @@ impl Reconcile for Controller {
             };
             return self.apply(k, delete).await;
         };
-        if endpoints.is_deleting() {
-            // The garbage collector takes the slices.
-            return Ok(None);
-        }
-        let (plan, skipped) = match plan::plan(&endpoints, &existing) {
+        let (mut plan, skipped) = match plan::plan(&endpoints, &existing) {
             Ok(planned) => planned,
             Err(why) => return self.ctx.refuse(&*endpoints, &why),
         };
+        if endpoints.is_deleting() {
+            plan.avoid_creations();
+        }
         if skipped.invalid > 0 {
             let n = skipped.invalid;
             let message = format!("Skipped {n} invalid IP addresses when mirroring to EndpointSlices");

@@ -2,13 +2,12 @@
 use super::per_index::PerIndex;
 use super::tally::index_of;
 use crate::common::pod_control::pod_from_template;
-use crate::common::pods::{condition, is_ready, node_name, ready_since, restarts_max};
+use crate::common::pods::{condition, is_ready, node_name, ready_since, restarts_max, sidecar_statuses};
 use crate::common::ranking::phase_order;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Container, EnvVar, EnvVarSource, ObjectFieldSelector, Pod};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use keelson_client::ObjectExt;
-use keelson_pods::is_sidecar;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -112,11 +111,8 @@ pub fn to_delete(active: &[Arc<Pod>], completions: Option<i32>, count: usize) ->
 /// When a pod ended: by its containers and sidecars, else by its readiness, else by its deletion.
 pub fn finished_at(p: &Pod) -> Timestamp {
     let statuses = p.status.iter().flat_map(|s| s.container_statuses.iter().flatten());
-    let init = p.spec.iter().flat_map(|s| s.init_containers.iter().flatten());
-    let init_statuses = p.status.iter().flat_map(|s| s.init_container_statuses.iter().flatten());
-    let sidecars = init_statuses.filter(|s| init.clone().any(|c| c.name == s.name && is_sidecar(c)));
     let ends: Option<Vec<Timestamp>> = statuses
-        .chain(sidecars)
+        .chain(sidecar_statuses(p))
         .map(|c| Some(c.state.as_ref()?.terminated.as_ref()?.finished_at.as_ref()?.0))
         .collect();
     if let Some(end) = ends.and_then(|e| e.into_iter().max()) {

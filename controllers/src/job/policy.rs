@@ -82,7 +82,8 @@ pub fn success(policy: Option<&SuccessPolicy>, completions: i32, succeeded: &Ind
                 Some(w) => (succeeded.count_common(w), w.len()),
                 None => (succeeded.len(), i32::MAX),
             };
-            have >= rule.succeeded_count.unwrap_or(of)
+            // Neither a count of 0 nor an empty list ends a Job of which nothing has succeeded.
+            succeeded.len() > 0 && of > 0 && have >= rule.succeeded_count.unwrap_or(of).min(of)
         })
         .map(|(i, _)| format!("Matched rules at index {i}"))
 }
@@ -125,5 +126,23 @@ mod tests {
         assert_eq!(met("0,3").as_deref(), Some("Matched rules at index 0"));
         assert_eq!(met("9").as_deref(), Some("Matched rules at index 1"));
         assert_eq!(success(None, 10, &Indexes::default()), None);
+    }
+
+    #[test]
+    fn a_rule_that_requires_nothing_does_not_end_a_job_at_once() {
+        for (rule, succeeded, is_met) in [
+            (json!({"succeededCount": 0}), "", false),
+            (json!({"succeededCount": 0}), "1", true),
+            (json!({"succeededIndexes": ""}), "1", false),
+            (json!({"succeededIndexes": "7"}), "1", false),
+            (json!({"succeededIndexes": "1,7", "succeededCount": 2}), "1", true),
+        ] {
+            let policy = serde_json::from_value(json!({"rules": [rule]})).unwrap();
+            assert_eq!(
+                success(Some(&policy), 3, &Indexes::parse(succeeded, 3)).is_some(),
+                is_met,
+                "{rule}"
+            );
+        }
     }
 }

@@ -11,8 +11,10 @@ use k8s_openapi::jiff::Timestamp;
 use keelson_client::{
     Api, Client, DeleteParams, DynamicApi, DynamicObject, Event, ListParams, ObjectExt, Propagation, Store, WorkQueue,
 };
+use parking_lot::Mutex;
 use serde_json::json;
-use std::time::Duration;
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
 
 const FINALIZER: &str = "kubernetes";
 /// Objects that remain are counted up to this.
@@ -20,17 +22,19 @@ const LIST_ITEMS_MAX: u32 = 500;
 /// When to look again for objects that others finalize (upstream: 15 s, here sooner at first by backoff).
 const REMAINING_PAUSE: Duration = Duration::from_secs(1);
 const REMAINING_PAUSE_MAX: Duration = Duration::from_secs(15);
-/// Time for creates that were admitted just before the deletion to reach the store; one that came after the last look
-/// would outlive its namespace. Upstream waits 5 s.
-const ADMITTED_WRITES: Duration = Duration::from_millis(500);
-/// The deletions of pods within this time share one look at their namespace.
-const POD_BATCH: Duration = Duration::from_millis(200);
+/// How long a deleted namespace is left alone, as upstream. Creates that were admitted just before reach the store in
+/// this time, and `kubectl delete -f` still finds the objects that follow the Namespace in its file.
+const GRACE_PERIOD: Duration = Duration::from_secs(5);
+/// The events within this time share one look at their namespace.
+const EVENT_BATCH: Duration = Duration::from_millis(200);
 /// Kinds of one namespace that are emptied at the same time.
 const KINDS_AT_ONCE: usize = 8;
 
 struct Controller {
     client: Client,
     namespaces: Store<Namespace>,
+    /// The uid of each deleted namespace, and when its deletion was first seen here, by name.
+    deleted: Mutex<HashMap<String, (String, Instant)>>,
 }
 
 pub async fn run(ctx: Context) {
@@ -40,8 +44,8 @@ pub async fn run(ctx: Context) {
     let q = queue.clone();
     namespaces.on_event(move |e| {
         let n = e.object();
-        if !matches!(e, Event::Deleted(_)) && n.is_deleting() {
-            q.add_after(key(&n.metadata), ADMITTED_WRITES);
+        if matches!(e, Event::Deleted(_)) || n.is_deleting() {
+            q.add_after(key(&n.metadata), EVENT_BATCH);
         }
     });
     // The last pod to go opens the way for the rest.
@@ -51,13 +55,14 @@ pub async fn run(ctx: Context) {
             && let Some(ns) = &p.metadata.namespace
             && store.get(ns).is_some_and(|n| n.is_deleting())
         {
-            q.add_after(ns.clone(), POD_BATCH);
+            q.add_after(ns.clone(), EVENT_BATCH);
         }
     });
     namespaces.wait_synced().await;
     let c = Controller {
         client: ctx.client.clone(),
         namespaces: namespaces.store(),
+        deleted: Mutex::default(),
     };
     serve(&ctx, &queue, c).await;
 }
@@ -90,6 +95,7 @@ fn is_waiting(object: &DynamicObject) -> bool {
 impl Reconcile for Controller {
     async fn reconcile(&self, name: &str) -> Outcome {
         if !self.namespaces.contains(name) {
+            self.deleted.lock().remove(name);
             return Ok(None);
         }
         let api = Api::<Namespace>::all(self.client.clone());
@@ -99,6 +105,9 @@ impl Reconcile for Controller {
         };
         if !ns.is_deleting() || finalizers(&ns).is_empty() {
             return Ok(None);
+        }
+        if let Some(left) = self.grace_left(&ns) {
+            return Ok(Some(left));
         }
         if ns.status.as_ref().and_then(|s| s.phase.as_deref()) != Some("Terminating") {
             let mut status = ns.status.clone().unwrap_or_default();
@@ -132,6 +141,14 @@ impl Reconcile for Controller {
 }
 
 impl Controller {
+    fn grace_left(&self, ns: &Namespace) -> Option<Duration> {
+        let mut deleted = self.deleted.lock();
+        let known = deleted.get(ns.name()).filter(|(uid, _)| uid == ns.uid());
+        let since = known.map_or_else(Instant::now, |(_, since)| *since);
+        deleted.insert(ns.name().to_owned(), (ns.uid().to_owned(), since));
+        GRACE_PERIOD.checked_sub(since.elapsed())
+    }
+
     /// Longer the longer it takes, so that a namespace stuck on a foreign finalizer costs little.
     fn next_look(&self, ns: &Namespace) -> Duration {
         let since = ns

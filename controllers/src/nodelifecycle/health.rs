@@ -9,6 +9,10 @@ use std::time::Duration;
 
 pub const ZONE: &str = "topology.kubernetes.io/zone";
 const REGION: &str = "topology.kubernetes.io/region";
+const OLD_ZONE: &str = "failure-domain.beta.kubernetes.io/zone";
+const OLD_REGION: &str = "failure-domain.beta.kubernetes.io/region";
+/// A node with this label does not count for the health of its zone.
+const EXCLUDE_DISRUPTION: &str = "node.kubernetes.io/exclude-disruption";
 
 /// How fast the failed nodes of a zone get the NoExecute taint that evicts their pods.
 #[derive(Clone, Debug)]
@@ -127,23 +131,26 @@ pub fn wanted_taints(node: &Node, no_execute: bool, now: Timestamp) -> Option<Ve
     (new != old).then_some(new)
 }
 
-/// Whether the node should have a NoExecute taint that it does not have.
-pub fn awaits_eviction(node: &Node) -> bool {
-    eviction_taint(node).is_some_and(|key| !taints(node).iter().any(|t| t.key == key && t.effect == "NoExecute"))
+/// Whether the node has the NoExecute taint of a failure.
+pub fn is_evicting(node: &Node) -> bool {
+    taints(node)
+        .iter()
+        .any(|t| t.effect == "NoExecute" && (t.key == NOT_READY || t.key == UNREACHABLE))
 }
 
-/// The key of the NoExecute taint that the node's state calls for.
-fn eviction_taint(node: &Node) -> Option<&'static str> {
-    match ready(node) {
+/// The key of the NoExecute taint that the node's state calls for. A node without a status is still starting.
+pub fn eviction_taint(node: &Node) -> Option<&'static str> {
+    match condition(node, "Ready")?.status.as_str() {
         "False" => Some(NOT_READY),
         "Unknown" => Some(UNREACHABLE),
         _ => None,
     }
 }
 
+/// Region and zone. As upstream, the older labels come first.
 pub fn zone(node: &Node) -> String {
-    let label = |key| node.label(key).unwrap_or_default();
-    format!("{}:{}", label(REGION), label(ZONE))
+    let label = |old, new| node.label(old).or(node.label(new)).unwrap_or_default();
+    format!("{}:{}", label(OLD_REGION, REGION), label(OLD_ZONE, ZONE))
 }
 
 /// How fast nodes of a zone may be evicted.
@@ -151,7 +158,10 @@ pub fn zone(node: &Node) -> String {
 pub enum Pace {
     /// The time between two nodes.
     Every(Duration),
+    /// No further node is tainted.
     Never,
+    /// No node is tainted, and those that are lose the taint.
+    Revoked,
 }
 
 impl Pace {
@@ -171,6 +181,9 @@ pub fn paces<'a>(nodes: impl Iterator<Item = &'a Node>, limits: &NodeEviction) -
     let mut zones: HashMap<String, (usize, usize)> = HashMap::new();
     for n in nodes {
         let (all, bad) = zones.entry(zone(n)).or_default();
+        if n.label(EXCLUDE_DISRUPTION).is_some() {
+            continue;
+        }
         *all += 1;
         *bad += usize::from(ready(n) != "True");
     }
@@ -179,7 +192,9 @@ pub fn paces<'a>(nodes: impl Iterator<Item = &'a Node>, limits: &NodeEviction) -
         .into_iter()
         .map(|(z, (all, bad))| {
             let partly = bad > 2 && bad as f64 / all as f64 >= limits.unhealthy_zone_threshold && bad < all;
-            let pace = if all_gone || (partly && all <= limits.small_zone_nodes_max) {
+            let pace = if all_gone {
+                Pace::Revoked
+            } else if partly && all <= limits.small_zone_nodes_max {
                 Pace::Never
             } else if partly {
                 Pace::of(limits.secondary_rate)
@@ -249,12 +264,36 @@ mod tests {
                 .unwrap()
         };
         assert_eq!(Pace::of(0.0), Pace::Never);
-        assert_eq!(all(&["Unknown"]), Pace::Never);
+        assert_eq!(all(&["Unknown"]), Pace::Revoked);
         assert_eq!(all(&["Unknown", "True"]), Pace::Every(Duration::from_secs(10)));
         assert_eq!(all(&["Unknown", "Unknown", "Unknown", "True"]), Pace::Never);
         assert_eq!(
             all(&["Unknown", "Unknown", "True", "True"]),
             Pace::Every(Duration::from_secs(10))
         );
+    }
+
+    #[test]
+    fn labels_decide_for_which_zone_a_node_counts() {
+        let with_label = |key: &str| {
+            let mut healthy = node("a", "True", "z", json!([]));
+            healthy
+                .metadata
+                .labels
+                .as_mut()
+                .unwrap()
+                .insert(key.into(), "old".into());
+            paces(
+                [healthy, node("b", "Unknown", "z", json!([]))].iter(),
+                &NodeEviction::default(),
+            )
+        };
+        assert_eq!(with_label(EXCLUDE_DISRUPTION)[":z"], Pace::Revoked);
+        assert!(with_label(OLD_ZONE).contains_key(":old"));
+    }
+
+    #[test]
+    fn a_node_that_is_starting_evicts_nobody() {
+        assert_eq!(wanted_taints(&Node::default(), true, now()), None);
     }
 }

@@ -7,9 +7,9 @@ pub use health::NodeEviction;
 
 use crate::common::keyed::{Reconcile, serve};
 use crate::common::pods::is_ready;
-use crate::common::taints::{NOT_READY, UNREACHABLE, taints};
+use crate::common::taints::UNREACHABLE;
 use crate::common::{Context, Error, Outcome, key};
-use health::{Pace, awaits_eviction, paces, ready, unknown_conditions, wanted_taints, zone};
+use health::{Pace, eviction_taint, is_evicting, paces, ready, unknown_conditions, wanted_taints, zone};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::jiff::Timestamp;
@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 const LEASE_NAMESPACE: &str = "kube-node-lease";
@@ -32,6 +33,8 @@ struct Controller {
     heard: Mutex<HashMap<String, Instant>>,
     /// When the next node of a zone may be evicted.
     next_eviction: Mutex<HashMap<String, Instant>>,
+    /// Whether an eviction waits for more healthy nodes.
+    is_holding_back: AtomicBool,
 }
 
 /// Adds the index of pods by node, which several controllers use.
@@ -60,6 +63,7 @@ pub async fn run(ctx: Context) {
         queue: WorkQueue::new("node_lifecycle_controller"),
         heard: Mutex::default(),
         next_eviction: Mutex::default(),
+        is_holding_back: AtomicBool::default(),
         ctx: ctx.clone(),
     });
     let h = c.clone();
@@ -104,10 +108,18 @@ impl Controller {
                 self.wake_waiting();
                 return;
             }
-            Event::Added(_) => self.hear(&name),
+            Event::Added(_) => {
+                self.hear(&name);
+                if ready(node) == "True" && self.is_holding_back.swap(false, Relaxed) {
+                    self.wake_waiting();
+                }
+            }
             Event::Updated(old, new) => {
                 if heartbeat(old) != heartbeat(new) {
                     self.hear(&name);
+                }
+                if old.metadata.labels != new.metadata.labels {
+                    self.wake_waiting();
                 }
                 let same = old.spec == new.spec && conditions(old) == conditions(new);
                 if same {
@@ -124,10 +136,7 @@ impl Controller {
 
     fn wake_waiting(&self) {
         for n in self.nodes.list() {
-            let tainted = taints(&n)
-                .iter()
-                .any(|t| t.effect == "NoExecute" && (t.key == NOT_READY || t.key == UNREACHABLE));
-            if awaits_eviction(&n) || tainted {
+            if eviction_taint(&n).is_some() || is_evicting(&n) {
                 self.queue.add(key(&n.metadata));
             }
         }
@@ -140,7 +149,7 @@ impl Controller {
         }
         let pod = event.object();
         let name = crate::common::pods::node_name(pod);
-        if !name.is_empty() && is_ready(pod) && self.nodes.get(name).is_some_and(|n| ready(&n) == "Unknown") {
+        if !name.is_empty() && is_ready(pod) && self.nodes.get(name).is_some_and(|n| is_unreachable(&n)) {
             self.queue.add(name.to_owned());
         }
     }
@@ -159,12 +168,15 @@ impl Controller {
         let pace = paces(nodes.iter().map(|n| &**n), &self.ctx.options.node_eviction)
             .get(&zone(node))
             .copied();
-        let Some(Pace::Every(interval)) = pace else {
-            return Err(None);
+        let interval = match pace {
+            // It has had its turn, also if it changes between not ready and unreachable.
+            Some(Pace::Every(_) | Pace::Never) if is_evicting(node) => return Ok(()),
+            Some(Pace::Every(interval)) => interval,
+            _ => {
+                self.is_holding_back.store(true, Relaxed);
+                return Err(None);
+            }
         };
-        if !awaits_eviction(node) {
-            return Ok(());
-        }
         let now = Instant::now();
         let mut next = self.next_eviction.lock();
         let at = next.entry(zone(node)).or_insert(now);
@@ -176,7 +188,7 @@ impl Controller {
     }
 
     async fn taint(&self, node: &Node, now: Timestamp) -> Result<Option<Duration>, Error> {
-        let (evict, wait) = if ready(node) == "True" {
+        let (evict, wait) = if eviction_taint(node).is_none() {
             (false, None)
         } else {
             match self.may_evict(node) {
@@ -184,9 +196,7 @@ impl Controller {
                 Err(wait) => (false, wait),
             }
         };
-        // Waiting for its turn must not take away what it has.
-        let keeps = wait.is_some() && !awaits_eviction(node);
-        if let Some(new) = wanted_taints(node, evict || keeps, now) {
+        if let Some(new) = wanted_taints(node, evict, now) {
             let patch = json!({
                 "metadata": {"uid": node.metadata.uid, "resourceVersion": node.metadata.resource_version},
                 "spec": {"taints": new},
@@ -240,7 +250,9 @@ impl Reconcile for Controller {
         if silent_in.is_none() {
             let unknown = unknown_conditions(&node, now);
             if !unknown.is_empty() {
-                let patch = json!({"metadata": {"uid": node.metadata.uid}, "status": {"conditions": unknown}});
+                // A status that the cache has not seen yet is a heartbeat.
+                let metadata = json!({"uid": node.metadata.uid, "resourceVersion": node.metadata.resource_version});
+                let patch = json!({"metadata": metadata, "status": {"conditions": unknown}});
                 let api = Api::<Node>::all(self.ctx.client.clone());
                 api.patch_status(name, &PatchParams::default(), &Patch::Strategic(patch))
                     .await?;
@@ -250,12 +262,17 @@ impl Reconcile for Controller {
             }
         }
         let wait = self.taint(&node, now).await?;
-        if ready(&node) != "True" {
+        if is_unreachable(&node) {
             self.mark_pods_not_ready(name).await?;
         }
         // Once it is known to be silent, only a heartbeat changes anything, and that is an event.
         Ok(silent_in.into_iter().chain(wait).min())
     }
+}
+
+/// A kubelet that reports its node as not ready still reports on its pods, which go on serving.
+fn is_unreachable(node: &Node) -> bool {
+    eviction_taint(node) == Some(UNREACHABLE)
 }
 
 /// Conditions without their heartbeats.

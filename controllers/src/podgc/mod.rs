@@ -104,8 +104,7 @@ impl Controller {
         if pod.is_deleting() && before.is_none_or(|o| !o.is_deleting()) {
             self.queue.add(Work::Pod(key(&pod.metadata)));
         }
-        let node = node_name(pod);
-        if before.is_none() && !node.is_empty() && !self.nodes.contains(node) {
+        if let Some(node) = new_node(event).filter(|node| !self.nodes.contains(node)) {
             self.queue.add_after(Work::Node(node.to_owned()), QUARANTINE);
         }
     }
@@ -176,6 +175,14 @@ impl Controller {
     }
 }
 
+/// The node at which a pod arrives with this event. A binding may come after the node's deletion.
+fn new_node(event: &Event<Pod>) -> Option<&str> {
+    match event {
+        Event::Updated(old, new) if node_name(old) == node_name(new) => None,
+        _ => Some(node_name(event.object())).filter(|node| !node.is_empty()),
+    }
+}
+
 fn is_out_of_service(n: &Node) -> bool {
     !nodes::is_ready(n) && taints(n).iter().any(|t| t.key == OUT_OF_SERVICE)
 }
@@ -206,5 +213,13 @@ mod tests {
         };
         assert_eq!(names(1), ["evicted", "old"]);
         assert!(names(3).is_empty() && names(0).is_empty());
+    }
+
+    #[test]
+    fn a_pod_arrives_at_its_node_by_creation_or_binding() {
+        let on = |node| Arc::new(serde_json::from_value::<Pod>(json!({"spec": {"nodeName": node}})).unwrap());
+        assert_eq!(new_node(&Event::Added(on("n"))), Some("n"));
+        assert_eq!(new_node(&Event::Updated(on(""), on("n"))), Some("n"));
+        assert_eq!(new_node(&Event::Updated(on("n"), on("n"))), None);
     }
 }

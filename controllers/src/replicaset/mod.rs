@@ -120,7 +120,8 @@ impl<R: Replicated> Controller<R> {
                 let siblings = self.frame.owners.by_index(OWNER_INDEX, &owner.uid);
                 siblings.iter().flat_map(|s| self.frame.controlled_by(s)).collect()
             }
-            None => self.frame.controlled_by(set),
+            // As upstream, the pods of a set without an owner are not spread over nodes.
+            None => Vec::new(),
         };
         pods.retain(|p| is_active(p));
         pods

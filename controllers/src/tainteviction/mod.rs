@@ -1,7 +1,7 @@
 //! Deletes pods from nodes whose NoExecute taints they do not tolerate, or no longer.
 use crate::common::keyed::{Reconcile, serve};
 use crate::common::pod_control::delete_pod;
-use crate::common::pods::{is_terminal, node_name};
+use crate::common::pods::node_name;
 use crate::common::taints::{taints, tolerates};
 use crate::common::{Context, Outcome, key};
 use crate::nodelifecycle::{index_pods_by_node, pods_on};
@@ -19,8 +19,22 @@ struct Controller {
     nodes: Store<Node>,
     pods: Store<Pod>,
     queue: WorkQueue<String>,
-    /// Since when a pod's time runs, by key; with its uid.
-    running: Mutex<HashMap<String, (String, Instant)>>,
+    /// By the key of the pod.
+    running: Mutex<HashMap<String, Countdown>>,
+}
+
+/// The time that a pod has left on its node.
+struct Countdown {
+    uid: String,
+    since: Instant,
+    granted: Duration,
+}
+
+impl Countdown {
+    /// A later taint with a shorter toleration does not take back the time that was granted first.
+    fn left(&self, tolerated: Duration) -> Duration {
+        self.granted.max(tolerated).saturating_sub(self.since.elapsed())
+    }
 }
 
 pub async fn run(ctx: Context) {
@@ -55,22 +69,15 @@ enum Fate {
     GoesAfter(Duration),
 }
 
-/// The shortest of the tolerations that are used decides (`None` is for ever).
+/// For each taint the first toleration that matches counts, and of those the shortest decides.
 fn fate(taints: &[Taint], tolerations: &[Toleration]) -> Fate {
-    let mut shortest: Option<i64> = None;
-    for t in taints {
-        let matching: Vec<&Toleration> = tolerations.iter().filter(|x| tolerates(x, t)).collect();
-        if matching.is_empty() {
-            return Fate::Goes;
-        }
-        for s in matching.iter().filter_map(|x| x.toleration_seconds) {
-            shortest = Some(shortest.map_or(s, |m| m.min(s)));
-        }
-    }
-    match shortest {
+    let first = |taint| tolerations.iter().find(|toleration| tolerates(toleration, taint));
+    let Some(used) = taints.iter().map(first).collect::<Option<Vec<_>>>() else {
+        return Fate::Goes;
+    };
+    match used.iter().filter_map(|toleration| toleration.toleration_seconds).min() {
         None => Fate::Stays,
-        Some(s) if s <= 0 => Fate::Goes,
-        Some(s) => Fate::GoesAfter(Duration::from_secs(s.unsigned_abs())),
+        Some(seconds) => Fate::GoesAfter(Duration::from_secs(seconds.max(0).unsigned_abs())),
     }
 }
 
@@ -140,7 +147,7 @@ impl Controller {
 
 impl Reconcile for Controller {
     async fn reconcile(&self, k: &str) -> Outcome {
-        let Some(pod) = self.pods.get(k).filter(|p| !is_terminal(p) && !p.is_deleting()) else {
+        let Some(pod) = self.pods.get(k).filter(|p| !p.is_deleting()) else {
             self.running.lock().remove(k);
             return Ok(None);
         };
@@ -163,14 +170,19 @@ impl Reconcile for Controller {
                 Ok(None)
             }
             Fate::GoesAfter(after) => {
-                let uid = pod.metadata.uid.clone().unwrap_or_default();
-                let since = match self.running.lock().entry(k.to_owned()) {
-                    Entry::Occupied(known) if known.get().0 == uid => known.get().1,
-                    other => other.insert_entry((uid, Instant::now())).get().1,
+                let new = Countdown {
+                    uid: pod.uid().to_owned(),
+                    since: Instant::now(),
+                    granted: after,
                 };
-                match after.checked_sub(since.elapsed()).filter(|d| !d.is_zero()) {
-                    Some(left) => Ok(Some(left)),
-                    None => self.evict(k, &pod).await,
+                let left = match self.running.lock().entry(k.to_owned()) {
+                    Entry::Occupied(known) if known.get().uid == new.uid => known.get().left(after),
+                    other => other.insert_entry(new).get().left(after),
+                };
+                if left.is_zero() {
+                    self.evict(k, &pod).await
+                } else {
+                    Ok(Some(left))
                 }
             }
             Fate::Goes => self.evict(k, &pod).await,
@@ -184,7 +196,7 @@ mod tests {
     use serde_json::Value;
 
     #[test]
-    fn the_shortest_toleration_decides() {
+    fn the_shortest_of_the_first_matching_tolerations_decides() {
         let taints: Vec<Taint> = serde_json::from_value(json!([
             {"key": "a", "effect": "NoExecute"}, {"key": "b", "effect": "NoExecute"}]))
         .unwrap();
@@ -194,7 +206,32 @@ mod tests {
         let both = json!([{"key": "a", "operator": "Exists", "tolerationSeconds": 300},
                           {"key": "b", "operator": "Exists", "tolerationSeconds": 30}]);
         assert_eq!(f(both), Fate::GoesAfter(Duration::from_secs(30)));
-        assert_eq!(f(json!([{"operator": "Exists", "tolerationSeconds": 0}])), Fate::Goes);
+        assert_eq!(
+            f(json!([{"operator": "Exists", "tolerationSeconds": -1}])),
+            Fate::GoesAfter(Duration::ZERO)
+        );
+        let all = |seconds: Option<i64>| json!({"operator": "Exists", "tolerationSeconds": seconds});
+        assert_eq!(f(json!([all(None), all(Some(5))])), Fate::Stays);
+        assert_eq!(
+            f(json!([all(Some(60)), all(Some(5))])),
+            Fate::GoesAfter(Duration::from_secs(60))
+        );
+        assert_eq!(
+            f(json!([all(Some(5)), all(None)])),
+            Fate::GoesAfter(Duration::from_secs(5))
+        );
         assert_eq!(fate(&[], &[]), Fate::Stays);
+    }
+
+    #[test]
+    fn a_countdown_is_never_shortened() {
+        let hour = Duration::from_secs(3600);
+        let countdown = Countdown {
+            uid: String::new(),
+            since: Instant::now(),
+            granted: hour,
+        };
+        assert!(countdown.left(Duration::ZERO) > hour / 2);
+        assert!(countdown.left(2 * hour) > hour);
     }
 }
