@@ -3,7 +3,9 @@ use super::harness::{Cluster, in_time};
 use super::tls::connect;
 use super::*;
 use futures::StreamExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_tungstenite::client_async;
+use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 
 #[tokio::test]
@@ -57,6 +59,26 @@ async fn a_log_goes_over_a_websocket() {
         let messages = socket.filter_map(async |message| message.ok()).collect::<Vec<_>>();
         let messages = in_time(messages).await;
         assert!(messages[0].is_binary() == is_binary && messages[0].to_text().unwrap().starts_with(start));
-        assert!(messages.last().unwrap().is_close());
+        assert!(matches!(messages.last(), Some(Message::Close(Some(frame))) if u16::from(frame.code) == 1000));
+    }
+}
+
+#[tokio::test]
+async fn a_watch_ends_with_a_close_frame_and_then_with_tls() {
+    let c = Cluster::start().await;
+    let cases: [(&[u8], u16); 4] = [
+        (b"\x88\x82\0\0\0\0\x0f\xa0", 4000),
+        (b"\x82\x01a", 1002),
+        (b"\x81\x81\0\0\0\0\xff", 1007),
+        (b"\x82\xff\0\0\0\0\0\x10\0\0\0\0\0\0", 1009),
+    ];
+    for (sent, code) in cases {
+        let url = format!("wss://localhost{PODS}?watch=true");
+        let (mut socket, _) = client_async(url, connect(&c, "admin", "http/1.1").await).await.unwrap();
+        let (stream, mut received) = (socket.get_mut(), Vec::new());
+        stream.write_all(sent).await.unwrap();
+        stream.flush().await.unwrap();
+        in_time(stream.read_to_end(&mut received)).await.unwrap();
+        assert_eq!(received, [[0x88, 2], code.to_be_bytes()].concat());
     }
 }

@@ -3,6 +3,8 @@
 //! Clients speak SPDY/3.1 or an older use of WebSocket, which the runtime speaks too: those bytes are passed on as they
 //! are. Or they speak WebSocket as kubectl does since 1.31: for exec and attach the channels of `v5.channel.k8s.io` become
 //! streams of a SPDY session of ours ([`remote`]), and port-forward carries SPDY inside ([`relay::tunnel`]).
+#[cfg(test)]
+mod close_tests;
 mod dial;
 mod idle;
 mod relay;
@@ -30,6 +32,8 @@ use upgrade::Asked;
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(4 * 3600);
 /// The client's part of an upgrade, once it has its answer.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a stream that must end has for its Close frame.
+const LAST_FRAME_TIMEOUT: Duration = Duration::from_millis(250);
 const COMMAND_ARGUMENTS_MAX: usize = 4096;
 
 const REMOTE_COMMAND_PROTOCOLS: [&str; 2] = ["v5.channel.k8s.io", "v4.channel.k8s.io"];
@@ -106,11 +110,14 @@ impl Session {
                 Ok(Err(e)) => return tracing::debug!(error = %e, "upgrade of a client"),
                 Err(_) => return tracing::debug!("a client did not upgrade in time"),
             };
-            let idle = Idle::new(IDLE_TIMEOUT);
+            let idle = Idle::new(IDLE_TIMEOUT, state.agent.stop.clone());
+            let overdue = async {
+                idle.expired().await;
+                tokio::time::sleep(LAST_FRAME_TIMEOUT).await;
+            };
             tokio::select! {
                 () = work(client, idle.clone()) => {}
-                () = idle.expired() => tracing::info!("a stream was idle for too long"),
-                () = state.agent.stop.cancelled() => {}
+                () = overdue => tracing::debug!("a stream did not close in time"),
             }
         });
     }

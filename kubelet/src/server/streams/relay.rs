@@ -2,17 +2,13 @@
 use super::idle::Idle;
 use bytes::BytesMut;
 use futures::{SinkExt, StreamExt};
-use std::time::Duration;
+use keelson_websocket::{CloseCode, close, receive};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
-use tokio_tungstenite::tungstenite::protocol::CloseFrame;
-use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 /// Bytes in flight in each direction.
 const BUFFER_BYTES: usize = 32 << 10;
-/// How long a client may take to answer the end of a WebSocket.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Until both directions have ended, or one has failed.
 pub async fn copy<A, B>(client: A, runtime: B, idle: Idle)
@@ -51,27 +47,27 @@ async fn one_way(
 
 /// Joins a stream of bytes that is wrapped in binary messages (subprotocol `SPDY/3.1+portforward.k8s.io`) to one that
 /// is not.
-pub async fn tunnel<C, R>(socket: WebSocketStream<C>, runtime: R, idle: Idle)
+pub async fn tunnel<C, R>(mut socket: WebSocketStream<C>, runtime: R, idle: Idle)
 where
     C: AsyncRead + AsyncWrite + Unpin,
     R: AsyncRead + AsyncWrite,
 {
-    let (mut to_client, mut from_client) = socket.split();
+    let (mut to_client, mut from_client) = (&mut socket).split();
     let (mut from_runtime, mut to_runtime) = tokio::io::split(runtime);
     let inward = async {
-        while let Some(message) = from_client.next().await {
+        loop {
+            let message = match receive(&mut from_client).await {
+                Ok(message) => message,
+                Err(code) => return code,
+            };
             idle.touch();
-            match message {
-                Ok(Message::Binary(bytes)) => {
-                    if to_runtime.write_all(&bytes).await.is_err() {
-                        break;
-                    }
-                }
-                Ok(Message::Close(_)) | Err(_) => break,
-                Ok(_) => {}
+            if let Message::Binary(bytes) = message
+                && to_runtime.write_all(&bytes).await.is_err()
+            {
+                // The other direction delivers what the runtime sent last.
+                return std::future::pending().await;
             }
         }
-        false
     };
     let outward = async {
         let mut buffer = BytesMut::new();
@@ -80,49 +76,29 @@ where
             let mut room = bytes::BufMut::limit(&mut buffer, BUFFER_BYTES);
             match from_runtime.read_buf(&mut room).await {
                 Ok(n) if n > 0 => {}
-                _ => return true,
+                _ => return,
             }
             idle.touch();
             let message = Message::Binary(buffer.split().freeze());
             if to_client.send(message).await.is_err() {
-                return false;
+                return;
             }
         }
     };
-    let by_runtime = tokio::select! {
-        r = inward => r,
-        r = outward => r,
+    let code = tokio::select! {
+        code = inward => code,
+        () = outward => CloseCode::Normal,
+        () = idle.expired() => CloseCode::Away,
     };
-    if by_runtime && let Ok(socket) = to_client.reunite(from_client) {
-        close(socket, CloseCode::Normal, "").await;
-    }
-}
-
-/// Ends a WebSocket, and reads what the client still sends: bytes left unread would make the kernel reset the
-/// connection and throw away what the client has not read yet.
-pub async fn close<C>(mut socket: WebSocketStream<C>, code: CloseCode, reason: &str)
-where
-    C: AsyncRead + AsyncWrite + Unpin,
-{
-    let frame = CloseFrame {
-        code,
-        reason: reason.into(),
-    };
-    let finish = async {
-        if socket.send(Message::Close(Some(frame))).await.is_err() {
-            return;
-        }
-        while let Some(Ok(_)) = socket.next().await {}
-    };
-    if tokio::time::timeout(CLOSE_TIMEOUT, finish).await.is_err() {
-        tracing::debug!("a client did not close its WebSocket");
-    }
+    drop((to_client, from_client, to_runtime, from_runtime));
+    close(socket, code).await;
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::server::streams::upgrade::config;
+    use std::time::Duration;
     use tokio_tungstenite::tungstenite::protocol::Role;
 
     #[tokio::test]
@@ -131,7 +107,11 @@ mod tests {
         let (runtime, mut far) = tokio::io::duplex(4096);
         let server = WebSocketStream::from_raw_socket(near, Role::Server, Some(config())).await;
         let mut client = WebSocketStream::from_raw_socket(client, Role::Client, None).await;
-        let task = tokio::spawn(tunnel(server, runtime, Idle::new(Duration::from_secs(60))));
+        let task = tokio::spawn(tunnel(
+            server,
+            runtime,
+            Idle::new(Duration::from_secs(60), Default::default()),
+        ));
         client.send(Message::Binary("to the pod".into())).await.unwrap();
         let mut seen = [0; 10];
         far.read_exact(&mut seen).await.unwrap();
@@ -151,6 +131,7 @@ mod tests {
         }
         assert_eq!(back, 1000);
         while let Some(Ok(_)) = client.next().await {}
+        drop(client);
         task.await.unwrap();
     }
 
@@ -158,7 +139,11 @@ mod tests {
     async fn a_half_closed_direction_leaves_the_other() {
         let (client, mut a) = tokio::io::duplex(64);
         let (runtime, mut b) = tokio::io::duplex(64);
-        let task = tokio::spawn(copy(client, runtime, Idle::new(Duration::from_secs(60))));
+        let task = tokio::spawn(copy(
+            client,
+            runtime,
+            Idle::new(Duration::from_secs(60), Default::default()),
+        ));
         a.write_all(b"question").await.unwrap();
         a.shutdown().await.unwrap();
         let mut text = String::new();

@@ -5,18 +5,19 @@
 //! as it is, after all output.
 use super::Streams;
 use super::idle::Idle;
-use super::relay::close;
 use crate::server::spdy::{self, Event, Reader, Writer};
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::stream::SplitSink;
 use futures::{Sink, SinkExt, StreamExt};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
+use keelson_websocket::{CloseCode, close, receive};
+use std::pin::pin;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
+use tokio::time::timeout;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
-use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 const STDIN: u8 = 0;
 const STDOUT: u8 = 1;
@@ -32,6 +33,10 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 const STATUS_BYTES_MAX: usize = 64 << 10;
 /// A client whose stdin is blocked reads no pings; this tells it that we live.
 const PONG_EVERY: Duration = Duration::from_secs(20);
+/// How long a command may take for the input that its client sent before it closed.
+const LAST_INPUT_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the reply to a Close frame waits for that. Clients that upload a file look for it once they have the reply.
+const CLOSE_DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// The runtime's streams, by number; `None` for one that nobody asked for.
 struct Ids {
@@ -65,34 +70,69 @@ where
         return;
     }
     let (accepted, is_accepted) = watch::channel(false);
-    let ended = {
-        let inward = input(&mut from_client, &writer, &ids, is_accepted, &idle);
-        let outward = output(&mut reader, &mut to_client, &ids, accepted, &idle);
-        tokio::select! {
-            () = inward => None,
-            status = outward => status,
+    let mut unfinished = None;
+    let ended = tokio::select! {
+        code = input(&mut from_client, &writer, &ids, is_accepted, &idle, &mut unfinished) => Err(code),
+        status = output(&mut reader, &mut to_client, &ids, accepted, &idle) => status.ok_or(CloseCode::Error),
+        () = idle.expired() => Err(CloseCode::Away),
+    };
+    let Ok(socket) = to_client.reunite(from_client) else {
+        return;
+    };
+    match (ended, unfinished) {
+        (Err(CloseCode::Normal), Some(stdin)) if !streams.tty => {
+            let mut delivery = pin!(timeout(LAST_INPUT_TIMEOUT, deliver_input(reader, writer, stdin)));
+            if timeout(CLOSE_DELAY_MAX, &mut delivery).await.is_ok() {
+                close(socket, CloseCode::Normal).await;
+            } else if tokio::join!(delivery, close(socket, CloseCode::Normal)).0.is_err() {
+                tracing::debug!("a command outlives its client");
+            }
         }
+        (ended, _) => {
+            // No GOAWAY: the runtime may have stopped reading, and its connection ends with these.
+            drop((reader, writer));
+            match ended {
+                Ok(status) => finish(socket, &status).await,
+                Err(code) => close(socket, code).await,
+            }
+        }
+    }
+}
+
+/// Input that the command may not have read yet.
+struct Unfinished {
+    /// The stream, unless the client has ended it.
+    open: Option<u32>,
+}
+
+/// Ends the command's input and waits for the command. Version 4 can end the input only by closing, and the runtime discards
+/// what it has not delivered when its connection ends.
+async fn deliver_input<R: AsyncRead + Unpin>(mut reader: Reader<R>, writer: Writer, stdin: Unfinished) {
+    let discard_output = async {
+        while reader
+            .next()
+            .await?
+            .is_some_and(|event| !matches!(event, Event::GoAway))
+        {}
+        Ok(())
     };
-    // Not said goodbye to: the runtime may have stopped reading, and its connection ends with these.
-    drop((reader, writer));
-    let Some(status) = ended else {
-        return tracing::debug!("the client of a stream has gone");
-    };
-    if to_client.send(channel(ERROR, &status)).await.is_ok()
-        && let Ok(socket) = to_client.reunite(from_client)
-    {
-        close(socket, CloseCode::Normal, "").await;
+    if let Err(error) = tokio::try_join!(end(&writer, stdin.open), discard_output) {
+        tracing::debug!(%error, "deliver the last input of a command");
+    }
+}
+
+async fn finish<C: AsyncRead + AsyncWrite + Unpin>(mut socket: WebSocketStream<C>, status: &[u8]) {
+    if socket.send(channel(ERROR, status)).await.is_ok() {
+        close(socket, CloseCode::Normal).await;
     }
 }
 
 /// Tells the client of a failure where it waits for the command's status.
-pub async fn refuse<C>(mut socket: WebSocketStream<C>, why: &str)
+pub async fn refuse<C>(socket: WebSocketStream<C>, why: &str)
 where
     C: AsyncRead + AsyncWrite + Unpin,
 {
-    if socket.send(channel(ERROR, &failure(why))).await.is_ok() {
-        close(socket, CloseCode::Normal, "").await;
-    }
+    finish(socket, &failure(why)).await;
 }
 
 fn failure(why: &str) -> Vec<u8> {
@@ -130,14 +170,16 @@ async fn open(writer: &mut Writer, streams: Streams) -> Result<Ids, spdy::Error>
     })
 }
 
-/// From the client to the runtime, until the client is gone.
+/// From the client to the runtime, until the client is gone. Returns the code to close with.
 async fn input<C>(
     from_client: &mut futures::stream::SplitStream<WebSocketStream<C>>,
     writer: &Writer,
     ids: &Ids,
     mut accepted: watch::Receiver<bool>,
     idle: &Idle,
-) where
+    unfinished: &mut Option<Unfinished>,
+) -> CloseCode
+where
     C: AsyncRead + AsyncWrite + Unpin,
 {
     // What arrives at the runtime before it has accepted a stream is lost.
@@ -145,14 +187,15 @@ async fn input<C>(
         return std::future::pending().await;
     }
     let (mut stdin, mut resize) = (ids.stdin, ids.resize);
-    while let Some(message) = from_client.next().await {
+    loop {
+        let message = receive(from_client).await;
         idle.touch();
         let bytes = match message {
             Ok(Message::Binary(b)) => b,
             // Browsers' clients may send text.
             Ok(Message::Text(t)) => Bytes::from(t),
-            Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_)) => continue,
-            Ok(Message::Close(_)) | Err(_) => return,
+            Ok(_) => continue,
+            Err(code) => return code,
         };
         let Some((number, rest)) = bytes.split_first() else {
             continue;
@@ -164,6 +207,9 @@ async fn input<C>(
             (CLOSE, [RESIZE, ..]) => end(writer, resize.take()).await,
             _ => Ok(()),
         };
+        if unfinished.is_some() || (*number == STDIN && stdin.is_some()) {
+            *unfinished = Some(Unfinished { open: stdin });
+        }
         if sent.is_err() {
             // The runtime is gone: the other direction tells how.
             return std::future::pending().await;

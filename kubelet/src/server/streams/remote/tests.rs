@@ -20,7 +20,7 @@ async fn stage(streams: Streams, count: usize) -> Stage {
     let (runtime, far) = tokio::io::duplex(4096);
     let server = WebSocketStream::from_raw_socket(near, Role::Server, Some(config())).await;
     let client = WebSocketStream::from_raw_socket(client, Role::Client, None).await;
-    let idle = Idle::new(Duration::from_secs(3600));
+    let idle = Idle::new(Duration::from_secs(3600), Default::default());
     let task = tokio::spawn(serve(server, runtime, streams, idle));
     let mut runtime = FakeServer::new(far);
     let streams = runtime.accept(count).await;
@@ -44,6 +44,7 @@ async fn collect(client: &mut WebSocketStream<DuplexStream>) -> ([Vec<u8>; 4], O
             Err(_) => break,
         }
     }
+    tokio::io::AsyncWriteExt::shutdown(client.get_mut()).await.unwrap();
     (channels, code)
 }
 
@@ -161,4 +162,26 @@ async fn a_refusal_is_a_status() {
         Some("Internal error occurred: container not found (\"x\")")
     );
     assert_eq!(code, Some(CloseCode::Normal));
+}
+
+#[tokio::test]
+async fn input_before_a_close_frame_reaches_the_command_with_its_end() {
+    let mut s = stage(ALL, 4).await;
+    let client = async {
+        s.client.send(channel(STDIN, &[7; 100_000])).await.unwrap();
+        s.client.close(None).await.unwrap();
+        collect(&mut s.client).await;
+    };
+    let runtime = async {
+        let (mut runtime, mut got) = (s.runtime, 0);
+        while let Some(Frame::Data { bytes, fin, .. }) = runtime.next().await {
+            got += bytes.len();
+            if fin {
+                return Some(got);
+            }
+        }
+        None
+    };
+    assert_eq!(tokio::join!(client, runtime).1, Some(100_000));
+    s.task.await.unwrap();
 }

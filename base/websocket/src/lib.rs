@@ -1,0 +1,52 @@
+//! How a server ends a WebSocket (RFC 6455, sections 5.5.1 and 7). Framing is tungstenite's, and the opening handshake is
+//! the caller's.
+//!
+//! Invariant: a client that still reads gets exactly one Close frame, and then an orderly end of the connection.
+
+use futures::{Stream, StreamExt};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::protocol::CloseFrame;
+pub use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+use tokio_tungstenite::tungstenite::{Error, Message};
+
+/// How long a client may take for its part of the closing handshake.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The client's next message. If none will come, the error is the code to pass to [`close`]. It is cancel safe.
+pub async fn receive<S>(client: &mut S) -> Result<Message, CloseCode>
+where
+    S: Stream<Item = Result<Message, Error>> + Unpin,
+{
+    match client.next().await {
+        Some(Ok(Message::Close(_))) | None => Err(CloseCode::Normal),
+        Some(Ok(message)) => Ok(message),
+        Some(Err(Error::Capacity(_))) => Err(CloseCode::Size),
+        Some(Err(Error::Utf8(_))) => Err(CloseCode::Invalid),
+        Some(Err(_)) => Err(CloseCode::Protocol),
+    }
+}
+
+/// Closes with `code`, or with the client's own code if the client closed first.
+pub async fn close<C: AsyncRead + AsyncWrite + Unpin>(mut socket: WebSocketStream<C>, code: CloseCode) {
+    let handshake = async {
+        let reason = Default::default();
+        if socket.close(Some(CloseFrame { code, reason })).await.is_ok() {
+            while receive(&mut socket).await.is_ok() {}
+        } else {
+            // The reply to the client's Close frame is queued.
+            futures::SinkExt::flush(&mut socket).await?;
+        }
+        let connection = socket.get_mut();
+        connection.shutdown().await?;
+        // Unread bytes would make the kernel reset the connection, and discard what the client has not read yet.
+        tokio::io::copy(connection, &mut tokio::io::sink()).await?;
+        Ok::<_, Error>(())
+    };
+    match tokio::time::timeout(CLOSE_TIMEOUT, handshake).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => tracing::debug!(%error, "close a WebSocket"),
+        Err(_) => tracing::debug!("a client did not close its WebSocket in time"),
+    }
+}
