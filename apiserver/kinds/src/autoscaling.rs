@@ -2,7 +2,6 @@
 use super::field::{Errors, Field};
 use super::{Context, Strategy, names, resource_names};
 use keelson_machinery::quantity::Quantity;
-use keelson_machinery::tree::same;
 use serde_json::Value;
 
 const PERIOD_SECONDS_MAX: i64 = 1800;
@@ -28,8 +27,8 @@ impl Strategy for HorizontalPodAutoscaler {
         match c.subresource {
             "" => {
                 // An earlier version took references without a group.
-                let target = |v: &Value| v["spec"]["scaleTargetRef"].clone();
-                spec(root, !same(&target(root.value), &target(old)), errors)
+                let target = |v: &Value| ["apiVersion", "kind"].map(|key| v["spec"]["scaleTargetRef"][key].clone());
+                spec(root, target(root.value) != target(old), errors)
             }
             "status" => {
                 let keys = ["currentReplicas", "desiredReplicas"];
@@ -40,7 +39,7 @@ impl Strategy for HorizontalPodAutoscaler {
     }
 }
 
-fn spec(root: &Field, check_group: bool, e: &mut Errors) {
+fn spec(root: &Field, check_version: bool, e: &mut Errors) {
     let spec = root.at("spec");
     let (min, max, target) = (
         spec.at("minReplicas"),
@@ -57,10 +56,8 @@ fn spec(root: &Field, check_group: bool, e: &mut Errors) {
         max.invalid_as(&most.into(), why, e);
     }
     reference(&target, e);
-    let version = target.at("apiVersion");
-    if check_group && !version.text().contains('/') {
-        let shown = version.text().into();
-        version.invalid_as(&shown, "apiVersion must specify API group", e);
+    if check_version {
+        api_version(&target, target.at("kind").text() != "ReplicationController", e);
     }
     let metrics = spec.at("metrics");
     metrics.items().for_each(|m| metric(&m, e));
@@ -95,11 +92,17 @@ fn named(field: &Field, why: &str, errors: &mut Errors) {
     }
 }
 
-fn reference(target: &Field, errors: &mut Errors) {
+fn api_version(target: &Field, needs_group: bool, errors: &mut Errors) {
     let version = target.at("apiVersion");
-    if version.text().split('/').count() > 2 {
-        version.invalid(&format!("unexpected GroupVersion string: {}", version.text()), errors);
+    let text = version.text();
+    if text.split('/').count() > 2 {
+        version.invalid(&format!("unexpected GroupVersion string: {text}"), errors);
+    } else if needs_group && text.find('/').unwrap_or(0) == 0 {
+        version.invalid_as(&text.into(), "apiVersion must specify API group", errors);
     }
+}
+
+fn reference(target: &Field, errors: &mut Errors) {
     named(&target.at("kind"), "", errors);
     named(&target.at("name"), "", errors);
 }
@@ -145,7 +148,11 @@ fn source(kind: &str, s: &Field, errors: &mut Errors) {
         target.at("averageUtilization"),
     );
     match kind {
-        "object" => reference(&s.at("describedObject"), errors),
+        "object" => {
+            let described = s.at("describedObject");
+            reference(&described, errors);
+            api_version(&described, false, errors);
+        }
         "resource" | "containerResource" if s.at("name").text().is_empty() => {
             s.at("name").required("must specify a resource name", errors);
         }

@@ -31,10 +31,11 @@ mod diff;
 mod disabled;
 mod dispatch;
 mod event;
+mod exemptions;
 mod field;
 mod flow_control;
 pub mod flow_defaults;
-mod go_json;
+pub mod go_json;
 mod internal;
 pub mod ip;
 mod jobs;
@@ -58,6 +59,7 @@ pub mod service;
 pub mod standard;
 mod storage;
 pub mod stored;
+pub mod unstructured;
 mod warnings;
 mod webhooks;
 mod workloads;
@@ -199,9 +201,12 @@ pub fn validate_create(c: &Context<'_>, object: &Value) -> Errors {
 /// Every rule for a changed object, the main resource or `status`.
 pub fn validate_update(c: &Context<'_>, object: &Value, old: &Value) -> Errors {
     let s = c.resource.strategy();
-    let mut errors = s.validate_metadata(c, object, Some(old));
-    s.validate_update(c, &Field::root(object), old, &mut errors);
-    errors
+    let check = |object| {
+        let mut errors = s.validate_metadata(c, object, Some(old));
+        s.validate_update(c, &Field::root(object), old, &mut errors);
+        errors
+    };
+    exemptions::apply(c.resource, check(object), || check(old))
 }
 
 /// Fills in what a client left out.

@@ -9,6 +9,7 @@ use keelson_api_common::limits::{LIGHT_BYTES_MAX, UNMEASURED_BYTES_MAX};
 use keelson_client::Body;
 use keelson_kinds::custom::Custom;
 use keelson_kinds::decode::{Decoded, Fields, Validation, check};
+use keelson_kinds::go_json;
 use keelson_machinery::limits::{MAPS_MAX, TEXT_BYTES_MAX, VALUES_MAX};
 use keelson_machinery::schema::TypeId;
 use keelson_machinery::size::Size;
@@ -18,6 +19,9 @@ use serde_json::Value;
 
 /// Largest request body, bytes (upstream: MaxRequestBodyBytes).
 pub const BODY_BYTES_MAX: usize = 3 << 20;
+/// How much of a body of unknown kind the error quotes.
+const QUOTED_BYTES_MAX: usize = 30;
+const NO_KIND: &str = "couldn't get version/kind; json parse error";
 
 /// The largest tree that a body of YAML can become. `None` if it is JSON, which can be measured, or if it is small.
 pub fn yaml_size_max(headers: &http::HeaderMap, body: &[u8]) -> Option<Size> {
@@ -94,7 +98,7 @@ pub fn decode(
         format!("{group}/{version}")
     };
     if encoding == Encoding::Protobuf {
-        let envelope = codec::unwrap_envelope(bytes).map_err(|e| ApiError::bad_request(e.to_string()))?;
+        let envelope = codec::unwrap_envelope(bytes).map_err(|e| unrecognized(kind, bytes, &e.to_string()))?;
         check_kind(envelope.api_version, envelope.kind, expected)?;
         let id = type_of(group, version, kind)?;
         let mut value = codec::proto_to_value(id, envelope.raw).map_err(|e| ApiError::bad_request(e.to_string()))?;
@@ -106,11 +110,11 @@ pub fn decode(
         });
     }
     let (value, duplicates) = if encoding == Encoding::Yaml {
-        yaml::parse(bytes)?
+        parse_yaml(kind, bytes)?
     } else {
-        strict::parse_json(type_of(group, version, kind)?, bytes)
-            .map_err(|e| ApiError::bad_request(format!("couldn't get version/kind; json parse error: {e}")))?
+        strict::parse_json(type_of(group, version, kind)?, bytes).map_err(|e| not_json(kind, bytes, &e))?
     };
+    check_type_meta(&value).map_err(|why| unrecognized(expected.2, bytes, &why))?;
     let text = |k: &str| value.get(k).and_then(Value::as_str).unwrap_or("");
     check_kind(text("apiVersion"), text("kind"), expected)?;
     let fields = Fields::BuiltIn(type_of(group, version, kind)?);
@@ -134,13 +138,68 @@ pub fn decode_custom(
                 "the body of the request was in an unknown format - accepted media types include: application/json, application/yaml",
             ));
         }
-        Encoding::Yaml => yaml::parse(bytes)?,
-        Encoding::Json => strict::parse_custom_json(bytes)
-            .map_err(|e| ApiError::bad_request(format!("couldn't get version/kind; json parse error: {e}")))?,
+        Encoding::Yaml => parse_yaml(expected.2, bytes)?,
+        Encoding::Json => strict::parse_custom_json(bytes).map_err(|e| not_json(expected.2, bytes, &e))?,
     };
+    check_type_meta(&value).map_err(|why| unrecognized(expected.2, bytes, &why))?;
     let text = |k: &str| value.get(k).and_then(Value::as_str).unwrap_or("");
     check_kind(text("apiVersion"), text("kind"), expected)?;
     check(value, Fields::Custom(custom), duplicates, validation).map_err(|why| refused(expected, &why))
+}
+
+/// The error for a body whose kind cannot be read (upstream: `transformDecodeError`).
+fn unrecognized(kind: &str, body: &[u8], why: &str) -> ApiError {
+    let head = body.get(..QUOTED_BYTES_MAX).unwrap_or(body);
+    let quoted = match head {
+        [] => "<empty>".to_owned(),
+        [b'{', ..] => String::from_utf8_lossy(head).into_owned(),
+        _ => hex::encode(head),
+    };
+    let more = if head.len() < body.len() { " ..." } else { "" };
+    ApiError::bad_request(format!(
+        "the object provided is unrecognized (must be of type {kind}): {why} ({quoted}{more})"
+    ))
+}
+
+fn not_json(kind: &str, body: &[u8], error: &serde_json::Error) -> ApiError {
+    unrecognized(kind, body, &format!("{NO_KIND}: {}", go_json::explain(body, error)))
+}
+
+fn parse_yaml(kind: &str, body: &[u8]) -> Result<(Value, Vec<String>), ApiError> {
+    yaml::parse(body).map_err(|error| match error.code {
+        400 => unrecognized(kind, body, &error.message),
+        _ => error,
+    })
+}
+
+/// Upstream reads `apiVersion` and `kind` first, into a structure without a name.
+fn check_type_meta(body: &Value) -> Result<(), String> {
+    const HEAD: &str =
+        r#"struct { APIVersion string "json:\"apiVersion,omitempty\""; Kind string "json:\"kind,omitempty\"" }"#;
+    let wrong = |value: &Value, place: String| {
+        let found = match value {
+            Value::Null => return Ok(()),
+            Value::Bool(_) => "bool",
+            Value::Number(_) => "number",
+            Value::String(_) => "string",
+            Value::Array(_) => "array",
+            Value::Object(_) => "object",
+        };
+        Err(format!("{NO_KIND}: json: cannot unmarshal {found} into Go {place}"))
+    };
+    if !body.is_object() {
+        return wrong(body, format!("value of type {HEAD}"));
+    }
+    for name in ["apiVersion", "kind"]
+        .into_iter()
+        .filter(|name| !body[name].is_string())
+    {
+        wrong(&body[name], format!("struct field .{name} of type string"))?;
+    }
+    match body["apiVersion"].as_str() {
+        Some(text) if text.matches('/').count() > 1 => Err(format!("unexpected GroupVersion string: {text}")),
+        _ => Ok(()),
+    }
 }
 
 fn type_of(group: &str, version: &str, kind: &str) -> Result<TypeId, ApiError> {

@@ -1,7 +1,7 @@
 //! The filters before dispatch, in upstream's order: audit id, panic guard, authentication, audit, impersonation,
 //! priority and fairness, deadline, authorization. From authorization on, a request may be heavy (`crate::heavy`).
 
-use super::{Api, Peer, impersonate, metrics, resources, respond};
+use super::{Api, Peer, impersonate, metrics, pretty, resources, respond};
 use crate::aggregation::Aggregation;
 use crate::audit::{self, Ending, Trail};
 use crate::fairness::{Fairness, Schema, Seats, estimate};
@@ -51,6 +51,7 @@ impl Api {
     async fn observed(self: &Arc<Self>, peer: &Peer, address: IpAddr, mut request: Request<Body>) -> Response<Body> {
         let info = Arc::new(RequestInfo::parse(request.method(), request.uri()));
         let (verb, began) = (metrics::verb(&info, request.headers()), Instant::now());
+        let is_pretty = pretty::is_wanted(&info, request.headers());
         let id = audit::identify(&mut request);
         let trail = self
             .audit
@@ -73,6 +74,9 @@ impl Api {
         };
         if let Some(trail) = &trail {
             response = trail.clone().respond(response, passage.ending()).await;
+        }
+        if is_pretty && passage.is_own_document(&response) {
+            response = pretty::indent(response);
         }
         let headers = response.headers_mut();
         headers.insert(&audit::ID_HEADER, id);
@@ -97,6 +101,13 @@ impl FilterChain<'_> {
             "log" | "exec" | "attach" | "portforward" | "proxy"
         );
         streams || self.info.verb == "watch"
+    }
+
+    /// Whether the response is one document of this server, not a stream or the bytes of another server.
+    fn is_own_document(&self, response: &Response<Body>) -> bool {
+        let is_refused = response.status().as_u16() >= 400 && self.info.subresource != "proxy";
+        (is_refused || !self.is_long_running())
+            && Aggregation::target(&self.api.registry.catalogue(), &self.info.path).is_none()
     }
 
     fn is_read(&self) -> bool {

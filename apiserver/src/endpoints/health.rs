@@ -27,7 +27,7 @@ pub fn version() -> Response<Body> {
         "gitVersion": GIT_VERSION, "gitCommit": "", "gitTreeState": "clean", "buildDate": "1970-01-01T00:00:00Z",
         "goVersion": "", "compiler": "rustc", "platform": PLATFORM,
     });
-    respond::json_value(200, &v)
+    super::pretty::document(&v)
 }
 
 /// What is wrong with a datastore that still answers. Only the program that embeds it can know.

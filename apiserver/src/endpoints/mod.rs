@@ -18,6 +18,7 @@ mod open_watches;
 mod openapi;
 pub(crate) mod pacing;
 mod peer;
+mod pretty;
 mod resource_metrics;
 mod resources;
 mod respond;
@@ -239,7 +240,7 @@ impl Api {
                 "/readyz",
                 "/version",
             ];
-            return Ok(respond::json_value(200, &serde_json::json!({"paths": paths})));
+            return Ok(pretty::document(&serde_json::json!({"paths": paths})));
         }
         Err(route::no_route())
     }

@@ -242,9 +242,6 @@ impl Call<'_> {
 
     fn decode(&self, sub: Option<&Subresource>, body: &[u8]) -> Result<Value, ApiError> {
         let encoding = negotiate::content(self.headers)?;
-        if body.is_empty() {
-            return Err(ApiError::bad_request("the request has no body"));
-        }
         let decoded = match self.resource.custom().filter(|_| self.is_own_kind(sub)) {
             Some(custom) => body::decode_custom(body, encoding, self.body_kind(sub), custom, self.validation()?)?,
             None => body::decode(body, encoding, self.body_kind(sub), self.validation()?)?,

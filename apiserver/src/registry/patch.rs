@@ -4,7 +4,9 @@ use super::create::check_namespace;
 use super::update::{Updated, check_name};
 use super::{MODIFIED, RACE_RETRIES_MAX, Registry, WriteRequest, Written, managed_fields, size};
 use bytes::Bytes;
+use keelson_kinds::unstructured;
 use keelson_machinery::patch::{Error, json_patch, merge_patch};
+use keelson_machinery::schema::TypeId;
 use keelson_machinery::status::{ApiError, FieldError};
 use keelson_machinery::{codec, go_text, meta, strategic};
 use serde_json::Value;
@@ -49,14 +51,7 @@ impl Patch {
             PatchType::Json => json_patch(&mut after, &self.bytes).map_err(refused)?,
             PatchType::Merge => merge_patch(&mut after, &self.tree),
             PatchType::Strategic => {
-                let id = match ask.subresource.as_str() {
-                    "scale" => Some(super::scale::type_id()?),
-                    _ => ask.resource.type_id(),
-                };
-                let id = id.ok_or_else(|| {
-                    ApiError::unsupported_media_type("a custom resource has no strategic merge patch")
-                })?;
-                strategic::apply(id, &mut after, &self.tree).map_err(refused)?;
+                strategic::apply(strategic_type(ask)?, &mut after, &self.tree).map_err(refused)?;
             }
             PatchType::Apply { force } => after = managed_fields::apply(ask, Some(before), &self.tree, force).await?,
         }
@@ -78,6 +73,9 @@ impl Patch {
                 Err(e) => return e,
             },
         };
+        let converted = strategic_type(ask).ok().filter(|_| self.kind == PatchType::Strategic);
+        let reworded = converted.and_then(|id| unstructured::type_error(id, &self.tree, why));
+        let why = reworded.as_deref().unwrap_or(why);
         ApiError::invalid("", "", "", &[FieldError::invalid("patch", &shown.into(), why)])
     }
 
@@ -164,6 +162,15 @@ impl Registry {
         let object = self.create_owned(ask, object, true).await?;
         Ok(Updated { object, created: true })
     }
+}
+
+/// The type whose fields direct a strategic merge patch.
+fn strategic_type(ask: &WriteRequest) -> Result<TypeId, ApiError> {
+    if ask.subresource == "scale" {
+        return super::scale::type_id();
+    }
+    let custom = || ApiError::unsupported_media_type("a custom resource has no strategic merge patch");
+    ask.resource.type_id().ok_or_else(custom)
 }
 
 /// Whether the patch itself states the resourceVersion that it is for.

@@ -16,6 +16,7 @@ mod connections;
 mod costs;
 mod custom;
 mod definitions;
+mod details;
 mod dynamic_admission;
 mod encryption;
 mod events;

@@ -51,7 +51,8 @@ impl Strategy for DaemonSet {
     fn prepare_for_update(&self, c: &Context<'_>, object: &mut Value, old: &Value) {
         super::prepare_for_update(c, object, old);
         if c.subresource.is_empty() {
-            let changed = !tree::same(&object["spec"]["template"], &old["spec"]["template"]);
+            let id = crate::internal::type_id("core.v1.PodTemplateSpec");
+            let changed = !tree::same_typed(id, &object["spec"]["template"], &old["spec"]["template"]);
             let generation = template_generation(old) + i64::from(changed);
             if generation > 0 {
                 set_template_generation(object, generation);

@@ -180,3 +180,17 @@ updates:
 - do: APPLY /api/v1/~/pods/absent/status?fieldManager=one
   body: {apiVersion: v1, kind: Pod, metadata: {name: absent}}
   code: 404
+
+# An empty structure is a change, so the daemons are replaced.
+templates:
+- do: POST /apis/apps/v1/~/daemonsets
+  body:
+    metadata: {name: a}
+    spec:
+      selector: {matchLabels: {a: b}}
+      template: {metadata: {labels: {a: b}}, spec: {containers: [{name: c, image: i}]}}
+- do: PATCH /apis/apps/v1/~/daemonsets/a
+  ignore: managedFields
+  cases:
+  - [200, {spec: {template: {spec: {nodeSelector: {}}}}}]
+  - [200, {spec: {template: {spec: {affinity: {}}}}}]

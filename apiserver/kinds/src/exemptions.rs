@@ -1,0 +1,48 @@
+//! Rules that Kubernetes added after objects could break them. An update is exempt from such a rule if the stored object
+//! breaks it already, so that objects from an older cluster stay writable (upstream: the `ValidationOptions` of each kind).
+use super::Kind;
+use super::field::Errors;
+use keelson_machinery::status::FieldError;
+
+/// A rule, by its errors: how the kind's plural ends, parts of the field's path, and a part of the message.
+type Rule = (&'static str, &'static [&'static str], &'static str);
+
+const LATER_RULES: &[Rule] = &[
+    ("", &["nodeSelectorTerms[", ".matchExpressions[", ".values["], ""),
+    ("", &["topologySpreadConstraints[", ".labelSelector"], ""),
+    ("", &["matchExpressions[", ".values["], ""),
+    ("", &["hugepages-"], "is not positive integer multiple"),
+    ("", &["controller.kubernetes.io/pod-deletion-cost"], ""),
+    ("", &["securityContext.sysctls["], "may not be specified when"),
+    ("", &[".volumeDevices"], "hostUsers"),
+    ("statefulsets", &["spec.template."], ""),
+    ("horizontalpodautoscalers", &["spec.minReplicas"], "Invalid value: 0"),
+    ("horizontalpodautoscalers", &["describedObject.apiVersion"], ""),
+    ("persistentvolumeclaims", &["spec.dataSource", ".apiGroup"], ""),
+    ("ingresses", &["spec.tls[", ".secretName"], ""),
+    ("ingresses", &["spec.rules[", ".http."], ""),
+    ("webhookconfigurations", &[".name"], "Duplicate"),
+    ("webhookconfigurations", &[".sideEffects"], "Unsupported"),
+    (
+        "webhookconfigurations",
+        &[".admissionReviewVersions"],
+        "must include at least one",
+    ),
+];
+
+/// Removes the errors from which an update is exempt. `of_old` validates the stored object.
+pub fn apply(kind: &Kind, errors: Errors, of_old: impl FnOnce() -> Errors) -> Errors {
+    let rule_of = |error: &FieldError| {
+        LATER_RULES.iter().position(|(plural, path, message)| {
+            kind.plural.ends_with(plural)
+                && path.iter().all(|part| error.field.contains(part))
+                && error.message.contains(message)
+        })
+    };
+    if kind.custom().is_some() || errors.is_full() || errors.iter().all(|error| rule_of(error).is_none()) {
+        return errors;
+    }
+    let broken: Vec<usize> = of_old().iter().filter_map(rule_of).collect();
+    let counts = |error: &&FieldError| rule_of(error).is_none_or(|rule| !broken.contains(&rule));
+    errors.iter().filter(counts).cloned().collect()
+}
