@@ -6,15 +6,17 @@ use crate::plugins::pages::Metrics;
 use crate::plugins::{Request, failure};
 use crate::upstream::ResolvConf;
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, ResponseCode};
-use hickory_proto::rr::{RData, Record, RecordType};
+use hickory_proto::rr::{Name, RData, Record, RecordType};
 use parking_lot::RwLock;
 use rand::seq::SliceRandom;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// What is announced and kept to over UDP, bytes (the DNS flag day's figure).
-const UDP_BYTES_MAX: u16 = 1232;
+/// The UDP payload that is announced, in bytes (the DNS flag day's figure).
+const UDP_BYTES_ANNOUNCED: u16 = 1232;
+/// The largest UDP response, for a client that announces as much.
+const UDP_BYTES_MAX: u16 = 4096;
 
 /// A record without a name and without data, in bytes.
 const RECORD_BYTES_MIN: usize = 11;
@@ -32,7 +34,7 @@ pub struct Resolver {
 /// Our OPT record.
 pub fn edns(dnssec_ok: bool) -> Edns {
     let mut edns = Edns::new();
-    edns.set_max_payload(UDP_BYTES_MAX)
+    edns.set_max_payload(UDP_BYTES_ANNOUNCED)
         .set_version(0)
         .set_dnssec_ok(dnssec_ok);
     edns
@@ -103,6 +105,7 @@ impl Resolver {
                     kind: question.query_type(),
                     class: question.query_class(),
                     dnssec_ok,
+                    authentic_data: query.metadata.authentic_data,
                     checking_disabled: query.metadata.checking_disabled,
                 };
                 self.serve(&request, client, tcp).await
@@ -117,6 +120,7 @@ impl Resolver {
         reply.metadata.id = query.metadata.id;
         reply.metadata.op_code = query.metadata.op_code;
         reply.metadata.recursion_desired = query.metadata.recursion_desired;
+        reply.metadata.checking_disabled = query.metadata.checking_disabled;
         reply.metadata.recursion_available = true;
         reply.edns = query.edns.map(|_| edns(dnssec_ok));
         reply.queries = query.queries;
@@ -143,12 +147,12 @@ impl Resolver {
     }
 
     /// Follows our own aliases (ExternalName, templates) to the last name, so that clients need not ask twice. The code
-    /// is that name's (RFC 6604, 3).
+    /// is that name's (RFC 6604, 3), except for a Service.
     async fn follow_aliases(&self, config: &Config, server: &Server, request: &Request, tcp: bool) -> Message {
         let (mut reply, mut own) = self.resolve(server, request.clone(), tcp).await;
-        let authoritative = reply.metadata.authoritative;
+        let (authoritative, first) = (reply.metadata.authoritative, own.clone());
         let mut aliases: Vec<Record> = Vec::new();
-        while own
+        while own.is_some()
             && request.kind != RecordType::CNAME
             && let Some(RData::CNAME(target)) = reply.answers.last().map(|record| record.data.clone())
             && let Some((server, _)) = config.server_for(&target.0)
@@ -170,13 +174,17 @@ impl Resolver {
                 .await;
             reply.metadata.authentic_data = false;
         }
+        let followed = !aliases.is_empty();
         reply.answers.splice(..0, aliases);
+        if followed && let (Some(kubernetes), Some(name)) = (&server.kubernetes, first) {
+            kubernetes.finish_alias(&name, request.kind, &mut reply);
+        }
         reply.metadata.authoritative = authoritative;
         reply
     }
 
-    /// The reply of one server block, and whether it is from our own data.
-    async fn resolve(&self, server: &Server, mut request: Request, tcp: bool) -> (Message, bool) {
+    /// The reply of one server block, and, if it is from our own data, the name after the rewrites.
+    async fn resolve(&self, server: &Server, mut request: Request, tcp: bool) -> (Message, Option<Name>) {
         let asked = request.name.clone();
         let mut applied = Vec::new();
         for rule in &server.rewrites {
@@ -206,7 +214,7 @@ impl Resolver {
         for record in reply.answers.iter_mut().filter(|record| record.name == request.name) {
             record.name = asked.clone();
         }
-        (reply, own)
+        (reply, own.then_some(request.name))
     }
 
     async fn forward(&self, server: &Server, request: &Request, tcp: bool) -> Message {

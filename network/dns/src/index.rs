@@ -1,11 +1,12 @@
 //! Lookups over the informers' copies: nothing is held twice.
 
-use crate::names::Question;
-use hickory_proto::rr::rdata::{CNAME, PTR, SRV, TXT};
+use crate::corefile::fqdn;
+use crate::names::{Question, ServiceName};
+use hickory_proto::rr::rdata::{CNAME, NS, PTR, SRV, TXT};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use k8s_openapi::api::core::v1::{Namespace, Service};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
-use keelson_client::Store;
+use keelson_client::{ObjectExt, Store};
 use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -13,6 +14,11 @@ use std::sync::Arc;
 /// The records of one answer. Each takes 16 bytes or more, so these fill the largest message and it is marked as
 /// truncated. More are never built: ports times endpoints can be billions.
 pub const RECORDS_MAX: usize = 4096;
+
+const SERVICE_LABEL: &str = "kubernetes.io/service-name";
+const VERSION_TTL_SECONDS: u32 = 28_800;
+/// The namespace and name of the Service of cluster DNS.
+const OWN_SERVICE: (&str, &str) = ("kube-system", "kube-dns");
 
 /// Index names.
 pub const BY_CLUSTER_IP: &str = "clusterIP";
@@ -72,7 +78,7 @@ pub fn address_data(ip: IpAddr, kind: RecordType) -> Option<RData> {
 
 /// `namespace/service` that a slice belongs to.
 pub fn service_of(s: &EndpointSlice) -> Option<String> {
-    let name = s.metadata.labels.as_ref()?.get("kubernetes.io/service-name")?;
+    let name = s.label(SERVICE_LABEL)?;
     Some(format!("{}/{name}", s.metadata.namespace.as_deref().unwrap_or("")))
 }
 
@@ -85,7 +91,7 @@ pub fn cluster_ips(s: &Service) -> Vec<IpAddr> {
     ips
 }
 
-/// The label under which a headless Service's endpoint is found.
+/// The label under which an endpoint is found.
 fn endpoint_label(e: &Endpoint, address: &str) -> String {
     match e.hostname.as_deref() {
         Some(h) if !h.is_empty() => h.to_lowercase(),
@@ -99,32 +105,60 @@ fn is_headless(s: &Service) -> bool {
     s.spec.as_ref().and_then(|s| s.cluster_ip.as_deref()) == Some("None")
 }
 
-/// The addresses in a slice of a headless Service; those not ready too when the Service publishes them.
-fn addresses<'a>(slice: &'a EndpointSlice, service: &Service) -> impl Iterator<Item = Address<'a>> + use<'a> {
-    let all = service.spec.as_ref().and_then(|s| s.publish_not_ready_addresses) == Some(true);
-    let listed = slice.endpoints.iter().filter(|_| slice.address_type != "FQDN");
-    let ready = listed.filter(move |e| all || e.conditions.as_ref().and_then(|c| c.ready).unwrap_or(true));
-    ready.flat_map(|endpoint| {
-        let texts = endpoint.addresses.iter();
-        texts.filter_map(move |text| {
-            Some(Address {
-                endpoint,
-                text,
-                ip: text.parse().ok()?,
-            })
-        })
-    })
+/// The ready addresses of a slice, each with its endpoint. The slice already reflects `publishNotReadyAddresses`.
+fn ready_addresses(slice: &EndpointSlice) -> impl Iterator<Item = (&Endpoint, &str)> {
+    let ready = slice
+        .endpoints
+        .iter()
+        .filter(|e| e.conditions.as_ref().and_then(|c| c.ready) != Some(false));
+    ready.flat_map(|endpoint| endpoint.addresses.iter().map(move |text| (endpoint, text.as_str())))
 }
 
-struct Address<'a> {
-    endpoint: &'a Endpoint,
-    text: &'a str,
-    ip: IpAddr,
+/// Addresses that share their ports: those of one slice, or the cluster IPs.
+struct Group<'a> {
+    /// The selected ports. A port need not have a number.
+    ports: Vec<Option<u16>>,
+    addresses: Vec<(Option<&'a Endpoint>, &'a str)>,
 }
 
-impl Address<'_> {
-    fn label(&self) -> String {
-        endpoint_label(self.endpoint, self.text)
+impl<'a> Group<'a> {
+    fn of_service(service: &'a Service, query: &ServiceName) -> Option<Self> {
+        let spec = service.spec.as_ref()?;
+        let ips = spec.cluster_ips.as_deref().unwrap_or(spec.cluster_ip.as_slice());
+        let ports = spec
+            .ports
+            .iter()
+            .flatten()
+            .map(|p| (&p.name, &p.protocol, Some(p.port)));
+        Group::select(query, ports, ips.iter().map(|ip| (None, ip.as_str())).collect())
+    }
+
+    fn of_slice(slice: &'a EndpointSlice, query: &ServiceName) -> Option<Self> {
+        let named = ready_addresses(slice)
+            .filter(|(e, text)| query.endpoint.is_empty() || endpoint_label(e, text) == query.endpoint);
+        let ports = slice.ports.iter().flatten().map(|p| (&p.name, &p.protocol, p.port));
+        Group::select(query, ports, named.map(|(e, text)| (Some(e), text)).collect())
+    }
+
+    /// `None` if the name selects nothing here. `ports` are names, protocols and numbers.
+    fn select(
+        query: &ServiceName,
+        ports: impl Iterator<Item = (&'a Option<String>, &'a Option<String>, Option<i32>)>,
+        addresses: Vec<(Option<&'a Endpoint>, &'a str)>,
+    ) -> Option<Self> {
+        let fits = |wanted: &str, actual: &str| wanted.is_empty() || wanted.eq_ignore_ascii_case(actual);
+        let selected = ports.filter(|(name, protocol, _)| {
+            fits(query.port, name.as_deref().unwrap_or(""))
+                && fits(query.protocol, protocol.as_deref().unwrap_or("TCP"))
+        });
+        let mut ports: Vec<_> = selected
+            .take(RECORDS_MAX)
+            .map(|(.., number)| u16::try_from(number?).ok())
+            .collect();
+        if ports.is_empty() && query.port.is_empty() && query.protocol.is_empty() {
+            ports.push(None);
+        }
+        (!ports.is_empty() && !addresses.is_empty()).then_some(Group { ports, addresses })
     }
 }
 
@@ -149,190 +183,145 @@ impl Index<'_> {
         data.map(|data| self.record(name, data)).collect()
     }
 
-    fn below_service(&self, labels: &[&str], namespace: &str, service: &str) -> Option<Name> {
-        let mut text = labels.join(".");
-        if !text.is_empty() {
-            text.push('.');
-        }
-        Name::from_ascii(format!("{text}{service}.{namespace}.svc.{}", self.domain)).ok()
-    }
-
-    /// The address records of a headless Service, or of its endpoints with the `label`.
-    fn headless(&self, name: &Name, kind: RecordType, key: &str, service: &Service, label: Option<&str>) -> Found {
-        let slices = self.stores.slices.by_index(BY_SERVICE, key);
-        let all = slices.iter().flat_map(|slice| addresses(slice, service));
-        let mut ips = all
-            .filter(|a| label.is_none_or(|label| a.label() == label))
-            .map(|a| a.ip)
-            .peekable();
-        // CoreDNS has a headless Service without endpoints not exist.
-        if ips.peek().is_none() {
-            return Found::empty(false);
-        }
-        let ips = distinct(ips.filter(|ip| address_data(*ip, kind).is_some()));
-        Found::with(self.address_records(name, kind, ips))
+    /// The name of a Service, or of its endpoint if there is a `label`.
+    fn below_service(&self, label: &str, namespace: &str, service: &str) -> Option<Name> {
+        let dot = if label.is_empty() { "" } else { "." };
+        Name::from_ascii(format!("{label}{dot}{service}.{namespace}.svc.{}", self.domain)).ok()
     }
 
     /// Answers a parsed question about `name`.
     pub fn find(&self, name: &Name, kind: RecordType, question: &Question) -> Found {
         match question {
-            Question::Branch => Found::empty(true),
-            Question::Nothing => Found::empty(false),
-            Question::Version => match kind {
-                RecordType::TXT | RecordType::ANY => {
-                    Found::with(vec![self.record(name, RData::TXT(TXT::new(vec!["1.1.0".to_owned()])))])
-                }
-                _ => Found::empty(true),
-            },
+            Question::Version if kind == RecordType::TXT => {
+                let data = RData::TXT(TXT::new(vec!["1.1.0".to_owned()]));
+                Found::with(vec![Record::from_rdata(name.clone(), VERSION_TTL_SECONDS, data)])
+            }
+            Question::Branch | Question::Version => Found::empty(true),
+            Question::NameServer => Found::with(self.address_records(name, kind, self.own_ips())),
             Question::Namespace(ns) => Found::empty(self.stores.namespaces.contains(ns)),
             Question::Pod { namespace, address } if self.stores.namespaces.contains(namespace) => {
-                Found::with(self.address_records(name, kind, [*address]))
+                Found::with(self.address_records(name, kind, [address.to_canonical()]))
             }
-            Question::Pod { .. } => Found::empty(false),
-            Question::Service { namespace, service } => self.service(name, kind, namespace, service),
-            Question::Port {
-                namespace,
-                service,
-                port,
-                protocol,
-            } => self.ports(name, kind, namespace, service, Some((port, protocol))),
-            Question::Endpoint {
-                namespace,
-                service,
-                endpoint,
-            } => {
-                let key = format!("{namespace}/{service}");
-                let Some(s) = self.stores.services.get(&key).filter(|s| is_headless(s)) else {
-                    return Found::empty(false);
-                };
-                self.headless(name, kind, &key, &s, Some(endpoint))
-            }
+            Question::Pod { .. } | Question::Nothing => Found::empty(false),
+            Question::Service(query) => self.service(name, kind, query).unwrap_or_default(),
         }
     }
 
-    fn service(&self, name: &Name, kind: RecordType, namespace: &str, service: &str) -> Found {
-        let key = format!("{namespace}/{service}");
-        let Some(s) = self.stores.services.get(&key) else {
-            return Found::empty(false);
-        };
-        let Some(spec) = &s.spec else {
-            return Found::empty(false);
-        };
-        if spec.type_.as_deref() == Some("ExternalName") {
-            let target = spec.external_name.as_deref().unwrap_or("");
-            if target.parse::<IpAddr>().is_ok() {
-                // An alias names a name. CoreDNS has such a Service not exist either.
-                return Found::empty(false);
-            }
-            let target = Name::from_ascii(format!("{}.", target.trim_end_matches('.')));
-            return match target {
-                Ok(t) => Found::with(vec![self.record(name, RData::CNAME(CNAME(t)))]),
-                Err(_) => Found::empty(false),
-            };
-        }
-        if kind == RecordType::SRV {
-            return self.ports(name, kind, namespace, service, None);
-        }
-        if is_headless(&s) {
-            return self.headless(name, kind, &key, &s, None);
-        }
-        Found::with(self.address_records(name, kind, cluster_ips(&s)))
+    fn own_ips(&self) -> Vec<IpAddr> {
+        let (namespace, service) = OWN_SERVICE;
+        let service = self.stores.services.get(&format!("{namespace}/{service}"));
+        service.map(|service| cluster_ips(&service)).unwrap_or_default()
     }
 
-    /// SRV records: of one named port, or of all.
-    fn ports(
-        &self,
-        name: &Name,
-        kind: RecordType,
-        namespace: &str,
-        service: &str,
-        only: Option<(&str, &str)>,
-    ) -> Found {
-        let key = format!("{namespace}/{service}");
-        let Some(s) = self.stores.services.get(&key) else {
-            return Found::empty(false);
-        };
-        let wanted = |port: &Option<String>, protocol: &Option<String>| {
-            let (port, protocol) = (port.as_deref().unwrap_or(""), protocol.as_deref().unwrap_or("TCP"));
-            only.is_none_or(|(p, q)| p == port && q.eq_ignore_ascii_case(protocol))
-        };
-        // By the label of the target, which is empty for the Service itself. A target with an address in each family has
-        // one SRV record.
-        let (mut ports, mut ips) = (
-            BTreeSet::<(Arc<str>, u16)>::new(),
-            BTreeSet::<(Arc<str>, IpAddr)>::new(),
-        );
-        let mut add = |numbers: BTreeSet<u16>, targets: &mut dyn Iterator<Item = (String, IpAddr)>| {
-            let mut labels = HashSet::new();
-            while !numbers.is_empty()
-                && ports.len() < RECORDS_MAX
-                && let Some((label, ip)) = targets.next()
-            {
-                let label = Arc::<str>::from(label);
-                if labels.insert(label.clone()) {
-                    ports.extend(numbers.iter().map(|number| (label.clone(), *number)));
-                }
-                ips.extend((ips.len() < RECORDS_MAX).then_some((label, ip)));
-            }
-        };
-        if is_headless(&s) {
-            for slice in self.stores.slices.by_index(BY_SERVICE, &key) {
-                let listed = slice.ports.iter().flatten().filter(|p| wanted(&p.name, &p.protocol));
-                let numbers = distinct(listed.filter_map(|p| u16::try_from(p.port?).ok()));
-                add(numbers, &mut addresses(&slice, &s).map(|a| (a.label(), a.ip)));
-            }
-        } else {
-            let listed = s.spec.iter().flat_map(|s| s.ports.iter().flatten());
-            let listed = listed.filter(|p| wanted(&p.name, &p.protocol));
-            let numbers = distinct(listed.filter_map(|p| u16::try_from(p.port).ok()));
-            add(numbers, &mut cluster_ips(&s).into_iter().map(|ip| (String::new(), ip)));
-        }
-        let mut found = Found::empty(!ports.is_empty());
-        if matches!(kind, RecordType::SRV | RecordType::ANY) {
-            let target = |label: &str| self.below_service(&[label], namespace, service);
-            for (label, port) in ports.into_iter().take(RECORDS_MAX) {
-                let data = target(&label).map(|target| RData::SRV(SRV::new(0, 100, port, target)));
-                found.answers.extend(data.map(|data| self.record(name, data)));
-            }
-            for (target, ip) in ips.into_iter().filter_map(|(label, ip)| Some((target(&label)?, ip))) {
-                found
-                    .additionals
-                    .extend(self.address_records(&target, RecordType::ANY, [ip]));
-            }
+    /// The NS record of `zone`, which names the Service of cluster DNS.
+    pub fn name_server(&self, zone: &Name) -> Found {
+        let (ips, mut found) = (self.own_ips(), Found::empty(true));
+        if let Some(target) = self
+            .below_service("", OWN_SERVICE.0, OWN_SERVICE.1)
+            .filter(|_| !ips.is_empty())
+        {
+            found.additionals = self.address_records(&target, RecordType::ANY, ips);
+            found.answers.push(self.record(zone, RData::NS(NS(target))));
         }
         found
     }
 
-    /// The names of an address of the cluster, if it has any.
-    pub fn reverse(&self, name: &Name, ip: IpAddr) -> Option<Vec<Record>> {
-        let text = ip.to_string();
-        let mut targets: Vec<Name> = Vec::new();
-        for s in self.stores.services.by_index(BY_CLUSTER_IP, &text) {
-            let m = &s.metadata;
-            targets.extend(self.below_service(&[], m.namespace.as_deref()?, m.name.as_deref()?));
+    fn service(&self, name: &Name, kind: RecordType, query: &ServiceName) -> Option<Found> {
+        let key = format!("{}/{}", query.namespace, query.service);
+        let service = self.stores.services.get(&key)?;
+        let spec = service.spec.as_ref()?;
+        if spec.type_.as_deref() == Some("ExternalName") {
+            let is_whole = [query.endpoint, query.port, query.protocol] == [""; 3];
+            return self.alias(name, spec.external_name.as_deref().filter(|_| is_whole)?);
         }
-        if targets.is_empty() {
-            for slice in self.stores.slices.by_index(BY_ADDRESS, &text) {
-                let Some(key) = service_of(&slice) else { continue };
-                if !self.stores.services.get(&key).is_some_and(|s| is_headless(&s)) {
-                    continue;
+        let slices;
+        let groups: Vec<Group> = if is_headless(&service) || !query.endpoint.is_empty() {
+            slices = self.stores.slices.by_index(BY_SERVICE, &key);
+            slices
+                .iter()
+                .filter_map(|slice| Group::of_slice(slice, query))
+                .collect()
+        } else {
+            Vec::from_iter(Group::of_service(&service, query))
+        };
+        let texts = || groups.iter().flat_map(|group| &group.addresses).map(|(_, text)| *text);
+        let mut ips = texts().filter_map(|text| text.parse::<IpAddr>().ok()).peekable();
+        if ips.peek().is_none() {
+            // Slices of the address type FQDN. A name can have only one alias.
+            return self.alias(name, texts().min()?);
+        }
+        if kind == RecordType::SRV {
+            return Some(self.ports(name, query, &groups));
+        }
+        let ips = distinct(ips.filter(|ip| address_data(*ip, kind).is_some()));
+        Some(Found::with(self.address_records(name, kind, ips)))
+    }
+
+    /// `None` if `target` is an address, or no name at all.
+    fn alias(&self, name: &Name, target: &str) -> Option<Found> {
+        let target = fqdn(target).filter(|_| target.parse::<IpAddr>().is_err())?;
+        Some(Found::with(vec![self.record(name, RData::CNAME(CNAME(target)))]))
+    }
+
+    /// SRV records, and the addresses of their targets. A target with an address in each family has one record.
+    fn ports(&self, name: &Name, query: &ServiceName, groups: &[Group]) -> Found {
+        // By the label of the target, which is empty for the Service itself.
+        let (mut ports, mut ips) = (
+            BTreeSet::<(Arc<str>, u16)>::new(),
+            BTreeSet::<(Arc<str>, IpAddr)>::new(),
+        );
+        for group in groups.iter().filter(|group| group.ports.iter().any(Option::is_some)) {
+            let (numbers, mut labels) = (distinct(group.ports.iter().flatten()), HashSet::new());
+            for (endpoint, text) in &group.addresses {
+                if ports.len() >= RECORDS_MAX {
+                    break;
                 }
-                let Some((namespace, service)) = key.split_once('/') else {
-                    continue;
-                };
-                let room = RECORDS_MAX.saturating_sub(targets.len());
-                for e in slice
-                    .endpoints
-                    .iter()
-                    .filter(|e| e.addresses.contains(&text))
-                    .take(room)
-                {
-                    targets.extend(self.below_service(&[&endpoint_label(e, &text)], namespace, service));
+                let Ok(ip) = text.parse() else { continue };
+                let label = Arc::<str>::from(endpoint.map(|e| endpoint_label(e, text)).unwrap_or_default());
+                if labels.insert(label.clone()) {
+                    ports.extend(numbers.iter().map(|number| (label.clone(), **number)));
                 }
+                ips.extend((ips.len() < RECORDS_MAX).then_some((label, ip)));
             }
         }
-        targets.sort();
-        targets.dedup();
+        // CoreDNS divides a weight of 100 among all pairs of address and port.
+        let pairs: usize = groups
+            .iter()
+            .map(|group| group.ports.len() * group.addresses.len())
+            .sum();
+        let weight = 100 / u16::try_from(pairs).unwrap_or(u16::MAX).clamp(1, 100);
+        let target = |label: &str| self.below_service(label, query.namespace, query.service);
+        let mut found = Found::empty(true);
+        for (label, port) in ports.into_iter().take(RECORDS_MAX) {
+            let data = target(&label).map(|target| RData::SRV(SRV::new(0, weight, port, target)));
+            found.answers.extend(data.map(|data| self.record(name, data)));
+        }
+        for (target, ip) in ips.into_iter().filter_map(|(label, ip)| Some((target(&label)?, ip))) {
+            found
+                .additionals
+                .extend(self.address_records(&target, RecordType::ANY, [ip]));
+        }
+        found
+    }
+
+    /// The names of an address of the cluster, if it has any: of its Service, or else of each endpoint that has it.
+    pub fn reverse(&self, name: &Name, ip: IpAddr) -> Option<Vec<Record>> {
+        let text = &ip.to_string();
+        let services = self.stores.services.by_index(BY_CLUSTER_IP, text);
+        let mut targets = distinct(
+            services
+                .iter()
+                .filter_map(|s| self.below_service("", s.namespace(), s.name())),
+        );
+        if targets.is_empty() {
+            let slices = self.stores.slices.by_index(BY_ADDRESS, text);
+            targets = distinct(slices.iter().flat_map(|slice| {
+                let own = ready_addresses(slice).filter(move |(_, address)| address == text);
+                own.filter_map(move |(e, _)| {
+                    self.below_service(&endpoint_label(e, text), slice.namespace(), slice.label(SERVICE_LABEL)?)
+                })
+            }));
+        }
         let records: Vec<Record> = targets
             .into_iter()
             .map(|t| self.record(name, RData::PTR(PTR(t))))

@@ -63,6 +63,7 @@ pub async fn exchange(server: SocketAddr, request: &Request, tcp: bool) -> std::
     let mut query = Message::query();
     query.metadata.recursion_desired = true;
     query.metadata.checking_disabled = request.checking_disabled;
+    query.metadata.authentic_data = request.authentic_data;
     query.add_query(question).set_edns(edns(request.dnssec_ok));
     let mut reply = send(server, &query, tcp).await?;
     if reply.metadata.response_code == ResponseCode::FormErr {
@@ -88,7 +89,20 @@ async fn send(server: SocketAddr, query: &Message, tcp: bool) -> std::io::Result
         }
     };
     let reply = tokio::time::timeout(EXCHANGE_TIMEOUT, attempt).await??;
-    Message::from_vec(&reply).map_err(std::io::Error::other)
+    let parsed = Message::from_vec(&reply);
+    parsed.or_else(|error| {
+        as_truncated(&reply)
+            .filter(|_| !tcp)
+            .ok_or_else(|| std::io::Error::other(error))
+    })
+}
+
+/// The header alone, marked as truncated. Servers cut a datagram inside a record, and not all of them set TC (RFC 2181, 9).
+fn as_truncated(datagram: &[u8]) -> Option<Message> {
+    // The id and the flags, and four counts of zero.
+    let mut reply = Message::from_vec(&[datagram.get(..4)?, &[0; 8]].concat()).ok()?;
+    reply.metadata.truncation = true;
+    Some(reply)
 }
 
 async fn over_udp(server: SocketAddr, query: &[u8]) -> std::io::Result<Vec<u8>> {

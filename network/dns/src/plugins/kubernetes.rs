@@ -1,15 +1,16 @@
 //! `kubernetes`: the names of Services and pods.
 
-use super::{Request, authoritative, text_of};
+use super::{Request, authoritative, failure, text_of};
 use crate::corefile::{Directive, Problem, Zones};
 use crate::index::{Found, Index, Stores};
-use crate::names::{self, Question};
+use crate::names;
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::rdata::SOA;
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 
 /// Short, as endpoints come and go.
 const DEFAULT_TTL_SECONDS: u32 = 5;
+const SOA_TTL_SECONDS_MAX: u32 = 300;
 
 /// The settings of the plugin.
 pub struct Kubernetes {
@@ -65,7 +66,13 @@ impl Kubernetes {
             .zones
             .find(&request.name)
             .filter(|_| request.class == DNSClass::IN)?;
-        let found = self.find(stores, zone, request);
+        if matches!(request.kind, RecordType::AXFR | RecordType::IXFR) {
+            return Some(failure(ResponseCode::Refused));
+        }
+        let mut found = self.find(stores, zone, request);
+        if request.kind == RecordType::ANY {
+            found.answers.clear();
+        }
         if !found.exists && self.fallthrough.contains(&request.name) {
             return None;
         }
@@ -84,6 +91,23 @@ impl Kubernetes {
         Some(reply)
     }
 
+    /// Completes the reply for a Service that is an alias, after it was followed. The Service exists, whatever became of its
+    /// target, so that a client does not go on to its next search domain.
+    pub fn finish_alias(&self, name: &Name, kind: RecordType, reply: &mut Message) {
+        let Some(zone) = self.zones.find(name) else {
+            return;
+        };
+        reply.metadata.response_code = ResponseCode::NoError;
+        reply.authorities.clear();
+        reply.additionals.clear();
+        if let Some(RData::CNAME(end)) = reply.answers.last().map(|record| &record.data)
+            && (zone.zone_of(end) || !kind.is_ip_addr())
+        {
+            reply.answers.clear();
+            reply.add_authority(self.soa(zone));
+        }
+    }
+
     fn find(&self, stores: &Stores, zone: &Name, request: &Request) -> Found {
         let Request { name, kind, .. } = request;
         let index = |domain| Index {
@@ -91,16 +115,21 @@ impl Kubernetes {
             domain,
             ttl: self.ttl,
         };
+        if name == zone && *kind == RecordType::NS {
+            return index(if is_reverse(zone) { &self.primary } else { zone }).name_server(name);
+        }
         if is_reverse(name) {
             return match names::reverse(&text_of(name)).and_then(|ip| index(&self.primary).reverse(name, ip)) {
-                Some(records) if matches!(kind, RecordType::PTR | RecordType::ANY) => Found::with(records),
+                Some(records) if *kind == RecordType::PTR => Found::with(records),
                 records => Found::empty(records.is_some() || name == zone),
             };
         }
         let own = name.iter().take(name.iter().len().saturating_sub(zone.iter().len()));
         let labels: Vec<String> = own.map(|label| String::from_utf8_lossy(label).to_lowercase()).collect();
         match names::parse(&labels.iter().map(String::as_str).collect::<Vec<_>>()) {
-            Question::Pod { .. } if !self.pods => Found::empty(false),
+            _ if !self.pods && labels.len() > 1 && labels.last().is_some_and(|label| label == "pod") => {
+                Found::empty(false)
+            }
             question => index(zone).find(name, *kind, &question),
         }
     }
@@ -108,6 +137,6 @@ impl Kubernetes {
     fn soa(&self, zone: &Name) -> Record {
         let below = |label: &str| Name::from_ascii(format!("{label}.{zone}")).unwrap_or_else(|_| zone.clone());
         let soa = SOA::new(below("ns.dns"), below("hostmaster"), 1, 7200, 1800, 86_400, self.ttl);
-        Record::from_rdata(zone.clone(), self.ttl, RData::SOA(soa))
+        Record::from_rdata(zone.clone(), self.ttl.min(SOA_TTL_SECONDS_MAX), RData::SOA(soa))
     }
 }

@@ -32,6 +32,7 @@ pub struct Request {
     pub kind: RecordType,
     pub class: DNSClass,
     pub dnssec_ok: bool,
+    pub authentic_data: bool,
     pub checking_disabled: bool,
 }
 
@@ -43,6 +44,7 @@ impl Request {
             kind,
             class: DNSClass::IN,
             dnssec_ok: false,
+            authentic_data: false,
             checking_disabled: false,
         }
     }

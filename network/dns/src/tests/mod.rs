@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod configuration;
+mod coredns;
 mod records;
 
 use super::*;
@@ -54,10 +55,7 @@ fn populate(s: &Served) {
     let services = [
         headless("many"),
         external("alias", "ext.default.svc.cluster.local"),
-        external("lost", "nothing.default.svc.cluster.local"),
-        external("circle", "circle.default.svc.cluster.local"),
         external("large", "large.example"),
-        external("gone", "gone.example"),
         external("number", "192.0.2.1"),
         service(
             "web",
@@ -209,8 +207,12 @@ fn with_server(test: impl AsyncFnOnce(Served) + Send + 'static) {
 
 /// Sends bytes by UDP; what comes back.
 async fn send(s: &Served, bytes: &[u8]) -> Vec<u8> {
-    let socket = UdpSocket::bind((s.address.ip(), 0)).await.unwrap();
-    socket.send_to(bytes, s.address).await.unwrap();
+    over_udp(s.address, bytes).await
+}
+
+async fn over_udp(server: SocketAddr, bytes: &[u8]) -> Vec<u8> {
+    let socket = UdpSocket::bind((server.ip(), 0)).await.unwrap();
+    socket.send_to(bytes, server).await.unwrap();
     let mut buffer = vec![0; 65_535];
     let received = tokio::time::timeout(PATIENCE, socket.recv(&mut buffer)).await;
     buffer.truncate(received.unwrap().unwrap());
@@ -232,12 +234,29 @@ async fn ask(s: &Served, name: &str, kind: RecordType) -> Message {
 
 async fn ask_over_tcp(s: &Served, name: &str, kind: RecordType) -> Message {
     let q = query(name, kind).to_vec().unwrap();
-    let mut stream = tokio::net::TcpStream::connect(s.address).await.unwrap();
-    stream.write_u16(q.len() as u16).await.unwrap();
-    stream.write_all(&q).await.unwrap();
-    let mut answer = vec![0; stream.read_u16().await.unwrap().into()];
-    stream.read_exact(&mut answer).await.unwrap();
-    Message::from_vec(&answer).unwrap()
+    Message::from_vec(&over_tcp(s.address, &q).await).unwrap()
+}
+
+async fn over_tcp(server: SocketAddr, bytes: &[u8]) -> Vec<u8> {
+    let mut stream = TcpStream::connect(server).await.unwrap();
+    write_message(&mut stream, bytes).await;
+    tokio::time::timeout(PATIENCE, read_message(&mut stream))
+        .await
+        .unwrap()
+        .unwrap()
+}
+
+async fn write_message(stream: &mut TcpStream, bytes: &[u8]) {
+    stream
+        .write_all(&[&(bytes.len() as u16).to_be_bytes(), bytes].concat())
+        .await
+        .unwrap();
+}
+
+async fn read_message(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
+    let mut bytes = vec![0; stream.read_u16().await?.into()];
+    stream.read_exact(&mut bytes).await?;
+    Ok(bytes)
 }
 
 fn data(m: &Message) -> Vec<String> {
