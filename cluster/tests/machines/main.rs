@@ -6,6 +6,7 @@
 mod backup;
 #[path = "../certificates/mod.rs"]
 mod certificates;
+mod clients;
 #[path = "../e2e/commands.rs"]
 mod commands;
 mod crowds;
@@ -45,6 +46,7 @@ fn main() -> std::process::ExitCode {
     cases.extend(masters::cases());
     cases.extend(services::cases());
     cases.extend(tls::cases());
+    cases.extend(clients::cases());
     cases.extend(tutorial::cases());
     cases.extend(data::cases());
     cases.extend(starts::cases());
