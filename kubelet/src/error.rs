@@ -6,7 +6,7 @@ pub enum Error {
     /// An option makes no sense: a sentence for the user.
     #[error("{0}")]
     Config(String),
-    #[error("{what}: {source}")]
+    #[error("{what}: {}", keelson_stdx::io_text(source))]
     Io { what: String, source: std::io::Error },
     /// The gRPC status from the container runtime or a plugin.
     #[error("rpc error: code = {:?} desc = {}", .0.code(), .0.message())]

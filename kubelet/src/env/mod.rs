@@ -117,7 +117,8 @@ fn from_file(r: &FileKeySelector, ready: &Ready, reads: &mut Budget) -> Result<O
     match found {
         None if !optional => Err(format!(
             "environment variable key {:?} not found in file {:?}",
-            r.key, r.path
+            r.key,
+            volume.join(&r.path)
         )),
         found => Ok(found),
     }
@@ -136,6 +137,12 @@ async fn service_variables(agent: &Agent, pod: &Pod, budget: &mut Budget) -> Res
     let store = agent.services.store();
     let mut all: Vec<Arc<Service>> = store.get("default/kubernetes").into_iter().collect();
     if pod.spec().enable_service_links != Some(false) {
+        if store
+            .get(&format!("{}/kubernetes", pod.namespace()))
+            .is_some_and(|own| !services::environment([&*own]).is_empty())
+        {
+            all.clear();
+        }
         all.extend(store.list_namespace(pod.namespace()));
     }
     let mut variables = Variables::default();

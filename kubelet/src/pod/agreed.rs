@@ -31,9 +31,19 @@ pub fn knows(pod: &Pod, id: &str) -> bool {
 pub fn told(pod: &Pod) -> Resources {
     let of = |c: &Container| {
         let s = running(pod).find(|s| s.name == c.name)?;
+        let mut limits = s.resources.as_ref()?.limits.clone();
+        if let Some(limits) = limits.as_mut().filter(|_| pod.spec().resources.is_some()) {
+            // A status also shows the limits that the container inherits from its pod.
+            limits.retain(|name, _| {
+                c.resources
+                    .iter()
+                    .flat_map(|r| &r.limits)
+                    .any(|own| own.contains_key(name))
+            });
+        }
         Some(ResourceRequirements {
             requests: s.allocated_resources.clone(),
-            limits: s.resources.as_ref()?.limits.clone(),
+            limits,
             claims: c.resources.as_ref().and_then(|r| r.claims.clone()),
         })
     };

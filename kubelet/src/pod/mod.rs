@@ -16,6 +16,7 @@ pub use keelson_pods::is_sidecar;
 
 use k8s_openapi::api::core::v1::{Container, EphemeralContainer, Pod, PodSecurityContext, PodSpec};
 use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 static EMPTY_SPEC: LazyLock<PodSpec> = LazyLock::new(PodSpec::default);
@@ -140,6 +141,8 @@ pub fn restarts_after(pod: &Pod, c: &Container, init: bool, exit_code: i32) -> b
 
 /// Names the source of a static pod.
 pub const CONFIG_SOURCE: &str = "kubernetes.io/config.source";
+/// When the pod arrived.
+pub const CONFIG_SEEN: &str = "kubernetes.io/config.seen";
 /// Holds the uid of a static pod.
 pub const CONFIG_HASH: &str = "kubernetes.io/config.hash";
 /// Marks a mirror pod, and holds the uid of its static pod.
@@ -147,6 +150,22 @@ pub const CONFIG_MIRROR: &str = "kubernetes.io/config.mirror";
 
 pub fn annotation<'a>(pod: &'a Pod, key: &str) -> Option<&'a str> {
     pod.metadata.annotations.as_ref()?.get(key).map(String::as_str)
+}
+
+/// The annotations that the runtime and the downward API see. They name the pod's source, and the time of its arrival,
+/// for which that of its creation stands: it is the same after a restart.
+pub fn annotations_on_node(pod: &Pod) -> BTreeMap<String, String> {
+    let mut all = pod.metadata.annotations.clone().unwrap_or_default();
+    if !is_static(pod) {
+        all.insert(CONFIG_SOURCE.into(), "api".into());
+        all.extend(
+            pod.metadata
+                .creation_timestamp
+                .iter()
+                .map(|at| (CONFIG_SEEN.into(), format!("{:.9}", at.0))),
+        );
+    }
+    all
 }
 
 /// Whether the pod comes from a file. Any user can write the annotation, but a pod of the API has a resource version.

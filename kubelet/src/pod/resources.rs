@@ -115,14 +115,19 @@ pub fn sandbox_resources(pod: &Pod) -> (pb::LinuxContainerResources, pb::LinuxCo
         memory_limit_in_bytes: memory.max(0),
         ..Default::default()
     };
-    let (all, limits) = (pod_amounts(pod), pod_limits(pod));
-    let quota = cpu_quota(all.cpu_limit_milli.saturating_sub(cpu)).min(limits.cpu_quota_us);
+    let all = pod_amounts(pod);
+    let quota = cpu_quota(all.cpu_limit_milli.saturating_sub(cpu).max(0));
     let own = resources(
         all.cpu_request_milli.saturating_sub(cpu),
         quota,
-        limits.memory_bytes.saturating_sub(memory),
+        all.memory_limit.saturating_sub(memory),
     );
-    (resources(cpu, cpu_quota(cpu), memory), own)
+    let overhead = pod
+        .spec()
+        .overhead
+        .as_ref()
+        .map(|_| resources(cpu, cpu_quota(cpu), memory));
+    (overhead.unwrap_or_default(), own)
 }
 
 pub fn container_resources(pod: &Pod, c: &Container, memory_capacity: i64) -> pb::LinuxContainerResources {

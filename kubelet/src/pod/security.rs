@@ -49,7 +49,7 @@ fn seccomp(profile: Option<&SeccompProfile>, root_dir: &Path) -> pb::SecurityPro
         Some(("RuntimeDefault", _)) => (ProfileType::RuntimeDefault, String::new()),
         Some(("Localhost", p)) => {
             let name = p.localhost_profile.as_deref().unwrap_or_default();
-            let path = root_dir.join("seccomp").join(name);
+            let path = root_dir.join("seccomp").join(super::paths::in_volume(name));
             (ProfileType::Localhost, path.to_string_lossy().into_owned())
         }
         _ => (ProfileType::Unconfined, String::new()),
@@ -218,7 +218,7 @@ pub fn container(
     let pod_sc = pod.security_context();
     let user = effective_user(pod, c);
     let privileged = sc.privileged == Some(true);
-    let unmasked = privileged || sc.proc_mount.as_deref() == Some("Unmasked");
+    let unmasked = sc.proc_mount.as_deref() == Some("Unmasked");
     let paths = |list: &[&str]| match unmasked {
         true => Vec::new(),
         false => list.iter().map(|s| (*s).to_owned()).collect(),

@@ -19,7 +19,7 @@ impl Worker {
     pub(super) async fn start(&mut self, pod: &Arc<Pod>, start: &Start, sandbox: &SandboxView, ready: &Ready) {
         let c = &start.container;
         let agent = self.agent.clone();
-        let sandbox_config = match sandbox::config(&agent, pod, sandbox.attempt) {
+        let sandbox_config = match sandbox::config(&agent, pod, sandbox.attempt, ready) {
             Ok(config) => config,
             Err(why) => return self.failed_config(pod, c, why),
         };

@@ -107,7 +107,7 @@ impl Worker {
         let writer = StatusWriter::new(agent.clone(), &pod);
         let last_status = pod.status.clone().unwrap_or_default();
         let known = last_status.start_time.as_ref().map(|t| t.0);
-        // A pod that was refused has never started.
+        // A pod that was over before it came here has never started.
         let started_at = known.or_else(|| (!pod.over()).then(Timestamp::now));
         Worker {
             crash_loops: CrashLoops::up_to(agent.options.restart_delay_max),

@@ -16,7 +16,6 @@ impl Worker {
         self.agent.warning(pod, None, &refusal.reason, refusal.message.clone());
         self.agent.metrics.rejections.with(&[&refusal.reason]).inc();
         self.context.failure = Some(as_failure(&refusal));
-        self.context.started_at = None;
     }
 
     /// What the pod demands of the runtime beyond what all of them do; asked only for a pod that demands it.

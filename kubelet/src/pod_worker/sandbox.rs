@@ -4,6 +4,7 @@ use crate::agent::Agent;
 use crate::cri::{PodView, labels};
 use crate::pod::files::Writable;
 use crate::pod::{PodExt, dns, resources, security};
+use crate::volumes::Ready;
 use crate::{admission, userns};
 use k8s_openapi::api::core::v1::Pod;
 use keelson_proto::cri as pb;
@@ -28,7 +29,7 @@ pub fn users(agent: &Agent, pod: &Pod) -> Result<Option<pb::UserNamespace>, Stri
     }
 }
 
-pub fn config(agent: &Agent, pod: &Pod, attempt: u32) -> Result<pb::PodSandboxConfig, String> {
+pub fn config(agent: &Agent, pod: &Pod, attempt: u32, ready: &Ready) -> Result<pb::PodSandboxConfig, String> {
     let options = &agent.options;
     let logs = log_dir(&options.pod_logs_dir, pod.namespace(), pod.name(), pod.uid());
     let mut labels: HashMap<String, String> = pod.metadata.labels.iter().flatten().map(owned).collect();
@@ -37,11 +38,13 @@ pub fn config(agent: &Agent, pod: &Pod, attempt: u32) -> Result<pb::PodSandboxCo
         (labels::POD_NAMESPACE.to_owned(), pod.namespace().to_owned()),
         (labels::POD_UID.to_owned(), pod.uid().to_owned()),
     ]);
-    let mut annotations: HashMap<String, String> = pod.metadata.annotations.iter().flatten().map(owned).collect();
+    let mut annotations: HashMap<String, String> = crate::pod::annotations_on_node(pod).into_iter().collect();
     let grace = pod.grace_seconds();
     annotations.insert(labels::POD_GRACE_PERIOD.to_owned(), grace.to_string());
     let sysctls = pod.security_context().and_then(|s| s.sysctls.as_ref());
     let (overhead, own) = resources::sandbox_resources(pod);
+    let mut context = security::sandbox(pod, users(agent, pod)?);
+    context.supplemental_groups.extend(&ready.groups);
     Ok(pb::PodSandboxConfig {
         metadata: Some(pb::PodSandboxMetadata {
             name: pod.name().to_owned(),
@@ -57,7 +60,7 @@ pub fn config(agent: &Agent, pod: &Pod, attempt: u32) -> Result<pb::PodSandboxCo
         annotations,
         linux: Some(pb::LinuxPodSandboxConfig {
             cgroup_parent: agent.cgroups.runtime_path(pod),
-            security_context: Some(security::sandbox(pod, users(agent, pod)?)),
+            security_context: Some(context),
             sysctls: sysctls
                 .into_iter()
                 .flatten()
@@ -73,33 +76,37 @@ fn owned((k, v): (&String, &String)) -> (String, String) {
     (k.clone(), v.clone())
 }
 
-/// Only ports that want one of the host's. The node's proxy programs them, from the pod itself; a CNI plugin that does
-/// the same learns of them here.
+/// The node's proxy programs host ports, from the pod itself; a CNI plugin that does the same learns of them here.
 fn port_mappings(pod: &Pod) -> Vec<pb::PortMapping> {
-    if pod.host_network() {
-        return Vec::new();
-    }
+    let mut seen = std::collections::HashSet::new();
     let all = pod.lasting_containers();
     let ports = all.flat_map(|c| c.ports.iter().flatten());
     ports
         .filter_map(|p| {
-            let host_port = p.host_port.filter(|h| *h > 0)?;
-            Some(pb::PortMapping {
-                protocol: match p.protocol.as_deref() {
-                    Some("UDP") => pb::Protocol::Udp as i32,
-                    Some("SCTP") => pb::Protocol::Sctp as i32,
-                    _ => pb::Protocol::Tcp as i32,
-                },
-                container_port: p.container_port,
-                host_port,
-                host_ip: p.host_ip.clone().unwrap_or_default(),
-            })
+            let host_port = p.host_port.unwrap_or(0);
+            seen.insert((&p.name, &p.protocol, &p.host_ip, p.container_port, host_port))
+                .then_some(pb::PortMapping {
+                    protocol: match p.protocol.as_deref() {
+                        Some("UDP") => pb::Protocol::Udp as i32,
+                        Some("SCTP") => pb::Protocol::Sctp as i32,
+                        _ => pb::Protocol::Tcp as i32,
+                    },
+                    container_port: p.container_port,
+                    host_port,
+                    host_ip: p.host_ip.clone().unwrap_or_default(),
+                })
         })
         .collect()
 }
 
 impl Worker {
-    pub(super) async fn make_sandbox(&mut self, pod: &Arc<Pod>, view: &PodView, attempt: u32) -> Result<(), ()> {
+    pub(super) async fn make_sandbox(
+        &mut self,
+        pod: &Arc<Pod>,
+        view: &PodView,
+        attempt: u32,
+        ready: &Ready,
+    ) -> Result<(), ()> {
         if let Err(e) = self.prepare(pod) {
             let message = format!("Failed to prepare the pod's directories and cgroup: {e}");
             self.agent.warning(pod, None, "FailedCreatePodContainer", message);
@@ -125,7 +132,7 @@ impl Worker {
         };
         let handler = self.runtime_handler(pod).await.map_err(failed)?;
         self.own_users(pod, &handler).await.map_err(failed)?;
-        let config = config(&self.agent, pod, attempt).map_err(failed)?;
+        let config = config(&self.agent, pod, attempt, ready).map_err(failed)?;
         self.warn_about_settings(pod).await;
         self.agent.metrics.started_pods.with(&[]).inc();
         let id = self.agent.cri.run_sandbox(config, &handler).await;
@@ -160,7 +167,8 @@ impl Worker {
                 .parse::<serde_json::Value>()
                 .is_ok_and(|config| config["enableSelinux"] == false)
             {
-                let message = "seLinuxOptions have no effect: containerd runs without enable_selinux";
+                let message = "seLinuxOptions have no effect: set enable_selinux in containerd, as `--selinux` \
+                               of `keelson up` and `keelson join` does";
                 agent.warning(pod, None, "SELinuxNotEnabled", message);
             }
         }

@@ -5,7 +5,7 @@ use super::{Hold, Next, RETRY, Worker, earlier, instant_of, plan};
 use crate::cri::{ContainerView, PodView};
 use crate::images::now_nanos;
 use crate::pod::files::Writable;
-use crate::pod::{PodExt, RestartPolicy, container_hash, container_policy};
+use crate::pod::{PodExt, RestartPolicy, container_policy};
 use crate::probes::results::Health;
 use crate::status::{EXIT_CODE_UNKNOWN, Waiting};
 use crate::volumes;
@@ -81,7 +81,7 @@ impl Worker {
                 }
             }
         }
-        // Upstream stops a changed container and starts its successor with no status in between, so the pod stays Ready.
+        // Upstream stops a changed or unhealthy container and starts its successor with no status in between.
         let is_seamless = plan.kills.is_empty() && self.replaces_at_once(&due).await;
         if !is_seamless {
             self.report(pod, &view);
@@ -93,17 +93,17 @@ impl Worker {
         next
     }
 
-    /// Whether all starts are successors of changed containers, and none has to wait for an image or a hook.
+    /// Whether all starts are successors of containers that we stopped, and none has to wait for an image or a hook.
     async fn replaces_at_once(&self, due: &[Start]) -> bool {
         for start in due {
             let c = &start.container;
-            let is_changed = |old: &ContainerView| self.to_restart.contains(&old.id) && old.hash != container_hash(c);
+            let was_stopped = |old: &ContainerView| self.to_restart.contains(&old.id);
             let may_wait = self.context.waiting.contains_key(&c.name)
                 || c.image_pull_policy.as_deref() == Some("Always")
                 || c.lifecycle.as_ref().is_some_and(|hooks| hooks.post_start.is_some());
             let image = c.image.as_deref().unwrap_or_default();
             if may_wait
-                || !start.after.as_ref().is_some_and(is_changed)
+                || !start.after.as_ref().is_some_and(was_stopped)
                 || !matches!(self.agent.cri.image_status(image).await, Ok(Some(_)))
             {
                 return false;
@@ -144,7 +144,7 @@ impl Worker {
             if let Err(next) = self.acquire_devices(pod).await {
                 return next;
             }
-            return match self.make_sandbox(pod, view, attempt).await {
+            return match self.make_sandbox(pod, view, attempt, &ready).await {
                 Ok(()) => {
                     self.sandbox_failures = 0;
                     Next::Again

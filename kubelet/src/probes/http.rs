@@ -126,6 +126,9 @@ fn follow(at: &HttpTarget, location: &str) -> Result<Option<HttpTarget>, Failure
         },
         ..at.clone()
     };
+    if (next.tls || !at.tls) && !at.headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("referer")) {
+        next.headers.push(("Referer".into(), at.url()));
+    }
     if Url::parse(location).is_ok() {
         // A whole URL names its host itself.
         next.headers.retain(|(name, _)| !name.eq_ignore_ascii_case("host"));

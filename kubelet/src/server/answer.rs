@@ -35,7 +35,12 @@ impl Refusal {
     }
 
     pub fn response(&self) -> Response<Body> {
-        let mut r = typed("text/plain; charset=utf-8", format!("{}\n", self.message));
+        self.response_ending_in("\n")
+    }
+
+    /// Upstream's handlers differ in whether a newline follows the message.
+    pub fn response_ending_in(&self, end: &str) -> Response<Body> {
+        let mut r = text(format!("{}{end}", self.message));
         *r.status_mut() = self.status;
         r
     }

@@ -27,6 +27,15 @@ pub async fn serve(
         return Err(Refusal::not_found(message));
     }
     let view = state.agent.cri.pod_view(pod.uid()).await?;
+    let ended = status(&pod, container).and_then(|s| s.state.as_ref()?.terminated.as_ref());
+    if let Some(ended) = ended.filter(|_| !previous && view.latest(container).is_none()) {
+        return match &ended.container_id {
+            Some(id) => Ok(answer::text(format!("unable to retrieve container logs for {id}"))),
+            None => Err(Refusal::bad_request(format!(
+                "container {container:?} in pod {name:?} is terminated"
+            ))),
+        };
+    }
     let chosen = choose(&pod, &view, container, previous).map_err(Refusal::bad_request)?;
     let path = PathBuf::from(&chosen.log_path);
     let (cri, id) = (state.agent.cri.clone(), chosen.id.clone());

@@ -78,7 +78,8 @@ async fn dispatch(state: &Arc<State>, request: Request<Incoming>) -> Result<Resp
             answer::json(&summary::summary(&state.agent, query.flag(&["only_cpu_and_memory"])).await?)
         }
         (&Method::GET, ["containerLogs", namespace, pod, container]) => {
-            container_logs::serve(state, namespace, pod, container, &query).await
+            let served = container_logs::serve(state, namespace, pod, container, &query).await;
+            Ok(served.unwrap_or_else(|refusal| refusal.response_ending_in("")))
         }
         (&Method::POST, ["run", namespace, pod, rest @ ..]) if matches!(rest.len(), 1 | 2) => {
             let (uid, container) = uid_and_name(rest);

@@ -1,5 +1,5 @@
 //! Turns the text of a manifest into a static pod.
-use crate::pod::{CONFIG_HASH, CONFIG_MIRROR, CONFIG_SOURCE, PodExt};
+use crate::pod::{CONFIG_HASH, CONFIG_MIRROR, CONFIG_SEEN, CONFIG_SOURCE, PodExt};
 use k8s_openapi::api::core::v1::{Pod, Toleration};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_machinery::{defaults, names, resources, strict};
@@ -52,7 +52,7 @@ pub fn parse(text: &str, node_name: &str) -> Result<Pod, String> {
     annotations.remove(CONFIG_MIRROR);
     annotations.insert(CONFIG_SOURCE.into(), "file".into());
     annotations.insert(CONFIG_HASH.into(), uid.clone());
-    annotations.insert("kubernetes.io/config.seen".into(), jiff::Timestamp::now().to_string());
+    annotations.insert(CONFIG_SEEN.into(), jiff::Timestamp::now().to_string());
     let metadata = ObjectMeta {
         name: Some(format!(
             "{}-{}",

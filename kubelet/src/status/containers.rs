@@ -3,7 +3,7 @@ use super::{Context, whole_seconds};
 use crate::agent::Agent;
 use crate::cri::view::timestamp;
 use crate::cri::{ContainerView, PodView, RunState};
-use crate::pod::resources::{Amounts, in_force};
+use crate::pod::resources::{Amounts, in_force, nanos};
 use crate::pod::{PodExt, is_sidecar};
 use k8s_openapi::api::core::v1::{
     Container, ContainerState, ContainerStateRunning, ContainerStateTerminated, ContainerStateWaiting, ContainerStatus,
@@ -53,7 +53,7 @@ impl Source<'_> {
         let view = self.view.latest(&c.name);
         status.volume_mounts = volume_mounts(c, view);
         if let Some(view) = view {
-            status.resources = Some(resources(c, view));
+            status.resources = Some(resources(self.pod, c, view));
             status.user = user(view);
             status.allocated_resources = c.resources.as_ref().and_then(|r| r.requests.clone());
         }
@@ -241,17 +241,30 @@ fn user(view: &ContainerView) -> Option<ContainerUser> {
 }
 
 /// Those of the specification; for a container that runs, with the limits that are in force.
-fn resources(c: &Container, view: &ContainerView) -> ResourceRequirements {
+fn resources(pod: &Pod, c: &Container, view: &ContainerView) -> ResourceRequirements {
     let mut said = c.resources.clone().unwrap_or_default();
     let Some(now) = view.resources.as_ref().filter(|_| view.running()) else {
         return said;
     };
     let wanted = Amounts::of(Some(&said));
     let put = |list: &mut Option<BTreeMap<String, Quantity>>, name: &str, value: Option<Quantity>| {
-        if let (Some(list), Some(value)) = (list.as_mut().filter(|l| l.contains_key(name)), value) {
+        if let (Some(list), Some(value)) = (
+            list.as_mut()
+                .filter(|l| l.contains_key(name) || pod.spec().resources.is_some()),
+            value,
+        ) {
             list.insert(name.to_owned(), value);
         }
     };
+    // The kernel takes whole bytes.
+    let limit = said.limits.as_ref().and_then(|limits| limits.get("memory"));
+    if limit.is_some_and(|limit| nanos(limit) % 1_000_000_000 != 0) {
+        put(
+            &mut said.limits,
+            "memory",
+            Some(Quantity(wanted.memory_limit.to_string())),
+        );
+    }
     let in_force = in_force(&wanted, now);
     put(&mut said.limits, "cpu", in_force.cpu_limit);
     put(&mut said.limits, "memory", in_force.memory_limit);

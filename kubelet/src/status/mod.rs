@@ -115,7 +115,12 @@ pub fn compute(
     } else {
         pod_ips(agent, pod, view, last)
     };
-    let mut conditions = conditions::all(pod, view, &init, &main, phase, last);
+    let is_refused = never_began && last.host_ip.is_none();
+    let mut conditions = if is_refused {
+        Vec::new()
+    } else {
+        conditions::all(pod, view, &init, &main, phase, last)
+    };
     if !context.terminal {
         conditions.extend(conditions::of_resize(pod, &context.resize, last));
     }
@@ -130,8 +135,8 @@ pub fn compute(
         conditions: Some(conditions),
         reason,
         message,
-        host_ip: Some(agent.options.node_ip.to_string()),
-        host_ips: Some(agent.options.node_ips().into_iter().map(|ip| HostIP { ip }).collect()),
+        host_ip: (!is_refused).then(|| agent.options.node_ip.to_string()),
+        host_ips: (!is_refused).then(|| agent.options.node_ips().into_iter().map(|ip| HostIP { ip }).collect()),
         pod_ip: ips.first().cloned(),
         pod_ips: (!ips.is_empty()).then(|| ips.into_iter().map(|ip| PodIP { ip }).collect()),
         start_time: last

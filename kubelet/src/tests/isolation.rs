@@ -49,7 +49,8 @@ async fn groups_policy_and_sysctls() {
         let failed = |p: &serde_json::Value| when(p["status"]["phase"] == "Failed").map(|()| p.clone());
         let pod = node.api.until(&path(name), failed).await;
         assert_eq!(pod["status"]["containerStatuses"], json!(null));
-        assert_eq!(pod["status"]["startTime"], json!(null));
+        assert!(pod["status"]["startTime"].is_string() && pod["status"]["hostIP"].is_null());
+        assert!(super::condition(&pod, "Ready").is_null());
         let text = |key: &str| pod["status"][key].as_str().unwrap_or_default().to_owned();
         (text("reason"), text("message"))
     };

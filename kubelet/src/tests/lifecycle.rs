@@ -1,6 +1,7 @@
 //! Restart rules, final statuses, debuggers, and what the runtime is told of pod-level resources.
 use super::{condition, container, in_phase, until, until_runtime};
 use crate::fixture::{Node, path};
+use crate::pod::agreed;
 use serde_json::json;
 use std::sync::Arc;
 
@@ -84,4 +85,50 @@ async fn overhead_pod_limits_and_a_debugger_reach_the_runtime() {
         .path()
         .join(format!("cgroup{}/pids.max", sandbox.cgroup_parent));
     assert_eq!(std::fs::read_to_string(pids).unwrap(), "64");
+}
+
+#[tokio::test]
+async fn what_a_container_inherits_from_its_pod_and_namespace() {
+    let node = Node::start_with(|_, api| {
+        for (name, port) in [("default/kubernetes", 443), ("x/kubernetes", 80)] {
+            api.put(
+                "services",
+                name,
+                json!({"metadata": {}, "spec": {"clusterIP": "192.0.2.1", "ports": [{"port": port}]}}),
+            );
+        }
+    })
+    .await;
+    let env = json!([{"name": "A", "valueFrom": {"fieldRef": {"fieldPath": "spec.host"}}}]);
+    let c = json!({"name": "c", "image": "app:1", "env": env, "ports": [{"containerPort": 1}, {"containerPort": 1}],
+        "resources": {"limits": {"memory": "0.1Gi"}}});
+    node.run(
+        "p",
+        json!({"resources": {"limits": {"cpu": "500m"}}, "containers": [c, {"name": "d", "image": "app:1"}]}),
+    );
+    let pod = in_phase(&node, "p", "Running").await;
+    assert_eq!(
+        container(&pod, "c")["resources"]["limits"],
+        json!({"cpu": "500m", "memory": "107374183"})
+    );
+    let pod: Arc<k8s_openapi::api::core::v1::Pod> = serde_json::from_value(pod).unwrap();
+    assert!(
+        Arc::ptr_eq(&pod, &agreed::applied(&pod, &agreed::told(&pod))),
+        "a new agent would resize it"
+    );
+    let envs = super::started(&node, "c").await.envs;
+    assert!(
+        envs[0].value == "n1" && envs.len() > 1 && !envs.iter().any(|e| e.key.contains("443")),
+        "{envs:?}"
+    );
+    let sandbox = node.state().sandboxes.values().next().unwrap().config.clone();
+    assert!(sandbox.annotations["kubernetes.io/config.source"] == "api" && sandbox.port_mappings.len() == 1);
+    let linux = sandbox.linux.unwrap();
+    assert_eq!(
+        (
+            linux.overhead.unwrap().cpu_shares,
+            linux.resources.unwrap().memory_limit_in_bytes
+        ),
+        (0, 107_374_183)
+    );
 }

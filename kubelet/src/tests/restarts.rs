@@ -163,3 +163,33 @@ async fn only_a_readiness_probe_runs_before_its_first_period_is_over() {
     until(&node, &path("p"), |p| container(p, kinds[2])["ready"] == true).await;
     assert_eq!(kinds.map(|kind| node.state().count("ExecSync", kind)), [0, 0, 2]);
 }
+
+#[tokio::test]
+async fn a_container_that_a_probe_has_stopped_never_shows_as_completed() {
+    let probe = json!({"exec": {"command": ["x"]}, "periodSeconds": 1, "failureThreshold": 1});
+    for kind in ["livenessProbe", "startupProbe"] {
+        let node = Node::start().await;
+        let calls = AtomicUsize::new(0);
+        node.state().exec = Arc::new(move |_, _| Ok((calls.fetch_add(1, Ordering::Relaxed) == 0).into()));
+        node.run(
+            "p",
+            json!({"restartPolicy": "OnFailure", "containers": [{"name": "c", "image": "app:1", kind: probe}]}),
+        );
+        until(&node, &path("p"), |p| {
+            assert!(container(p, "c")["state"]["terminated"].is_null(), "{p}");
+            container(p, "c")["restartCount"] == 1
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn the_log_of_a_removed_container_is_not_waited_for() {
+    let node = running(json!({"restartPolicy": "Never"})).await;
+    node.runtime.exit("c", 0);
+    in_phase(&node, "p", "Succeeded").await;
+    node.state().containers.clear();
+    let reported = async { while !node.ask("/containerLogs/x/p/c").await.contains("unable to retrieve") {} };
+    tokio::time::timeout(keelson_testing::PATIENCE, reported).await.unwrap();
+    assert!(node.ask("/containerLogs/x/q/c").await.ends_with("does not exist"));
+}

@@ -45,9 +45,10 @@ async fn no_text_begins_a_line_of_a_pods_files() {
     assert!(node.api.event("DNSConfigForming").await.contains(r#""a\nforged 1""#));
     assert_eq!(read("etc-hostname"), "p\n");
     assert!(!read("etc-hosts").contains("forged"));
+    // The kubelet adds two lines of its own.
     let annotations = read("volumes/kubernetes.io~downward-api/v/a");
     assert!(
-        !annotations.contains(char::is_control) && annotations.contains(r"a\u0085forged"),
+        annotations.matches(char::is_control).count() == 2 && annotations.contains(r"a\u0085forged"),
         "{annotations}"
     );
 }

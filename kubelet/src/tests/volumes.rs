@@ -57,7 +57,7 @@ async fn mount_points_inside_read_only_volumes_outlast_updates() {
     let mounts = spec["containers"][0]["volumeMounts"].as_array_mut().unwrap();
     for outer in ["a", "b", "c", "d"] {
         mounts.push(json!({"name": "b", "mountPath": format!("/{outer}/in/side")}));
-        mounts.push(json!({"name": "b", "mountPath": format!("/{outer}/k"), "subPath": "k"}));
+        mounts.push(json!({"name": "b", "mountPath": format!("/{outer}/k"), "subPath": "./k/"}));
     }
     node.run("p", spec);
     let dirs = host_paths(&node, 4).await;
@@ -241,4 +241,19 @@ async fn huge_pages_are_offered_counted_limited_and_mounted() {
             format!("OutOf{resource}")
         );
     }
+}
+
+#[tokio::test]
+async fn a_missing_path_of_the_host_is_named() {
+    let node = Node::start().await;
+    let none = node.dir.path().join("none/file").display().to_string();
+    for (verb, kind) in [("open", "FileOrCreate"), ("stat", "")] {
+        let mut spec = mounting_all(json!({"volumes": [{"name": "v", "hostPath": {"path": none, "type": kind}}]}));
+        spec["containers"][0]["volumeMounts"][0]["subPath"] = "a".into();
+        node.run(verb, spec);
+        reported(&node, &format!("{verb} {none}: no such file or directory")).await;
+    }
+    claims::bind(&node, json!({"local": {"path": none}}));
+    claims::run(&node, "p", json!({}));
+    reported(&node, "NewMounter initialization failed").await;
 }

@@ -10,7 +10,7 @@ pub fn check(source: &HostPathVolumeSource) -> Result<()> {
     let path = Path::new(&source.path);
     let kind = source.type_.as_deref().unwrap_or_default();
     let fail = |what: &str| Error::Config(format!("hostPath type check failed: {} is not {what}", source.path));
-    let make = |what: &str| Error::io(format!("make {what} {}", source.path));
+    let make = |what: &str| Error::io(format!("{what} {}", source.path));
     let found = fs::metadata(path).ok();
     let must_be = |is: fn(&fs::FileType) -> bool, what: &str| match &found {
         Some(found) if is(&found.file_type()) => Ok(()),
@@ -19,14 +19,14 @@ pub fn check(source: &HostPathVolumeSource) -> Result<()> {
     match kind {
         "" => Ok(()),
         "DirectoryOrCreate" if found.is_none() => {
-            fs::create_dir_all(path).map_err(make("directory"))?;
-            fs::set_permissions(path, fs::Permissions::from_mode(0o755)).map_err(make("directory"))
+            fs::create_dir_all(path).map_err(make("mkdir"))?;
+            fs::set_permissions(path, fs::Permissions::from_mode(0o755)).map_err(make("mkdir"))
         }
         "FileOrCreate" if found.is_none() => {
             let file = fs::OpenOptions::new().create(true).append(true).open(path);
-            let file = file.map_err(make("file"))?;
+            let file = file.map_err(make("open"))?;
             file.set_permissions(fs::Permissions::from_mode(0o644))
-                .map_err(make("file"))
+                .map_err(make("open"))
         }
         "Directory" | "DirectoryOrCreate" => must_be(fs::FileType::is_dir, "a directory"),
         "File" | "FileOrCreate" => must_be(fs::FileType::is_file, "a file"),

@@ -189,7 +189,8 @@ pub fn subpath(
         .join(volume)
         .join(&c.name)
         .join(index.to_string());
-    inside::bind_subpath(base, sub, &target).map_err(|error| {
+    fs::metadata(base).map_err(Error::io(format!("stat {}", base.display())))?;
+    inside::bind_subpath(base, &crate::pod::paths::in_volume(sub), &target).map_err(|error| {
         // The cause would show the pod's owner what exists outside of the volume.
         tracing::warn!(pod = pod.full_name(), %error, "prepare a subPath");
         Error::Config(format!(

@@ -20,7 +20,8 @@ fn disk_mount(root: &Path, record: &Record) -> PathBuf {
         .join(&record.name)
 }
 
-fn is_disk(record: &Record) -> Result<bool> {
+/// Fails if the path is neither a disk nor a directory.
+pub fn is_disk(record: &Record) -> Result<bool> {
     let path = &record.handle;
     match std::fs::metadata(path) {
         Ok(m) if m.file_type().is_block_device() => Ok(true),

@@ -119,6 +119,9 @@ impl Task {
         let record = &job.record.clone();
         let plugin = record.kind.plugin();
         let failed = |step| move |error: Error| Failure::of(step, record, &error);
+        if record.kind == Kind::Local {
+            super::local::is_disk(record).map_err(failed("NewMounter initialization"))?;
+        }
         job.source
             .check_affinity(agent)
             .await
