@@ -108,6 +108,8 @@ pub fn field_ref(reference: &Field, known: &[&str], errors: &mut Errors) {
                 .for_each(|why| reference.invalid_as(&key.into(), why, errors));
         }
         Some(_) => Some(format!("field label does not support subscript: {wanted}")),
+        // An older name of the same field.
+        None if wanted == "spec.host" && known.contains(&"spec.nodeName") => return,
         None if !KNOWN.contains(&wanted) && !OF_VARIABLES.contains(&wanted) => {
             Some(format!("field label not supported: {wanted}"))
         }
