@@ -23,8 +23,8 @@ pub fn start(ctx: &Context) {
 async fn keep(ctx: Context) -> Result<()> {
     let mut is_prepared = false;
     loop {
-        let layout = ctx.layout.clone();
-        let looked = tokio::task::spawn_blocking(move || look_after(&layout, is_prepared));
+        let (layout, selinux) = (ctx.layout.clone(), ctx.state.selinux);
+        let looked = tokio::task::spawn_blocking(move || look_after(&layout, selinux, is_prepared));
         let outcome = looked.await.context(|| "look after containerd")?;
         is_prepared = outcome.is_ok();
         ctx.supervisor
@@ -33,11 +33,11 @@ async fn keep(ctx: Context) -> Result<()> {
     }
 }
 
-fn look_after(layout: &Layout, is_prepared: bool) -> Result<()> {
+fn look_after(layout: &Layout, selinux: bool, is_prepared: bool) -> Result<()> {
     if let Err(error) = keelson_stdx::LogFile::rotate_by_copy(&layout.containerd_log(), logs::LOG_BYTES_MAX) {
         tracing::warn!(%error, "rotate containerd's log");
     }
-    let is_new = containerd::ensure_current(layout)?;
+    let is_new = containerd::ensure_current(layout, selinux)?;
     if is_prepared && !is_new {
         return Ok(());
     }

@@ -69,6 +69,9 @@ pub struct MachineFlags {
     /// Directory of those programs
     #[arg(long, value_name = "DIR", value_parser = |text: &str| std::path::absolute(text))]
     pub image_credential_provider_bin_dir: Option<PathBuf>,
+    /// Let containerd label containers and their volumes, on a machine with SELinux
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub selinux: Option<bool>,
 }
 
 /// Accepts a DNS subdomain.
@@ -179,6 +182,7 @@ impl MachineFlags {
                 *port = wanted;
             }
         }
+        state.selinux = self.selinux.unwrap_or(state.selinux);
         if let Some(file) = &self.kubelet_config {
             state.kubelet_config.clone_from(file);
         }

@@ -74,6 +74,9 @@ pub struct State {
     /// The absolute path of the directory of their programs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_credential_provider_bin_dir: Option<std::path::PathBuf>,
+    /// Whether containerd runs with `enable_selinux`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub selinux: bool,
     #[serde(default)]
     pub snapshots: crate::commands::backup::Schedule,
 }

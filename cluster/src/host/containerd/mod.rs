@@ -3,6 +3,7 @@
 
 pub mod database;
 
+use crate::state::State;
 use crate::state::data::delete;
 use crate::state::layout::Layout;
 use keelson_stdx::atomic::write_private;
@@ -25,7 +26,7 @@ const POLL: Duration = Duration::from_millis(10);
 pub const PAUSE_IMAGE: &str = "localhost/keelson/pause:1";
 
 /// Version 0.1 ends all containers when this text differs from its own, and an upgrade may return to it.
-fn config(layout: &Layout) -> String {
+fn config(layout: &Layout, selinux: bool) -> String {
     // Lowering oom_score_adj needs CAP_SYS_RESOURCE, which containers of machines lack at times: runc would
     // then fail every container with a message that names nothing.
     format!(
@@ -46,7 +47,7 @@ disabled_plugins = ["io.containerd.snapshotter.v1.btrfs", "io.containerd.snapsho
   enable_unprivileged_ports = true
   enable_unprivileged_icmp = true
   stream_server_address = "127.0.0.1"
-  stream_server_port = "0"
+  stream_server_port = "0"{selinux}
 
 [plugins."io.containerd.grpc.v1.cri".cni]
   bin_dir = "/usr/lib/cni"
@@ -70,6 +71,7 @@ disabled_plugins = ["io.containerd.snapshotter.v1.btrfs", "io.containerd.snapsho
         state = layout.containerd_state().display(),
         socket = layout.containerd_socket().display(),
         pause = PAUSE_IMAGE,
+        selinux = if selinux { "\n  enable_selinux = true" } else { "" },
         cni = layout.cni_conf().display(),
         runc = layout.run.join("runc").display(),
     )
@@ -112,7 +114,7 @@ fn is_zombie(pid: i32) -> bool {
 }
 
 /// What a containerd is started with. When that changes, it is started again.
-fn fingerprint(layout: &Layout) -> Result<(std::path::PathBuf, String)> {
+fn fingerprint(layout: &Layout, selinux: bool) -> Result<(std::path::PathBuf, String)> {
     let program = crate::host::preflight::find("containerd");
     let program = program.ok_or_else(|| Failure::new("missing from this machine: apt-get install containerd"))?;
     let file = |path: &Path| {
@@ -123,7 +125,7 @@ fn fingerprint(layout: &Layout) -> Result<(std::path::PathBuf, String)> {
     let proxies = crate::commands::up::request::PROXY_VARIABLES.map(std::env::var_os);
     // It writes to its log through a descriptor, so a log that was deleted needs another containerd.
     let log = file(&layout.containerd_log()).map(|(device, inode, ..)| (device, inode));
-    let text = format!("{:?}", (file(&program), proxies, log, config(layout)));
+    let text = format!("{:?}", (file(&program), proxies, log, config(layout, selinux)));
     Ok((program, text))
 }
 
@@ -136,26 +138,28 @@ pub fn ensure_running(layout: &Layout) -> Result<()> {
     if find(layout)?.is_some() {
         wait_ready(layout)
     } else {
-        start(layout)
+        start(layout, State::load_or_copy(layout).is_some_and(|state| state.selinux))
     }
 }
 
 /// Like [`ensure_running`], and replaces one whose program or settings have changed. Containers keep running. Returns
 /// whether it has started one.
-pub fn ensure_current(layout: &Layout) -> Result<bool> {
+pub fn ensure_current(layout: &Layout, selinux: bool) -> Result<bool> {
     if let Some(pid) = find(layout)? {
         let noted = fs::read_to_string(fingerprint_file(layout)).unwrap_or_default();
         // One that runs is better than one that could not start.
-        if fingerprint(layout).ok().is_none_or(|(_, now)| now == noted) || database::damage(layout, false).is_some() {
+        if fingerprint(layout, selinux).ok().is_none_or(|(_, now)| now == noted)
+            || database::damage(layout, false).is_some()
+        {
             return Ok(false);
         }
         tracing::info!("containerd's program or settings have changed; starting it again");
         end(pid, STOP_TIMEOUT)?;
     }
-    start(layout).map(|()| true)
+    start(layout, selinux).map(|()| true)
 }
 
-fn start(layout: &Layout) -> Result<()> {
+fn start(layout: &Layout, selinux: bool) -> Result<()> {
     if let Err(error) = crate::host::network::drop_torn_results(layout) {
         tracing::warn!(%error, "remove incomplete results of CNI plugins");
     }
@@ -163,7 +167,7 @@ fn start(layout: &Layout) -> Result<()> {
         database::replace(layout, &damage)?;
     }
     database::mend_container_states(layout)?;
-    let Err(error) = spawn(layout).and_then(|()| wait_ready(layout)) else {
+    let Err(error) = spawn(layout, selinux).and_then(|()| wait_ready(layout)) else {
         return Ok(());
     };
     if let Some(pid) = running(layout) {
@@ -171,12 +175,12 @@ fn start(layout: &Layout) -> Result<()> {
     }
     let damage = database::damage(layout, true).ok_or(error)?;
     database::replace(layout, &damage)?;
-    spawn(layout).and_then(|()| wait_ready(layout))
+    spawn(layout, selinux).and_then(|()| wait_ready(layout))
 }
 
-fn spawn(layout: &Layout) -> Result<()> {
+fn spawn(layout: &Layout, selinux: bool) -> Result<()> {
     let (path, log_path) = (layout.containerd_config(), layout.containerd_log());
-    write_private(&path, config(layout).as_bytes())?;
+    write_private(&path, config(layout, selinux).as_bytes())?;
     let log = crate::state::layout::private_dir(log_path.parent().unwrap_or(&log_path)).ok();
     let log = log.and_then(|()| keelson_stdx::LogFile::append_to(&log_path).ok());
     let output = || {
@@ -184,7 +188,7 @@ fn spawn(layout: &Layout) -> Result<()> {
             .and_then(|log| log.try_clone().ok())
             .map_or_else(Stdio::null, Stdio::from)
     };
-    let (program, started_with) = fingerprint(layout)?;
+    let (program, started_with) = fingerprint(layout, selinux)?;
     write_private(&fingerprint_file(layout), started_with.as_bytes())?;
     let mut command = Command::new(program);
     command
