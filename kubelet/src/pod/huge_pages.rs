@@ -84,8 +84,8 @@ impl Pool {
 /// The names of the huge page resources that the pod requests.
 pub fn requested(pod: &Pod) -> Vec<String> {
     let names = keelson_pods::requests(pod, Default::default())
-        .into_iter()
-        .map(|(name, _)| name.to_string());
+        .into_keys()
+        .map(|name| name.to_string());
     names.filter(|name| name.starts_with(PREFIX)).collect()
 }
 
