@@ -24,13 +24,13 @@ mod network;
 mod policy;
 mod released;
 mod repair;
+mod scripts;
 mod services;
 mod settings;
 mod starts;
 mod tls;
 mod tutorial;
 mod upgrade;
-mod vm;
 
 fn main() -> std::process::ExitCode {
     let mut cases = Vec::new();
@@ -54,6 +54,6 @@ fn main() -> std::process::ExitCode {
     cases.extend(repair::cases());
     cases.extend(damage::cases());
     cases.extend(released::cases());
-    cases.extend(vm::cases());
+    cases.extend(scripts::cases());
     harness::run(cases)
 }
