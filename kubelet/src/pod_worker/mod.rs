@@ -235,6 +235,7 @@ impl Worker {
     /// Computes the status and has it written.
     fn report(&mut self, pod: &Pod, view: &PodView) {
         self.read_messages(pod, view);
+        self.mark_stopped_as_waiting(pod, view);
         self.context.resize = Resize {
             pending: self.resizing.pending.clone(),
             in_progress: self.resizing.in_progress.clone(),

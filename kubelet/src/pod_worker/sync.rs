@@ -5,7 +5,7 @@ use super::{Hold, Next, RETRY, Worker, earlier, instant_of, plan};
 use crate::cri::{ContainerView, PodView};
 use crate::images::now_nanos;
 use crate::pod::files::Writable;
-use crate::pod::{PodExt, RestartPolicy, container_policy};
+use crate::pod::{PodExt, RestartPolicy, container_policy, restarts_after};
 use crate::probes::results::Health;
 use crate::status::{EXIT_CODE_UNKNOWN, Waiting};
 use crate::volumes;
@@ -207,6 +207,25 @@ impl Worker {
             self.context.waiting.insert(name.clone(), waiting);
         }
         Some(Instant::now() + left)
+    }
+
+    /// A container that we have stopped in order to restart it must not show an end that its policy makes final: the API
+    /// server would refuse every later status in which it runs.
+    pub(super) fn mark_stopped_as_waiting(&mut self, pod: &Pod, view: &PodView) {
+        if self.to_restart.is_empty() || pod.terminating() {
+            return;
+        }
+        for c in &pod.spec().containers {
+            let stopped = view
+                .latest(&c.name)
+                .filter(|v| v.exited() && self.to_restart.contains(&v.id));
+            if stopped.is_some_and(|v| !restarts_after(pod, c, false, v.exit_code)) {
+                self.context.waiting.entry(c.name.clone()).or_insert_with(|| Waiting {
+                    reason: "ContainerCreating".into(),
+                    message: String::new(),
+                });
+            }
+        }
     }
 
     /// A container that runs waits for nothing.

@@ -167,13 +167,19 @@ async fn only_a_readiness_probe_runs_before_its_first_period_is_over() {
 #[tokio::test]
 async fn a_container_that_a_probe_has_stopped_never_shows_as_completed() {
     let probe = json!({"exec": {"command": ["x"]}, "periodSeconds": 1, "failureThreshold": 1});
-    for kind in ["livenessProbe", "startupProbe"] {
+    let hooks = json!({"postStart": {"sleep": {"seconds": 1}}});
+    for (kind, hooks) in [
+        ("livenessProbe", None),
+        ("startupProbe", None),
+        ("livenessProbe", Some(hooks)),
+    ] {
         let node = Node::start().await;
         let calls = AtomicUsize::new(0);
         node.state().exec = Arc::new(move |_, _| Ok((calls.fetch_add(1, Ordering::Relaxed) == 0).into()));
         node.run(
             "p",
-            json!({"restartPolicy": "OnFailure", "containers": [{"name": "c", "image": "app:1", kind: probe}]}),
+            json!({"restartPolicy": "OnFailure",
+                "containers": [{"name": "c", "image": "app:1", kind: probe, "lifecycle": hooks}]}),
         );
         until(&node, &path("p"), |p| {
             assert!(container(p, "c")["state"]["terminated"].is_null(), "{p}");

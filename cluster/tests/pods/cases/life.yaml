@@ -36,6 +36,7 @@ deleted-unconfigured: {c: {envFrom: [{secretRef: {name: none}}]}, steps: *delete
 stop-signal-of-image: {c: {image: "localhost:5000/stop-signal:1", args: [once, "trap 'exit 7' USR1; sleep 999 & wait"]}, steps: *deleted}
 new-image: {steps: [{patch: &image {pods/p: {spec: {containers: [{name: c, image: "localhost:5000/settings:1"}]}}}, until: *restarted}]}
 new-image-never: {spec: *never, steps: [{patch: *image}]}
+new-image-never-with-pull: {spec: *never, steps: [{patch: {pods/p: {spec: {containers: [{name: c, image: "localhost:5000/$NS:1"}]}}}}]}
 new-init-image: {spec: {initContainers: [{name: i, args: [once]}]}, steps: [{patch: {pods/p: {spec: {initContainers: [{name: i, image: "localhost:5000/settings:1"}]}}}}]}
 new-sidecar-image: {spec: {initContainers: [*sidecar]}, steps: [{patch: {pods/p: {spec: {initContainers: [{name: s, image: "localhost:5000/settings:1"}]}}}, until: *restarted}]}
 message-elsewhere: {spec: {<<: *never, securityContext: {runAsUser: 1000}}, c: {terminationMessagePath: /new/message, args: [once, printf 'done \377' >/new/message]}}

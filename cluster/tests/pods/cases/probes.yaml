@@ -46,6 +46,7 @@ ready-and-not:
   steps: [{exec: touch /tmp/sick}, {exec: rm /tmp/sick}]
 liveness: {c: {<<: *server, livenessProbe: *sick}, steps: [{exec: touch /tmp/sick, until: status.restartCount = 1}]}
 liveness-on-failure: {spec: {restartPolicy: OnFailure}, c: {<<: *server, livenessProbe: *sick}, steps: [{exec: touch /tmp/sick}]}
+liveness-on-failure-with-pull: {spec: {restartPolicy: OnFailure}, c: {<<: *server, image: "localhost:5000/$NS", livenessProbe: *sick}, steps: [{exec: touch /tmp/sick}]}
 liveness-never:
   spec: {restartPolicy: Never, terminationGracePeriodSeconds: 2}
   c: {args: [once, sleep 999], livenessProbe: &fails {<<: *soon, failureThreshold: 1, terminationGracePeriodSeconds: 1, tcpSocket: {port: 9}}}
