@@ -5,17 +5,20 @@ use super::{Gateway, metadata};
 use crate::listener::Remote;
 use axum::body::Body;
 use axum::extract::FromRequestParts;
-use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
+use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::response::IntoResponse;
 use bytes::{Bytes, BytesMut};
 use futures::{FutureExt, SinkExt, StreamExt};
 use http::header::{AUTHORIZATION, COOKIE, SEC_WEBSOCKET_PROTOCOL, UPGRADE};
 use http::{HeaderMap, HeaderValue, Method, Request, Response};
+use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 /// Requests of one socket that wait for the call.
 const REQUESTS_WAITING_MAX: usize = 16;
+/// How long a client may take for its part of the closing handshake.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The sub-protocol by which a browser brings a token: it can set no header.
 const BEARER: &str = "Bearer";
 /// The cookie that may carry a token too.
@@ -72,23 +75,18 @@ fn token(headers: &HeaderMap) -> Option<HeaderValue> {
 async fn run(gateway: Gateway, path: &str, headers: &HeaderMap, remote: Option<Remote>, socket: WebSocket) {
     let (mut out, mut from_client) = socket.split();
     let (requests, body) = mpsc::channel::<Result<Bytes, ()>>(REQUESTS_WAITING_MAX);
-    let reading = async move {
+    let reading = async {
         while let Some(Ok(message)) = from_client.next().await {
             let bytes = match message {
                 Message::Text(text) => Bytes::from(text),
                 Message::Binary(bytes) => bytes,
-                Message::Close(_) => return,
+                Message::Close(_) => return close_code::NORMAL,
                 Message::Ping(_) | Message::Pong(_) => continue,
             };
-            if requests.send(Ok(bytes)).await.is_err() {
-                // The call takes no more; the client may go on listening.
-                while let Some(Ok(message)) = from_client.next().await {
-                    if matches!(message, Message::Close(_)) {
-                        return;
-                    }
-                }
-            }
+            // If the call takes no more, the client may still go on listening.
+            let _ = requests.send(Ok(bytes)).await;
         }
+        close_code::PROTOCOL
     };
     let answering = async {
         let response = match gateway.find(path, &Method::POST) {
@@ -105,20 +103,28 @@ async fn run(gateway: Gateway, path: &str, headers: &HeaderMap, remote: Option<R
             while let Some(end) = line.iter().position(|b| *b == b'\n') {
                 let whole = line.split_to(end + 1);
                 if send(&mut out, whole.get(..end).unwrap_or_default()).await.is_err() {
-                    return;
+                    return close_code::ERROR;
                 }
             }
         }
         if !line.is_empty() && send(&mut out, &line).await.is_err() {
-            return;
+            return close_code::ERROR;
         }
-        if let Err(error) = out.close().await {
-            tracing::debug!(%error, "close a WebSocket");
-        }
+        close_code::NORMAL
     };
-    tokio::select! {
-        () = reading => {}
-        () = answering => {}
+    let code = tokio::select! {
+        code = reading => code,
+        code = answering => code,
+    };
+    drop(requests);
+    let closing = async {
+        let reason = Default::default();
+        // This fails if the client has closed first. Reading then sends the reply (RFC 6455, 5.5.1).
+        let _ = out.send(Message::Close(Some(CloseFrame { code, reason }))).await;
+        while let Some(Ok(_)) = from_client.next().await {}
+    };
+    if tokio::time::timeout(CLOSE_TIMEOUT, closing).await.is_err() {
+        tracing::debug!("a client did not close its WebSocket in time");
     }
 }
 

@@ -356,6 +356,9 @@ async fn watches_go_over_websockets() {
             .expect("a message in time");
         let refused = told(message.unwrap().unwrap().to_text().unwrap());
         seen.push(format!("{created}\n{event}\n{refused}"));
+        socket.close(None).await.unwrap();
+        let reply = tokio::time::timeout(BOUND, socket.next()).await;
+        assert!(matches!(reply, Ok(Some(Ok(Message::Close(_))))), "{base}: {reply:?}");
     }
     assert_eq!(seen[0], seen[1], "left is etcd");
     two.server.shutdown().await;
