@@ -116,6 +116,15 @@ func count(ctx context.Context, w *world) error {
 	return differ("counter", m.Data["n"], writers*increments)
 }
 
+// patientLock awaits each write. A renewal that is cancelled halfway may still be stored, and the release then conflicts.
+type patientLock struct{ resourcelock.Interface }
+
+func (l patientLock) Update(ctx context.Context, record resourcelock.LeaderElectionRecord) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancel()
+	return l.Interface.Update(ctx, record)
+}
+
 // candidate runs for leader until its context ends, and says when it leads.
 func candidate(ctx context.Context, w *world, id string) (leads <-chan struct{}, ended <-chan struct{}, err error) {
 	lock, err := resourcelock.New(resourcelock.LeasesResourceLock, w.ns, "election", w.typed.CoreV1(), w.typed.CoordinationV1(),
@@ -125,7 +134,7 @@ func candidate(ctx context.Context, w *world, id string) (leads <-chan struct{},
 	}
 	leading, over := make(chan struct{}), make(chan struct{})
 	e, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
-		Lock: lock, LeaseDuration: 6 * time.Second, RenewDeadline: 4 * time.Second, RetryPeriod: 250 * time.Millisecond,
+		Lock: patientLock{lock}, LeaseDuration: 6 * time.Second, RenewDeadline: 4 * time.Second, RetryPeriod: 250 * time.Millisecond,
 		ReleaseOnCancel: true, Name: id,
 		Callbacks: leaderelection.LeaderCallbacks{
 			OnStartedLeading: func(context.Context) { close(leading) },
