@@ -101,7 +101,8 @@ pub async fn keep(core: Arc<Core>, stop: CancellationToken) {
     let mut leader = core.log.watch_leader();
     loop {
         leader.mark_unchanged();
-        set_if_needed(&core).await;
+        // A proposal that meets the transfer of leadership would hold up the stop until it times out.
+        stop.run_until_cancelled(set_if_needed(&core)).await;
         let settled = core.cluster.version().and_then(|v| Version::parse(&v)) > Some(LOWEST);
         let wait = if settled { LOOK_EVERY } else { LOOK_EARLY };
         tokio::select! {
