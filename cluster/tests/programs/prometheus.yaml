@@ -26,7 +26,7 @@ data:
       tls_config: {ca_file: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt}
       authorization: {credentials_file: /var/run/secrets/kubernetes.io/serviceaccount/token}
       kubernetes_sd_configs: [{role: node}, {role: endpoints}]
-      relabel_configs: [{action: keep, source_labels: [__meta_kubernetes_endpoints_name], regex: (kubernetes)?}]
+      relabel_configs: [{action: keep, source_labels: [__meta_kubernetes_endpoints_name], regex: "(kubernetes)?"}]
 ---
 apiVersion: v1
 kind: ConfigMap
