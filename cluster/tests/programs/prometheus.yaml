@@ -4,7 +4,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: prometheus}
 rules:
-- {apiGroups: [""], resources: [nodes, nodes/metrics, services, endpoints, pods], verbs: [get, list, watch]}
+- {apiGroups: [""], resources: [nodes/proxy], verbs: [get]}
 - {nonResourceURLs: [/metrics], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -25,8 +25,10 @@ data:
       scheme: https
       tls_config: {ca_file: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt}
       authorization: {credentials_file: /var/run/secrets/kubernetes.io/serviceaccount/token}
-      kubernetes_sd_configs: [{role: node}, {role: endpoints}]
-      relabel_configs: [{action: keep, source_labels: [__meta_kubernetes_endpoints_name], regex: "(kubernetes)?"}]
+      # Debian's build has no discovery by Kubernetes.
+      static_configs:
+      - {targets: [kubernetes.default.svc]}
+      - {targets: [kubernetes.default.svc], labels: {instance: node, __metrics_path__: /api/v1/nodes/node/proxy/metrics/cadvisor}}
 ---
 apiVersion: v1
 kind: ConfigMap
