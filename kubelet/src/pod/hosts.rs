@@ -13,11 +13,12 @@ const STANDARD: &str = "127.0.0.1\tlocalhost\n\
     fe00::2\tip6-allrouters\n";
 
 /// `node_hosts` is the node's own file, which pods on the host's network get.
-pub fn content(pod: &Pod, ips: &[String], cluster_domain: &str, node_hosts: &str) -> String {
+pub fn content(pod: &Pod, ips: &[String], cluster_domain: &str, node_hosts: &[u8]) -> String {
     let mut out = String::new();
     if pod.host_network() {
         out.push_str(MANAGED_HOST_NETWORK);
-        out.push_str(node_hosts);
+        // A comment in another encoding must not cost the pod all of the names.
+        out.push_str(&String::from_utf8_lossy(node_hosts));
     } else {
         out.push_str(MANAGED);
         out.push_str(STANDARD);
@@ -54,10 +55,20 @@ mod tests {
                 "spec":{"containers":[],"hostAliases":[{"ip":"1.2.3.4","hostnames":["x","y"]}]}}"#,
         )
         .unwrap();
-        let text = content(&pod, &["10.0.0.2".into()], "c.l", "");
+        let text = content(&pod, &["10.0.0.2".into()], "c.l", b"");
         assert!(text.starts_with(MANAGED));
         assert!(
             text.ends_with("10.0.0.2\ta\n\n# Entries added by HostAliases.\n1.2.3.4\tx\ty\n"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn the_nodes_file_need_not_be_utf_8() {
+        let pod = crate::fixture::typed_pod("p", serde_json::json!({"hostNetwork": true}));
+        let text = content(&pod, &[], "c.l", b"# B\xfcro\n10.1.1.1 printer\n");
+        assert!(
+            text.starts_with(MANAGED_HOST_NETWORK) && text.ends_with("\n10.1.1.1 printer\n"),
             "{text}"
         );
     }

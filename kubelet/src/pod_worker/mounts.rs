@@ -91,6 +91,9 @@ impl Making<'_> {
     pub(super) fn block_devices(&self) -> Result<Vec<pb::Device>, String> {
         let c = self.container;
         let each = c.volume_devices.iter().flatten().map(|d| {
+            if !d.device_path.starts_with('/') {
+                return Err(format!("error DevicePath `{}` must be an absolute path", d.device_path));
+            }
             let missing = || format!("cannot find volume {:?} to pass into container {:?}", d.name, c.name);
             Ok(pb::Device {
                 container_path: d.device_path.clone(),
@@ -226,7 +229,11 @@ fn mount(container_path: &str, host_path: &Path) -> pb::Mount {
 }
 
 fn write(path: &Path, text: &str, mode: u32) -> Result<()> {
-    fs::write(path, text)
+    // Running containers share the file, and would find it empty for a moment.
+    let is_current = fs::metadata(path).is_ok_and(|file| file.len() == text.len() as u64)
+        && fs::read(path).is_ok_and(|old| old == text.as_bytes());
+    let written = if is_current { Ok(()) } else { fs::write(path, text) };
+    written
         .and_then(|()| fs::set_permissions(path, fs::Permissions::from_mode(mode)))
         .map_err(Error::io(format!("write {}", path.display())))
 }
@@ -241,7 +248,7 @@ fn hostname(sandbox: &pb::PodSandboxConfig) -> String {
 
 fn etc_hosts(agent: &Agent, pod: &Pod, facts: &Facts) -> Result<pb::Mount> {
     let path = Writable::Hosts.path(&agent.options.root_dir, pod.uid());
-    let node = fs::read_to_string(HOSTS).unwrap_or_default();
+    let node = fs::read(HOSTS).unwrap_or_default();
     let text = hosts::content(pod, &facts.pod_ips, &agent.options.cluster_domain, &node);
     write(&path, &text, 0o644)?;
     Ok(mount(HOSTS, &path))
@@ -257,4 +264,23 @@ fn termination_log(agent: &Agent, pod: &Pod, c: &Container, container_path: Stri
     // Whatever user the container has may write it.
     write(&path, "", 0o666)?;
     Ok(mount(&container_path, &path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::SystemTime;
+
+    #[test]
+    fn a_shared_file_is_written_only_if_it_differs() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (old, is_kept) in [("one", true), ("two", false), ("one more", false)] {
+            fs::write(file.path(), old).unwrap();
+            file.as_file().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+            write(file.path(), "one", 0o644).unwrap();
+            let modified = fs::metadata(file.path()).unwrap().modified().unwrap();
+            assert_eq!(modified == SystemTime::UNIX_EPOCH, is_kept, "{old}");
+            assert_eq!(fs::read_to_string(file.path()).unwrap(), "one");
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! Sets up the pod's volumes, reports those that fail, and says when to try again.
 use super::{Worker, earlier, instant_of};
+use crate::admission::Refusal;
 use crate::volumes::{self, Ready};
 use k8s_openapi::api::core::v1::Pod;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +32,14 @@ impl Worker {
             ready = volumes::setup(&self.agent, pod, &facts, &mut self.volumes.checked) => ready,
             () = interrupted => return None,
         };
+        if !ready.over_limit.is_empty() {
+            let message = format!(
+                "Node has reached its volume attachment limit, rejecting pod. unattached volumes=[{}]",
+                ready.over_limit.join(" ")
+            );
+            self.refuse(pod, Refusal::new("VolumeAttachmentLimitExceeded", message));
+            return None;
+        }
         let reported = self.volumes.reported.as_ref();
         if reported.is_none_or(|(failures, at)| *failures != ready.failures || at.elapsed() >= REPEAT_EVENTS) {
             for (volume, why) in ready.failures.iter().take(EVENTS_MAX) {

@@ -155,3 +155,44 @@ async fn a_pod_waits_for_a_volume_that_it_may_not_use() {
     });
     futures::future::join_all(each).await;
 }
+
+#[tokio::test]
+async fn a_deleted_claim_is_mounted_while_it_is_protected() {
+    for (finalizer, is_mounted) in [("kubernetes.io/pvc-protection", true), ("example.com/backup", false)] {
+        let node = Node::start().await;
+        bind(&node, json!({"hostPath": {"path": node.dir.path()}}));
+        let deleted = json!({"deletionTimestamp": "2024-01-01T00:00:00Z", "finalizers": [finalizer]});
+        node.api.change(CLAIM, json!({"metadata": deleted}));
+        run(&node, "p", json!({}));
+        if is_mounted {
+            started(&node, "p").await;
+        } else {
+            reported(&node, "PVC is being deleted").await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_directory_keeps_its_group_while_another_volume_uses_it() {
+    let (node, data) = (Node::start().await, tempfile::tempdir().unwrap());
+    bind(&node, json!({"local": {"path": data.path()}}));
+    let volume = json!({"metadata": {"name": "again"},
+        "spec": {"local": {"path": data.path().join("")}, "claimRef": {"uid": "uid-again"}}});
+    node.api.create("/api/v1/persistentvolumes", volume);
+    let claim = json!({"metadata": {"name": "again"}, "spec": {"volumeName": "again"}, "status": {"phase": "Bound"}});
+    node.api.create(CLAIM, claim);
+    for (name, claim, group) in [("a", "p-v", 5), ("b", "again", 6)] {
+        let volumes = json!([{"name": "v", "persistentVolumeClaim": {"claimName": claim}}]);
+        run(
+            &node,
+            name,
+            json!({"securityContext": {"fsGroup": group}, "volumes": volumes}),
+        );
+        started(&node, name).await;
+        assert_eq!(data.path().metadata().unwrap().gid(), 5);
+    }
+    reported(&node, "fsGroup is 6, but the volume again has GID 5").await;
+    for name in ["a", "b"] {
+        delete(&node, name).await;
+    }
+}

@@ -1,6 +1,6 @@
 //! The node's side of CSI, as a driver sees it.
 use super::claims::{CLAIM, as_device, bind, run};
-use super::{NODE, delete, reported, started, until};
+use super::{NODE, delete, in_phase, mounting_all, reported, started, until};
 use crate::fixture::Node;
 use crate::fixture::csi::{Driver, NAME};
 use serde_json::{Value, json};
@@ -136,8 +136,7 @@ async fn only_a_call_with_an_open_outcome_is_undone() {
         reported(&node, &format!("failed for volume \"pv\" : rpc error: code = {code:?}")).await;
         delete(&node, "p").await;
         driver.until(|s| s.calls.ends_with(undone)).await;
-        let calls: Vec<_> = driver.calls().into_iter().filter(|c| c.starts_with("un")).collect();
-        assert_eq!(calls, undone, "{call} {code:?}");
+        assert_eq!(undoing_calls(&driver), undone, "{call} {code:?}");
     }
 }
 
@@ -222,4 +221,130 @@ async fn a_new_pod_takes_over_a_volume_that_could_not_be_unstaged() {
                 .ends_with(&["unstage", "stage", "publish", "unpublish", "unstage"])
         })
         .await;
+}
+
+/// The calls that undo a step.
+fn undoing_calls(driver: &Driver) -> Vec<&'static str> {
+    driver
+        .calls()
+        .into_iter()
+        .filter(|call| call.starts_with("un"))
+        .collect()
+}
+
+#[tokio::test]
+async fn a_final_error_settles_the_calls_before_it() {
+    for (call, is_mounted, expected) in [
+        ("stage", false, &[][..]),
+        ("publish", false, &["unstage"]),
+        ("publish", true, &["unpublish", "unstage"]),
+    ] {
+        let (node, driver) = start(json!({"attachRequired": false})).await;
+        driver.fail(&[(call, Code::Unavailable)]);
+        bind(&node, json!({"csi": {"driver": NAME, "volumeHandle": "h"}}));
+        run(&node, "p", json!({}));
+        reported(&node, "code = Unavailable").await;
+        if is_mounted {
+            let target = node.volume_path("p", "csi/pv/mount");
+            std::fs::create_dir(&target).unwrap();
+            rustix::mount::mount_bind(&driver.data, &target).unwrap();
+        }
+        driver.fail(&[(call, Code::NotFound)]);
+        reported(&node, "code = NotFound").await;
+        delete(&node, "p").await;
+        driver.until(|s| s.calls.ends_with(expected)).await;
+        assert_eq!(undoing_calls(&driver), expected, "{call} {is_mounted}");
+    }
+}
+
+#[tokio::test]
+async fn a_claim_that_a_pod_names_twice_is_published_once() {
+    let (node, driver) = start(json!({"attachRequired": false})).await;
+    bind(&node, json!({"csi": {"driver": NAME, "volumeHandle": "h"}}));
+    let volumes = ["data", "logs"].map(|name| json!({"name": name, "persistentVolumeClaim": {"claimName": "p-v"}}));
+    node.run("p", mounting_all(json!({"volumes": volumes})));
+    let mounts = started(&node, "c").await.mounts;
+    assert_eq!(mounts[0].host_path, mounts[1].host_path);
+    delete(&node, "p").await;
+    driver.until(|s| s.calls.ends_with(&["unstage"])).await;
+    assert_eq!(driver.calls(), ["stage", "publish", "unpublish", "unstage"]);
+}
+
+#[tokio::test]
+async fn republished_files_get_the_pods_group() {
+    let (node, driver) =
+        start(json!({"attachRequired": false, "requiresRepublish": true, "fsGroupPolicy": "File"})).await;
+    bind(&node, json!({"csi": {"driver": NAME, "volumeHandle": "h"}}));
+    run(&node, "p", json!({"securityContext": {"fsGroup": 5}}));
+    started(&node, "p").await;
+    let file = driver.data.join("renewed");
+    std::fs::write(&file, "").unwrap();
+    std::os::unix::fs::chown(&file, None, Some(0)).unwrap();
+    // The second call from now follows a refresh that began after the file was there.
+    let calls = driver.calls().len();
+    driver.until(|s| s.calls.len() >= calls + 2).await;
+    assert_eq!(file.metadata().unwrap().gid(), 5);
+}
+
+#[tokio::test]
+async fn what_a_driver_leaves_of_a_staged_block_volume_is_removed() {
+    let (node, driver) = start(json!({"attachRequired": false})).await;
+    bind(
+        &node,
+        json!({"volumeMode": "Block", "csi": {"driver": NAME, "volumeHandle": "h"}}),
+    );
+    run(&node, "p", as_device());
+    started(&node, "p").await;
+    let staged = std::path::PathBuf::from(&driver.state.borrow().staged.staging_target_path);
+    std::fs::write(staged.join("notes.json"), "{}").unwrap();
+    delete(&node, "p").await;
+    let mut poll = tokio::time::interval(Duration::from_millis(5));
+    let removed = async {
+        while staged.exists() {
+            poll.tick().await;
+        }
+    };
+    tokio::time::timeout(keelson_testing::PATIENCE, removed).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_device_needs_an_absolute_path() {
+    let (node, _driver) = start(json!({"attachRequired": false})).await;
+    bind(
+        &node,
+        json!({"volumeMode": "Block", "csi": {"driver": NAME, "volumeHandle": "h"}}),
+    );
+    let mut spec = as_device();
+    spec["containers"][0]["volumeDevices"][0]["devicePath"] = "dev/v".into();
+    run(&node, "p", spec);
+    reported(&node, "DevicePath `dev/v` must be an absolute path").await;
+}
+
+#[tokio::test]
+async fn a_pod_is_rejected_if_the_node_can_attach_no_more() {
+    let (node, _driver) = start(json!({"nodeAllocatableUpdatePeriodSeconds": 600})).await;
+    let attachment = json!({"metadata": {"name": format!("csi-{}", hex::encode(Sha256::digest("hfake.csin1")))},
+        "status": {"attached": false, "attachError": {"errorCode": 8}}});
+    node.api.create("/apis/storage.k8s.io/v1/volumeattachments", attachment);
+    bind(&node, json!({"csi": {"driver": NAME, "volumeHandle": "h"}}));
+    run(&node, "p", json!({}));
+    let pod = in_phase(&node, "p", "Failed").await;
+    assert_eq!(pod["status"]["reason"], "VolumeAttachmentLimitExceeded");
+    until(&node, NODE, |n| n["status"]["volumesInUse"].is_null()).await;
+}
+
+#[tokio::test]
+async fn a_new_node_does_not_inherit_the_drivers_of_an_earlier_one() {
+    let node = Node::start_with(|_, api| {
+        let owner = json!({"apiVersion": "v1", "kind": "Node", "name": "n1", "uid": "earlier"});
+        let old = json!({"metadata": {"name": "n1", "ownerReferences": [owner]},
+            "spec": {"drivers": [{"name": "gone.csi", "nodeID": "id-0"}]}});
+        api.create(CSI_NODE, old);
+    })
+    .await;
+    let found = until(&node, CSI_NODE, |n| {
+        n["metadata"]["ownerReferences"][0]["uid"] != "earlier"
+    })
+    .await;
+    assert_eq!(found["spec"]["drivers"], json!([]));
 }

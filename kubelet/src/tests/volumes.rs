@@ -257,3 +257,35 @@ async fn a_missing_path_of_the_host_is_named() {
     claims::run(&node, "p", json!({}));
     reported(&node, "NewMounter initialization failed").await;
 }
+
+#[tokio::test]
+async fn a_read_only_claim_is_not_relabelled() {
+    let node = start(&[("fs/selinux/class/file/index", "6")]).await;
+    let data = node.dir.path().join("data");
+    fs::create_dir(&data).unwrap();
+    claims::bind(&node, json!({"local": {"path": data}}));
+    for (name, read_only) in [("reader", true), ("writer", false)] {
+        let claim = json!({"claimName": "p-v", "readOnly": read_only});
+        claims::run(
+            &node,
+            name,
+            json!({"volumes": [{"name": "v", "persistentVolumeClaim": claim}]}),
+        );
+        assert_eq!(started(&node, name).await.mounts[0].selinux_relabel, !read_only);
+    }
+}
+
+#[tokio::test]
+async fn the_failed_step_of_a_sub_path_is_named() {
+    let (node, host) = (Node::start().await, tempfile::tempdir().unwrap());
+    for (name, target, step) in [
+        ("dangling", "none", "create subPath directory"),
+        ("up", "..", "prepare subPath"),
+    ] {
+        std::os::unix::fs::symlink(target, host.path().join(name)).unwrap();
+        let mut spec = mounting_all(json!({"volumes": [{"name": name, "hostPath": {"path": host.path()}}]}));
+        spec["containers"][0]["volumeMounts"][0]["subPath"] = name.into();
+        node.run(name, spec);
+        reported(&node, &format!("failed to {step} for volumeMount {name:?}")).await;
+    }
+}

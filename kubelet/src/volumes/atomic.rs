@@ -45,22 +45,34 @@ pub fn write(dir: &Path, payload: &Payload, group: Option<u32>) -> Result<bool> 
     if let Some(old) = &old
         && same(&dir.join(old), payload)
     {
-        // A crash may have come between the switch and the links.
+        // A crash may have come between the switch and these steps.
         link(dir, payload)?;
+        sweep(dir, old, payload);
         return Ok(false);
     }
     let new = fresh(dir, group)?;
-    fill(&dir.join(&new), payload, group)?;
+    if let Err(error) = fill(&dir.join(&new), payload, group).and_then(|()| switch(dir, &new)) {
+        // The write is repeated for as long as the pod exists, and each attempt would keep a copy.
+        if let Err(error) = fs::remove_dir_all(dir.join(&new)) {
+            tracing::warn!(dir = %dir.display(), %error, "remove the files of a failed write");
+        }
+        return Err(error);
+    }
+    link(dir, payload)?;
+    sweep(dir, &new, payload);
+    Ok(true)
+}
+
+/// Points `..data` at the directory `new`.
+fn switch(dir: &Path, new: &Path) -> Result<()> {
+    let data = dir.join(DATA);
     let next = dir.join(DATA_NEW);
     match fs::remove_file(&next) {
         Err(e) if e.kind() != ErrorKind::NotFound => return Err(Error::io("remove a stale link")(e)),
         _ => {}
     }
-    symlink(&new, &next).map_err(Error::io("link the new data"))?;
-    fs::rename(&next, &data).map_err(Error::io(format!("switch {}", data.display())))?;
-    link(dir, payload)?;
-    sweep(dir, &new, payload);
-    Ok(true)
+    symlink(new, &next).map_err(Error::io("link the new data"))?;
+    fs::rename(&next, &data).map_err(Error::io(format!("switch {}", data.display())))
 }
 
 /// Whether `dir` shows a payload.
@@ -183,10 +195,10 @@ fn sweep(dir: &Path, keep: &Path, payload: &Payload) {
             continue;
         }
         let gone = match entry.file_type() {
+            Ok(t) if t.is_symlink() => fs::remove_file(entry.path()),
+            Ok(t) if t.is_dir() && name.starts_with("..") => fs::remove_dir_all(entry.path()),
             // A mount point or a subPath. Removing it would take the mount out of its containers.
-            Ok(t) if t.is_dir() && !name.starts_with("..") => continue,
-            Ok(t) if t.is_dir() => fs::remove_dir_all(entry.path()),
-            _ => fs::remove_file(entry.path()),
+            _ => continue,
         };
         if let Err(e) = gone {
             tracing::warn!(path = %entry.path().display(), error = %e, "remove an old file of a volume");
@@ -277,5 +289,38 @@ mod tests {
         for bad in ["../x", "/x", "a/../../x", "..x", ""] {
             assert!(write(dir.path(), &payload(&[(bad, "1")]), None).is_err(), "{bad}");
         }
+    }
+
+    fn versions(dir: &Path) -> usize {
+        let entries = fs::read_dir(dir).unwrap();
+        entries
+            .filter(|e| e.as_ref().unwrap().file_type().unwrap().is_dir())
+            .count()
+    }
+
+    #[test]
+    fn a_failed_write_leaves_nothing_behind() {
+        for (before, names) in [(None, &[][..]), (Some(payload(&[("old", "1")])), &["old"])] {
+            let dir = tempfile::tempdir().unwrap();
+            if let Some(before) = &before {
+                write(dir.path(), before, None).unwrap();
+            }
+            assert!(write(dir.path(), &payload(&[("conf", "1"), ("conf/more", "2")]), None).is_err());
+            assert_eq!(visible(dir.path()), names);
+            assert_eq!(versions(dir.path()), names.len());
+        }
+    }
+
+    #[test]
+    fn recovers_from_a_crash_after_the_switch() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        write(dir, &payload(&[("revoked", "1")]), None).unwrap();
+        let (new, files) = (fresh(dir, None).unwrap(), payload(&[("current", "2")]));
+        fill(&dir.join(&new), &files, None).unwrap();
+        switch(dir, &new).unwrap();
+        assert!(!write(dir, &files, None).unwrap());
+        assert_eq!(visible(dir), ["current"]);
+        assert_eq!(versions(dir), 1);
     }
 }

@@ -128,7 +128,8 @@ pub fn bind_subpath(volume: &Path, sub: &str, target: &Path) -> Result<()> {
             .map(|_| ())
     };
     make().map_err(Error::io(format!("make {}", target.display())))?;
-    rustix::mount::mount_bind_recursive(&source, target).map_err(io(format!("bind {}", target.display())))
+    // Not recursive: the host's mounts below the subPath would stay writable in a read-only one.
+    rustix::mount::mount_bind(&source, target).map_err(io(format!("bind {}", target.display())))
 }
 
 #[cfg(test)]
@@ -172,5 +173,20 @@ mod tests {
         for bad in ["out", "../secret", "pipe", "."] {
             assert!(read_inside(&volume, bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn a_subpath_leaves_out_the_mounts_below_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let at = |path: &str| dir.path().join(path);
+        fs::create_dir_all(at("volume/sub/disk")).unwrap();
+        super::super::mounts::tmpfs(&at("volume/sub/disk"), None).unwrap();
+        for file in ["volume/sub/own", "volume/sub/disk/foreign"] {
+            fs::write(at(file), "").unwrap();
+        }
+        bind_subpath(&at("volume"), "sub", &at("target")).unwrap();
+        let seen = ["target/own", "target/disk/foreign"].map(|file| at(file).exists());
+        crate::unmount_below(dir.path());
+        assert_eq!(seen, [true, false]);
     }
 }

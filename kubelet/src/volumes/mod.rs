@@ -43,6 +43,8 @@ pub struct Ready {
     pub relabel: BTreeSet<String>,
     /// Some volume has never been set up, so no container may start.
     pub pending: bool,
+    /// Volumes for which the node has no attachment left. The pod must go to another node.
+    pub over_limit: Vec<String>,
     /// Why volumes could not be set up or refreshed, by their names.
     pub failures: BTreeMap<String, String>,
     pub renew_at: Option<Timestamp>,
@@ -190,11 +192,16 @@ pub fn subpath(
         .join(&c.name)
         .join(index.to_string());
     fs::metadata(base).map_err(Error::io(format!("stat {}", base.display())))?;
-    inside::bind_subpath(base, &crate::pod::paths::in_volume(sub), &target).map_err(|error| {
+    let sub = crate::pod::paths::in_volume(sub);
+    let step = match base.join(&sub).try_exists() {
+        Ok(false) => "create subPath directory",
+        _ => "prepare subPath",
+    };
+    inside::bind_subpath(base, &sub, &target).map_err(|error| {
         // The cause would show the pod's owner what exists outside of the volume.
         tracing::warn!(pod = pod.full_name(), %error, "prepare a subPath");
         Error::Config(format!(
-            "failed to prepare subPath for volumeMount {volume:?} of container {:?}",
+            "failed to {step} for volumeMount {volume:?} of container {:?}",
             c.name
         ))
     })?;

@@ -7,6 +7,7 @@ use std::ffi::CStr;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Each level holds a file descriptor. No path can name a deeper directory.
 const DEPTH_MAX: usize = 2048;
@@ -72,8 +73,8 @@ pub fn remove_tree(path: &Path) -> io::Result<()> {
 }
 
 /// Gives a writable volume to a pod's `fsGroup`. The top directory changes last, so that with `on_root_mismatch` an
-/// interrupted call is repeated.
-pub fn set_group(volume: &Path, group: u32, on_root_mismatch: bool) -> io::Result<()> {
+/// interrupted call is repeated. `visited` counts the entries meanwhile.
+pub fn set_group(volume: &Path, group: u32, on_root_mismatch: bool, visited: &AtomicU64) -> io::Result<()> {
     let top = rustix::fs::open(volume, DIRECTORY, Mode::empty())?;
     let of_directories = SETGID | 0o770;
     let stat = rustix::fs::fstat(&top)?;
@@ -81,6 +82,7 @@ pub fn set_group(volume: &Path, group: u32, on_root_mismatch: bool) -> io::Resul
         return Ok(());
     }
     walk(top.as_fd(), c".", &|parent, name| {
+        visited.fetch_add(1, Ordering::Relaxed);
         let fd = match open(parent, name, OFlags::PATH) {
             Err(Errno::XDEV) => return Ok(()),
             opened => opened?,
@@ -126,14 +128,16 @@ mod tests {
         symlink(at("other"), at("volume/link")).unwrap();
         rustix::mount::mount_bind(at("other"), at("volume/a/mount")).unwrap();
 
-        set_group(&at("volume"), 7, true).unwrap();
+        let visited = AtomicU64::new(0);
+        set_group(&at("volume"), 7, true, &visited).unwrap();
+        assert_eq!(visited.load(Ordering::Relaxed), 5);
         assert_eq!(
             ["volume", "volume/a/file", "other", "other/data"].map(group),
             [7, 7, 0, 0]
         );
         std::os::unix::fs::chown(at("volume/a/file"), None, Some(8)).unwrap();
         for (on_root_mismatch, expected) in [(true, 8), (false, 7)] {
-            set_group(&at("volume"), 7, on_root_mismatch).unwrap();
+            set_group(&at("volume"), 7, on_root_mismatch, &visited).unwrap();
             assert_eq!(group("volume/a/file"), expected);
         }
 

@@ -64,11 +64,12 @@ impl Plugin for Local {
 
     async fn mount(&self, job: &Job<'_>) -> Result<Ownership> {
         let (record, target) = (&job.record, job.target());
-        let mut users = job.agent.volumes.others(record);
-        users.retain(|r| r.phase == Phase::Mounted);
-        if record.block || users.iter().any(|r| r.pod_uid == record.pod_uid) {
+        if record.block {
             return Ok(Ownership::Unchanged);
         }
+        // Several PersistentVolumes may name one directory, to share it between namespaces.
+        let is_same = |r: &Record| r.kind == record.kind && Path::new(&r.handle) == Path::new(&record.handle);
+        let users = job.agent.volumes.records(&|r| r.phase == Phase::Mounted && is_same(r));
         let source = match is_disk(record)? {
             true => disk_mount(job.root(), record),
             false => PathBuf::from(&record.handle),

@@ -10,6 +10,7 @@ mod attach;
 pub mod csi;
 mod failure;
 mod figures;
+mod group;
 mod local;
 mod nfs;
 mod plugin;
@@ -45,6 +46,8 @@ struct Entry {
     record: Mutex<Option<Record>>,
     /// Set when the task is spawned.
     task: OnceLock<()>,
+    /// Set when the task has given up, because the node can attach no more volumes.
+    over_limit: OnceLock<()>,
     refresh: Notify,
     unwanted: CancellationToken,
     released: CancellationToken,
@@ -148,6 +151,7 @@ pub fn request(agent: &Arc<Agent>, pod: &Arc<Pod>, volume: &Volume, ready: &mut 
     task::ensure(agent, &entry, Some((pod, volume)));
     let Some(record) = entry.mounted() else {
         ready.pending = true;
+        ready.over_limit.extend(entry.over_limit.get().map(|()| name));
         return;
     };
     entry.refresh.notify_one();
@@ -156,7 +160,8 @@ pub fn request(agent: &Arc<Agent>, pod: &Arc<Pod>, volume: &Volume, ready: &mut 
     }
     ready.groups.extend(record.group);
     let target = record.target(&agent.options.root_dir);
-    if agent.machine.selinux && record.kind.plugin().is_relabelled(&target) {
+    // The runtime cannot label a read-only mount, and would not create the container.
+    if agent.machine.selinux && !record.read_only && record.kind.plugin().is_relabelled(&target) {
         ready.relabel.insert(name.clone());
     }
     let paths = if record.block {

@@ -1,6 +1,6 @@
 //! What a kind of volume has to implement.
 use super::figures::{self, Figures};
-use super::record::Record;
+use super::record::{Phase, Record};
 use super::source::Source;
 use super::{csi, local, nfs};
 use crate::agent::Agent;
@@ -89,6 +89,11 @@ pub trait Plugin: Sync {
         false
     }
 
+    /// Whether this error of the call that leads to `phase` shows that earlier calls with an open outcome failed too.
+    fn settles_earlier_calls(&self, _root: &Path, _record: &Record, _phase: Phase, _error: &Error) -> bool {
+        false
+    }
+
     /// Whether the runtime gives the files at `target` the SELinux label of the container.
     fn is_relabelled(&self, _target: &Path) -> bool {
         false
@@ -100,8 +105,8 @@ pub trait Plugin: Sync {
     }
 
     /// Renews what expires in a mounted volume.
-    async fn refresh(&self, _job: &mut Job<'_>) -> Result<()> {
-        Ok(())
+    async fn refresh(&self, _job: &mut Job<'_>) -> Result<Ownership> {
+        Ok(Ownership::Unchanged)
     }
 
     /// Grows a mounted volume if that is due, and notes the new size in the record.

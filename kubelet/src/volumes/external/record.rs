@@ -60,6 +60,11 @@ impl Record {
         self.kind.plugin().target(root, self)
     }
 
+    /// Whether both are volumes of one pod that name the same claim, and so have one mount.
+    pub fn shares_mount(&self, other: &Record) -> bool {
+        self.pod_uid == other.pod_uid && self.id == other.id && self.name == other.name
+    }
+
     fn file(&self, root: &Path) -> PathBuf {
         directory(root, &self.pod_uid).join(format!("{}.json", self.volume))
     }

@@ -13,6 +13,9 @@ use keelson_volumes::{Claim, ClaimExt, Volume as PersistentVolume};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
+/// Keeps a deleted claim while a scheduled pod uses it.
+const PROTECTION: &str = "kubernetes.io/pvc-protection";
+
 /// What the API says about a volume. Objects that do not apply are empty.
 #[derive(Default)]
 pub struct Source {
@@ -148,7 +151,9 @@ async fn bound_pair(
             "PVC {namespace}/{name} was not created for pod {namespace}/{pod} (pod is not owner)"
         ));
     }
-    if !holds && claim.metadata.deletion_timestamp.is_some() {
+    // A protected claim waits for this pod, so the pod must not wait for the claim.
+    let is_protected = claim.metadata.finalizers.iter().flatten().any(|f| f == PROTECTION);
+    if !holds && !is_protected && claim.metadata.deletion_timestamp.is_some() {
         return Err("PVC is being deleted".into());
     }
     let name = claim

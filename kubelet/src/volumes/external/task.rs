@@ -2,13 +2,13 @@
 use super::failure::{self, Failure};
 use super::plugin::{Job, Kind, Ownership};
 use super::record::{NO_POD, Phase, Record};
-use super::{Entry, attach, csi, source};
+use super::{Entry, attach, csi, group, source};
 use crate::agent::Agent;
 use crate::pod::PodExt;
-use crate::volumes::{blocking, fs_group, tree};
+use crate::volumes::blocking;
 use crate::{Error, Result};
 use k8s_openapi::api::core::v1::{Pod, Volume};
-use std::io::ErrorKind;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,11 +18,15 @@ const REFRESH_PAUSE_MIN: Duration = Duration::from_secs(1);
 const REPEAT_EVENT: Duration = Duration::from_secs(60);
 /// How long a pod that has ended waits for its volume to be unstaged.
 const UNSTAGE_WAIT: Duration = Duration::from_secs(1);
+/// How many sync periods a pod waits for an attachment to become free, as one does when another pod has just left.
+const LIMIT_WAIT_PERIODS: u32 = 2;
 
 struct Task {
     agent: Arc<Agent>,
     entry: Arc<Entry>,
     last_event: Option<(String, Instant)>,
+    /// The phase that only calls with an open outcome have led to.
+    open_step: Mutex<Option<Phase>>,
 }
 
 /// Starts the entry's task unless it has one. Without `wanted` the task only undoes what an earlier agent did.
@@ -32,6 +36,7 @@ pub fn ensure(agent: &Arc<Agent>, entry: &Arc<Entry>, wanted: Option<(&Arc<Pod>,
             agent: agent.clone(),
             entry: entry.clone(),
             last_event: None,
+            open_step: Mutex::default(),
         };
         let wanted = wanted.map(|(pod, volume)| (pod.clone(), volume.clone()));
         tokio::spawn(agent.stop.clone().run_until_cancelled_owned(async move {
@@ -51,6 +56,11 @@ impl Task {
             let Err(failure) = Box::pin(self.mount(pod, volume)).await else {
                 return (self.agent.volumes.wake)(pod.uid());
             };
+            let has_waited = began.elapsed() >= self.agent.options.sync_frequency * LIMIT_WAIT_PERIODS;
+            if has_waited && Box::pin(self.is_over_limit()).await {
+                self.entry.over_limit.get_or_init(|| ());
+                return (self.agent.volumes.wake)(pod.uid());
+            }
             let expected = began.elapsed() < failure.patience;
             if !expected {
                 self.report(pod, failure);
@@ -58,6 +68,24 @@ impl Task {
             let pause = tokio::time::sleep(failure::pause(began.elapsed(), expected));
             self.entry.unwanted.run_until_cancelled(pause).await;
         }
+    }
+
+    /// If so, the node's limit is corrected first, so that the scheduler has it before the pod is replaced.
+    async fn is_over_limit(&self) -> bool {
+        let Some(record) = self
+            .entry
+            .record()
+            .filter(|r| r.attachable && r.phase == Phase::Reserved)
+        else {
+            return false;
+        };
+        if !matches!(attach::is_over_limit(&self.agent, &record).await, Ok(true)) {
+            return false;
+        }
+        if let Err(error) = csi::update_limit(&self.agent, &record.driver).await {
+            tracing::warn!(driver = record.driver, %error, "update the volume limit");
+        }
+        true
     }
 
     async fn refresh_while_wanted(&mut self, pod: &Pod, volume: &Volume) {
@@ -137,6 +165,12 @@ impl Task {
 
         let _lock = agent.volumes.lock(record).await;
         let others = agent.volumes.others(record);
+        if others
+            .iter()
+            .any(|r| r.shares_mount(record) && r.phase == Phase::Mounted)
+        {
+            return self.save(record, Phase::Mounted).await.map_err(failed("SetUp"));
+        }
         let taken = others
             .iter()
             .any(|r| r.pod_uid != record.pod_uid && r.phase >= Phase::MaybeMounted);
@@ -151,7 +185,7 @@ impl Task {
         }
         let ownership = self.step(record, Phase::MaybeMounted, plugin.mount(&job)).await;
         if ownership.map_err(failed("SetUp"))? == Ownership::SetByKubelet {
-            set_group(&job).await.map_err(failed("SetUp"))?;
+            group::apply(&job).await.map_err(failed("SetUp"))?;
         }
         expand(&mut job).await;
         self.save(&job.record, Phase::Mounted).await.map_err(failed("SetUp"))
@@ -180,13 +214,25 @@ impl Task {
         }
     }
 
-    /// Records `phase` before `call`, and takes that back only if the call certainly had no effect.
+    /// Records `phase` before `call`, and takes that back only if the calls for it certainly had no effect.
     async fn step<T>(&self, record: &Record, phase: Phase, call: impl Future<Output = Result<T>>) -> Result<T> {
         let before = self.phase();
         self.save(record, before.max(phase)).await?;
         let outcome = call.await;
-        if outcome.as_ref().is_err_and(|e| record.kind.plugin().had_no_effect(e)) {
+        let (plugin, root) = (record.kind.plugin(), &self.agent.options.root_dir);
+        let is_open = self.open_step.lock().take_if(|open| *open <= phase) == Some(phase);
+        let Err(error) = &outcome else { return outcome };
+        if is_open && before == phase && plugin.settles_earlier_calls(root, record, phase, error) {
+            // A driver that does not know the volume would also refuse to undo the step, and the pod would never end.
+            let earlier = match phase {
+                Phase::MaybeMounted => Phase::MaybeStaged,
+                _ => Phase::Reserved,
+            };
+            self.save(record, earlier).await?;
+        } else if before < phase && plugin.had_no_effect(error) {
             self.save(record, before).await?;
+        } else if before < phase || is_open {
+            *self.open_step.lock() = Some(phase);
         }
         outcome
     }
@@ -203,7 +249,10 @@ impl Task {
         let _lock = self.agent.volumes.lock(record).await;
         expand(&mut job).await;
         self.save(&job.record, Phase::Mounted).await?;
-        record.kind.plugin().refresh(&mut job).await
+        match record.kind.plugin().refresh(&mut job).await? {
+            Ownership::SetByKubelet => group::apply(&job).await,
+            Ownership::Unchanged => Ok(()),
+        }
     }
 
     async fn release(&self, attachable: bool) -> Result<()> {
@@ -212,7 +261,13 @@ impl Task {
             let plugin = record.kind.plugin();
             let _lock = agent.volumes.lock(&record).await;
             if record.phase >= Phase::MaybeMounted {
-                plugin.unmount(agent, &record).await?;
+                let others = agent.volumes.others(&record);
+                if !others
+                    .iter()
+                    .any(|r| r.shares_mount(&record) && r.phase >= Phase::MaybeMounted)
+                {
+                    plugin.unmount(agent, &record).await?;
+                }
                 // A full disk must not keep a pod from ending. A new agent would only unmount again.
                 *self.entry.record.lock() = Some(Record {
                     phase: Phase::MaybeStaged,
@@ -277,40 +332,5 @@ async fn expand(job: &mut Job<'_>) {
             job.record.name
         );
         job.agent.warning(job.pod, None, "VolumeResizeFailed", message);
-    }
-}
-
-async fn set_group(job: &Job<'_>) -> Result<()> {
-    let Some(group) = fs_group(job.pod).filter(|_| !job.record.read_only && !job.record.block) else {
-        return Ok(());
-    };
-    let policy = job
-        .pod
-        .security_context()
-        .and_then(|s| s.fs_group_change_policy.as_deref());
-    let on_root_mismatch = policy == Some("OnRootMismatch");
-    let refusals = [
-        ErrorKind::PermissionDenied,
-        ErrorKind::ReadOnlyFilesystem,
-        ErrorKind::Unsupported,
-        ErrorKind::InvalidInput,
-        ErrorKind::QuotaExceeded,
-    ];
-    match blocking("set the group of", job.target(), move |dir| {
-        tree::set_group(dir, group, on_root_mismatch)
-    })
-    .await
-    {
-        // As upstream, the pod starts on a filesystem that refuses, such as NFS with root_squash.
-        Err(Error::Io { source, .. }) if refusals.contains(&source.kind()) => {
-            let message = format!(
-                "fsGroup was not applied to all of volume {:?}: {source}",
-                job.record.name
-            );
-            job.agent
-                .warning(job.pod, None, "VolumePermissionChangeFailed", message);
-            Ok(())
-        }
-        other => other,
     }
 }

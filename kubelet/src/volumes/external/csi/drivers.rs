@@ -121,6 +121,14 @@ pub async fn node_registered(agent: &Agent, node: &Node) -> Result<()> {
     Ok(())
 }
 
+/// Reads the volume limit of the driver `name` again, and shows it in the CSINode.
+pub async fn update_limit(agent: &Agent, name: &str) -> Result<()> {
+    if let Some(driver) = agent.volumes.drivers.find(name) {
+        driver.read_info().await?;
+    }
+    publish(agent, name).await
+}
+
 /// Asks for the volume limit again, as often as the CSIDriver says, until the driver is deregistered.
 async fn follow_limit(agent: Arc<Agent>, driver: Weak<Driver>) {
     while let Some(driver) = driver.upgrade() {

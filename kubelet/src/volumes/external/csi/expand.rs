@@ -34,10 +34,14 @@ fn due(claim: &Claim, volume_bytes: i64, node_bytes: i64) -> Due {
         .status
         .as_ref()
         .and_then(|status| status.allocated_resource_statuses.as_ref()?.get("storage"));
+    let has_resizer = conditions(claim).any(|c| c.type_ == "Resizing")
+        || claim.status.iter().any(|status| status.allocated_resources.is_some());
     match state.map_or("", String::as_str) {
         "NodeResizePending" | IN_PROGRESS => Due::ExpandAndReport,
         // Older resizers only set the condition.
         "" if !reported && conditions(claim).any(|c| c.type_ == PENDING) => Due::ExpandAndReport,
+        // An administrator has grown the storage and edited the PersistentVolume.
+        "" if !reported && !has_resizer && node_bytes < volume_bytes => Due::ExpandAndReport,
         "" if reported && shared && required && node_bytes < volume_bytes => Due::Expand,
         _ => Due::Nothing,
     }
@@ -85,6 +89,7 @@ pub async fn run(job: &mut Job<'_>) -> Result<()> {
         due => due == Due::ExpandAndReport,
     };
     if job.record.read_only {
+        job.record.size_bytes = bytes;
         announce(
             job,
             "Warning",
@@ -178,6 +183,8 @@ mod tests {
             ("NodeResizeInfeasible", PENDING, "1", "", 1, Due::Nothing),
             ("", PENDING, "1", "", 1, Due::ExpandAndReport),
             ("", "Resizing", "1", "", 1, Due::Nothing),
+            ("", "", "1", "ReadWriteOnce", 1, Due::ExpandAndReport),
+            ("", "", "1", "ReadWriteOnce", 2, Due::Nothing),
             ("", "", "2", "ReadWriteOnce", 1, Due::Nothing),
             ("", "", "2", "ReadWriteMany", 1, Due::Expand),
             ("", "", "2", "ReadWriteMany", 2, Due::Nothing),

@@ -6,15 +6,15 @@ mod node_info;
 mod requests;
 mod volume_data;
 
-pub use drivers::{Drivers, Registration, node_registered};
+pub use drivers::{Drivers, Registration, node_registered, update_limit};
 
 use super::figures::Figures;
 use super::plugin::{Job, Ownership, Plugin};
-use super::record::Record;
+use super::record::{Phase, Record};
 use super::{api, attach};
 use crate::agent::Agent;
 use crate::plugins::within;
-use crate::volumes::{make_dir, mounts, volume_dir};
+use crate::volumes::{blocking, make_dir, mounts, tree, volume_dir};
 use crate::{Error, Result};
 use async_trait::async_trait;
 use futures::future::BoxFuture;
@@ -134,6 +134,14 @@ impl Plugin for Csi {
         is_final(error)
     }
 
+    fn settles_earlier_calls(&self, root: &Path, record: &Record, phase: Phase, error: &Error) -> bool {
+        let path = match phase {
+            Phase::MaybeStaged => staging_path(root, record, &[Feature::StageUnstageVolume]),
+            _ => Some(self.target(root, record)),
+        };
+        matches!(error, Error::Cri(_)) && is_final(error) && path.is_none_or(|path| mounts::below(&path).is_empty())
+    }
+
     fn is_relabelled(&self, target: &Path) -> bool {
         mounts::has_labels(target)
     }
@@ -142,13 +150,13 @@ impl Plugin for Csi {
         true
     }
 
-    async fn refresh(&self, job: &mut Job<'_>) -> Result<()> {
+    async fn refresh(&self, job: &mut Job<'_>) -> Result<Ownership> {
         if job.source.driver["requiresRepublish"] == true {
             job.source.publish_context = attach::publish_context(job.agent, &job.record).await?;
-            self.mount(job).await?;
+            return self.mount(job).await;
         }
         // The release that mounted the volume may not have written it.
-        volume_data::write_published(job)
+        volume_data::write_published(job).map(|()| Ownership::Unchanged)
     }
 
     async fn expand(&self, job: &mut Job<'_>) -> Result<()> {
@@ -175,6 +183,10 @@ impl Plugin for Csi {
             return Ok(());
         };
         within(TIMEOUT, client.node_unstage_volume(volume_at(record, &path))).await?;
+        if record.block {
+            // Drivers leave notes and device files there. The data of a block volume is never in a directory.
+            blocking("remove", path.clone(), tree::remove_tree).await?;
+        }
         clean_up(&path)
     }
 

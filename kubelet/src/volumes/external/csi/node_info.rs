@@ -30,7 +30,9 @@ pub async fn csi_node(agent: &Agent, node_uid: &str) -> Result<Value> {
     if found["metadata"]["ownerReferences"][0]["uid"] == node_uid {
         return Ok(found);
     }
-    Ok(api::patch(agent, &path(agent), json!({"metadata": meta})).await?)
+    // The entries are those of an earlier Node. The drivers that run here add theirs again.
+    let patch = json!({"metadata": meta, "spec": {"drivers": []}});
+    Ok(api::patch(agent, &path(agent), patch).await?)
 }
 
 /// Adds, updates or (without `info`) removes the driver `name`. Topology labels stay: volumes still select by them.
