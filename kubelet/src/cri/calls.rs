@@ -43,9 +43,12 @@ async fn bounded<T>(
     timeout: Duration,
     call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
 ) -> Result<T> {
+    let began = std::time::Instant::now();
     match tokio::time::timeout(timeout, call).await {
-        Ok(answer) => Ok(answer?.into_inner()),
-        Err(_) => Err(Error::from(tonic::Status::deadline_exceeded(
+        Ok(Ok(response)) => Ok(response.into_inner()),
+        // gRPC's own timers end at the same moment, and call it a cancellation.
+        Ok(Err(status)) if status.code() != tonic::Code::Cancelled || began.elapsed() < timeout => Err(status.into()),
+        _ => Err(Error::from(tonic::Status::deadline_exceeded(
             "the container runtime did not answer in time",
         ))),
     }
@@ -365,5 +368,26 @@ fn image_spec(image: &str) -> pb::ImageSpec {
     pb::ImageSpec {
         image: image.to_owned(),
         ..Default::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tonic::Code;
+
+    #[tokio::test]
+    async fn a_cancellation_at_the_deadline_is_a_timeout() {
+        for (timeout, code, reported) in [
+            (Duration::ZERO, Code::Cancelled, Code::DeadlineExceeded),
+            (Duration::ZERO, Code::NotFound, Code::NotFound),
+            (CALL_TIMEOUT, Code::Cancelled, Code::Cancelled),
+        ] {
+            let result = bounded::<()>(timeout, async { Err(tonic::Status::new(code, "")) }).await;
+            assert!(
+                matches!(&result, Err(Error::Cri(s)) if s.code() == reported),
+                "{result:?}"
+            );
+        }
     }
 }

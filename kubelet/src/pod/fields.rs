@@ -1,6 +1,6 @@
 //! The downward API: fields and resources of a pod as text (upstream: pkg/fieldpath, pkg/api/v1/resource).
-use super::{PodExt, resources};
-use k8s_openapi::api::core::v1::{Container, Pod, ResourceFieldSelector, ResourceRequirements};
+use super::{PodExt, all_containers, resources};
+use k8s_openapi::api::core::v1::{Container, Pod, ResourceFieldSelector};
 use keelson_machinery::go_text::quote;
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -67,12 +67,15 @@ pub fn resource(pod: &Pod, own: &Container, selector: &ResourceFieldSelector, fa
         .container_name
         .as_deref()
         .filter(|n| !n.is_empty() && *n != own.name);
-    let found = named
-        .map(|n| resources_of(pod, n).ok_or_else(|| format!("container {n} not found")))
-        .transpose()?;
-    let stated = found.unwrap_or(&own.resources);
+    let stated = match named {
+        Some(name) => {
+            let found = all_containers(pod).find(|c| c.name == name);
+            found.ok_or_else(|| format!("container {name} not found"))?.resources
+        }
+        None => own.resources.as_ref(),
+    };
     let list = |limits: bool| {
-        let r = stated.as_ref()?;
+        let r = stated?;
         if limits { r.limits.as_ref() } else { r.requests.as_ref() }
     };
     let (limits, name) = match selector.resource.split_once('.') {
@@ -98,12 +101,6 @@ pub fn resource(pod: &Pod, own: &Container, selector: &ResourceFieldSelector, fa
     let divisor = if divisor <= 0 { 1_000_000_000 } else { divisor };
     let whole = nanos / divisor + i128::from(nanos % divisor > 0);
     Ok(whole.to_string())
-}
-
-fn resources_of<'a>(pod: &'a Pod, name: &str) -> Option<&'a Option<ResourceRequirements>> {
-    let mut ephemeral = pod.spec().ephemeral_containers.iter().flatten();
-    let regular = pod.container(name).map(|c| &c.resources);
-    regular.or_else(|| Some(&ephemeral.find(|e| e.name == name)?.resources))
 }
 
 #[cfg(test)]

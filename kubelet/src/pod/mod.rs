@@ -1,5 +1,6 @@
 //! What a pod's specification means on a node: pure functions over the API's types.
 pub mod agreed;
+mod containers;
 pub mod dns;
 pub mod expand;
 pub mod fields;
@@ -12,6 +13,7 @@ pub mod resources;
 pub mod security;
 pub mod services;
 
+pub use containers::{all_containers, ephemeral_as_container};
 pub use keelson_pods::is_sidecar;
 
 use k8s_openapi::api::core::v1::{Container, EphemeralContainer, Pod, PodSecurityContext, PodSpec};
@@ -33,6 +35,10 @@ pub trait PodExt {
     fn host_network(&self) -> bool;
     fn restart_policy(&self) -> RestartPolicy;
     fn init_containers(&self) -> &[Container];
+    /// The debuggers that were added to the pod. [`all_containers`] walks them with the others.
+    fn ephemeral_containers(&self) -> &[EphemeralContainer] {
+        self.spec().ephemeral_containers.as_deref().unwrap_or_default()
+    }
     /// The main containers, then the init containers.
     fn containers(&self) -> impl Iterator<Item = &Container> {
         self.spec().containers.iter().chain(self.init_containers())
@@ -180,29 +186,6 @@ pub fn container_hash(c: &Container) -> String {
     h.update([0]);
     h.update(c.image.as_deref().unwrap_or_default().as_bytes());
     hex::encode(h.finalize().get(..8).unwrap_or_default())
-}
-
-/// An ephemeral container as the ordinary one it is to the runtime.
-pub fn ephemeral_as_container(e: &EphemeralContainer) -> Container {
-    Container {
-        name: e.name.clone(),
-        image: e.image.clone(),
-        image_pull_policy: e.image_pull_policy.clone(),
-        command: e.command.clone(),
-        args: e.args.clone(),
-        working_dir: e.working_dir.clone(),
-        env: e.env.clone(),
-        env_from: e.env_from.clone(),
-        security_context: e.security_context.clone(),
-        stdin: e.stdin,
-        stdin_once: e.stdin_once,
-        tty: e.tty,
-        termination_message_path: e.termination_message_path.clone(),
-        termination_message_policy: e.termination_message_policy.clone(),
-        volume_mounts: e.volume_mounts.clone(),
-        volume_devices: e.volume_devices.clone(),
-        ..Default::default()
-    }
 }
 
 /// Names of the pods' containers in upstream's event field paths.

@@ -109,13 +109,7 @@ fn groups_policy(pod: &Pod) -> i32 {
 
 /// The security contexts of the pod's containers, ephemeral ones included.
 pub fn contexts(pod: &Pod) -> impl Iterator<Item = &SecurityContext> {
-    let ephemeral = pod
-        .spec()
-        .ephemeral_containers
-        .iter()
-        .flatten()
-        .map(|c| &c.security_context);
-    pod.containers().map(|c| &c.security_context).chain(ephemeral).flatten()
+    super::all_containers(pod).filter_map(|c| c.security_context)
 }
 
 /// The container's AppArmor profile. A static pod may name it in the annotation that the API server would convert.

@@ -21,8 +21,7 @@ impl Worker {
             };
             let told =
                 container_statuses(pod).find(|s| s.container_id.as_deref().is_some_and(|id| id.ends_with(&v.id)));
-            // A postStart hook that the last agent was running is not run twice.
-            if c.startup_probe.is_none() || told.is_some_and(|s| s.started == Some(true)) {
+            if told.is_some_and(|s| s.started == Some(true)) {
                 self.agent.probes.set(&v.id, Kind::Startup, true);
             }
             if c.readiness_probe.is_some() && told.is_some_and(|s| s.ready) {

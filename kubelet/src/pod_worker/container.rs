@@ -5,9 +5,9 @@ use super::{Worker, hooks, image_volumes, sandbox};
 use crate::cri::{RunState, SandboxView};
 use crate::images::{PullFailure, Wanted, now_nanos};
 use crate::pod::PodExt;
-use crate::probes::results::Kind;
 use crate::volumes::{self, Ready};
 use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod};
+use keelson_proto::cri::ContainerState;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,9 +28,8 @@ impl Worker {
             let mounted = image_volumes::pulled(&agent, pod, c, &sandbox_config).await?;
             Ok::<_, PullFailure>((own, mounted))
         };
-        let pulled = tokio::select! {
-            r = pulls => r,
-            () = self.interrupted() => return,
+        let Some(pulled) = self.with_readiness(pod, Box::pin(pulls)).await else {
+            return;
         };
         let (image, image_volumes) = match pulled {
             Ok(both) => both,
@@ -80,7 +79,11 @@ impl Worker {
         agent.normal(pod, Some(&c.name), "Created", "Container created");
         if let Err(e) = agent.cri.start_container(&id).await {
             agent.warning(pod, Some(&c.name), "Failed", format!("Error: {}", e.message()));
-            return self.failed_start(c, "RunContainerError", e.message(), Duration::ZERO);
+            // The crash loop paces only containers that have ended. Some runtimes leave this one as created.
+            let status = agent.cri.container_status(&id).await;
+            let has_ended = status.is_ok_and(|s| s.state == ContainerState::ContainerExited as i32);
+            let retry = if has_ended { Duration::ZERO } else { RUNTIME_RETRY };
+            return self.failed_start(c, "RunContainerError", e.message(), retry);
         }
         crate::logs::links::add(&agent.options, pod, &c.name, &id, &log_path);
         agent.normal(pod, Some(&c.name), "Started", "Container started");
@@ -92,10 +95,7 @@ impl Worker {
             let grace = pod.grace_seconds();
             self.kill_one(pod, &c.name, &id, "FailedPostStartHook", grace).await;
             let message = format!("PostStartHook failed: {why}");
-            return self.failed_start(c, "PostStartHookError", message, Duration::ZERO);
-        }
-        if c.startup_probe.is_none() {
-            agent.probes.set(&id, Kind::Startup, true);
+            self.failed_start(c, "PostStartHookError", message, Duration::ZERO);
         }
     }
 
@@ -107,12 +107,7 @@ impl Worker {
 
     /// The id of the container that an ephemeral one names as its target.
     fn debug_target(&self, pod: &Pod, c: &Container) -> Result<Option<String>, String> {
-        let debugger = pod
-            .spec()
-            .ephemeral_containers
-            .iter()
-            .flatten()
-            .find(|e| e.name == c.name);
+        let debugger = pod.ephemeral_containers().iter().find(|e| e.name == c.name);
         let target = debugger
             .and_then(|e| e.target_container_name.as_deref())
             .filter(|name| !name.is_empty());
@@ -123,21 +118,20 @@ impl Worker {
             .ok_or_else(|| format!("unable to find target container {name}"))
     }
 
-    async fn post_start(&self, pod: &Pod, c: &Container, id: &str, ips: &[String]) -> Result<(), String> {
+    async fn post_start(&mut self, pod: &Pod, c: &Container, id: &str, ips: &[String]) -> Result<(), String> {
         let Some(hook) = c.lifecycle.as_ref().and_then(|l| l.post_start.as_ref()) else {
             return Ok(());
         };
         let ip = ips.first().map(String::as_str).unwrap_or_default();
+        let agent = self.agent.clone();
         let hooks = hooks::Hooks {
-            cri: &self.agent.cri,
+            cri: &agent.cri,
             pod,
             pod_ip: ip,
-            warn: &hooks::events(&self.agent, pod),
+            warn: &hooks::events(&agent, pod),
         };
-        tokio::select! {
-            r = hooks::run(&hooks, c, id, hook) => r,
-            () = self.interrupted() => Ok(()),
-        }
+        let run = Box::pin(hooks::run(&hooks, c, id, hook));
+        self.with_readiness(pod, run).await.unwrap_or(Ok(()))
     }
 
     /// A container that a crash of ours left created and not started.

@@ -14,11 +14,14 @@ const GRACE_MIN: Duration = Duration::from_secs(2);
 const GRACE_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
 impl Worker {
-    /// Runs preStop within `grace` seconds, then stops with what is left of it.
-    pub(super) async fn kill_one(&self, pod: &Pod, name: &str, id: &str, message: &str, grace: i64) {
-        self.agent.normal(pod, Some(name), "Killing", message);
-        let ip = pod_ip(&self.agent, &self.last_view);
-        kill_with_events(&self.agent, pod, pod.container(name), id, &ip, grace, &[]).await;
+    /// Runs preStop within `grace` seconds, then stops with what is left of it. Returns `false` when the whole pod is to
+    /// stop first: its termination takes over, with its own grace period.
+    pub(super) async fn kill_one(&mut self, pod: &Pod, name: &str, id: &str, message: &str, grace: i64) -> bool {
+        let agent = self.agent.clone();
+        agent.normal(pod, Some(name), "Killing", message);
+        let ip = pod_ip(&agent, &self.last_view);
+        let kill = kill_with_events(&agent, pod, pod.container(name), id, &ip, grace, &[]);
+        self.with_readiness(pod, Box::pin(kill)).await.is_some()
     }
 }
 

@@ -19,6 +19,7 @@ mod kill;
 mod mounts;
 pub mod network_gate;
 mod plan;
+mod readiness;
 mod refuse;
 mod resize;
 mod sandbox;
@@ -30,7 +31,7 @@ mod volumes;
 use crate::admission::Turn;
 use crate::agent::Agent;
 use crate::cri::PodView;
-use crate::pod::{PodExt, is_static};
+use crate::pod::{PodExt, all_containers, is_static};
 use crate::probes::ProbeSet;
 use crate::status::{self, Context, Messages, Resize, StatusWriter};
 use crash_loop::{CrashLoops, Subject};
@@ -91,6 +92,8 @@ struct Worker {
     cgroup_ready: bool,
     volumes: volumes::VolumeState,
     sandbox_failures: u32,
+    /// The last step made a sandbox, which may yet turn out to be of no use.
+    sandbox_is_new: bool,
     devices_failing_since: Option<Instant>,
     torn_down: bool,
 }
@@ -136,6 +139,7 @@ impl Worker {
             cgroup_ready: false,
             volumes: Default::default(),
             sandbox_failures: 0,
+            sandbox_is_new: false,
             devices_failing_since: None,
             torn_down: false,
         }
@@ -146,7 +150,8 @@ impl Worker {
         let mut woken = true;
         loop {
             let desired = self.desired.borrow_and_update().clone();
-            let only_status = !woken && self.adopted && desired.revision == self.last_revision;
+            let ended_by_others = desired.pod.over() && !self.context.terminal;
+            let only_status = !woken && self.adopted && desired.revision == self.last_revision && !ended_by_others;
             self.last_revision = desired.revision;
             let next = if only_status {
                 // A condition of someone else's may be a readiness gate.
@@ -266,7 +271,7 @@ impl Worker {
     }
 
     fn read_messages(&mut self, pod: &Pod, view: &PodView) {
-        let share = POD_MESSAGE_BYTES_MAX / (pod.spec().containers.len() + pod.init_containers().len()).max(1);
+        let share = POD_MESSAGE_BYTES_MAX / all_containers(pod).count().max(1);
         for c in view.containers.iter().filter(|c| c.exited()) {
             if !self.messages.contains_key(&c.id) {
                 let mut message = crate::logs::termination_message(c);
@@ -279,7 +284,7 @@ impl Worker {
     }
 
     /// Resolves when the pod is to stop: what may take long is given up then.
-    fn interrupted(&self) -> impl Future<Output = ()> + Send + 'static {
+    fn interrupted(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut desired = self.desired.clone();
         async move {
             if desired.wait_for(Desired::must_stop).await.is_err() {

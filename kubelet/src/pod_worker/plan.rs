@@ -5,6 +5,7 @@ use crate::pod::{
     PodExt, RestartPolicy, container_hash, container_policy, ephemeral_as_container, is_sidecar, restarts_after,
 };
 use crate::probes::results::Health;
+use crate::status::EXIT_CODE_UNKNOWN;
 use k8s_openapi::api::core::v1::{Container, Pod};
 
 /// Which of the pod's lists a container is in.
@@ -135,7 +136,9 @@ impl Planner<'_> {
         let is_failed = |c: &Container| self.final_exit_code(c, true).is_some_and(|code| code != 0);
         // A new sandbox would run its init containers a second time.
         let never_restarts = |c| container_policy(self.pod, c, false) == RestartPolicy::Never;
-        let runs_once = self.pod.spec().containers.iter().all(never_restarts) && !self.view.containers.is_empty();
+        let runs_once = self.pod.restart_policy() == RestartPolicy::Never
+            && self.pod.spec().containers.iter().all(never_restarts)
+            && !self.view.containers.is_empty();
         init.any(is_failed) || self.all_ended() || runs_once
     }
 
@@ -188,9 +191,9 @@ impl Planner<'_> {
                 continue;
             }
             match found {
-                Some(v) if v.exited() && v.exit_code == 0 => {}
+                Some(v) if v.exited() && self.init_exit_code(v) == 0 => {}
                 Some(v) if v.exited() => {
-                    if !restarts_after(self.pod, c, true, v.exit_code) {
+                    if !restarts_after(self.pod, c, true, self.init_exit_code(v)) {
                         return Init::Failed;
                     }
                     plan.starts.push(start(Section::Init, c, Some(v)));
@@ -214,6 +217,16 @@ impl Planner<'_> {
         Init::Done
     }
 
+    /// An init container that was cut short has not done its work, even if it exits with 0. A shell does that when the
+    /// kernel kills only its child.
+    fn init_exit_code(&self, v: &ContainerView) -> i32 {
+        let was_cut_short = v.reason == "OOMKilled" || self.known.to_restart(&v.id);
+        match v.exit_code {
+            0 if was_cut_short => EXIT_CODE_UNKNOWN,
+            code => code,
+        }
+    }
+
     /// Returns whether what comes after it may start.
     fn sidecar(&self, c: &Container, found: Option<&ContainerView>, plan: &mut Plan) -> bool {
         match found {
@@ -222,7 +235,7 @@ impl Planner<'_> {
                     plan.kills.push(kill(v, reason));
                     return false;
                 }
-                self.known.health(&v.id).started == Some(true)
+                self.known.health(&v.id).has_started(c)
             }
             other => {
                 if let Some(v) = other.filter(|v| v.state == RunState::Unknown) {
@@ -269,16 +282,10 @@ impl Planner<'_> {
 
     /// Debuggers start once and are never restarted.
     fn ephemeral(&self, plan: &mut Plan) {
-        for e in self.pod.spec().ephemeral_containers.iter().flatten() {
-            // The runtime may have lost a container that the status still knows.
-            let mut statuses = self
-                .pod
-                .status
-                .iter()
-                .flat_map(|s| s.ephemeral_container_statuses.iter().flatten());
+        for e in self.pod.ephemeral_containers() {
             let has_run = match self.view.latest(&e.name) {
                 Some(v) => v.state != RunState::Created,
-                None => statuses.any(|s| s.name == e.name && s.container_id.is_some()),
+                None => self.known.lost_exit_code(&e.name).is_some(),
             };
             if !has_run {
                 plan.starts
@@ -318,7 +325,7 @@ mod tests {
 
     fn pod(policy: &str) -> Pod {
         let spec = json!({"restartPolicy": policy,
-            "initContainers":[{"name":"i"},{"name":"s","restartPolicy":"Always"}],
+            "initContainers":[{"name":"i"},{"name":"s","restartPolicy":"Always","startupProbe":{}}],
             "containers":[{"name":"a"},{"name":"b"}]});
         Pod::clone(&crate::fixture::typed_pod("p", spec))
     }
@@ -468,5 +475,42 @@ mod tests {
         check(&pod("Always"), vec![running("s")], "start a,b kill  done false");
         let dead = PodView::new(vec![sandbox(false)], vec![exited("i", 0)]);
         assert!(plan(&pod("Never"), &dead, &started()).done);
+    }
+
+    #[test]
+    fn an_init_container_that_was_cut_short_has_not_succeeded() {
+        for (policy, reason, to_restart, starts, done) in [
+            ("Always", "Completed", "", vec!["s"], false),
+            ("Always", "OOMKilled", "", vec!["i"], false),
+            ("OnFailure", "OOMKilled", "", vec!["i"], false),
+            ("Never", "OOMKilled", "", vec![], true),
+            ("OnFailure", "Completed", "i", vec!["i"], false),
+        ] {
+            let mut ended = exited("i", 0);
+            ended.reason = reason.into();
+            let known = Known {
+                to_restart,
+                ..started()
+            };
+            let p = plan(&pod(policy), &PodView::new(vec![sandbox(true)], vec![ended]), &known);
+            let planned: Vec<_> = p.starts.iter().map(|s| s.container.name.as_str()).collect();
+            assert_eq!((planned, p.done), (starts, done), "{policy} {reason}");
+        }
+    }
+
+    #[test]
+    fn the_pods_own_policy_decides_on_a_second_sandbox() {
+        for (of_pod, of_container, next) in [
+            ("Always", "Never", Some(1)),
+            ("OnFailure", "Never", Some(1)),
+            ("Never", "Always", Some(1)),
+            ("Never", "Never", None),
+        ] {
+            let spec = json!({"restartPolicy": of_pod, "initContainers": [{"name": "i"}],
+                "containers": [{"name": "a", "restartPolicy": of_container}]});
+            let view = PodView::new(vec![sandbox(false)], vec![exited("i", 0)]);
+            let p = plan(&crate::fixture::typed_pod("p", spec), &view, &started());
+            assert_eq!(p.sandbox, next, "{of_pod} {of_container}");
+        }
     }
 }

@@ -171,12 +171,7 @@ impl Worker {
             self.agent.cgroups.resize_pod(pod, true);
             self.to_restart.insert(v.id.clone());
             let message = format!("Container {} resize requires restart", c.name);
-            let grace = pod.grace_seconds();
-            let interrupted = self.interrupted();
-            tokio::select! {
-                () = self.kill_one(pod, &c.name, &v.id, &message, grace) => {}
-                () = interrupted => {}
-            }
+            self.kill_one(pod, &c.name, &v.id, &message, pod.grace_seconds()).await;
             return true;
         }
         let memory = self.agent.machine.memory_bytes;

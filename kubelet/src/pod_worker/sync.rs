@@ -30,6 +30,7 @@ impl Knowledge for Worker {
         let lists = [
             &self.last_status.container_statuses,
             &self.last_status.init_container_statuses,
+            &self.last_status.ephemeral_container_statuses,
         ];
         let status = lists.into_iter().flatten().flatten().find(|s| s.name == name)?;
         let state = status.state.as_ref()?;
@@ -63,7 +64,7 @@ impl Worker {
         self.resizing.complete(&mut view);
         self.agent.objects.set(pod.uid(), &volumes::payload::references(pod));
         let plan = plan::plan(pod, &view, &*self);
-        self.drop_stale_waits(&view);
+        self.drop_stale_waits(pod, &view);
         let (due, held) = self.hold_back(pod, plan.starts.clone());
         if plan.done {
             return self.finish(pod, view, &plan).await;
@@ -130,6 +131,14 @@ impl Worker {
             return Next::Again;
         }
         let deadline = earlier(self.deadline(pod).map(instant_of), self.resizing.retry_at());
+        if std::mem::take(&mut self.sandbox_is_new) {
+            if plan.sandbox.is_some() {
+                // It has died at once, or has no address.
+                self.collect_dead(pod, view).await;
+                return self.failed_sandbox(deadline);
+            }
+            self.sandbox_failures = 0;
+        }
         let nothing_to_start = plan.sandbox.is_none() && due.is_empty();
         // Volumes of a running pod follow the objects behind them.
         let ips = view.sandboxes.first().map(|s| s.ips.clone()).unwrap_or_default();
@@ -146,14 +155,10 @@ impl Worker {
             }
             return match self.make_sandbox(pod, view, attempt, &ready).await {
                 Ok(()) => {
-                    self.sandbox_failures = 0;
+                    self.sandbox_is_new = true;
                     Next::Again
                 }
-                Err(()) => {
-                    self.sandbox_failures = self.sandbox_failures.saturating_add(1);
-                    let pause = Backoff::new(SANDBOX_RETRY, SANDBOX_RETRY_MAX).delay(self.sandbox_failures);
-                    Next::Wait(earlier(Some(Instant::now() + pause), deadline))
-                }
+                Err(()) => self.failed_sandbox(deadline),
             };
         }
         let Some(sandbox) = view.ready_sandbox().cloned() else {
@@ -169,6 +174,12 @@ impl Worker {
             self.start(pod, &start, &sandbox, &ready).await;
         }
         Next::Again
+    }
+
+    fn failed_sandbox(&mut self, deadline: Option<Instant>) -> Next {
+        self.sandbox_failures = self.sandbox_failures.saturating_add(1);
+        let pause = Backoff::new(SANDBOX_RETRY, SANDBOX_RETRY_MAX).delay(self.sandbox_failures);
+        Next::Wait(earlier(Some(Instant::now() + pause), deadline))
     }
 
     /// Starts that may happen now, and when the next of the others may.
@@ -228,12 +239,20 @@ impl Worker {
         }
     }
 
-    /// A container that runs waits for nothing.
-    fn drop_stale_waits(&mut self, view: &PodView) {
+    /// A container that runs, or has ended for good, waits for nothing.
+    fn drop_stale_waits(&mut self, pod: &Pod, view: &PodView) {
         let running = |name: &str| view.latest(name).is_some_and(ContainerView::running);
         self.to_restart.retain(|id| view.containers.iter().any(|c| c.id == *id));
         self.context.waiting.retain(|name, _| !running(name));
         self.holds.retain(|name, _| !running(name));
+        for c in &pod.spec().containers {
+            let ended = view
+                .latest(&c.name)
+                .filter(|v| v.exited() && !self.to_restart.contains(&v.id));
+            if ended.is_some_and(|v| !restarts_after(pod, c, false, v.exit_code)) {
+                self.context.waiting.remove(&c.name);
+            }
+        }
     }
 
     pub(super) fn sync_probes(&mut self, pod: &Arc<Pod>, view: &PodView, terminating: bool) {
@@ -259,17 +278,11 @@ impl Worker {
                 self.to_restart.insert(k.id.clone());
             }
         }
-        let interrupted = self.interrupted();
-        tokio::select! {
-        () = self.kill_planned(pod, plan) => {}
-        // The pod is to end: termination takes over with its own grace.
-        () = interrupted => {}
-        }
-    }
-
-    async fn kill_planned(&self, pod: &Pod, plan: &Plan) {
         if plan.sandbox.is_some() {
-            return super::kill::kill_view(&self.agent, pod, &self.last_view, pod.grace_seconds()).await;
+            let (agent, view) = (self.agent.clone(), self.last_view.clone());
+            let kills = super::kill::kill_view(&agent, pod, &view, pod.grace_seconds());
+            self.with_readiness(pod, Box::pin(kills)).await;
+            return;
         }
         for k in &plan.kills {
             let container = pod.container(&k.name);
@@ -281,7 +294,9 @@ impl Worker {
             let grace = probe.and_then(|probe| probe.termination_grace_period_seconds);
             let grace = grace.unwrap_or(pod.grace_seconds());
             let message = kill_message(pod, k, self.to_restart.contains(&k.id));
-            self.kill_one(pod, &k.name, &k.id, &message, grace).await;
+            if !self.kill_one(pod, &k.name, &k.id, &message, grace).await {
+                return;
+            }
         }
     }
 

@@ -87,10 +87,13 @@ impl Worker {
     pub(super) async fn wind_down(&mut self, desired: &Desired, view: PodView) -> Next {
         let pod = &desired.pod;
         if !self.torn_down {
-            for s in view.sandboxes.iter().filter(|s| s.ready) {
+            // A sandbox that has died keeps its address until it is stopped. If that fails, its removal frees it.
+            for s in view.sandboxes.iter().filter(|s| s.ready || !pod.over()) {
                 if let Err(e) = self.agent.cri.stop_sandbox(&s.id).await {
                     tracing::warn!(sandbox = s.id, error = %e, "stop sandbox");
-                    return Next::Wait(Some(Instant::now() + RETRY));
+                    if s.ready {
+                        return Next::Wait(Some(Instant::now() + RETRY));
+                    }
                 }
             }
             self.announce_addresses(pod, &[]);

@@ -2,7 +2,7 @@
 use super::{OUTPUT_BYTES_MAX, Outcome};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use keelson_net::client::{Route, authority, is_not_tls};
+use keelson_net::client::{Alpn, Route, authority, is_not_tls};
 use keelson_net::tls;
 use std::time::Duration;
 use tokio::time::timeout_at;
@@ -141,14 +141,15 @@ async fn once(t: &HttpTarget) -> Result<(u16, Option<String>, Incoming), Failure
     let config = t
         .tls
         .then(|| tls::client_config(&Default::default(), None, tls::trust_anyone()));
-    let connected = Route::new(&t.host, t.port, config).connect_http1().await;
-    let mut sender = connected.map_err(|error| {
+    let connected = Route::new(&t.host, t.port, config).connect(Alpn::Http1).await;
+    let (stream, _) = connected.map_err(|error| {
         if is_not_tls(&error) {
             Failure::NotTls
         } else {
             other(error)
         }
     })?;
+    let mut sender = super::connection::handshake(stream).await.map_err(other)?;
     let first = |name: &str| {
         t.headers
             .iter()
@@ -277,5 +278,35 @@ mod tests {
         let (mut t, _) = server(vec![""]).await;
         t.tls = true;
         assert!(matches!(get(&t).await, Err(Failure::Other(_))));
+    }
+
+    #[tokio::test]
+    async fn tls_may_end_without_close_notify() {
+        let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+        let (certificate, key) = (made.cert.pem(), made.signing_key.serialize_pem());
+        let pair = keelson_pki::KeyPair::from_pem(certificate.as_bytes(), key.as_bytes()).unwrap();
+        let config = tls::server_config(&Default::default(), pair.into(), tls::Clients::Ignore);
+        for (response, is_whole) in [
+            ("HTTP/1.0 200 x\r\n\r\nok", true),
+            ("HTTP/1.0 200 x\r\ncontent-length: 9\r\n\r\ncut", false),
+        ] {
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let target = HttpTarget {
+                tls: true,
+                host: "127.0.0.1".into(),
+                port: listener.local_addr().unwrap().port(),
+                path: "/".into(),
+                headers: vec![],
+            };
+            let serve = async {
+                let (tcp, _) = listener.accept().await.unwrap();
+                let mut stream = tls::accept(tcp, |_| Ok(config.clone())).await.unwrap();
+                assert!(stream.read(&mut [0; 2048]).await.unwrap() > 0);
+                stream.write_all(response.as_bytes()).await.unwrap();
+                stream.flush().await.unwrap();
+            };
+            let (outcome, ()) = tokio::join!(probe(&target, BOUND), serve);
+            assert_eq!(outcome == Outcome::Success, is_whole, "{outcome:?}");
+        }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! One task a probe, for as long as its container runs; what it finds goes to [`results::ProbeResults`], and the pod
 //! is woken when that changes something.
+mod connection;
 mod exec;
 mod grpc;
 mod http;
@@ -113,23 +114,29 @@ fn times(value: Option<i32>, default: u32) -> u32 {
         .unwrap_or(default)
 }
 
+/// The time until the first probe of a container that has run for `age`.
+fn first_pause(kind: Kind, delay: Duration, period: Duration, age: Duration) -> Duration {
+    if kind == Kind::Readiness {
+        return delay.saturating_sub(age);
+    }
+    // Manifests count on upstream's ticker, which starts just before the container. It skips the ticks within the delay,
+    // and those before the startup probe has passed.
+    let due = (delay.max(age).as_secs() + 1).next_multiple_of(period.as_secs());
+    Duration::from_secs(due).saturating_sub(age)
+}
+
 async fn watch(target: Target, kind: Kind, probe: Probe, started_at: i64) {
     let results = target.agent.probes.clone();
     let (period, timeout) = (seconds(probe.period_seconds, 10), seconds(probe.timeout_seconds, 1));
     let (to_fail, to_succeed) = (times(probe.failure_threshold, 3), times(probe.success_threshold, 1));
-    if kind != Kind::Startup {
+    if kind != Kind::Startup && target.container.startup_probe.is_some() {
         results.wait_started(&target.container_id).await;
     }
-    let since_start = crate::images::now_nanos().saturating_sub(started_at).max(0);
-    let mut delay = seconds(probe.initial_delay_seconds, 0);
+    let age = u64::try_from(crate::images::now_nanos().saturating_sub(started_at)).unwrap_or(0);
+    let delay = seconds(probe.initial_delay_seconds, 0);
     let is_new = kind == Kind::Readiness && delay.is_zero() && results.get(&target.container_id).ready.is_none();
     let mut early = if is_new { EARLY_PROBES } else { 0 };
-    if kind != Kind::Readiness {
-        // Manifests count on upstream's ticker, which starts just before the container and skips ticks within the delay.
-        delay = Duration::from_secs((delay.as_secs() + 1).next_multiple_of(period.as_secs()));
-    }
-    let left = delay.saturating_sub(Duration::from_nanos(u64::try_from(since_start).unwrap_or(0)));
-    tokio::time::sleep(left).await;
+    tokio::time::sleep(first_pause(kind, delay, period, Duration::from_nanos(age))).await;
     let mut tick = tokio::time::interval(period);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let (mut good, mut bad) = (0u32, 0u32);
@@ -272,4 +279,28 @@ pub fn http_target(c: &Container, action: &HTTPGetAction, pod_ip: &str) -> Resul
 /// Cuts at a character's start.
 pub(crate) fn clipped(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes.get(..OUTPUT_BYTES_MAX).unwrap_or(bytes)).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn probes_that_kill_wait_for_the_next_period() {
+        for (kind, delay, age, pause) in [
+            (Kind::Startup, 0, 0, 15),
+            (Kind::Liveness, 20, 1, 29),
+            (Kind::Liveness, 0, 45, 15),
+            (Kind::Liveness, 20, 52, 8),
+            (Kind::Readiness, 20, 1, 19),
+            (Kind::Readiness, 20, 52, 0),
+        ] {
+            let [delay, period, age] = [delay, 15, age].map(Duration::from_secs);
+            assert_eq!(
+                first_pause(kind, delay, period, age).as_secs(),
+                pause,
+                "{kind:?} {age:?}"
+            );
+        }
+    }
 }

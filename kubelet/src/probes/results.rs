@@ -41,6 +41,13 @@ pub struct Health {
     pub live: Option<bool>,
 }
 
+impl Health {
+    /// Whether the running container `c` has started. Its postStart hook has ended before its worker looks at it.
+    pub fn has_started(self, c: &Container) -> bool {
+        c.startup_probe.is_none() || self.started == Some(true)
+    }
+}
+
 /// One series of `prober_probe_total`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Series {

@@ -186,19 +186,12 @@ impl Source<'_> {
             .and_then(|i| i.split_once("://"))
             .map_or("", |(_, id)| id);
         let health = self.agent.probes.get(id);
-        let started =
-            running && (c.startup_probe.is_none() || health.started == Some(true)) && self.post_started(c, id);
+        let started = running && health.has_started(c);
         status.started = Some(if regular_init { running } else { started });
         status.ready = match regular_init {
             true => succeeded,
             false => started && (c.readiness_probe.is_none() || health.ready == Some(true)),
         };
-    }
-
-    /// A container counts as started once its postStart hook has ended.
-    fn post_started(&self, c: &Container, id: &str) -> bool {
-        let hook = c.lifecycle.as_ref().is_some_and(|l| l.post_start.is_some());
-        !hook || self.agent.probes.get(id).started == Some(true)
     }
 }
 

@@ -11,7 +11,7 @@ pub use writer::StatusWriter;
 use crate::admission::Refusal;
 use crate::agent::Agent;
 use crate::cri::PodView;
-use crate::pod::PodExt;
+use crate::pod::{PodExt, ephemeral_as_container};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStatus, HostIP, Pod, PodIP, PodStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -77,22 +77,26 @@ pub fn compute(
     };
     let mut main = make(&spec.containers, last.container_statuses.as_ref(), false);
     let mut init = make(pod.init_containers(), last.init_container_statuses.as_ref(), true);
-    let ephemeral: Vec<_> = spec
-        .ephemeral_containers
-        .iter()
-        .flatten()
-        .map(crate::pod::ephemeral_as_container)
-        .collect();
+    let ephemeral: Vec<_> = pod.ephemeral_containers().iter().map(ephemeral_as_container).collect();
     let mut ephemeral = make(&ephemeral, last.ephemeral_container_statuses.as_ref(), false);
     for debugger in &mut ephemeral {
         (debugger.ready, debugger.started) = (false, None);
+        // One that the runtime has lost does not wait for a restart.
+        if view.latest(&debugger.name).is_none()
+            && let Some(end) = debugger.last_state.take_if(|state| state.terminated.is_some())
+        {
+            (debugger.state, debugger.last_state) = (Some(end), Some(Default::default()));
+            debugger.restart_count = 0;
+        }
     }
     if context.terminal {
         terminal::close(&mut init, &mut main);
     }
 
-    let was = last.phase.as_deref().unwrap_or_default();
-    let computed = phase::compute(pod, &init, &main, context.terminal);
+    // Others may end a pod too, such as the pod garbage collector while this node is unreachable.
+    let before = pod.status.as_ref().filter(|_| pod.over()).unwrap_or(last);
+    let was = before.phase.as_deref().unwrap_or_default();
+    let computed = phase::compute(pod, &init, &main, phase::is_initialized(pod, view), context.terminal);
     let phase = match (&context.failure, was, computed) {
         // A phase that ended stays what it was.
         (_, "Succeeded" | "Failed", _) => was,
@@ -108,7 +112,9 @@ pub fn compute(
     let told = |list: Vec<ContainerStatus>| (!list.is_empty() && !never_began).then_some(list);
     let (reason, message) = match &context.failure {
         Some((r, m)) => (Some(r.clone()), Some(m.clone())),
-        None => (last.reason.clone(), last.message.clone()),
+        None if phase == was => (before.reason.clone(), before.message.clone()),
+        // They explained the earlier phase.
+        None => (None, None),
     };
     let ips = if never_began && last.pod_ip.is_none() {
         Vec::new()

@@ -1,6 +1,7 @@
 //! Pending, Running, Succeeded or Failed (upstream: getPhase in pkg/kubelet/kubelet_pods.go).
-use crate::pod::{is_sidecar, restarts_after};
-use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod};
+use crate::cri::PodView;
+use crate::pod::{PodExt, is_sidecar, restarts_after};
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 
 enum State {
     Running { started: bool },
@@ -30,8 +31,23 @@ fn state(statuses: &[ContainerStatus], name: &str) -> State {
     }
 }
 
-/// `terminal`: nothing will be started again.
-pub fn compute(pod: &Pod, init: &[ContainerStatus], main: &[ContainerStatus], terminal: bool) -> &'static str {
+/// Whether a main container was created in the current sandbox. A new sandbox is initialized anew.
+pub fn is_initialized(pod: &Pod, view: &PodView) -> bool {
+    let Some(sandbox) = view.ready_sandbox() else {
+        return false;
+    };
+    let mut main = pod.spec().containers.iter().filter_map(|c| view.latest(&c.name));
+    main.any(|c| c.sandbox_id == sandbox.id)
+}
+
+/// `initialized`: see [`is_initialized`]. `terminal`: nothing will be started again.
+pub fn compute(
+    pod: &Pod,
+    init: &[ContainerStatus],
+    main: &[ContainerStatus],
+    initialized: bool,
+    terminal: bool,
+) -> &'static str {
     let Some(spec) = &pod.spec else { return "Pending" };
     let inits = spec.init_containers.as_deref().unwrap_or_default();
     let (mut pending_init, mut pending_sidecars, mut failed) = (0, 0, 0);
@@ -60,8 +76,6 @@ pub fn compute(pod: &Pod, init: &[ContainerStatus], main: &[ContainerStatus], te
             }
         }
     }
-    let ever_ran = |c: &Container| matches!(state(main, &c.name), State::Running { .. } | State::Ended(_));
-    let initialized = spec.containers.iter().any(ever_ran);
     for c in &spec.containers {
         match state(main, &c.name) {
             State::Running { .. } => running += 1,
@@ -123,7 +137,7 @@ mod tests {
     fn phases() {
         let done = [ended("i", 0)];
         let check = |policy: &str, init: &[ContainerStatus], main: &[ContainerStatus], want: &str| {
-            assert_eq!(compute(&pod(policy), init, main, false), want, "{policy}");
+            assert_eq!(compute(&pod(policy), init, main, true, false), want, "{policy}");
         };
         check("Always", &[running("i")], &[waiting("a"), waiting("b")], "Pending");
         check("Never", &[ended("i", 1)], &[waiting("a"), waiting("b")], "Failed");
@@ -135,7 +149,7 @@ mod tests {
         check("Never", &done, &[ended("a", 1), ended("b", 0)], "Failed");
         check("Never", &done, &[ended("a", 1), running("b")], "Running");
         assert_eq!(
-            compute(&pod("Always"), &done, &[ended("a", 0), ended("b", 0)], true),
+            compute(&pod("Always"), &done, &[ended("a", 0), ended("b", 0)], true, true),
             "Succeeded"
         );
     }

@@ -132,3 +132,87 @@ async fn what_a_container_inherits_from_its_pod_and_namespace() {
         (0, 107_374_183)
     );
 }
+
+#[tokio::test]
+async fn readiness_is_reported_while_another_container_holds_the_worker() {
+    let probe = |command: &str| json!({"exec": {"command": [command]}, "periodSeconds": 1, "failureThreshold": 1});
+    let hook = json!({"postStart": {"sleep": {"seconds": 600}}});
+    for (c, method, about) in [
+        (json!({"name": "c", "image": "endless:1"}), "PullImage", "endless"),
+        (
+            json!({"name": "c", "image": "app:1", "lifecycle": hook}),
+            "StartContainer",
+            "c",
+        ),
+        (
+            json!({"name": "stubborn", "image": "app:1", "livenessProbe": probe("live")}),
+            "StopContainer",
+            "stubborn",
+        ),
+    ] {
+        let node = Node::start().await;
+        node.state().exec = Arc::new(|_, _| Ok(1));
+        let sidecar =
+            json!({"name": "s", "image": "app:1", "restartPolicy": "Always", "readinessProbe": probe("ready")});
+        node.run("p", json!({"initContainers": [sidecar], "containers": [c]}));
+        until_runtime(&node, method, |s| s.count(method, about) == 1).await;
+        for ready in [true, false] {
+            node.state().exec = Arc::new(move |_, _| Ok((!ready).into()));
+            until(&node, &path("p"), |p| {
+                p["status"]["initContainerStatuses"][0]["ready"] == ready
+            })
+            .await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_phase_that_others_have_made_final_stays() {
+    for phase in ["Failed", "Succeeded"] {
+        let node = Node::start().await;
+        node.run("p", json!({}));
+        until(&node, &path("p"), |p| condition(p, "Ready")["status"] == "True").await;
+        node.api
+            .change(&path("p"), json!({"status": {"phase": phase, "reason": "GivenUp"}}));
+        until(&node, &path("p"), |p| {
+            assert!(
+                p["status"]["phase"] == phase && p["status"]["reason"] == "GivenUp",
+                "{p}"
+            );
+            container(p, "c")["state"]["terminated"].is_object()
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn a_reason_goes_with_the_phase_that_it_explains() {
+    let node = Node::start().await;
+    let mut pod = crate::fixture::pod("p", json!({}));
+    pod["status"] = json!({"phase": "Pending", "reason": "Queued", "message": "it waits for its turn"});
+    node.api.create(crate::fixture::PODS, pod);
+    let pod = in_phase(&node, "p", "Running").await;
+    assert!(
+        pod["status"]["reason"].is_null() && pod["status"]["message"].is_null(),
+        "{pod}"
+    );
+}
+
+#[tokio::test]
+async fn a_debugger_has_its_share_of_the_termination_messages() {
+    let node = Node::start().await;
+    let debugger = json!({"name": "debug", "image": "app:1"});
+    node.run(
+        "p",
+        json!({"restartPolicy": "Never", "ephemeralContainers": [debugger]}),
+    );
+    let id = node.runtime.running("c").await;
+    until_runtime(&node, "events are followed", |s| s.count("Subscribe", "") > 0).await;
+    node.state().containers.get_mut(&id).unwrap().status.message = "x".repeat(9000);
+    node.runtime.exit("c", 1);
+    let pod = in_phase(&node, "p", "Failed").await;
+    assert_eq!(
+        container(&pod, "c")["state"]["terminated"]["message"],
+        "x".repeat(6 << 10)
+    );
+}

@@ -1,6 +1,7 @@
 //! Containers that die are noticed, and those that live are left alone.
 use super::{container, in_phase, until, until_runtime, when};
 use crate::fixture::{Node, path};
+use keelson_proto::cri::ContainerState;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -143,9 +144,7 @@ async fn a_lost_container_counts_as_a_failed_one() {
 #[tokio::test]
 async fn a_container_that_was_stopped_with_its_sandbox_has_not_succeeded() {
     let node = running(json!({"restartPolicy": "OnFailure"})).await;
-    let id = node.state().sandboxes.keys().next().unwrap().clone();
-    node.state().sandboxes.get_mut(&id).unwrap().ready = false;
-    node.runtime.shared.tell_exit(&id);
+    lose_sandbox(&node);
     until(&node, &path("p"), |p| container(p, "c")["restartCount"] == 1).await;
 }
 
@@ -198,4 +197,126 @@ async fn the_log_of_a_removed_container_is_not_waited_for() {
     let reported = async { while !node.ask("/containerLogs/x/p/c").await.contains("unable to retrieve") {} };
     tokio::time::timeout(keelson_testing::PATIENCE, reported).await.unwrap();
     assert!(node.ask("/containerLogs/x/q/c").await.ends_with("does not exist"));
+}
+
+/// What `keelson down` and `keelson up` do to a node.
+async fn down_and_up(node: &mut Node) {
+    node.stop_agent().await;
+    let options = crate::StopAll {
+        endpoint: &node.runtime.socket.display().to_string(),
+        node_ip: node.options.node_ip,
+        time_max: Duration::from_secs(30),
+        progress: &|_| {},
+    };
+    crate::stop_all(&options).await.unwrap();
+    assert!(node.state().containers.is_empty());
+    node.restart().await;
+}
+
+#[tokio::test]
+async fn after_down_and_up_only_pods_that_may_restart_run_again() {
+    for (policy, phase, starts) in [
+        ("Never", "Failed", 1),
+        ("OnFailure", "Running", 2),
+        ("Always", "Running", 2),
+    ] {
+        let mut node = running(json!({"restartPolicy": policy})).await;
+        down_and_up(&mut node).await;
+        let pod = until(&node, &path("p"), |p| {
+            let c = container(p, "c");
+            c["restartCount"] == 1 && c["state"]["waiting"].is_null()
+        })
+        .await;
+        assert_eq!(pod["status"]["phase"], phase, "{policy}");
+        let state = node.state();
+        let counts = [state.count("RunPodSandbox", "p"), state.count("StartContainer", "c")];
+        assert_eq!(counts, [starts; 2], "{policy}");
+    }
+}
+
+#[tokio::test]
+async fn a_lost_debugger_does_not_run_again() {
+    let mut node = running(json!({})).await;
+    let debugger = json!({"name": "debug", "image": "app:1"});
+    node.api
+        .change(&path("p"), json!({"spec": {"ephemeralContainers": [debugger]}}));
+    let state = |p: &Value| p["status"]["ephemeralContainerStatuses"][0]["state"].clone();
+    until(&node, &path("p"), |p| state(p)["running"].is_object()).await;
+    down_and_up(&mut node).await;
+    let pod = until(&node, &path("p"), |p| {
+        container(p, "c")["restartCount"] == 1 && container(p, "c")["ready"] == true
+    })
+    .await;
+    assert_eq!(state(&pod)["terminated"]["reason"], "ContainerStatusUnknown");
+    assert_eq!(node.state().count("CreateContainer", "debug"), 1);
+}
+
+#[tokio::test]
+async fn a_failed_start_counts_by_the_state_that_it_leaves() {
+    for (left, field, shown) in [
+        (
+            ContainerState::ContainerCreated,
+            "/state/waiting/reason",
+            json!("RunContainerError"),
+        ),
+        (
+            ContainerState::ContainerExited,
+            "/state/terminated/exitCode",
+            json!(128),
+        ),
+        (ContainerState::ContainerRunning, "/ready", json!(true)),
+    ] {
+        let node = Node::start().await;
+        node.state().failing_starts.insert("c", left);
+        let c = json!({"name": "c", "image": "app:1", "readinessProbe": {"exec": {"command": ["x"]}}});
+        // It keeps the pod alive, and its probe shows that the worker has had time for another start.
+        let probe = json!({"exec": {"command": ["x"]}, "initialDelaySeconds": 1});
+        let other = json!({"name": "other", "image": "app:1", "readinessProbe": probe});
+        node.run("p", json!({"restartPolicy": "Never", "containers": [c, other]}));
+        until(&node, &path("p"), |p| {
+            container(p, "c").pointer(field) == Some(&shown) && container(p, "other")["ready"] == true
+        })
+        .await;
+        assert_eq!(node.state().count("CreateContainer", "c"), 1, "{left:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_sandbox_without_an_address_is_replaced_after_a_pause() {
+    let node = Node::start().await;
+    node.state().pod_ip = "";
+    node.run("p", json!({}));
+    until_runtime(&node, "it is replaced", |s| s.count("RunPodSandbox", "p") > 0).await;
+    let began = Instant::now();
+    // The agent's first two relists may each end a pause early.
+    until_runtime(&node, "it is replaced", |s| s.count("RunPodSandbox", "p") > 3).await;
+    assert!(began.elapsed() > Duration::from_secs(1));
+    assert!(node.state().sandboxes.len() < 3);
+}
+
+/// The pod's sandbox dies, and its containers run on.
+fn lose_sandbox(node: &Node) {
+    let id = node.state().sandboxes.keys().next().unwrap().clone();
+    node.state().sandboxes.get_mut(&id).unwrap().ready = false;
+    node.runtime.shared.tell_exit(&id);
+}
+
+#[tokio::test]
+async fn a_pod_that_fails_with_its_sandbox_frees_its_address() {
+    let node = running(json!({"restartPolicy": "Never"})).await;
+    lose_sandbox(&node);
+    until_runtime(&node, "it is stopped", |s| s.count("StopPodSandbox", "p") > 0).await;
+    assert_eq!(node.state().count("RunPodSandbox", "p"), 1);
+}
+
+#[tokio::test]
+async fn a_pod_is_pending_while_the_sidecars_of_a_new_sandbox_start() {
+    let probe = json!({"exec": {"command": ["x"]}, "periodSeconds": 1, "failureThreshold": 600});
+    let sidecar = json!({"name": "s", "image": "app:1", "restartPolicy": "Always", "startupProbe": probe});
+    let node = running(json!({"initContainers": [sidecar]})).await;
+    in_phase(&node, "p", "Running").await;
+    node.state().exec = Arc::new(|_, _| Ok(1));
+    lose_sandbox(&node);
+    let restarted = |p: &Value| p["status"]["initContainerStatuses"][0]["restartCount"] == 1;
+    assert_eq!(until(&node, &path("p"), restarted).await["status"]["phase"], "Pending");
 }
