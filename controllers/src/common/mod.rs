@@ -14,6 +14,8 @@ pub mod owner;
 pub mod pod_control;
 pub mod pods;
 pub mod ranking;
+#[cfg(test)]
+pub mod rig;
 pub mod scale;
 pub mod selector;
 pub mod service_pods;
@@ -21,6 +23,7 @@ pub mod slices;
 pub mod status;
 pub mod taints;
 pub mod time;
+pub mod trigger_time;
 pub mod untyped;
 pub mod written;
 

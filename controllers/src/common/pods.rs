@@ -2,6 +2,7 @@
 use super::time::remaining;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::jiff::Timestamp;
+use serde_json::{Value, json};
 use std::collections::HashSet;
 use std::time::Duration;
 
@@ -47,4 +48,18 @@ pub fn restarts_max(pod: &Pod) -> (i32, i32) {
     let main = pod.status.iter().flat_map(|s| s.container_statuses.iter().flatten());
     let most = |most: i32, status: &ContainerStatus| most.max(status.restart_count);
     (main.fold(0, most), sidecar_statuses(pod).fold(0, most))
+}
+
+/// The condition that says why `pod` is about to be deleted, for a strategic merge patch.
+pub fn disruption_target(pod: &Pod, reason: &str, message: &str) -> Value {
+    let known = condition(pod, "DisruptionTarget").filter(|c| c.status == "True");
+    let since = known.and_then(|c| c.last_transition_time.clone());
+    json!({
+        "type": "DisruptionTarget",
+        "status": "True",
+        "reason": reason,
+        "message": message,
+        "lastTransitionTime": since.unwrap_or_else(super::time::now),
+        "observedGeneration": pod.metadata.generation,
+    })
 }

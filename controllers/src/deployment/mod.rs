@@ -5,6 +5,7 @@ mod conditions;
 mod execute;
 mod plan;
 mod revision;
+mod rollback;
 mod scale;
 mod template;
 #[cfg(test)]
@@ -57,6 +58,14 @@ impl Reconcile<Deployment> for Controller {
             return Ok(None);
         }
         let sets = self.frame.claim(look).await?;
+        if let Some(rollback) = rollback::requested(d, &sets) {
+            let api = self.frame.api::<Deployment>(d);
+            api.replace(d.name(), &rollback.deployment).await?;
+            let (kind, reason, message) = rollback.event;
+            self.frame.ctx.event(d, kind, reason, message);
+            // The event of the write starts the rollout.
+            return Ok(None);
+        }
         let plan = plan::plan(d, &sets, Timestamp::now(), |rs| self.has_running_pods(rs));
         execute::execute(&self.frame, d, plan).await
     }

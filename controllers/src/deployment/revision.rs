@@ -11,12 +11,13 @@ pub const REVISION_HISTORY: &str = "deployment.kubernetes.io/revision-history";
 pub const DESIRED_REPLICAS: &str = "deployment.kubernetes.io/desired-replicas";
 pub const MAX_REPLICAS: &str = "deployment.kubernetes.io/max-replicas";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
-const DEPRECATED_ROLLBACK: &str = "deprecated.deployment.rollback.to";
+/// Requests a rollback to a revision; 0 is the one before the current one.
+pub const DEPRECATED_ROLLBACK: &str = "deprecated.deployment.rollback.to";
 /// Longest revision history kept in an annotation, in characters.
 const HISTORY_CHARS_MAX: usize = 2000;
 
 /// Annotations of the Deployment that its ReplicaSets do not inherit.
-fn is_own(key: &str) -> bool {
+pub fn is_own(key: &str) -> bool {
     matches!(
         key,
         LAST_APPLIED | REVISION | REVISION_HISTORY | DESIRED_REPLICAS | MAX_REPLICAS | DEPRECATED_ROLLBACK

@@ -393,3 +393,59 @@ fn pods_that_a_late_status_still_counts_are_not_available() {
     w.step();
     assert!(w.available() >= 7, "{:?}", w.log);
 }
+
+#[test]
+fn of_equal_sets_from_one_second_the_last_by_name_grows_and_the_first_shrinks() {
+    for names in [["a", "b"], ["b", "a"]] {
+        for (replicas, expected) in [(3, [1, 2]), (1, [0, 1])] {
+            let mut w = World::new(deployment(2, "v1", rolling(json!(0), json!(1))));
+            w.settle();
+            w.set_image("v2");
+            w.step();
+            w.pods(0);
+            w.step();
+            let created = w.sets[0].metadata.creation_timestamp.clone();
+            for (rs, name) in w.sets.iter_mut().zip(names) {
+                assert_eq!(replicas_of(rs), 1);
+                rs.metadata.name = Some(name.into());
+                rs.metadata.creation_timestamp.clone_from(&created);
+            }
+            w.d.spec.as_mut().unwrap().replicas = Some(replicas);
+            w.step();
+            w.sets.sort_by_key(|rs| rs.name().to_owned());
+            assert_eq!(Vec::from_iter(w.sets.iter().map(replicas_of)), expected, "{names:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_annotation_requests_a_rollback() {
+    const ROLLBACK: &str = super::revision::DEPRECATED_ROLLBACK;
+    for (images, wanted, image, reason) in [
+        ("v1 v2 v3", "0", "v2", "DeploymentRollback"),
+        ("v1 v2 v3", "1", "v1", "DeploymentRollback"),
+        ("v1 v2 v3", "3", "v3", "DeploymentRollbackTemplateUnchanged"),
+        ("v1 v2 v3", "9", "v3", "DeploymentRollbackRevisionNotFound"),
+        ("v1", "0", "v1", "DeploymentRollbackRevisionNotFound"),
+    ] {
+        let mut w = World::new(deployment(1, "", rolling(json!(1), json!(0))));
+        for image in images.split(' ') {
+            w.set_image(image);
+            w.d.annotate("cause", image);
+            w.settle();
+        }
+        w.d.annotate(ROLLBACK, wanted);
+        let rig = crate::common::rig::Rig::new(Default::default());
+        w.sets.iter().for_each(|rs| rig.put("replicasets", json!(rs)));
+        rig.put("deployments", json!(w.d));
+        tokio::spawn(super::run(rig.ctx.clone()));
+        let written = rig.written("PUT", "/deployments/web").await;
+        w.set_image(image);
+        assert_eq!(written["spec"]["template"], json!(w.d)["spec"]["template"], "{wanted}");
+        let annotations = json!({"cause": image, REVISION: w.d.annotation(REVISION)});
+        assert_eq!(written["metadata"]["annotations"], annotations);
+        rig.event(reason).await;
+        w.d.spec.as_mut().unwrap().paused = Some(true);
+        assert!(super::rollback::requested(&w.d, &[]).is_none());
+    }
+}

@@ -1,13 +1,18 @@
 //! The v1 Endpoints object beside each Service, which older clients read.
 mod build;
+#[cfg(test)]
+mod tests;
 
-use crate::common::keyed::{Reconcile, enqueue_own, serve, unless_gone};
+use crate::common::keyed::{Reconcile, serve, unless_gone};
 use crate::common::pod_control::namespace_terminating;
 use crate::common::service_pods::{follow_pods, selected, selector};
+use crate::common::trigger_time::{TriggerTimes, stamp};
 use crate::common::{Context, Error, Outcome, key};
 use k8s_openapi::api::core::v1::{Endpoints, Pod, Service};
 use keelson_client::informer::split_key;
 use keelson_client::{Api, DeleteParams, Event, Store, WorkQueue};
+use parking_lot::Mutex;
+use std::collections::HashSet;
 use std::sync::Arc;
 
 struct Controller {
@@ -16,6 +21,9 @@ struct Controller {
     pods: Store<Pod>,
     endpoints: Store<Endpoints>,
     queue: WorkQueue<String>,
+    /// Services whose deletion was seen, until their next reconcile.
+    deleted: Mutex<HashSet<String>>,
+    triggers: TriggerTimes,
 }
 
 pub async fn run(ctx: Context) {
@@ -27,9 +35,18 @@ pub async fn run(ctx: Context) {
         pods: pods.store(),
         endpoints: endpoints.store(),
         queue: WorkQueue::new("endpoint"),
+        deleted: Mutex::default(),
+        triggers: TriggerTimes::default(),
         ctx: ctx.clone(),
     });
-    enqueue_own(&services, &c.queue);
+    let h = c.clone();
+    services.on_event(move |e| {
+        let k = key(&e.object().metadata);
+        if matches!(e, Event::Deleted(_)) {
+            h.deleted.lock().insert(k.clone());
+        }
+        h.queue.add(k);
+    });
     follow_pods(&pods, services.store(), c.queue.clone());
     let q = c.queue.clone();
     endpoints.on_event(move |e| {
@@ -48,10 +65,17 @@ impl Reconcile for Controller {
         let (namespace, name) = split_key(k);
         let api = Api::<Endpoints>::namespaced(self.ctx.client.clone(), namespace);
         let current = self.endpoints.get(k);
+        // Taken before the Service is read, so that a deletion in between is left for the next reconcile.
+        let was_deleted = self.deleted.lock().remove(k);
         let Some(service) = self.services.get(k) else {
-            // Only what this controller made: others publish Endpoints without a Service, for elections say.
-            if current.is_some_and(|e| build::is_ours(&e)) && self.services.get_unreadable(k).is_none() {
-                unless_gone(api.delete(name, &DeleteParams::default()).await)?;
+            self.triggers.forget(k);
+            // Endpoints go with their Service, whoever wrote them: a later Service of that name would use their
+            // addresses. Those that never had one stay; others publish them for elections, say.
+            let is_left_over = was_deleted || current.is_some_and(|e| build::is_ours(&e));
+            if is_left_over && self.services.get_unreadable(k).is_none() {
+                unless_gone(api.delete(name, &DeleteParams::default()).await).inspect_err(|_| {
+                    self.deleted.lock().insert(k.to_owned());
+                })?;
             }
             return Ok(None);
         };
@@ -59,23 +83,37 @@ impl Reconcile for Controller {
             return Ok(None);
         }
         let pods = selected(&self.pods, &service);
-        let wanted = match build::endpoints(&service, &pods, current.as_deref()) {
+        let mut wanted = match build::endpoints(&service, &pods, current.as_deref()) {
             Ok(wanted) => wanted,
             Err(why) => return self.ctx.refuse(&*service, &why),
         };
-        match current {
-            None => match api.create(&wanted).await {
-                Err(e) if e.is_already_exists() => return Err(Error::Behind),
-                Err(e) if e.is_not_found() || namespace_terminating(&e) => return Ok(None),
-                other => other.map(|_| ())?,
-            },
-            Some(c) if build::differ(&c, &wanted) => match api.replace(name, &wanted).await {
-                // The deletion queues the Service again.
-                Err(e) if e.is_not_found() => {}
-                other => other.map(|_| ())?,
-            },
-            Some(_) => {}
+        let trigger = self.triggers.advance(k, &service, &pods);
+        if current.as_ref().is_some_and(|c| !build::differ(c, &wanted)) {
+            return Ok(None);
         }
-        Ok(None)
+        stamp(&mut wanted.metadata, trigger);
+        let (written, reason, action) = match current {
+            None => (
+                api.create(&wanted).await,
+                "FailedToCreateEndpoint",
+                "create endpoint for service",
+            ),
+            Some(_) => (
+                api.replace(name, &wanted).await,
+                "FailedToUpdateEndpoint",
+                "update endpoint",
+            ),
+        };
+        match written {
+            Ok(_) => Ok(None),
+            Err(e) if e.is_already_exists() || e.is_conflict() => Err(Error::Behind),
+            // A deletion of the Endpoints queues the Service again.
+            Err(e) if e.is_not_found() || namespace_terminating(&e) => Ok(None),
+            Err(e) => {
+                self.ctx
+                    .event(&wanted, "Warning", reason, format!("Failed to {action} {k}: {e}"));
+                Err(e.into())
+            }
+        }
     }
 }

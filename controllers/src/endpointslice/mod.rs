@@ -7,12 +7,16 @@ mod tests;
 mod topology;
 
 use crate::common::keyed::{Reconcile, enqueue_own, serve};
-use crate::common::service_pods::{follow_pods, selected, selector};
+use crate::common::pods::node_name;
+use crate::common::service_pods::{follow_pods, may_serve, selected, selector};
 use crate::common::slices::Slices;
+use crate::common::trigger_time::{TriggerTimes, stamp};
 use crate::common::{Context, Error, Outcome, key};
 use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use keelson_client::{Event, ObjectExt, Store, WorkQueue};
+use parking_lot::Mutex;
+use std::collections::HashSet;
 use std::sync::Arc;
 
 /// Value of the label `endpointslice.kubernetes.io/managed-by`.
@@ -26,6 +30,9 @@ struct Controller {
     nodes: Store<Node>,
     slices: Slices,
     topology: topology::Topology,
+    triggers: TriggerTimes,
+    /// Services that have a pod on a node that does not exist.
+    awaiting_node: Mutex<HashSet<String>>,
     queue: WorkQueue<String>,
 }
 
@@ -40,6 +47,8 @@ pub async fn run(ctx: Context) {
         nodes: nodes.store(),
         slices: Slices::new(&ctx, slices.store(), MANAGED_BY),
         topology: Default::default(),
+        triggers: TriggerTimes::default(),
+        awaiting_node: Mutex::default(),
         queue: WorkQueue::new("endpoint_slice"),
         ctx: ctx.clone(),
     });
@@ -62,6 +71,11 @@ impl Controller {
         for service in self.topology.observe(event) {
             self.queue.add(service);
         }
+        if matches!(event, Event::Added(_)) {
+            for service in self.awaiting_node.lock().drain() {
+                self.queue.add(service);
+            }
+        }
         let changed = match event {
             Event::Updated(old, new) => old.label(ZONE_LABEL) != new.label(ZONE_LABEL),
             Event::Added(n) | Event::Deleted(n) => n.label(ZONE_LABEL).is_some(),
@@ -71,6 +85,37 @@ impl Controller {
                 self.queue.add(key(&s.metadata));
             }
         }
+    }
+
+    /// Leaves out the pods of deleted nodes. They look ready until they are collected, and their addresses lead nowhere.
+    fn with_nodes(&self, k: &str, service: &Service, mut pods: Vec<Arc<Pod>>) -> Vec<Arc<Pod>> {
+        if service.spec.as_ref().and_then(|s| s.publish_not_ready_addresses) == Some(true) {
+            return pods;
+        }
+        // Noted first, so that a node that arrives during the search queues the Service again.
+        self.awaiting_node.lock().insert(k.to_owned());
+        let is_lost = |pod: &Pod| !node_name(pod).is_empty() && !self.nodes.contains(node_name(pod));
+        match pods.iter().find(|pod| is_lost(pod) && may_serve(pod, true)) {
+            Some(pod) => {
+                let (name, node) = (pod.name(), node_name(pod));
+                self.warn(
+                    k,
+                    service,
+                    format!("skipping Pod {name} for Service {k}: Node {node} Not Found"),
+                );
+                pods.retain(|pod| !is_lost(pod));
+            }
+            None => {
+                self.awaiting_node.lock().remove(k);
+            }
+        }
+        pods
+    }
+
+    fn warn(&self, k: &str, service: &Service, why: impl std::fmt::Display) {
+        let message = format!("Error updating Endpoint Slices for Service {k}: {why}");
+        self.ctx
+            .event(service, "Warning", "FailedToUpdateEndpointSlices", message);
     }
 
     fn on_slice(&self, event: &Event<EndpointSlice>) {
@@ -86,6 +131,8 @@ impl Reconcile for Controller {
             // The garbage collector takes the slices.
             self.slices.forget(k);
             self.topology.forget(k);
+            self.triggers.forget(k);
+            self.awaiting_node.lock().remove(k);
             return Ok(None);
         };
         if selector(&service).is_none() {
@@ -94,7 +141,7 @@ impl Reconcile for Controller {
         if let Some(wait) = self.slices.pending(k) {
             return Ok(Some(wait));
         }
-        let pods = selected(&self.pods, &service);
+        let pods = self.with_nodes(k, &service, selected(&self.pods, &service));
         let zone = |node: &str| self.nodes.get(node)?.metadata.labels.as_ref()?.get(ZONE_LABEL).cloned();
         let mut wanted = match desired::desired(&service, &pods, zone) {
             Ok(wanted) => wanted,
@@ -106,15 +153,17 @@ impl Reconcile for Controller {
         if service.is_deleting() {
             plan.avoid_creations();
         }
+        let trigger = self.triggers.advance(k, &service, &pods);
+        for slice in plan.create.iter_mut().chain(&mut plan.update) {
+            stamp(&mut slice.metadata, trigger);
+        }
         match self.slices.apply(k, plan).await {
             Ok(()) => Ok(None),
             // A slice or the namespace is gone, and the informers will say so.
             Err(e) if e.is_not_found() => Err(Error::Behind),
             Err(e) => {
                 if !e.is_conflict() {
-                    let message = format!("Error updating Endpoint Slices for Service {k}: {e}");
-                    self.ctx
-                        .event(&*service, "Warning", "FailedToUpdateEndpointSlices", message);
+                    self.warn(k, &service, &e);
                 }
                 Err(Error::Client(e))
             }

@@ -153,3 +153,32 @@ fn ports_and_labels_are_repeated_only_up_to_a_limit() {
         assert!(why.to_string().contains("exceed the limit of 8388608 bytes"), "{why}");
     }
 }
+
+#[tokio::test]
+async fn a_pod_without_its_node_is_left_out_until_the_node_is_back() {
+    for (publishes, expected) in [(false, 1), (true, 2)] {
+        let rig = crate::common::rig::Rig::new(Default::default());
+        let mut s = service(json!({"publishNotReadyAddresses": publishes}));
+        s.metadata.creation_timestamp = serde_json::from_value(json!("2026-02-03T04:05:06Z")).unwrap();
+        let earlier = planned(&s, &[pod(9, 8080, true, json!({}))], &[]);
+        rig.put("endpointslices", json!(*apply(Vec::new(), earlier, &mut 0)[0]));
+        rig.put("services", json!(s));
+        rig.put("nodes", json!({"metadata": {"name": "n1"}}));
+        for n in [1, 2] {
+            let mut pod = json!(*pod(n, 8080, true, json!({})));
+            pod["spec"]["nodeName"] = json!(format!("n{n}"));
+            rig.put("pods", pod);
+        }
+        tokio::spawn(super::run(rig.ctx.clone()));
+        let count = |slice: &Value| slice["endpoints"].as_array().unwrap().len();
+        let slice = rig.written("PUT", "/svc-1").await;
+        assert_eq!(count(&slice), expected);
+        let trigger = &slice["metadata"]["annotations"][crate::common::trigger_time::ANNOTATION];
+        assert_eq!(trigger, "2026-02-03T04:05:06Z");
+        if !publishes {
+            rig.event("FailedToUpdateEndpointSlices").await;
+            rig.put("nodes", json!({"metadata": {"name": "n2"}}));
+            while count(&rig.written("PUT", "/svc-1").await) < 2 {}
+        }
+    }
+}

@@ -2,6 +2,9 @@
 //!
 //! Time is taken when a heartbeat is seen here, not from the heartbeat, so that clocks need not agree.
 mod health;
+mod labels;
+#[cfg(test)]
+mod tests;
 
 pub use health::NodeEviction;
 
@@ -104,12 +107,16 @@ impl Controller {
         match event {
             Event::Deleted(_) => {
                 self.heard.lock().remove(&name);
+                let message = format!("Node {name} event: Removing Node {name} from Controller");
+                self.ctx.event(&**node, "Normal", "RemovingNode", message);
                 // The others' evictions may depend on how many there are.
                 self.wake_waiting();
                 return;
             }
             Event::Added(_) => {
                 self.hear(&name);
+                let message = format!("Node {name} event: Registered Node {name} in Controller");
+                self.ctx.event(&**node, "Normal", "RegisteredNode", message);
                 if ready(node) == "True" && self.is_holding_back.swap(false, Relaxed) {
                     self.wake_waiting();
                 }
@@ -122,7 +129,7 @@ impl Controller {
                     self.wake_waiting();
                 }
                 let same = old.spec == new.spec && conditions(old) == conditions(new);
-                if same {
+                if same && labels::outdated(new).is_empty() {
                     return;
                 }
                 if ready(old) != ready(new) {
@@ -208,7 +215,22 @@ impl Controller {
         Ok(wait)
     }
 
+    /// A failure waits for the node's next event: its backoff would delay the look at the node's heartbeats.
+    async fn update_labels(&self, node: &Node) {
+        let labels = labels::outdated(node);
+        if labels.is_empty() {
+            return;
+        }
+        let patch = Patch::Merge(json!({"metadata": {"uid": node.metadata.uid, "labels": labels}}));
+        let api = Api::<Node>::all(self.ctx.client.clone());
+        if let Err(error) = api.patch(node.name(), &PatchParams::default(), &patch).await {
+            tracing::warn!(node = node.name(), %error, "update the beta labels of a node");
+        }
+    }
+
+    /// A pod that cannot be written does not keep the others in their Services.
     async fn mark_pods_not_ready(&self, node: &str) -> Result<(), Error> {
+        let mut outcome = Ok(());
         for pod in pods_on(&self.pods, node).into_iter().filter(|p| is_ready(p)) {
             let api = self.ctx.api_beside::<Pod>(&*pod);
             let patch = json!({
@@ -228,10 +250,10 @@ impl Controller {
                         .event(&*pod, "Warning", "NodeNotReady", "Node is not ready".into());
                 }
                 Err(e) if e.is_not_found() || e.is_conflict() => {}
-                Err(e) => return Err(e.into()),
+                Err(e) => outcome = Err(e.into()),
             }
         }
-        Ok(())
+        outcome
     }
 }
 
@@ -262,6 +284,7 @@ impl Reconcile for Controller {
             }
         }
         let wait = self.taint(&node, now).await?;
+        self.update_labels(&node).await;
         if is_unreachable(&node) {
             self.mark_pods_not_ready(name).await?;
         }

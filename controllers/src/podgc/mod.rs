@@ -1,6 +1,6 @@
 //! Removes pods that nobody else removes: the oldest of too many that have ended, those on nodes that are no
 //! more, those deleted before they got a node, those on nodes declared out of service.
-use crate::common::pods::{is_terminal, node_name};
+use crate::common::pods::{disruption_target, is_terminal, node_name};
 use crate::common::taints::{OUT_OF_SERVICE, taints};
 use crate::common::{Context, Error, Outcome, key, nodes};
 use crate::nodelifecycle::{index_pods_by_node, pods_on};
@@ -113,9 +113,8 @@ impl Controller {
         match work {
             Work::Ended => {
                 let threshold = self.ctx.options.terminated_pod_gc_threshold;
-                for p in surplus(self.pods.by_index(ENDED_INDEX, ""), threshold) {
-                    self.remove(&p, None).await?;
-                }
+                let pods = surplus(self.pods.by_index(ENDED_INDEX, ""), threshold);
+                self.remove_all(pods, |_| None).await?;
             }
             Work::Node(name) => {
                 // The server's word: the local copy may only be late.
@@ -123,16 +122,14 @@ impl Controller {
                 if self.nodes.contains(&name) || api.get_opt(&name).await?.is_some() {
                     return Ok(None);
                 }
-                let condition = json!({
-                    "type": "DisruptionTarget",
-                    "status": "True",
-                    "reason": "DeletionByPodGC",
-                    "message": "PodGC: node no longer exists",
-                    "lastTransitionTime": crate::common::time::now(),
-                });
-                for p in pods_on(&self.pods, &name) {
-                    self.remove(&p, Some(condition.clone())).await?;
-                }
+                let why = |pod: &Pod| {
+                    Some(disruption_target(
+                        pod,
+                        "DeletionByPodGC",
+                        "PodGC: node no longer exists",
+                    ))
+                };
+                self.remove_all(pods_on(&self.pods, &name), why).await?;
             }
             Work::Pod(k) => {
                 let Some(p) = self.pods.get(&k).filter(|p| p.is_deleting()) else {
@@ -147,13 +144,23 @@ impl Controller {
         Ok(None)
     }
 
+    /// A pod whose deletion is refused, by a webhook say, must not keep the others.
+    async fn remove_all(&self, pods: Vec<Arc<Pod>>, condition: fn(&Pod) -> Option<Value>) -> Result<(), Error> {
+        let mut outcome = Ok(());
+        for pod in pods {
+            let removed = self.remove(&pod, condition(&pod)).await;
+            outcome = outcome.and(removed);
+        }
+        outcome
+    }
+
     /// Marks the pod failed, if it has not ended, and deletes it at once.
     async fn remove(&self, pod: &Pod, condition: Option<Value>) -> Result<(), Error> {
         let api = self.ctx.api_beside::<Pod>(pod);
         let name = pod.name();
         let gone = |e: &keelson_client::Error| e.is_not_found() || e.is_conflict();
         if !is_terminal(pod) {
-            let mut status = json!({"phase": "Failed"});
+            let mut status = json!({"phase": "Failed", "observedGeneration": pod.metadata.generation});
             if let Some(c) = condition {
                 status["conditions"] = json!([c]);
             }
@@ -190,6 +197,40 @@ fn is_out_of_service(n: &Node) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::common::rig::Rig;
+
+    #[tokio::test]
+    async fn a_pod_that_cannot_be_deleted_keeps_no_other() {
+        for (work, phase, attempts) in [(Work::Node("gone".into()), "Running", 3), (Work::Ended, "Failed", 2)] {
+            let rig = Rig::new(crate::Options {
+                terminated_pod_gc_threshold: 1,
+                ..Default::default()
+            });
+            for name in ["a", "b", "c"] {
+                let metadata = json!({"name": name, "namespace": "d", "generation": 7});
+                let pod = json!({"metadata": metadata, "spec": {"nodeName": "gone"}, "status": {"phase": phase}});
+                rig.put("pods", pod);
+            }
+            rig.refuse("/pods/", "");
+            let pods = rig.ctx.factory.informer::<Pod>();
+            index_pods_by_node(&pods.store());
+            pods.store().add_index(ENDED_INDEX, |_| vec![String::new()]);
+            pods.wait_synced().await;
+            let controller = Controller {
+                ctx: rig.ctx.clone(),
+                nodes: Store::default(),
+                pods: pods.store(),
+                queue: WorkQueue::new("test"),
+            };
+            assert!(controller.handle(work).await.is_err());
+            assert_eq!(rig.other_writes().len(), attempts, "{phase}");
+            if phase == "Running" {
+                let status = &rig.written("PATCH", "/a/status").await["status"];
+                assert_eq!(status["observedGeneration"], 7);
+                assert_eq!(status["conditions"][0]["observedGeneration"], 7);
+            }
+        }
+    }
 
     #[test]
     fn the_evicted_and_the_oldest_go_first() {

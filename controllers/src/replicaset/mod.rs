@@ -127,3 +127,34 @@ impl<R: Replicated> Controller<R> {
         pods
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::common::rig::Rig;
+    use serde_json::{Value, json};
+
+    fn owned_by(kind: &str, name: &str) -> Value {
+        json!([{"apiVersion": "apps/v1", "kind": kind, "name": name, "uid": name, "controller": true}])
+    }
+
+    #[tokio::test]
+    async fn only_a_set_with_an_owner_thins_out_crowded_nodes() {
+        for (owners, deleted) in [(owned_by("Deployment", "web"), "/middle"), (Value::Null, "/young")] {
+            let rig = Rig::new(Default::default());
+            let labels = json!({"app": "web"});
+            for (name, node, age) in [("old", "a", 100_000), ("middle", "a", 1000), ("young", "b", 10)] {
+                let created = Timestamp::from_second(Timestamp::now().as_second() - age).unwrap();
+                let metadata = json!({"name": name, "namespace": "d", "uid": name, "labels": labels,
+                    "creationTimestamp": created, "ownerReferences": owned_by("ReplicaSet", "set")});
+                rig.put("pods", json!({"metadata": metadata, "spec": {"nodeName": node}}));
+            }
+            let set = json!({"metadata": {"name": "set", "namespace": "d", "uid": "set", "ownerReferences": owners},
+                "spec": {"replicas": 2, "selector": {"matchLabels": labels}}});
+            rig.put("replicasets", set);
+            tokio::spawn(run(rig.ctx.clone()));
+            rig.written("DELETE", deleted).await;
+            assert!(!rig.other_writes().iter().any(|line| line.starts_with("DELETE")));
+        }
+    }
+}

@@ -1,7 +1,7 @@
 //! Deletes pods from nodes whose NoExecute taints they do not tolerate, or no longer.
 use crate::common::keyed::{Reconcile, serve};
 use crate::common::pod_control::delete_pod;
-use crate::common::pods::node_name;
+use crate::common::pods::{disruption_target, node_name};
 use crate::common::taints::{taints, tolerates};
 use crate::common::{Context, Outcome, key};
 use crate::nodelifecycle::{index_pods_by_node, pods_on};
@@ -14,6 +14,9 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+/// A longer toleration, of about 292 years, never ends. Manifests write the largest integer for that.
+const TOLERATION_SECONDS_MAX: i64 = i64::MAX / 1_000_000_000;
+
 struct Controller {
     ctx: Context,
     nodes: Store<Node>,
@@ -23,18 +26,10 @@ struct Controller {
     running: Mutex<HashMap<String, Countdown>>,
 }
 
-/// The time that a pod has left on its node.
+/// The time that a pod has left on its node. Once it runs, other tolerations neither shorten nor extend it.
 struct Countdown {
     uid: String,
-    since: Instant,
-    granted: Duration,
-}
-
-impl Countdown {
-    /// A later taint with a shorter toleration does not take back the time that was granted first.
-    fn left(&self, tolerated: Duration) -> Duration {
-        self.granted.max(tolerated).saturating_sub(self.since.elapsed())
-    }
+    end: Instant,
 }
 
 pub async fn run(ctx: Context) {
@@ -76,8 +71,10 @@ fn fate(taints: &[Taint], tolerations: &[Toleration]) -> Fate {
         return Fate::Goes;
     };
     match used.iter().filter_map(|toleration| toleration.toleration_seconds).min() {
-        None => Fate::Stays,
-        Some(seconds) => Fate::GoesAfter(Duration::from_secs(seconds.max(0).unsigned_abs())),
+        Some(seconds @ ..=TOLERATION_SECONDS_MAX) => {
+            Fate::GoesAfter(Duration::from_secs(seconds.max(0).unsigned_abs()))
+        }
+        _ => Fate::Stays,
     }
 }
 
@@ -122,16 +119,9 @@ impl Controller {
         let message = format!("Marking for deletion Pod {k}");
         self.ctx.event(pod, "Normal", "TaintManagerEviction", message);
         let api = self.ctx.api_beside::<Pod>(pod);
-        let patch = json!({
-            "metadata": {"uid": pod.metadata.uid},
-            "status": {"conditions": [{
-                "type": "DisruptionTarget",
-                "status": "True",
-                "reason": "DeletionByTaintManager",
-                "message": "Taint manager: deleting due to NoExecute taint",
-                "lastTransitionTime": crate::common::time::now(),
-            }]},
-        });
+        let why = "Taint manager: deleting due to NoExecute taint";
+        let condition = disruption_target(pod, "DeletionByTaintManager", why);
+        let patch = json!({"metadata": {"uid": pod.metadata.uid}, "status": {"conditions": [condition]}});
         let marked = api
             .patch_status(pod.name(), &PatchParams::default(), &Patch::Strategic(patch))
             .await;
@@ -170,15 +160,16 @@ impl Reconcile for Controller {
                 Ok(None)
             }
             Fate::GoesAfter(after) => {
+                let now = Instant::now();
                 let new = Countdown {
                     uid: pod.uid().to_owned(),
-                    since: Instant::now(),
-                    granted: after,
+                    end: now + after,
                 };
-                let left = match self.running.lock().entry(k.to_owned()) {
-                    Entry::Occupied(known) if known.get().uid == new.uid => known.get().left(after),
-                    other => other.insert_entry(new).get().left(after),
+                let end = match self.running.lock().entry(k.to_owned()) {
+                    Entry::Occupied(known) if known.get().uid == new.uid => known.get().end,
+                    other => other.insert_entry(new).get().end,
                 };
+                let left = end.saturating_duration_since(now);
                 if left.is_zero() {
                     self.evict(k, &pod).await
                 } else {
@@ -193,6 +184,7 @@ impl Reconcile for Controller {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::common::rig::Rig;
     use serde_json::Value;
 
     #[test]
@@ -220,18 +212,32 @@ mod tests {
             f(json!([all(Some(5)), all(None)])),
             Fate::GoesAfter(Duration::from_secs(5))
         );
+        assert_eq!(f(json!([all(Some(i64::MAX))])), Fate::Stays);
         assert_eq!(fate(&[], &[]), Fate::Stays);
     }
 
-    #[test]
-    fn a_countdown_is_never_shortened() {
-        let hour = Duration::from_secs(3600);
-        let countdown = Countdown {
-            uid: String::new(),
-            since: Instant::now(),
-            granted: hour,
-        };
-        assert!(countdown.left(Duration::ZERO) > hour / 2);
-        assert!(countdown.left(2 * hour) > hour);
+    fn pod(name: &str, tolerated: i64) -> Value {
+        json!({"metadata": {"name": name, "namespace": "d", "uid": name, "generation": 4},
+            "spec": {"nodeName": "n", "tolerations": [{"operator": "Exists", "tolerationSeconds": tolerated}]}})
+    }
+
+    #[tokio::test]
+    async fn a_countdown_keeps_its_first_length() {
+        let rig = Rig::new(Default::default());
+        let spec = json!({"taints": [{"key": "k", "effect": "NoExecute"}]});
+        rig.put("nodes", json!({"metadata": {"name": "n"}, "spec": spec}));
+        tokio::spawn(run(rig.ctx.clone()));
+        // Pods are reconciled in the order of their events, so the end of this one shows that the others were seen.
+        rig.put("pods", pod("started", 0));
+        let marked = rig.written("PATCH", "/started/status").await;
+        assert_eq!(marked["status"]["conditions"][0]["observedGeneration"], 4);
+        for (name, seconds) in [("extended", 1), ("shortened", 3600), ("marker", 0)] {
+            rig.put("pods", pod(name, seconds));
+        }
+        rig.written("DELETE", "/marker").await;
+        rig.put("pods", pod("shortened", 0));
+        rig.put("pods", pod("extended", 3600));
+        rig.written("DELETE", "/extended").await;
+        assert!(!rig.other_writes().iter().any(|line| line.contains("shortened")));
     }
 }
