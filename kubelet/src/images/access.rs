@@ -4,7 +4,8 @@
 //! all others ask the registry. One that nobody pulled, but somebody imported by hand, is for everybody.
 //!
 //! `image_manager/pulling` names what is being pulled, `image_manager/pulled` says how an image came; files and their
-//! format are upstream's. A crash between the two leaves the name under `pulling`, and the image is for nobody unasked.
+//! format are upstream's. A crash between the two leaves the name under `pulling`. The next process then gives the image
+//! a record that lets nobody in.
 use crate::registry_auth::{Login, ObjectId, Owner};
 use crate::{Error, Result};
 use jiff::Timestamp;
@@ -112,6 +113,8 @@ pub struct Access {
     root: PathBuf,
     /// Pulls under way by image; the lock also keeps writers of records apart.
     pulls: Mutex<HashMap<String, usize>>,
+    /// Pulls that the last process left. They count as under way until they are settled.
+    interrupted: Mutex<Vec<String>>,
 }
 
 /// `name:tag@digest` without tag and digest.
@@ -144,10 +147,37 @@ fn remove(path: &Path) {
 
 impl Access {
     pub fn new(root_dir: &Path) -> Self {
+        let root = root_dir.join("image_manager");
+        let image_of = |entry: fs::DirEntry| {
+            let intent: serde_json::Value = serde_json::from_slice(&fs::read(entry.path()).ok()?).ok()?;
+            Some(intent.get("image")?.as_str()?.to_owned())
+        };
+        let intents = fs::read_dir(root.join("pulling")).into_iter().flatten().flatten();
+        let pulls: HashMap<String, usize> = intents.filter_map(image_of).map(|image| (image, 1)).collect();
         Access {
-            root: root_dir.join("image_manager"),
-            pulls: Mutex::default(),
+            root,
+            interrupted: Mutex::new(pulls.keys().cloned().collect()),
+            pulls: Mutex::new(pulls),
         }
+    }
+
+    /// The images that the last process was pulling, and that are not settled yet.
+    pub fn interrupted(&self) -> Vec<String> {
+        self.interrupted.lock().clone()
+    }
+
+    /// Ends an interrupted pull. If its image has arrived, as `image_ref`, nobody knows with which login.
+    pub fn settle(&self, image: &str, image_ref: Option<&str>) -> Result<()> {
+        let (mut pulls, mut interrupted) = (self.pulls.lock(), self.interrupted.lock());
+        let Some(at) = interrupted.iter().position(|other| other == image) else {
+            return Ok(());
+        };
+        if let Some(image_ref) = image_ref.filter(|image_ref| self.record(image_ref).is_none()) {
+            write(&self.path("pulled", image_ref), &Record::closed(image_ref))?;
+        }
+        interrupted.swap_remove(at);
+        self.end(image, &mut pulls);
+        Ok(())
     }
 
     fn path(&self, folder: &str, name: &str) -> PathBuf {
@@ -333,6 +363,8 @@ mod tests {
         Access::new(dir.path()).begin("x/y:1").unwrap().arrived();
         let next = Access::new(dir.path());
         assert!(!next.is_open("x/y:1", "id"));
+        drop(next.begin("x/y:1").unwrap());
+        assert!(!next.is_open("x/y:1", "id"), "a later pull was refused");
         assert!(next.is_open("x/z:1", "id"), "imported by hand");
         drop(next.begin("x/z:1").unwrap());
         assert!(next.is_open("x/z:1", "id"), "nothing came of that pull");

@@ -2,48 +2,52 @@
 use super::Images;
 use crate::agent::Agent;
 use crate::cri::Cri;
+use crate::node::machine::Disk;
+use crate::options::ImageGc;
 use keelson_proto::cri as pb;
 use std::collections::HashSet;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant, SystemTime};
 
 /// When the next look at the disk is due.
 pub const EVERY: Duration = Duration::from_secs(300);
 
 impl Images {
-    /// Frees the image disk above its high threshold: unused images, the longest unused first; never the pause
-    /// image, a pinned one, one younger than the least age, or one that was imported by hand: those have no digest
-    /// of a registry, so nobody could pull them again.
+    /// Frees the image disk above its high threshold, of images that no container uses. A threshold of 100 turns
+    /// this off.
     pub async fn collect(&self, agent: &Agent) -> crate::Result<()> {
-        let gc = agent.options.image_gc;
-        let Some(mount) = agent.stats.image_mount(&agent.cri).await else {
-            return Ok(());
-        };
-        let Some(disk) = crate::node::machine::Disk::of(mount) else {
-            return Ok(());
-        };
         let listed_at = SystemTime::now();
         let images = agent.cri.list_images().await?;
         self.access.forget_all_but(&images, listed_at);
-        let used = in_use(&agent.cri).await?;
-        let candidates = self.unused(agent, images, &used);
-        let used_percent = disk.used_percent();
-        if used_percent < i64::from(gc.high_percent) {
+        let candidates = self.unused(agent, images).await?;
+        let Some(disk) = agent.stats.image_mount(&agent.cri).await.and_then(Disk::of) else {
             return Ok(());
-        }
-        let mut to_free = disk.usable / 100 * (used_percent - i64::from(gc.low_percent));
-        tracing::info!(used_percent, bytes = to_free, "image disk is full: collecting images");
-        let mounted = mounted(&agent.cri).await?;
-        for image in candidates.into_iter().filter(|i| !mounted.contains(&i.id)) {
-            if to_free <= 0 {
-                break;
-            }
-            match agent.cri.remove_image(&image.id).await {
-                Ok(()) => to_free -= i64::try_from(image.size).unwrap_or(i64::MAX),
-                Err(e) => tracing::warn!(image = image.id, error = %e, "remove image"),
-            }
-        }
+        };
+        let (to_free, mut freed) = (excess(agent.options.image_gc, disk), 0_i64);
         if to_free > 0 {
-            let message = format!("Failed to garbage collect required amount of images: {to_free} bytes are missing");
+            tracing::info!(bytes = to_free, "image disk is full: collecting images");
+            let mounted = mounted(&agent.cri).await?;
+            for image in candidates.into_iter().filter(|i| !mounted.contains(&i.id)) {
+                if freed >= to_free {
+                    break;
+                }
+                match agent.cri.remove_image(&image.id).await {
+                    Ok(()) => freed = freed.saturating_add_unsigned(image.size),
+                    Err(e) => tracing::warn!(image = image.id, error = %e, "remove image"),
+                }
+            }
+        }
+        let was_short = self.was_short.swap(freed < to_free, Relaxed);
+        if freed < to_free {
+            let message = format!(
+                "Insufficient free disk space on the node's image filesystem ({}% of {:.1} GiB used). \
+                 Failed to free sufficient space by deleting unused images (freed {freed} bytes).",
+                disk.used_percent(),
+                disk.total as f64 / f64::from(1 << 30),
+            );
+            if was_short {
+                agent.node_event("Warning", "ImageGCFailed", message.clone());
+            }
             agent.node_event("Warning", "FreeDiskSpaceFailed", message);
         }
         Ok(())
@@ -52,8 +56,7 @@ impl Images {
     /// Removes every image that [`Images::collect`] may remove, however full the disk is.
     pub async fn remove_unused(&self, agent: &Agent) -> crate::Result<()> {
         let images = agent.cri.list_images().await?;
-        let used = in_use(&agent.cri).await?;
-        let candidates = self.unused(agent, images, &used);
+        let candidates = self.unused(agent, images).await?;
         if candidates.is_empty() {
             return Ok(());
         }
@@ -66,27 +69,20 @@ impl Images {
         Ok(())
     }
 
-    fn unused(&self, agent: &Agent, images: Vec<pb::Image>, used: &HashSet<String>) -> Vec<pb::Image> {
-        let pause = &agent.options.pause_image;
-        let mut seen = self.first_seen.lock();
-        let now = Instant::now();
-        let mut out = Vec::new();
-        let mut ids = HashSet::new();
-        for image in images {
-            let names = || image.repo_tags.iter().chain(&image.repo_digests).chain([&image.id]);
-            if image.pinned || image.repo_digests.is_empty() || names().any(|n| used.contains(n) || n == pause) {
-                continue;
-            }
-            ids.insert(image.id.clone());
-            let since = *seen.entry(image.id.clone()).or_insert(now);
-            if now.duration_since(since) >= agent.options.image_gc.age_min {
-                out.push((since, image));
-            }
-        }
-        seen.retain(|id, _| ids.contains(id));
-        out.sort_by_key(|(since, _)| *since);
-        out.into_iter().map(|(_, i)| i).collect()
+    async fn unused(&self, agent: &Agent, images: Vec<pb::Image>) -> crate::Result<Vec<pb::Image>> {
+        let mut used = in_use(&agent.cri).await?;
+        used.insert(agent.options.pause_image.clone());
+        let age_min = agent.options.image_gc.age_min;
+        Ok(self.usage.lock().removable(images, &used, age_min, Instant::now()))
     }
+}
+
+/// The bytes to free.
+fn excess(gc: ImageGc, disk: Disk) -> i64 {
+    if gc.high_percent >= 100 || disk.used_percent() < i64::from(gc.high_percent) {
+        return 0;
+    }
+    (disk.usable / 100 * (100 - i64::from(gc.low_percent)) - disk.free).max(0)
 }
 
 async fn in_use(cri: &Cri) -> crate::Result<HashSet<String>> {
@@ -125,4 +121,28 @@ pub async fn for_node_status(cri: &Cri) -> Vec<k8s_openapi::api::core::v1::Conta
         .filter(|i| i.names.as_ref().is_some_and(|n| !n.is_empty()))
         .take(IMAGES_MAX)
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_thresholds_decide_how_much_is_freed() {
+        for (high_percent, free, expected) in [(90, 1500, 0), (90, 1000, 2000), (90, 450, 2550), (100, 0, 0)] {
+            let gc = ImageGc {
+                high_percent,
+                low_percent: 70,
+                ..Default::default()
+            };
+            let disk = Disk {
+                total: 10_000,
+                usable: 10_000,
+                free,
+                inodes: 0,
+                inodes_free: 0,
+            };
+            assert_eq!(excess(gc, disk), expected, "{high_percent}% with {free} free");
+        }
+    }
 }

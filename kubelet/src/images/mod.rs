@@ -2,6 +2,7 @@
 mod access;
 pub mod collect;
 pub mod reference;
+mod usage;
 
 use crate::agent::Agent;
 use crate::limits::IMAGE_BYTES_MAX;
@@ -17,8 +18,10 @@ use parking_lot::Mutex;
 use reference::Reference;
 use std::collections::HashMap;
 use std::path::Path;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
+use usage::Usage;
 
 /// Pulls under way at once.
 const PULLS_MAX: usize = 5;
@@ -54,8 +57,9 @@ struct FailedPull {
 pub struct Images {
     pulls: Semaphore,
     backoff: Mutex<HashMap<String, FailedPull>>,
-    /// When each unused image was first seen, for the least age of collection.
-    first_seen: Mutex<HashMap<String, Instant>>,
+    usage: Mutex<Usage>,
+    /// Whether the last garbage collection freed too little.
+    was_short: AtomicBool,
     access: Access,
 }
 
@@ -110,7 +114,8 @@ impl Images {
         Images {
             pulls: Semaphore::new(PULLS_MAX),
             backoff: Mutex::default(),
-            first_seen: Mutex::default(),
+            usage: Mutex::new(Usage::new(Instant::now())),
+            was_short: AtomicBool::default(),
             access: Access::new(root_dir),
         }
     }
@@ -140,6 +145,7 @@ impl Images {
             )
         };
         let reference = parse(image).map_err(|why| failed("InvalidImageName", why, BACKOFF_MAX))?;
+        self.settle_interrupted(agent).await;
         let policy = wanted.policy();
         if policy != "Always"
             && let Some(found) = agent.cri.image_status(&reference.tagged).await.map_err(inspect)?
@@ -161,6 +167,19 @@ impl Images {
             });
         }
         self.pull(agent, pod, wanted, &reference, sandbox).await.map(present)
+    }
+
+    /// Closes the images of pulls that the last process did not finish, under all their names.
+    async fn settle_interrupted(&self, agent: &Agent) {
+        for image in self.access.interrupted() {
+            let found = match parse(&image) {
+                Ok(reference) => agent.cri.image_status(&reference.tagged).await,
+                Err(_) => Ok(None),
+            };
+            if let Err(error) = found.and_then(|found| self.access.settle(&image, found.as_ref().map(|i| &*i.id))) {
+                tracing::warn!(image, %error, "record an interrupted pull");
+            }
+        }
     }
 
     async fn may_use(&self, agent: &Agent, pod: &Pod, image: &str, reference: &Reference, image_ref: &str) -> bool {
@@ -255,6 +274,7 @@ impl Images {
                     let found = agent.cri.image_status(&reference.tagged).await?;
                     let found = found.ok_or_else(|| crate::Error::Config("the image is gone after its pull".into()))?;
                     pulling.record(&found.id, login);
+                    self.usage.lock().pulled(&found.id, Instant::now());
                     return Ok(found);
                 }
                 Err(crate::Error::Cri(s)) if s.code() == tonic::Code::Unknown => errors.push(s.message().to_owned()),

@@ -101,17 +101,9 @@ pub async fn logins(agent: &Agent, pod: &Pod, repository: &str) -> Vec<Login> {
     let mut found = Vec::new();
     for secret in pull_secrets(agent, pod).await {
         let id = ObjectId::from(&secret.metadata);
-        let parse = |key, is_legacy| {
-            Some(docker_config::parse(
-                &secret.data.as_ref()?.get::<str>(key)?.0,
-                is_legacy,
-            ))
-        };
-        let keyring = parse(".dockerconfigjson", false).or_else(|| parse(".dockercfg", true));
-        match keyring {
-            Some(Ok(keyring)) => found = select(found, keyring, &Owner::Secret(id), repository),
-            Some(Err(why)) => report(agent, pod, &format!("{}: {why}", id.name)),
-            None => report(agent, pod, &format!("{}: it has no key .dockerconfigjson", id.name)),
+        match keyring_of(&secret) {
+            Ok(keyring) => found = select(found, keyring, &Owner::Secret(id), repository),
+            Err(why) => report(agent, pod, &format!("{}: {why}", id.name)),
         }
     }
     let of_node = docker_config::read_first(&agent.options.root_dir, &agent.options.docker_config_files);
@@ -122,6 +114,24 @@ pub async fn logins(agent: &Agent, pod: &Pod, repository: &str) -> Vec<Login> {
         }
     }
     found.into_iter().map(|(_, login)| login).collect()
+}
+
+/// The logins of a pull secret. Its type decides which key holds them, and other types hold none.
+fn keyring_of(secret: &Secret) -> Result<Keyring, String> {
+    let mut why = "it has no key .dockerconfigjson".to_owned();
+    for (key, kind, is_legacy) in [
+        (".dockerconfigjson", "kubernetes.io/dockerconfigjson", false),
+        (".dockercfg", "kubernetes.io/dockercfg", true),
+    ] {
+        let Some(file) = secret.data.as_ref().and_then(|data| data.get(key)) else {
+            continue;
+        };
+        if secret.type_.as_deref().is_none_or(|own| own == kind) {
+            return docker_config::parse(&file.0, is_legacy);
+        }
+        why = format!("its type is not {kind}");
+    }
+    Err(why)
 }
 
 /// Adds the matching logins of `keyring` to `found`, and keeps the most specific ones.
@@ -138,4 +148,34 @@ fn select(mut found: Vec<(String, Login)>, keyring: Keyring, owner: &Owner, repo
     found.sort_by(|(a, _), (b, _)| pattern::split(b).cmp(&pattern::split(a)));
     found.truncate(LOGINS_MAX);
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use k8s_openapi::ByteString;
+
+    #[test]
+    fn the_type_of_a_secret_decides_which_key_counts() {
+        let new = (".dockerconfigjson", r#"{"auths": {"new": {"username": "u"}}}"#);
+        let old = (".dockercfg", r#"{"old": {"username": "u"}}"#);
+        for (kind, files, expected) in [
+            ("kubernetes.io/dockerconfigjson", &[new, old][..], "new"),
+            ("kubernetes.io/dockercfg", &[new, old], "old"),
+            ("Opaque", &[new], "its type is not kubernetes.io/dockerconfigjson"),
+            ("Opaque", &[old], "its type is not kubernetes.io/dockercfg"),
+            ("Opaque", &[], "it has no key .dockerconfigjson"),
+        ] {
+            let data = files
+                .iter()
+                .map(|&(key, text)| (key.to_owned(), ByteString(text.into())));
+            let secret = Secret {
+                type_: Some(kind.into()),
+                data: Some(data.collect()),
+                ..Default::default()
+            };
+            let outcome = keyring_of(&secret).map_or_else(|why| why, |keyring| keyring[0].0.clone());
+            assert_eq!(outcome, expected, "{kind}");
+        }
+    }
 }

@@ -106,3 +106,33 @@ async fn variables_from_a_file() {
     let value = |name: &str| envs.iter().find(|e| e.key == name).map(|e| e.value.as_str());
     assert_eq!((value("A"), value("B")), (Some("one two"), None));
 }
+
+#[tokio::test]
+async fn a_crash_at_the_end_of_a_pull_leaves_the_image_private() {
+    use sha2::{Digest, Sha256};
+    const IMAGE: &str = "docker.io/org/private:1";
+    let mut node = Node::start().await;
+    let login = Some(("u", "right"));
+    node.with_runtime(|s| s.registry.insert(IMAGE.into(), Image { login }));
+    node.api.create(SECRETS, secret("own", "right"));
+    let spec = json!({"imagePullSecrets": [{"name": "own"}], "containers": [{"name": "a", "image": IMAGE}]});
+    node.run("a", spec);
+    node.runtime.running("a").await;
+    // What a process leaves that is killed after the image has arrived.
+    let records = node.options.root_dir.join("image_manager");
+    let intent = records.join(format!("pulling/sha256-{}", hex::encode(Sha256::digest(IMAGE))));
+    std::fs::remove_dir_all(records.join("pulled")).unwrap();
+    std::fs::write(&intent, json!({"image": IMAGE}).to_string()).unwrap();
+    node.restart().await;
+    for (name, policy) in [("b", "Always"), ("c", "Never")] {
+        let spec = json!({"containers": [{"name": name, "image": IMAGE, "imagePullPolicy": policy}]});
+        node.run(name, spec);
+        let is_refused = |pod: &Value| {
+            let state = &container(pod, name)["state"];
+            assert!(state["running"].is_null(), "{policy}");
+            when(state["waiting"]["reason"].as_str()?.contains("Image"))
+        };
+        node.api.until(&path(name), is_refused).await;
+    }
+    assert!(!intent.exists());
+}
