@@ -18,6 +18,8 @@ const PLUMBING: &[(&str, &[&str])] = &[
     (r"x509_parser|rcgen|webpki", &["base/pki/"]),
     (r"serde_saphyr|granit_parser|serde_yaml", &["base/yaml/"]),
     (r"jsonwebtoken", &[]),
+    // `keelson_process::program` says why.
+    (r"\.exec\(\)|execve", &["cluster/process/src/program.rs"]),
     (r"connect_with_connector", &["base/grpc/"]),
     (
         r"client::conn::http|client::legacy",
@@ -26,6 +28,8 @@ const PLUMBING: &[(&str, &[&str])] = &[
             // HTTP/2 to other members and to backends, on connections that `base/net` has opened.
             "kvstore/server/src/",
             "network/ingress/src/",
+            // Probes take untidy responses that no other caller should.
+            "kubelet/src/probes/connection.rs",
         ],
     ),
     (

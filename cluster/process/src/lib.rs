@@ -6,6 +6,7 @@ pub mod listeners;
 pub mod logs;
 pub mod machine;
 pub mod memory;
+pub mod program;
 
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::process::Command;

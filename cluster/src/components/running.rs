@@ -64,14 +64,9 @@ pub async fn signalled() -> Result<()> {
 
 /// Replaces this process by the same program. Returns only if that fails.
 fn exec() -> Failure {
-    use std::os::unix::process::CommandExt;
     // Not by its path: the program may have been replaced by a newer one since.
-    let mut command = std::process::Command::new("/proc/self/exe");
-    command
-        .arg0(std::env::args_os().next().unwrap_or_default())
-        .args(std::env::args_os().skip(1))
-        .env(RESTARTED, "1");
-    Failure::new(format!("start this program again: {}", command.exec()))
+    let Err(error) = keelson_process::program::replace("/proc/self/exe".as_ref(), &[(RESTARTED, "1")]);
+    Failure::new(format!("start this program again: {error}"))
 }
 
 fn is_ready(node: &Node) -> bool {

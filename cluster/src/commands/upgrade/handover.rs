@@ -8,9 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
-use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::Command;
 
 /// Holds a [`Handover`] as JSON. Other versions read it, so fields may only be added.
 const VARIABLE: &str = "KEELSON_HANDOVER";
@@ -96,13 +94,8 @@ impl Handover {
 
     fn exec(&self, program: &Path, failure: Option<String>) -> io::Result<std::convert::Infallible> {
         let open = self.map(|fd| Ok(fcntl_setfd(fd, FdFlags::empty()).map(|()| fd.as_raw_fd())?))?;
-        let mut arguments = std::env::args_os();
-        Err(Command::new(program)
-            .arg0(arguments.next().unwrap_or_default())
-            .args(arguments)
-            .env(crate::components::RESTARTED, "1")
-            .env(VARIABLE, serde_json::to_string(&Handover { failure, ..open })?)
-            .exec())
+        let handover = serde_json::to_string(&Handover { failure, ..open })?;
+        keelson_process::program::replace(program, &[(crate::components::RESTARTED, "1"), (VARIABLE, &handover)])
     }
 
     /// Tells `keelson upgrade` that the process is ready, and with which program.
