@@ -11,12 +11,13 @@
 //! `aggregation` uses the same connections toward the servers of APIServices, with addresses and certificates of its own.
 //!
 //! Files: `logs`, `remote` (exec, attach, port-forward), `proxy` with `target` (what a proxied name means), `node`
-//! (where a kubelet listens), `container` (which container is meant), `upgrade`, `dial`, `tls`, `headers`.
+//! (where a kubelet listens), `container` (which container is meant), `upgrade` with `frames`, `dial`, `tls`, `headers`.
 //! A crash leaves nothing: clients see their connections cut.
 
 pub(crate) mod body;
 mod container;
 pub(crate) mod dial;
+mod frames;
 pub(crate) mod headers;
 mod links;
 mod logs;

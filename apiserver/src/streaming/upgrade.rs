@@ -1,7 +1,7 @@
 //! Requests that leave HTTP: sent on as they came, and after the answer bytes are copied both ways.
 
 use super::dial::{UPGRADE_TIMEOUT, Upstream};
-use super::{Lease, body, headers, unknown};
+use super::{Lease, body, frames, headers, unknown};
 use http::header::{self, HeaderValue};
 use http::{Request, Response, StatusCode};
 use hyper::upgrade::{OnUpgrade, Upgraded};
@@ -55,7 +55,9 @@ pub(crate) async fn pass(
         return Ok(Response::from_parts(head, body::held(rest, lease)));
     }
     let server = hyper::upgrade::on(&mut answer);
-    tokio::spawn(crate::audit::extend(relay(client, server, lease)));
+    let protocol = answer.headers().get(header::UPGRADE);
+    let is_websocket = protocol.is_some_and(|name| name.as_bytes().eq_ignore_ascii_case(b"websocket"));
+    tokio::spawn(crate::audit::extend(relay(client, server, lease, is_websocket)));
     let mut response = Response::new(empty());
     *response.status_mut() = status;
     *response.headers_mut() = std::mem::take(answer.headers_mut());
@@ -87,25 +89,37 @@ fn forward(route: &Upstream, path: &str, request: Request<Body>) -> Result<Reque
     Ok(out)
 }
 
-async fn relay(client: OnUpgrade, server: OnUpgrade, lease: Lease) {
+async fn relay(client: OnUpgrade, server: OnUpgrade, lease: Lease, is_websocket: bool) {
     let both = async { tokio::try_join!(client, server) };
     let (client, server) = match tokio::time::timeout(SWITCH_TIMEOUT, both).await {
         Ok(Ok(both)) => both,
         Ok(Err(e)) => return tracing::debug!(error = %e, "switching protocols"),
         Err(_) => return tracing::debug!("switching protocols: one side did not"),
     };
-    copy(client, server, &lease).await;
+    copy(client, server, &lease, is_websocket).await;
 }
 
 /// Copies until either side ends: neither WebSocket nor SPDY closes by halves, and a client that is gone must not
 /// keep a process in a container attached to nobody.
-async fn copy(client: Upgraded, server: Upgraded, lease: &Lease) {
+async fn copy(client: Upgraded, server: Upgraded, lease: &Lease, is_websocket: bool) {
     let (mut client_read, mut client_write) = tokio::io::split(TokioIo::new(client));
     let (mut server_read, mut server_write) = tokio::io::split(TokioIo::new(server));
+    let to_client = async {
+        match is_websocket {
+            true => frames::copy(&mut server_read, &mut client_write, &lease.stop).await,
+            false => tokio::io::copy(&mut server_read, &mut client_write).await.map(drop),
+        }
+    };
+    let stopped = async {
+        lease.stop.cancelled().await;
+        if is_websocket {
+            tokio::time::sleep(CLOSE_TIMEOUT).await;
+        }
+    };
     let ended = tokio::select! {
-        r = tokio::io::copy(&mut client_read, &mut server_write) => r,
-        r = tokio::io::copy(&mut server_read, &mut client_write) => r,
-        () = lease.stop.cancelled() => Ok(0),
+        r = tokio::io::copy(&mut client_read, &mut server_write) => r.map(drop),
+        r = to_client => r,
+        () = stopped => Ok(()),
     };
     if let Err(e) = ended {
         tracing::debug!(error = %e, "an upgraded connection ended");

@@ -98,7 +98,9 @@ async fn a_client_that_goes_away_and_a_server_that_stops_end_the_kubelets_work()
     let mut r = bed.send(attach()).await;
     let mut io = TokioIo::new(soon(hyper::upgrade::on(&mut r)).await.unwrap());
     bed.stop.cancel();
-    assert_eq!(soon(io.read(&mut [0; 8])).await.unwrap(), 0);
+    let mut last = Vec::new();
+    soon(io.read_to_end(&mut last)).await.unwrap();
+    assert_eq!(last, [0x88, 2, 0x03, 0xe9], "a Close frame with the code 1001");
     soon(ended.recv()).await.unwrap();
 }
 
