@@ -4,7 +4,7 @@ use super::field::{Errors, Field};
 use super::{Context, Strategy, names, standard};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use keelson_machinery::tree::{self, items, same, text};
+use keelson_machinery::tree::{self, items, text};
 use serde_json::Value;
 use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet};
@@ -60,9 +60,7 @@ impl Strategy for CertificateSigningRequest {
     fn validate_update(&self, c: &Context<'_>, root: &Field, old: &Value, e: &mut Errors) {
         let (status, before) = (root.at("status"), &old["status"]);
         let list = status.at("conditions");
-        if !same(list.value, &before["conditions"]) {
-            conditions(&list, e);
-        }
+        conditions(&list, e);
         for kind in ["Approved", "Denied", "Failed"] {
             let count = |v: &Value| items(v).iter().filter(|c| c["type"] == kind).count();
             let decides = DECISIONS.contains(&kind) && c.subresource != "approval";

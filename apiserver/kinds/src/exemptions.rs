@@ -15,6 +15,22 @@ const LATER_RULES: &[Rule] = &[
     ("", &["controller.kubernetes.io/pod-deletion-cost"], ""),
     ("", &["securityContext.sysctls["], "may not be specified when"),
     ("", &[".volumeDevices"], "hostUsers"),
+    ("", &[".projected.path"], "Invalid value"),
+    (
+        "certificatesigningrequests",
+        &["status.conditions"],
+        "mutually exclusive",
+    ),
+    (
+        "certificatesigningrequests",
+        &["status.conditions[", ".type"],
+        "Duplicate",
+    ),
+    (
+        "certificatesigningrequests",
+        &["status.conditions[", ".type"],
+        "Required",
+    ),
     ("statefulsets", &["spec.template."], ""),
     ("horizontalpodautoscalers", &["spec.minReplicas"], "Invalid value: 0"),
     ("horizontalpodautoscalers", &["describedObject.apiVersion"], ""),

@@ -77,6 +77,7 @@ olderObjects:
           topologySpreadConstraints:
           - {maxSkew: 1, topologyKey: a, whenUnsatisfiable: DoNotSchedule, labelSelector: {matchLabels: {a b: c}}}
   - {spec: {template: {spec: {containers: [{name: c, image: i, resources: {limits: {cpu: "1", hugepages-2Mi: 3Mi}}}]}}}}
+  - {spec: {template: {spec: {volumes: [{name: v, projected: {sources: [{serviceAccountToken: {path: ../token}}]}}]}}}}
   - {spec: {template: {spec: {hostNetwork: true, securityContext: {sysctls: [{name: net.core.somaxconn, value: "1"}]}}}}}
   - spec:
       template:
@@ -144,3 +145,16 @@ olderObjects:
   - webhooks: [{<<: *hook, sideEffects: Unknown}]
   - webhooks: [{<<: *hook, admissionReviewVersions: [v9]}]
   - webhooks: [{<<: *hook, objectSelector: *bad}]
+- path: /apis/certificates.k8s.io/v1/certificatesigningrequests
+  key: certificatesigningrequests
+  object:
+    spec:
+      signerName: example.com/a
+      usages: [client auth]
+      request: LS0tLS1CRUdJTiBDRVJUSUZJQ0FURSBSRVFVRVNULS0tLS0KTUlJQ1ZEQ0NBVHdDQVFBd0R6RU5NQXNHQTFVRUF3d0VhbUZ1WlRDQ0FTSXdEUVlKS29aSWh2Y05BUUVCQlFBRApnZ0VQQURDQ0FRb0NnZ0VCQU1ZM01BY3pvRHFEZDR5Z2JVKzVyM2VqSzJGSXZPL3BXaEh1RXp0bjNMSlRpUUJnCkJDT0o2ZXdXS1FNdHdoNXZxNVN6bDRFdE1KSU1YQmt6bGRld2ZTamlCL1MxT1FMbWluRzc3RmlRN2FCMTE3RDQKRGJlZ2lva2tDY0U0ejdDaHZHZzZMV0xBa2lHWW9YM2VNM3Fxcy8wcEJzVUVCdnpuR0tQTmhyWHVvWXlIU3VVTQpCeWZLSzl0VUVwM1FqYllycytpenRHWXdUcU1QUXlwemFvMiszdkZQUXdUVTYrSHdycWNlTDhaN1VaSGg4L1RYClRCTlA2c3pSZG4rSU81R3pSQjAvTGZSZjlucTFaazN3R0QybXlFQ2VjZ3JYSVFodkZLQXVIN2d0SVZ6NEtpUlkKMVpJb3lLcERneFF2YzBqb21IeDEwOXFqSVdIYnpJdmxKWUtpODA4Q0F3RUFBYUFBTUEwR0NTcUdTSWIzRFFFQgpDd1VBQTRJQkFRQmY3ek5Qa3MxanhRYmFBeSs1SWhEdUtNSEZYOXR2SVZSY1NnUjAxRUhkUytkczdQbFMrK2RwCi90QjVuaDB2M1VUbEZISjdrUlUwY1FVVU9LcFBHSGNYTnI0aG1XNGE1YWhjcm4wazRlMnBZVmt3bFZkbFI4SnQKYXZyUDVqVE5yTzlycU5HcGxicjRkR2E1WFBxVlAyd2pma09ZbGgwcUZ0eE01QWpXdkJVM0lzYkhlVnlMY0FNTAp4REw3dG4wRmVUV1YvMHdodzJTa3BBSURoM1lEYVZ3Zi9tNUU2bmtVNXBOS2tCTk1DNWhtSG8yUGsrYVM3K2J1CnhWclJxTFV0K3RnTlYvZmVyM2x1dWdVQzZWWkVzLzVxQUJ6V1BTYk1wVkVoSGdiMjBRZlNjNnhSVzN5L21FKzkKMk1sa001bExqNWJzM3pnSEZ0dFlTYnRseHQxR0FuUUgKLS0tLS1FTkQgQ0VSVElGSUNBVEUgUkVRVUVTVC0tLS0tCg==
+  flaws:
+  - {spec: {usages: [a, a], signerName: kubernetes.io/legacy-unknown}}
+  - {status: {conditions: [{type: Approved, status: "True"}, {type: Denied, status: "True"}]}}
+  - {status: {conditions: [{type: A, status: "True"}, {type: A, status: "False"}]}}
+  - {status: {conditions: [{type: "", status: "True"}]}}
+  - {status: {certificate: YQ==}}

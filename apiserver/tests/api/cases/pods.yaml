@@ -137,6 +137,7 @@
   - {/spec/containers/0/env/0: {name: B, valueFrom: {fieldRef: {fieldPath: a.b}}}}
   - {/spec/containers/0/env/0: {name: B, valueFrom: {fieldRef: {fieldPath: ""}}}}
   - {/spec/containers/0/env/0: {name: B, valueFrom: {fieldRef: {fieldPath: spec.containers}}}}
+  - {/spec/containers/0/env/0: {name: B, valueFrom: {fieldRef: {fieldPath: spec.host}}}}
   - {/spec/containers/0/env/0: {name: B, valueFrom: {fieldRef: {fieldPath: "metadata.labels['a b']"}}}}
   - {/spec/containers/0/env/0: {name: B, valueFrom: {fieldRef: {fieldPath: "metadata.labels['a']"}}}}
   - {/spec/containers/0/env/0: {name: B, valueFrom: {fieldRef: {fieldPath: metadata.labels}}}}
