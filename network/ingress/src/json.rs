@@ -27,8 +27,7 @@ pub trait Fields {
 
 impl Fields for Value {
     fn entries(&self) -> impl Iterator<Item = (&str, &str)> {
-        let fields = self.as_object().into_iter().flatten();
-        fields.filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)))
+        tree::entries(self).filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)))
     }
     fn text_or<'a>(&'a self, field: &str, default: &'a str) -> &'a str {
         self[field].as_str().unwrap_or(default)

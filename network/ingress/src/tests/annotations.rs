@@ -86,7 +86,8 @@ async fn the_guards_of_other_controllers_and_unknown_ones_close_the_ingress() {
         (
             "haproxy-ingress.github.io/",
             [
-                "auth-url oauth allowlist-source-range limit-rps waf config-backend redirect-to",
+                "auth-url oauth allowlist-source-range limit-rps waf config-backend redirect-to \
+             tcp-service-port http-frontend bind-ip-addr-http",
                 "",
                 "balance-algorithm",
             ],
@@ -102,7 +103,7 @@ async fn the_guards_of_other_controllers_and_unknown_ones_close_the_ingress() {
         (
             "projectcontour.io/",
             [
-                "tls-minimum-protocol-version",
+                "tls-minimum-protocol-version ingress.class",
                 "",
                 "websocket-routes num-retries response-timeout",
             ],
@@ -173,11 +174,20 @@ async fn the_guards_of_other_controllers_and_unknown_ones_close_the_ingress() {
 #[tokio::test]
 async fn a_guard_on_a_service_closes_its_paths() {
     let f = Fixture::new().await;
-    for name in crate::translate::annotations::foreign::SERVICE_GUARDS {
-        let mut service = object("Service", "a", json!({"ports": [{"name": "web", "port": 80}]}));
-        service["metadata"]["annotations"][name] = "x".into();
-        assert!(messages(&f.apply(&[ingress("h/ Prefix a", &[]), service])).contains(name));
-        f.check(&[("GET h/", "503 Service")]).await;
+    let closing = "konghq.com/plugins konghq.com/path haproxy.org/allow-list haproxy.com/deny-list haproxy.org/auth-type \
+        haproxy.org/route-acl haproxy.org/rate-limit-requests haproxy.org/backend-config-snippet \
+        ingress.kubernetes.io/whitelist-source-range ingress.kubernetes.io/auth-url haproxy-ingress.github.io/oauth \
+        haproxy-ingress.github.io/waf haproxy-ingress.github.io/limit-rps haproxy-ingress.github.io/config-backend-early";
+    let harmless = "konghq.com/protocol konghq.com/path=/ konghq.com/plugins= haproxy.org/server-ssl example.com/auth-url \
+        ingress.kubernetes.io/service-upstream traefik.ingress.kubernetes.io/service.serversscheme";
+    for (list, expected) in [(closing, "503 Service"), (harmless, "<a />")] {
+        for (name, value) in list.split(' ').map(|pair| pair.split_once('=').unwrap_or((pair, "x"))) {
+            let mut service = object("Service", "a", json!({"ports": [{"name": "web", "port": 80}]}));
+            service["metadata"]["annotations"][name] = value.into();
+            let warnings = messages(&f.apply(&[ingress("h/ Prefix a", &[]), service]));
+            assert_eq!(warnings.contains(name), list == closing, "{name}");
+            f.check(&[("GET h/", expected)]).await;
+        }
     }
 }
 

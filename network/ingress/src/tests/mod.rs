@@ -8,6 +8,7 @@ mod gateways;
 mod ingresses;
 mod limits;
 mod nginx;
+mod pcre;
 mod peers;
 mod protocols;
 

@@ -1,6 +1,6 @@
 //! Follows the references of an object to Services, Secrets and ConfigMaps.
 
-use super::annotations::foreign::SERVICE_GUARDS;
+use super::annotations::foreign::guards_service;
 use super::cache::Step;
 use super::{GATEWAY_GROUP, Object, Problem, Translator, values};
 use crate::json::{Fields, Parts};
@@ -78,9 +78,7 @@ impl Translator<'_> {
             .as_ref()
             .and_then(|service| service.metadata.annotations.as_ref())
             && object.kind == "Ingress"
-            && let Some(guard) = SERVICE_GUARDS
-                .iter()
-                .find(|name| annotations.get(**name).is_some_and(|value| !value.is_empty()))
+            && let Some((guard, _)) = annotations.iter().find(|(key, value)| guards_service(key, value))
         {
             let message = format!(
                 "{guard} of Service {key} is for another controller; it may restrict access, so it gets no requests"

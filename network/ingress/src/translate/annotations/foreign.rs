@@ -63,6 +63,10 @@ const GUARDS: &[&str] = &[
     "tlsminimum",
     "passthrough",
     "entrypoint",
+    "httpfrontend",
+    "bind",
+    "tcpservice",
+    "ingressclass",
     "protocol",
     "redirect",
     "rewrite",
@@ -118,23 +122,34 @@ const HTTPS_ONLY: &[(&str, &[&str])] = &[
     ("allow-http", &["false"]),
 ];
 
-/// The guards that Kong and HAProxy also read on a Service.
-pub const SERVICE_GUARDS: &[&str] = &[
-    "konghq.com/plugins",
-    "haproxy.org/allow-list",
-    "haproxy.org/deny-list",
-    "haproxy.org/whitelist",
-    "haproxy.org/blacklist",
-    "haproxy.org/auth-type",
-    "haproxy.org/route-acl",
-    "haproxy.org/backend-config-snippet",
-    "haproxy-ingress.github.io/allowlist-source-range",
-    "haproxy-ingress.github.io/denylist-source-range",
-    "haproxy-ingress.github.io/whitelist-source-range",
-    "haproxy-ingress.github.io/auth-secret",
-    "haproxy-ingress.github.io/auth-url",
-    "haproxy-ingress.github.io/oauth",
-    "haproxy-ingress.github.io/config-backend",
+/// The controllers that also read guards on a Service: Kong, and both of HAProxy under each of their prefixes.
+const SERVICE_DOMAINS: &[&str] = &[
+    "konghq.com",
+    "haproxy.org",
+    "haproxy.com",
+    "haproxy-ingress.github.io",
+    "ingress.kubernetes.io",
+];
+/// How the names of those guards begin. A Service's other annotations say how it is reached, and keep nobody out.
+const SERVICE_GUARDS: &[&str] = &[
+    "plugins",
+    "allow-list",
+    "allowlist-",
+    "deny-list",
+    "denylist-",
+    "whitelist",
+    "blacklist",
+    "auth-",
+    "oauth",
+    "limit-",
+    "rate-limit-",
+    "waf",
+    "route-acl",
+    "http-header-match",
+    "redirect-to",
+    "request-redirect",
+    "backend-config-snippet",
+    "config-backend",
 ];
 
 /// What an annotation that we do not implement does to its Ingress.
@@ -151,6 +166,17 @@ pub fn may_guard(name: &str) -> bool {
     let has = |parts: &[&str]| parts.iter().any(|part| name.contains(part));
     // Kong matches on any header by `headers.NAME`.
     has(GUARDS) && (!has(HARMLESS) || name.starts_with("headers"))
+}
+
+/// Whether an annotation of a Service may keep somebody out under another controller.
+pub fn guards_service(key: &str, value: &str) -> bool {
+    let Some((domain, name)) = key.split_once('/') else {
+        return false;
+    };
+    // Kong puts this path before that of each request, which hides the rest of the Service.
+    let confines = key == "konghq.com/path" && value != "/";
+    let is_guard = SERVICE_DOMAINS.contains(&domain) && SERVICE_GUARDS.iter().any(|start| name.starts_with(start));
+    (confines || is_guard) && !matches!(value, "" | "false" | "off")
 }
 
 /// The effect of an annotation, if it is for an ingress controller. `has_tls` is about its Ingress.
