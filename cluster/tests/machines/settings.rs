@@ -45,6 +45,16 @@ fn change_and_stop() {
     assert!(master.sh("keelson up").contains("is up already"));
     assert_eq!(master.sh(PIDS), pids);
     assert_eq!(master.sh("keelson logs -n 3 | wc -l"), "3\n");
+    // containerd takes the setting without a policy too. It is started again for it, and its containers go on.
+    for (flag, lines) in [("--selinux", 1), ("--selinux=false", 0)] {
+        let before = master.sh("cat /run/keelson/keelson/containerd.pid");
+        master.sh(&format!("keelson up {flag}"));
+        master.sh_eventually(&format!(
+            "cd /run/keelson/keelson; test $(cat containerd.pid) != {}
+            test $(grep -c 'enable_selinux = true' containerd.toml) = {lines}",
+            before.trim()
+        ));
+    }
     let version: serde_json::Value = master.sh("keelson version -o json").parse().unwrap();
     assert_eq!(version["keelson"], env!("CARGO_PKG_VERSION"));
     assert_eq!(
