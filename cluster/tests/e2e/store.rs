@@ -100,11 +100,12 @@ fn watches(c: &Cluster) {
 }
 
 fn leases(c: &Cluster) {
-    let granted = ok(c, &["lease", "grant", "2"]);
+    // It must outlast three starts of etcdctl on a busy machine.
+    let granted = ok(c, &["lease", "grant", "8"]);
     let id = granted.split_whitespace().nth(1).unwrap().to_owned();
     ok(c, &["put", "e2e/l", "x", "--lease", &id]);
     let alive = ok(c, &["lease", "keep-alive", "--once", &id]);
-    assert!(alive.contains("keepalived with TTL(2)"), "{alive}");
+    assert!(alive.contains("keepalived with TTL(8)"), "{alive}");
     let left = ok(c, &["lease", "timetolive", &id, "--keys"]);
     assert!(left.contains("e2e/l"), "{left}");
     eventually("the key ends with its lease", WAIT, || match ok(c, &["get", "e2e/l"]) {
