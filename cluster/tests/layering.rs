@@ -28,8 +28,6 @@ const PLUMBING: &[(&str, &[&str])] = &[
             // HTTP/2 to other members and to backends, on connections that `base/net` has opened.
             "kvstore/server/src/",
             "network/ingress/src/",
-            // Probes take untidy responses that no other caller should.
-            "kubelet/src/probes/connection.rs",
         ],
     ),
     (

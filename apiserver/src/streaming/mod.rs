@@ -17,7 +17,6 @@
 pub(crate) mod body;
 mod container;
 pub(crate) mod dial;
-mod frames;
 pub(crate) mod headers;
 mod links;
 mod logs;

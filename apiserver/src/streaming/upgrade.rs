@@ -1,7 +1,7 @@
 //! Requests that leave HTTP: sent on as they came, and after the answer bytes are copied both ways.
 
 use super::dial::{UPGRADE_TIMEOUT, Upstream};
-use super::{Lease, body, frames, headers, unknown};
+use super::{Lease, body, headers, unknown};
 use http::header::{self, HeaderValue};
 use http::{Request, Response, StatusCode};
 use hyper::upgrade::{OnUpgrade, Upgraded};
@@ -106,7 +106,7 @@ async fn copy(client: Upgraded, server: Upgraded, lease: &Lease, is_websocket: b
     let (mut server_read, mut server_write) = tokio::io::split(TokioIo::new(server));
     let to_client = async {
         match is_websocket {
-            true => frames::copy(&mut server_read, &mut client_write, &lease.stop).await,
+            true => keelson_websocket::relay(&mut server_read, &mut client_write, &lease.stop).await,
             false => tokio::io::copy(&mut server_read, &mut client_write).await.map(drop),
         }
     };

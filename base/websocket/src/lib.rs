@@ -3,6 +3,10 @@
 //!
 //! Invariant: a client that still reads gets exactly one Close frame, and then an orderly end of the connection.
 
+mod relay;
+
+pub use relay::relay;
+
 use futures::{Stream, StreamExt};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};

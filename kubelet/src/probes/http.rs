@@ -149,7 +149,7 @@ async fn once(t: &HttpTarget) -> Result<(u16, Option<String>, Incoming), Failure
             other(error)
         }
     })?;
-    let mut sender = super::connection::handshake(stream).await.map_err(other)?;
+    let mut sender = keelson_net::client::lenient_http1(stream).await.map_err(other)?;
     let first = |name: &str| {
         t.headers
             .iter()

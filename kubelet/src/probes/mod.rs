@@ -2,7 +2,6 @@
 //!
 //! One task a probe, for as long as its container runs; what it finds goes to [`results::ProbeResults`], and the pod
 //! is woken when that changes something.
-mod connection;
 mod exec;
 mod grpc;
 mod http;

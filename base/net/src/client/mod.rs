@@ -5,10 +5,12 @@
 //! Invariants: a streamed request is sent again only if it never left. A connection that has failed is never picked
 //! again. Credentials in headers do not follow a redirect to another host.
 
+mod lenient;
 mod pool;
 mod proxy;
 mod route;
 
+pub use lenient::lenient_http1;
 pub use proxy::Proxies;
 pub use route::{Alpn, Io, Route, Stream, authority, http1, is_not_tls};
 

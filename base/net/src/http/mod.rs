@@ -2,10 +2,12 @@
 
 mod activity;
 mod metered;
+mod request_line;
 
 pub(crate) use activity::Activity;
 pub use activity::{HEAD_TIMEOUT, IDLE_TIMEOUT};
 pub use metered::{Metered, TrackedBody};
+pub use request_line::{BodyLength, Escaping};
 
 use crate::Connection;
 use crate::client::BoxError;
@@ -97,10 +99,13 @@ where
     F: Future<Output = Response<B>> + Send + 'static,
     B: Body<Data: Send, Error: Into<BoxError>> + Send + Unpin + 'static,
 {
-    let io = TokioIo::new(Metered::new(stream, connection.clone()));
+    let (stream, body_length) = Escaping::new(Metered::new(stream, connection.clone()));
     let shared = connection.clone();
-    let service = hyper::service::service_fn(move |request| shared.respond(request, &handle));
-    let mut served = pin!(builder.serve_connection_with_upgrades(io, service));
+    let service = hyper::service::service_fn(move |request| {
+        body_length.note(&request);
+        shared.respond(request, &handle)
+    });
+    let mut served = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
     tokio::select! {
         biased;
         ended = served.as_mut() => return ended,

@@ -110,3 +110,16 @@ async fn a_large_body_arrives_in_small_pieces() {
     let expected = format!("<{BYTES} {}>", metered::READ_BYTES_MAX);
     assert!(response.ends_with(&expected), "{response}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_query_may_have_any_visible_character() {
+    let mut client = connect();
+    for character in '!'..='~' {
+        let head = format!("GET /?labelSelector=a{character}1 HTTP/1.1\r\n\r\n");
+        client.write_all(head.as_bytes()).await.unwrap();
+        let mut response = Vec::new();
+        while !response.ends_with(b"<0>") {
+            assert_ne!(client.read_buf(&mut response).await.unwrap(), 0, "{head}");
+        }
+    }
+}

@@ -15,7 +15,6 @@ pub mod observe;
 pub mod pool;
 mod recent;
 mod request;
-mod request_line;
 mod response;
 mod stream;
 mod tls;
@@ -210,7 +209,7 @@ fn bind(port: u16, listen: &Listen) -> io::Result<TcpListener> {
 
 async fn serve(stream: Box<dyn Stream>, peer: Peer, stop: CancellationToken) -> Result<(), BoxError> {
     let peer = Arc::new(peer);
-    let (stream, body_length) = request_line::Escaping::new(stream);
+    let (stream, body_length) = keelson_net::http::Escaping::new(stream);
     let service = hyper::service::service_fn(|request| {
         body_length.note(&request);
         peer.used.store(true, Ordering::Relaxed);

@@ -1,13 +1,12 @@
-//! Escapes the characters of an HTTP/1 target that nginx takes and hyper refuses: `"`, `<`, `>` and `` ` ``.
+//! Escapes the characters of an HTTP/1 target that Go and nginx take and hyper refuses: `"`, `<`, `>` and `` ` ``.
 //!
 //! Browsers escape them, but `curl 'http://host/query?q=up{job="a"}'` does not. Only request lines change. Where the next
 //! one begins is hyper's word alone, so the two cannot disagree. After a body of unknown length, an upgrade or pipelined
 //! requests, the connection's bytes pass as they are.
 
-use super::Stream;
 use bytes::Bytes;
 use http::{Method, Request, Version, header};
-use http_body::Body;
+use hyper::body::Body;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -19,7 +18,7 @@ const UNKNOWN: u64 = u64::MAX;
 
 /// The length of the latest request's body, on its way from hyper to the [`Escaping`] connection.
 #[derive(Clone)]
-pub(super) struct BodyLength(Arc<AtomicU64>);
+pub struct BodyLength(Arc<AtomicU64>);
 
 impl BodyLength {
     /// Call it when hyper has parsed a request, before anything reads the body.
@@ -87,16 +86,17 @@ impl Position {
 }
 
 /// A client's connection, with its request lines escaped.
-pub(super) struct Escaping {
-    stream: Box<dyn Stream>,
+pub struct Escaping<S> {
+    stream: S,
     position: Position,
     body_length: BodyLength,
     /// Escaped bytes that hyper has not read yet.
     pending: Bytes,
 }
 
-impl Escaping {
-    pub fn new(stream: Box<dyn Stream>) -> (Escaping, BodyLength) {
+impl<S> Escaping<S> {
+    /// The server must [`BodyLength::note`] each request of this connection.
+    pub fn new(stream: S) -> (Self, BodyLength) {
         let body_length = BodyLength(Arc::new(UNKNOWN.into()));
         let escaping = Escaping {
             stream,
@@ -108,7 +108,7 @@ impl Escaping {
     }
 }
 
-impl AsyncRead for Escaping {
+impl<S: AsyncRead + Unpin> AsyncRead for Escaping<S> {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context, buffer: &mut ReadBuf) -> Poll<io::Result<()>> {
         if self.pending.is_empty() {
             // hyper passes a request on before it reads again.
@@ -130,7 +130,7 @@ impl AsyncRead for Escaping {
     }
 }
 
-impl AsyncWrite for Escaping {
+impl<S: AsyncWrite + Unpin> AsyncWrite for Escaping<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }
@@ -170,7 +170,7 @@ mod tests {
     /// What hyper reads from messages that arrive in pieces of `size` bytes, each after the response to the last.
     async fn parsed(messages: &[String], size: usize) -> Vec<String> {
         let (mut client, server) = tokio::io::duplex(size);
-        let (server, body_length) = Escaping::new(Box::new(server));
+        let (server, body_length) = Escaping::new(server);
         let (seen, mut all) = tokio::sync::mpsc::unbounded_channel();
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {
             body_length.note(&request);

@@ -1,17 +1,18 @@
 //! Relays a backend's WebSocket frames unchanged, and keeps count of where they end. A server that stops can then close
 //! the WebSocket between two of them (RFC 6455, section 7).
 
-use std::io;
+use std::io::{self, Cursor};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio_tungstenite::tungstenite::protocol::frame::FrameHeader;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{Control, OpCode};
 use tokio_util::sync::CancellationToken;
 
 const BUFFER_BYTES: usize = 8 << 10;
-const CLOSE_OPCODE: u8 = 8;
 /// A Close frame with the code 1001, "going away".
-const GOING_AWAY: [u8; 4] = [0x80 | CLOSE_OPCODE, 2, 0x03, 0xe9];
+const GOING_AWAY: [u8; 4] = [0x88, 2, 0x03, 0xe9];
 
 /// Copies until the backend ends. After `stop`, it completes the frame under way and adds a Close frame.
-pub(super) async fn copy(
+pub async fn relay(
     backend: &mut (impl AsyncRead + Unpin),
     client: &mut (impl AsyncWrite + Unpin),
     stop: &CancellationToken,
@@ -35,7 +36,7 @@ pub(super) async fn copy(
         if length == 0 {
             return Ok(());
         }
-        frames.advance(&buffer[..length]);
+        frames.advance(&buffer[..length])?;
         client.write_all(&buffer[..length]).await?;
         client.flush().await?;
     }
@@ -57,24 +58,21 @@ impl Frames {
         self.payload.max(u64::from(!self.header.is_empty()))
     }
 
-    fn advance(&mut self, mut bytes: &[u8]) {
+    fn advance(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         loop {
             let skipped = self.payload.min(bytes.len() as u64);
             self.payload -= skipped;
             let Some((next, rest)) = bytes[skipped as usize..].split_first() else {
-                return;
+                return Ok(());
             };
             bytes = rest;
             self.header.push(*next);
-            // A server's frames have no mask.
-            self.payload = match self.header[..] {
-                [_, length @ ..126] => length.into(),
-                [_, 126, high, low] => u16::from_be_bytes([high, low]).into(),
-                [_, _, a, b, c, d, e, f, g, h] => u64::from_be_bytes([a, b, c, d, e, f, g, h]),
-                _ => continue,
-            };
-            self.has_closed |= self.header[0] & 0x0f == CLOSE_OPCODE;
-            self.header.clear();
+            let parsed = FrameHeader::parse(&mut Cursor::new(&self.header));
+            if let Some((header, length)) = parsed.map_err(io::Error::other)? {
+                self.payload = length;
+                self.has_closed |= header.opcode == OpCode::Control(Control::Close);
+                self.header.clear();
+            }
         }
     }
 }
@@ -97,8 +95,8 @@ mod tests {
             let ((mut backend, mut from), (mut to, mut client)) =
                 (tokio::io::duplex(all.len()), tokio::io::duplex(all.len()));
             let stop = CancellationToken::new();
-            let relay = async {
-                copy(&mut from, &mut to, &stop).await.unwrap();
+            let relayed = async {
+                relay(&mut from, &mut to, &stop).await.unwrap();
                 to.shutdown().await.unwrap();
             };
             let ends = async {
@@ -115,7 +113,7 @@ mod tests {
             if expected != all {
                 expected.extend(GOING_AWAY);
             }
-            assert!(tokio::join!(relay, ends).1 == expected, "a stop after {cut} bytes");
+            assert!(tokio::join!(relayed, ends).1 == expected, "a stop after {cut} bytes");
         }
     }
 }

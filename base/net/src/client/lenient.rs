@@ -1,8 +1,8 @@
-//! The HTTP/1.1 connection of a probe or hook. Health endpoints are often a few lines of shell or Python, which were only
+//! An HTTP/1.1 connection to a health endpoint. Those are often a few lines of shell or Python, which were only
 //! ever tried with Go's client, so this accepts what that one does.
+use super::{Body, Stream};
 use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
-use keelson_net::client::{Body, Stream};
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
@@ -11,8 +11,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 /// Header fields of one response.
 const HEADERS_MAX: usize = 1000;
 
-/// Speaks HTTP/1.1 on `stream`, for as long as the sender or a response's body lasts.
-pub async fn handshake(stream: Stream) -> hyper::Result<SendRequest<Body>> {
+/// Speaks HTTP/1.1 with an untidy server, for as long as the sender or a response's body lasts.
+pub async fn lenient_http1(stream: Stream) -> hyper::Result<SendRequest<Body>> {
     let stream = Lenient {
         stream,
         has_written: false,
@@ -82,10 +82,10 @@ mod tests {
             let (client, mut server) = tokio::io::duplex(1 << 16);
             let response = format!("HTTP/1.1 204 Fine\r\n{headers}\r\n");
             server.write_all(response.as_bytes()).await.unwrap();
-            let mut sender = handshake(Box::new(client)).await.unwrap();
+            let mut sender = lenient_http1(Box::new(client)).await.unwrap();
             tokio::task::yield_now().await;
             let request = http::Request::get("/").header("x-token", "1");
-            let request = request.body(keelson_client::transport::empty()).unwrap();
+            let request = request.body(Body::default()).unwrap();
             assert_eq!(sender.send_request(request).await.unwrap().status(), 204, "{headers}");
             drop(sender);
             let mut sent = String::new();
