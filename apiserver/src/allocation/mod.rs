@@ -200,12 +200,26 @@ impl Registry {
         if is_service(kind)
             && let Some(registry) = self.this.upgrade()
         {
-            Values {
+            let released = Values {
                 revision,
                 ..Values::held_by(registry, object)
             }
-            .release()
-            .await;
+            .release();
+            if let Err(error) = self.delete_endpoints(Owner::of(object)).await
+                && error.code != 404
+            {
+                tracing::warn!(service = %Owner::of(object), %error, "delete the Endpoints of a Service");
+            }
+            released.await;
         }
+    }
+
+    /// A later Service of the same name would otherwise send its traffic to their addresses.
+    fn delete_endpoints(&self, service: Owner) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move {
+            let kind = keelson_kinds::require("", "v1", "endpoints")?;
+            let request = Registry::internal(kind, &service.namespace, &service.name);
+            self.delete(&request, &Default::default()).await.map(drop)
+        })
     }
 }

@@ -11,8 +11,6 @@ use crate::common::{Context, Error, Outcome, key};
 use k8s_openapi::api::core::v1::{Endpoints, Pod, Service};
 use keelson_client::informer::split_key;
 use keelson_client::{Api, DeleteParams, Event, Store, WorkQueue};
-use parking_lot::Mutex;
-use std::collections::HashSet;
 use std::sync::Arc;
 
 struct Controller {
@@ -21,8 +19,6 @@ struct Controller {
     pods: Store<Pod>,
     endpoints: Store<Endpoints>,
     queue: WorkQueue<String>,
-    /// Services whose deletion was seen, until their next reconcile.
-    deleted: Mutex<HashSet<String>>,
     triggers: TriggerTimes,
 }
 
@@ -35,18 +31,11 @@ pub async fn run(ctx: Context) {
         pods: pods.store(),
         endpoints: endpoints.store(),
         queue: WorkQueue::new("endpoint"),
-        deleted: Mutex::default(),
         triggers: TriggerTimes::default(),
         ctx: ctx.clone(),
     });
-    let h = c.clone();
-    services.on_event(move |e| {
-        let k = key(&e.object().metadata);
-        if matches!(e, Event::Deleted(_)) {
-            h.deleted.lock().insert(k.clone());
-        }
-        h.queue.add(k);
-    });
+    let q = c.queue.clone();
+    services.on_event(move |e| q.add(key(&e.object().metadata)));
     follow_pods(&pods, services.store(), c.queue.clone());
     let q = c.queue.clone();
     endpoints.on_event(move |e| {
@@ -65,17 +54,17 @@ impl Reconcile for Controller {
         let (namespace, name) = split_key(k);
         let api = Api::<Endpoints>::namespaced(self.ctx.client.clone(), namespace);
         let current = self.endpoints.get(k);
-        // Taken before the Service is read, so that a deletion in between is left for the next reconcile.
-        let was_deleted = self.deleted.lock().remove(k);
         let Some(service) = self.services.get(k) else {
             self.triggers.forget(k);
-            // Endpoints go with their Service, whoever wrote them: a later Service of that name would use their
-            // addresses. Those that never had one stay; others publish them for elections, say.
-            let is_left_over = was_deleted || current.is_some_and(|e| build::is_ours(&e));
-            if is_left_over && self.services.get_unreadable(k).is_none() {
-                unless_gone(api.delete(name, &DeleteParams::default()).await).inspect_err(|_| {
-                    self.deleted.lock().insert(k.to_owned());
-                })?;
+            // The API server deletes Endpoints with their Service. A user's are newer than that, and wait for the next one.
+            if let Some(ours) = current.filter(|e| build::is_ours(e))
+                && self.services.get_unreadable(k).is_none()
+            {
+                let params = DeleteParams {
+                    precondition_uid: ours.metadata.uid.clone(),
+                    ..Default::default()
+                };
+                unless_gone(api.delete(name, &params).await)?;
             }
             return Ok(None);
         };

@@ -17,7 +17,7 @@ fn selecting(namespace: &str, name: &str) -> Value {
 }
 
 #[tokio::test]
-async fn endpoints_that_a_user_wrote_go_with_their_service() {
+async fn only_the_controllers_own_endpoints_are_deleted() {
     let rig = Rig::new(Default::default());
     rig.put("endpoints", named("d", "election"));
     rig.put("endpoints", named("d", "db"));
@@ -27,8 +27,14 @@ async fn endpoints_that_a_user_wrote_go_with_their_service() {
     let created = rig.written("POST", "/endpoints").await;
     assert_eq!(created["metadata"]["annotations"][ANNOTATION], CREATED);
     rig.remove("services", named("d", "db"));
-    rig.written("DELETE", "/endpoints/db").await;
-    assert!(!rig.other_writes().iter().any(|line| line.starts_with("DELETE")));
+    rig.put("endpoints", created);
+    rig.remove("services", selecting("d", "web"));
+    rig.written("DELETE", "/endpoints/web").await;
+    assert!(
+        !rig.other_writes()
+            .iter()
+            .any(|line| line.ends_with("/db") || line.ends_with("/election"))
+    );
 }
 
 #[tokio::test]

@@ -194,3 +194,16 @@ templates:
   cases:
   - [200, {spec: {template: {spec: {nodeSelector: {}}}}}]
   - [200, {spec: {template: {spec: {affinity: {}}}}}]
+
+# Endpoints go in the same request as their Service, so that the next request can create new ones.
+endpoints:
+- {do: POST /api/v1/~/endpoints, cases: [[201, {metadata: {name: a}}], [201, {metadata: {name: held}}]]}
+- do: POST /api/v1/~/services
+  body: {metadata: {name: a}, spec: {type: ExternalName, externalName: db.example}}
+  cases: [[201, {}], [201, {metadata: {name: held, finalizers: [example.com/hold]}}]]
+- {do: "DELETE /api/v1/~/services/a?dryRun=All"}
+- {do: GET /api/v1/~/endpoints/a}
+- {do: DELETE /api/v1/~/services/a}
+- {do: GET /api/v1/~/endpoints/a, code: 404}
+- {do: DELETE /api/v1/~/services/held}
+- {do: GET /api/v1/~/endpoints/held}
