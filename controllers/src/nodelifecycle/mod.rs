@@ -3,6 +3,7 @@
 //! Time is taken when a heartbeat is seen here, not from the heartbeat, so that clocks need not agree.
 mod health;
 mod labels;
+mod limiter;
 #[cfg(test)]
 mod tests;
 
@@ -12,7 +13,7 @@ use crate::common::keyed::{Reconcile, serve};
 use crate::common::pods::is_ready;
 use crate::common::taints::UNREACHABLE;
 use crate::common::{Context, Error, Outcome, key};
-use health::{Pace, eviction_taint, is_evicting, paces, ready, unknown_conditions, wanted_taints, zone};
+use health::{eviction_taint, is_evicting, paces, ready, unknown_conditions, wanted_taints, zone};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::jiff::Timestamp;
@@ -34,8 +35,7 @@ struct Controller {
     queue: WorkQueue<String>,
     /// When each node was last heard of.
     heard: Mutex<HashMap<String, Instant>>,
-    /// When the next node of a zone may be evicted.
-    next_eviction: Mutex<HashMap<String, Instant>>,
+    limiter: Mutex<limiter::Limiter>,
     /// Whether an eviction waits for more healthy nodes.
     is_holding_back: AtomicBool,
 }
@@ -65,7 +65,7 @@ pub async fn run(ctx: Context) {
         pods: pods.store(),
         queue: WorkQueue::new("node_lifecycle_controller"),
         heard: Mutex::default(),
-        next_eviction: Mutex::default(),
+        limiter: Mutex::default(),
         is_holding_back: AtomicBool::default(),
         ctx: ctx.clone(),
     });
@@ -117,7 +117,7 @@ impl Controller {
                 self.hear(&name);
                 let message = format!("Node {name} event: Registered Node {name} in Controller");
                 self.ctx.event(&**node, "Normal", "RegisteredNode", message);
-                if ready(node) == "True" && self.is_holding_back.swap(false, Relaxed) {
+                if ready(node) == "True" && self.is_holding_back.load(Relaxed) {
                     self.wake_waiting();
                 }
             }
@@ -142,6 +142,10 @@ impl Controller {
     }
 
     fn wake_waiting(&self) {
+        // The pace may resume while no node waits.
+        if self.is_holding_back.swap(false, Relaxed) {
+            self.count_zones();
+        }
         for n in self.nodes.list() {
             if eviction_taint(&n).is_some() || is_evicting(&n) {
                 self.queue.add(key(&n.metadata));
@@ -171,27 +175,16 @@ impl Controller {
 
     /// Whether the node may be evicted now, or when.
     fn may_evict(&self, node: &Node) -> Result<(), Option<Duration>> {
+        self.count_zones();
+        let turn = self.limiter.lock().take(&zone(node), is_evicting(node), Instant::now());
+        self.is_holding_back.fetch_or(turn == Err(None), Relaxed);
+        turn
+    }
+
+    fn count_zones(&self) {
         let nodes = self.nodes.list();
-        let pace = paces(nodes.iter().map(|n| &**n), &self.ctx.options.node_eviction)
-            .get(&zone(node))
-            .copied();
-        let interval = match pace {
-            // It has had its turn, also if it changes between not ready and unreachable.
-            Some(Pace::Every(_) | Pace::Never) if is_evicting(node) => return Ok(()),
-            Some(Pace::Every(interval)) => interval,
-            _ => {
-                self.is_holding_back.store(true, Relaxed);
-                return Err(None);
-            }
-        };
-        let now = Instant::now();
-        let mut next = self.next_eviction.lock();
-        let at = next.entry(zone(node)).or_insert(now);
-        if *at > now {
-            return Err(Some(*at - now));
-        }
-        *at = now + interval;
-        Ok(())
+        let paces = paces(nodes.iter().map(|n| &**n), &self.ctx.options.node_eviction);
+        self.limiter.lock().set(paces, Instant::now());
     }
 
     async fn taint(&self, node: &Node, now: Timestamp) -> Result<Option<Duration>, Error> {
