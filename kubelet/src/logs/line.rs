@@ -1,16 +1,20 @@
-//! One line of a CRI log: `<RFC 3339 time> <stdout|stderr> <F|P> <content>`.
+//! One line of a CRI log: `<RFC 3339 time> <stdout|stderr> <F|P> <content>`. cri-dockerd writes JSON instead.
+use std::borrow::Cow;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line<'a> {
     pub time: &'a str,
     pub stderr: bool,
     /// The runtime cut a long line: the rest follows.
     pub partial: bool,
-    pub content: &'a [u8],
+    pub content: Cow<'a, [u8]>,
 }
 
 /// `raw` without its newline; `None` for what is no such line.
 pub fn parse(raw: &[u8]) -> Option<Line<'_>> {
+    if raw.starts_with(b"{") {
+        return parse_docker(raw);
+    }
     let mut parts = raw.splitn(4, |b| *b == b' ');
     let time = std::str::from_utf8(parts.next()?).ok()?;
     let stderr = match parts.next()? {
@@ -24,7 +28,25 @@ pub fn parse(raw: &[u8]) -> Option<Line<'_>> {
         time,
         stderr,
         partial,
-        content: parts.next().unwrap_or_default(),
+        content: parts.next().unwrap_or_default().into(),
+    })
+}
+
+fn parse_docker(raw: &[u8]) -> Option<Line<'_>> {
+    #[derive(serde::Deserialize)]
+    struct Entry<'a> {
+        #[serde(default)]
+        log: String,
+        stream: &'a str,
+        time: &'a str,
+    }
+    let entry: Entry = serde_json::from_slice(raw).ok()?;
+    let mut content = entry.log.into_bytes();
+    Some(Line {
+        time: entry.time,
+        stderr: entry.stream == "stderr",
+        partial: content.pop_if(|last| *last == b'\n').is_none(),
+        content: content.into(),
     })
 }
 
@@ -58,8 +80,13 @@ mod tests {
     #[test]
     fn lines() {
         let l = parse(b"2024-01-02T03:04:05.6Z stderr P a b ").unwrap();
-        assert_eq!((l.stderr, l.partial, l.content), (true, true, &b"a b "[..]));
-        assert_eq!(parse(b"2024-01-02T03:04:05.6Z stdout F ").unwrap().content, b"");
+        assert_eq!((l.stderr, l.partial, &*l.content), (true, true, &b"a b "[..]));
+        assert_eq!(parse(b"2024-01-02T03:04:05.6Z stdout F ").unwrap().content.len(), 0);
+        for (log, tag) in [(r"a \u003c\n", "F"), ("a <", "P")] {
+            let docker = format!(r#"{{"log":"{log}","stream":"stderr","time":"2024-01-02T03:04:05.6Z"}}"#);
+            let cri = format!("2024-01-02T03:04:05.6Z stderr {tag} a <");
+            assert_eq!(parse(docker.as_bytes()).unwrap(), parse(cri.as_bytes()).unwrap());
+        }
         assert!(parse(b"hello world x y").is_none());
         assert!(parse(b"").is_none());
     }

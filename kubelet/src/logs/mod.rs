@@ -39,7 +39,7 @@ fn last_lines(log: &[u8]) -> Vec<u8> {
     let lines: Vec<_> = log.split(|b| *b == b'\n').filter_map(line::parse).collect();
     let mut text = Vec::new();
     for line in lines.iter().skip(lines.len().saturating_sub(FALLBACK_LINES_MAX)) {
-        text.extend_from_slice(line.content);
+        text.extend_from_slice(&line.content);
         text.extend((!line.partial).then_some(b'\n'));
     }
     text.split_off(text.len().saturating_sub(FALLBACK_BYTES_MAX))

@@ -11,13 +11,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::time::{Interval, MissedTickBehavior};
 
 /// Chunks on their way to one client.
 const CHUNKS_MAX: usize = 16;
 const CHUNK_BYTES: usize = 32 << 10;
 /// A line longer than this is cut; the runtime cuts at 16 KiB already.
 const LINE_BYTES_MAX: u64 = 1 << 20;
-/// How often a follower of a silent log asks whether its container still runs.
+/// How often a follower asks whether its container still runs.
 const ALIVE_EVERY: Duration = Duration::from_secs(1);
 /// How often the file is looked at where the machine has no more watches to give.
 const POLL_EVERY: Duration = Duration::from_millis(250);
@@ -43,6 +44,8 @@ pub fn stream(
     alive: Alive,
     options: LogOptions,
 ) -> std::io::Result<mpsc::Receiver<std::io::Result<Bytes>>> {
+    // If the log is a link, its changes show in another directory.
+    let path = path.canonicalize()?;
     let file = File::open(&path)?;
     let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
     tokio::spawn(async move {
@@ -56,6 +59,7 @@ pub fn stream(
         let reader = LogReader {
             path,
             alive,
+            lines_left: options.tail.filter(|_| !options.follow),
             options,
             out,
         };
@@ -69,6 +73,8 @@ pub fn stream(
 struct LogReader {
     path: PathBuf,
     alive: Alive,
+    /// A container may write faster than its client reads, so the end of the file does not bound a tail.
+    lines_left: Option<u64>,
     options: LogOptions,
     out: Output,
 }
@@ -95,7 +101,8 @@ impl LogReader {
         let mut reader = BufReader::new(file);
         let mut raw = Vec::new();
         let mut alive = self.options.follow;
-        let mut first = true;
+        let mut checks = tokio::time::interval(ALIVE_EVERY);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             if let Read1::Enough = self.lines(&mut reader, &mut raw).await? {
                 return Ok(());
@@ -117,10 +124,7 @@ impl LogReader {
                 return Ok(());
             }
             // One more look after the container's end: its last lines may have come since.
-            alive = match std::mem::take(&mut first) {
-                true => (self.alive)().await,
-                false => self.wait(watch.as_ref()).await,
-            };
+            alive = self.wait(watch.as_ref(), &mut checks).await;
             if self.out.sender.is_closed() {
                 return Ok(());
             }
@@ -147,8 +151,8 @@ impl LogReader {
         }
     }
 
-    /// Waits for a change of the file; returns whether there may be more.
-    async fn wait(&self, watch: Option<&std::io::Result<Watch>>) -> bool {
+    /// Waits for a change in the directory, where the container's successor writes too. Returns whether there may be more.
+    async fn wait(&self, watch: Option<&std::io::Result<Watch>>, checks: &mut Interval) -> bool {
         let changed = async {
             match watch {
                 Some(Ok(w)) if w.changed().await.is_ok() => {}
@@ -158,13 +162,18 @@ impl LogReader {
         tokio::select! {
             () = changed => true,
             () = self.out.sender.closed() => false,
-            () = tokio::time::sleep(ALIVE_EVERY) => (self.alive)().await,
+            _ = checks.tick() => (self.alive)().await,
         }
     }
 
     async fn line(&mut self, raw: &[u8]) -> Result<(), Enough> {
         let bare = raw.strip_suffix(b"\n").unwrap_or(raw);
         let Some(l) = line::parse(bare) else { return Ok(()) };
+        match &mut self.lines_left {
+            Some(0) => return self.out.send().await.and(Err(Enough)),
+            Some(left) => *left -= 1,
+            None => {}
+        }
         let wanted = if l.stderr {
             self.options.stderr
         } else {
@@ -195,7 +204,7 @@ impl Output {
             self.pending.extend_from_slice(line::nine_digits(l.time).as_bytes());
             self.pending.push(b' ');
         }
-        self.pending.extend_from_slice(l.content);
+        self.pending.extend_from_slice(&l.content);
         if !l.partial {
             self.pending.push(b'\n');
         }
@@ -348,5 +357,37 @@ mod tests {
         assert_eq!(next(&mut r).await.unwrap(), "one\ntwo\nthree\n");
         assert_eq!(next(&mut r).await.unwrap(), "no newline\n");
         assert_eq!(next(&mut r).await, None);
+    }
+
+    #[tokio::test]
+    async fn a_tail_ends_though_the_container_writes_on() {
+        let line = format!("2024-01-01T00:00:00Z stdout F {}\n", "x".repeat(CHUNK_BYTES));
+        let (mut file, count) = (tempfile::NamedTempFile::new().unwrap(), 2 * CHUNKS_MAX);
+        file.write_all(line.repeat(count).as_bytes()).unwrap();
+        let tail = Some(count as u64);
+        let mut chunks = stream(file.path().to_owned(), running(true).0, LogOptions { tail, ..all() }).unwrap();
+        for _ in 0..count {
+            assert_eq!(next(&mut chunks).await.unwrap().lines().count(), 1);
+            file.write_all(line.as_bytes()).unwrap();
+        }
+        assert!(next(&mut chunks).await.is_none());
+    }
+
+    #[tokio::test]
+    async fn following_ends_though_the_successor_writes() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("0.log"), "").unwrap();
+        let is_first_check = AtomicBool::new(true);
+        let alive: Alive =
+            Box::new(move || Box::pin(std::future::ready(is_first_check.swap(false, Ordering::Relaxed))));
+        let mut chunks = stream(dir.path().join("0.log"), alive, follow()).unwrap();
+        let mut end = std::pin::pin!(next(&mut chunks));
+        let mut writes = tokio::time::interval(ALIVE_EVERY / 20);
+        loop {
+            tokio::select! {
+                chunk = &mut end => break assert_eq!(chunk, None),
+                _ = writes.tick() => std::fs::write(dir.path().join("1.log"), LOG).unwrap(),
+            }
+        }
     }
 }

@@ -4,13 +4,9 @@ use std::io::{Read, Seek, SeekFrom};
 
 const BLOCK_BYTES: u64 = 64 << 10;
 
-/// Where the last `lines` lines begin.
+/// Where the last `lines` whole lines begin. A line that is half written does not count.
 pub fn offset(file: &mut File, lines: u64) -> std::io::Result<u64> {
-    let length = file.metadata()?.len();
-    if lines == 0 {
-        return Ok(length);
-    }
-    let mut end = length;
+    let mut end = file.metadata()?.len();
     let mut newlines = 0;
     let mut block = Vec::new();
     while end > 0 {
@@ -19,13 +15,11 @@ pub fn offset(file: &mut File, lines: u64) -> std::io::Result<u64> {
         block.clear();
         file.take(end - start).read_to_end(&mut block)?;
         for (i, b) in block.iter().enumerate().rev() {
-            let at = start + i as u64;
-            // The newline that ends the file begins no line.
-            if *b == b'\n' && at + 1 < length {
-                newlines += 1;
+            if *b == b'\n' {
                 if newlines == lines {
-                    return Ok(at + 1);
+                    return Ok(start + i as u64 + 1);
                 }
+                newlines += 1;
             }
         }
         end = start;
@@ -50,7 +44,8 @@ mod tests {
         }
         f.seek(SeekFrom::End(0)).unwrap();
         f.write_all(b"half").unwrap();
-        assert_eq!(offset(&mut f, 1).unwrap(), 200_000, "a line under way is one");
+        assert_eq!(offset(&mut f, 1).unwrap(), 199_000);
+        assert_eq!(offset(&mut f, 0).unwrap(), 200_000);
         assert_eq!(offset(&mut tempfile::tempfile().unwrap(), 5).unwrap(), 0);
     }
 }
