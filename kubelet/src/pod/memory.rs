@@ -77,12 +77,14 @@ impl MemoryPolicy {
         resources
     }
 
-    /// Whether a resize would change the swap of a container that keeps running.
+    /// Whether a resize would change the memory request of a container that may swap and keeps running.
     pub fn resizes_swap(&self, current: &Pod, wanted: &Pod) -> bool {
         let old = current.containers();
         let new = wanted.containers();
         old.zip(new).any(|(old, new)| {
-            self.swap_bytes(current, old) != self.swap_bytes(wanted, new)
+            let request = |c: &Container| Amounts::of(c.resources.as_ref()).memory_request;
+            request(old) != request(new)
+                && self.swap_bytes(current, old).max(self.swap_bytes(wanted, new)) > 0
                 && !super::resources::resize_restarts(new, old.resources.as_ref())
         })
     }
@@ -124,5 +126,9 @@ mod tests {
         assert_eq!((v1.memory_swap_limit_in_bytes, v1.unified.len()), (800, 0));
         assert!(v2.resizes_swap(&pod("200", 0), &pod("300", 0)));
         assert!(!v2.resizes_swap(&pod("200", 0), &pod("200", 0)));
+        let resources = json!({"requests": {"memory": "200"}, "limits": {"memory": "200"}});
+        let lower_limit =
+            crate::fixture::typed_pod("p", json!({"containers": [{"name": "c", "resources": resources}]}));
+        assert!(!v2.resizes_swap(&pod("200", 0), &lower_limit));
     }
 }

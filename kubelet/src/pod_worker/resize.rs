@@ -30,6 +30,8 @@ pub struct Resizing {
     /// Something agreed to is not in force; why not, where something went wrong.
     pub in_progress: Option<String>,
     retry_at: Option<Instant>,
+    /// The pod may have been resized while no kubelet ran.
+    is_cgroup_in_doubt: bool,
 }
 
 impl Resizing {
@@ -46,6 +48,7 @@ impl Resizing {
     /// Takes over containers that an agent before this one made. A runtime that does not report limits was told what the
     /// pod's status says of the container; one that the status does not know is told again.
     pub fn adopt(&mut self, pod: &Arc<Pod>, view: &PodView, memory: i64) {
+        self.is_cgroup_in_doubt = view.ready_sandbox().is_some() && pod.metadata.generation > Some(1);
         let then = agreed::applied(pod, &agreed::told(pod));
         for (c, v) in resizable(&then, view).filter(|(_, v)| v.resources.is_none()) {
             if agreed::knows(pod, &v.id) {
@@ -142,6 +145,9 @@ impl Worker {
                 self.resizing.restart.extend(restarts.map(|c| c.name.clone()));
                 *agreed = wanted;
                 self.resizing.pending = None;
+                // Also if no container runs: the pod's cgroup must follow before one starts again.
+                self.resizing.in_progress = Some(String::new());
+                self.resizing.retry_at = None;
                 self.agent
                     .normal(pod, None, "ResizeStarted", describe("started", pod, ""));
                 pod.clone()
@@ -167,7 +173,6 @@ impl Worker {
         let restart = std::mem::take(&mut self.resizing.restart);
         if let Some((c, v)) = resizable(pod, view).find(|(c, _)| restart.contains(&c.name)) {
             self.resizing.restart = restart.iter().filter(|n| **n != c.name).cloned().collect();
-            self.resizing.in_progress = Some(String::new());
             self.agent.cgroups.resize_pod(pod, true);
             self.to_restart.insert(v.id.clone());
             let message = format!("Container {} resize requires restart", c.name);
@@ -178,59 +183,80 @@ impl Worker {
         let changes: Vec<_> = resizable(pod, view)
             .filter_map(|(c, v)| Some((c, v, self.resizing.change(pod, c, v, memory)?)))
             .collect();
-        if changes.is_empty() {
-            if self.resizing.in_progress.take().is_some() {
-                self.resizing.retry_at = None;
+        let is_settled = changes.is_empty() && self.resizing.in_progress.is_none();
+        let is_waiting = self.resizing.retry_at.is_some_and(|at| at > Instant::now());
+        if (is_settled && !std::mem::take(&mut self.resizing.is_cgroup_in_doubt)) || is_waiting {
+            return false;
+        }
+        let is_last_step = changes.is_empty();
+        let outcome = self.update(pod, changes).await;
+        self.resizing.retry_at = outcome.is_err().then(|| Instant::now() + RETRY);
+        match outcome {
+            Ok(()) if is_last_step => {
                 self.agent.cgroups.resize_pod(pod, false);
-                self.agent
-                    .normal(pod, None, "ResizeCompleted", describe("completed", pod, ""));
-                return true;
-            }
-            return false;
-        }
-        if self.resizing.retry_at.is_some_and(|at| at > Instant::now()) {
-            return false;
-        }
-        self.agent.cgroups.resize_pod(pod, true);
-        let mut failure = String::new();
-        for (c, v, wanted) in changes {
-            let wanted = self.agent.memory.apply(pod, c, wanted);
-            match self.update(c, v, &wanted).await {
-                Ok(()) => {
-                    self.resizing.told.insert(v.id.clone(), wanted);
+                if self.resizing.in_progress.take().is_some() {
+                    self.agent
+                        .normal(pod, None, "ResizeCompleted", describe("completed", pod, ""));
                 }
-                Err(why) => failure = why,
+            }
+            Ok(()) => self.resizing.in_progress = Some(String::new()),
+            Err(failure) => {
+                if self.resizing.in_progress.as_ref() != Some(&failure) {
+                    self.agent
+                        .warning(pod, None, "ResizeError", describe("error", pod, &failure));
+                }
+                self.resizing.in_progress = Some(failure);
             }
         }
-        self.resizing.retry_at = (!failure.is_empty()).then(|| Instant::now() + RETRY);
-        if !failure.is_empty() && self.resizing.in_progress.as_ref() != Some(&failure) {
-            self.agent
-                .warning(pod, None, "ResizeError", describe("error", pod, &failure));
-        }
-        self.resizing.in_progress = Some(failure);
         true
     }
 
-    async fn update(
-        &self,
-        c: &Container,
-        v: &ContainerView,
-        wanted: &pb::LinuxContainerResources,
-    ) -> Result<(), String> {
-        let limit = wanted.memory_limit_in_bytes;
-        let before = v.resources.as_ref().map_or(0, |r| r.memory_limit_in_bytes);
-        if limit > 0 && (before <= 0 || limit < before) {
-            // The kernel would make room by killing.
-            let used = self.agent.cri.memory_usage(&v.id).await.map_err(|e| e.to_string())?;
-            let used = used.ok_or_else(|| format!("missing container {:?} memory usage", c.name))?;
-            if i64::try_from(used).unwrap_or(i64::MAX) >= limit {
-                return Err(format!(
-                    "cannot decrease memory limits: attempting to set container {:?} memory limit ({limit}) below current usage ({used})",
-                    c.name
-                ));
-            }
+    /// Containers give up memory before others get it, so together they never have more than their pod.
+    async fn update(&mut self, pod: &Pod, mut changes: Vec<Change<'_>>) -> Result<(), String> {
+        self.agent.cgroups.resize_pod(pod, true);
+        let fits = self.check_memory(pod, &changes).await;
+        fits.map_err(|why| format!("cannot decrease memory limits: {why}"))?;
+        changes.sort_by_key(|change| !lowers_memory(change));
+        for (c, v, wanted) in changes {
+            let wanted = self.agent.memory.apply(pod, c, wanted);
+            let updated = self.agent.cri.update_resources(&v.id, wanted.clone()).await;
+            updated.map_err(|e| e.to_string())?;
+            self.resizing.told.insert(v.id.clone(), wanted);
         }
-        let updated = self.agent.cri.update_resources(&v.id, wanted.clone()).await;
-        updated.map_err(|e| e.to_string())
+        Ok(())
     }
+
+    /// Refuses limits below the memory in use, where the kernel would make room by killing.
+    async fn check_memory(&self, pod: &Pod, changes: &[Change<'_>]) -> Result<(), String> {
+        let mut lowered = Vec::new();
+        // The pod also holds what earlier containers wrote to its volumes in memory.
+        let limit = resources::pod_limits(pod).memory_bytes.unsigned_abs();
+        let now = self.agent.cgroups.of_pod(pod).memory();
+        if let Some(now) = now.filter(|now| limit > 0 && now.limit.is_none_or(|before| limit < before)) {
+            lowered.push(("pod".to_owned(), limit, now.usage));
+        }
+        for (c, v, wanted) in changes.iter().filter(|change| lowers_memory(change)) {
+            let subject = format!("container {:?}", c.name);
+            let used = self.agent.cri.memory_usage(&v.id).await.map_err(|e| e.to_string())?;
+            let used = used.ok_or_else(|| format!("missing {subject} memory usage"))?;
+            lowered.push((subject, wanted.memory_limit_in_bytes.unsigned_abs(), used));
+        }
+        let too_low = lowered.iter().filter(|(_, limit, used)| used >= limit);
+        let errors = Vec::from_iter(too_low.map(|(subject, limit, used)| {
+            format!("attempting to set {subject} memory limit ({limit}) below current usage ({used})")
+        }));
+        if errors.is_empty() {
+            Ok(())
+        } else {
+            Err(crate::error::aggregate(errors))
+        }
+    }
+}
+
+/// A running container, and the resources that it is to get.
+type Change<'a> = (&'a Container, &'a ContainerView, pb::LinuxContainerResources);
+
+fn lowers_memory((_, view, wanted): &Change<'_>) -> bool {
+    let before = view.resources.as_ref().map_or(0, |r| r.memory_limit_in_bytes);
+    wanted.memory_limit_in_bytes > 0 && (before <= 0 || wanted.memory_limit_in_bytes < before)
 }

@@ -1,5 +1,5 @@
 //! What the node has, who gets it, and what becomes of a change.
-use super::{condition, container, in_phase, until, when};
+use super::{condition, container, in_phase, reported, until, when};
 use crate::fixture::{Node, PODS, path, pod};
 use serde_json::{Value, json};
 
@@ -79,12 +79,7 @@ async fn a_resize_is_in_force_or_says_why_not() {
     let amounts = |cpu: &str, memory: &str| json!({"requests": {"cpu": cpu}, "limits": {"memory": memory}});
     node.run("p", wants("c", amounts("100m", "64Mi")));
     node.runtime.running("c").await;
-    let resize = |to: Value| {
-        let generation = node.api.get(&path("p"))["metadata"]["generation"].as_i64().unwrap() + 1;
-        let change = json!({"metadata": {"generation": generation},
-            "spec": {"containers": [{"name": "c", "resources": to}]}});
-        node.api.change(&path("p"), change);
-    };
+    let resize = |to: Value| resize(&node, wants("c", to));
     let settled = |want: Value| {
         move |p: &Value| {
             let quiet = condition(p, "PodResizeInProgress").is_null() && condition(p, "PodResizePending").is_null();
@@ -158,4 +153,85 @@ async fn a_resize_that_wants_a_restart_or_finds_a_mute_runtime() {
     let other = |s: &crate::fixture::State| s.running("c").filter(|c| c.status.id != first).map(|_| ());
     node.runtime.until("it is started again", other).await;
     node.api.until(&path("p"), shows("2", "128Mi")).await;
+}
+
+/// The containers `a` and `b` with these limits, in MiB.
+fn limited(a: u32, b: u32) -> Value {
+    let one = |name: &str, size: u32| {
+        let limits = json!({"memory": format!("{size}Mi")});
+        json!({"name": name, "image": "app:1", "resources": {"limits": limits}})
+    };
+    json!({"containers": [one("a", a), one("b", b)]})
+}
+
+fn resize(node: &Node, spec: Value) {
+    let generation = node.api.get(&path("p"))["metadata"]["generation"].as_i64().unwrap() + 1;
+    node.api.change(
+        &path("p"),
+        json!({"metadata": {"generation": generation}, "spec": spec}),
+    );
+}
+
+const POD_CGROUP: &str = "kubepods/burstable/poduid-p";
+
+#[tokio::test]
+async fn the_pods_cgroup_follows_a_container_that_is_resized_in_a_crash_loop() {
+    for is_kubelet_down in [false, true] {
+        let mut node = Node::start().await;
+        let limit = node.cgroup_file(POD_CGROUP, "memory.limit_in_bytes");
+        node.run("p", limited(8, 8));
+        for _ in 0..2 {
+            node.runtime.running("a").await;
+            node.runtime.exit("a", 137);
+        }
+        until(&node, &path("p"), |p| {
+            container(p, "a")["state"]["waiting"]["reason"] == "CrashLoopBackOff"
+        })
+        .await;
+        if is_kubelet_down {
+            node.stop_agent().await;
+        }
+        resize(&node, limited(56, 8));
+        if is_kubelet_down {
+            node.restart().await;
+        }
+        node.runtime.running("a").await;
+        assert_eq!(std::fs::read_to_string(limit).unwrap(), (64 << 20).to_string());
+    }
+}
+
+#[tokio::test]
+async fn memory_is_taken_before_it_is_given_and_only_if_it_is_free() {
+    let node = Node::start().await;
+    node.cgroup_file(POD_CGROUP, "memory.stat");
+    std::fs::write(node.cgroup_file(POD_CGROUP, "memory.usage_in_bytes"), "100000000").unwrap();
+    node.with_runtime(|s| s.memory_used = 20 << 20);
+    node.run("p", limited(64, 64));
+    in_phase(&node, "p", "Running").await;
+    for (spec, message) in [
+        (
+            limited(32, 32),
+            "pod memory limit (67108864) below current usage (100000000)",
+        ),
+        (limited(112, 16), "memory limit (16777216) below current usage"),
+        (limited(96, 32), "Pod resize completed"),
+    ] {
+        resize(&node, spec);
+        reported(&node, message).await;
+    }
+    let state = node.state();
+    let updates = state
+        .calls
+        .iter()
+        .filter(|call| call.method == "UpdateContainerResources");
+    assert_eq!(Vec::from_iter(updates.map(|call| &call.about)), ["b", "a"]);
+}
+
+#[tokio::test]
+async fn a_resize_that_changes_no_cgroup_completes() {
+    let node = Node::start().await;
+    node.run("p", wants("c", json!({"requests": {"memory": "1Mi"}})));
+    in_phase(&node, "p", "Running").await;
+    resize(&node, wants("c", json!({"requests": {"memory": "2Mi"}})));
+    reported(&node, "Pod resize completed").await;
 }
