@@ -23,6 +23,10 @@ pub struct ImageGc {
     pub low_percent: u8,
     /// Images younger than this are never removed.
     pub age_min: Duration,
+    /// Images that were not used for longer are removed, however empty the disk is.
+    pub age_max: Option<Duration>,
+    /// The time between two collections.
+    pub period: Duration,
 }
 
 impl Default for ImageGc {
@@ -31,6 +35,8 @@ impl Default for ImageGc {
             high_percent: 85,
             low_percent: 80,
             age_min: Duration::from_secs(120),
+            age_max: None,
+            period: Duration::from_secs(300),
         }
     }
 }

@@ -4,7 +4,7 @@ use crate::agent::Agent;
 use crate::cgroups::Cgroups;
 use crate::cri::{self, Cri};
 use crate::devices::{self, Devices};
-use crate::images::{self, Images};
+use crate::images::Images;
 use crate::logs;
 use crate::metrics::Metrics;
 use crate::node::{self, machine::Machine};
@@ -201,7 +201,7 @@ async fn collect_images(agent: Arc<Agent>) {
     loop {
         tokio::select! {
             () = agent.stop.cancelled() => return,
-            () = tokio::time::sleep(images::collect::EVERY) => {}
+            () = tokio::time::sleep(agent.options.image_gc.period) => {}
         }
         if let Err(e) = agent.images.collect(&agent).await {
             tracing::warn!(error = %e, "collect images");

@@ -11,7 +11,7 @@ use keelson_stdx::failure::{Failure, Result};
 use std::path::Path;
 
 /// The fields that [`options::apply_tuning`] reads, by the start of their path.
-const TUNABLE: [&str; 18] = [
+const TUNABLE: [&str; 19] = [
     "allowedUnsafeSysctls",
     "containerLogMax",
     "crashLoopBackOff.",
@@ -19,6 +19,7 @@ const TUNABLE: [&str; 18] = [
     "failSwapOn",
     "fileCheckFrequency",
     "imageGC",
+    "imageMaximumGCAge",
     "imageMinimumGCAge",
     "kubeReserved",
     "maxPods",

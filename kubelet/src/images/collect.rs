@@ -7,36 +7,25 @@ use crate::options::ImageGc;
 use keelson_proto::cri as pb;
 use std::collections::HashSet;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant, SystemTime};
-
-/// When the next look at the disk is due.
-pub const EVERY: Duration = Duration::from_secs(300);
+use std::time::{Instant, SystemTime};
 
 impl Images {
-    /// Frees the image disk above its high threshold, of images that no container uses. A threshold of 100 turns
-    /// this off.
+    /// Removes unused images that are too old, and further ones if the image disk is above its high threshold.
     pub async fn collect(&self, agent: &Agent) -> crate::Result<()> {
         let listed_at = SystemTime::now();
         let images = agent.cri.list_images().await?;
         self.access.forget_all_but(&images, listed_at);
-        let candidates = self.unused(agent, images).await?;
+        let is_old = |image: &pb::Image| {
+            let age = self.usage.lock().unused_for(&image.id, Instant::now());
+            agent.options.image_gc.age_max.is_some_and(|max| age > max)
+        };
+        let (old, candidates) = self.unused(agent, images).await?.into_iter().partition(is_old);
+        remove(&agent.cri, old, i64::MAX).await?;
         let Some(disk) = agent.stats.image_mount(&agent.cri).await.and_then(Disk::of) else {
             return Ok(());
         };
-        let (to_free, mut freed) = (excess(agent.options.image_gc, disk), 0_i64);
-        if to_free > 0 {
-            tracing::info!(bytes = to_free, "image disk is full: collecting images");
-            let mounted = mounted(&agent.cri).await?;
-            for image in candidates.into_iter().filter(|i| !mounted.contains(&i.id)) {
-                if freed >= to_free {
-                    break;
-                }
-                match agent.cri.remove_image(&image.id).await {
-                    Ok(()) => freed = freed.saturating_add_unsigned(image.size),
-                    Err(e) => tracing::warn!(image = image.id, error = %e, "remove image"),
-                }
-            }
-        }
+        let to_free = excess(agent.options.image_gc, disk);
+        let freed = remove(&agent.cri, candidates, to_free).await?;
         let was_short = self.was_short.swap(freed < to_free, Relaxed);
         if freed < to_free {
             let message = format!(
@@ -57,16 +46,7 @@ impl Images {
     pub async fn remove_unused(&self, agent: &Agent) -> crate::Result<()> {
         let images = agent.cri.list_images().await?;
         let candidates = self.unused(agent, images).await?;
-        if candidates.is_empty() {
-            return Ok(());
-        }
-        let mounted = mounted(&agent.cri).await?;
-        for image in candidates.iter().filter(|image| !mounted.contains(&image.id)) {
-            if let Err(e) = agent.cri.remove_image(&image.id).await {
-                tracing::warn!(image = image.id, error = %e, "remove image");
-            }
-        }
-        Ok(())
+        remove(&agent.cri, candidates, i64::MAX).await.map(drop)
     }
 
     async fn unused(&self, agent: &Agent, images: Vec<pb::Image>) -> crate::Result<Vec<pb::Image>> {
@@ -77,7 +57,26 @@ impl Images {
     }
 }
 
-/// The bytes to free.
+/// Removes images in their order until `bytes` are free, and returns how many are.
+async fn remove(cri: &Cri, images: Vec<pb::Image>, bytes: i64) -> crate::Result<i64> {
+    if images.is_empty() || bytes == 0 {
+        return Ok(0);
+    }
+    let (mounted, mut freed) = (mounted(cri).await?, 0_i64);
+    for image in images.iter().filter(|image| !mounted.contains(&image.id)) {
+        tracing::info!(image = image.id, bytes = image.size, "removing an unused image");
+        match cri.remove_image(&image.id).await {
+            Ok(()) => freed = freed.saturating_add_unsigned(image.size),
+            Err(e) => tracing::warn!(image = image.id, error = %e, "remove image"),
+        }
+        if freed >= bytes {
+            break;
+        }
+    }
+    Ok(freed)
+}
+
+/// The bytes to free. A high threshold of 100 turns this off.
 fn excess(gc: ImageGc, disk: Disk) -> i64 {
     if gc.high_percent >= 100 || disk.used_percent() < i64::from(gc.high_percent) {
         return 0;

@@ -38,6 +38,15 @@ impl Usage {
         })
     }
 
+    /// The time since the image's last use, or since its arrival.
+    pub fn unused_for(&self, id: &str, now: Instant) -> Duration {
+        let since = self
+            .records
+            .get(id)
+            .map(|record| record.last_used.unwrap_or(record.first_seen));
+        now.duration_since(since.unwrap_or(now))
+    }
+
     /// Notes a listing of all images, and returns those that may be removed, in order. `used` holds ids and names.
     ///
     /// Pinned images stay. So do those that were imported by hand: they have no digest of a registry, and nobody could
@@ -103,5 +112,9 @@ mod tests {
                 "{minute}"
             );
         }
+        assert_eq!(
+            ["a", "b", "c"].map(|id| usage.unused_for(id, at(20)).as_secs() / 60),
+            [10, 7, 6]
+        );
     }
 }

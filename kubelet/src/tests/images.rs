@@ -1,7 +1,8 @@
 //! Who may use which image, volumes of images, and variables that another container wrote.
-use super::{container, when};
+use super::{NODE, container, until, until_runtime, when};
 use crate::fixture::{Image, Node, path};
 use serde_json::{Value, json};
+use std::time::Duration;
 
 const SECRETS: &str = "/api/v1/namespaces/x/secrets";
 
@@ -135,4 +136,30 @@ async fn a_crash_at_the_end_of_a_pull_leaves_the_image_private() {
         node.api.until(&path(name), is_refused).await;
     }
     assert!(!intent.exists());
+}
+
+#[tokio::test]
+async fn images_go_by_age_or_for_room_and_a_disk_that_stays_full_is_reported() {
+    for (high_percent, age_max) in [(100, Some(Duration::from_millis(1))), (0, None)] {
+        let mut node = Node::start().await;
+        node.with_runtime(|s| {
+            s.image_disk = node.dir.path().to_str().map(String::from);
+            s.unused_images.push("old".into());
+        });
+        node.options.image_gc = crate::ImageGc {
+            high_percent,
+            low_percent: 0,
+            age_min: Duration::ZERO,
+            age_max,
+            period: Duration::from_millis(50),
+        };
+        node.restart().await;
+        until_runtime(&node, "the image is removed", |s| s.unused_images.is_empty()).await;
+        for reason in ["FreeDiskSpaceFailed", "ImageGCFailed"] {
+            until(&node, NODE, |_| {
+                node.api.events().iter().any(|(r, _)| r == reason) == age_max.is_none()
+            })
+            .await;
+        }
+    }
 }

@@ -180,7 +180,14 @@ fn image_gc(c: &Configuration) -> Result<ImageGc> {
         high_percent: c.get(high)?,
         low_percent: c.get(low)?,
         age_min: c.duration("imageMinimumGCAge")?,
+        age_max: Some(c.duration("imageMaximumGCAge")?).filter(|age| !age.is_zero()),
+        ..Default::default()
     };
+    ensure(
+        gc.age_max.is_none_or(|age| age > gc.age_min),
+        "imageMaximumGCAge",
+        "must be greater than imageMinimumGCAge",
+    )?;
     ensure(gc.high_percent <= 100, high, "must be between 0 and 100")?;
     ensure(
         gc.low_percent < gc.high_percent,
