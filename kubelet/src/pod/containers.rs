@@ -1,6 +1,8 @@
 //! Containers of all three kinds. The API gives ephemeral ones a type of their own, with the same fields.
 use super::PodExt;
-use k8s_openapi::api::core::v1::{Container, EphemeralContainer, Pod, ResourceRequirements, SecurityContext};
+use k8s_openapi::api::core::v1::{
+    Container, EnvVar, EphemeralContainer, Pod, ResourceRequirements, SecurityContext, VolumeDevice, VolumeMount,
+};
 
 /// The fields of a main, init or ephemeral container.
 #[derive(Clone, Copy, Debug)]
@@ -8,6 +10,10 @@ pub struct AnyContainer<'a> {
     pub name: &'a str,
     pub resources: Option<&'a ResourceRequirements>,
     pub security_context: Option<&'a SecurityContext>,
+    pub volume_mounts: &'a [VolumeMount],
+    pub volume_devices: &'a [VolumeDevice],
+    pub env: &'a [EnvVar],
+    pub tty: bool,
 }
 
 macro_rules! any_container {
@@ -16,6 +22,10 @@ macro_rules! any_container {
             name: &$c.name,
             resources: $c.resources.as_ref(),
             security_context: $c.security_context.as_ref(),
+            volume_mounts: $c.volume_mounts.as_deref().unwrap_or_default(),
+            volume_devices: $c.volume_devices.as_deref().unwrap_or_default(),
+            env: $c.env.as_deref().unwrap_or_default(),
+            tty: $c.tty == Some(true),
         }
     };
 }

@@ -13,7 +13,7 @@ pub mod resources;
 pub mod security;
 pub mod services;
 
-pub use containers::{all_containers, ephemeral_as_container};
+pub use containers::{AnyContainer, all_containers, ephemeral_as_container};
 pub use keelson_pods::is_sidecar;
 
 use k8s_openapi::api::core::v1::{Container, EphemeralContainer, Pod, PodSecurityContext, PodSpec};

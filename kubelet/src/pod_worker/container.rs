@@ -5,7 +5,7 @@ use super::{Worker, hooks, image_volumes, sandbox};
 use crate::cri::{RunState, SandboxView};
 use crate::images::{PullFailure, Wanted, now_nanos};
 use crate::pod::PodExt;
-use crate::volumes::{self, Ready};
+use crate::volumes::Ready;
 use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod};
 use keelson_proto::cri::ContainerState;
 use std::sync::Arc;
@@ -41,7 +41,6 @@ impl Worker {
         if let Some(dead) = start.after.as_ref().filter(|v| v.exited()) {
             self.crash_loops.count(c, dead.finished_at, now_nanos());
         }
-        volumes::forget_subpaths(&agent.options.root_dir, pod.uid(), &c.name);
         self.remove_unstarted(&c.name).await;
         let facts = agent.facts(pod, &sandbox.ips);
         let target = match self.debug_target(pod, c) {

@@ -48,7 +48,7 @@ impl Making<'_> {
         let args = expand::expand_all(c.args.as_deref(), |name| env.get(name), budget)?;
         let users = super::sandbox::users(agent, pod)?;
         let able = self.recursive_read_only().await?;
-        let mut mounts = self.mounts(&env, budget, able).map_err(|e| e.to_string())?;
+        let mut mounts = self.mounts(&env, budget, able).await.map_err(|e| e.to_string())?;
         if let Some(users) = &users {
             for m in &mut mounts {
                 m.uid_mappings.clone_from(&users.uids);

@@ -23,19 +23,20 @@ const TERMINATION_LOG: &str = "/dev/termination-log";
 
 impl Making<'_> {
     /// `recursive_read_only`: whether the runtime can mount that way.
-    pub(super) fn mounts(
+    pub(super) async fn mounts(
         &self,
         env: &Variables,
         budget: &mut Budget,
         recursive_read_only: bool,
     ) -> Result<Vec<pb::Mount>> {
         let (agent, pod, c) = (self.agent, self.pod, self.container);
+        volumes::forget_subpaths(&agent.options.root_dir, pod.uid(), &c.name).await?;
         let mut out = Vec::new();
         for (i, m) in c.volume_mounts.iter().flatten().enumerate() {
             let sub = sub_path(m, env, budget).map_err(Error::Config)?;
             let mut mount = match self.image_volumes.get(&m.name) {
                 Some(image) => image_volume(m, sub, image),
-                None => volume(agent, pod, c, i, m, &sub, self.ready)?,
+                None => volume(agent, pod, c, i, m, &sub, self.ready).await?,
             };
             mount.recursive_read_only = recursive(m, recursive_read_only)?;
             out.push(mount);
@@ -123,7 +124,7 @@ pub fn termination_path(c: &Container) -> String {
         .to_string()
 }
 
-fn volume(
+async fn volume(
     agent: &Agent,
     pod: &Pod,
     c: &Container,
@@ -141,7 +142,7 @@ fn volume(
 
     let host_path = match sub.is_empty() {
         true => base.clone(),
-        false => volumes::subpath(agent, pod, c, index, &m.name, base, sub)?,
+        false => volumes::subpath(agent, pod, c, index, &m.name, base, sub).await?,
     };
     Ok(pb::Mount {
         container_path: container_path(m),

@@ -1,9 +1,9 @@
 //! Finds pods, and their containers in the runtime.
 use super::answer::Refusal;
 use crate::cri::{Cri, labels};
-use crate::pod::PodExt;
+use crate::pod::{AnyContainer, PodExt, all_containers};
 use crate::pods::Pods;
-use k8s_openapi::api::core::v1::{Container, EphemeralContainer, Pod, PodSpec};
+use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_proto::cri as pb;
 use std::collections::BTreeMap;
@@ -19,20 +19,8 @@ pub fn pod(pods: &Pods, namespace: &str, name: &str, uid: Option<&str>) -> Resul
 }
 
 /// What the specification says of a container, of whichever sort.
-pub struct Declared {
-    pub tty: bool,
-}
-
-pub fn declared(pod: &Pod, name: &str) -> Option<Declared> {
-    let spec = pod.spec();
-    let plain = pod.containers();
-    let plain = plain.filter(|c| c.name == name).map(|c| c.tty);
-    let ephemeral = spec.ephemeral_containers.iter().flatten();
-    let ephemeral = ephemeral
-        .filter(|c: &&EphemeralContainer| c.name == name)
-        .map(|c| c.tty);
-    let tty = plain.chain(ephemeral).next()?;
-    Some(Declared { tty: tty == Some(true) })
+pub fn declared<'a>(pod: &'a Pod, name: &str) -> Option<AnyContainer<'a>> {
+    all_containers(pod).find(|c| c.name == name)
 }
 
 /// The container of that name that runs.

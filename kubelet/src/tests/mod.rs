@@ -7,6 +7,7 @@ mod device_plugins;
 mod dra;
 mod endings;
 mod eviction;
+mod hung_share;
 mod images;
 mod isolation;
 mod lifecycle;

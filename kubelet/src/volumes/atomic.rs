@@ -53,7 +53,7 @@ pub fn write(dir: &Path, payload: &Payload, group: Option<u32>) -> Result<bool> 
     let new = fresh(dir, group)?;
     if let Err(error) = fill(&dir.join(&new), payload, group).and_then(|()| switch(dir, &new)) {
         // The write is repeated for as long as the pod exists, and each attempt would keep a copy.
-        if let Err(error) = fs::remove_dir_all(dir.join(&new)) {
+        if let Err(error) = super::tree::remove_tree(&dir.join(&new)) {
             tracing::warn!(dir = %dir.display(), %error, "remove the files of a failed write");
         }
         return Err(error);
@@ -196,7 +196,7 @@ fn sweep(dir: &Path, keep: &Path, payload: &Payload) {
         }
         let gone = match entry.file_type() {
             Ok(t) if t.is_symlink() => fs::remove_file(entry.path()),
-            Ok(t) if t.is_dir() && name.starts_with("..") => fs::remove_dir_all(entry.path()),
+            Ok(t) if t.is_dir() && name.starts_with("..") => super::tree::remove_tree(&entry.path()),
             // A mount point or a subPath. Removing it would take the mount out of its containers.
             _ => continue,
         };

@@ -6,7 +6,14 @@ use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::Path;
 
 /// Checks that the path is what its type says, making it where the type says so.
-pub fn check(source: &HostPathVolumeSource) -> Result<()> {
+pub async fn check(source: HostPathVolumeSource) -> Result<()> {
+    if source.type_.as_deref().is_none_or(str::is_empty) {
+        return Ok(());
+    }
+    super::blocking("check", source.path.clone().into(), move |_| Ok(check_now(&source))).await?
+}
+
+fn check_now(source: &HostPathVolumeSource) -> Result<()> {
     let path = Path::new(&source.path);
     let kind = source.type_.as_deref().unwrap_or_default();
     let fail = |what: &str| Error::Config(format!("hostPath type check failed: {} is not {what}", source.path));
@@ -48,12 +55,12 @@ mod tests {
             path: dir.path().join(name).to_string_lossy().into_owned(),
             type_: Some(kind.to_owned()),
         };
-        assert!(check(&at("x", "Directory")).is_err());
-        assert!(check(&at("x", "DirectoryOrCreate")).is_ok());
-        assert!(check(&at("x", "Directory")).is_ok());
-        assert!(check(&at("x", "File")).is_err());
-        assert!(check(&at("f", "FileOrCreate")).is_ok());
-        assert!(check(&at("f", "Socket")).is_err());
-        assert!(check(&at("gone", "")).is_ok());
+        assert!(check_now(&at("x", "Directory")).is_err());
+        assert!(check_now(&at("x", "DirectoryOrCreate")).is_ok());
+        assert!(check_now(&at("x", "Directory")).is_ok());
+        assert!(check_now(&at("x", "File")).is_err());
+        assert!(check_now(&at("f", "FileOrCreate")).is_ok());
+        assert!(check_now(&at("f", "Socket")).is_err());
+        assert!(check_now(&at("gone", "")).is_ok());
     }
 }

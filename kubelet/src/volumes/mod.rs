@@ -78,7 +78,7 @@ pub async fn setup(agent: &Arc<Agent>, pod: &Arc<Pod>, facts: &Facts, checked: &
             let outcome = if checked.contains(&volume.name) {
                 Ok(())
             } else {
-                host_path::check(source)
+                host_path::check(source.clone()).await
             };
             checked.extend(outcome.is_ok().then(|| volume.name.clone()));
             ready.add(volume, outcome.map(|()| PathBuf::from(&source.path)));
@@ -150,6 +150,8 @@ async fn write_files(dir: &Path, volume: &Volume, gathered: payload::Gathered, p
 }
 
 /// Runs `work` on `path` on a thread that may block. `verb` begins the error message.
+///
+/// A user's path may be on a share whose server is gone, and the runtime's threads also serve the API and the datastore.
 async fn blocking<T: Send + 'static>(
     verb: &'static str,
     path: PathBuf,
@@ -177,7 +179,7 @@ fn make_dir(dir: &Path, mode: u32) -> Result<()> {
 }
 
 /// What the runtime mounts for a subPath.
-pub fn subpath(
+pub async fn subpath(
     agent: &Agent,
     pod: &Pod,
     c: &Container,
@@ -191,13 +193,17 @@ pub fn subpath(
         .join(volume)
         .join(&c.name)
         .join(index.to_string());
-    fs::metadata(base).map_err(Error::io(format!("stat {}", base.display())))?;
-    let sub = crate::pod::paths::in_volume(sub);
-    let step = match base.join(&sub).try_exists() {
-        Ok(false) => "create subPath directory",
-        _ => "prepare subPath",
-    };
-    inside::bind_subpath(base, &sub, &target).map_err(|error| {
+    let (sub, bound) = (crate::pod::paths::in_volume(sub), target.clone());
+    let prepare = blocking("stat", base.to_owned(), move |base| {
+        fs::metadata(base)?;
+        let step = match base.join(&sub).try_exists() {
+            Ok(false) => "create subPath directory",
+            _ => "prepare subPath",
+        };
+        Ok((step, inside::bind_subpath(base, &sub, &bound)))
+    });
+    let (step, outcome) = prepare.await?;
+    outcome.map_err(|error| {
         // The cause would show the pod's owner what exists outside of the volume.
         tracing::warn!(pod = pod.full_name(), %error, "prepare a subPath");
         Error::Config(format!(
@@ -209,12 +215,16 @@ pub fn subpath(
 }
 
 /// A restarted container sees the subPath as it is now.
-pub fn forget_subpaths(root: &Path, uid: &str, container: &str) {
-    let dir = pod_dir(root, uid).join("volume-subpaths");
-    let Ok(volumes) = fs::read_dir(&dir) else { return };
-    for v in volumes.flatten() {
-        mounts::unmount_below(&v.path().join(container));
+pub async fn forget_subpaths(root: &Path, uid: &str, container: &str) -> Result<()> {
+    let volumes = fs::read_dir(pod_dir(root, uid).join("volume-subpaths"));
+    for volume in volumes.into_iter().flatten().flatten() {
+        let unmount = |dir: &Path| {
+            mounts::unmount_below(dir);
+            Ok(())
+        };
+        blocking("unmount", volume.path().join(container), unmount).await?;
     }
+    Ok(())
 }
 
 /// Unmounts the pod's volumes and removes its directory. It never removes data through a mount.

@@ -1,5 +1,5 @@
 //! Which volumes a pod's containers use, and which of them are mounted inside others.
-use crate::pod::{PodExt, paths};
+use crate::pod::{all_containers, paths};
 use k8s_openapi::api::core::v1::{Pod, VolumeMount};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -9,15 +9,13 @@ pub type MountPoints<'a> = BTreeMap<String, &'a VolumeMount>;
 
 /// The names of the volumes that a container of any kind mounts, gets as a device or reads variables from.
 pub fn used(pod: &Pod) -> BTreeSet<&str> {
-    let regular = pod.containers().map(|c| (&c.volume_mounts, &c.volume_devices, &c.env));
-    let ephemeral = pod.spec().ephemeral_containers.iter().flatten();
     let mut names = BTreeSet::new();
-    for (mounts, devices, env) in regular.chain(ephemeral.map(|c| (&c.volume_mounts, &c.volume_devices, &c.env))) {
-        names.extend(mounts.iter().flatten().map(|mount| &*mount.name));
-        names.extend(devices.iter().flatten().map(|device| &*device.name));
-        let files = env
+    for c in all_containers(pod) {
+        names.extend(c.volume_mounts.iter().map(|mount| &*mount.name));
+        names.extend(c.volume_devices.iter().map(|device| &*device.name));
+        let files = c
+            .env
             .iter()
-            .flatten()
             .filter_map(|e| e.value_from.as_ref()?.file_key_ref.as_ref());
         names.extend(files.map(|file| &*file.volume_name));
     }
@@ -26,14 +24,8 @@ pub fn used(pod: &Pod) -> BTreeSet<&str> {
 
 /// By the name of the outer volume. The runtime cannot create a mount point in a read-only one.
 pub fn nested(pod: &Pod) -> BTreeMap<&str, MountPoints<'_>> {
-    let ephemeral = pod
-        .spec()
-        .ephemeral_containers
-        .iter()
-        .flatten()
-        .map(|c| &c.volume_mounts);
     let mut nested: BTreeMap<&str, MountPoints> = BTreeMap::new();
-    for mounts in pod.containers().map(|c| &c.volume_mounts).chain(ephemeral).flatten() {
+    for mounts in all_containers(pod).map(|c| c.volume_mounts) {
         // Paths sort by their components, so all that is below a mount follows it directly.
         let sorted: BTreeMap<_, _> = mounts.iter().map(|m| (paths::in_container(&m.mount_path), m)).collect();
         let mut above: Vec<(&Path, &str)> = Vec::new();

@@ -3,7 +3,7 @@ use super::plugin::{self, Job, Ownership, Plugin};
 use super::programs;
 use super::record::{Phase, Record};
 use crate::agent::Agent;
-use crate::volumes::{fs_group, host_path, make_dir, mounts, volume_dir};
+use crate::volumes::{blocking, fs_group, host_path, make_dir, mounts, volume_dir};
 use crate::{Error, Result};
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::HostPathVolumeSource;
@@ -21,9 +21,9 @@ fn disk_mount(root: &Path, record: &Record) -> PathBuf {
 }
 
 /// Fails if the path is neither a disk nor a directory.
-pub fn is_disk(record: &Record) -> Result<bool> {
+pub async fn is_disk(record: &Record) -> Result<bool> {
     let path = &record.handle;
-    match std::fs::metadata(path) {
+    match tokio::fs::metadata(path).await {
         Ok(m) if m.file_type().is_block_device() => Ok(true),
         Ok(_) if record.block => Err(Error::Config(format!("path {path:?} is not a block device"))),
         Ok(m) if m.is_dir() => Ok(false),
@@ -50,7 +50,7 @@ impl Plugin for Local {
 
     async fn stage(&self, job: &Job<'_>) -> Result<()> {
         let (record, staged) = (&job.record, disk_mount(job.root(), &job.record));
-        if !is_disk(record)? || record.block || mounts::is_mounted(&staged) {
+        if !is_disk(record).await? || record.block || mounts::is_mounted(&staged) {
             return Ok(());
         }
         let fs_type = job.source.fields["fsType"]
@@ -70,7 +70,7 @@ impl Plugin for Local {
         // Several PersistentVolumes may name one directory, to share it between namespaces.
         let is_same = |r: &Record| r.kind == record.kind && Path::new(&r.handle) == Path::new(&record.handle);
         let users = job.agent.volumes.records(&|r| r.phase == Phase::Mounted && is_same(r));
-        let source = match is_disk(record)? {
+        let source = match is_disk(record).await? {
             true => disk_mount(job.root(), record),
             false => PathBuf::from(&record.handle),
         };
@@ -79,7 +79,8 @@ impl Plugin for Local {
             return Ok(Ownership::SetByKubelet);
         }
         // A new group would lock out the pods that use the volume.
-        let has = std::fs::metadata(&target)
+        let has = tokio::fs::metadata(&target)
+            .await
             .map_err(Error::io("read the volume's group"))?
             .gid();
         if let Some(wanted) = fs_group(job.pod).filter(|g| *g != has) {
@@ -114,7 +115,11 @@ async fn bind(source: &Path, target: &Path, mut options: Vec<String>) -> Result<
         return programs::mount("none", &source.to_string_lossy(), target, &options).await;
     }
     make_dir(target, 0o750)?;
-    rustix::mount::mount_bind(source, target).map_err(|e| Error::io(format!("bind {}", source.display()))(e.into()))
+    let target = target.to_owned();
+    blocking("bind", source.to_owned(), move |source| {
+        Ok(rustix::mount::mount_bind(source, &target)?)
+    })
+    .await
 }
 
 /// The runtime mounts the path itself.
@@ -132,10 +137,11 @@ impl Plugin for HostPath {
                 "mount options are not supported for this volume type".into(),
             ));
         }
-        host_path::check(&HostPathVolumeSource {
+        host_path::check(HostPathVolumeSource {
             path: job.record.handle.clone(),
             type_: job.source.fields["type"].as_str().map(str::to_owned),
-        })?;
+        })
+        .await?;
         Ok(Ownership::Unchanged)
     }
 

@@ -70,13 +70,10 @@ struct Usage {
 
 impl Usage {
     fn of(pod: &Pod, volume: &str) -> Self {
-        let regular = pod.containers();
-        let ephemeral = pod.spec().ephemeral_containers.iter().flatten();
-        let all = regular.map(|c| (&c.volume_mounts, &c.volume_devices));
         let mut usage = Usage::default();
-        for (mounts, devices) in all.chain(ephemeral.map(|c| (&c.volume_mounts, &c.volume_devices))) {
-            usage.mount |= mounts.iter().flatten().any(|m| m.name == volume);
-            usage.device |= devices.iter().flatten().any(|d| d.name == volume);
+        for c in crate::pod::all_containers(pod) {
+            usage.mount |= c.volume_mounts.iter().any(|m| m.name == volume);
+            usage.device |= c.volume_devices.iter().any(|d| d.name == volume);
         }
         usage
     }

@@ -148,7 +148,9 @@ impl Task {
         let plugin = record.kind.plugin();
         let failed = |step| move |error: Error| Failure::of(step, record, &error);
         if record.kind == Kind::Local {
-            super::local::is_disk(record).map_err(failed("NewMounter initialization"))?;
+            super::local::is_disk(record)
+                .await
+                .map_err(failed("NewMounter initialization"))?;
         }
         job.source
             .check_affinity(agent)
