@@ -35,8 +35,8 @@ async fn system_namespaces_stay_or_come_back() {
     let mut watch = admin.watch(&watch).await;
     // The Service and its endpoints are looked after by the same hand.
     let own = [
-        "/api/v1/namespaces/default/services/kubernetes",
         "/api/v1/namespaces/default/endpoints/kubernetes",
+        "/api/v1/namespaces/default/services/kubernetes",
     ];
     for path in own {
         admin.delete(path).await.ok();

@@ -36,7 +36,7 @@ pub async fn relay(
         if length == 0 {
             return Ok(());
         }
-        frames.advance(&buffer[..length])?;
+        frames.advance(&buffer[..length]);
         client.write_all(&buffer[..length]).await?;
         client.flush().await?;
     }
@@ -58,21 +58,25 @@ impl Frames {
         self.payload.max(u64::from(!self.header.is_empty()))
     }
 
-    fn advance(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+    fn advance(&mut self, mut bytes: &[u8]) {
         loop {
             let skipped = self.payload.min(bytes.len() as u64);
             self.payload -= skipped;
             let Some((next, rest)) = bytes[skipped as usize..].split_first() else {
-                return Ok(());
+                return;
             };
             bytes = rest;
             self.header.push(*next);
-            let parsed = FrameHeader::parse(&mut Cursor::new(&self.header));
-            if let Some((header, length)) = parsed.map_err(io::Error::other)? {
-                self.payload = length;
-                self.has_closed |= header.opcode == OpCode::Control(Control::Close);
-                self.header.clear();
-            }
+            self.payload = match FrameHeader::parse(&mut Cursor::new(&self.header)) {
+                Ok(None) => continue,
+                Ok(Some((header, length))) => {
+                    self.has_closed |= header.opcode == OpCode::Control(Control::Close);
+                    length
+                }
+                // The two ends may have agreed on an extension. The rest passes as it is.
+                Err(_) => u64::MAX,
+            };
+            self.header.clear();
         }
     }
 }
