@@ -30,12 +30,12 @@ fn quota() {
     let lab = Lab::new();
     let master = lab.add("master");
     master.refuses("keelson up --quota-backend-bytes 1Mi", "at least 16Mi");
-    master.sh("keelson up --quota-backend-bytes 17Mi; kubectl create namespace full");
+    master.sh("keelson up --quota-backend-bytes 33Mi; kubectl create namespace full");
     master.sh_eventually(&format!("kubectl -n full run pod --image {IMAGE}"));
     master.sh_eventually("kubectl -n full wait --for=condition=Ready pod/pod");
     // One object whose history is larger than the quota.
     master.sh(&format!("{LARGE} one --from-file /run/large"));
-    for round in 0..20 {
+    for round in 0..40 {
         master.sh_eventually(&format!("kubectl label --overwrite configmap one round={round}"));
     }
     master.sh_eventually(&format!(
@@ -45,7 +45,8 @@ fn quota() {
     master.sh_eventually("kubectl -n full create configmap e$$ --from-literal a=$(head -c 99000 /run/large) || true; keelson status 2>&1 | grep 'store: full'");
     master.refuses("keelson status", "--quota-backend-bytes");
     // With the same quota, the compaction after the start could bring it just below the limit.
-    master.sh("kubectl get --raw /readyz; keelson up --quota-backend-bytes 16Mi");
+    // The new one leaves two large objects of its reserve, so the alarm is not raised yet.
+    master.sh("kubectl get --raw /readyz; keelson up --quota-backend-bytes 32Mi");
     master.sh_eventually("kubectl get componentstatus etcd-0 | grep Unhealthy");
     master.sh("kubectl delete namespace full");
     master.sh_eventually("keelson status; kubectl create configmap small");
