@@ -45,6 +45,10 @@ func respond(w http.ResponseWriter, r *http.Request) {
 	if isGRPC {
 		key, value = fmt.Sprintf("%s %x", key, body), "gRPC"
 	}
+	// Two probes may differ only in this, and either may come first.
+	if cookie := r.Header.Get("Cookie"); cookie != "" {
+		key += " " + cookie
+	}
 	if _, isOld := seen.LoadOrStore(key, nil); !isOld {
 		fact(key, value)
 	}
