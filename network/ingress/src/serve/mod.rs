@@ -28,12 +28,13 @@ use crate::routing::{Destination, Table};
 use crate::secrets::Secrets;
 use arc_swap::ArcSwap;
 use front::Client;
+use futures::future::Either;
+use futures::stream::{FuturesUnordered, StreamExt};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use keelson_net::Connections;
 use keelson_net::tls::HANDSHAKE_TIMEOUT;
 use rustix::net::sockopt;
-use std::convert::Infallible;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -213,8 +214,7 @@ async fn serve(stream: Box<dyn Stream>, peer: Peer, stop: CancellationToken) -> 
     let service = hyper::service::service_fn(|request| {
         body_length.note(&request);
         peer.used.store(true, Ordering::Relaxed);
-        let peer = peer.clone();
-        async move { Ok::<_, Infallible>(request::answer(&peer, request).await) }
+        request::answer(peer.clone(), request)
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder.http1().max_buf_size(HEAD_BYTES_MAX as usize);
@@ -238,11 +238,12 @@ async fn serve(stream: Box<dyn Stream>, peer: Peer, stop: CancellationToken) -> 
             sleep(FIRST_REQUEST_GRACE).await;
         }
     };
+    // The set polls only what was woken. Beside the connection, these two would be polled several times a request.
+    let mut reasons = FuturesUnordered::from_iter([Either::Left(closing), Either::Right(idle())]);
     tokio::select! {
         biased;
         ended = &mut connection => return ended,
-        () = closing => {}
-        () = idle() => {}
+        _ = reasons.next() => {}
     }
     connection.as_mut().graceful_shutdown();
     tokio::select! {

@@ -132,6 +132,8 @@ impl Lease {
             let mut builder = http1::Builder::new();
             let (sender, connection) = builder
                 .title_case_headers(true)
+                // Most requests are a head alone, for which `send` is cheaper than `writev`.
+                .writev(false)
                 .max_headers(RESPONSE_HEADERS_MAX)
                 .max_buf_size(HEAD_BYTES_MAX as usize)
                 .handshake(TokioIo::new(stream))

@@ -11,6 +11,7 @@ use http::uri::Authority;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header};
 use hyper::body::Incoming;
 use std::borrow::Cow;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
@@ -51,7 +52,8 @@ impl Routed<'_> {
 }
 
 /// Answers a request.
-pub(super) async fn answer(peer: &Arc<Peer>, request: Request<Incoming>) -> Response<Download> {
+pub(super) async fn answer(peer: Arc<Peer>, request: Request<Incoming>) -> Result<Response<Download>, Infallible> {
+    let peer = &peer;
     let (mut head, body) = request.into_parts();
     let (table, uri, is_head) = (
         peer.proxy.table.load_full(),
@@ -110,11 +112,11 @@ pub(super) async fn answer(peer: &Arc<Peer>, request: Request<Incoming>) -> Resp
         record.respond(&response);
     }
     let throttle = rule.and_then(|rule| rule.filters.bandwidth).map(Throttle::new);
-    response.map(|reply| Download {
+    Ok(response.map(|reply| Download {
         reply,
         record,
         throttle,
-    })
+    }))
 }
 
 /// A response that only states its status.

@@ -102,7 +102,10 @@ impl<'a> Target<'a> {
             } else {
                 exchange.timeouts.send
             });
-            let sent = exchange.in_time(lease.send(Request::from_parts(head, body))).await;
+            // Pinned here, because `in_time` would hold and copy this large future twice.
+            let sent = exchange
+                .in_time(std::pin::pin!(lease.send(Request::from_parts(head, body))))
+                .await;
             let (outcome, unsent) = match sent {
                 Some(Ok(response)) => (Some(Ok((response, lease))), None),
                 None => (Some(Err(StatusCode::GATEWAY_TIMEOUT)), None),
