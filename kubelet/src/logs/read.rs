@@ -11,7 +11,6 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::{Interval, MissedTickBehavior};
 
 /// Chunks on their way to one client.
 const CHUNKS_MAX: usize = 16;
@@ -35,7 +34,7 @@ pub struct LogOptions {
 }
 
 /// Tells whether the log's container may still write.
-pub type Alive = Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;
+pub type Alive = std::sync::Arc<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;
 
 /// The log's bytes as they come; ends when the log does, or when the receiver is dropped. The file is opened before
 /// this returns, so that a missing one is an error to the client.
@@ -101,8 +100,13 @@ impl LogReader {
         let mut reader = BufReader::new(file);
         let mut raw = Vec::new();
         let mut alive = self.options.follow;
-        let mut checks = tokio::time::interval(ALIVE_EVERY);
-        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // One future across all waits: output goes on while the runtime is slow to respond.
+        let is_alive = self.alive.clone();
+        let mut ended = std::pin::pin!(async move {
+            while is_alive().await {
+                tokio::time::sleep(ALIVE_EVERY).await;
+            }
+        });
         loop {
             if let Read1::Enough = self.lines(&mut reader, &mut raw).await? {
                 return Ok(());
@@ -124,7 +128,7 @@ impl LogReader {
                 return Ok(());
             }
             // One more look after the container's end: its last lines may have come since.
-            alive = self.wait(watch.as_ref(), &mut checks).await;
+            alive = self.wait(watch.as_ref(), &mut ended).await;
             if self.out.sender.is_closed() {
                 return Ok(());
             }
@@ -152,7 +156,7 @@ impl LogReader {
     }
 
     /// Waits for a change in the directory, where the container's successor writes too. Returns whether there may be more.
-    async fn wait(&self, watch: Option<&std::io::Result<Watch>>, checks: &mut Interval) -> bool {
+    async fn wait(&self, watch: Option<&std::io::Result<Watch>>, ended: impl Future<Output = ()>) -> bool {
         let changed = async {
             match watch {
                 Some(Ok(w)) if w.changed().await.is_ok() => {}
@@ -160,9 +164,10 @@ impl LogReader {
             }
         };
         tokio::select! {
-            () = changed => true,
+            biased;
+            () = ended => false,
             () = self.out.sender.closed() => false,
-            _ = checks.tick() => (self.alive)().await,
+            () = changed => true,
         }
     }
 
@@ -264,7 +269,7 @@ mod tests {
     fn running(is: bool) -> (Alive, Arc<AtomicBool>) {
         let flag = Arc::new(AtomicBool::new(is));
         let told = flag.clone();
-        let alive: Alive = Box::new(move || {
+        let alive: Alive = Arc::new(move || {
             let told = told.clone();
             Box::pin(async move { told.load(Ordering::Relaxed) })
         });
@@ -379,7 +384,7 @@ mod tests {
         std::fs::write(dir.path().join("0.log"), "").unwrap();
         let is_first_check = AtomicBool::new(true);
         let alive: Alive =
-            Box::new(move || Box::pin(std::future::ready(is_first_check.swap(false, Ordering::Relaxed))));
+            Arc::new(move || Box::pin(std::future::ready(is_first_check.swap(false, Ordering::Relaxed))));
         let mut chunks = stream(dir.path().join("0.log"), alive, follow()).unwrap();
         let mut end = std::pin::pin!(next(&mut chunks));
         let mut writes = tokio::time::interval(ALIVE_EVERY / 20);
@@ -389,5 +394,22 @@ mod tests {
                 _ = writes.tick() => std::fs::write(dir.path().join("1.log"), LOG).unwrap(),
             }
         }
+    }
+
+    #[tokio::test]
+    async fn output_goes_on_while_the_runtime_does_not_respond() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("0.log");
+        std::fs::write(&path, "").unwrap();
+        let called = Arc::new(tokio::sync::Notify::new());
+        let call = called.clone();
+        let alive: Alive = Arc::new(move || {
+            call.notify_one();
+            Box::pin(std::future::pending())
+        });
+        let mut chunks = stream(path.clone(), alive, follow()).unwrap();
+        called.notified().await;
+        std::fs::write(&path, LOG).unwrap();
+        assert!(next(&mut chunks).await.is_some());
     }
 }

@@ -43,7 +43,7 @@ pub async fn serve(
         let (cri, id) = (cri.clone(), id.clone());
         Box::pin(async move { may_write(cri.container_status(&id).await) })
     };
-    let chunks = read::stream(path, Box::new(alive), options);
+    let chunks = read::stream(path, std::sync::Arc::new(alive), options);
     let chunks = chunks.map_err(|e| {
         let message = format!("failed to read the log of container {container:?} in pod {name:?}: {e}");
         Refusal::bad_request(message)
