@@ -200,26 +200,31 @@ impl Registry {
         if is_service(kind)
             && let Some(registry) = self.this.upgrade()
         {
-            let released = Values {
+            let endpoints = tokio::spawn(registry.clone().delete_endpoints(Owner::of(object)));
+            Values {
                 revision,
                 ..Values::held_by(registry, object)
             }
-            .release();
-            if let Err(error) = self.delete_endpoints(Owner::of(object)).await
-                && error.code != 404
-            {
-                tracing::warn!(service = %Owner::of(object), %error, "delete the Endpoints of a Service");
-            }
-            released.await;
+            .release()
+            .await;
+            // A task, because the client may leave. It reports its own failure.
+            let _ = endpoints.await;
         }
     }
 
     /// A later Service of the same name would otherwise send its traffic to their addresses.
-    fn delete_endpoints(&self, service: Owner) -> BoxFuture<'_, Result<(), ApiError>> {
+    fn delete_endpoints(self: Arc<Self>, service: Owner) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let kind = keelson_kinds::require("", "v1", "endpoints")?;
-            let request = Registry::internal(kind, &service.namespace, &service.name);
-            self.delete(&request, &Default::default()).await.map(drop)
+            let deleted = async {
+                let kind = keelson_kinds::require("", "v1", "endpoints")?;
+                let request = Registry::internal(kind, &service.namespace, &service.name);
+                self.delete(&request, &Default::default()).await
+            };
+            if let Err(error) = deleted.await
+                && error.code != 404
+            {
+                tracing::warn!(%service, %error, "delete the Endpoints of a Service");
+            }
         })
     }
 }
