@@ -5,13 +5,15 @@
 //! output byte for byte: fields in tag order, values written even when they are zero, pointers only
 //! when set, map keys sorted.
 //!
-//! Stored bytes become JSON text in one pass without a tree in between.
+//! Stored bytes become JSON text or a tree in one pass, neither by way of the other.
 mod custom;
+mod decode;
 mod encode;
 mod envelope;
-mod json;
 mod list;
+mod output;
 mod parse;
+mod projection;
 pub mod raw_json;
 mod slim;
 pub mod text;
@@ -26,15 +28,16 @@ use crate::schema::TypeId;
 use serde_json::Value;
 
 pub use custom::{custom_to_json, custom_to_json_with_gap};
+pub use decode::View;
 pub(crate) use encode::{go_type, json_type};
 pub use envelope::{Envelope, MAGIC, unwrap_envelope, watch_event_proto, wrap_envelope};
 pub use list::{
-    ListMeta, list_json_begin, list_json_end, list_json_next, list_proto_begin, list_proto_end, list_proto_item_len,
-    list_proto_next,
+    ListMeta, list_json_begin, list_json_end, list_json_next, list_proto_begin, list_proto_end, list_proto_next,
 };
 pub use parse::{TREE_DEPTH_MAX, check_json, parse_tree};
+pub use projection::{FIELDS_PARAMETER, Projection, WITHOUT_MANAGED_FIELDS};
 pub use raw_json::is_original;
-pub use slim::{SlimMeta, field_at, metadata_to_value, slim_meta, splice_resource_version};
+pub use slim::{Lengths, SlimMeta, field_at, metadata_to_value, partial_metadata, slim_meta, splice_resource_version};
 
 /// How deep messages may nest, which bounds the stack. Upstream's deepest kinds (CRD schemas aside)
 /// need about 12; a CRD's schema nests twice a level.
@@ -62,22 +65,22 @@ pub fn value_to_proto(id: TypeId, value: &Value, out: &mut Vec<u8>) -> Result<()
 /// another way, the text itself stands beside the value under a name of its own (see [`is_original`]), so that
 /// writing the tree gives the same bytes again.
 pub fn proto_to_value(id: TypeId, raw: &[u8]) -> Result<Value, Error> {
-    let mut text = Vec::with_capacity(raw.len() * 2);
-    // These bytes come from clients: embedded JSON is checked before it is spliced into the text.
-    let written = json::write(id, raw, None, None, json::Embedded::Checked, &mut text)?;
-    let mut value = parse_tree(&text).map_err(|e| Error::Decode(e.to_string()))?;
-    raw_json::place_sets(&mut value, written.sets);
-    Ok(value)
+    project_to_value(id, raw, None)
+}
+
+/// As [`proto_to_value`], with only some of the fields.
+pub fn project_to_value(id: TypeId, raw: &[u8], fields: Option<&Projection>) -> Result<Value, Error> {
+    let view = View {
+        fields,
+        ..View::default()
+    };
+    decode::read(id, raw, view, output::Tree::default()).map(|tree| tree.current)
 }
 
 /// Fails unless [`proto_to_value`] reads the message and [`proto_to_json`] makes valid JSON of it. It builds no tree
 /// where the table alone decides what the text holds.
 pub fn check_readable(id: TypeId, raw: &[u8]) -> Result<(), Error> {
-    let mut text = Vec::with_capacity(raw.len() * 2);
-    if json::write(id, raw, None, None, json::Embedded::Checked, &mut text)?.is_open_ended {
-        parse_tree(&text).map_err(|e| Error::Decode(e.to_string()))?;
-    }
-    Ok(())
+    decode::read(id, raw, View::default(), output::Verdict::default()).map(drop)
 }
 
 /// Appends JSON text of a message. At the root `kind` and `apiVersion` are written first when given
@@ -90,7 +93,21 @@ pub fn proto_to_json(
     resource_version: Option<u64>,
     out: &mut Vec<u8>,
 ) -> Result<(), Error> {
-    json::write(id, raw, gvk, resource_version, json::Embedded::Trusted, out).map(drop)
+    project_to_json(
+        id,
+        raw,
+        View {
+            gvk,
+            resource_version,
+            fields: None,
+        },
+        out,
+    )
+}
+
+/// As [`proto_to_json`], with only some of the fields.
+pub fn project_to_json(id: TypeId, raw: &[u8], view: View, out: &mut Vec<u8>) -> Result<(), Error> {
+    decode::read(id, raw, view, output::Text(out)).map(|mut text| text.finish())
 }
 
 /// Appends JSON text of a tree: fields in the order of Go's types where the tree says its kind, and originals of

@@ -7,6 +7,7 @@
 //! crates that carry the API. In-flight objects are `serde_json::Value` trees on the write path; stored
 //! and watched objects stay protobuf bytes and are transcoded from the table ([`codec`]).
 
+pub mod batch;
 pub mod codec;
 pub mod convert;
 pub mod defaults;
@@ -15,6 +16,7 @@ pub mod labels;
 pub mod limits;
 pub mod meta;
 pub mod names;
+pub mod packed;
 pub mod patch;
 pub mod quantity;
 pub mod regexp;

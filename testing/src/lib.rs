@@ -5,8 +5,10 @@
 #![allow(clippy::unwrap_used)]
 
 mod api;
+mod full_object;
 
 pub use api::Api;
+pub use full_object::full_object;
 
 use rustix::thread::{UnshareFlags, gettid};
 use std::io::Write;

@@ -1,5 +1,6 @@
 //! Typed access to the built-in kinds.
 use crate::endpoint::Endpoint;
+use crate::informer::Slim;
 use crate::informer::sink::Decoder;
 use crate::{Client, Result, json};
 use futures::stream::BoxStream;
@@ -179,6 +180,18 @@ impl<K: Object> Api<K> {
     }
     pub async fn create(&self, object: &K) -> Result<K> {
         self.endpoint_of(object).create(None, None, object).await
+    }
+
+    /// As [`Api::create`], for a caller that needs only the metadata of the result, which spares both sides the rest.
+    pub async fn create_for_metadata(&self, object: &impl Object) -> Result<ObjectMeta> {
+        let created: Slim = self.endpoint().metadata_only().create(None, None, object).await?;
+        Ok(created.metadata)
+    }
+
+    /// The same for [`Api::replace`]. Both return the fields that [`crate::informer::Change`] has.
+    pub async fn replace_for_metadata(&self, name: &str, object: &K) -> Result<ObjectMeta> {
+        let replaced: Slim = self.endpoint().metadata_only().replace(name, None, object).await?;
+        Ok(replaced.metadata)
     }
     pub async fn replace(&self, name: &str, object: &K) -> Result<K> {
         self.endpoint_of(object).replace(name, None, object).await

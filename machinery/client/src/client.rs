@@ -25,6 +25,7 @@ pub struct Client {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) user_agent: Arc<str>,
     pub(crate) health: Health,
+    pub(crate) node_informers: Option<Arc<crate::node::Informers>>,
 }
 
 impl std::fmt::Debug for Client {
@@ -42,6 +43,7 @@ impl Client {
             transport,
             user_agent: user_agent.into(),
             health: Health::default(),
+            node_informers: None,
         }
     }
     /// Over HTTP/2 and TLS, from a kubeconfig's bytes (current context). Relative file paths in it are
@@ -156,13 +158,17 @@ impl Client {
 
     /// Opens a streaming answer (watch, logs).
     pub async fn stream(&self, path_and_query: &str, accept: &str) -> Result<Body> {
+        self.open(path_and_query, accept).await.map(http::Response::into_body)
+    }
+
+    pub(crate) async fn open(&self, path_and_query: &str, accept: &str) -> Result<http::Response<Body>> {
         let req = http::Request::builder()
             .method(Method::GET)
             .uri(path_and_query)
             .header(header::ACCEPT, accept)
             .body(empty())
             .map_err(|e| Error::Config(format!("request {path_and_query}: {e}")))?;
-        Ok(self.request(req).await?.into_body())
+        self.request(req).await
     }
 }
 

@@ -59,6 +59,14 @@ impl<'a> Endpoint<'a> {
         }
     }
 
+    /// Responses have only the metadata, where the server can do that.
+    pub fn metadata_only(self) -> Self {
+        Endpoint {
+            accept: crate::dynamic::PARTIAL,
+            ..self
+        }
+    }
+
     pub fn path(&self, name: Option<&str>, subresource: Option<&str>) -> String {
         let mut p = String::with_capacity(96);
         if self.group.is_empty() {

@@ -3,6 +3,8 @@
 //! Invariants: a handler sees an object only after the store holds it (or no longer holds it, on delete);
 //! handlers are called one event at a time, in the order of the watch; what disappears between two watches
 //! is told as deleted; an object that cannot be read keeps its last readable version. The bound of the store is what the server holds.
+mod compact;
+mod entry;
 mod meta;
 mod metadata;
 mod shared;
@@ -12,7 +14,9 @@ mod store;
 use crate::api::Object;
 use crate::reflector::Reflector;
 use crate::{Api, Client, DynamicApi, DynamicObject, ListParams, json};
+use keelson_machinery::codec::WITHOUT_MANAGED_FIELDS;
 pub use meta::HasMeta;
+pub(crate) use metadata::Slim;
 pub use metadata::{Change, follow_metadata};
 use parking_lot::Mutex;
 use shared::Shared;
@@ -53,13 +57,22 @@ pub struct Informer<K> {
     reflector: Reflector,
     decode: fn(&[u8]) -> serde_json::Result<K>,
     shared: Arc<Shared<K>>,
+    /// Set if it is compact.
+    recent: Option<Arc<entry::Recent<K>>>,
 }
 
 impl<K: Object> Informer<K> {
     #[inline(never)]
     pub fn new(api: Api<K>, params: ListParams) -> Self {
-        Informer::from_reflector(api.endpoint().reflector(params), json::from_slice)
+        Informer::from_reflector(api.endpoint().reflector(params), decode_to_keep)
     }
+}
+
+/// A decoded list has room for four items, and a container or a volume takes kilobytes. A clone has no spare room.
+fn decode_to_keep<K: Object>(json: &[u8]) -> serde_json::Result<K> {
+    let mut object: K = json::from_slice(json)?;
+    object.meta_mut().managed_fields = None;
+    Ok(object.clone())
 }
 
 impl Informer<DynamicObject> {
@@ -72,11 +85,26 @@ impl Informer<DynamicObject> {
 impl<K: HasMeta> Informer<K> {
     fn from_reflector(reflector: Reflector, decode: fn(&[u8]) -> serde_json::Result<K>) -> Self {
         Informer {
-            reflector,
+            reflector: reflector.with_fields(WITHOUT_MANAGED_FIELDS),
             decode,
             shared: Arc::new(Shared::new()),
+            recent: None,
         }
     }
+    /// Names the fields that are read (see [`Reflector::with_fields`]). Such objects must not be written back.
+    #[must_use]
+    pub fn with_fields(mut self, fields: &'static str) -> Self {
+        self.reflector = self.reflector.with_fields(fields);
+        self
+    }
+
+    /// As [`Informer::with_fields`], for a watch that every node makes (see [`Reflector::batched`]).
+    #[must_use]
+    pub fn batched(mut self, fields: &'static str) -> Self {
+        self.reflector = self.reflector.with_fields(fields).batched();
+        self
+    }
+
     /// Adds an index: `f` gives the values under which an object is found.
     #[must_use]
     pub fn with_index(self, name: &'static str, f: impl Fn(&K) -> Vec<String> + Send + Sync + 'static) -> Self {
@@ -109,7 +137,14 @@ impl<K: HasMeta> Informer<K> {
             shared: self.shared.clone(),
             scope: None,
         };
-        let run = self.reflector.run(Box::new(Decoder::new(self.decode, self.shared)));
+        let run = self.reflector.run(match self.recent {
+            Some(recent) => Box::new(compact::CompactSink {
+                shared: self.shared,
+                recent,
+                unlisted: Default::default(),
+            }),
+            None => Box::new(Decoder::new(self.decode, self.shared)),
+        });
         tokio::spawn(stop.run_until_cancelled_owned(run));
         handle
     }
@@ -133,6 +168,14 @@ impl<K: HasMeta> InformerHandle<K> {
     pub fn store(&self) -> Store<K> {
         self.shared.store.clone()
     }
+    /// A handle whose handlers are removed when `scope` is cancelled.
+    pub(crate) fn scoped(&self, scope: &CancellationToken) -> Self {
+        InformerHandle {
+            shared: self.shared.clone(),
+            scope: Some(scope.clone()),
+        }
+    }
+
     pub fn has_synced(&self) -> bool {
         *self.shared.synced.borrow()
     }
@@ -166,6 +209,8 @@ pub struct InformerFactory {
 struct Running {
     by_type: HashMap<TypeId, Box<dyn Any + Send + Sync>>,
     synced: Vec<watch::Receiver<bool>>,
+    fields: HashMap<TypeId, &'static str>,
+    compact: HashMap<TypeId, usize>,
 }
 
 impl InformerFactory {
@@ -187,6 +232,22 @@ impl InformerFactory {
             ..self.clone()
         }
     }
+    /// Names the fields that the type `K` has (see [`Reflector::with_fields`]). Call it before its informer starts.
+    #[must_use]
+    pub fn with_fields<K: Object>(self, fields: &'static str) -> Self {
+        self.running.lock().fields.insert(TypeId::of::<K>(), fields);
+        self
+    }
+
+    /// Keeps the objects of type `K` as compressed JSON, and only about so many recent ones `decoded` too. Reading another one
+    /// takes tens of microseconds. The objects of a list reach the store and the handlers one by one, its deletions last.
+    /// Call it before its informer starts.
+    #[must_use]
+    pub fn compact<K: Object>(self, decoded: usize) -> Self {
+        self.running.lock().compact.insert(TypeId::of::<K>(), decoded);
+        self
+    }
+
     fn root(&self) -> &CancellationToken {
         self.root.as_ref().unwrap_or(&self.stop)
     }
@@ -201,7 +262,18 @@ impl InformerFactory {
         if let Some(h) = known.and_then(|h| h.downcast_ref::<InformerHandle<K>>()) {
             return InformerHandle { scope, ..h.clone() };
         }
-        let handle = Informer::new(Api::<K>::all(self.client.clone()), ListParams::default())
+        let mut informer = Informer::new(Api::<K>::all(self.client.clone()), ListParams::default());
+        informer.recent = running
+            .compact
+            .get(&TypeId::of::<K>())
+            .map(|decoded| entry::Recent::new(informer.decode, *decoded));
+        let handle = informer
+            .with_fields(
+                running
+                    .fields
+                    .get(&TypeId::of::<K>())
+                    .unwrap_or(&WITHOUT_MANAGED_FIELDS),
+            )
             .with_index(OWNER_INDEX, |o| controller_uid(o).into_iter().collect())
             .run(self.root().clone());
         running.synced.push(handle.shared.synced.subscribe());

@@ -5,6 +5,7 @@
 //!
 //! Invariant: an object that cannot be read stops nothing else. It is reported to the client's [`crate::Health`], and the
 //! sink learns that it exists.
+mod batches;
 mod report;
 mod unreadable;
 
@@ -15,6 +16,8 @@ use crate::watch::RawEvent;
 use crate::{Client, Error, ListParams, Result, json};
 use futures::future::BoxFuture;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;
+use keelson_machinery::batch;
+use keelson_machinery::codec::FIELDS_PARAMETER;
 use keelson_machinery::meta::INCLUDE_DAMAGED_PARAMETER;
 use keelson_stdx::Backoff;
 use report::Reporter;
@@ -36,6 +39,9 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 const WATCH_DURATION_MIN: Duration = Duration::from_secs(1);
 /// How often an optional resource that the server does not serve is requested again.
 const ABSENT_PERIOD: Duration = Duration::from_secs(300);
+
+/// A watch of one object lasts so many times as long as others. A node has one for each of its ConfigMaps and Secrets.
+pub const NAMED_WATCH_FACTOR: u32 = 6;
 
 /// Where a reflector delivers.
 pub trait Sink: Send {
@@ -61,6 +67,9 @@ pub struct Reflector {
     /// The `Accept` header of watches, and that of lists.
     accept: [String; 2],
     is_optional: bool,
+    /// A projection; empty for whole objects.
+    fields: &'static str,
+    texts: batches::Texts,
     reporter: Reporter,
     /// Empty before the first list, and after the server said that it is gone.
     resource_version: String,
@@ -80,6 +89,8 @@ impl Reflector {
             params,
             accept: [JSON.to_owned(), JSON.to_owned()],
             is_optional: false,
+            fields: "",
+            texts: Default::default(),
             resource_version: String::new(),
             is_listed: false,
             lists_only: false,
@@ -88,6 +99,21 @@ impl Reflector {
 
     pub(crate) fn accepting(mut self, watch: &str, list: &str) -> Self {
         self.accept = [watch.to_owned(), list.to_owned()];
+        self
+    }
+
+    /// Names the fields that the sink reads, as in `metadata(uid),spec(*,-volumes)`. A server may send more.
+    #[must_use]
+    pub fn with_fields(mut self, fields: &'static str) -> Self {
+        self.fields = fields;
+        self
+    }
+
+    /// For a watch [`Reflector::with_fields`] that every node makes. Changes may then come some seconds late, several of
+    /// one object as one, and none that is outside those fields: an object's resourceVersion may be an earlier one.
+    #[must_use]
+    pub fn batched(mut self) -> Self {
+        self.accept[0] = format!("{},{}", batch::MEDIA_TYPE, self.accept[0]);
         self
     }
 
@@ -220,9 +246,10 @@ impl Reflector {
 
     /// Unless there was a list, the watch begins with all objects (KEP-3157).
     async fn watch(&mut self, sink: &mut dyn Sink) -> Result<()> {
-        let seconds = watch_seconds(&self.params);
+        let is_long = self.params.timeout_seconds.is_none() && self.params.field_selector.starts_with("metadata.name=");
+        let seconds = watch_seconds(&self.params) * if is_long { NAMED_WATCH_FACTOR } else { 1 };
         let mut query = watch_query(&self.params, &self.resource_version, !self.is_listed, seconds);
-        let url = self.url(&mut query);
+        let url = self.url(query.add(FIELDS_PARAMETER, self.fields));
         if !self.is_listed {
             self.begin_list(sink);
         }
@@ -231,23 +258,34 @@ impl Reflector {
     }
 
     async fn follow(&mut self, url: &str, sink: &mut dyn Sink) -> Result<()> {
-        let mut lines = Lines::new(self.client.stream(url, &self.accept[0]).await?);
-        let (start, mut is_empty) = (Instant::now(), true);
+        let (head, body) = self.client.open(url, &self.accept[0]).await?.into_parts();
+        let start = Instant::now();
+        let has_events = match head.headers.get(http::header::CONTENT_TYPE) {
+            Some(format) if format == batch::MEDIA_TYPE => self.follow_batches(body, sink).await?,
+            _ => self.follow_lines(Lines::new(body), sink).await?,
+        };
+        if !self.is_listed {
+            return Err(Error::Transport("the watch ended within its initial events".into()));
+        }
+        if !has_events && start.elapsed() < WATCH_DURATION_MIN {
+            return Err(Error::Transport("the watch ended at once".into()));
+        }
+        Ok(())
+    }
+
+    /// Returns at the end of the stream, and says whether it had any event.
+    async fn follow_lines(&mut self, mut lines: Lines, sink: &mut dyn Sink) -> Result<bool> {
+        self.texts.clear();
+        let mut has_events = false;
         while let Some(line) = lines.next().await? {
-            is_empty = false;
+            has_events = true;
             self.take_line(&line, sink)?;
             while let Some(line) = lines.buffered() {
                 self.take_line(&line, sink)?;
             }
             sink.flush().await;
         }
-        if !self.is_listed {
-            return Err(Error::Transport("the watch ended within its initial events".into()));
-        }
-        if is_empty && start.elapsed() < WATCH_DURATION_MIN {
-            return Err(Error::Transport("the watch ended at once".into()));
-        }
-        Ok(())
+        Ok(has_events)
     }
 
     fn take_line(&mut self, line: &[u8], sink: &mut dyn Sink) -> Result<()> {
@@ -289,6 +327,7 @@ impl Reflector {
     }
 
     fn begin_list(&mut self, sink: &mut dyn Sink) {
+        self.texts.clear();
         self.reporter.begin_list();
         sink.begin_list();
     }

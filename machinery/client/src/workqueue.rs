@@ -11,7 +11,7 @@ use keelson_metrics::Registry;
 use keelson_stdx::Backoff;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, HashMap, VecDeque};
+use std::collections::{BinaryHeap, HashMap, HashSet, VecDeque};
 use std::hash::Hash;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -47,6 +47,11 @@ struct Inner<T> {
 
 struct State<T> {
     queue: VecDeque<T>,
+    /// Items that take turns with those of `queue`, unless they are added again. They are in `dirty` too.
+    backlog: HashSet<T>,
+    /// Their order. It may hold stale entries; the set decides.
+    backlog_order: VecDeque<T>,
+    is_backlogs_turn: bool,
     /// Items to be processed: those in `queue`, and those added while being processed. Each with the time it came.
     dirty: HashMap<T, Instant>,
     processing: HashMap<T, Instant>,
@@ -61,8 +66,28 @@ struct State<T> {
 }
 
 impl<T: Clone + Eq + Hash> State<T> {
+    fn pop(&mut self) -> Option<T> {
+        self.is_backlogs_turn ^= true;
+        while (self.is_backlogs_turn || self.queue.is_empty())
+            && let Some(item) = self.backlog_order.pop_front()
+        {
+            if self.backlog.remove(&item) {
+                return Some(item);
+            }
+        }
+        self.queue.pop_front()
+    }
+
+    fn len(&self) -> usize {
+        self.queue.len() + self.backlog.len()
+    }
+
     /// True when a worker has to be woken.
     fn add(&mut self, item: T) -> bool {
+        if self.backlog.remove(&item) {
+            self.queue.push_back(item);
+            return true;
+        }
         if self.shut_down || self.dirty.contains_key(&item) {
             return false;
         }
@@ -105,6 +130,9 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
                 name,
                 state: Mutex::new(State {
                     queue: VecDeque::new(),
+                    backlog: HashSet::new(),
+                    backlog_order: VecDeque::new(),
+                    is_backlogs_turn: false,
                     dirty: HashMap::new(),
                     processing: HashMap::new(),
                     delayed: HashMap::new(),
@@ -185,10 +213,20 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
     }
     /// Items that wait for a worker, delayed ones not counted.
     pub fn len(&self) -> usize {
-        self.inner.state.lock().queue.len()
+        self.inner.state.lock().len()
     }
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// Lets what is added from now on overtake the items that wait, except the urgent ones. A controller that starts has
+    /// every object in its queue, and nearly all of them need nothing.
+    pub fn defer_waiting(&self, is_urgent: impl Fn(&T) -> bool) {
+        let s = &mut *self.inner.state.lock();
+        let deferred: VecDeque<T>;
+        (s.queue, deferred) = s.queue.drain(..).partition(is_urgent);
+        s.backlog.extend(deferred.iter().cloned());
+        s.backlog_order.extend(deferred);
     }
     /// Waits for the next item; `None` after `shut_down`. The caller must call `done`.
     pub async fn get(&self) -> Option<T> {
@@ -202,12 +240,12 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
                 }
                 let now = Instant::now();
                 let next = s.promote(now);
-                if let Some(item) = s.queue.pop_front() {
+                if let Some(item) = s.pop() {
                     if let (Some(added), Some(metrics)) = (s.dirty.remove(&item), &s.metrics) {
                         metrics.waited.observe_seconds(now.saturating_duration_since(added));
                     }
                     s.processing.insert(item.clone(), now);
-                    if !s.queue.is_empty() || next.is_some() {
+                    if s.len() > 0 || next.is_some() {
                         self.inner.wake.notify_one();
                     }
                     return Some(item);
@@ -238,6 +276,7 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
         let mut s = self.inner.state.lock();
         s.shut_down = true;
         s.queue.clear();
+        s.backlog.clear();
         s.dirty.clear();
         s.delayed.clear();
         s.due.clear();
@@ -274,6 +313,8 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
                     let attempt = AssertUnwindSafe(async move { call(copy).await });
                     let outcome = attempt.catch_unwind().await;
                     queue.settle(item, outcome);
+                    // A reconcile that has nothing to write never waits.
+                    tokio::task::coop::consume_budget().await;
                 }
             });
         }
@@ -408,5 +449,17 @@ mod tests {
         assert_eq!(q.get().await, None);
         q.add(1);
         assert_eq!(q.len(), 0);
+    }
+
+    #[tokio::test]
+    async fn new_and_urgent_items_take_turns_with_deferred_ones() {
+        let (queue, mut order) = (WorkQueue::new("test"), Vec::new());
+        (0..7).for_each(|item| queue.add(item));
+        queue.defer_waiting(|item| *item == 6);
+        [9, 4, 4].into_iter().for_each(|item| queue.add(item));
+        while !queue.is_empty() {
+            order.extend(queue.get().await);
+        }
+        assert_eq!(order, [0, 6, 1, 9, 2, 4, 3, 5]);
     }
 }

@@ -9,6 +9,7 @@ pub mod affinity;
 pub mod ports;
 mod qos;
 mod resources;
+pub mod slim;
 pub mod status;
 pub mod taints;
 mod view;

@@ -1,6 +1,5 @@
 //! A pod's phase and readiness.
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 /// `status.phase`; `Pending` if there is none.
 pub fn phase(pod: &Pod) -> &str {
@@ -13,16 +12,6 @@ pub fn phase(pod: &Pod) -> &str {
 /// Whether the pod has succeeded or failed, so that nothing of it runs again.
 pub fn is_terminal(pod: &Pod) -> bool {
     matches!(phase(pod), "Succeeded" | "Failed")
-}
-
-/// Whether the pod has not ended and is not being deleted.
-pub fn is_active(pod: &Pod) -> bool {
-    !is_terminal(pod) && pod.metadata.deletion_timestamp.is_none()
-}
-
-/// Whether the pod is being deleted and has not ended yet.
-pub fn is_terminating(pod: &Pod) -> bool {
-    !is_terminal(pod) && pod.metadata.deletion_timestamp.is_some()
 }
 
 /// The pod's condition of this type.
@@ -38,14 +27,6 @@ pub fn condition<'a>(pod: &'a Pod, kind: &str) -> Option<&'a PodCondition> {
 /// Whether the condition `Ready` is true.
 pub fn is_ready(pod: &Pod) -> bool {
     condition(pod, "Ready").is_some_and(|c| c.status == "True")
-}
-
-/// When the pod became ready, if it is.
-pub fn ready_since(pod: &Pod) -> Option<&Time> {
-    condition(pod, "Ready")
-        .filter(|c| c.status == "True")?
-        .last_transition_time
-        .as_ref()
 }
 
 /// The statuses of the main containers, then those of the init containers.

@@ -1,5 +1,6 @@
 //! Reads the resources of a typed pod and of a JSON tree alike, without copying either.
 use crate::resources::Amount;
+use crate::slim::{self, SlimPod};
 use crate::status;
 use k8s_openapi::api::core::v1::{Container, Pod, ResourceRequirements};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as ApiQuantity;
@@ -128,6 +129,48 @@ impl PodView for Pod {
 
     fn is_resize_infeasible(&self) -> bool {
         status::condition(self, "PodResizePending").is_some_and(|c| c.reason.as_deref() == Some("Infeasible"))
+    }
+
+    fn recorded_qos(&self) -> Option<&str> {
+        self.status.as_ref()?.qos_class.as_deref()
+    }
+}
+
+impl PodView for SlimPod {
+    fn containers(&self) -> impl Iterator<Item = ContainerView<'_>> {
+        let main = self
+            .spec
+            .iter()
+            .flat_map(|s| s.containers.iter().flatten())
+            .map(|c| (c, Role::Main));
+        let init = self.spec.iter().flat_map(|s| s.init_containers.iter().flatten());
+        let init = init.map(|c| (c, if c.is_sidecar() { Role::Sidecar } else { Role::Init }));
+        main.chain(init).map(|(c, role)| ContainerView {
+            name: &c.name,
+            role,
+            resources: Requirements::typed(c.resources.as_deref()),
+        })
+    }
+
+    fn pod_level(&self) -> Option<Requirements<'_>> {
+        let resources = self.spec.as_ref()?.resources.as_deref()?;
+        Some(Requirements::typed(Some(resources)))
+    }
+
+    fn overhead(&self) -> List<'_> {
+        List::Typed(self.spec.as_ref().and_then(|s| s.overhead.as_deref()))
+    }
+
+    fn granted(&self, container: &str) -> Option<Granted<'_>> {
+        let found = slim::status::container_statuses(self).find(|s| s.name == container)?;
+        found.resources.is_some().then(|| Granted {
+            in_force: Requirements::typed(found.resources.as_deref()),
+            allocated: List::Typed(found.allocated_resources.as_deref()),
+        })
+    }
+
+    fn is_resize_infeasible(&self) -> bool {
+        slim::status::condition(self, "PodResizePending").is_some_and(|c| c.reason.as_deref() == Some("Infeasible"))
     }
 
     fn recorded_qos(&self) -> Option<&str> {

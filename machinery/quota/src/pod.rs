@@ -2,11 +2,12 @@
 use crate::Footprint;
 use crate::names::{COMPUTE, PODS, is_extended, is_standard};
 use crate::scope::Traits;
-use k8s_openapi::api::core::v1::{Affinity, Pod};
+use k8s_openapi::api::core::v1::Affinity;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use keelson_machinery::meta;
 use keelson_machinery::tree::{items, text};
-use keelson_pods::{Options, PodView, Qos, is_pod_level_resource, status};
+use keelson_pods::slim::{SlimPod, status};
+use keelson_pods::{Options, PodView, Qos, is_pod_level_resource};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,14 +23,14 @@ struct Facts<'a> {
 
 impl Footprint {
     /// The footprint of a typed pod.
-    pub fn of_pod(pod: &Pod, now: Timestamp) -> Footprint {
+    pub fn of_pod(pod: &SlimPod, now: Timestamp) -> Footprint {
         let spec = pod.spec.as_ref();
         let deleted_at = pod.metadata.deletion_timestamp.as_ref().map(|time| time.0);
         let facts = Facts {
             phase: status::phase(pod),
             deletion: deleted_at.zip(pod.metadata.deletion_grace_period_seconds),
             has_deadline: spec.is_some_and(|s| s.active_deadline_seconds.is_some()),
-            has_cross_namespace_affinity: spec.and_then(|s| s.affinity.as_ref()).is_some_and(crosses_namespaces),
+            has_cross_namespace_affinity: spec.and_then(|s| s.affinity.as_deref()).is_some_and(crosses_namespaces),
             priority_class: spec.and_then(|s| s.priority_class_name.as_deref()),
         };
         let mut footprint = Footprint::counted(PODS);

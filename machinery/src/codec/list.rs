@@ -6,7 +6,7 @@ use super::{Error, text};
 
 /// Tags of a list kind: `metadata` and `items`.
 const METADATA: u32 = 1;
-const ITEMS: u32 = 2;
+pub(super) const ITEMS: u32 = 2;
 
 /// `meta/v1.ListMeta` of a list that is answered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,11 +29,6 @@ impl ListMeta {
         }
         out
     }
-}
-
-/// Length of the record that [`list_proto_next`] appends for an item.
-pub fn list_proto_item_len(raw: &[u8], resource_version: u64) -> Result<usize, Error> {
-    Ok(record_len(ITEMS, spliced_len(raw, resource_version)?))
 }
 
 /// Appends the enveloped message of a list kind up to its items, whose records take `items_len` bytes in all. Then for

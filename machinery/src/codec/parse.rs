@@ -14,8 +14,13 @@ const LEVELS_PER_READER: usize = 100;
 
 /// The tree of JSON text of at most [`TREE_DEPTH_MAX`] levels.
 pub fn parse_tree(json: &[u8]) -> serde_json::Result<Value> {
+    parse_subtree(json, 0)
+}
+
+/// The same for a value that will stand inside `depth` lists and objects.
+pub(super) fn parse_subtree(json: &[u8], depth: usize) -> serde_json::Result<Value> {
     let mut reader = serde_json::Deserializer::from_slice(json);
-    let tree = reader.deserialize_any(Level(0))?;
+    let tree = reader.deserialize_any(Level(depth))?;
     reader.end()?;
     Ok(tree)
 }

@@ -111,19 +111,6 @@ fn own_entries(object: &mut Value) -> impl Iterator<Item = &mut Map<String, Valu
     list.into_iter().flatten().filter_map(Value::as_object_mut)
 }
 
-/// Puts the sets of an object's `managedFields` where the tree has their numbers.
-pub(super) fn place_sets(object: &mut Value, mut sets: Vec<String>) {
-    if sets.is_empty() {
-        return;
-    }
-    for text in own_entries(object).filter_map(|entry| entry.get_mut(FIELDS_V1_TEXT)) {
-        let number = text.as_u64().and_then(|n| usize::try_from(n).ok());
-        if let Some(set) = number.and_then(|n| sets.get_mut(n)) {
-            *text = std::mem::take(set).into();
-        }
-    }
-}
-
 /// Gives the sets of an object's `managedFields` their values, for those who look into them after all.
 pub(crate) fn expand_fields(object: &mut Value) {
     for entry in own_entries(object) {

@@ -89,6 +89,39 @@ pub(super) fn spliced_len(raw: &[u8], resource_version: u64) -> Result<usize, Er
     Ok(seam(raw)?.len(raw, version_len))
 }
 
+/// What the length of a message in a list depends on, so that the list's own is known without reading its items.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Lengths {
+    /// Without its resourceVersion.
+    metadata: u32,
+    others: u32,
+}
+
+impl Lengths {
+    /// Measures an object's message.
+    pub fn new(raw: &[u8]) -> Result<Lengths, Error> {
+        let Seam {
+            metadata,
+            record,
+            version,
+        } = seam(raw)?;
+        Ok(Lengths {
+            metadata: (metadata.len() - (version.1 - version.0)) as u32,
+            others: (raw.len() - (record.1 - record.0)) as u32,
+        })
+    }
+
+    /// The length of what [`super::list_proto_next`] appends for the message, or for its [`partial_metadata`].
+    pub fn list_item(self, resource_version: u64, is_metadata: bool) -> usize {
+        let version = record_len(RESOURCE_VERSION, itoa::Buffer::new().format(resource_version).len());
+        let others = if is_metadata { 0 } else { self.others as usize };
+        record_len(
+            super::list::ITEMS,
+            record_len(METADATA, self.metadata as usize + version) + others,
+        )
+    }
+}
+
 /// What lists, selectors and caches need of an object, read without decoding the rest.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SlimMeta {
@@ -100,7 +133,7 @@ pub struct SlimMeta {
 }
 
 pub fn slim_meta(raw: &[u8]) -> Result<SlimMeta, Error> {
-    let text = |payload: Payload| payload.bytes().map(|b| String::from_utf8_lossy(b).into_owned());
+    let text = |payload: Payload| payload.bytes().map(super::output::lossy);
     let mut meta = SlimMeta::default();
     let Some(metadata) = first(raw, METADATA)? else {
         return Ok(meta);
@@ -134,6 +167,12 @@ pub fn slim_meta(raw: &[u8]) -> Result<SlimMeta, Error> {
 pub fn metadata_to_value(raw: &[u8]) -> Option<serde_json::Value> {
     let metadata = first(raw, METADATA).ok()??.bytes().ok()?;
     super::proto_to_value(schema::object_meta()?, metadata).ok()
+}
+
+/// The start of an object's message up to the end of `metadata`, which is a `PartialObjectMetadata`.
+pub fn partial_metadata(raw: &[u8]) -> Result<&[u8], Error> {
+    let (start, end) = seam(raw)?.record;
+    Ok(raw.get(start..end).unwrap_or_default())
 }
 
 /// The first record of `tag`: enough for `metadata`, which every writer puts first and once.

@@ -187,6 +187,15 @@ fn every_type_round_trips() {
             assert_eq!(encode(id, &back), raw, "{}", schema::get(id).name);
             assert_eq!(proto_to_value(id, &encode(id, &back)).unwrap(), back);
             kept(&value, &back, schema::get(id).name);
+            check_readable(id, &raw).unwrap();
+            let mut text = Vec::new();
+            proto_to_json(id, &raw, None, None, &mut text).unwrap();
+            assert_eq!(
+                encode(id, &parse_tree(&text).unwrap()),
+                raw,
+                "the text of {}",
+                schema::get(id).name
+            );
         }
     }
 }
@@ -378,7 +387,10 @@ fn lists() {
         remaining_item_count: Some(3),
     };
     let versions = [40, 100_000];
-    let len = versions.iter().map(|v| list_proto_item_len(&raw, *v).unwrap()).sum();
+    let len = versions
+        .iter()
+        .map(|v| Lengths::new(&raw).unwrap().list_item(*v, false))
+        .sum();
     let mut enveloped = Vec::new();
     list_proto_begin("v1", "PodList", &meta, len, &mut enveloped);
     versions

@@ -33,13 +33,20 @@ pub fn follow_metadata(
 #[inline(never)]
 fn follow(api: DynamicApi, params: ListParams, handler: Handler) -> BoxFuture<'static, ()> {
     let sink = Decoder::new(json::from_slice::<Slim>, Arc::new(handler));
-    api.metadata_only().endpoint().reflector(params).run(Box::new(sink))
+    api.metadata_only()
+        .endpoint()
+        .reflector(params)
+        .with_fields(FIELDS)
+        .run(Box::new(sink))
 }
 
+/// What [`slim`] keeps.
+const FIELDS: &str = "metadata(uid,ownerReferences,finalizers,deletionTimestamp)";
+
 #[derive(Debug, Deserialize)]
-struct Slim {
+pub(crate) struct Slim {
     #[serde(deserialize_with = "slim")]
-    metadata: ObjectMeta,
+    pub metadata: ObjectMeta,
 }
 
 /// Skips managedFields, annotations and labels, which are most of the bytes.
@@ -51,7 +58,7 @@ fn slim<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMeta, D::Error> {
         namespace: Option<String>,
         uid: Option<String>,
         resource_version: Option<String>,
-        owner_references: Option<Vec<OwnerReference>>,
+        owner_references: Option<Box<[OwnerReference]>>,
         finalizers: Option<Vec<String>>,
         deletion_timestamp: Option<Time>,
     }
@@ -61,7 +68,7 @@ fn slim<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMeta, D::Error> {
         namespace: kept.namespace,
         uid: kept.uid,
         resource_version: kept.resource_version,
-        owner_references: kept.owner_references,
+        owner_references: kept.owner_references.map(Vec::from),
         finalizers: kept.finalizers,
         deletion_timestamp: kept.deletion_timestamp,
         ..ObjectMeta::default()

@@ -1,5 +1,6 @@
 //! The store and the handlers of one informer, changed together.
 use super::Event;
+use super::entry::Entry;
 use super::meta::HasMeta;
 use super::sink::{Consumer, Decoded};
 use super::store::Store;
@@ -40,7 +41,7 @@ impl<K: HasMeta> Shared<K> {
     #[inline(never)]
     pub fn add_handler(self: &Arc<Self>, f: Handler<K>, scope: Option<&CancellationToken>) {
         let mut handlers = self.handlers.lock();
-        for o in self.store.list() {
+        for o in self.store.entries().iter().filter_map(Entry::peek) {
             call(&f, &Event::Added(o));
         }
         if let Some(scope) = scope {
@@ -53,15 +54,6 @@ impl<K: HasMeta> Shared<K> {
         handlers.push(f);
     }
 
-    fn prepare(&self, o: &mut K) {
-        // Nobody reads these from a cache, and they are often half of an object. A write of an object without
-        // them leaves them as they are.
-        o.meta_mut().managed_fields = None;
-        if let Some(t) = &*self.transform.lock() {
-            t(o);
-        }
-    }
-
     fn mark(&self, key: &str, unreadable: Option<Arc<Unreadable>>) {
         if self.store.set_unreadable(key, unreadable)
             && let Some(handler) = &*self.on_unreadable.lock()
@@ -71,14 +63,30 @@ impl<K: HasMeta> Shared<K> {
     }
 
     fn put_and_tell(&self, handlers: &[Handler<K>], key: &str, object: Decoded<K>) {
-        let mut o = match object {
-            Ok(o) => o,
-            Err(unreadable) => return self.mark(key, Some(unreadable)),
-        };
-        self.prepare(&mut o);
-        let o = Arc::new(o);
+        match object {
+            Ok(object) => self.insert_and_tell(handlers, key, Entry::Decoded(object.into())),
+            Err(unreadable) => self.mark(key, Some(unreadable)),
+        }
+    }
+
+    pub fn insert(&self, key: &str, entry: Entry<K>) {
+        self.insert_and_tell(&self.handlers.lock(), key, entry);
+    }
+
+    /// The event carries the `last` state as the server sent it, or else the last readable one.
+    pub fn remove(&self, key: &str, last: Option<Arc<K>>) {
+        let handlers = self.handlers.lock();
+        let old = self.store.remove(key);
+        self.mark(key, None);
+        if let Some(old) = old {
+            tell(&handlers, &Event::Deleted(last.unwrap_or(old)));
+        }
+    }
+
+    fn insert_and_tell(&self, handlers: &[Handler<K>], key: &str, entry: Entry<K>) {
+        let Some(o) = entry.peek() else { return };
         // In this order, so that a reader never finds neither the object nor its mark.
-        let old = self.store.put(key.to_owned(), o.clone());
+        let old = self.store.put(key, entry);
         self.mark(key, None);
         let event = match old {
             None => Event::Added(o),
@@ -91,21 +99,21 @@ impl<K: HasMeta> Shared<K> {
 }
 
 impl<K: HasMeta> Consumer<K> for Shared<K> {
+    fn prepare(&self, o: &mut K) {
+        // Nobody reads these from a cache, and they are often half of an object. A write of an object without
+        // them leaves them as they are.
+        o.meta_mut().managed_fields = None;
+        if let Some(t) = &*self.transform.lock() {
+            t(o);
+        }
+    }
+
     fn put(&self, key: String, object: Decoded<K>) {
         self.put_and_tell(&self.handlers.lock(), &key, object);
     }
 
-    /// Removes the object; the event carries its last state as the server sent it, or else the last readable one.
     fn delete(&self, key: &str, object: Decoded<K>) {
-        let handlers = self.handlers.lock();
-        let old = self.store.remove(key);
-        self.mark(key, None);
-        let Some(old) = old else { return };
-        let last = object.map_or(old, |mut o| {
-            self.prepare(&mut o);
-            Arc::new(o)
-        });
-        tell(&handlers, &Event::Deleted(last));
+        self.remove(key, object.ok().map(Arc::from));
     }
 
     /// Makes the store hold exactly `objects`: what it held and they lack was deleted unseen. An object of

@@ -6,10 +6,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// An object as the server sent it.
-pub(crate) type Decoded<K> = Result<K, Arc<Unreadable>>;
+pub(crate) type Decoded<K> = Result<Box<K>, Arc<Unreadable>>;
 
 /// Takes decoded objects.
 pub(crate) trait Consumer<K>: Send + Sync {
+    /// Changes an object as it arrives, so that a list in progress holds no more than is kept.
+    fn prepare(&self, _object: &mut K) {}
     fn put(&self, key: String, object: Decoded<K>);
     fn delete(&self, key: &str, object: Decoded<K>);
     /// All objects that exist, by key.
@@ -48,9 +50,11 @@ impl<K: HasMeta> Sink for Decoder<K> {
     }
 
     fn take(&mut self, json: &str, deleted: bool) -> serde_json::Result<String> {
-        let object = (self.decode)(json.as_bytes())?;
+        let mut object = Box::new((self.decode)(json.as_bytes())?);
         let version = object.meta().resource_version.clone().unwrap_or_default();
-        self.pass(key_of(&object), Ok(object), deleted);
+        let key = key_of(&*object);
+        self.consumer.prepare(&mut object);
+        self.pass(key, Ok(object), deleted);
         Ok(version)
     }
 
@@ -66,7 +70,7 @@ impl<K: HasMeta> Sink for Decoder<K> {
 /// Keeps the readable objects of a list.
 impl<K: HasMeta> Consumer<K> for parking_lot::Mutex<Vec<K>> {
     fn put(&self, _: String, object: Decoded<K>) {
-        self.lock().extend(object);
+        self.lock().extend(object.map(|object| *object));
     }
 
     fn delete(&self, key: &str, _: Decoded<K>) {
@@ -74,6 +78,6 @@ impl<K: HasMeta> Consumer<K> for parking_lot::Mutex<Vec<K>> {
     }
 
     fn replace(&self, objects: BTreeMap<String, Decoded<K>>) {
-        *self.lock() = objects.into_values().flatten().collect();
+        *self.lock() = objects.into_values().flatten().map(|object| *object).collect();
     }
 }

@@ -1,4 +1,5 @@
 //! The local copy that an informer keeps, and its indexes.
+use super::entry::Entry;
 use super::meta::HasMeta;
 use crate::reflector::Unreadable;
 use ahash::{AHashMap, AHashSet};
@@ -36,7 +37,7 @@ pub struct Store<K> {
 
 pub(super) struct Inner<K> {
     /// Ordered, so that a namespace is a range and lists come in a stable order.
-    objects: BTreeMap<Arc<str>, Arc<K>>,
+    objects: BTreeMap<Arc<str>, Entry<K>>,
     indexes: Vec<Index<K>>,
     unreadable: BTreeMap<String, Arc<Unreadable>>,
 }
@@ -70,7 +71,8 @@ impl<K> Default for Store<K> {
 impl<K: HasMeta> Store<K> {
     #[inline(never)]
     pub fn get(&self, key: &str) -> Option<Arc<K>> {
-        self.inner.read().objects.get(key).cloned()
+        let entry = self.inner.read().objects.get(key)?.clone();
+        entry.read(1)
     }
     pub fn contains(&self, key: &str) -> bool {
         self.inner.read().objects.contains_key(key)
@@ -78,6 +80,10 @@ impl<K: HasMeta> Store<K> {
     /// Every object, ordered by key.
     #[inline(never)]
     pub fn list(&self) -> Vec<Arc<K>> {
+        read_all(&self.entries())
+    }
+
+    pub(super) fn entries(&self) -> Vec<Entry<K>> {
         self.inner.read().objects.values().cloned().collect()
     }
     #[inline(never)]
@@ -94,12 +100,14 @@ impl<K: HasMeta> Store<K> {
     pub fn list_namespace(&self, namespace: &str) -> Vec<Arc<K>> {
         let prefix = format!("{namespace}/");
         let inner = self.inner.read();
-        inner
+        let entries: Vec<_> = inner
             .objects
             .range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded))
             .take_while(|(k, _)| k.starts_with(&prefix))
             .map(|(_, o)| o.clone())
-            .collect()
+            .collect();
+        drop(inner);
+        read_all(&entries)
     }
     /// The objects that exist but cannot be read, ordered by key. The store holds an older version of each, or none: who
     /// acts on an object's absence must look here too.
@@ -134,8 +142,22 @@ impl<K: HasMeta> Store<K> {
             return Vec::new();
         };
         let keys = ix.keys.get(value).into_iter().flatten();
-        keys.filter_map(|k| inner.objects.get(k).cloned()).collect()
+        let entries = Vec::from_iter(keys.filter_map(|k| inner.objects.get(k).cloned()));
+        drop(inner);
+        read_all(&entries)
     }
+    /// How many objects are under `value` in an index that was added.
+    #[inline(never)]
+    pub fn count_by_index(&self, index: &str, value: &str) -> usize {
+        let inner = self.inner.read();
+        let keys = inner
+            .indexes
+            .iter()
+            .find(|i| i.name == index)
+            .and_then(|i| i.keys.get(value));
+        keys.map_or(0, |keys| keys.len())
+    }
+
     /// The values that exist in an index.
     #[inline(never)]
     pub fn index_values(&self, index: &str) -> Vec<String> {
@@ -160,27 +182,29 @@ impl<K: HasMeta> Store<K> {
             of,
             keys: AHashMap::new(),
         };
-        for (key, o) in &inner.objects {
-            index.insert(key, o);
+        for (key, entry) in &inner.objects {
+            index.insert(key, entry.peek().as_deref().map(&*index.of).unwrap_or_default());
         }
         inner.indexes.push(index);
     }
 
     /// Puts an object in and returns what was there.
-    pub(super) fn put(&self, key: String, o: Arc<K>) -> Option<Arc<K>> {
+    pub(super) fn put(&self, key: &str, entry: Entry<K>) -> Option<Arc<K>> {
+        let o = entry.peek()?;
         let mut inner = self.inner.write();
         let inner = &mut *inner;
-        let (key, old) = match inner.objects.get_key_value(key.as_str()) {
-            Some((k, old)) => (k.clone(), Some(old.clone())),
+        let (key, old) = match inner.objects.get_key_value(key) {
+            Some((k, old)) => (k.clone(), old.peek()),
             None => (Arc::from(key), None),
         };
         for index in &mut inner.indexes {
-            if let Some(old) = &old {
-                index.remove(&key, old);
+            let (before, after) = (old.as_deref().map(&*index.of).unwrap_or_default(), (index.of)(&o));
+            if before != after {
+                index.remove(&key, before);
+                index.insert(&key, after);
             }
-            index.insert(&key, &o);
         }
-        inner.objects.insert(key, o);
+        inner.objects.insert(key, entry);
         old
     }
     /// Marks a key as unreadable, or as not so. Returns whether it was or is marked.
@@ -198,21 +222,27 @@ impl<K: HasMeta> Store<K> {
         let mut inner = self.inner.write();
         let inner = &mut *inner;
         let (key, old) = inner.objects.remove_entry(key)?;
+        let old = old.peek()?;
         for index in &mut inner.indexes {
-            index.remove(&key, &old);
+            index.remove(&key, (index.of)(&old));
         }
         Some(old)
     }
 }
 
+/// Outside the store's lock: it may decode them.
+fn read_all<K>(entries: &[Entry<K>]) -> Vec<Arc<K>> {
+    entries.iter().filter_map(|entry| entry.read(entries.len())).collect()
+}
+
 impl<K> Index<K> {
-    fn insert(&mut self, key: &Arc<str>, o: &K) {
-        for value in (self.of)(o) {
+    fn insert(&mut self, key: &Arc<str>, values: Vec<String>) {
+        for value in values {
             self.keys.entry(value).or_default().insert(key.clone());
         }
     }
-    fn remove(&mut self, key: &Arc<str>, o: &K) {
-        for value in (self.of)(o) {
+    fn remove(&mut self, key: &Arc<str>, values: Vec<String>) {
+        for value in values {
             if let Some(keys) = self.keys.get_mut(&value) {
                 keys.remove(key);
                 if keys.is_empty() {
@@ -244,16 +274,16 @@ mod tests {
     #[test]
     fn namespaces_and_indexes_follow_changes() {
         let s: Store<ConfigMap> = Store::default();
-        s.put("a/x".into(), cm("a", "x", "red"));
+        s.put("a/x", Entry::Decoded(cm("a", "x", "red")));
         s.add_index("color", |c: &ConfigMap| {
             c.metadata.labels.iter().flatten().map(|(_, v)| v.clone()).collect()
         });
-        s.put("a/y".into(), cm("a", "y", "blue"));
-        s.put("ab/z".into(), cm("ab", "z", "red"));
+        s.put("a/y", Entry::Decoded(cm("a", "y", "blue")));
+        s.put("ab/z", Entry::Decoded(cm("ab", "z", "red")));
         assert_eq!(names(s.list_namespace("a")), ["a/x", "a/y"]);
         assert_eq!(names(s.by_index("namespace", "ab")), ["ab/z"]);
         assert_eq!(names(s.by_index("color", "red")), ["a/x", "ab/z"]);
-        assert!(s.put("a/x".into(), cm("a", "x", "blue")).is_some());
+        assert!(s.put("a/x", Entry::Decoded(cm("a", "x", "blue"))).is_some());
         assert_eq!(names(s.by_index("color", "red")), ["ab/z"]);
         assert_eq!(names(s.by_index("color", "blue")), ["a/x", "a/y"]);
         s.remove("ab/z").unwrap();

@@ -1,0 +1,113 @@
+//! The sink of a compact informer. It stores the objects of a list as they come, so they are never all decoded at once.
+
+use super::entry::Recent;
+use super::meta::HasMeta;
+use super::shared::Shared;
+use super::sink::Consumer;
+use super::store::key_of;
+use crate::reflector::{Sink, Unreadable};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+pub(super) struct CompactSink<K> {
+    pub shared: Arc<Shared<K>>,
+    pub recent: Arc<Recent<K>>,
+    /// The keys from before the list in progress that it has not had yet.
+    pub unlisted: BTreeSet<Arc<str>>,
+}
+
+impl<K: HasMeta> CompactSink<K> {
+    /// An object of another uid under the same name is a delete and an add.
+    fn note_listed(&mut self, key: &str, uid: &Option<String>) {
+        if self.unlisted.remove(key)
+            && uid.is_some()
+            && self.shared.store.get(key).is_some_and(|old| old.meta().uid != *uid)
+        {
+            self.shared.remove(key, None);
+        }
+    }
+}
+
+impl<K: HasMeta> Sink for CompactSink<K> {
+    fn begin_list(&mut self) {
+        let unreadable = self
+            .shared
+            .store
+            .unreadable()
+            .into_iter()
+            .map(|object| object.key().into());
+        self.unlisted = unreadable.chain(self.shared.store.keys()).collect();
+    }
+
+    fn take(&mut self, json: &str, deleted: bool) -> serde_json::Result<String> {
+        let object = Arc::new((self.recent.decode)(json.as_bytes())?);
+        let (key, version) = (key_of(&*object), object.meta().resource_version.clone());
+        self.note_listed(&key, &object.meta().uid);
+        match deleted {
+            true => self.shared.remove(&key, Some(object)),
+            false => self.shared.insert(&key, self.recent.entry(object, json)),
+        }
+        Ok(version.unwrap_or_default())
+    }
+
+    fn take_unreadable(&mut self, object: &Arc<Unreadable>, deleted: bool) {
+        self.note_listed(&object.key(), &object.metadata.uid);
+        match deleted {
+            true => self.shared.remove(&object.key(), None),
+            false => self.shared.put(object.key(), Err(object.clone())),
+        }
+    }
+
+    fn end_list(&mut self) {
+        std::mem::take(&mut self.unlisted)
+            .iter()
+            .for_each(|key| self.shared.remove(key, None));
+        self.shared.synced.send_replace(true);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Event, ObjectExt};
+    use k8s_openapi::api::core::v1::ConfigMap;
+    use parking_lot::Mutex;
+
+    #[test]
+    fn a_second_list_reports_its_differences_from_objects_that_are_no_longer_decoded() {
+        let (shared, seen) = (Arc::new(Shared::<ConfigMap>::new()), Arc::new(Mutex::new(Vec::new())));
+        let mut sink = CompactSink {
+            shared: shared.clone(),
+            recent: Recent::new(crate::json::from_slice, 1),
+            unlisted: BTreeSet::new(),
+        };
+        let mut list = |objects: &[[&str; 3]]| {
+            sink.begin_list();
+            for [name, uid, version] in objects {
+                let object = serde_json::json!({"metadata": {"name": name, "uid": uid, "resourceVersion": version}});
+                sink.take(&object.to_string(), false).unwrap();
+            }
+            sink.end_list();
+        };
+        list(&[["a", "A", "1"], ["b", "B", "1"], ["c", "C", "1"], ["d", "D", "1"]]);
+        shared.store.add_index("version", |map| {
+            map.metadata.resource_version.clone().into_iter().collect()
+        });
+        let log = seen.clone();
+        let note = move |event: &Event<ConfigMap>| {
+            let sign = match event {
+                Event::Added(_) => '+',
+                Event::Updated(..) => '~',
+                Event::Deleted(_) => '-',
+            };
+            log.lock().push(format!("{sign}{}", event.object().uid()));
+        };
+        shared.add_handler(Arc::new(note), None);
+        list(&[["a", "A", "1"], ["b", "B", "2"], ["c", "E", "2"]]);
+        assert_eq!(seen.lock().join(" "), "+A +B +C +D ~B -C +E -D");
+        assert_eq!(
+            ["1", "2"].map(|version| shared.store.by_index("version", version).len()),
+            [1, 2]
+        );
+    }
+}

@@ -1,0 +1,128 @@
+//! An object in a store: decoded for good, or kept as compressed JSON and decoded while it is in use.
+
+use bytes::Bytes;
+use keelson_machinery::packed::{Packed, Packer};
+use parking_lot::Mutex;
+use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
+
+pub(super) enum Entry<K> {
+    Decoded(Arc<K>),
+    Compact(Arc<Compact<K>>),
+}
+
+pub(super) struct Compact<K> {
+    recent: Arc<Recent<K>>,
+    /// The text is packed when the object is first dropped: most versions are replaced before that.
+    forms: Mutex<(Packed, Option<Arc<K>>)>,
+}
+
+/// The compact entries of one store that hold their decoded objects.
+pub(super) struct Recent<K> {
+    pub decode: fn(&[u8]) -> serde_json::Result<K>,
+    queue: Mutex<Queue<K>>,
+}
+
+struct Queue<K> {
+    /// The oldest first.
+    entries: VecDeque<Weak<Compact<K>>>,
+    capacity: usize,
+    packer: Packer,
+}
+
+impl<K> Recent<K> {
+    pub fn new(decode: fn(&[u8]) -> serde_json::Result<K>, capacity: usize) -> Arc<Recent<K>> {
+        let queue = Mutex::new(Queue {
+            entries: VecDeque::new(),
+            capacity,
+            packer: Packer::default(),
+        });
+        Arc::new(Recent { decode, queue })
+    }
+
+    /// The entry of an object that `decode` has made of `json`.
+    pub fn entry(self: &Arc<Self>, object: Arc<K>, json: &str) -> Entry<K> {
+        let forms = Mutex::new((Bytes::copy_from_slice(json.as_bytes()).into(), Some(object)));
+        let compact = Arc::new(Compact {
+            recent: self.clone(),
+            forms,
+        });
+        self.push(&compact, 1);
+        Entry::Compact(compact)
+    }
+
+    fn push(&self, entry: &Arc<Compact<K>>, read_together: usize) {
+        let queue = &mut *self.queue.lock();
+        // Otherwise each reconcile of a very large owner would decode all its pods.
+        queue.capacity = queue.capacity.max(read_together + read_together / 2);
+        queue.entries.push_back(Arc::downgrade(entry));
+        if queue.entries.len() > queue.capacity
+            && let Some(oldest) = queue.entries.pop_front().and_then(|entry| entry.upgrade())
+        {
+            let (text, object) = &mut *oldest.forms.lock();
+            queue.packer.pack(text);
+            *object = None;
+        }
+    }
+}
+
+impl<K> Clone for Entry<K> {
+    fn clone(&self) -> Self {
+        match self {
+            Entry::Decoded(object) => Entry::Decoded(object.clone()),
+            Entry::Compact(compact) => Entry::Compact(compact.clone()),
+        }
+    }
+}
+
+impl<K> Entry<K> {
+    /// The object, for a reader that will not come back to it. Its text was decoded before, so it is always `Some`.
+    pub fn peek(&self) -> Option<Arc<K>> {
+        match self {
+            Entry::Decoded(object) => Some(object.clone()),
+            Entry::Compact(compact) => {
+                let (text, object) = &*compact.forms.lock();
+                object
+                    .clone()
+                    .or_else(|| (compact.recent.decode)(&text.unpack()).ok().map(Arc::new))
+            }
+        }
+    }
+
+    /// As [`Entry::peek`], and it stays decoded for a while, as do the others that are read with it.
+    pub fn read(&self, together: usize) -> Option<Arc<K>> {
+        let object = self.peek()?;
+        if let Entry::Compact(compact) = self {
+            let is_new = compact.forms.lock().1.replace(object.clone()).is_none();
+            if is_new {
+                compact.recent.push(compact, together);
+            }
+        }
+        Some(object)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_recent_objects_stay_decoded() {
+        let recent = Recent::<u32>::new(|json| serde_json::from_slice(json), 2);
+        let entries = Vec::from_iter((0..10).map(|n| recent.entry(Arc::new(n), &n.to_string())));
+        let held = || {
+            Vec::from_iter(
+                entries
+                    .iter()
+                    .filter_map(Entry::peek)
+                    .filter(|n| Arc::strong_count(n) > 1)
+                    .map(|n| *n),
+            )
+        };
+        assert_eq!(held(), [8, 9]);
+        assert_eq!(entries[3].read(1), Some(3.into()));
+        assert_eq!(held(), [3, 9]);
+        assert!(entries.iter().filter_map(|entry| entry.read(10)).map(|n| *n).eq(0..10));
+        assert_eq!(held().len(), 10);
+    }
+}
