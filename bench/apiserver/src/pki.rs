@@ -31,6 +31,7 @@ impl Keys {
         let certificate = authority.self_signed(&key).map_err(io::Error::other)?;
         let mut roots = RootCertStore::empty();
         roots.add(certificate.der().clone()).map_err(io::Error::other)?;
+        let key_pem = key.serialize_pem();
         let issuer = Issuer::new(authority, key);
 
         let server_key = KeyPair::generate().map_err(io::Error::other)?;
@@ -42,6 +43,7 @@ impl Keys {
         let accounts = KeyPair::generate().map_err(io::Error::other)?;
         for (file, text) in [
             ("ca.crt", certificate.pem()),
+            ("ca.key", key_pem),
             ("server.crt", signed.pem()),
             ("server.key", server_key.serialize_pem()),
             ("accounts.key", accounts.serialize_pem()),

@@ -41,7 +41,8 @@ pub struct Side {
     args: Vec<OsString>,
 }
 
-fn spawn(program: &Path, args: &[OsString], log: &Path) -> io::Result<Child> {
+/// Starts a program whose output goes to `log`.
+pub fn spawn(program: &Path, args: &[OsString], log: &Path) -> io::Result<Child> {
     let log = File::options().create(true).append(true).open(log)?;
     Command::new(program)
         .args(args)
@@ -155,6 +156,20 @@ impl Side {
         let last = self.children.pop();
         process::stop(last.into_iter().collect())?;
         self.run()
+    }
+
+    /// As [`Side::restart`], after SIGKILL.
+    pub fn crash(&mut self) -> io::Result<()> {
+        if let Some(mut server) = self.children.pop() {
+            server.kill()?;
+            server.wait()?;
+        }
+        self.run()
+    }
+
+    /// Its processes.
+    pub fn pids(&self) -> impl Iterator<Item = u32> {
+        self.children.iter().map(Child::id)
     }
 
     fn wait_ready(&mut self, begin: Instant) -> io::Result<()> {

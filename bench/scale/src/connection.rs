@@ -1,0 +1,197 @@
+//! One client's HTTP/2 connection, with a certificate of its own. It costs the load less than a full client.
+
+use crate::Result;
+use bytes::Bytes;
+use h2::RecvStream;
+use h2::client::SendRequest;
+use http::{Method, Request, Response, header};
+use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+use rustls::{ClientConfig, RootCertStore};
+use serde_json::Value;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use tokio::sync::Mutex;
+use tokio_util::task::AbortOnDropHandle;
+
+pub use keelson_bench_apiserver::client::{JSON, MERGE_PATCH, PROTOBUF, STRATEGIC_PATCH};
+
+const WINDOW_BYTES: u32 = 4 << 20;
+
+/// An API server, and the authority that it trusts.
+pub struct Server {
+    address: SocketAddr,
+    roots: Arc<RootCertStore>,
+    issuer: Issuer<'static, KeyPair>,
+    /// All clients have the same key.
+    key: KeyPair,
+}
+
+impl Server {
+    /// `keys` is a directory with `ca.crt` and `ca.key`.
+    pub fn new(address: SocketAddr, keys: &Path) -> Result<Server> {
+        let (authority, mut roots) = (
+            CertificateDer::from_pem_file(keys.join("ca.crt"))?,
+            RootCertStore::empty(),
+        );
+        let issuer = Issuer::from_ca_cert_der(
+            &authority,
+            KeyPair::from_pem(&std::fs::read_to_string(keys.join("ca.key"))?)?,
+        )?;
+        roots.add(authority)?;
+        Ok(Server {
+            address,
+            roots: roots.into(),
+            issuer,
+            key: KeyPair::generate()?,
+        })
+    }
+
+    /// It connects with its first request, and again after a failure.
+    pub fn client(&self, user: &str, group: &str) -> Result<Connection> {
+        let mut subject = CertificateParams::default();
+        subject.distinguished_name.push(DnType::CommonName, user);
+        subject.distinguished_name.push(DnType::OrganizationName, group);
+        subject.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        let chain = vec![subject.signed_by(&self.key, &self.issuer)?.der().clone()];
+        let mut tls = ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(self.roots.clone())
+            .with_client_auth_cert(chain, PrivatePkcs8KeyDer::from(self.key.serialize_der()).into())?;
+        tls.alpn_protocols = vec![b"h2".to_vec()];
+        tls.resumption = rustls::client::Resumption::disabled();
+        Ok(Connection {
+            address: self.address,
+            tls: tls.into(),
+            open: Mutex::default(),
+            openings: Default::default(),
+        })
+    }
+}
+
+type Open = (
+    SendRequest<Bytes>,
+    AbortOnDropHandle<std::result::Result<(), h2::Error>>,
+);
+
+pub struct Connection {
+    address: SocketAddr,
+    tls: Arc<ClientConfig>,
+    open: Mutex<Option<Open>>,
+    pub openings: keelson_client::openings::Openings,
+}
+
+/// A request with a body.
+pub struct Write {
+    method: Method,
+    path: String,
+    content_type: &'static str,
+    body: Bytes,
+}
+
+impl Write {
+    fn new(method: Method, path: impl Into<String>, content_type: &'static str, body: &Value) -> Write {
+        Write {
+            method,
+            path: path.into(),
+            content_type,
+            body: body.to_string().into(),
+        }
+    }
+
+    pub fn create(collection: impl Into<String>, object: &Value) -> Write {
+        Write::new(Method::POST, collection, JSON, object)
+    }
+
+    pub fn patch(path: String, kind: &'static str, patch: &Value) -> Write {
+        Write::new(Method::PATCH, path, kind, patch)
+    }
+
+    pub fn delete(path: String, options: &Value) -> Write {
+        Write::new(Method::DELETE, path, JSON, options)
+    }
+}
+
+impl Connection {
+    async fn connect(&self) -> Result<Open> {
+        let socket = tokio::net::TcpStream::connect(self.address).await?;
+        socket.set_nodelay(true)?;
+        let stream = tokio_rustls::TlsConnector::from(self.tls.clone())
+            .connect(self.address.ip().into(), socket)
+            .await?;
+        let mut builder = h2::client::Builder::new();
+        builder
+            .initial_window_size(WINDOW_BYTES)
+            .initial_connection_window_size(WINDOW_BYTES);
+        let (sender, connection) = builder.handshake(stream).await?;
+        Ok((sender, AbortOnDropHandle::new(tokio::spawn(connection))))
+    }
+
+    async fn send(&self, head: http::request::Builder, path: &str, body: Bytes) -> Result<Response<RecvStream>> {
+        let sender = match &mut *self.open.lock().await {
+            Some((sender, task)) if !task.is_finished() => sender.clone(),
+            closed => closed.insert(Box::pin(self.connect()).await?).0.clone(),
+        };
+        let request = head
+            .uri(["https://kubernetes", path].concat())
+            .header(header::USER_AGENT, "kubelet")
+            .body(())?;
+        let (response, mut upload) = sender.ready().await?.send_request(request, body.is_empty())?;
+        if !body.is_empty() {
+            upload.send_data(body, true)?;
+        }
+        Ok(response.await?)
+    }
+
+    /// Begins a read, as `user` unless that is empty. A refusal is an error.
+    pub async fn get(&self, path: &str, accept: &str, user: &str) -> Result<Response<RecvStream>> {
+        let mut head = Request::builder().header(header::ACCEPT, accept);
+        if !user.is_empty() {
+            head = head.header("impersonate-user", user);
+        }
+        match self.send(head, path, Bytes::new()).await? {
+            response if response.status().is_success() => Ok(response),
+            refusal => Err(format!("GET {path}: {}", text(refusal).await?).into()),
+        }
+    }
+
+    /// A whole response in JSON, or in plain text.
+    pub async fn read(&self, path: &str) -> Result<String> {
+        text(self.get(path, "*/*", "").await?).await
+    }
+
+    /// Returns the response, or `None` if the object is gone or exists already.
+    pub async fn write(&self, write: &Write) -> Result<Option<String>> {
+        let head = Request::builder()
+            .method(&write.method)
+            .header(header::CONTENT_TYPE, write.content_type);
+        let response = self.send(head, &write.path, write.body.clone()).await?;
+        match (
+            response.status().as_u16(),
+            write.method == Method::POST,
+            text(response).await?,
+        ) {
+            (200..300, _, text) => Ok(Some(text)),
+            (404, false, _) | (409, true, _) => Ok(None),
+            (.., refusal) => Err(format!("{} {}: {refusal}", write.method, write.path).into()),
+        }
+    }
+}
+
+/// The next piece of a body.
+pub async fn chunk(body: &mut RecvStream) -> Result<Option<Bytes>> {
+    let chunk = body.data().await.transpose()?;
+    body.flow_control()
+        .release_capacity(chunk.as_ref().map_or(0, Bytes::len))?;
+    Ok(chunk)
+}
+
+async fn text(mut response: Response<RecvStream>) -> Result<String> {
+    let mut all = Vec::new();
+    while let Some(chunk) = chunk(response.body_mut()).await? {
+        all.extend_from_slice(&chunk);
+    }
+    Ok(String::from_utf8(all).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
+}

@@ -1,0 +1,271 @@
+//! Hollow nodes, and what they count together.
+
+use crate::Result;
+use crate::connection::{Connection, MERGE_PATCH, STRATEGIC_PATCH, Server, Write};
+use crate::objects;
+use crate::stream::{self, after};
+use crate::watches::{self, Watch};
+use ipnet::Ipv4Net;
+use keelson_bench_load::histogram::Histogram;
+use parking_lot::Mutex;
+use serde_json::json;
+use std::collections::HashMap;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+use tokio::sync::SetOnce;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
+const LEASE_PERIOD: Duration = Duration::from_secs(10);
+const LEASES_PER_STATUS: usize = 30;
+const RETRY: Duration = Duration::from_secs(1);
+
+/// What all hollow nodes share.
+#[derive(Default)]
+pub struct Fleet {
+    /// Whether the server is upstream's.
+    pub is_stock: bool,
+    /// Whether the cluster has the roles of Keelson's components.
+    pub impersonates: bool,
+    /// Watches that are open and have had their list.
+    pub current_watches: AtomicUsize,
+    /// Watches that ended with an error, and listed again.
+    pub relists: AtomicUsize,
+    /// Received in the watches that are the same on many nodes.
+    pub broadcast_bytes: AtomicUsize,
+    /// Pods that were reported as running, and of these the ones that are gone.
+    pub started: AtomicUsize,
+    pub ended: AtomicUsize,
+    /// How often a living node saw itself marked as lost.
+    pub marked_lost: AtomicUsize,
+    /// The time of writes and reads of one object, with their retries.
+    pub calls: Mutex<Histogram>,
+    /// When each pod was reported as running, while a phase wants to know.
+    pub running_at: Mutex<Option<HashMap<String, Instant>>>,
+    pub last_error: Mutex<String>,
+}
+
+impl Fleet {
+    pub fn note(&self, error: &impl ToString) {
+        *self.last_error.lock() = error.to_string();
+    }
+
+    /// Writes until the server takes it.
+    pub async fn write(&self, connection: &Connection, write: Write) -> Option<String> {
+        let began = Instant::now();
+        loop {
+            match Box::pin(connection.write(&write)).await {
+                Ok(response) => {
+                    self.calls.lock().add(began.elapsed());
+                    return response;
+                }
+                Err(error) => self.note(&error),
+            }
+            sleep(RETRY).await;
+        }
+    }
+}
+
+type Task = AbortOnDropHandle<Option<()>>;
+
+struct Pod {
+    /// Its address within the node's range.
+    host: u32,
+    is_deleting: bool,
+    is_running: bool,
+    _watches: Vec<Arc<Task>>,
+}
+
+/// A worker without containers.
+pub struct Node {
+    number: usize,
+    name: String,
+    connection: Connection,
+    fleet: Arc<Fleet>,
+    range: SetOnce<Ipv4Net>,
+    /// By their paths.
+    pods: Mutex<HashMap<String, Pod>>,
+    watches_of_pods: Mutex<HashMap<String, Weak<Task>>>,
+    stop: CancellationToken,
+}
+
+impl Node {
+    /// Registers a node, and returns when it has its pod range. It runs until `stop`.
+    pub async fn join(
+        number: usize,
+        server: &Server,
+        fleet: Arc<Fleet>,
+        stop: CancellationToken,
+    ) -> Result<Weak<Node>> {
+        let name = format!("hollow-{number:06}");
+        let connection = server.client(&format!("system:node:{name}"), "system:nodes")?;
+        let node = Arc::new(Node {
+            number,
+            name,
+            connection,
+            fleet,
+            range: SetOnce::new(),
+            pods: Mutex::default(),
+            watches_of_pods: Mutex::default(),
+            stop,
+        });
+        let created = node
+            .write(Write::create("/api/v1/nodes", &objects::node(&node.name, number)))
+            .await
+            .unwrap_or_default();
+        let owner =
+            json!({"apiVersion": "v1", "kind": "Node", "name": node.name, "uid": after(&created, "\"uid\":\"")});
+        let metadata = json!({"name": node.name, "ownerReferences": [owner]});
+        node.write(Write::create(
+            LEASES,
+            &json!({"metadata": metadata, "spec": objects::renewal(&node.name)}),
+        ))
+        .await;
+        node.write(Write::create(
+            "/apis/storage.k8s.io/v1/csinodes",
+            &json!({"metadata": metadata, "spec": {}}),
+        ))
+        .await;
+        let mut handlers = [Node::on_pod, Node::on_node].into_iter();
+        for watch in watches::of_worker(&node.name) {
+            node.follow(watch, handlers.next()).detach();
+        }
+        node.spawn(node.clone().beat()).detach();
+        node.range.wait().await;
+        Ok(Arc::downgrade(&node))
+    }
+
+    /// How many pods it has.
+    pub fn pods(&self) -> usize {
+        self.pods.lock().len()
+    }
+
+    fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) -> Task {
+        AbortOnDropHandle::new(tokio::spawn(self.stop.clone().run_until_cancelled_owned(work)))
+    }
+
+    async fn write(&self, write: Write) -> Option<String> {
+        self.fleet.write(&self.connection, write).await
+    }
+
+    fn follow(self: &Arc<Self>, watch: Watch, on_event: Option<fn(&Arc<Node>, &str)>) -> Task {
+        let node = self.clone();
+        self.spawn(async move {
+            let node = &node;
+            let handler = on_event.map(|on_event| move |line: &str| on_event(node, line));
+            stream::follow(
+                &node.connection,
+                &node.fleet,
+                &watch,
+                handler.as_ref().map(|handler| handler as _),
+            )
+            .await;
+        })
+    }
+
+    async fn beat(self: Arc<Self>) {
+        sleep(LEASE_PERIOD.mul_f64(rand::random())).await;
+        for turn in self.number.. {
+            let renewal = json!({"spec": objects::renewal(&self.name)});
+            self.write(Write::patch(format!("{LEASES}/{}", self.name), MERGE_PATCH, &renewal))
+                .await;
+            if turn % LEASES_PER_STATUS == 0 {
+                self.clone().report().await;
+            }
+            sleep(LEASE_PERIOD).await;
+        }
+    }
+
+    async fn report(self: Arc<Self>) {
+        let status = json!({"status": {"conditions": objects::node_conditions()}});
+        self.write(Write::patch(
+            format!("/api/v1/nodes/{}/status", self.name),
+            STRATEGIC_PATCH,
+            &status,
+        ))
+        .await;
+    }
+
+    fn on_node(self: &Arc<Self>, line: &str) {
+        if let Some(Ok(range)) = after(line, "\"podCIDR\":\"").map(str::parse) {
+            // Every later event has it too.
+            let _ = self.range.set(range);
+        }
+        if line.contains("\"status\":\"Unknown\"") {
+            self.fleet.marked_lost.fetch_add(1, Relaxed);
+            self.spawn(self.clone().report()).detach();
+        }
+    }
+
+    fn on_pod(self: &Arc<Self>, line: &str) {
+        let [name, namespace] = ["\"name\":\"", "\"namespace\":\""].map(|mark| after(line, mark).unwrap_or_default());
+        let (path, mut pods) = (format!("/api/v1/namespaces/{namespace}/pods/{name}"), self.pods.lock());
+        if line.starts_with("{\"type\":\"DELETED") {
+            self.fleet
+                .ended
+                .fetch_add(pods.remove(&path).is_some_and(|pod| pod.is_running).into(), Relaxed);
+            return;
+        }
+        if !pods.contains_key(&path) {
+            let host = (16..256)
+                .find(|host| pods.values().all(|pod| pod.host != *host))
+                .unwrap_or_default();
+            let peers = line.contains(objects::GUARDED).then(|| watches::peers(namespace));
+            let _watches = peers
+                .into_iter()
+                .chain([watches::root_ca(namespace)])
+                .map(|watch| self.share(watch))
+                .collect();
+            pods.insert(
+                path.clone(),
+                Pod {
+                    host,
+                    is_deleting: false,
+                    is_running: false,
+                    _watches,
+                },
+            );
+            self.spawn(self.clone().start_pod(path.clone(), name.to_owned(), host))
+                .detach();
+        }
+        if let Some(pod) = pods
+            .get_mut(&path)
+            .filter(|pod| !pod.is_deleting && line.contains("\"deletionTimestamp\""))
+        {
+            pod.is_deleting = true;
+            let (node, delete) = (self.clone(), Write::delete(path, &json!({"gracePeriodSeconds": 0})));
+            self.spawn(async move { drop(node.write(delete).await) }).detach();
+        }
+    }
+
+    /// A watch that ends with the last pod that holds it.
+    fn share(self: &Arc<Self>, watch: Watch) -> Arc<Task> {
+        let mut all = self.watches_of_pods.lock();
+        let known = all.entry(watch.path.clone()).or_default();
+        let task = known.upgrade().unwrap_or_else(|| self.follow(watch, None).into());
+        *known = Arc::downgrade(&task);
+        task
+    }
+
+    async fn start_pod(self: Arc<Self>, path: String, name: String, host: u32) {
+        let address = (self.range.wait().await.network().to_bits() + host).into();
+        let status = Write::patch(
+            format!("{path}/status"),
+            STRATEGIC_PATCH,
+            &objects::running(address, self.number),
+        );
+        if self.write(status).await.is_some()
+            && let Some(pod) = self.pods.lock().get_mut(&path)
+        {
+            pod.is_running = true;
+            if let Some(times) = &mut *self.fleet.running_at.lock() {
+                times.insert(name, Instant::now());
+            }
+            self.fleet.started.fetch_add(1, Relaxed);
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! A whole control plane under hollow nodes and the load of upstream's scalability test.
+//!
+//! What it is not: a kubelet. A hollow node has a worker's connection, identity, Lease, status and watches. It reports each
+//! pod as running in one write, and neither requests tokens nor writes Events.
+//!
+//! Entry points: [`master::Master`], [`phases::run`], and [`watches::of_worker`].
+
+mod connection;
+mod hollow;
+mod load;
+pub mod master;
+mod objects;
+pub mod phases;
+pub mod report;
+mod stream;
+pub mod watches;
+
+/// Any failure ends a side's run, and is printed.
+pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;

@@ -1,0 +1,147 @@
+//! The processes of the control plane that is measured.
+
+use crate::Result;
+use crate::connection::Server;
+use keelson_bench_apiserver::pki::Keys;
+pub use keelson_bench_apiserver::servers::Programs;
+use keelson_bench_apiserver::servers::{Side, spawn};
+use keelson_bench_load::process::{self, Usage};
+use std::ffi::OsString;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::time::Duration;
+
+const CLUSTER: &str = "scale";
+const START_TRIES: usize = 120;
+/// Nothing limits the rate of a component's requests.
+const UNLIMITED: [&str; 4] = [
+    "--leader-elect=false",
+    "--secure-port=0",
+    "--kube-api-qps=100000",
+    "--kube-api-burst=100000",
+];
+
+/// A program with its first arguments.
+pub type CommandLine = Vec<OsString>;
+
+/// Processes that are killed when this is dropped.
+#[derive(Default)]
+struct Children(Vec<Child>);
+
+impl Drop for Children {
+    fn drop(&mut self) {
+        for child in &mut self.0 {
+            // It may have ended already.
+            let _ = child.kill();
+            let _ = child.wait();
+        }
+    }
+}
+
+impl Children {
+    fn start(commands: &[CommandLine], dir: &Path) -> Result<Children> {
+        let mut children = Children::default();
+        for (program, args) in commands.iter().filter_map(|command| command.split_first()) {
+            children.0.push(spawn(program.as_ref(), args, &dir.join("master.log"))?);
+        }
+        Ok(children)
+    }
+}
+
+/// A running control plane. It is killed when dropped.
+pub struct Master {
+    children: Children,
+    commands: Vec<CommandLine>,
+    /// The API server and its store, where they are processes of their own.
+    pub(crate) side: Option<Side>,
+    pub(crate) server: Server,
+    dir: PathBuf,
+}
+
+impl Master {
+    /// `keelson up` with its defaults, on this machine: with a kubelet, routes to all nodes, and rules for all Services.
+    pub fn up(keelson: &Path, dir: &Path) -> Result<Master> {
+        let port = process::free_ports(1)?[0];
+        let args = ["up", "--foreground", "--name", CLUSTER, "--api-port", &port.to_string()].map(OsString::from);
+        let commands = vec![[&[keelson.into()][..], &args].concat()];
+        let children = Children::start(&commands, dir)?;
+        for _ in 0..START_TRIES {
+            std::thread::sleep(Duration::from_millis(500));
+            // The first token gives workers their rights.
+            if Command::new(keelson)
+                .args(["token", "create", "--name", CLUSTER])
+                .output()?
+                .status
+                .success()
+            {
+                let keys = Path::new("/var/lib/keelson").join(CLUSTER).join("pki");
+                let server = Server::new((Ipv4Addr::LOCALHOST, port).into(), &keys)?;
+                return Ok(Master {
+                    children,
+                    commands,
+                    side: None,
+                    server,
+                    dir: dir.to_owned(),
+                });
+            }
+        }
+        Err(format!(
+            "the cluster did not start: {}",
+            std::fs::read_to_string(dir.join("master.log"))?
+        )
+        .into())
+    }
+
+    /// API server, controller manager and scheduler as processes of their own, on loopback.
+    pub fn apart(server: &Programs, mut manager: CommandLine, scheduler: CommandLine, dir: &Path) -> Result<Master> {
+        let keys = Keys::make(dir)?;
+        let (side, kubeconfig) = (Side::start(server, &keys, dir)?, dir.join("kubeconfig"));
+        std::fs::write(&kubeconfig, keys.kubeconfig(&side.target))?;
+        manager.extend(["--allocate-node-cidrs", "--cluster-cidr=10.0.0.0/9", "--root-ca-file"].map(OsString::from));
+        manager.push(keys.file("ca.crt").into());
+        let mut commands = vec![manager, scheduler];
+        for command in &mut commands {
+            command.extend(
+                UNLIMITED
+                    .map(OsString::from)
+                    .into_iter()
+                    .chain(["--kubeconfig".into(), (&kubeconfig).into()]),
+            );
+        }
+        Ok(Master {
+            children: Children::start(&commands, dir)?,
+            commands,
+            server: Server::new(side.target.address, dir)?,
+            side: Some(side),
+            dir: dir.to_owned(),
+        })
+    }
+
+    /// Kills it and starts it again. An etcd goes on.
+    pub(crate) fn crash(&mut self) -> Result<()> {
+        self.children = Children::default();
+        self.side.as_mut().map(Side::crash).transpose()?;
+        self.children = Children::start(&self.commands, &self.dir)?;
+        Ok(())
+    }
+
+    fn pids(&self) -> impl Iterator<Item = u32> {
+        self.children
+            .0
+            .iter()
+            .map(Child::id)
+            .chain(self.side.iter().flat_map(Side::pids))
+    }
+
+    pub(crate) fn usage(&self) -> Result<Usage> {
+        Ok(process::usage(self.pids(), &self.dir)?)
+    }
+
+    /// The most memory since the last call.
+    pub(crate) fn take_peak_bytes(&self) -> Result<u64> {
+        let peak = self.pids().map(process::peak_bytes).sum::<std::io::Result<u64>>()?;
+        self.pids().try_for_each(process::forget_peak)?;
+        Ok(peak)
+    }
+}

@@ -1,0 +1,83 @@
+//! The phases in which the master or nodes fail.
+
+use super::{Run, until};
+use crate::Result;
+use crate::load::{Deployment, SMALL};
+use crate::objects::ZONES;
+use crate::stream::{after, follow};
+use crate::watches::Watch;
+use parking_lot::Mutex;
+use std::collections::HashSet;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+/// A little more than the time after which a silent node is lost.
+const HOLD: Duration = Duration::from_secs(55);
+
+impl Run<'_> {
+    pub(super) async fn restart(&mut self) -> Result<()> {
+        let (watches, relists) = (
+            self.fleet.current_watches.load(Relaxed),
+            self.fleet.relists.load(Relaxed),
+        );
+        let (started, began) = (self.started(), Instant::now());
+        self.master.crash()?;
+        self.write(Deployment::extra("after-restart").create()).await;
+        let time = async |name, is_done: &dyn Fn() -> bool| {
+            until(is_done).await;
+            self.figures.put(name, began.elapsed().as_secs_f64());
+        };
+        time("restart: until the first write, s", &|| true).await;
+        // At any time a few are being renewed.
+        let are_back = || self.fleet.current_watches.load(Relaxed) >= watches - watches / 1000;
+        let runs = || self.started() > started;
+        tokio::join!(
+            time("restart: until a new pod runs, s", &runs),
+            time("restart: until the watches are back, s", &are_back)
+        );
+        until(|| self.started() >= started + SMALL).await;
+        self.figures.put(
+            "restart: watches that listed again",
+            (self.fleet.relists.load(Relaxed) - relists) as f64,
+        );
+        self.figures
+            .put("restart: peak memory, MB", self.master.take_peak_bytes()? as f64 / 1e6);
+        Ok(())
+    }
+
+    pub(super) async fn hold(&self) -> Result<()> {
+        tokio::time::sleep(HOLD).await;
+        self.put_memory("hold: memory, MB")
+    }
+
+    pub(super) async fn lose_zone(&self) -> Result<()> {
+        let (tainted, began) = (Mutex::new(HashSet::new()), Instant::now());
+        self.zones[0].cancel();
+        let on_node = |line: &str| {
+            let name = after(line, "\"name\":\"").filter(|_| line.contains("node.kubernetes.io/unreachable"));
+            tainted.lock().extend(name.map(str::to_owned));
+        };
+        let nodes = Watch {
+            fields: "spec",
+            ..Watch::new("/api/v1/nodes", "")
+        };
+        tokio::select! {
+            () = until(|| tainted.lock().len() >= self.options.nodes.div_ceil(ZONES)) => {}
+            () = follow(&self.admin, &self.fleet, &nodes, Some(&on_node)) => {}
+        }
+        self.figures
+            .put("loss: until all are tainted, s", began.elapsed().as_secs_f64());
+        let (started, created) = (self.started(), Instant::now());
+        self.write(Deployment::extra("after-loss").create()).await;
+        until(|| self.started() >= started + SMALL).await;
+        self.figures.put(
+            "loss: then until a new Deployment runs, s",
+            created.elapsed().as_secs_f64(),
+        );
+        self.settle().await?;
+        self.figures
+            .put("loss: until endpoints have settled, s", began.elapsed().as_secs_f64());
+        self.figures.put("loss: calls p99, s", self.take_calls_p99());
+        Ok(())
+    }
+}

@@ -1,0 +1,73 @@
+//! The phases in which nothing changes.
+
+use super::Run;
+use crate::Result;
+use crate::connection::{JSON, PROTOBUF, chunk};
+use std::time::{Duration, Instant};
+
+/// One round of heartbeats.
+const IDLE: Duration = Duration::from_secs(10);
+/// The most pods in a list whose time and memory are compared.
+const LISTED_PODS: usize = 30_000;
+const FORMS: [(&str, &str); 5] = [
+    (
+        "metadata",
+        "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1",
+    ),
+    ("Table", "application/json;as=Table;g=meta.k8s.io;v=v1"),
+    ("protobuf", PROTOBUF),
+    ("JSON", JSON),
+    ("YAML", "application/yaml"),
+];
+
+impl Run<'_> {
+    pub(super) async fn idle(&self) -> Result<()> {
+        let before = self.master.usage()?;
+        tokio::time::sleep(IDLE).await;
+        self.figures.put(
+            "idle: cores",
+            self.master.usage()?.since(before).cpu_seconds / IDLE.as_secs_f64(),
+        );
+        Ok(())
+    }
+
+    pub(super) async fn list(&self) -> Result<()> {
+        let scanned = || self.metric("apiserver_cache_list_fetched_objects_total", &["pods"]);
+        let before = scanned().await?;
+        self.time_list("?resourceVersion=0&fieldSelector=spec.nodeName=hollow-000000", JSON)
+            .await?;
+        self.figures
+            .put("list of a node's pods: objects scanned", scanned().await? - before);
+        for (form, accept) in FORMS {
+            self.master.take_peak_bytes()?;
+            let before = self.master.usage()?.resident_bytes;
+            self.figures.put(
+                &format!("list as {form}: seconds"),
+                self.time_list(&format!("?limit={LISTED_PODS}"), accept).await?,
+            );
+            let added = self.master.take_peak_bytes()?.saturating_sub(before);
+            self.figures
+                .put(&format!("list as {form}: memory added, MB"), added as f64 / 1e6);
+        }
+        if self.options.pods > LISTED_PODS {
+            self.figures
+                .put("list of all pods as JSON: seconds", self.time_list("", JSON).await?);
+        }
+        Ok(())
+    }
+
+    async fn time_list(&self, query: &str, accept: &str) -> Result<f64> {
+        let began = Instant::now();
+        let mut body = self
+            .admin
+            .get(&format!("/api/v1/pods{query}"), accept, "")
+            .await?
+            .into_body();
+        // On the connection's thread: from another one, each piece would cost a wake-up.
+        let read = tokio::spawn(async move {
+            while chunk(&mut body).await?.is_some() {}
+            Ok(began.elapsed().as_secs_f64())
+        });
+        read.await?
+    }
+}
