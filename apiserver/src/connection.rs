@@ -4,18 +4,20 @@
 //! what a connection has to say leaves in one write: one TLS record instead of one for each frame.
 
 use crate::endpoints::{Api, Peer};
-use crate::tls::{Caller, Tls};
+use crate::tls::{Caller, Serving, Tls};
+use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Response, StatusCode, Version, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use jiff::Timestamp;
 use keelson_client::Body;
 use keelson_client::transport::BoxError;
 use keelson_net::http::{HEAD_BYTES_MAX, Metered, PING_INTERVAL};
 use keelson_net::tls::{CertificateDer, TlsStream, accept, client_chain};
-use keelson_net::{Connection, EverySecond, Gathered, gather};
+use keelson_net::{Connection, EverySecond, Gather, Gathered, gather};
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
@@ -34,6 +36,8 @@ const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
 const FIRST_REQUEST_WAIT: Duration = Duration::from_secs(1);
 /// HTTP/1.1 has no GOAWAY. A client that sends within this time is answered and told to close.
 const KEEPALIVE_LINGER: Duration = Duration::from_millis(100);
+
+type Io = Metered<TlsStream<TcpStream>>;
 
 /// Decides when a connection stops taking requests.
 struct Drain {
@@ -56,12 +60,16 @@ impl Drain {
     }
 }
 
+type Verified = (Arc<Peer>, Arc<Serving>, std::ops::Range<Timestamp>);
+
 /// The certificates that a client showed in its handshake.
 struct Certificates {
     tls: Arc<Tls>,
     chain: Vec<CertificateDer<'static>>,
     connection: Arc<Connection>,
     verdict: EverySecond<Arc<Peer>>,
+    /// The last verification, and the files and the times for which it holds. It costs more than a node's heartbeat.
+    verified: parking_lot::Mutex<Option<Verified>>,
 }
 
 impl Certificates {
@@ -73,7 +81,16 @@ impl Certificates {
         };
         let certified = self.verdict.get(|| match self.chain.is_empty() {
             true => peer(Caller::default()),
-            false => peer(self.tls.serving().caller(self.tls.front_proxy.as_ref(), &self.chain)),
+            false => match (&mut *self.verified.lock(), self.tls.serving(), Timestamp::now()) {
+                (Some((peer, files, times)), serving, now) if Arc::ptr_eq(files, &serving) && times.contains(&now) => {
+                    peer.clone()
+                }
+                (verified, serving, now) => {
+                    let times = now..serving.next_change(&self.chain, now);
+                    let caller = serving.caller(self.tls.front_proxy.as_ref(), &self.chain);
+                    verified.insert((peer(caller), serving, times)).0.clone()
+                }
+            },
         });
         match certified
             .caller
@@ -95,14 +112,31 @@ pub(crate) async fn serve(
     api: Arc<Api>,
 ) -> Result<(), BoxError> {
     stream.set_nodelay(true)?;
+    // Each stage is boxed. As one future they would take 47 KB for as long as the connection lasts.
+    let served = {
+        let stream = Box::pin(accept(stream, |_| Ok(tls.serving().config.clone()))).await?;
+        serve_requests(stream, connection, tls, api)
+    };
+    served.await
+}
+
+fn serve_requests(
+    stream: TlsStream<TcpStream>,
+    connection: Arc<Connection>,
+    tls: Arc<Tls>,
+    api: Arc<Api>,
+) -> BoxFuture<'static, Result<(), BoxError>> {
     let address = connection.remote().ip();
-    let stream = accept(stream, |_| Ok(tls.serving().config.clone())).await?;
     let chain = client_chain(&stream);
-    let end = chain
+    let leaf = chain
         .first()
-        .and_then(|der| Some(keelson_pki::Certificate::from_der(der).ok()?.not_after));
-    if let Some(left) = end
-        .map(|end| end.duration_since(jiff::Timestamp::now()).as_secs_f64())
+        .and_then(|der| keelson_pki::Certificate::from_der(der).ok());
+    // Unverified: it only decides when to write.
+    let is_node = leaf
+        .as_ref()
+        .is_some_and(|leaf| leaf.subject.common_name().starts_with("system:node:"));
+    if let Some(left) = leaf
+        .map(|leaf| leaf.not_after.duration_since(Timestamp::now()).as_secs_f64())
         .filter(|left| *left > 0.0)
     {
         api.metrics.certificate_seconds.observe(left);
@@ -112,6 +146,7 @@ pub(crate) async fn serve(
         chain,
         connection: connection.clone(),
         verdict: EverySecond::default(),
+        verified: Default::default(),
     };
     let drain = Arc::new(Drain {
         begun: api.registry.draining.child_token(),
@@ -133,8 +168,14 @@ pub(crate) async fn serve(
         }
     };
     match stream.get_ref().1.alpn_protocol() {
-        Some(b"h2") => serve_http2(stream, connection, handle, &drain).await,
-        _ => serve_any(stream, connection, handle, &drain).await,
+        Some(b"h2") => Box::pin(serve_http2(
+            gather(Metered::new(stream, connection.clone())),
+            connection,
+            handle,
+            drain,
+            is_node,
+        )),
+        _ => Box::pin(serve_any(stream, connection, handle, drain)),
     }
 }
 
@@ -155,12 +196,20 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for HereOrTask {
 /// Polls a connection; whatever it has to say then goes out.
 async fn pushed<F>(
     connection: &mut std::pin::Pin<&mut F>,
-    gathered: &Gathered<Metered<TlsStream<TcpStream>>>,
+    gathered: &Gathered<Io>,
+    is_node: bool,
 ) -> Result<(), BoxError>
 where
     F: Future<Output = hyper::Result<()>>,
 {
+    let mut has_waited = false;
     poll_fn(|cx| {
+        // One change wakes several watches of a node. The first wakes this task, which would run before the others.
+        has_waited = is_node && !has_waited;
+        if has_waited {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
         let outcome = connection.as_mut().poll(cx);
         match (outcome, gathered.poll_push(cx)) {
             (Poll::Ready(outcome), _) => Poll::Ready(outcome.map_err(Into::into)),
@@ -172,12 +221,12 @@ where
 }
 
 async fn serve_http2<F: Future<Output = Response<Body>> + Send + 'static>(
-    stream: TlsStream<TcpStream>,
+    (io, gathered): (Gather<Io>, Gathered<Io>),
     connection: Arc<Connection>,
     handle: impl Fn(Request<Incoming>) -> F + 'static,
-    drain: &Drain,
+    drain: Arc<Drain>,
+    is_node: bool,
 ) -> Result<(), BoxError> {
-    let (io, gathered) = gather(Metered::new(stream, connection.clone()));
     let mut builder = http2::Builder::new(HereOrTask);
     builder
         .timer(TokioTimer::new())
@@ -190,13 +239,13 @@ async fn serve_http2<F: Future<Output = Response<Body>> + Send + 'static>(
     let service = hyper::service::service_fn(move |request| shared.respond(request, &handle));
     let mut served = pin!(builder.serve_connection(TokioIo::new(io), service));
     tokio::select! {
-        ended = pushed(&mut served, &gathered) => return ended,
+        ended = pushed(&mut served, &gathered, is_node) => return ended,
         () = connection.silent() => {}
         () = drain.due() => {}
     }
     served.as_mut().graceful_shutdown();
     tokio::select! {
-        ended = pushed(&mut served, &gathered) => ended,
+        ended = pushed(&mut served, &gathered, is_node) => ended,
         () = connection.abandoned() => Ok(()),
     }
 }
@@ -206,7 +255,7 @@ async fn serve_any<F: Future<Output = Response<Body>> + Send + 'static>(
     stream: TlsStream<TcpStream>,
     connection: Arc<Connection>,
     handle: impl Fn(Request<Incoming>) -> F + 'static,
-    drain: &Drain,
+    drain: Arc<Drain>,
 ) -> Result<(), BoxError> {
     let mut builder = keelson_net::http::builder();
     builder

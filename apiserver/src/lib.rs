@@ -40,3 +40,6 @@ mod service_resolver;
 pub mod tls;
 pub use options::{Access, Limits, Options};
 pub use server::Server;
+
+/// The header in which `/readyz?connections` gives the number of the server's connections. Workers spread by it.
+pub const CONNECTIONS_HEADER: &str = "keelson-connections";

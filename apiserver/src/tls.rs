@@ -1,10 +1,11 @@
 //! TLS of the server's own port: its certificate, and whose certificates callers may show.
 use crate::options::Options;
+use jiff::Timestamp;
 use keelson_api_common::UserInfo;
 use keelson_auth::front_proxy::FrontProxy;
 use keelson_auth::x509;
 use keelson_net::tls::{self, CertificateDer, Clients, IdentitySource, Policy, ServerConfig};
-use keelson_pki::{Purpose, Roots};
+use keelson_pki::{Certificate, Purpose, Roots};
 use keelson_stdx::Watched;
 use std::sync::Arc;
 
@@ -82,6 +83,23 @@ impl Serving {
             users,
             proxies,
         }
+    }
+
+    /// The first moment at which a certificate of `chain` or an authority begins or ends. Validity counts in whole seconds, so
+    /// that may be the one just before `now`.
+    pub(crate) fn next_change(&self, chain: &[CertificateDer<'_>], now: Timestamp) -> Timestamp {
+        let shown = Vec::from_iter(chain.iter().flat_map(|der| Certificate::from_der(der)));
+        let all = self
+            .users
+            .iter()
+            .chain(&self.proxies)
+            .flat_map(Roots::certificates)
+            .chain(&shown);
+        let times = all.flat_map(|certificate| [certificate.not_before, certificate.not_after]);
+        times
+            .filter(|time| time.as_second() >= now.as_second())
+            .min()
+            .unwrap_or(now)
     }
 
     /// Who a chain from a handshake stands for at this moment.

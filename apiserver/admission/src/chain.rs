@@ -90,6 +90,28 @@ pub struct Chain {
 }
 
 impl Chain {
+    /// Adds the restriction of workers, if the options have it.
+    pub fn restricting_workers(
+        mut self,
+        objects: Arc<dyn Objects>,
+        caches: &Arc<dyn Caches>,
+        options: &ChainOptions,
+    ) -> Result<Self, ApiError> {
+        if let Some(cluster) = options.workers.clone().filter(|_| is_enabled(options, workers::NAME)) {
+            let nodes = workers::node_index::NodeIndex::follow(caches)?;
+            // NodeRestriction must not see the labels that this one restores, also not in its second run.
+            self.last.insert(
+                0,
+                Box::new(workers::Restriction {
+                    objects,
+                    cluster,
+                    nodes,
+                }),
+            );
+        }
+        Ok(self)
+    }
+
     /// The built-in plugins that are enabled.
     pub fn standard(
         objects: Arc<dyn Objects>,
@@ -135,10 +157,6 @@ impl Chain {
             // It charges only what all others have admitted.
             Box::new(quota::ResourceQuota::new(objects.clone())),
         ];
-        if let Some(cluster) = options.workers.clone() {
-            // NodeRestriction must not see the labels that this one restores, also not in its second run.
-            last.insert(0, Box::new(workers::Restriction { objects, cluster }));
-        }
         for plugins in [&mut first, &mut last] {
             plugins.retain(|plugin| is_enabled(options, plugin.name()));
         }

@@ -1,6 +1,6 @@
 //! PodTopologyLabels: a pod learns zone and region of its node, at its binding or when it is created on the node
 //! (upstream: plugin/pkg/admission/podtopologylabels).
-use super::{Operation, Plugin, Request, core_object};
+use super::{Operation, Plugin, Request};
 use keelson_kinds::objects::Objects;
 use keelson_machinery::tree::text;
 use keelson_machinery::{meta, status::ApiError};
@@ -40,11 +40,12 @@ impl Plugin for PodTopologyLabels {
             return Ok(());
         }
         // Without a Node there is nothing to learn.
-        let node = core_object(&self.objects, "nodes", "", node).await?.unwrap_or_default();
-        for key in LABELS {
-            if let Some(value) = meta::label(&node, key) {
-                meta::set_label(object, key, value);
-            }
+        let labels = self
+            .objects
+            .known_labels(keelson_kinds::require("", "v1", "nodes")?, node, &LABELS)
+            .await?;
+        for (key, value) in labels.into_iter().flatten() {
+            meta::set_label(object, key, &value);
         }
         Ok(())
     }

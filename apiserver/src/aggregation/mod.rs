@@ -189,7 +189,7 @@ struct Feed(Arc<Aggregation>);
 
 impl Feed {
     fn read(object: &Object) -> Option<Value> {
-        stored::decode(kind().ok()?, &object.value, object.revision)
+        stored::decode(kind().ok()?, &object.value.unpack(), object.revision)
             .inspect_err(|error| tracing::error!(name = object.meta.name, %error, "read an APIService"))
             .ok()
     }

@@ -106,6 +106,7 @@ async fn changes(registry: &Arc<Registry>, remote: &Remote) -> BoxFuture<'static
         send_initial_events: Some(false),
         allow_bookmarks: false,
         include_damaged: false,
+        backfill: false,
         timeout: INTERVAL * 2,
     };
     let mut watches = FuturesUnordered::new();

@@ -114,7 +114,7 @@ impl MasterLease {
     }
 
     async fn follow(&self) -> Result<(), ApiError> {
-        let mut changes = self.storage.watch(PREFIX, self.sync().await?).await?;
+        let mut changes = self.storage.watch(PREFIX, self.sync().await?, false).await?;
         loop {
             match timeout(RESYNC, changes.recv()).await {
                 Ok(None | Some(Err(Error::Compacted))) => return Ok(()),

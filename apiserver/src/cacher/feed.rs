@@ -1,19 +1,17 @@
 //! What keeps a cache current: a list, then a watch, until nobody needs it.
 use super::Cacher;
-use super::state::Objects;
-use imbl::OrdMap;
 use keelson_kinds::conversion;
-use keelson_kinds::stored::keys;
 use keelson_kinds::stored::object::Object;
+use keelson_machinery::packed::Packer;
 use keelson_machinery::status::ApiError;
 use keelson_stdx::Backoff;
 use keelson_storage::encryption::require_plain;
-use keelson_storage::{Error, Revision, WatchItem, WatchReceiver};
+use keelson_storage::{Error, WatchItem, WatchReceiver};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Keys a page of the first list.
-pub(super) const PAGE_KEYS: u64 = 10_000;
+/// So often in a tick the store is asked for its progress, so that bookmarks carry a fresh revision.
+const PROGRESS_PER_TICK: u32 = 4;
 /// Between attempts to reach a store that failed.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
@@ -36,7 +34,7 @@ pub(super) async fn run(cacher: Arc<Cacher>) {
         let turn = match end {
             End::Rest => return rest(&cacher, None),
             End::Unconverted(e) => return rest(&cacher, Some(e)),
-            End::Relist => load(&cacher).await,
+            End::Relist => cacher.load().await,
             End::Resume => Ok(Ok(())),
         };
         cacher
@@ -62,7 +60,7 @@ pub(super) async fn run(cacher: Arc<Cacher>) {
 /// Drops everything; the next reader starts anew.
 fn rest(cacher: &Cacher, failure: Option<ApiError>) {
     let mut state = cacher.state.lock();
-    state.reset(OrdMap::new(), 0);
+    state.reset(Default::default(), 0);
     cacher.reached.send_replace(0);
     cacher.snapshots.lock().clear();
     state.fed = false;
@@ -72,64 +70,24 @@ fn rest(cacher: &Cacher, failure: Option<ApiError>) {
     }
 }
 
-/// The outer error is the store's, the inner one that of a conversion webhook.
-async fn load(cacher: &Cacher) -> Result<Result<(), ApiError>, Error> {
-    let (mut objects, mut at): (Objects, Revision) = (OrdMap::new(), 0);
-    let mut start = cacher.prefix.as_bytes().to_vec();
-    let end = keys::prefix_end(&start);
-    loop {
-        let mut page = cacher.storage.list(&start, &end, PAGE_KEYS, at).await?;
-        if let Err(e) = cacher.convert(&mut page.items).await {
-            return Ok(Err(e));
-        }
-        if at == 0 {
-            at = page.revision;
-        }
-        let more = page.count > page.items.len() as u64;
-        for kv in &page.items {
-            require_plain(kv)?;
-            let object = Object::load(&cacher.kind, kv, "");
-            objects.insert(object.key.clone(), Arc::new(object));
-        }
-        match page.items.last() {
-            Some(last) if more => {
-                start = last.key.to_vec();
-                start.push(0);
-            }
-            _ => break,
-        }
-    }
-    let mut state = cacher.state.lock();
-    if let Some(f) = cacher.follower.get() {
-        f.reset(&mut objects.values().filter(|o| !o.is_damaged));
-    }
-    state.reset(objects, at);
-    cacher.snapshots.lock().clear();
-    cacher.reached.send_replace(at);
-    Ok(Ok(()))
-}
-
 async fn follow(cacher: &Cacher, backoff: &mut Backoff) -> End {
     let from = cacher.state.lock().revision;
-    let mut events = match cacher.storage.watch(cacher.prefix.as_bytes(), from).await {
+    let mut events = match cacher.storage.watch(cacher.prefix.as_bytes(), from, false).await {
         Ok(events) => events,
         Err(e) => return ended(cacher, &e),
     };
-    let mut tick = tokio::time::interval_at(tokio::time::Instant::now() + cacher.timing.tick, cacher.timing.tick);
-    let mut bookmark_due = false;
+    let period = cacher.timing.tick / PROGRESS_PER_TICK;
+    let mut tick = tokio::time::interval_at(tokio::time::Instant::now() + period, period);
+    let mut packer = cacher.packer();
     loop {
         tokio::select! {
             () = cacher.stop.cancelled() => return End::Rest,
             _ = tick.tick() => {
-                if std::mem::take(&mut bookmark_due) {
-                    cacher.state.lock().bookmark();
-                }
-                if idle(cacher) {
+                let is_watched = cacher.members() > 0 || cacher.state.lock().watchers.count > 0;
+                if idle(cacher) && !is_watched {
                     return End::Rest;
                 }
-                // Bookmarks go out with the answer, so that they carry a fresh revision.
-                bookmark_due = cacher.state.lock().wants_bookmarks();
-                if bookmark_due && let Err(e) = cacher.storage.request_progress(cacher.prefix.as_bytes()).await {
+                if is_watched && let Err(e) = cacher.storage.request_progress(cacher.prefix.as_bytes()).await {
                     tracing::debug!(prefix = cacher.prefix, error = %e, "request progress");
                 }
             }
@@ -139,9 +97,7 @@ async fn follow(cacher: &Cacher, backoff: &mut Backoff) -> End {
                         return End::Unconverted(e);
                     }
                     backoff.reset();
-                    if apply(cacher, items) && std::mem::take(&mut bookmark_due) {
-                        cacher.state.lock().bookmark();
-                    }
+                    apply(cacher, items, &mut packer);
                 }
                 Err(e) => return ended(cacher, &e),
             },
@@ -181,29 +137,28 @@ fn ended(cacher: &Cacher, e: &Error) -> End {
     End::Resume
 }
 
-/// Whether progress was among the items.
-fn apply(cacher: &Cacher, items: Vec<WatchItem>) -> bool {
-    let (now, mut progressed) = (Instant::now(), false);
-    let mut state = cacher.state.lock();
-    for item in items {
+fn apply(cacher: &Cacher, items: Vec<WatchItem>, packer: &mut Option<Packer>) {
+    // Most of the work needs no lock.
+    let objects = Vec::from_iter(items.iter().map(|item| match item {
+        WatchItem::Put { kv, .. } => Some(cacher.load_object(kv, packer)).filter(|object| !object.is_damaged),
+        _ => None,
+    }));
+    let (now, mut state) = (Instant::now(), cacher.state.lock());
+    for (item, object) in items.into_iter().zip(objects) {
         match item {
             WatchItem::Put { kv, .. } => {
-                let last_uid = state.objects.get(&kv.key).map_or("", |last| last.meta.uid.as_str());
-                let object = Object::load(&cacher.kind, &kv, last_uid);
                 // A follower keeps the last version that could be read.
-                if !object.is_damaged {
-                    cacher.report_put(&object);
-                }
-                state.apply(kv.key, Some(Arc::new(object)), kv.mod_revision, now);
+                let object = object.inspect(|object| cacher.report_put(object)).unwrap_or_else(|| {
+                    let last_uid = state.objects.get(&kv.key).map_or("", |last| last.meta.uid.as_str());
+                    Object::load(&cacher.kind, &kv, last_uid)
+                });
+                state.apply(&kv.key, Some(Arc::new(object)), kv.mod_revision, now);
             }
             WatchItem::Delete { key, revision, .. } => {
                 cacher.report_removed(&key);
-                state.apply(key, None, revision, now);
+                state.apply(&key, None, revision, now);
             }
-            WatchItem::Progress(revision) => {
-                state.progress(revision);
-                progressed = true;
-            }
+            WatchItem::Progress(revision) => state.progress(revision),
         }
     }
     let revision = state.revision;
@@ -211,15 +166,11 @@ fn apply(cacher: &Cacher, items: Vec<WatchItem>) -> bool {
     cacher
         .reached
         .send_if_modified(|r| std::mem::replace(r, revision) != revision);
-    progressed
 }
 
 fn idle(cacher: &Cacher) -> bool {
     let now = Instant::now();
     cacher.snapshots.lock().trim(now);
-    let mut state = cacher.state.lock();
-    state.trim(now);
-    cacher.follower.get().is_none()
-        && state.watcher_count() == 0
-        && now.saturating_duration_since(*cacher.used.lock()) > cacher.timing.idle_max
+    cacher.state.lock().history.trim(now);
+    cacher.follower.get().is_none() && now.saturating_duration_since(*cacher.used.lock()) > cacher.timing.idle_max
 }

@@ -12,7 +12,7 @@ impl Cacher {
         {
             let state = self.state.lock();
             if state.revision > 0 {
-                follower.reset(&mut state.objects.values().filter(|o| !o.is_damaged));
+                follower.reset(&mut state.objects.readable());
             }
             let _ = self.follower.set(follower);
         }

@@ -1,19 +1,23 @@
 //! Lists: from the cache, from the copy that earlier pages were read from, or from the store.
+use super::objects::Candidates;
+use super::objects::Objects;
 use super::options::{self, Read};
 use super::select::Selection;
-use super::state::Objects;
 use super::{Cacher, ListOptions, Page, token, too_large};
 use keelson_kinds::conversion::by_webhook;
 use keelson_kinds::stored::keys;
 use keelson_kinds::stored::object::Object;
 use keelson_machinery::status::ApiError;
 use keelson_storage::{Error, Revision};
-use std::ops::Bound;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 /// Keys a request when a list is read from the store under a selector.
 const STORE_PAGE_KEYS: u64 = 1_000;
+
+/// A scan lets other tasks run after so many objects.
+const SCANNED_PER_TURN: usize = 512;
 
 /// One page to be made: where it starts, how long it may be.
 struct Ask<'a> {
@@ -52,11 +56,11 @@ impl Cacher {
         }
         let page = match read {
             Read::Exactly(revision) => match self.view_at(revision) {
-                Some(objects) => Ok(self.page(&objects, revision, &ask)),
+                Some(objects) => Ok(self.page(&objects, revision, &ask).await),
                 None => self.read_store(revision, &ask).await,
             },
             read => match self.view(read).await {
-                Ok(Some((objects, revision))) => Ok(self.page(&objects, revision, &ask)),
+                Ok(Some((objects, revision))) => Ok(self.page(&objects, revision, &ask).await),
                 Ok(None) => self.read_store(0, &ask).await,
                 // Objects that cannot be converted must not block other namespaces, or their deletion.
                 Err(_)
@@ -110,28 +114,39 @@ impl Cacher {
         self.snapshots.lock().find(revision, Instant::now())
     }
 
-    fn page(&self, objects: &Objects, revision: Revision, ask: &Ask<'_>) -> Page {
-        let range = (
-            Bound::Included(ask.start.as_slice()),
-            Bound::Excluded(ask.selection.end()),
-        );
-        let range = (range.0, range.1.as_ref().map(|end| end.as_ref()));
-        let mut rest = objects.range::<_, [u8]>(range).map(|(_, o)| o);
-        let mut items = Vec::new();
-        if ask.limit == 0 {
-            items.extend(rest.filter(|o| ask.selection.matches(o)).cloned());
-            return Page {
-                items,
-                revision,
-                continue_token: String::new(),
-                remaining: None,
-            };
-        }
-        while items.len() < ask.limit {
-            match rest.find(|o| ask.selection.matches(o)) {
-                Some(o) => items.push(o.clone()),
-                None => break,
+    /// All objects that `selection` matches.
+    pub(super) async fn select(&self, objects: &Objects, selection: &Selection) -> Vec<Arc<Object>> {
+        self.counts.lists.fetch_add(1, Ordering::Relaxed);
+        let items = self
+            .scan(&mut objects.candidates(selection, &selection.prefix), selection, 0)
+            .await;
+        self.counts.returned.fetch_add(items.len(), Ordering::Relaxed);
+        items
+    }
+
+    /// The next `limit` candidates that match; all of them if that is 0.
+    async fn scan(&self, candidates: &mut Candidates<'_>, selection: &Selection, limit: usize) -> Vec<Arc<Object>> {
+        let (mut items, mut scanned) = (Vec::new(), 0);
+        while (limit == 0 || items.len() < limit)
+            && let Some(object) = candidates.next()
+        {
+            items.extend(selection.matches(object).then(|| object.clone()));
+            scanned += 1;
+            if scanned % SCANNED_PER_TURN == 0 && !selection.everything {
+                tokio::task::yield_now().await;
             }
+        }
+        self.counts.scanned.fetch_add(scanned, Ordering::Relaxed);
+        items
+    }
+
+    async fn page(&self, objects: &Objects, revision: Revision, ask: &Ask<'_>) -> Page {
+        let mut rest = objects.candidates(ask.selection, &ask.start);
+        let items = self.scan(&mut rest, ask.selection, ask.limit).await;
+        self.counts.lists.fetch_add(1, Ordering::Relaxed);
+        self.counts.returned.fetch_add(items.len(), Ordering::Relaxed);
+        if ask.limit == 0 || items.len() < ask.limit {
+            return finish(items, revision, false, None, ask);
         }
         let (more, remaining) = if ask.selection.everything {
             let taken = items.len() as u64;
@@ -146,7 +161,7 @@ impl Cacher {
                 ),
             }
         } else {
-            (rest.any(|o| ask.selection.matches(o)), None)
+            (!self.scan(&mut rest, ask.selection, 1).await.is_empty(), None)
         };
         if more {
             self.snapshots.lock().keep(revision, objects, Instant::now());
@@ -157,7 +172,7 @@ impl Cacher {
     async fn read_store(&self, at: Revision, ask: &Ask<'_>) -> Result<Page, Error> {
         let (mut at, mut start, end) = (at, ask.start.clone(), ask.selection.end());
         let chunk = match ask.limit {
-            0 => super::feed::PAGE_KEYS,
+            0 => super::load::PAGE_KEYS,
             n if ask.selection.everything => n as u64,
             _ => STORE_PAGE_KEYS,
         };

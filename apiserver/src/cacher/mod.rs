@@ -11,26 +11,35 @@ use keelson_machinery::status::ApiError;
 use keelson_storage::too_large;
 use keelson_storage::{Error, KeyValue, Revision, Storage};
 use parking_lot::Mutex;
-use std::ops::Bound;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
+mod backfill;
+mod broadcast;
 mod feed;
 mod follower;
+mod history;
 mod list;
+mod load;
+mod objects;
 mod options;
 mod select;
 mod snapshots;
 mod state;
+mod statistics;
 #[cfg(test)]
 mod tests;
 mod token;
 mod watch;
+mod watchers;
 
+pub use broadcast::Member;
 pub use keelson_kinds::objects::Follower;
 pub use keelson_kinds::stored::object::{Encodings, Object};
+pub use statistics::STATISTICS;
+pub use watch::Watch;
 
 /// The waits that tests shorten.
 #[derive(Clone, Copy, Debug)]
@@ -95,6 +104,9 @@ pub struct WatchOptions {
     pub allow_bookmarks: bool,
     /// As in [`ListOptions`]. Otherwise an object that becomes damaged causes no event until it is deleted.
     pub include_damaged: bool,
+    /// A start before the cache's load is served from the store's history, where upstream refuses it.
+    pub backfill: bool,
+    /// Zero: half an hour to an hour.
     pub timeout: Duration,
 }
 
@@ -140,6 +152,11 @@ pub struct Cacher {
     used: Mutex<Instant>,
     next_id: AtomicU64,
     follower: OnceLock<Arc<dyn Follower>>,
+    /// Locked before `state`.
+    broadcasts: broadcast::Broadcasts,
+    /// Held during a backfill. One from this revision has failed.
+    backfill_floor: tokio::sync::Mutex<Revision>,
+    counts: statistics::Counts,
 }
 
 impl Cacher {
@@ -152,7 +169,10 @@ impl Cacher {
         Arc::new(Cacher {
             storage,
             prefix: keys::prefix(&kind),
-            state: Mutex::new(state::State::new(kind.clone())),
+            state: Mutex::new(state::State {
+                prefix_len: keys::prefix(&kind).len(),
+                ..Default::default()
+            }),
             kind,
             stop,
             timing,
@@ -163,6 +183,9 @@ impl Cacher {
             used: Mutex::new(Instant::now()),
             next_id: AtomicU64::new(1),
             follower: OnceLock::new(),
+            broadcasts: Default::default(),
+            backfill_floor: Default::default(),
+            counts: Default::default(),
         })
     }
 
@@ -208,19 +231,16 @@ impl Cacher {
         (state.revision > 0).then(|| state.objects.len())
     }
 
-    /// The stored size of the first `limit` objects of a namespace, or of all namespaces. It is at most `enough`.
-    pub fn stored_bytes(&self, namespace: &str, limit: usize, enough: usize) -> usize {
+    /// The stored size of the first `limit` objects that a list would look at. It is at most `enough`.
+    pub fn stored_bytes(&self, namespace: &str, fields: FieldSelector, limit: usize, enough: usize) -> usize {
         /// Only so many objects are looked at. If there are more, they are taken to fill the limit.
         const SAMPLE: usize = 256;
-        let (objects, prefix) = (
-            self.state.lock().objects.clone(),
-            keys::list_prefix(&self.kind, namespace),
-        );
-        let from = objects.range::<_, [u8]>((Bound::Included(prefix.as_bytes()), Bound::Unbounded));
-        let mut sizes = from
-            .take_while(|(key, _)| key.starts_with(prefix.as_bytes()))
+        let selection = select::Selection::new(self.kind.clone(), namespace, Selector::default(), fields);
+        let objects = self.state.lock().objects.clone();
+        let mut sizes = objects
+            .candidates(&selection, &selection.prefix)
             .take(limit)
-            .map(|(_, o)| o.value.len());
+            .map(|o| o.value.len());
         let sampled: usize = sizes.by_ref().take(SAMPLE).sum();
         sizes
             .next()
@@ -228,9 +248,9 @@ impl Cacher {
             .min(enough)
     }
 
-    /// How many watchers every change is offered to: those that select neither one name nor one node.
+    /// How many watchers a change may be offered to: those that select neither one name nor one node.
     pub fn unindexed_watchers(&self) -> usize {
-        self.state.lock().unindexed_watchers()
+        self.state.lock().watchers.wide
     }
 
     /// Starts the feed if it rests, and waits for the first load.

@@ -2,7 +2,7 @@
 use bytes::Bytes;
 use keelson_kinds::Kind;
 use keelson_kinds::stored::keys;
-use keelson_kinds::stored::object::{self, Object};
+use keelson_kinds::stored::object::{Fields, Object};
 use keelson_machinery::labels::{FieldSelector, Matcher, Selector};
 use std::sync::Arc;
 
@@ -38,9 +38,10 @@ impl Selection {
             }
             None => (keys::list_prefix(&kind, &namespace), false),
         };
+        fields.terms.shrink_to_fit();
         Selection {
             kind,
-            prefix: prefix.into(),
+            prefix: prefix.into_boxed_str().into_boxed_bytes().into(),
             exact,
             labels: labels.into(),
             fields,
@@ -60,6 +61,7 @@ impl Selection {
 
     /// Of a damaged object only the key is known, so no label or other field rules it out.
     pub fn may_match(&self, o: &Object) -> bool {
+        let fields = Fields::new(&self.kind, o);
         let in_range = if self.exact {
             o.key == self.prefix
         } else {
@@ -71,12 +73,9 @@ impl Selection {
                 .terms
                 .iter()
                 .filter(|(path, ..)| path.starts_with("metadata."));
-            return in_range
-                && terms.all(|(path, equal, value)| (object::field(&self.kind, o, path) == *value) == *equal);
+            return in_range && terms.all(|(path, equal, value)| (fields.get(path) == **value) == *equal);
         }
-        in_range
-            && self.labels.matches(|k| o.label(k))
-            && self.fields.matches(|path| object::field(&self.kind, o, path))
+        in_range && self.labels.matches(|k| o.label(k)) && self.fields.matches(|path| fields.get(path).into_owned())
     }
 
     /// The one value of the indexed field that is wanted: watchers are found by it.
@@ -94,9 +93,4 @@ impl Selection {
             keys::prefix_end(&self.prefix).into()
         }
     }
-}
-
-/// What an object has in the indexed field; `None` for kinds without one.
-pub(super) fn index_of(kind: &Kind, o: &Object) -> Option<String> {
-    Some(object::field(kind, o, kind.strategy().indexed_field()?))
 }

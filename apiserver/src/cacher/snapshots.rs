@@ -1,5 +1,5 @@
 //! The content at revisions from which someone reads pages.
-use super::state::Objects;
+use super::objects::Objects;
 use keelson_storage::Revision;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use keelson_machinery::codec;
 use keelson_storage::Guarded;
 use keelson_storage::memory::Memory;
-use tokio::sync::mpsc::Receiver;
 
 /// A wait that a test may take before it is a failure.
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -72,7 +71,7 @@ impl Fixture {
     async fn list(&self, o: ListOptions) -> Result<Page, ApiError> {
         tokio::time::timeout(WAIT_MAX, self.cacher.list(&o)).await.unwrap()
     }
-    async fn watch(&self, o: WatchOptions) -> Receiver<WatchEvent> {
+    async fn watch(&self, o: WatchOptions) -> Watch {
         tokio::time::timeout(WAIT_MAX, self.cacher.watch(o))
             .await
             .unwrap()
@@ -85,7 +84,7 @@ fn names(p: &Page) -> Vec<&str> {
 }
 
 /// One event in words: `ADDED a@5`, `BOOKMARK@7`, `END@7` for the initial events' bookmark, `ERROR 410`.
-async fn next(w: &mut Receiver<WatchEvent>) -> String {
+async fn next(w: &mut Watch) -> String {
     match tokio::time::timeout(WAIT_MAX, w.recv()).await.unwrap() {
         None => "CLOSED".into(),
         Some(WatchEvent::Object { kind, object, .. }) => {
@@ -326,7 +325,7 @@ async fn a_deleted_event_carries_the_last_state_under_the_new_revision() {
             ..
         } => {
             assert_eq!(
-                (object.revision, object.value.clone()),
+                (object.revision, object.value.unpack()),
                 (gone, pod("ns", "a", "x", "n"))
             );
         }
@@ -400,7 +399,7 @@ async fn a_slow_watcher_is_closed_and_others_go_on() {
         told += 1;
     }
     assert_eq!(told, 1000);
-    assert_eq!(f.cacher.state.lock().watcher_count(), 1);
+    assert_eq!(f.cacher.state.lock().watchers.count, 1);
 }
 
 #[tokio::test]
@@ -439,7 +438,7 @@ async fn bookmarks_come_each_tick_and_before_the_end() {
     assert_eq!(next(&mut w).await, format!("BOOKMARK@{other}"));
     assert_eq!(next(&mut w).await, "CLOSED");
     assert!(began.elapsed() >= ms(350));
-    assert_eq!(f.cacher.state.lock().watcher_count(), 0);
+    assert_eq!(f.cacher.state.lock().watchers.count, 0);
 }
 
 #[tokio::test]
@@ -465,12 +464,81 @@ async fn a_watch_leaves_when_its_client_does() {
     let f = fixture();
     f.list(ListOptions::default()).await.unwrap();
     let w = f.watch(after(1)).await;
-    assert_eq!(f.cacher.state.lock().watcher_count(), 1);
+    assert_eq!(f.cacher.state.lock().watchers.count, 1);
     drop(w);
     let left = async {
-        while f.cacher.state.lock().watcher_count() > 0 {
+        while f.cacher.state.lock().watchers.count > 0 {
             tokio::task::yield_now().await;
         }
     };
     tokio::time::timeout(WAIT_MAX, left).await.unwrap();
+}
+
+#[tokio::test]
+async fn the_pods_of_a_node_are_found_without_a_scan() {
+    let f = fixture();
+    for n in 0..1200 {
+        f.put(&format!("ns{}", n % 7), &format!("p{n}"), "x", &format!("n{}", n % 400))
+            .await;
+    }
+    let fields = FieldSelector::parse("spec.nodeName=n0").unwrap();
+    let of_node = ListOptions {
+        fields: fields.clone(),
+        ..ListOptions::default()
+    };
+    assert_eq!(names(&f.list(of_node.clone()).await.unwrap()), ["p0", "p400", "p800"]);
+    assert_eq!(
+        f.watch(WatchOptions {
+            fields,
+            ..WatchOptions::default()
+        })
+        .await
+        .backlog(),
+        3
+    );
+    assert_eq!(f.cacher.counts.scanned.load(std::sync::atomic::Ordering::Relaxed), 6);
+
+    f.put("ns0", "p0", "x", "n1").await;
+    f.put("ns1", "p1", "x", "n0").await;
+    f.delete("ns1", "p400").await;
+    f.store
+        .put(b"/registry/pods/ns1/torn", Bytes::new(), 0, 0)
+        .await
+        .unwrap();
+    assert_eq!(names(&f.list(of_node.clone()).await.unwrap()), ["p1", "p800"]);
+    let paged = ListOptions {
+        include_damaged: true,
+        limit: 2,
+        ..of_node
+    };
+    let first = f.list(paged.clone()).await.unwrap();
+    let second = f
+        .list(ListOptions {
+            continue_token: first.continue_token.clone(),
+            ..paged
+        })
+        .await
+        .unwrap();
+    assert_eq!([names(&first), names(&second)].concat(), ["p1", "torn", "p800"]);
+}
+
+#[tokio::test]
+async fn a_watch_of_an_unchanged_object_resumes_without_any_history() {
+    let f = fixture();
+    f.put("ns", "changed", "x", "").await;
+    let seen = f.put("ns", "same", "x", "").await;
+    f.put("ns", "changed", "y", "").await;
+    f.store.compact(f.put("ns", "other", "x", "").await).await.unwrap();
+    let named = |name| WatchOptions {
+        namespace: "ns".into(),
+        fields: FieldSelector::parse(&format!("metadata.name={name}")).unwrap(),
+        backfill: true,
+        ..after(seen)
+    };
+    for name in ["changed", "absent"] {
+        assert_eq!(next(&mut f.watch(named(name)).await).await, "ERROR 410");
+    }
+    let mut same = f.watch(named("same")).await;
+    let revision = f.put("ns", "same", "y", "").await;
+    assert_eq!(next(&mut same).await, format!("MODIFIED same@{revision}"));
 }

@@ -1,171 +1,248 @@
 //! Watches: the past from memory, then what comes, until the timeout or until the client is too slow.
+
+use super::objects::Objects;
 use super::options::{self, Read, Start};
 use super::select::Selection;
-use super::state::{Objects, Watcher};
-use super::{Cacher, EventType, WatchEvent, WatchOptions};
-use keelson_kinds::stored::object::Encodings;
+use super::state::State;
+use super::watchers::{Forms, Watcher};
+use super::{Cacher, EventType, Object, WatchEvent, WatchOptions};
 use keelson_machinery::status::ApiError;
 use keelson_storage::Revision;
-use rand::Rng;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
+use tokio::time::{Instant, Sleep, sleep_until};
 
-/// Events that wait for one client; one more, and its watch is closed.
-const QUEUE_MAX: usize = 1_000;
+/// Events that may wait for one client: this many, or one in so many of the kind's objects if that is more.
+const QUEUE_MIN: usize = 1_000;
+const OBJECTS_PER_QUEUED_EVENT: usize = 16;
 /// A watch without timeout lasts this long to twice as long (upstream: minRequestTimeout).
 const TIMEOUT_MIN: Duration = Duration::from_secs(1800);
+const TIMEOUT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
+/// However short the history is, a watcher gets at most so many bookmarks in a tick.
+const BOOKMARKS_PER_TICK_MAX: u32 = 6;
 
-type Receiver = mpsc::Receiver<WatchEvent>;
+/// Where a kind has thousands of watchers, those of the nodes get bookmarks less often, but still before the store
+/// compacts their place. If one resumes too late for the history, its list is short.
+const BOOKMARK_PAUSE_PER_WATCHER: Duration = Duration::from_millis(20);
+const BOOKMARK_PAUSE_MAX: Duration = Duration::from_secs(240);
+
+impl WatchOptions {
+    /// When a watch that begins now ends.
+    pub fn deadline(&self) -> Instant {
+        let timeout = match self.timeout {
+            Duration::ZERO => TIMEOUT_MIN.mul_f64(rand::random_range(1.0..2.0)),
+            given => given.min(TIMEOUT_MAX),
+        };
+        Instant::now() + timeout
+    }
+}
+
+pub(super) fn too_old(requested: Revision, oldest: Revision) -> ApiError {
+    ApiError::gone(format!("too old resource version: {requested} ({oldest})"))
+}
 
 impl Cacher {
-    /// The events of one watch. The channel closes at the timeout, at the server's stop, when the cache had
-    /// to be loaded anew, and when the client fell behind.
-    pub async fn watch(self: &Arc<Self>, o: WatchOptions) -> Result<Receiver, ApiError> {
+    /// Begins a watch.
+    pub async fn watch(self: &Arc<Self>, o: WatchOptions) -> Result<Watch, ApiError> {
         let start = options::watch(&o)?;
-        let selection = Arc::new(
-            Selection::new(self.kind.clone(), &o.namespace, o.labels.clone(), o.fields.clone())
-                .including_damaged(o.include_damaged),
-        );
         loop {
-            let begun = match start {
+            let selection = self.selection(&o);
+            let (after, initial) = match start {
                 Start::After(revision) => {
                     self.loaded().await?;
-                    self.attach(&o, &selection, revision, Vec::new())
+                    let unchanged = self.unchanged_until(&selection, revision).filter(|_| o.backfill);
+                    if o.backfill && unchanged.is_none() {
+                        self.backfill(revision).await;
+                    }
+                    (unchanged.unwrap_or(revision), Vec::new())
                 }
-                Start::Now => {
-                    let (_, revision) = self.at_least(Read::Newest).await?;
-                    self.attach(&o, &selection, revision, Vec::new())
-                }
-                Start::Initial { read, bookmark } => {
+                Start::Now => (self.at_least(Read::Newest).await?.1, Vec::new()),
+                Start::Initial { read, .. } => {
                     let (objects, revision) = self.at_least(read).await?;
-                    let first = initial(&objects, revision, &selection, bookmark);
-                    self.attach(&o, &selection, revision, first)
+                    (revision, self.select(&objects, &selection).await)
                 }
             };
-            match begun {
-                Attached::Yes(receiver) => return Ok(receiver),
-                // It moved on past what was read: read again, unless the client named the revision.
-                Attached::TooOld(oldest) => {
-                    if let Start::After(revision) = start {
-                        return Ok(refused(revision, oldest));
-                    }
-                }
-                Attached::NotLoaded => {}
+            if let Some(watch) = self.attach(&o, start, selection, after, initial) {
+                return Ok(watch);
             }
         }
     }
 
-    async fn at_least(self: &Arc<Self>, read: Read) -> Result<(Objects, Revision), ApiError> {
+    /// The cache's revision, if the one object that is selected was last written at or before `revision`. Its watch needs no
+    /// history then.
+    fn unchanged_until(&self, selection: &Selection, revision: Revision) -> Option<Revision> {
+        let state = self.state.lock();
+        let object = state.objects.get(&selection.prefix).filter(|_| selection.exact)?;
+        (object.revision <= revision).then(|| state.revision.max(revision))
+    }
+
+    /// The time until a watch's next bookmark, which is due before the history forgets its place.
+    fn bookmark_pause(&self, state: &State, is_of_node: bool) -> Duration {
+        let (tick, reach) = (self.timing.tick, state.history.reach(Instant::now().into_std()));
+        let pause = reach.map_or(tick, |reach| (reach * 3 / 4).clamp(tick / BOOKMARKS_PER_TICK_MAX, tick));
+        let crowd = if is_of_node { state.watchers.count } else { 0 };
+        pause.max(BOOKMARK_PAUSE_PER_WATCHER.mul_f64(crowd as f64).min(BOOKMARK_PAUSE_MAX))
+    }
+
+    pub(super) fn selection(&self, o: &WatchOptions) -> Selection {
+        Selection::new(self.kind.clone(), &o.namespace, o.labels.clone(), o.fields.clone())
+            .including_damaged(o.include_damaged)
+    }
+
+    pub(super) async fn at_least(self: &Arc<Self>, read: Read) -> Result<(Objects, Revision), ApiError> {
         let lag = || ApiError::timeout("Timeout: the watch cache lags behind", 1);
         self.view(read).await?.ok_or_else(lag)
     }
 
-    /// Queues `first` and the changes since `after`, and joins the watchers, without a gap between.
+    /// Queues the changes since `after` and joins the watchers, without a gap between. `None`: the cache has moved on past
+    /// what was read, which must be read again.
     fn attach(
         self: &Arc<Self>,
         o: &WatchOptions,
-        selection: &Arc<Selection>,
+        start: Start,
+        selection: Selection,
         after: Revision,
-        first: Vec<WatchEvent>,
-    ) -> Attached {
+        initial: Vec<Arc<Object>>,
+    ) -> Option<Watch> {
         let mut state = self.state.lock();
-        if state.revision == 0 {
-            return Attached::NotLoaded;
-        }
-        if after < state.oldest {
-            return Attached::TooOld(state.oldest);
+        let past = state.history.after(after);
+        if state.revision == 0 || past.is_none() && start != Start::After(after) {
+            return None;
         }
         // What is known already fits whatever it is; the limit is on what comes while the client reads.
-        let (sender, receiver) = mpsc::channel(QUEUE_MAX + first.len() + state.changes_after(after));
-        for event in first {
-            let _ = sender.try_send(event);
-        }
-        let gone = CancellationToken::new();
-        let watcher = Watcher {
+        let known = initial.len() + past.as_ref().map_or(0, ExactSizeIterator::len);
+        let watcher = Arc::new(Watcher {
             id: self.next_id.fetch_add(1, Ordering::Relaxed),
-            selection: selection.clone(),
-            sender: sender.clone(),
-            bookmarks: o.allow_bookmarks,
+            selection,
             after,
-            _gone: gone.clone().drop_guard(),
-        };
-        let id = watcher.id;
-        state.replay(&watcher);
-        state.watch(watcher);
-        drop(state);
-        let timeout = match o.timeout {
-            Duration::ZERO => TIMEOUT_MIN.mul_f64(rand::rng().random_range(1.0..2.0)),
-            given => given,
-        };
-        tokio::spawn(
-            self.clone()
-                .attend(id, selection.clone(), sender, gone, timeout, o.allow_bookmarks),
-        );
-        Attached::Yes(receiver)
-    }
-
-    /// Ends a watch in time.
-    async fn attend(
-        self: Arc<Self>,
-        id: u64,
-        selection: Arc<Selection>,
-        sender: mpsc::Sender<WatchEvent>,
-        gone: CancellationToken,
-        timeout: Duration,
-        bookmarks: bool,
-    ) {
-        let end = tokio::time::Instant::now() + timeout;
-        let early = end - self.timing.last_bookmark.min(timeout);
-        let over = async {
-            if bookmarks {
-                tokio::time::sleep_until(early).await;
-                self.state.lock().bookmark_one(id);
-            }
-            tokio::time::sleep_until(end).await;
-        };
-        tokio::select! {
-            () = gone.cancelled() => return,
-            () = sender.closed() => {}
-            () = self.stop.cancelled() => {}
-            () = over => {}
-        }
-        self.state.lock().forget(id, &selection);
-    }
-}
-
-enum Attached {
-    Yes(Receiver),
-    TooOld(Revision),
-    NotLoaded,
-}
-
-fn initial(objects: &Objects, revision: Revision, selection: &Selection, bookmark: bool) -> Vec<WatchEvent> {
-    let (start, end) = (selection.prefix.clone(), selection.end());
-    let mut events: Vec<_> = objects
-        .range(start..end)
-        .filter(|(_, o)| selection.matches(o))
-        .map(|(_, o)| WatchEvent::Object {
-            kind: EventType::Added,
-            object: o.clone(),
-            encodings: Arc::new(Encodings::default()),
-        })
-        .collect();
-    if bookmark {
-        events.push(WatchEvent::Bookmark {
-            revision,
-            initial_events_end: true,
+            capacity: known + QUEUE_MIN.max(state.objects.len() / OBJECTS_PER_QUEUED_EVENT),
+            queue: Default::default(),
         });
+        let after_initial = if let Some(past) = past {
+            for change in past.skip(usize::from(seeded!(CacheSkipsEvent))) {
+                watcher.offer(change, &mut Forms::default());
+            }
+            state.watchers.add(watcher.clone());
+            let end = WatchEvent::Bookmark {
+                revision: after,
+                initial_events_end: true,
+            };
+            matches!(start, Start::Initial { bookmark: true, .. }).then_some(end)
+        } else {
+            watcher.queue.lock().is_closed = true;
+            Some(WatchEvent::Error(too_old(after, state.history.oldest)))
+        };
+        let is_of_node = o.backfill && (!watcher.is_wide() || state.objects.len() < QUEUE_MIN);
+        let needs_bookmarks =
+            !(o.backfill && watcher.selection.exact && state.objects.get(&watcher.selection.prefix).is_some());
+        let (deadline, pause) = (o.deadline(), self.bookmark_pause(&state, is_of_node));
+        drop(state);
+        let mut watch = Watch {
+            cacher: self.clone(),
+            watcher,
+            initial: initial.into_iter(),
+            after_initial: after_initial.map(Box::new),
+            timer: Box::pin(sleep_until(deadline)),
+            deadline,
+            is_of_node,
+        };
+        if o.allow_bookmarks && needs_bookmarks {
+            watch.plan_bookmark(pause);
+        }
+        Some(watch)
     }
-    events
 }
 
-/// A watch that says why it is none (upstream: cacher's errWatcher).
-fn refused(asked: Revision, oldest: Revision) -> Receiver {
-    let (sender, receiver) = mpsc::channel(1);
-    let e = ApiError::gone(format!("too old resource version: {asked} ({oldest})"));
-    let _ = sender.try_send(WatchEvent::Error(e));
-    receiver
+/// The events of one watch. They end at the timeout, at the server's stop, when the cache had to be loaded anew, and when
+/// the client fell behind.
+pub struct Watch {
+    cacher: Arc<Cacher>,
+    watcher: Arc<Watcher>,
+    initial: std::vec::IntoIter<Arc<Object>>,
+    after_initial: Option<Box<WatchEvent>>,
+    /// The next bookmark, or the deadline. Each watch has its own, so that they do not all wake at once.
+    timer: Pin<Box<Sleep>>,
+    deadline: Instant,
+    /// It is a component's, and selects few objects.
+    is_of_node: bool,
+}
+
+impl Watch {
+    /// How many events are ready.
+    pub fn backlog(&self) -> usize {
+        self.initial.len() + usize::from(self.after_initial.is_some()) + self.watcher.queue.lock().len()
+    }
+
+    /// The next event. It may be cancelled.
+    pub async fn recv(&mut self) -> Option<WatchEvent> {
+        std::future::poll_fn(|cx| self.poll_recv(cx)).await
+    }
+
+    /// As [`Watch::recv`].
+    pub fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Option<WatchEvent>> {
+        // A reader in this process would otherwise keep its thread for a whole list.
+        let budget = ready!(tokio::task::coop::poll_proceed(cx));
+        let event = ready!(self.poll_event(cx));
+        budget.made_progress();
+        Poll::Ready(event)
+    }
+
+    fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<Option<WatchEvent>> {
+        if let Some(object) = self.initial.next() {
+            let (kind, encodings) = (EventType::Added, Arc::default());
+            return Poll::Ready(Some(WatchEvent::Object {
+                kind,
+                object,
+                encodings,
+            }));
+        }
+        self.initial = Default::default();
+        if let Some(event) = self.after_initial.take() {
+            return Poll::Ready(Some(*event));
+        }
+        while self.timer.as_mut().poll(cx).is_ready() {
+            if self.timer.deadline() >= self.deadline {
+                self.cacher.state.lock().watchers.remove(&self.watcher);
+                break;
+            }
+            if let Some(bookmark) = self.bookmark() {
+                return Poll::Ready(Some(bookmark));
+            }
+        }
+        self.watcher.queue.lock().poll(cx)
+    }
+
+    /// Where the cache stands, unless events wait, which say so too.
+    fn bookmark(&mut self) -> Option<WatchEvent> {
+        let (state, queue) = (self.cacher.state.lock(), self.watcher.queue.lock());
+        let (revision, pause) = (state.revision, self.cacher.bookmark_pause(&state, self.is_of_node));
+        let is_current = queue.len() == 0 && !queue.is_closed && revision >= self.watcher.after;
+        drop((queue, state));
+        match self.timer.deadline() >= self.last_bookmark() {
+            true => self.timer.as_mut().reset(self.deadline),
+            false => self.plan_bookmark(pause),
+        }
+        is_current.then_some(WatchEvent::Bookmark {
+            revision,
+            initial_events_end: false,
+        })
+    }
+
+    fn last_bookmark(&self) -> Instant {
+        self.deadline - self.cacher.timing.last_bookmark
+    }
+
+    fn plan_bookmark(&mut self, pause: Duration) {
+        let due = self.last_bookmark().min(Instant::now() + pause);
+        self.timer.as_mut().reset(due);
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        self.cacher.state.lock().watchers.remove(&self.watcher);
+    }
 }

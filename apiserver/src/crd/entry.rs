@@ -22,7 +22,7 @@ impl Entry {
     /// watches of them go on. `None` when the stored object is damaged.
     pub fn read(object: &Object, before: Option<&Arc<Entry>>, dialer: &Dialer) -> Option<Entry> {
         let kind = super::kind().ok()?;
-        let mut definition = stored::decode(kind, &object.value, object.revision)
+        let mut definition = stored::decode(kind, &object.value.unpack(), object.revision)
             .inspect_err(|error| tracing::error!(name = object.meta.name, %error, "read a definition"))
             .ok()?;
         for version in definition["spec"]["versions"].as_array_mut().into_iter().flatten() {
@@ -38,11 +38,11 @@ impl Entry {
             None => (
                 keelson_kinds::custom::kinds(
                     &definition,
-                    &object.value,
+                    &object.value.unpack(),
                     before.map_or(&[], |b| &b.kinds),
                     converter(),
                 ),
-                keelson_kinds::custom::stored_kind(&definition, &object.value, converter()),
+                keelson_kinds::custom::stored_kind(&definition, &object.value.unpack(), converter()),
             ),
         };
         Some(Entry {

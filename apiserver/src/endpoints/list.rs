@@ -2,7 +2,8 @@
 
 use super::list_stream::{self, Pieces};
 use super::negotiate::{Accept, Encoding, Form};
-use super::{respond, tree_list};
+use super::respond::{self, Direct, PARTIAL};
+use super::{tree_list, tree_stream};
 use crate::cacher::{ListOptions, Page};
 use crate::heavy;
 use http::Response;
@@ -13,7 +14,6 @@ use keelson_kinds::Kind;
 use keelson_kinds::stored::Object;
 use keelson_machinery::codec::{self, ListMeta};
 use keelson_machinery::labels::{FieldSelector, Selector};
-use keelson_machinery::schema::TypeId;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::work;
 use serde_json::{Value, json};
@@ -115,25 +115,28 @@ fn meta_json(page: &Page) -> Value {
 }
 
 pub async fn respond(r: &Arc<Kind>, page: Page, wanted: Accept) -> Result<Response<Body>, ApiError> {
-    let is_streamed = wanted.form == Form::Object
-        && wanted.encoding != Encoding::Yaml
-        && (r.served_as_stored().is_some() || r.custom().is_some());
-    if !is_streamed && page.items.iter().map(|o| o.value.len()).sum::<usize>() > LIGHT_BYTES_MAX {
+    let is_custom = wanted.form == Form::Object && r.custom().is_some();
+    match (wanted.encoding, Direct::new(r, wanted.form)) {
+        (Encoding::Yaml, _) => {}
+        (encoding, Some(direct)) => return built_in(r, direct, page, encoding).respond(encoding),
+        (_, None) if is_custom => return custom(r, page).respond(Encoding::Json),
+        (_, None) => {}
+    }
+    let metadata = if is_custom {
+        custom_meta(&page)
+    } else {
+        meta_json(&page)
+    };
+    if page.items.iter().map(|o| o.value.len()).sum::<usize>() > LIGHT_BYTES_MAX {
+        // Protobuf begins with the length of the whole.
+        if wanted.encoding != Encoding::Protobuf {
+            return tree_stream::respond(r.clone(), page.items, metadata, wanted).await;
+        }
         heavy::move_off().await;
         // Fails while the tenant leaves earlier responses unread.
         heavy::hold(LIGHT_BYTES_MAX + 1)?;
     }
-    encode(r, page, wanted)
-}
-
-fn encode(r: &Kind, page: Page, wanted: Accept) -> Result<Response<Body>, ApiError> {
-    match (wanted.form, wanted.encoding, r.served_as_stored(), r.custom()) {
-        (Form::Object, Encoding::Protobuf, Some(_), _) => proto(r, page)?.respond(wanted.encoding),
-        (Form::Object, Encoding::Json, Some(id), _) => plain(r, id, page).respond(wanted.encoding),
-        (Form::Object, Encoding::Yaml, None, Some(_)) => of_trees(r, trees(r, &page.items), custom_meta(&page), wanted),
-        (Form::Object, _, None, Some(_)) => custom(r, page).respond(Encoding::Json),
-        _ => of_trees(r, trees(r, &page.items), meta_json(&page), wanted),
-    }
+    of_trees(r, trees(r, &page.items), metadata, wanted)
 }
 
 /// A list of decoded objects, in any form.
@@ -143,48 +146,59 @@ pub fn of_trees(
     metadata: Value,
     wanted: Accept,
 ) -> Result<Response<Body>, ApiError> {
-    let items = items.into_iter();
+    let (head, key) = head(r, metadata, wanted);
+    let items = items.into_iter().map(|object| Ok(item(r, object?, wanted)));
+    tree_list::respond(head, key, items, wanted.encoding)
+}
+
+/// A list without its items, and the key under which they belong.
+pub(super) fn head(r: &Kind, metadata: Value, wanted: Accept) -> (Value, &'static str) {
+    if wanted.form == Form::Table {
+        return (respond::table(r, &[], &metadata, wanted.include, true), "rows");
+    }
+    let (api_version, kind) = list_gvk(r, wanted.form == Form::PartialMetadata);
+    (
+        json!({"kind": kind, "apiVersion": api_version, "metadata": metadata}),
+        "items",
+    )
+}
+
+fn list_gvk(r: &Kind, is_metadata: bool) -> (String, &str) {
+    match is_metadata {
+        true => (PARTIAL.0.to_owned(), "PartialObjectMetadataList"),
+        false => (r.api_version(), &r.list_kind),
+    }
+}
+
+/// What stands for an object in a list.
+pub(super) fn item(r: &Kind, mut object: Value, wanted: Accept) -> Value {
     match wanted.form {
-        Form::Table => {
-            let head = respond::table(r, &[], &metadata, wanted.include, true);
-            let rows = items.map(|item| item.map(|item| respond::row(r, &item, wanted.include)));
-            tree_list::respond(head, "rows", rows, wanted.encoding)
-        }
-        Form::PartialMetadata => {
-            let head =
-                json!({"kind": "PartialObjectMetadataList", "apiVersion": "meta.k8s.io/v1", "metadata": metadata});
-            let partial = items.map(|item| item.map(|item| respond::partial(&item)));
-            tree_list::respond(head, "items", partial, wanted.encoding)
-        }
+        Form::Table => respond::row(r, &object, wanted.include),
+        Form::PartialMetadata => respond::partial(&object),
         Form::Object => {
-            let bare = |mut item: Value| {
-                // Custom objects say their kind within a list too.
-                if let Some(members) = item.as_object_mut().filter(|_| r.custom().is_none()) {
-                    members.remove("apiVersion");
-                    members.remove("kind");
-                }
-                item
-            };
-            let head = json!({"kind": &r.list_kind, "apiVersion": r.api_version(), "metadata": metadata});
-            tree_list::respond(head, "items", items.map(|item| item.map(bare)), wanted.encoding)
+            // Custom objects say their kind within a list too.
+            if let Some(members) = object.as_object_mut().filter(|_| r.custom().is_none()) {
+                members.remove("apiVersion");
+                members.remove("kind");
+            }
+            object
         }
     }
 }
 
-fn proto(r: &Kind, page: Page) -> Result<Pieces, ApiError> {
-    let mut len = 0;
-    for o in &page.items {
-        len += codec::list_proto_item_len(o.raw(), o.revision).map_err(list_stream::damaged)?;
+fn built_in(r: &Kind, direct: Direct, page: Page, encoding: Encoding) -> Pieces {
+    let ((api_version, kind), mut head) = (list_gvk(r, direct.gvk().is_some()), Vec::new());
+    if encoding == Encoding::Json {
+        codec::list_json_begin(&api_version, kind, &meta(&page), &mut head);
+        return Pieces::new(list_stream::Form::Json(direct), head, page.items);
     }
-    let mut head = Vec::new();
-    codec::list_proto_begin(&r.api_version(), &r.list_kind, &meta(&page), len, &mut head);
-    Ok(Pieces::new(list_stream::Form::Protobuf, head, page.items))
-}
-
-fn plain(r: &Kind, type_id: TypeId, page: Page) -> Pieces {
-    let mut head = Vec::new();
-    codec::list_json_begin(&r.api_version(), &r.list_kind, &meta(&page), &mut head);
-    Pieces::new(list_stream::Form::Json(type_id), head, page.items)
+    let len = page
+        .items
+        .iter()
+        .map(|o| o.lengths.list_item(o.revision, direct.gvk().is_some()))
+        .sum();
+    codec::list_proto_begin(&api_version, kind, &meta(&page), len, &mut head);
+    Pieces::new(list_stream::Form::Protobuf(direct), head, page.items)
 }
 
 fn custom_meta(page: &Page) -> Value {

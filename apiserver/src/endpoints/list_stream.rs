@@ -1,7 +1,7 @@
 //! Lists that are written while they are sent: however long, each takes the memory of a few pieces.
 
 use super::negotiate::Encoding;
-use super::respond;
+use super::respond::{self, Direct};
 use bytes::Bytes;
 use http::Response;
 use http_body::Frame;
@@ -10,7 +10,6 @@ use keelson_client::Body;
 use keelson_client::transport::BoxError;
 use keelson_kinds::stored::Object;
 use keelson_machinery::codec;
-use keelson_machinery::schema::TypeId;
 use keelson_machinery::status::ApiError;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -23,8 +22,8 @@ const PIECE_BYTES: usize = 64 << 10;
 /// How objects are written.
 pub enum Form {
     /// JSON of a built-in kind.
-    Json(TypeId),
-    Protobuf,
+    Json(Direct),
+    Protobuf(Direct),
     /// JSON of a custom kind, and what stands behind the objects.
     Custom(String),
 }
@@ -32,11 +31,11 @@ pub enum Form {
 impl Form {
     fn put(&self, o: &Object, out: &mut Vec<u8>) -> Result<(), codec::Error> {
         match self {
-            Form::Json(type_id) => {
+            Form::Json(direct) => {
                 codec::list_json_next(out);
-                codec::proto_to_json(*type_id, o.raw(), None, Some(o.revision), out)
+                codec::proto_to_json(direct.type_id, &direct.message(o)?, direct.gvk(), Some(o.revision), out)
             }
-            Form::Protobuf => codec::list_proto_next(o.raw(), o.revision, out),
+            Form::Protobuf(direct) => codec::list_proto_next(&direct.message(o)?, o.revision, out),
             Form::Custom(_) => {
                 codec::list_json_next(out);
                 o.put_custom_json(out);
@@ -48,7 +47,7 @@ impl Form {
     fn end(&self, out: &mut Vec<u8>) {
         match self {
             Form::Json(_) => codec::list_json_end(out),
-            Form::Protobuf => codec::list_proto_end(out),
+            Form::Protobuf(_) => codec::list_proto_end(out),
             Form::Custom(end) => out.extend_from_slice(end.as_bytes()),
         }
     }
@@ -162,16 +161,14 @@ mod tests {
         };
         let mut object = Object::load(kind, &kv, "");
         // Loading replaces a damaged value.
-        object.value = kv.value;
+        object.value = kv.value.into();
         Arc::new(object)
     }
 
     fn list(items: Vec<Arc<Object>>) -> Pieces {
-        let type_id = keelson_kinds::find("", "v1", "namespaces")
-            .unwrap()
-            .served_as_stored()
-            .unwrap();
-        Pieces::new(Form::Json(type_id), b"{\"items\":[".to_vec(), items)
+        let kind = keelson_kinds::find("", "v1", "namespaces").unwrap();
+        let direct = Direct::new(kind, crate::endpoints::negotiate::Form::Object).unwrap();
+        Pieces::new(Form::Json(direct), b"{\"items\":[".to_vec(), items)
     }
 
     #[tokio::test]

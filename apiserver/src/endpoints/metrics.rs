@@ -184,7 +184,6 @@ pub fn respond(api: &Api, info: &RequestInfo) -> Result<Response<Body>, ApiError
 
 /// The series that come and go with kinds and APIServices.
 fn state(api: &Api) -> String {
-    const OBJECTS: &str = "apiserver_resource_objects";
     const UNAVAILABLE: &str = "aggregator_unavailable_apiservice";
     let catalogue = api.registry.catalogue();
     let mut counts = BTreeMap::new();
@@ -192,15 +191,32 @@ fn state(api: &Api) -> String {
         .kinds()
         .filter(|k| k.is_stored() && k.group == k.storage_version.0)
     {
-        if let Some(count) = api.registry.cacher(kind).ok().and_then(|cache| cache.count()) {
+        if let Some(count) = api.registry.cacher(kind).ok().and_then(|cache| cache.statistics()) {
             counts.insert((&*kind.group, &*kind.plural), count);
         }
     }
     let mut page = Page::default();
-    page.help(OBJECTS, "Objects of each resource whose watch cache is loaded.");
-    page.family(OBJECTS, "gauge");
-    for ((group, resource), count) in counts {
-        page.sample(OBJECTS, &[("group", group), ("resource", resource)], count as f64);
+    for (at, (name, kind, help)) in crate::cacher::STATISTICS.into_iter().enumerate() {
+        page.help(name, help);
+        page.family(name, kind);
+        for ((group, resource), figures) in &counts {
+            page.sample(name, &[("group", group), ("resource", resource)], figures[at] as f64);
+        }
+    }
+    for (name, help, value) in [
+        (
+            "keelson_apiserver_connections",
+            "Connections that are open.",
+            api.connections.count(),
+        ),
+        (
+            "keelson_apiserver_connections_limit",
+            "Connections that there is room for.",
+            api.connections.capacity(),
+        ),
+    ] {
+        page.help(name, help);
+        page.gauge(name, value as f64);
     }
     page.help(UNAVAILABLE, "1 while the APIService is not available.");
     page.family(UNAVAILABLE, "gauge");

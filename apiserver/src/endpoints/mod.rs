@@ -2,6 +2,7 @@
 //!
 //! `chain` has the filters that every request passes. This file dispatches what they let through.
 
+mod batched_watch;
 pub(crate) mod body;
 mod chain;
 mod component_status;
@@ -19,11 +20,13 @@ mod openapi;
 pub(crate) mod pacing;
 mod peer;
 mod pretty;
+mod projections;
 mod resource_metrics;
 mod resources;
 mod respond;
 mod route;
 mod tree_list;
+mod tree_stream;
 mod watch;
 pub(crate) mod websocket;
 pub(crate) mod yaml;
@@ -83,6 +86,8 @@ pub struct Api {
     pacer: pacing::Pacer,
     lanes: Arc<crate::heavy::Lanes>,
     watches: open_watches::OpenWatches,
+    projections: projections::Projections,
+    pub(crate) connections: keelson_net::Connections,
     reads: Semaphore,
     writes: Semaphore,
     request_timeout: Duration,
@@ -115,6 +120,8 @@ impl Api {
             pacer: pacing::Pacer::start(),
             lanes: crate::heavy::Lanes::new(&metrics.registry),
             watches: open_watches::OpenWatches::default(),
+            projections: Default::default(),
+            connections: keelson_net::Connections::new(crate::server::CONNECTIONS_BASE),
             metrics,
             health: health::Results::new(),
             documents: openapi::Documents::default(),
@@ -189,7 +196,11 @@ impl Api {
         if !read_only {
             return Err(route::wrong_method());
         }
-        if let Some(r) = health::respond(self, info).await {
+        if let Some(mut r) = health::respond(self, info).await {
+            if info.query.get("connections").is_some() {
+                r.headers_mut()
+                    .insert(crate::CONNECTIONS_HEADER, self.connections.count().into());
+            }
             return Ok(r);
         }
         if let Some(page) = self.fairness.as_ref().and_then(|fairness| fairness.debug_page(info)) {

@@ -152,7 +152,7 @@ impl Call<'_> {
                 let page = self.api.registry.cacher(&self.resource)?.list(&options).await?;
                 list::respond(&self.resource, page, self.wanted).await
             }
-            "watch" => watch::respond(&self.api.registry, &self.resource, self.info, self.wanted).await,
+            "watch" => Box::pin(watch::respond(self)).await,
             "create" => self.create(sub, &body).await,
             "update" => self.update(sub, &body).await,
             "patch" => self.patch(sub, &body).await,

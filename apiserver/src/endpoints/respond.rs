@@ -3,10 +3,12 @@
 use super::negotiate::{Accept, Encoding, Form, Include, JSON};
 use crate::registry::Written;
 use bytes::Bytes;
+use futures::stream::BoxStream;
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use keelson_client::Body;
 use keelson_client::transport::full;
 use keelson_kinds::{Kind, printers, stored};
+use keelson_machinery::schema::TypeId;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::{codec, resources};
 use keelson_storage::Revision;
@@ -23,6 +25,63 @@ pub fn bytes(code: u16, content_type: &str, body: impl Into<Bytes>) -> Response<
         HeaderValue::from_static("no-cache, private"),
     );
     r
+}
+
+/// A response whose body is written while it is sent. An error breaks it off.
+pub fn stream(content_type: &str, pieces: BoxStream<'static, Result<Bytes, ApiError>>) -> Response<Body> {
+    // The lock only makes the body `Sync`.
+    let mut pieces = parking_lot::Mutex::new(pieces);
+    let frames = futures::stream::poll_fn(move |cx| {
+        let polled = pieces.get_mut().as_mut().poll_next(cx);
+        polled
+            .map_ok(http_body::Frame::data)
+            .map_err(|error| error.message.into())
+    });
+    bytes(200, content_type, Bytes::new()).map(|_| Body::new(http_body_util::StreamBody::new(frames)))
+}
+
+/// How the stored message of an object is sent without a tree.
+#[derive(Clone, Copy)]
+pub struct Direct {
+    /// The type that it is read as.
+    pub type_id: TypeId,
+    is_metadata: bool,
+}
+
+/// `apiVersion` and `kind` of an object's metadata alone.
+pub const PARTIAL: (&str, &str) = ("meta.k8s.io/v1", "PartialObjectMetadata");
+
+impl Direct {
+    /// `None` if `form` needs a tree. So does the metadata of another version, whose annotations may differ.
+    pub fn new(kind: &Kind, form: Form) -> Option<Direct> {
+        let type_id = match (kind.served_as_stored()?, form) {
+            (id, Form::Object) => id,
+            (_, Form::PartialMetadata) => resources::type_of("meta.k8s.io", "v1", PARTIAL.1)?,
+            (_, Form::Table) => return None,
+        };
+        Some(Direct {
+            type_id,
+            is_metadata: form == Form::PartialMetadata,
+        })
+    }
+
+    /// `apiVersion` and `kind`, if they are not the object's own.
+    pub fn gvk(self) -> Option<(&'static str, &'static str)> {
+        self.is_metadata.then_some(PARTIAL)
+    }
+
+    /// The message to send, but for its resourceVersion.
+    pub fn message(self, object: &stored::Object) -> Result<Bytes, codec::Error> {
+        let raw = object.raw();
+        Ok(raw.slice_ref(self.cut(&raw)?))
+    }
+
+    fn cut(self, raw: &[u8]) -> Result<&[u8], codec::Error> {
+        match self.is_metadata {
+            true => codec::partial_metadata(raw),
+            false => Ok(raw),
+        }
+    }
 }
 
 /// Whether the client has what this tag stands for already (RFC 9110, 13.1.2).
@@ -136,24 +195,23 @@ pub fn stored_object(
     revision: Revision,
     wanted: Accept,
 ) -> Result<Response<Body>, ApiError> {
-    let is_plain = wanted.form == Form::Object && wanted.encoding != Encoding::Yaml;
-    let type_id = r
-        .served_as_stored()
-        .filter(|_| is_plain && value.starts_with(&codec::MAGIC));
-    let Some(type_id) = type_id else {
+    let is_plain = wanted.encoding != Encoding::Yaml && value.starts_with(&codec::MAGIC);
+    let Some(direct) = Direct::new(r, wanted.form).filter(|_| is_plain) else {
         return object(code, r, &stored::decode(r, value, revision)?, wanted);
     };
     let damaged = |e: codec::Error| ApiError::internal(format!("a stored object of {:?} is damaged: {e}", r.plural));
-    let raw = codec::unwrap_envelope(value).map_err(damaged)?.raw;
+    let raw = codec::unwrap_envelope(value)
+        .and_then(|envelope| direct.cut(envelope.raw))
+        .map_err(damaged)?;
     let api_version = r.api_version();
+    let gvk = direct.gvk().unwrap_or((&api_version, &r.kind));
     let mut out = Vec::with_capacity(raw.len() * 2 + 64);
     if wanted.encoding == Encoding::Protobuf {
         let mut message = Vec::with_capacity(raw.len() + 24);
         codec::splice_resource_version(raw, revision, &mut message).map_err(damaged)?;
-        codec::wrap_envelope(&api_version, &r.kind, &message, &mut out);
+        codec::wrap_envelope(gvk.0, gvk.1, &message, &mut out);
     } else {
-        let gvk = Some((api_version.as_str(), &*r.kind));
-        codec::proto_to_json(type_id, raw, gvk, Some(revision), &mut out).map_err(damaged)?;
+        codec::proto_to_json(direct.type_id, raw, Some(gvk), Some(revision), &mut out).map_err(damaged)?;
     }
     Ok(bytes(code, wanted.encoding.content_type(), out))
 }

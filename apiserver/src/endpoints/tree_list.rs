@@ -2,7 +2,7 @@
 //!
 //! A tree can be a hundred times as large as its bytes, so each item is encoded before the next is decoded.
 
-use super::negotiate::Encoding;
+use super::negotiate::{Encoding, JSON, YAML};
 use super::respond;
 use http::Response;
 use keelson_client::Body;
@@ -29,21 +29,61 @@ pub fn respond(
             protobuf(&head, field, items)?,
         ));
     }
-    if encoding == Encoding::Yaml {
-        return Ok(respond::bytes(200, encoding.content_type(), yaml(&head, key, items)?));
+    let (mut items, is_yaml) = (items.peekable(), encoding == Encoding::Yaml);
+    if items.peek().is_none() {
+        return respond::text(200, respond::json_text(&head), encoding);
     }
-    let mut out = respond::json_text(&head);
-    // Within a string its quotes would be escaped.
-    let empty = format!("\"{key}\":[]");
-    let at = out.windows(empty.len()).rposition(|part| part == empty.as_bytes());
-    let at = at.ok_or_else(|| ApiError::internal("a list has no place for its items"))?;
-    let end = out.split_off(at + empty.len() - 1);
-    for (i, item) in items.enumerate() {
-        out.extend((i > 0).then_some(b','));
-        codec::value_to_json(&item?, &mut out);
+    let (mut out, end) = around_items(head, key, is_yaml)?;
+    for item in items {
+        put_item(&item?, is_yaml, &mut out)?;
     }
     out.extend(end);
-    respond::text(200, out, Encoding::Json)
+    Ok(respond::bytes(200, if is_yaml { YAML } else { JSON }, out))
+}
+
+/// The text of a list before and after its items, of which there must be some.
+pub fn around_items(mut head: Value, key: &str, is_yaml: bool) -> Result<(Vec<u8>, Vec<u8>), ApiError> {
+    head[key] = Value::Array(Vec::new());
+    if is_yaml {
+        let (mut before, mut text) = (String::new(), String::new());
+        for (name, value) in head.as_object().into_iter().flatten() {
+            match name == key {
+                true => before = std::mem::take(&mut text) + key + ":\n",
+                false => {
+                    text += &keelson_yaml::to_string(&serde_json::json!({name: value})).map_err(ApiError::internal)?
+                }
+            }
+        }
+        return Ok((before.into(), text.into()));
+    }
+    let mut text = respond::json_text(&head);
+    // Within a string its quotes would be escaped.
+    let empty = format!("\"{key}\":[]");
+    let at = text.windows(empty.len()).rposition(|part| part == empty.as_bytes());
+    let at = at.ok_or_else(|| ApiError::internal("a list has no place for its items"))?;
+    let end = text.split_off(at + empty.len() - 1);
+    Ok((text, end))
+}
+
+/// Appends an item. `out` may begin behind the one before it.
+pub fn put_item(item: &Value, is_yaml: bool, out: &mut Vec<u8>) -> Result<(), ApiError> {
+    if !is_yaml {
+        codec::list_json_next(out);
+        codec::value_to_json(item, out);
+        return Ok(());
+    }
+    // By way of JSON: a tree may hold more than what is to be seen.
+    let json = respond::json_text(item);
+    match serde_json::from_slice::<Value>(&json) {
+        Ok(plain) => out.extend(
+            keelson_yaml::to_string(&vec![plain].into())
+                .map_err(ApiError::internal)?
+                .into_bytes(),
+        ),
+        // Embedded JSON may hold what no tree does. JSON is YAML too.
+        Err(_) => out.extend(format!("- {}\n", String::from_utf8_lossy(&json)).into_bytes()),
+    }
+    Ok(())
 }
 
 fn items_field(head: &Value, key: &str) -> Option<&'static Field> {
@@ -65,41 +105,10 @@ fn protobuf(
     for item in items {
         let mut message = Vec::new();
         codec::value_to_proto(id, &item?, &mut message).map_err(ApiError::internal)?;
-        // A record of bytes: its tag and its length as varints.
-        for mut number in [((field.tag as usize) << 3) | 2, message.len()] {
-            while number >= 0x80 {
-                raw.push(number as u8 | 0x80);
-                number >>= 7;
-            }
-            raw.push(number as u8);
-        }
-        raw.append(&mut message);
+        codec::wire::put_bytes(field.tag, &message, &mut raw);
     }
     let mut out = Vec::with_capacity(raw.len() + 64);
     codec::wrap_envelope(text(&head["apiVersion"]), text(&head["kind"]), &raw, &mut out);
-    Ok(out)
-}
-
-fn yaml(head: &Value, key: &str, items: impl Iterator<Item = Result<Value, ApiError>>) -> Result<String, ApiError> {
-    let mut sequence = String::new();
-    for item in items {
-        // By way of JSON: a tree may hold more than what is to be seen.
-        let json = respond::json_text(&item?);
-        let block = serde_json::from_slice::<Value>(&json).map(|plain| keelson_yaml::to_string(&vec![plain].into()));
-        match block {
-            Ok(block) => sequence += &block.map_err(ApiError::internal)?,
-            // Embedded JSON may hold what no tree does. JSON is YAML too.
-            Err(_) => sequence.extend(["- ", &*String::from_utf8_lossy(&json), "\n"]),
-        }
-    }
-    let mut out = String::new();
-    for (name, value) in head.as_object().into_iter().flatten() {
-        if name == key && !sequence.is_empty() {
-            out.extend([key, ":\n", &sequence]);
-        } else {
-            out += &keelson_yaml::to_string(&serde_json::json!({name: value})).map_err(ApiError::internal)?;
-        }
-    }
     Ok(out)
 }
 

@@ -1,11 +1,14 @@
 //! Watches: events framed as JSON lines or length-prefixed protobuf.
 
+use super::batched_watch;
 use super::list::{check_fields, selectors};
 use super::negotiate::{Accept, Encoding, Form};
-use super::respond;
-use crate::cacher::{EventType, WatchEvent, WatchOptions};
+use super::projections::Numbered;
+use super::resources::Call;
+use super::respond::{self, Direct};
+use crate::cacher::{EventType, Watch, WatchEvent, WatchOptions};
 use crate::heavy::{self, Tenant};
-use crate::registry::{Registry, size};
+use crate::registry::size;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::Response;
@@ -24,12 +27,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::sync::mpsc;
 use tokio_util::sync::WaitForCancellationFutureOwned;
-
-/// How long a watch lasts when the client says nothing: this, and up to as much again
-/// (upstream: min-request-timeout).
-const TIMEOUT_MIN: Duration = Duration::from_secs(1800);
 
 pub fn options(r: &Kind, info: &RequestInfo) -> Result<WatchOptions, ApiError> {
     let (labels, mut fields) = selectors(info)?;
@@ -39,7 +37,7 @@ pub fn options(r: &Kind, info: &RequestInfo) -> Result<WatchOptions, ApiError> {
         fields.terms.push(("metadata.name".into(), true, info.name.clone()));
     }
     let timeout = match info.query.text("timeoutSeconds") {
-        "" | "0" => TIMEOUT_MIN + TIMEOUT_MIN.mul_f64(rand::random::<f64>()),
+        "" | "0" => Duration::ZERO,
         text => Duration::from_secs(
             text.parse()
                 .map_err(|_| ApiError::bad_request(format!("invalid timeoutSeconds {text:?}")))?,
@@ -63,6 +61,7 @@ pub fn options(r: &Kind, info: &RequestInfo) -> Result<WatchOptions, ApiError> {
         send_initial_events: initial,
         allow_bookmarks: info.query.flag("allowWatchBookmarks"),
         include_damaged: false,
+        backfill: false,
         timeout,
     })
 }
@@ -72,6 +71,8 @@ pub fn options(r: &Kind, info: &RequestInfo) -> Result<WatchOptions, ApiError> {
 struct Framer {
     resource: Arc<Kind>,
     wanted: Accept,
+    direct: Option<Direct>,
+    fields: Option<Numbered>,
     /// A Table's columns are told once.
     columns_told: bool,
 }
@@ -95,8 +96,11 @@ impl Framer {
                     // Whose first event says the columns: not the same for all watchers.
                     return self.object(name, object);
                 }
-                let mark = self.wanted.encoding as u32 * 2 + u32::from(self.wanted.form == Form::PartialMetadata);
-                let key = (self.resource.id, mark);
+                let mark = self.wanted.encoding as u64 * 2 + u64::from(self.wanted.form == Form::PartialMetadata);
+                let key = (
+                    self.resource.id,
+                    self.fields.as_ref().map_or(0, |(number, _)| number << 3) | mark,
+                );
                 encodings.get_or_encode(key, || self.object(name, object))
             }
             WatchEvent::Bookmark {
@@ -108,24 +112,31 @@ impl Framer {
     }
 
     fn object(&mut self, name: &str, o: &Object) -> Result<Bytes, ApiError> {
-        let served_as_stored = self.resource.served_as_stored();
-        if let Some(type_id) = served_as_stored.filter(|_| self.wanted.form == Form::Object) {
-            let damaged = |e: codec::Error| ApiError::internal(format!("a stored object is damaged: {e}"));
-            let envelope = codec::unwrap_envelope(&o.value).map_err(damaged)?;
-            let api_version = self.resource.api_version();
+        if let Some(direct) = self.direct {
+            let damaged = super::list_stream::damaged;
+            let (message, api_version) = (direct.message(o).map_err(damaged)?, self.resource.api_version());
+            let gvk = direct.gvk().unwrap_or((&api_version, &self.resource.kind));
             if self.wanted.encoding == Encoding::Protobuf {
-                let mut raw = Vec::with_capacity(envelope.raw.len() + 24);
-                codec::splice_resource_version(envelope.raw, o.revision, &mut raw).map_err(damaged)?;
+                let mut raw = Vec::with_capacity(message.len() + 24);
+                codec::splice_resource_version(&message, o.revision, &mut raw).map_err(damaged)?;
                 let mut enveloped = Vec::with_capacity(raw.len() + 64);
-                codec::wrap_envelope(&api_version, &self.resource.kind, &raw, &mut enveloped);
+                codec::wrap_envelope(gvk.0, gvk.1, &raw, &mut enveloped);
                 return Ok(proto_frame(name, &enveloped));
             }
             let mut out = Vec::with_capacity(o.value.len() * 2 + 64);
             out.extend_from_slice(b"{\"type\":\"");
             out.extend_from_slice(name.as_bytes());
             out.extend_from_slice(b"\",\"object\":");
-            let gvk = Some((api_version.as_str(), &*self.resource.kind));
-            codec::proto_to_json(type_id, envelope.raw, gvk, Some(o.revision), &mut out).map_err(damaged)?;
+            let view = codec::View {
+                gvk: Some(gvk),
+                resource_version: Some(o.revision),
+                fields: self
+                    .fields
+                    .as_ref()
+                    .filter(|_| !o.is_damaged)
+                    .map(|(_, fields)| &**fields),
+            };
+            codec::project_to_json(direct.type_id, &message, view, &mut out).map_err(damaged)?;
             out.extend_from_slice(b"}\n");
             return Ok(out.into());
         }
@@ -191,21 +202,36 @@ fn proto_frame(name: &str, enveloped: &[u8]) -> Bytes {
     out.into()
 }
 
-pub async fn respond(
-    registry: &Registry,
-    r: &Arc<Kind>,
-    info: &RequestInfo,
-    mut wanted: Accept,
-) -> Result<Response<Body>, ApiError> {
+pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
+    let (registry, r, info, mut wanted) = (&call.api.registry, &call.resource, call.info, call.wanted);
     // Lines of YAML would have no end: upstream refuses it for streams.
     if wanted.encoding == Encoding::Yaml {
         wanted.encoding = Encoding::Json;
     }
     let mut options = options(r, info)?;
     options.include_damaged = super::list::includes_damaged(info, wanted);
-    let events = registry.cacher(r)?.watch(options).await?;
-    let backlog = super::pacing::Backlog(events.len());
+    let (cacher, direct) = (registry.cacher(r)?, Direct::new(r, wanted.form));
+    let fields = match direct {
+        Some(direct) => call.api.projections.for_watch(info, &call.user, direct.type_id)?,
+        None => None,
+    };
+    options.backfill = fields.is_some();
+    if let Some((_, fields)) = &fields
+        && wanted.form == Form::Object
+        && batched_watch::is_accepted(call.headers)
+        && let Some(member) = cacher.subscribe(&options, fields).await?
+    {
+        return Ok(batched_watch::respond(
+            member,
+            options.deadline(),
+            registry.watch_token(),
+        ));
+    }
+    let events = cacher.watch(options).await?;
+    let backlog = super::pacing::Backlog(events.backlog());
     let framer = Framer {
+        direct,
+        fields,
         resource: r.clone(),
         wanted,
         columns_told: false,
@@ -234,7 +260,7 @@ pub async fn respond(
 
 /// The body of a watch: ends when its events do, or after an event that cannot be written.
 struct Events {
-    events: Option<mpsc::Receiver<WatchEvent>>,
+    events: Option<Watch>,
     ended: Pin<Box<WaitForCancellationFutureOwned>>,
     framer: Framer,
     /// Set for tables. Each watcher decodes the object for its own, which counts against its tenant.
@@ -263,7 +289,7 @@ impl Events {
         let (Some(tenant), WatchEvent::Object { object, .. }) = (&self.tenant, &event) else {
             return Poll::Ready(Some(self.framer.frame(&event)));
         };
-        let (stored, mut framer) = (object.value.clone(), self.framer.clone());
+        let (stored, mut framer) = (object.value.unpack(), self.framer.clone());
         self.framer.columns_told = true;
         let write = async move {
             size::before_decoding(&stored).await?;

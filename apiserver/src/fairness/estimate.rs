@@ -3,6 +3,7 @@
 use crate::cacher::Cacher;
 use crate::registry::Registry;
 use keelson_api_common::RequestInfo;
+use keelson_machinery::labels::FieldSelector;
 use std::sync::Arc;
 
 const BYTES_PER_SEAT: usize = 100_000;
@@ -38,7 +39,8 @@ pub fn listed_bytes(registry: &Registry, info: &RequestInfo) -> usize {
         .filter(|limit| *limit > 0 && !reads_all)
         .unwrap_or(usize::MAX);
     cache(registry, info).map_or(0, |cache| {
-        cache.stored_bytes(&info.namespace, limit, SEATS_MAX * BYTES_PER_SEAT)
+        let fields = FieldSelector::parse(query.text("fieldSelector")).unwrap_or_default();
+        cache.stored_bytes(&info.namespace, fields, limit, SEATS_MAX * BYTES_PER_SEAT)
     })
 }
 

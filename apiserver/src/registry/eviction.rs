@@ -130,7 +130,7 @@ impl Registry {
         // One at a time: together they could take any amount of memory.
         let mut covering = Vec::new();
         for object in self.cacher(kind)?.list(&options).await?.items {
-            super::size::before_decoding(&object.value).await?;
+            super::size::before_decoding(&object.value.unpack()).await?;
             covering.extend(Some(object.tree(kind)?).filter(covers));
             if covering.len() > 1 {
                 break;

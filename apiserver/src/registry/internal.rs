@@ -236,6 +236,7 @@ impl Registry {
                 send_initial_events: None,
                 allow_bookmarks: true,
                 include_damaged: false,
+                backfill: false,
                 timeout: FEED_TIMEOUT,
             };
             let Ok(cacher) = self.cacher(resource) else {

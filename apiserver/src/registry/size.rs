@@ -39,7 +39,7 @@ pub(super) async fn before_listing(kind: &Kind, objects: &[Arc<Object>]) -> Resu
     }
     let mut size = Size::default();
     for object in objects {
-        size.include(Size::of_encoded(&object.value, None));
+        size.include(Size::of_encoded(&object.value.unpack(), None));
         if size.memory_bytes() > POLICIES_TREE_BYTES_MAX {
             return Err(ApiError::too_large(format!(
                 "the {} of this namespace are too large to apply: limit is {POLICIES_TREE_BYTES_MAX} bytes in memory for all of them; delete or shorten some",

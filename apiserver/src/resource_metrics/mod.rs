@@ -106,7 +106,7 @@ impl ResourceMetrics {
         let pod_type = resources::type_of("", "v1", "Pod").ok_or_else(|| ApiError::internal("no such type: Pod"))?;
         let hosts = pods
             .iter()
-            .map(|pod| codec::field_at(pod_type, pod.raw(), &["spec", "nodeName"]));
+            .map(|pod| codec::field_at(pod_type, &pod.raw(), &["spec", "nodeName"]));
         let hosts: Vec<String> = hosts.collect::<Result<_, _>>().map_err(ApiError::internal)?;
         let nodes: BTreeSet<&String> = hosts.iter().filter(|host| !host.is_empty()).collect();
         let reports = join_all(nodes.iter().map(|node| self.scraper.report(node))).await;
@@ -135,8 +135,8 @@ impl Measured {
         if !of.meta.namespace.is_empty() {
             metadata["namespace"] = of.meta.namespace.as_str().into();
         }
-        if !of.meta.labels.is_empty() {
-            metadata["labels"] = of.meta.labels.iter().cloned().collect();
+        if of.meta.labels.iter().next().is_some() {
+            metadata["labels"] = of.meta.labels.iter().collect();
         }
         let object = json!({
             "metadata": metadata,

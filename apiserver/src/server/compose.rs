@@ -78,7 +78,9 @@ pub(super) async fn compose(
     if access.admission.mutating_policies {
         registry.serve(|sources| sources.optional = keelson_kinds::optional());
     }
-    let chain = Chain::standard(objects.clone(), rbac, authorizer.clone(), &plugins);
+    let chain = Chain::standard(objects.clone(), rbac, authorizer.clone(), &plugins)
+        .restricting_workers(objects.clone(), &caches, &plugins)
+        .map_err(|e| failed("restrict workers")(&e))?;
     let dialer = crate::service_resolver::dialer(&registry, options.aggregation.to_endpoints);
     let chain = chain.with_dynamic(&caches, &dialer, &plugins).await;
     registry.set_admission(chain.map_err(|e| store_failed("load admission webhooks and policies")(&e))?);

@@ -27,8 +27,11 @@ use tokio_util::task::TaskTracker;
 const STOP_WAIT: Duration = Duration::from_secs(2);
 /// A stop waits this many times as long while requests are in flight.
 const DRAIN_WAITS_MAX: usize = 15;
-/// Connections at once. A further one takes the place of one of whoever holds the most.
-const CONNECTIONS_MAX: usize = 10_000;
+/// Connections at once: a base, and more for each node, whose kubelet, proxy and DaemonSets each have some. A further one
+/// takes the place of one of whoever holds the most.
+pub(crate) const CONNECTIONS_BASE: usize = 10_000;
+const CONNECTIONS_PER_NODE: usize = 8;
+const RESIZE_PERIOD: Duration = Duration::from_secs(2);
 
 /// The master lease, and the task that keeps it.
 type KeptLease = (Arc<MasterLease>, tokio::task::JoinHandle<Option<()>>);
@@ -177,6 +180,21 @@ impl Server {
         *self.api.health.trouble.lock() = trouble;
     }
 
+    /// Reports the size of the datastore and its quota in the metrics.
+    pub fn set_store_size(&self, bytes: u64, quota_bytes: u64) {
+        for (name, help, value) in [
+            ("apiserver_storage_size_bytes", "Size of the datastore.", bytes),
+            (
+                "keelson_apiserver_storage_quota_bytes",
+                "Size at which it takes no new data.",
+                quota_bytes,
+            ),
+        ] {
+            let gauges = self.api.metrics.registry.gauges(name, help, &["storage_cluster_id"]);
+            gauges.with(&["etcd-0"]).set(value.try_into().unwrap_or(i64::MAX));
+        }
+    }
+
     pub fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }
@@ -278,7 +296,17 @@ async fn start_fairness(api: &Api, tasks: &TaskTracker, stop: &CancellationToken
 }
 
 async fn serve(listener: TcpListener, tls: Arc<Tls>, api: Arc<Api>, tasks: TaskTracker, stop: CancellationToken) {
-    let connections = keelson_net::Connections::new(CONNECTIONS_MAX);
+    let connections = &api.connections;
+    let nodes = keelson_kinds::find("", "v1", "nodes").and_then(|kind| api.registry.cacher(kind).ok());
+    let base = connections.capacity();
+    let resize = async {
+        loop {
+            tokio::time::sleep(RESIZE_PERIOD).await;
+            if let Some(nodes) = nodes.as_ref().and_then(|cache| cache.count()) {
+                connections.set_capacity(base + CONNECTIONS_PER_NODE * nodes);
+            }
+        }
+    };
     let draining = &api.registry.draining;
     let handle = |stream, connection| {
         let served = stop.child_token().run_until_cancelled_owned(connection::serve(
@@ -289,9 +317,12 @@ async fn serve(listener: TcpListener, tls: Arc<Tls>, api: Arc<Api>, tasks: TaskT
         ));
         async { served.await.unwrap_or(Ok(())) }
     };
-    draining
-        .run_until_cancelled(connections.serve_in(&listener, &tasks, handle))
-        .await;
+    tokio::select! {
+        biased;
+        () = draining.cancelled() => {}
+        _ = connections.serve_in(&listener, &tasks, handle) => {}
+        () = resize => {}
+    }
 }
 
 /// Requests of this process: no socket, the same chain.

@@ -263,7 +263,7 @@ impl<C: Calls> Storage for Etcd3<C> {
         self.guarded(key, expected, write).await.map_err(write_error)
     }
 
-    async fn watch(&self, prefix: &[u8], from: Revision) -> Result<WatchReceiver, Error> {
+    async fn watch(&self, prefix: &[u8], from: Revision, with_previous: bool) -> Result<WatchReceiver, Error> {
         let prefix = Bytes::copy_from_slice(prefix);
         let (requests, receiver) = mpsc::channel(WATCH_REQUESTS_MAX);
         let create = pb::WatchCreateRequest {
@@ -271,7 +271,7 @@ impl<C: Calls> Storage for Etcd3<C> {
             range_end: keelson_api_common::keys::prefix_end(&prefix).into(),
             start_revision: signed(from.saturating_add(1)),
             progress_notify: true,
-            prev_kv: true,
+            prev_kv: with_previous,
             ..Default::default()
         };
         let create = watch_request::RequestUnion::CreateRequest(create);

@@ -321,7 +321,7 @@ mod tests {
             }
             both.put(b"/registry/y", "1".into(), 0, 60).await.unwrap();
             let mut failed = 0;
-            while both.watch(b"/registry/", 1).await.is_err() {
+            while both.watch(b"/registry/", 1, false).await.is_err() {
                 failed += 1;
                 assert!(failed < members, "the watch goes to another member");
             }

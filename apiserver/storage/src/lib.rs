@@ -90,8 +90,9 @@ pub trait Storage: Send + Sync + 'static {
     /// Restarts the time of a lease, if it still exists.
     async fn keep_alive(&self, lease: i64) -> Result<(), Error>;
     async fn delete(&self, key: &[u8], expected: Revision) -> Result<Guarded, Error>;
-    /// Events after `from` under `prefix`, with previous values; ends with an error item when compacted or cut.
-    async fn watch(&self, prefix: &[u8], from: Revision) -> Result<WatchReceiver, Error>;
+    /// Events after `from` under `prefix`; ends with an error item when compacted or cut. Previous values cost
+    /// the store a read each, and may be left out unless `with_previous` is set.
+    async fn watch(&self, prefix: &[u8], from: Revision, with_previous: bool) -> Result<WatchReceiver, Error>;
     /// Asks the open watches on exactly `prefix` for a `Progress` (consistent reads from the cache).
     async fn request_progress(&self, prefix: &[u8]) -> Result<(), Error>;
     async fn compact(&self, revision: Revision) -> Result<(), Error>;

@@ -166,7 +166,7 @@ impl Storage for Memory {
         Ok(Guarded::Done(s.commit(map, item)))
     }
 
-    async fn watch(&self, prefix: &[u8], from: Revision) -> Result<WatchReceiver, Error> {
+    async fn watch(&self, prefix: &[u8], from: Revision, _with_previous: bool) -> Result<WatchReceiver, Error> {
         let (sender, mut queue) = mpsc::unbounded_channel();
         let (out, receiver) = mpsc::channel(16);
         let mut s = self.0.lock();

@@ -112,8 +112,8 @@ impl Storage for Prefixed {
         Ok(self.root.restore_outcome(outcome))
     }
 
-    async fn watch(&self, prefix: &[u8], from: Revision) -> Result<WatchReceiver, Error> {
-        let mut batches = self.inner.watch(&self.root.stored(prefix), from).await?;
+    async fn watch(&self, prefix: &[u8], from: Revision, with_previous: bool) -> Result<WatchReceiver, Error> {
+        let mut batches = self.inner.watch(&self.root.stored(prefix), from, with_previous).await?;
         let (sender, receiver) = mpsc::channel(1);
         let root = self.root.clone();
         tokio::spawn(async move {

@@ -119,7 +119,7 @@ async fn watches(s: &dyn Storage) {
     let (key, mut queue) = (b"/registry/watches/a", Vec::new());
     let from = s.current_revision().await.unwrap();
     let r1 = done(s.put(key, value("1"), 0, 0).await.unwrap());
-    let mut w = s.watch(b"/registry/watches/", from).await.unwrap();
+    let mut w = s.watch(b"/registry/watches/", from, true).await.unwrap();
     done(s.put(b"/registry/watchet", value("other"), 0, 0).await.unwrap());
     let r2 = done(s.put(key, value("2"), r1, 0).await.unwrap());
     let r3 = done(s.delete(key, r2).await.unwrap());
@@ -153,7 +153,7 @@ async fn watches(s: &dyn Storage) {
 
 async fn progress(s: &dyn Storage) {
     let mut w = s
-        .watch(b"/registry/progress/", s.current_revision().await.unwrap())
+        .watch(b"/registry/progress/", s.current_revision().await.unwrap(), true)
         .await
         .unwrap();
     let at = done(s.put(b"/registry/elsewhere", value("1"), 0, 0).await.unwrap());
@@ -204,7 +204,7 @@ async fn compaction(s: &dyn Storage) {
     );
     assert!(matches!(s.compact(r2).await, Err(Error::Compacted)));
     assert!(matches!(s.compact(r3 + 100).await, Err(Error::Future)));
-    let mut w = s.watch(b"/registry/compaction/", r1).await.unwrap();
+    let mut w = s.watch(b"/registry/compaction/", r1, true).await.unwrap();
     let end = async {
         loop {
             match w.recv().await.unwrap() {

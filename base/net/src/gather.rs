@@ -14,8 +14,11 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 const GATHERED_BYTES_MAX: usize = 64 << 10;
 /// A write of so many bytes is worth a system call of its own: it is not copied.
 const LARGE_BYTES: usize = 16 << 10;
-/// An idle connection keeps no more room than this.
-const KEPT_BYTES_MAX: usize = 16 << 10;
+
+thread_local! {
+    /// The buffer that was emptied last on this thread. An idle connection has none.
+    static SPARE: std::cell::Cell<Vec<u8>> = const { std::cell::Cell::new(Vec::new()) };
+}
 
 struct Inner<T> {
     io: T,
@@ -58,11 +61,8 @@ impl<T: AsyncWrite + Unpin> Inner<T> {
                 self.unflushed = true;
             }
             self.written = 0;
-            if self.collected.capacity() > KEPT_BYTES_MAX {
-                self.collected = Vec::new();
-            } else {
-                self.collected.clear();
-            }
+            self.collected.clear();
+            SPARE.set(std::mem::take(&mut self.collected));
         }
         if self.unflushed {
             ready!(Pin::new(&mut self.io).poll_flush(cx))?;
@@ -118,6 +118,9 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Gather<T> {
         if bytes >= LARGE_BYTES {
             inner.unflushed = true;
             return Pin::new(&mut inner.io).poll_write_vectored(cx, bufs);
+        }
+        if inner.collected.capacity() == 0 {
+            inner.collected = SPARE.take();
         }
         bufs.iter().for_each(|b| inner.collected.extend_from_slice(b));
         Poll::Ready(Ok(bytes))

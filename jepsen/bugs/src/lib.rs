@@ -75,6 +75,8 @@ bugs! {
         "An update with a resourceVersion is written over whatever is there."
     StaleList "stale-list"
         "A list that has to be consistent is answered from the watch cache as it is."
+    BackfillSkipsEvent "backfill-skips-event"
+        "A watch from before the API server's start misses the last change before that start."
     CacheSkipsEvent "cache-skips-event"
         "A watch of the apiserver that starts in the past misses the first change after its start."
 }

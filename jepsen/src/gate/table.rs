@@ -235,6 +235,14 @@ pub fn rows() -> Vec<Row> {
             ..USUAL
         },
         Row {
+            bug: Bug::BackfillSkipsEvent,
+            program: Program::Keelson,
+            workloads: &["kube-watch"],
+            faults: &["kill-apiserver"],
+            expect: &[("kube", &["lost-event"])],
+            ..USUAL
+        },
+        Row {
             bug: Bug::CacheSkipsEvent,
             program: Program::Keelson,
             workloads: &["kube-watch"],

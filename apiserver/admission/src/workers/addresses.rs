@@ -1,9 +1,6 @@
 //! Whose an IP address is.
 
 use super::Restriction;
-use keelson_kinds::require;
-use keelson_machinery::meta;
-use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{items, text};
 use serde_json::Value;
 use std::net::IpAddr;
@@ -34,24 +31,5 @@ impl Restriction {
 
     pub(super) fn is_of_pods(&self, ip: IpAddr) -> bool {
         self.cluster.pod_ranges.iter().any(|range| range.contains(&ip))
-    }
-
-    /// The first of `ips` that a node other than `own` has, with that node's name.
-    pub(super) async fn of_another_node(
-        &self,
-        ips: &[IpAddr],
-        own: &str,
-    ) -> Result<Option<(IpAddr, String)>, ApiError> {
-        if ips.is_empty() {
-            return Ok(None);
-        }
-        for node in self.objects.list_lazily(require("", "v1", "nodes")?, "").await? {
-            let node = node?;
-            let taken = ips.iter().find(|ip| is_of_node(**ip, &node));
-            if let Some(ip) = taken.filter(|_| meta::name(&node) != own) {
-                return Ok(Some((*ip, meta::name(&node).to_owned())));
-            }
-        }
-        Ok(None)
     }
 }

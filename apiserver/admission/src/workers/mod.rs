@@ -7,6 +7,7 @@
 
 mod addresses;
 mod node;
+pub(crate) mod node_index;
 mod pods;
 mod removed;
 mod volumes;
@@ -18,6 +19,8 @@ use keelson_kinds::objects::Objects;
 use keelson_machinery::status::ApiError;
 use serde_json::Value;
 use std::sync::Arc;
+
+pub(super) const NAME: &str = "WorkerRestriction";
 
 /// What the plugin knows of the cluster.
 #[derive(Clone, Debug, Default)]
@@ -32,6 +35,7 @@ pub struct Workers {
 pub(super) struct Restriction {
     pub objects: Arc<dyn Objects>,
     pub cluster: Workers,
+    pub nodes: Arc<node_index::NodeIndex>,
 }
 
 /// A worker's request.
@@ -60,7 +64,7 @@ impl Restriction {
 #[async_trait::async_trait]
 impl Plugin for Restriction {
     fn name(&self) -> &'static str {
-        "WorkerRestriction"
+        NAME
     }
 
     async fn mutate(&self, r: &Request<'_>, object: &mut Value) -> Result<(), ApiError> {

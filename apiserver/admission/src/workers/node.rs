@@ -54,7 +54,7 @@ impl Restriction {
         // A machine that sends from an address has it, though a Node that has lost it may still list it.
         let source = w.request.user.extra.get(SOURCE_ADDRESS);
         claimed.retain(|ip| source.is_none_or(|source| !source.contains(&ip.to_string())));
-        match self.of_another_node(&claimed, w.node).await? {
+        match self.nodes.of_another_node(&claimed, w.node).await? {
             Some((ip, other)) => w.refuse(format!(
                 "have the address {ip} of node {other:?}: run `kubectl delete node {other}` if that machine is gone"
             )),

@@ -53,7 +53,7 @@ impl Restriction {
 
     pub(super) async fn pod_addresses(&self, w: &Write<'_>) -> Result<(), ApiError> {
         let (mut claimed, old) = (pod_ips(w.new), pod_ips(w.old));
-        claimed.retain(|ip| !old.contains(ip));
+        claimed.retain(|ip| !old.contains(ip) && !self.nodes.is_in_range(*ip, w.node));
         if claimed.is_empty() {
             return Ok(());
         }
@@ -70,7 +70,7 @@ impl Restriction {
             }
         }
         // What is left may be from another CNI plugin, or be the node's new address.
-        match self.of_another_node(&claimed, w.node).await? {
+        match self.nodes.of_another_node(&claimed, w.node).await? {
             Some((ip, other)) => w.refuse(format!("give a pod the address {ip} of node {other:?}")),
             None => Ok(()),
         }

@@ -1,9 +1,10 @@
 //! From the watch caches to the graph.
 use super::graph::{Graph, key};
+use super::references::POD_FIELDS;
 use keelson_kinds::Kind;
 use keelson_kinds::objects::Follower;
-use keelson_kinds::stored::{self, Object};
-use keelson_machinery::codec;
+use keelson_kinds::stored::Object;
+use keelson_machinery::codec::{self, Projection};
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::{items, text};
 use parking_lot::RwLock;
@@ -38,29 +39,43 @@ pub struct Feed {
     graph: Arc<RwLock<Graph>>,
     part: Part,
     kind: &'static Arc<Kind>,
+    /// What the graph reads of an object.
+    fields: Projection,
 }
 
 impl Feed {
     pub fn new(graph: Arc<RwLock<Graph>>, part: Part) -> Result<Self, ApiError> {
         let kind = part.kind()?;
-        Ok(Feed { graph, part, kind })
+        let id = kind
+            .type_id()
+            .ok_or_else(|| ApiError::internal("the kind is not built in"))?;
+        let fields = if part == Part::Pods { POD_FIELDS } else { "spec" };
+        let fields = Projection::parse(id, fields).map_err(ApiError::internal)?;
+        Ok(Feed {
+            graph,
+            part,
+            kind,
+            fields,
+        })
     }
 
     /// `None` for a damaged object, which gives nobody anything.
     fn decode(&self, object: &Object) -> Option<Value> {
-        stored::decode(self.kind, &object.value, object.revision)
+        object
+            .project(self.kind, &self.fields)
             .inspect_err(|error| tracing::error!(%error, "read an object for the Node authorizer"))
             .ok()
     }
 
     fn pod(&self, graph: &mut Graph, object: &Object) {
+        let raw = object.raw();
         let field = |path: &[&str]| {
             let id = self.kind.type_id();
-            id.and_then(|id| codec::field_at(id, object.raw(), path).ok())
+            id.and_then(|id| codec::field_at(id, &raw, path).ok())
                 .unwrap_or_default()
         };
         let key = (object.meta.namespace.clone(), object.meta.name.clone());
-        let node = field(&["spec", "nodeName"]);
+        let node = object.indexed.as_deref().unwrap_or_default();
         if node.is_empty() {
             graph.remove_pod(&key);
             return;
@@ -108,14 +123,16 @@ impl Feed {
 
 impl Follower for Feed {
     fn reset(&self, objects: &mut dyn Iterator<Item = &Arc<Object>>) {
+        // It takes seconds in a large cluster, and every request of a node reads the graph.
+        let mut new = Graph::default();
+        objects.for_each(|o| self.apply(&mut new, o));
         let mut graph = self.graph.write();
         match self.part {
-            Part::Pods => graph.clear_pods(),
-            Part::Volumes => graph.clear_volumes(),
-            Part::Attachments => graph.attachments().clear(),
-            Part::Slices => graph.slices().clear(),
+            Part::Pods => graph.swap_pods(&mut new),
+            Part::Volumes => graph.swap_volumes(&mut new),
+            Part::Attachments => std::mem::swap(graph.attachments(), new.attachments()),
+            Part::Slices => std::mem::swap(graph.slices(), new.slices()),
         }
-        objects.for_each(|o| self.apply(&mut graph, o));
     }
 
     fn put(&self, object: &Object) {

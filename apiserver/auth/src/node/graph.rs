@@ -15,7 +15,7 @@ struct Pod {
     node: String,
     /// What of the pod decides its references: while it is the same, they are.
     mark: String,
-    references: BTreeSet<(Kind, String)>,
+    references: Box<[(Kind, String)]>,
 }
 
 #[derive(Debug, Default)]
@@ -63,6 +63,7 @@ impl Graph {
             let object = (*kind, (key.0.clone(), name.clone()));
             *self.readers.entry(object).or_default().entry(node.clone()).or_default() += 1;
         }
+        let references = references.into_iter().collect();
         self.pods.insert(key, Pod { node, mark, references });
     }
 
@@ -85,9 +86,9 @@ impl Graph {
         }
     }
 
-    pub fn clear_pods(&mut self) {
-        self.pods.clear();
-        self.readers.clear();
+    pub fn swap_pods(&mut self, other: &mut Graph) {
+        std::mem::swap(&mut self.pods, &mut other.pods);
+        std::mem::swap(&mut self.readers, &mut other.readers);
     }
 
     pub fn put_volume(&mut self, volume: &Value) {
@@ -119,9 +120,9 @@ impl Graph {
         }
     }
 
-    pub fn clear_volumes(&mut self) {
-        self.volumes.clear();
-        self.by_secret.clear();
+    pub fn swap_volumes(&mut self, other: &mut Graph) {
+        std::mem::swap(&mut self.volumes, &mut other.volumes);
+        std::mem::swap(&mut self.by_secret, &mut other.by_secret);
     }
 
     pub fn attachments(&mut self) -> &mut HashMap<String, String> {

@@ -35,6 +35,12 @@ const WITHOUT_OBJECTS: [&str; 15] = [
     "vsphereVolume",
 ];
 
+/// All that the graph and [`of_pod`] read of a pod, as a projection.
+pub const POD_FIELDS: &str = "metadata(annotations),status(resourceClaimStatuses,extendedResourceClaimStatus),\
+    spec(nodeName,serviceAccountName,imagePullSecrets,resourceClaims,\
+    volumes(*,-downwardAPI,projected(sources(secret(name),configMap(name)))),containers(envFrom,env(valueFrom)),\
+    initContainers(envFrom,env(valueFrom)),ephemeralContainers(envFrom,env(valueFrom)))";
+
 fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
     ["initContainers", "containers", "ephemeralContainers"]
         .into_iter()
@@ -251,5 +257,12 @@ mod tests {
         assert_eq!(secrets_of_volume(&volume), [("sys".to_owned(), "stage".to_owned())]);
         let volume = json!({"spec": {"claimRef": {"namespace": "a"}, "cephfs": {"secretRef": {"name": "key"}}}});
         assert_eq!(secrets_of_volume(&volume), [("a".to_owned(), "key".to_owned())]);
+    }
+
+    #[test]
+    fn the_projection_has_every_reference() {
+        let (whole, projected) = keelson_testing::full_object("", "Pod", POD_FIELDS);
+        assert!(of_pod(&whole).len() > 25);
+        assert_eq!(of_pod(&projected), of_pod(&whole));
     }
 }

@@ -75,7 +75,7 @@ pub trait Objects: Send + Sync + 'static {
     async fn watch(&self, resource: &Arc<Kind>) -> Result<mpsc::Receiver<Change>, ApiError>;
 }
 
-/// Learns what a cache learns, under the cache's lock and before the watchers: it must be quick.
+/// Learns what a cache learns, before its readers and watchers do. All but `reset` run under the cache's lock.
 pub trait Follower: Send + Sync {
     /// `objects` is all there is.
     fn reset(&self, objects: &mut dyn Iterator<Item = &Arc<Object>>);

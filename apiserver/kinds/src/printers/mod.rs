@@ -62,6 +62,14 @@ pub fn table(kind: &Kind, objects: &[Value]) -> Table {
     table_at(kind, objects, Timestamp::now())
 }
 
+/// The fields that the rows of a built-in kind are made of, as a projection.
+pub fn fields(kind: &Kind) -> &'static str {
+    match kind.is("", "pods") {
+        true => pods::FIELDS,
+        false => keelson_machinery::codec::WITHOUT_MANAGED_FIELDS,
+    }
+}
+
 fn table_at(kind: &Kind, objects: &[Value], now: Timestamp) -> Table {
     if let Some(custom) = kind.custom() {
         return Table {

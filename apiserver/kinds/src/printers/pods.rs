@@ -169,3 +169,10 @@ fn running(p: &Value, reason: &mut String, ready: &mut i64, restarts: &mut Resta
         }
     }
 }
+
+/// All that a pod's row reads.
+pub(super) const FIELDS: &str = "metadata(creationTimestamp,deletionTimestamp),\
+    spec(nodeName,readinessGates,containers(name),initContainers(name,restartPolicy)),\
+    status(phase,reason,podIPs,nominatedNodeName,conditions(type,status,reason),\
+    containerStatuses(name,ready,started,restartCount,state,lastState),\
+    initContainerStatuses(name,ready,started,restartCount,state,lastState))";

@@ -1,5 +1,6 @@
 #![allow(clippy::unwrap_used)]
 use super::*;
+use keelson_machinery::codec;
 
 use serde_json::json;
 
@@ -7,8 +8,14 @@ const NOW: &str = "2026-01-01T01:00:00Z";
 
 fn cells(group: &str, version: &str, plural: &str, object: Value) -> Vec<Value> {
     let r = crate::find(group, version, plural).unwrap();
-    let mut t = table_at(r, &[object], NOW.parse().unwrap());
-    t.rows.pop().unwrap().cells
+    let row = |object| table_at(r, &[object], NOW.parse().unwrap()).rows.pop().unwrap().cells;
+    // Long lists make their rows of a projection.
+    let (id, mut raw) = (r.type_id().unwrap(), Vec::new());
+    codec::value_to_proto(id, &object, &mut raw).unwrap();
+    let projection = codec::Projection::parse(id, fields(r)).unwrap();
+    let [part, whole] = [Some(&projection), None].map(|only| row(codec::project_to_value(id, &raw, only).unwrap()));
+    assert_eq!(part, whole);
+    row(object)
 }
 
 fn meta(name: &str) -> Value {

@@ -2,6 +2,7 @@
 
 pub mod damaged;
 pub mod keys;
+pub mod labels;
 pub mod object;
 
 pub use object::Object;
@@ -48,9 +49,13 @@ pub fn check(kind: &Kind, bytes: &[u8]) -> Result<(), codec::Error> {
     if !bytes.starts_with(&codec::MAGIC) {
         return parse_json(bytes).map(drop);
     }
+    check_envelope(kind, bytes).map(drop)
+}
+
+fn check_envelope(kind: &Kind, bytes: &[u8]) -> Result<codec::SlimMeta, codec::Error> {
     let (id, _, raw) = open(kind, bytes)?;
-    codec::slim_meta(raw)?;
-    codec::check_readable(id, raw)
+    let meta = codec::slim_meta(raw)?;
+    codec::check_readable(id, raw).map(|()| meta)
 }
 
 /// A type, its group and version, and a message of it.

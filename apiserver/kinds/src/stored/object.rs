@@ -1,11 +1,14 @@
 //! Stored bytes and the little of them that selection needs.
+use super::labels::Labels;
 use crate::custom::Custom;
 use crate::standard::scalar_at;
 use crate::stored::{self, damaged};
 use crate::{Kind, Representation};
 use bytes::Bytes;
 use keelson_api_common::keys::{KeyValue, Revision};
+use keelson_machinery::codec::Projection;
 use keelson_machinery::codec::{self, SlimMeta};
+use keelson_machinery::packed::Packed;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::structural::served_as_stored;
 use keelson_machinery::tree::{entries, text};
@@ -13,19 +16,36 @@ use keelson_machinery::{meta, resources};
 use parking_lot::Mutex;
 use serde_json::Value;
 use smallvec::SmallVec;
+use std::borrow::Cow;
+use std::cell::OnceCell;
+use std::sync::Arc;
 
 /// An object as it is held: its bytes and a slim header, never a tree.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Object {
     /// The `k8s\0` envelope without resourceVersion; of a custom kind the JSON that clients get, but for its digits.
-    pub value: Bytes,
+    pub value: Packed,
     pub revision: Revision,
     pub key: Bytes,
-    pub meta: SlimMeta,
+    pub meta: Meta,
+    /// Of built-in kinds.
+    pub lengths: codec::Lengths,
+    /// The value of the kind's indexed field, if it has one and the object is not damaged.
+    pub indexed: Option<Arc<str>>,
     /// The stored value cannot be read, and `value` is a placeholder.
     pub is_damaged: bool,
     /// Of custom kinds.
     custom: Option<Box<CustomFacts>>,
+}
+
+/// What a cache keeps of [`SlimMeta`].
+#[derive(Clone, Debug)]
+pub struct Meta {
+    pub name: String,
+    pub namespace: String,
+    pub uid: String,
+    pub labels: Labels,
+    pub deletion_timestamp: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +64,11 @@ impl Object {
             Some(custom) => Object::load_custom(kind, custom, kv),
             None => Object::load_built_in(kind, kv),
         };
+        let read = read.map(|mut object| {
+            let path = kind.strategy().indexed_field();
+            object.indexed = path.map(|path| Fields::new(kind, &object).get(path).into());
+            object
+        });
         read.unwrap_or_else(|error| {
             tracing::error!(key = ?String::from_utf8_lossy(&kv.key), %error, "a stored object cannot be read");
             let mut tree = damaged::placeholder(kind, kv, &error.to_string());
@@ -68,11 +93,22 @@ impl Object {
     }
 
     fn new(kv: &KeyValue, meta: SlimMeta, value: Bytes, custom: Option<CustomFacts>) -> Object {
+        let envelope = custom.is_none().then(|| codec::unwrap_envelope(&value).ok()).flatten();
         Object {
-            value,
+            lengths: envelope
+                .and_then(|envelope| codec::Lengths::new(envelope.raw).ok())
+                .unwrap_or_default(),
+            value: value.into(),
+            indexed: None,
             revision: kv.mod_revision,
             key: Bytes::copy_from_slice(&kv.key),
-            meta,
+            meta: Meta {
+                labels: Labels::new(&meta.labels),
+                name: meta.name,
+                namespace: meta.namespace,
+                uid: meta.uid,
+                deletion_timestamp: meta.deletion_timestamp,
+            },
             is_damaged: false,
             custom: custom.map(Box::new),
         }
@@ -86,9 +122,7 @@ impl Object {
         } else {
             from_json(&kv.value)?
         };
-        stored::check(kind, &value)?;
-        let mut meta = codec::slim_meta(codec::unwrap_envelope(&value)?.raw)?;
-        meta.labels.shrink_to_fit();
+        let meta = stored::check_envelope(kind, &value)?;
         Ok(Object::new(kv, meta, value, None))
     }
 
@@ -123,7 +157,8 @@ impl Object {
     /// Appends the JSON of a custom object, which needs no more than its resourceVersion.
     pub fn put_custom_json(&self, out: &mut Vec<u8>) {
         let at = self.custom.as_ref().map_or(0, |c| c.version_at);
-        let (before, after) = self.value.split_at_checked(at).unwrap_or_default();
+        let value = self.value.unpack();
+        let (before, after) = value.split_at_checked(at).unwrap_or_default();
         out.extend_from_slice(before);
         out.extend_from_slice(self.revision.to_string().as_bytes());
         out.extend_from_slice(after);
@@ -131,24 +166,37 @@ impl Object {
 
     /// The tree in the version of `kind`.
     pub fn tree(&self, kind: &Kind) -> Result<Value, ApiError> {
+        let value = self.value.unpack();
         if self.custom.is_none() {
-            return stored::decode(kind, &self.value, self.revision);
+            return stored::decode(kind, &value, self.revision);
         }
-        let Ok(mut tree) = codec::parse_tree(&self.value) else {
+        let Ok(mut tree) = codec::parse_tree(&value) else {
             // The sets of `managedFields` are no part of the tree that loading has checked.
-            return stored::decode(kind, &self.value, self.revision);
+            return stored::decode(kind, &value, self.revision);
         };
         meta::set(&mut tree, "resourceVersion", self.revision.to_string());
         Ok(tree)
     }
 
+    /// Some fields of an object of a built-in kind, without `apiVersion`, `kind` and resourceVersion. One that is stored in
+    /// another version comes whole.
+    pub fn project(&self, kind: &Kind, fields: &Projection) -> Result<Value, ApiError> {
+        match kind.served_as_stored() {
+            Some(id) => codec::project_to_value(id, &self.raw(), Some(fields)).map_err(|e| stored::damaged(kind, &e)),
+            None => self.tree(kind),
+        }
+    }
+
     /// The message inside the envelope; empty when there is none, which loading rules out.
-    pub fn raw(&self) -> &[u8] {
-        codec::unwrap_envelope(&self.value).map(|e| e.raw).unwrap_or_default()
+    pub fn raw(&self) -> Bytes {
+        let value = self.value.unpack();
+        codec::unwrap_envelope(&value)
+            .map(|e| value.slice_ref(e.raw))
+            .unwrap_or_default()
     }
 
     pub fn label(&self, key: &str) -> Option<&str> {
-        self.meta.labels.iter().find(|(k, _)| k == key).map(|(_, v)| v.as_str())
+        self.meta.labels.iter().find(|(k, _)| *k == key).map(|(_, v)| v)
     }
 
     /// The same state under another revision (what a Deleted event carries).
@@ -161,7 +209,7 @@ impl Object {
 
     /// Bytes that holding it costs, about.
     pub fn size_bytes(&self) -> usize {
-        self.value.len() + self.key.len() + size_of::<Object>()
+        self.value.held_bytes() + 2 * self.key.len() + self.meta.labels.size_bytes() + size_of::<Object>()
     }
 }
 
@@ -190,28 +238,51 @@ fn from_json(value: &[u8]) -> Result<Bytes, codec::Error> {
     Ok(out.into())
 }
 
-/// A field that a selector names, as upstream's `ToSelectableFields` of the kind says it.
-pub fn field(kind: &Kind, object: &Object, path: &str) -> String {
-    let stored = match path {
-        "metadata.name" => return object.meta.name.clone(),
-        "metadata.namespace" => return object.meta.namespace.clone(),
-        _ => match &kind.representation {
-            Representation::BuiltIn { stored, .. } => *stored,
-            Representation::Custom(custom) => {
+/// The fields of one object that a selector may name, as upstream's `ToSelectableFields` of the kind has them.
+pub struct Fields<'a> {
+    kind: &'a Kind,
+    object: &'a Object,
+    /// Unpacked once for all terms, and only if one needs it.
+    raw: OnceCell<Bytes>,
+}
+
+impl<'a> Fields<'a> {
+    /// Reads nothing yet.
+    pub fn new(kind: &'a Kind, object: &'a Object) -> Self {
+        Fields {
+            kind,
+            object,
+            raw: OnceCell::new(),
+        }
+    }
+
+    /// The value at `path`; empty if there is none.
+    pub fn get(&self, path: &str) -> Cow<'a, str> {
+        let Fields { kind, object, .. } = *self;
+        let stored = match (path, &object.indexed, &kind.representation) {
+            ("metadata.name", ..) => return object.meta.name.as_str().into(),
+            ("metadata.namespace", ..) => return object.meta.namespace.as_str().into(),
+            (_, Some(value), _) if kind.strategy().indexed_field() == Some(path) => return Cow::Borrowed(value),
+            (.., Representation::BuiltIn { stored, .. }) => *stored,
+            (.., Representation::Custom(custom)) => {
                 let at = custom.definition.selectable_fields.iter().position(|p| p == path);
                 let fields = object.custom.as_ref().map_or(&[][..], |c| &c.fields);
-                return at.and_then(|i| fields.get(i)).cloned().unwrap_or_default();
+                return at.and_then(|i| fields.get(i)).map_or("", String::as_str).into();
             }
-        },
-    };
-    let read = |path: &str| {
-        let path: SmallVec<[&str; 4]> = path.split('.').collect();
-        // Damage inside an object that was loaded: it is selected as if the field were not there.
-        codec::field_at(stored, object.raw(), &path).unwrap_or_default()
-    };
-    let places = kind.strategy().stored_paths(path);
-    let mut values = places.iter().map(|p| read(p));
-    values.find(|v| !v.is_empty()).unwrap_or_default()
+        };
+        let read = |path: &str| {
+            let path: SmallVec<[&str; 4]> = path.split('.').collect();
+            // Damage inside an object that was loaded: it is selected as if the field were not there.
+            codec::field_at(stored, self.raw.get_or_init(|| object.raw()), &path).unwrap_or_default()
+        };
+        let places = kind.strategy().stored_paths(path);
+        places
+            .iter()
+            .map(|p| read(p))
+            .find(|v| !v.is_empty())
+            .unwrap_or_default()
+            .into()
+    }
 }
 
 /// Encoded forms of one watch event, made by whoever asks first and shared by all watchers.
@@ -219,7 +290,7 @@ pub fn field(kind: &Kind, object: &Object, path: &str) -> String {
 pub struct Encodings(Mutex<SmallVec<[(EncodingKey, Bytes); 2]>>);
 
 /// What distinguishes encoded forms of one event: the id of the served kind and the caller's own mark of the format.
-pub type EncodingKey = (u64, u32);
+pub type EncodingKey = (u64, u64);
 
 impl Encodings {
     /// `encode` runs under a lock of this event alone, so that it runs once.

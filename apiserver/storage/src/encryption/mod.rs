@@ -174,8 +174,8 @@ impl Storage for Encrypted {
         self.decrypt_outcome(self.inner.delete(key, expected).await?).await
     }
 
-    async fn watch(&self, prefix: &[u8], from: Revision) -> Result<WatchReceiver, Error> {
-        let mut batches = self.inner.watch(prefix, from).await?;
+    async fn watch(&self, prefix: &[u8], from: Revision, with_previous: bool) -> Result<WatchReceiver, Error> {
+        let mut batches = self.inner.watch(prefix, from, with_previous).await?;
         if !self.reloads && self.providers.load().of(prefix).is_empty() {
             return Ok(batches);
         }

@@ -31,6 +31,20 @@ impl Connections {
         Connections(Arc::new(Mutex::new(Table::new(connections_max.min(share)))))
     }
 
+    /// Makes room for `connections_max`, or for as many as leave the rest of the process one share of its files. Only one
+    /// server of a process may do that.
+    pub fn set_capacity(&self, connections_max: usize) {
+        let most = crate::open_files::open_files() / OPEN_FILES_DIVISOR * (OPEN_FILES_DIVISOR - 1);
+        self.0
+            .lock()
+            .set_capacity(connections_max.min(most.try_into().unwrap_or(usize::MAX)));
+    }
+
+    /// How many connections are open.
+    pub fn count(&self) -> usize {
+        self.0.lock().count()
+    }
+
     /// How many connections there is room for.
     pub fn capacity(&self) -> usize {
         self.0.lock().capacity()

@@ -68,6 +68,14 @@ impl Table {
         }
     }
 
+    pub fn set_capacity(&mut self, capacity: usize) {
+        self.capacity = capacity;
+    }
+
+    pub fn count(&self) -> usize {
+        self.entries.len()
+    }
+
     pub fn capacity(&self) -> usize {
         self.capacity
     }

@@ -158,6 +158,8 @@ fn query(start: &InformerStart) -> String {
         all.push("sendInitialEvents=true".to_owned());
     }
     if start.bookmarks {
+        // As Keelson's own informers, whose watches outlast a restart. Upstream ignores it.
+        all.push("keelson.io/fields=*".to_owned());
         all.push("allowWatchBookmarks=true".to_owned());
     }
     if start.timeout_s > 0 {

@@ -1,0 +1,89 @@
+//! Extends the history of a newly loaded cache into the past, from the store's.
+//!
+//! After a restart every node resumes its watches at a revision from before the load. Without this they would all list
+//! everything again at once.
+
+use super::history::Change;
+use super::{Cacher, Object, PROGRESS_INTERVAL};
+use keelson_storage::encryption::require_plain;
+use keelson_storage::{KeyValue, Revision, WatchItem};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Cacher {
+    /// Tries to make the history reach back to `revision`.
+    pub(super) async fn backfill(&self, revision: Revision) {
+        let missing = || {
+            let history = &self.state.lock().history;
+            let loaded_at = history
+                .loaded_at
+                .filter(|_| revision < history.oldest && self.kind.custom().is_none())?;
+            Some((loaded_at, history.oldest, history.room()))
+        };
+        if missing().is_none() {
+            return;
+        }
+        let mut hopeless = self.backfill_floor.lock().await;
+        let Some((loaded_at, oldest, room)) = missing() else {
+            return;
+        };
+        // First twice as far as needed: the next client may be a little further behind.
+        for from in [revision.saturating_sub(loaded_at - revision).max(1), revision] {
+            if from <= *hopeless {
+                continue;
+            }
+            let read = tokio::time::timeout(READ_TIMEOUT, Box::pin(self.read_changes(from, oldest, room)));
+            let Ok(Some(mut changes)) = read.await else {
+                *hopeless = from;
+                continue;
+            };
+            changes.pop_if(|_| seeded!(BackfillSkipsEvent));
+            let history = &mut self.state.lock().history;
+            if history.oldest == oldest {
+                history.prepend(from, changes);
+            }
+            return;
+        }
+    }
+
+    /// The changes after `from` and up to `to`, unless they are compacted or take more than `room` bytes.
+    async fn read_changes(&self, from: Revision, to: Revision, mut room: usize) -> Option<Vec<Change>> {
+        let prefix = self.prefix.as_bytes();
+        let (mut events, mut changes) = (self.storage.watch(prefix, from, true).await.ok()?, Vec::new());
+        let mut packer = self.packer();
+        let mut load = |kv: KeyValue| {
+            require_plain(&kv).ok()?;
+            Some(Arc::new(self.load_object(&kv, &mut packer))).filter(|object: &Arc<Object>| !object.is_damaged)
+        };
+        let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
+        loop {
+            let items = tokio::select! {
+                items = events.recv() => items?.ok()?,
+                _ = progress.tick() => self.storage.request_progress(prefix).await.map(|()| Vec::new()).ok()?,
+            };
+            for item in items {
+                let (revision, before, after) = match item {
+                    WatchItem::Progress(revision) if revision >= to => return Some(changes),
+                    WatchItem::Progress(_) => continue,
+                    WatchItem::Put { kv, create: true, .. } => (kv.mod_revision, None, Some(load(kv)?)),
+                    WatchItem::Put { kv, prev, .. } => (kv.mod_revision, Some(load(prev?)?), Some(load(kv)?)),
+                    WatchItem::Delete { revision, prev, .. } => (revision, Some(load(prev?)?), None),
+                };
+                if revision > to {
+                    return Some(changes);
+                }
+                let change = Change {
+                    revision,
+                    at: Instant::now(),
+                    before,
+                    after,
+                };
+                // Here both sides are copies of its own.
+                room = room.checked_sub(change.sides().map(|object| object.size_bytes()).sum())?;
+                changes.push(change);
+            }
+        }
+    }
+}

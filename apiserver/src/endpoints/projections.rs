@@ -1,0 +1,61 @@
+//! The projections that watches have requested. Equal ones are shared, and so are the events that they encode.
+
+use keelson_api_common::{RequestInfo, UserInfo};
+use keelson_auth::rbac::MASTERS;
+use keelson_machinery::codec::{FIELDS_PARAMETER, Projection};
+use keelson_machinery::schema::TypeId;
+use keelson_machinery::status::ApiError;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// Different projections in use at once. Further watches get whole objects.
+const PROJECTIONS_MAX: usize = 512;
+const COMPONENT_PREFIXES: [&str; 4] = [
+    "system:node:",
+    "system:keelson-",
+    "system:kube-",
+    "system:serviceaccount:kube-system:",
+];
+
+/// A projection, and a number above 0 that no other has had.
+pub type Numbered = (u64, Arc<Projection>);
+
+#[derive(Default)]
+pub struct Projections(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    by_text: HashMap<(TypeId, String), Numbered>,
+    last_number: u64,
+}
+
+/// Each projection costs an encoding of every event, so only the cluster's components and administrators may have one.
+fn may_project(user: &UserInfo) -> bool {
+    COMPONENT_PREFIXES.iter().any(|prefix| user.name.starts_with(prefix))
+        || user.groups.iter().any(|group| group == MASTERS)
+}
+
+impl Projections {
+    /// The projection of the type `id` that a watch gets, if any.
+    pub fn for_watch(&self, info: &RequestInfo, user: &UserInfo, id: TypeId) -> Result<Option<Numbered>, ApiError> {
+        let Some(text) = info.query.get(FIELDS_PARAMETER).filter(|_| may_project(user)) else {
+            return Ok(None);
+        };
+        let (key, mut state) = ((id, text.to_owned()), self.0.lock());
+        if let Some(known) = state.by_text.get(&key) {
+            return Ok(Some(known.clone()));
+        }
+        let parsed = Projection::parse(id, text)
+            .map_err(|why| ApiError::bad_request(format!("invalid {FIELDS_PARAMETER}: {why}")))?;
+        state
+            .by_text
+            .retain(|_, (_, projection)| Arc::strong_count(projection) > 1);
+        if state.by_text.len() >= PROJECTIONS_MAX {
+            return Ok(None);
+        }
+        state.last_number += 1;
+        let numbered = (state.last_number, Arc::new(parsed));
+        Ok(Some(state.by_text.entry(key).or_insert(numbered).clone()))
+    }
+}
