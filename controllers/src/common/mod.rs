@@ -1,5 +1,7 @@
 //! What controllers share: the context they run in, ownership, pods, expectations, patches.
+pub mod batching;
 pub mod bounded;
+pub mod by_label;
 pub mod definition;
 pub mod discovery;
 pub mod expectations;

@@ -18,7 +18,7 @@ use keelson_client::{Api, Event, ObjectExt, Store, WorkQueue};
 use keelson_machinery::labels::Selector;
 use parking_lot::Mutex;
 use serde::Serialize;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -39,6 +39,11 @@ pub trait Owner: Object {
 
     /// `None` if the selector is missing or invalid.
     fn selector(&self) -> Option<Selector>;
+
+    /// `status.observedGeneration`. An owner whose status is current comes last when the controller starts.
+    fn observed_generation(&self) -> Option<i64> {
+        None
+    }
 
     /// A condition besides the selector: a child that fails it is released, and is never adopted.
     fn fits(&self, _child: &ObjectMeta) -> bool {
@@ -86,6 +91,8 @@ pub struct Owned<O: Owner> {
     expectations: Expectations,
     written: Written,
     tracked: Mutex<HashMap<String, Tracked>>,
+    /// Until the workers start: the owners that have a spec which no controller has seen.
+    unobserved: Mutex<Option<HashSet<String>>>,
 }
 
 impl<O: Owner> Owned<O> {
@@ -100,6 +107,7 @@ impl<O: Owner> Owned<O> {
             expectations: Expectations::default(),
             written: Written::default(),
             tracked: Mutex::default(),
+            unobserved: Mutex::new(Some(HashSet::new())),
         });
         index_orphans(&frame.children);
         let handler = frame.clone();
@@ -113,6 +121,8 @@ impl<O: Owner> Owned<O> {
 
     /// Reconciles owners until the future is dropped.
     pub async fn run(self: Arc<Self>, controller: Arc<impl Reconcile<O>>) {
+        let unobserved = self.unobserved.lock().take().unwrap_or_default();
+        self.queue.defer_waiting(|key| unobserved.contains(key));
         let frame = self.clone();
         let reconcile = move |key| {
             let (frame, controller) = (frame.clone(), controller.clone());
@@ -197,6 +207,11 @@ impl<O: Owner> Owned<O> {
 
     fn on_owner(&self, event: &Event<O>) {
         let meta = event.object().metadata();
+        if let Some(unobserved) = &mut *self.unobserved.lock()
+            && event.object().observed_generation() != meta.generation
+        {
+            unobserved.insert(key(meta));
+        }
         match event {
             Event::Updated(old, _) if old.metadata().generation == meta.generation => self.enqueue(key(meta)),
             // A new spec does not wait for the end of a batch.

@@ -3,11 +3,13 @@ use super::expectations::Expectations;
 use super::key;
 use super::limits::{self, LIMIT_EXCEEDED};
 use crate::common::bounded::join_bounded;
-use k8s_openapi::api::core::v1::{ObjectReference, Pod, PodTemplateSpec};
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{ObjectReference, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::api::Object;
 use keelson_client::events::controller_ref;
 use keelson_client::{Api, DeleteParams, Error, EventRecorder, ObjectExt};
+use keelson_pods::slim::SlimPod;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -52,7 +54,7 @@ pub fn namespace_terminating(e: &Error) -> bool {
 }
 
 /// Deletes `pod`, and no later pod of its name. Returns false if it was gone already.
-pub async fn delete_pod(api: &Api<Pod>, pod: &Pod) -> Result<bool, Error> {
+pub async fn delete_pod(api: &Api<SlimPod>, pod: &SlimPod) -> Result<bool, Error> {
     let params = DeleteParams {
         precondition_uid: pod.metadata.uid.clone(),
         ..DeleteParams::default()
@@ -66,7 +68,7 @@ pub async fn delete_pod(api: &Api<Pod>, pod: &Pod) -> Result<bool, Error> {
 
 /// Creates and deletes the pods of one owner, and raises its expectations by what succeeds.
 pub struct PodControl<'a> {
-    pub(super) api: Api<Pod>,
+    pub(super) api: Api<SlimPod>,
     pub(super) events: &'a EventRecorder,
     pub(super) expectations: &'a Expectations,
     pub(super) owner: ObjectReference,
@@ -94,18 +96,18 @@ impl PodControl<'_> {
     }
 
     async fn create_one(&self, pod: &Pod) -> Result<(), Error> {
-        let created = self.api.create(pod).await.inspect_err(|e| {
+        let created = self.api.create_for_metadata(pod).await.inspect_err(|e| {
             if !namespace_terminating(e) {
                 self.event("Warning", "FailedCreate", format!("Error creating: {e}"));
             }
         })?;
-        let name = created.metadata.name.unwrap_or_default();
+        let name = created.name.unwrap_or_default();
         self.event("Normal", "SuccessfulCreate", format!("Created pod: {name}"));
         Ok(())
     }
 
     /// Deletes `pods`. Returns those that are now gone or terminating, and a failure.
-    pub async fn delete(&self, pods: &[Arc<Pod>]) -> (Vec<Arc<Pod>>, Option<Error>) {
+    pub async fn delete(&self, pods: &[Arc<SlimPod>]) -> (Vec<Arc<SlimPod>>, Option<Error>) {
         self.expectations
             .expect_deletions(&self.owner_key, pods.iter().map(|p| key(&p.metadata)));
         let results = join_bounded(pods.iter().map(|pod| delete_pod(&self.api, pod))).await;

@@ -1,9 +1,9 @@
 //! Which pods go first when there are too many (upstream `ActivePodsWithRanks`).
 use super::pods::{is_ready, node_name, phase, ready_since, restarts_max};
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 
 /// How far a pod has come.
-pub fn phase_order(pod: &Pod) -> u8 {
+pub fn phase_order(pod: &SlimPod) -> u8 {
     match phase(pod) {
         "Pending" => 0,
         "Unknown" => 1,
@@ -19,7 +19,7 @@ pub fn phase_order(pod: &Pod) -> u8 {
     }
 }
 
-fn deletion_cost(pod: &Pod) -> i32 {
+fn deletion_cost(pod: &SlimPod) -> i32 {
     pod.annotation(DELETION_COST).and_then(|t| t.parse().ok()).unwrap_or(0)
 }
 
@@ -29,7 +29,7 @@ fn age_rank(t: &Time, now: Timestamp) -> Option<u32> {
 }
 
 /// The pod with the lowest rank is deleted first. `doubled` counts the related pods on each node.
-fn rank(pod: &Pod, doubled: &HashMap<&str, usize>, now: Timestamp) -> impl Ord + use<> {
+fn rank(pod: &SlimPod, doubled: &HashMap<&str, usize>, now: Timestamp) -> impl Ord + use<> {
     let node = node_name(pod);
     (
         !node.is_empty(),
@@ -45,7 +45,12 @@ fn rank(pod: &Pod, doubled: &HashMap<&str, usize>, now: Timestamp) -> impl Ord +
 }
 
 /// The `count` pods of `pods` to delete; `related` are all active pods of the same application.
-pub fn pods_to_delete(mut pods: Vec<Arc<Pod>>, related: &[Arc<Pod>], count: usize, now: Timestamp) -> Vec<Arc<Pod>> {
+pub fn pods_to_delete(
+    mut pods: Vec<Arc<SlimPod>>,
+    related: &[Arc<SlimPod>],
+    count: usize,
+    now: Timestamp,
+) -> Vec<Arc<SlimPod>> {
     if count < pods.len() {
         let mut doubled: HashMap<&str, usize> = HashMap::new();
         for p in related {
@@ -63,7 +68,7 @@ mod tests {
     use crate::common::untyped::patched;
     use serde_json::{Value, json};
 
-    fn pod(name: &str, node: &str, phase: &str, ready: bool, extra: Value) -> Arc<Pod> {
+    fn pod(name: &str, node: &str, phase: &str, ready: bool, extra: Value) -> Arc<SlimPod> {
         let p = json!({"metadata": {"name": name, "uid": name, "creationTimestamp": "2026-01-01T00:00:00Z"},
             "spec": {"nodeName": node, "containers": []},
             "status": {"phase": phase, "conditions": [{"type": "Ready", "status": if ready {"True"} else {"False"},

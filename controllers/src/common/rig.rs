@@ -179,3 +179,8 @@ impl Transport for Served {
 fn client(handler: impl Fn(Request<Body>) -> BoxFuture<'static, Response<Body>> + Send + Sync + 'static) -> Client {
     Client::new(Arc::new(Served(Box::new(handler))), "test")
 }
+
+/// A pod as the informer would hold it.
+pub fn slim(pod: &k8s_openapi::api::core::v1::Pod) -> keelson_pods::slim::SlimPod {
+    serde_json::from_slice(&keelson_client::json::to_vec(pod).unwrap()).unwrap()
+}

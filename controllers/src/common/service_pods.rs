@@ -1,11 +1,13 @@
 //! Services and the pods behind them, as both endpoint controllers see them.
+use super::by_label;
 use super::key;
 use super::limits::{EndpointsBudget, Exceeded, json_bytes};
 use super::pods::{is_ready, is_terminal, node_name};
-use k8s_openapi::api::core::v1::{ObjectReference, Pod, Service, ServicePort, ServiceSpec};
+use k8s_openapi::api::core::v1::{ObjectReference, Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use keelson_client::informer::InformerHandle;
 use keelson_client::{Event, ObjectExt, Store, WorkQueue};
+use keelson_pods::slim::SlimPod;
 use std::collections::{BTreeMap, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -27,36 +29,42 @@ fn selects(s: &Service, labels: Option<&BTreeMap<String, String>>) -> bool {
     selector(s).is_some_and(|sel| sel.iter().all(|(k, v)| labels.and_then(|l| l.get(k)) == Some(v)))
 }
 
-/// The pods that the Service selects.
-pub fn selected(pods: &Store<Pod>, service: &Service) -> Vec<Arc<Pod>> {
-    let mut found = pods.list_namespace(service.namespace());
+/// The pods that the Service selects. [`follow_pods`] has added the index for that.
+pub fn selected(pods: &Store<SlimPod>, service: &Service) -> Vec<Arc<SlimPod>> {
+    let mut found = by_label::with_labels(pods, service.namespace(), selector(service).into_iter().flatten());
     found.retain(|pod| selects(service, pod.metadata.labels.as_ref()));
     found
 }
 
 /// Queues the Services whose endpoints a change of a pod concerns.
-pub fn follow_pods(pods: &InformerHandle<Pod>, services: Store<Service>, queue: WorkQueue<String>) {
+pub fn follow_pods(pods: &InformerHandle<SlimPod>, services: Store<Service>, queue: WorkQueue<String>) {
+    by_label::index_labels(&pods.store());
+    by_label::index_selectors(&services, selector);
     pods.on_event(move |event| {
-        let old = match event {
+        let relabelled = match event {
             Event::Updated(old, new) if !matters(old, new) => return,
-            Event::Updated(old, _) => Some(old),
+            Event::Updated(old, new) if old.metadata.labels != new.metadata.labels => Some(old),
+            // Without an address it is in no endpoint.
+            Event::Added(new) if !may_serve(new, true) => return,
             _ => None,
         };
-        let pod = event.object();
-        for s in services.list_namespace(pod.namespace()) {
-            if [pod]
-                .into_iter()
-                .chain(old)
-                .any(|p| selects(&s, p.metadata.labels.as_ref()))
-            {
-                queue.add(key(&s.metadata));
-            }
+        for pod in relabelled.into_iter().chain([event.object()]) {
+            enqueue_services_of(pod, &services, &queue);
         }
     });
 }
 
+/// Queues the Services that select `pod`.
+pub fn enqueue_services_of(pod: &SlimPod, services: &Store<Service>, queue: &WorkQueue<String>) {
+    for service in by_label::selecting(services, &pod.metadata) {
+        if selects(&service, pod.metadata.labels.as_ref()) {
+            queue.add(key(&service.metadata));
+        }
+    }
+}
+
 /// How an endpoint refers to its pod.
-pub fn target_ref(pod: &Pod) -> ObjectReference {
+pub fn target_ref(pod: &SlimPod) -> ObjectReference {
     ObjectReference {
         kind: Some("Pod".into()),
         namespace: pod.metadata.namespace.clone(),
@@ -73,7 +81,7 @@ pub fn has_cluster_ip(spec: &ServiceSpec) -> bool {
         .is_some_and(|ip| !ip.is_empty() && ip != "None")
 }
 
-pub fn pod_ips(pod: &Pod) -> Vec<IpAddr> {
+pub fn pod_ips(pod: &SlimPod) -> Vec<IpAddr> {
     let Some(status) = &pod.status else {
         return Vec::new();
     };
@@ -90,7 +98,7 @@ pub fn pod_ips(pod: &Pod) -> Vec<IpAddr> {
 }
 
 /// Has an address and has not ended.
-pub fn may_serve(pod: &Pod, with_terminating: bool) -> bool {
+pub fn may_serve(pod: &SlimPod, with_terminating: bool) -> bool {
     !is_terminal(pod) && !pod_ips(pod).is_empty() && (with_terminating || !pod.is_deleting())
 }
 
@@ -98,7 +106,7 @@ pub fn may_serve(pod: &Pod, with_terminating: bool) -> bool {
 pub struct PortGroup<'a> {
     /// The Service's ports that these pods have, each with its number in them.
     pub ports: Vec<(&'a ServicePort, i32)>,
-    pub pods: Vec<&'a Pod>,
+    pub pods: Vec<&'a SlimPod>,
 }
 
 /// The name and protocol of a container's port.
@@ -109,22 +117,12 @@ fn port_name<'a>(name: &'a str, protocol: &'a Option<String>) -> PortName<'a> {
 }
 
 /// The numbers that `pod` gives to the `wanted` names.
-fn named_ports<'a>(pod: &'a Pod, wanted: &HashSet<PortName<'a>>) -> BTreeMap<PortName<'a>, i32> {
+fn named_ports<'a>(pod: &'a SlimPod, wanted: &HashSet<PortName<'a>>) -> BTreeMap<PortName<'a>, i32> {
     let mut numbers = BTreeMap::new();
-    let Some(spec) = pod.spec.as_ref().filter(|_| !wanted.is_empty()) else {
+    if wanted.is_empty() {
         return numbers;
-    };
-    let sidecars = spec
-        .init_containers
-        .iter()
-        .flatten()
-        .filter(|c| keelson_pods::is_sidecar(c));
-    for port in spec
-        .containers
-        .iter()
-        .chain(sidecars)
-        .flat_map(|c| c.ports.iter().flatten())
-    {
+    }
+    for port in pod.running_containers().flat_map(|c| c.ports.iter().flatten()) {
         let name = port.name.as_deref().map(|name| port_name(name, &port.protocol));
         if let Some(name) = name.filter(|name| wanted.contains(name)) {
             numbers.entry(name).or_insert(port.container_port);
@@ -137,7 +135,7 @@ fn named_ports<'a>(pod: &'a Pod, wanted: &HashSet<PortName<'a>>) -> BTreeMap<Por
 /// checked before any port is listed.
 pub fn port_groups<'a>(
     service: &'a Service,
-    pods: impl IntoIterator<Item = &'a Pod>,
+    pods: impl IntoIterator<Item = &'a SlimPod>,
 ) -> Result<Vec<PortGroup<'a>>, Exceeded> {
     let ports = service
         .spec
@@ -171,7 +169,7 @@ pub fn port_groups<'a>(
 }
 
 /// The pod's hostname where the Service is its subdomain, so that DNS gives it a name of its own.
-pub fn hostname<'a>(pod: &'a Pod, service: &Service) -> Option<&'a str> {
+pub fn hostname<'a>(pod: &'a SlimPod, service: &Service) -> Option<&'a str> {
     let spec = pod.spec.as_ref()?;
     let same = spec.subdomain.as_deref() == service.metadata.name.as_deref()
         && pod.metadata.namespace == service.metadata.namespace;
@@ -179,8 +177,8 @@ pub fn hostname<'a>(pod: &'a Pod, service: &Service) -> Option<&'a str> {
 }
 
 /// Whether a change of a pod can change endpoints.
-fn matters(old: &Pod, new: &Pod) -> bool {
-    let view = |p: &Pod| {
+fn matters(old: &SlimPod, new: &SlimPod) -> bool {
+    let view = |p: &SlimPod| {
         let spec = p.spec.as_ref();
         (
             pod_ips(p),
@@ -192,5 +190,6 @@ fn matters(old: &Pod, new: &Pod) -> bool {
             spec.and_then(|s| s.subdomain.clone()),
         )
     };
-    old.metadata.labels != new.metadata.labels || view(old) != view(new)
+    (may_serve(old, true) || may_serve(new, true))
+        && (old.metadata.labels != new.metadata.labels || view(old) != view(new))
 }

@@ -1,5 +1,6 @@
 //! EndpointSlices as the controllers that make them see and write them.
 use super::expectations::Expectations;
+use super::written::Written;
 use super::{Context, key};
 use crate::common::bounded::join_bounded;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -11,6 +12,9 @@ use std::time::Duration;
 /// Who makes a slice, and the Service that it belongs to.
 pub const MANAGED_BY_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
 pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";
+
+/// The event of an update queues its Service much sooner.
+const BEHIND_RECHECK: Duration = Duration::from_secs(10);
 
 /// The steps from the slices that there are to those that there should be.
 #[derive(Debug, Default)]
@@ -44,6 +48,7 @@ pub struct Slices {
     client: Client,
     managed_by: &'static str,
     expectations: Expectations,
+    written: Written,
 }
 
 /// The Service of a slice that `managed_by` makes.
@@ -63,6 +68,7 @@ impl Slices {
             client: ctx.client.clone(),
             managed_by,
             expectations: Expectations::default(),
+            written: Written::default(),
         }
     }
 
@@ -78,6 +84,9 @@ impl Slices {
         let slice = event.object();
         let now = service_of(slice, self.managed_by);
         let mut concerned: Vec<String> = now.iter().cloned().collect();
+        if matches!(event, Event::Deleted(_)) {
+            self.written.forget(&key(&slice.metadata));
+        }
         match (event, now) {
             (Event::Added(_), Some(k)) => self.expectations.creation_observed(&k),
             (Event::Deleted(_), Some(k)) => self.expectations.deletion_observed(&k, &key(&slice.metadata)),
@@ -94,7 +103,13 @@ impl Slices {
 
     /// `None` when the local copy has what was last written for the Service, else when it has to at the latest.
     pub fn pending(&self, service: &str) -> Option<Duration> {
-        self.expectations.pending(service)
+        let is_behind = self
+            .of(service)
+            .iter()
+            .any(|slice| self.written.is_behind(&slice.metadata));
+        self.expectations
+            .pending(service)
+            .or(is_behind.then_some(BEHIND_RECHECK))
     }
 
     pub fn forget(&self, service: &str) {
@@ -109,16 +124,20 @@ impl Slices {
             self.expectations.expect(service, plan.create.len(), delete_keys);
         }
         let creations = plan.create.iter().map(|s| async {
-            let r = api.create(s).await;
+            let r = api.create_for_metadata(s).await;
             if r.is_err() {
                 self.expectations.creation_observed(service);
             }
             r.map(|_| ())
         });
-        let updates = plan
-            .update
-            .iter()
-            .map(|s| async { api.replace(s.name(), s).await.map(|_| ()) });
+        let updates = plan.update.iter().map(|s| async {
+            self.written.note(&api.replace_for_metadata(s.name(), s).await?);
+            // It may have been deleted since, and its event has passed.
+            if !self.store.contains(&key(&s.metadata)) {
+                self.written.forget(&key(&s.metadata));
+            }
+            Ok(())
+        });
         let mut results = join_bounded(creations).await;
         results.extend(join_bounded(updates).await);
         // Deletions come last, so that no address is missing in between.

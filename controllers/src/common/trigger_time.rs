@@ -1,9 +1,10 @@
 //! When the change happened that an update of endpoints follows. Proxies measure their delay from that time.
 use super::pods::condition;
-use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -23,7 +24,7 @@ pub struct TriggerTimes {
 impl TriggerTimes {
     /// The earliest change of readiness since the last call, or at the first call the Service's creation. A pod that is
     /// gone leaves no time.
-    pub fn advance(&self, key: &str, service: &Service, pods: &[Arc<Pod>]) -> Option<Timestamp> {
+    pub fn advance(&self, key: &str, service: &Service, pods: &[Arc<SlimPod>]) -> Option<Timestamp> {
         let created = service.metadata.creation_timestamp.as_ref().map(|time| time.0);
         let readiness = pods
             .iter()
@@ -74,7 +75,7 @@ mod tests {
                 let ready = json!({"type": "Ready", "status": "True", "lastTransitionTime": second(*at)});
                 from_value(json!({"metadata": {"uid": n.to_string()}, "status": {"conditions": [ready]}})).unwrap()
             };
-            let pods: Vec<Arc<Pod>> = ready_at.iter().enumerate().map(pod).collect();
+            let pods: Vec<Arc<SlimPod>> = ready_at.iter().enumerate().map(pod).collect();
             let time = times.advance("d/s", &service, &pods);
             assert_eq!(time, expected.map(second), "{ready_at:?}");
             let mut metadata = from_value(json!({"annotations": {ANNOTATION: "earlier"}})).unwrap();

@@ -13,10 +13,11 @@ use crate::common::pods::next_available;
 use crate::common::{Context, Outcome, key};
 use backoff::Backoff;
 use k8s_openapi::api::apps::v1::{DaemonSet, DaemonSetSpec};
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::{Event, Store};
 use keelson_machinery::labels::Selector;
+use keelson_pods::slim::SlimPod;
 use keelson_pods::taints::taints;
 use parking_lot::Mutex;
 use placement::Template;
@@ -34,7 +35,7 @@ struct Controller {
 }
 
 impl Owner for DaemonSet {
-    type Child = Pod;
+    type Child = SlimPod;
 
     fn selector(&self) -> Option<Selector> {
         Selector::from_structured(&self.spec.as_ref()?.selector).ok()

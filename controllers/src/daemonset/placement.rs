@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::{
 };
 use keelson_client::ObjectExt;
 use keelson_pods::affinity::NodeAffinity;
+use keelson_pods::slim::SlimPod;
 use keelson_pods::taints::{may_schedule, may_stay};
 
 const GENERATION_LABEL: &str = "pod-template-generation";
@@ -57,7 +58,12 @@ impl Template {
 
     /// Judges a node by its name, labels and taints. Resources and ports are left to the scheduler.
     pub fn fit(&self, node: &Node) -> Fit {
-        let pinned = node_name(&self.pod);
+        let pinned = self
+            .pod
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.node_name.as_deref())
+            .unwrap_or_default();
         let elsewhere = !pinned.is_empty() && node.metadata.name.as_deref() != Some(pinned);
         if elsewhere || !self.affinity.allows(node) || !may_stay(&self.pod, node) {
             Fit::Unwanted
@@ -69,7 +75,7 @@ impl Template {
     }
 
     /// Whether `pod` was made from this template, whose revision has `hash`.
-    pub fn is_current(&self, pod: &Pod, hash: &str) -> bool {
+    pub fn is_current(&self, pod: &SlimPod, hash: &str) -> bool {
         let label = |key| pod.metadata.labels.as_ref()?.get(key);
         label(REVISION_LABEL).is_some_and(|h| h == hash)
             || (self.generation.is_some() && label(GENERATION_LABEL) == self.generation.as_ref())
@@ -103,7 +109,7 @@ impl Template {
 }
 
 /// The node to which a daemon pod is bound, or for which it was made.
-pub fn target_node(pod: &Pod) -> Option<&str> {
+pub fn target_node(pod: &SlimPod) -> Option<&str> {
     if !node_name(pod).is_empty() {
         return Some(node_name(pod));
     }

@@ -5,8 +5,8 @@ use super::survey::{Daemon, Slot, Survey, count};
 use crate::common::pods::{is_ready, is_terminal, phase};
 use crate::common::{key, scaled_value};
 use k8s_openapi::api::apps::v1::DaemonSetSpec;
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
+use keelson_pods::slim::SlimPod;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const BURST_PODS_MAX: usize = 250;
 pub struct Plan<'a> {
     /// Nodes that get a pod.
     pub create: Vec<&'a str>,
-    pub delete: Vec<Arc<Pod>>,
+    pub delete: Vec<Arc<SlimPod>>,
     /// Type, reason and message of each event.
     pub events: Vec<(&'static str, &'static str, String)>,
     /// The time until a failed pod may be replaced.

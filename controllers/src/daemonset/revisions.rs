@@ -4,9 +4,9 @@ use crate::common::Error;
 use crate::common::history::{REVISION_LABEL, Revision, Snapshot, next_number};
 use crate::common::owned::Look;
 use k8s_openapi::api::apps::v1::{DaemonSet, DaemonSetSpec};
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::{ObjectExt, Patch, PatchParams};
+use keelson_pods::slim::SlimPod;
 use serde_json::json;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub struct Revisions {
 
 impl Revisions {
     /// The oldest revisions beyond `limit`, except those that a pod still has.
-    pub fn expired(&self, limit: Option<i32>, pods: &[Arc<Pod>]) -> Vec<&Revision> {
+    pub fn expired(&self, limit: Option<i32>, pods: &[Arc<SlimPod>]) -> Vec<&Revision> {
         let limit = limit
             .and_then(|limit| usize::try_from(limit).ok())
             .unwrap_or(usize::MAX);
@@ -48,7 +48,7 @@ impl Controller {
         &self,
         look: &Look<DaemonSet>,
         spec: &DaemonSetSpec,
-        pods: &[Arc<Pod>],
+        pods: &[Arc<SlimPod>],
     ) -> Result<Revisions, Error> {
         let set = &*look.owner;
         let snapshot = Snapshot::of(&spec.template)?;
@@ -70,16 +70,16 @@ impl Controller {
 
     /// Moves the pods of a duplicate revision to `hash`, and deletes it once the cache shows none left. Until then
     /// the reconcile must not go on: it would take those pods for outdated and restart them.
-    async fn merge(&self, set: &DaemonSet, copy: &Revision, hash: &str, pods: &[Arc<Pod>]) -> Result<(), Error> {
-        let is_stale = |pod: &&Arc<Pod>| hash_label(&pod.metadata).is_some_and(|h| h != hash && h == hash_of(copy));
-        let stale: Vec<&Arc<Pod>> = pods.iter().filter(is_stale).collect();
+    async fn merge(&self, set: &DaemonSet, copy: &Revision, hash: &str, pods: &[Arc<SlimPod>]) -> Result<(), Error> {
+        let is_stale = |pod: &&Arc<SlimPod>| hash_label(&pod.metadata).is_some_and(|h| h != hash && h == hash_of(copy));
+        let stale: Vec<&Arc<SlimPod>> = pods.iter().filter(is_stale).collect();
         if stale.is_empty() {
             return self.history.delete(copy).await;
         }
         for pod in stale {
             let patch = Patch::Merge(json!({"metadata": {"uid": pod.metadata.uid, "labels": {REVISION_LABEL: hash}}}));
             self.frame
-                .api::<Pod>(set)
+                .api::<SlimPod>(set)
                 .patch(pod.name(), &PatchParams::default(), &patch)
                 .await?;
         }

@@ -2,16 +2,17 @@
 use super::placement::{Fit, Template, target_node};
 use crate::common::pods::{is_available, is_ready, is_terminal, node_name};
 use k8s_openapi::api::apps::v1::{DaemonSetSpec, DaemonSetStatus};
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// One pod of the set.
 #[derive(Clone, Copy)]
 pub struct Daemon<'a> {
-    pub pod: &'a Arc<Pod>,
+    pub pod: &'a Arc<SlimPod>,
     /// It has the current template.
     pub current: bool,
     /// It has been ready for `minReadySeconds`.
@@ -38,7 +39,7 @@ pub struct Survey<'a> {
     /// The nodes that have a pod or want one.
     pub slots: Vec<Slot<'a>>,
     /// Unbound pods whose node is gone. The pod garbage collector deletes only bound ones.
-    pub stranded: Vec<&'a Arc<Pod>>,
+    pub stranded: Vec<&'a Arc<SlimPod>>,
     /// Deleted nodes that still have a pod, but no available one. They count against a rollout's budget.
     pub lost: usize,
 }
@@ -50,7 +51,7 @@ impl<'a> Survey<'a> {
         template: &Template,
         hash: &str,
         nodes: &'a [Arc<Node>],
-        pods: &'a [Arc<Pod>],
+        pods: &'a [Arc<SlimPod>],
         now: Timestamp,
     ) -> Self {
         let mut by_node: BTreeMap<&str, Vec<Daemon>> = BTreeMap::new();

@@ -3,9 +3,11 @@ use super::backoff::Backoff;
 use super::placement::{Fit, Template, target_node};
 use super::plan::plan;
 use super::survey::Survey;
+use crate::common::rig::slim;
 use k8s_openapi::api::apps::v1::{DaemonSet, DaemonSetStatus};
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::jiff::Timestamp;
+use keelson_pods::slim::SlimPod;
 use serde_json::{Value, from_value, json};
 use std::sync::Arc;
 
@@ -23,7 +25,7 @@ fn template(pod_spec: Value) -> Template {
 }
 
 /// `old` or `new`, bound and available unless a word after a dot says otherwise.
-fn pod(node: char, position: i64, text: &str) -> Arc<Pod> {
+fn pod(node: char, position: i64, text: &str) -> Arc<SlimPod> {
     let has = |word| text.split('.').any(|w| w == word);
     let phase = ["Failed", "Succeeded"].into_iter().find(|phase| has(*phase));
     let ready = phase.is_none() && !has("unready") && !has("unbound");
@@ -183,9 +185,9 @@ fn a_pod_names_its_node_and_outlasts_the_nodes_troubles() {
         "effect": "NoExecute", "tolerationSeconds": 5}]}),
     );
     let pod = template.pod_for("a", "one");
-    assert_eq!(target_node(&pod), Some("a"));
+    assert_eq!(target_node(&slim(&pod)), Some("a"));
     assert!(
-        template.is_current(&pod, "another"),
+        template.is_current(&slim(&pod), "another"),
         "the template's generation is enough"
     );
     let limits: Vec<_> = pod

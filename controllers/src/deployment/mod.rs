@@ -16,15 +16,19 @@ use crate::common::owner::owner_key;
 use crate::common::pods::is_terminal;
 use crate::common::{Context, Outcome};
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::informer::OWNER_INDEX;
 use keelson_client::{Event, ObjectExt, Store};
 use keelson_machinery::labels::Selector;
+use keelson_pods::slim::SlimPod;
 use std::sync::Arc;
 
 impl Owner for Deployment {
     type Child = ReplicaSet;
+
+    fn observed_generation(&self) -> Option<i64> {
+        self.status.as_ref()?.observed_generation
+    }
 
     fn selector(&self) -> Option<Selector> {
         Selector::from_structured(&self.spec.as_ref()?.selector).ok()
@@ -33,11 +37,11 @@ impl Owner for Deployment {
 
 struct Controller {
     frame: Arc<Owned<Deployment>>,
-    pods: Store<Pod>,
+    pods: Store<SlimPod>,
 }
 
 pub async fn run(ctx: Context) {
-    let pods = ctx.factory.informer::<Pod>();
+    let pods = ctx.factory.informer::<SlimPod>();
     let frame = Owned::start(ctx, "deployment").await;
     let controller = Arc::new(Controller {
         frame: frame.clone(),
@@ -73,7 +77,7 @@ impl Reconcile<Deployment> for Controller {
 
 impl Controller {
     /// Recreate waits for the last old pod to go; nothing else here needs to know of pods.
-    fn on_pod(&self, event: &Event<Pod>) {
+    fn on_pod(&self, event: &Event<SlimPod>) {
         let gone = match event {
             Event::Deleted(_) => true,
             Event::Updated(old, new) => !is_terminal(old) && is_terminal(new),

@@ -57,6 +57,14 @@ fn normalize_quantities(kind: Kind, value: &mut Value) {
 /// Whether the set makes the pods that the Deployment asks for. An empty list or map equals an absent one. An empty
 /// optional structure does not: an empty selector selects everything.
 pub fn has_template(rs: &ReplicaSet, d: &Deployment) -> bool {
+    // Nearly always the two are equal as they stand, which is found much sooner.
+    let mut own = rs.spec.as_ref().and_then(|spec| spec.template.clone());
+    own.iter_mut()
+        .filter_map(|template| template.metadata.as_mut()?.labels.as_mut())
+        .for_each(|labels| drop(labels.remove(HASH_LABEL)));
+    if own.as_ref() == Some(&spec(d).template) {
+        return true;
+    }
     let [own, wanted] = [template_of(rs), comparable(Some(&spec(d).template))].map(|mut holder| {
         if let Some(id) = holder_type() {
             normalize_quantities(Kind::Message(id), &mut holder);

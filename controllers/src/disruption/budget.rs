@@ -1,12 +1,12 @@
 //! What a PodDisruptionBudget's status says of the pods that it covers. Pure.
 use crate::common::pods::is_ready;
 use crate::common::time::{remaining, truncate};
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec, PodDisruptionBudgetStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,12 +60,12 @@ pub fn demand(spec: &PodDisruptionBudgetSpec, selected: i32, scale: i32) -> Resu
 pub struct Disrupted {
     pub pods: BTreeMap<String, Time>,
     /// Pods that should have gone and did not.
-    pub stayed: Vec<Arc<Pod>>,
+    pub stayed: Vec<Arc<SlimPod>>,
     /// When the next of them will have stayed.
     pub check_after: Option<Duration>,
 }
 
-pub fn disrupted(budget: &PodDisruptionBudget, pods: &[Arc<Pod>], now: Timestamp) -> Disrupted {
+pub fn disrupted(budget: &PodDisruptionBudget, pods: &[Arc<SlimPod>], now: Timestamp) -> Disrupted {
     let mut out = Disrupted::default();
     let Some(evicted) = budget.status.as_ref().and_then(|s| s.disrupted_pods.as_ref()) else {
         return out;
@@ -87,8 +87,8 @@ pub fn disrupted(budget: &PodDisruptionBudget, pods: &[Arc<Pod>], now: Timestamp
 }
 
 /// Pods that are ready and not on their way out.
-pub fn healthy(pods: &[Arc<Pod>], disrupted: &Disrupted) -> i32 {
-    let counts = |p: &&Arc<Pod>| {
+pub fn healthy(pods: &[Arc<SlimPod>], disrupted: &Disrupted) -> i32 {
+    let counts = |p: &&Arc<SlimPod>| {
         let name = p.name();
         !p.is_deleting() && !disrupted.pods.contains_key(name) && is_ready(p)
     };
@@ -163,7 +163,7 @@ mod tests {
     fn budget(spec: Value, status: Value) -> PodDisruptionBudget {
         serde_json::from_value(json!({"metadata": {"generation": 2}, "spec": spec, "status": status})).unwrap()
     }
-    fn pod(name: &str, ready: &str, extra: Value) -> Arc<Pod> {
+    fn pod(name: &str, ready: &str, extra: Value) -> Arc<SlimPod> {
         let p = json!({"metadata": {"name": name}, "status": {"conditions": [{"type": "Ready", "status": ready}]}});
         Arc::new(patched(p, &json!({"metadata": extra})))
     }

@@ -4,6 +4,7 @@
 mod budget;
 mod scale;
 
+use crate::common::by_label;
 use crate::common::owner::controller_of;
 use crate::common::pods::{condition, is_ready, is_terminal};
 use crate::common::scale::Scales;
@@ -12,13 +13,14 @@ use crate::common::status::write_status;
 use crate::common::time::{now, remaining};
 use crate::common::{Context, Outcome, key};
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet, StatefulSet};
-use k8s_openapi::api::core::v1::{Pod, ReplicationController};
+use k8s_openapi::api::core::v1::ReplicationController;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::api::Object;
 use keelson_client::{Api, Event, ObjectExt, Patch, PatchParams, Store, WorkQueue};
 use keelson_machinery::labels::Selector;
+use keelson_pods::slim::SlimPod;
 use scale::{Owners, Unknown};
 use serde_json::json;
 use std::sync::Arc;
@@ -31,7 +33,7 @@ const TARGET_MAX_S: i64 = 2 * 60;
 struct Controller {
     ctx: Context,
     budgets: Store<PodDisruptionBudget>,
-    pods: Store<Pod>,
+    pods: Store<SlimPod>,
     owners: Owners,
     queue: WorkQueue<Work>,
 }
@@ -45,7 +47,7 @@ enum Work {
 
 pub async fn run(ctx: Context) {
     let budgets = ctx.factory.informer::<PodDisruptionBudget>();
-    let pods = ctx.factory.informer::<Pod>();
+    let pods = ctx.factory.informer::<SlimPod>();
     let deployments = ctx.factory.informer::<Deployment>();
     let replica_sets = ctx.factory.informer::<ReplicaSet>();
     let stateful_sets = ctx.factory.informer::<StatefulSet>();
@@ -62,6 +64,10 @@ pub async fn run(ctx: Context) {
         },
         queue: WorkQueue::new("disruption"),
         ctx: ctx.clone(),
+    });
+    by_label::index_labels(&c.pods);
+    by_label::index_selectors(&c.budgets, |b| {
+        b.spec.as_ref()?.selector.as_ref()?.match_labels.as_ref()
     });
     let q = c.queue.clone();
     budgets.on_event(move |e| q.add(Work::Budget(key(&e.object().metadata))));
@@ -114,8 +120,8 @@ fn selector_of(b: &PodDisruptionBudget) -> Option<Selector> {
 }
 
 /// Whether a change of a pod can change a budget's status.
-fn matters(old: &Pod, new: &Pod) -> bool {
-    let view = |p: &Pod| {
+fn matters(old: &SlimPod, new: &SlimPod) -> bool {
+    let view = |p: &SlimPod| {
         (
             is_ready(p),
             p.is_deleting(),
@@ -127,7 +133,7 @@ fn matters(old: &Pod, new: &Pod) -> bool {
 
 /// How long until the pod no longer counts as the target of a disruption; `None` where it is none, or where the
 /// kubelet said so, which may take its time.
-fn target_until(pod: &Pod, now: Timestamp) -> Option<Duration> {
+fn target_until(pod: &SlimPod, now: Timestamp) -> Option<Duration> {
     let c = condition(pod, TARGET).filter(|c| c.status == "True")?;
     if pod.is_deleting() || is_terminal(pod) || c.reason.as_deref() == Some("TerminationByKubelet") {
         return None;
@@ -137,7 +143,7 @@ fn target_until(pod: &Pod, now: Timestamp) -> Option<Duration> {
 }
 
 impl Controller {
-    fn on_pod(&self, event: &Event<Pod>) {
+    fn on_pod(&self, event: &Event<SlimPod>) {
         let pod = event.object();
         if !matches!(event, Event::Deleted(_))
             && let Some(after) = target_until(pod, Timestamp::now())
@@ -155,10 +161,7 @@ impl Controller {
     }
 
     fn enqueue(&self, pod: &ObjectMeta) {
-        for b in self
-            .budgets
-            .list_namespace(pod.namespace.as_deref().unwrap_or_default())
-        {
+        for b in by_label::selecting(&self.budgets, pod) {
             if selector_of(&b).is_some_and(|s| s.matches_map(pod.labels.as_ref())) {
                 self.queue.add(Work::Budget(key(&b.metadata)));
             }
@@ -202,20 +205,18 @@ impl Controller {
         Ok(check_after)
     }
 
-    fn selected(&self, budget: &PodDisruptionBudget, namespace: &str) -> Vec<Arc<Pod>> {
+    fn selected(&self, budget: &PodDisruptionBudget, namespace: &str) -> Vec<Arc<SlimPod>> {
         let Some(selector) = selector_of(budget) else {
             return Vec::new();
         };
-        let mut pods = self.pods.list_namespace(namespace);
-        pods.retain(|p| selector.matches_map(p.metadata.labels.as_ref()));
-        pods
+        by_label::selected(&self.pods, namespace, &selector)
     }
 
     async fn demand(
         &self,
         budget: &PodDisruptionBudget,
         namespace: &str,
-        pods: &[Arc<Pod>],
+        pods: &[Arc<SlimPod>],
     ) -> Result<budget::Demand, Unknown> {
         let spec = budget.spec.clone().unwrap_or_default();
         let mut scale = 0;
@@ -253,7 +254,7 @@ impl Controller {
             "status": {"conditions": [{"type": TARGET, "status": "False", "reason": null, "message": null,
                 "lastTransitionTime": now(), "observedGeneration": pod.metadata.generation}]},
         });
-        let api = self.ctx.api_beside::<Pod>(&*pod);
+        let api = self.ctx.api_beside::<SlimPod>(&*pod);
         match api
             .patch_status(pod.name(), &PatchParams::default(), &Patch::Strategic(patch))
             .await

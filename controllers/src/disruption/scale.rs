@@ -3,10 +3,11 @@ use crate::common::mapper::group_of;
 use crate::common::owner::controller_of;
 use crate::common::scale::{self, Scales};
 use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet, StatefulSet};
-use k8s_openapi::api::core::v1::{Pod, ReplicationController};
+use k8s_openapi::api::core::v1::ReplicationController;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use keelson_client::Store;
 use keelson_client::api::Object;
+use keelson_pods::slim::SlimPod;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -44,7 +45,7 @@ fn wanted(meta: &ObjectMeta, replicas: Option<i32>) -> Option<Wanted> {
 
 impl Owners {
     /// The sum over all owners of `pods`, each once, and the names of pods without one, which add nothing.
-    pub async fn scale(&self, namespace: &str, pods: &[Arc<Pod>]) -> Result<(i32, Vec<String>), Unknown> {
+    pub async fn scale(&self, namespace: &str, pods: &[Arc<SlimPod>]) -> Result<(i32, Vec<String>), Unknown> {
         let mut by_reference: HashMap<&str, Wanted> = HashMap::new();
         let mut unmanaged = Vec::new();
         for pod in pods {

@@ -4,9 +4,10 @@ use crate::common::pods::{is_ready, node_name};
 use crate::common::service_pods::{
     HEADLESS_LABEL, has_cluster_ip, hostname, may_serve, pod_ips, port_groups, target_ref,
 };
-use k8s_openapi::api::core::v1::{EndpointAddress, EndpointPort, EndpointSubset, Endpoints, Pod, Service};
+use k8s_openapi::api::core::v1::{EndpointAddress, EndpointPort, EndpointSubset, Endpoints, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -21,7 +22,7 @@ pub fn is_ours(e: &Endpoints) -> bool {
 
 type Ports = Vec<(String, i32, String, Option<String>)>;
 
-fn address(service: &Service, pod: &Pod, ip: String) -> EndpointAddress {
+fn address(service: &Service, pod: &SlimPod, ip: String) -> EndpointAddress {
     let node = node_name(pod);
     EndpointAddress {
         ip,
@@ -32,7 +33,7 @@ fn address(service: &Service, pod: &Pod, ip: String) -> EndpointAddress {
 }
 
 /// Ready and unready addresses by the ports they share; returns whether some were left out.
-fn subsets(service: &Service, pods: &[Arc<Pod>]) -> Result<(Vec<EndpointSubset>, bool), Exceeded> {
+fn subsets(service: &Service, pods: &[Arc<SlimPod>]) -> Result<(Vec<EndpointSubset>, bool), Exceeded> {
     let Some(spec) = &service.spec else {
         return Ok((Vec::new(), false));
     };
@@ -43,14 +44,14 @@ fn subsets(service: &Service, pods: &[Arc<Pod>]) -> Result<(Vec<EndpointSubset>,
         .and_then(|f| f.first())
         .is_some_and(|f| f == "IPv6");
     let mut groups: BTreeMap<Ports, (Vec<EndpointAddress>, Vec<EndpointAddress>)> = BTreeMap::new();
-    let mut serving: Vec<&Arc<Pod>> = pods.iter().filter(|p| may_serve(p, publish)).collect();
+    let mut serving: Vec<&Arc<SlimPod>> = pods.iter().filter(|p| may_serve(p, publish)).collect();
     let truncated = serving.len() > ADDRESSES_MAX;
     if truncated {
         // Ready ones are worth more.
         serving.sort_by_key(|p| !is_ready(p));
         serving.truncate(ADDRESSES_MAX);
     }
-    let ip_of = |pod: &Pod| pod_ips(pod).into_iter().find(|ip| ip.is_ipv6() == v6);
+    let ip_of = |pod: &SlimPod| pod_ips(pod).into_iter().find(|ip| ip.is_ipv6() == v6);
     for group in port_groups(
         service,
         serving.into_iter().map(|p| &**p).filter(|p| ip_of(p).is_some()),
@@ -100,7 +101,7 @@ fn port((name, port, protocol, app_protocol): (String, i32, String, Option<Strin
     }
 }
 
-pub fn endpoints(service: &Service, pods: &[Arc<Pod>], current: Option<&Endpoints>) -> Result<Endpoints, Exceeded> {
+pub fn endpoints(service: &Service, pods: &[Arc<SlimPod>], current: Option<&Endpoints>) -> Result<Endpoints, Exceeded> {
     let (subsets, truncated) = subsets(service, pods)?;
     let mut labels = service.metadata.labels.clone().unwrap_or_default();
     labels.insert(MANAGED_BY.into(), "endpoint-controller".into());
@@ -146,12 +147,12 @@ mod tests {
         let s: Service = serde_json::from_value(json!({"metadata": {"name": "s", "namespace": "d"},
             "spec": {"clusterIP": "10.0.0.1", "selector": {"a": "b"}, "ports": [{"port": 80, "targetPort": 8080, "protocol": "TCP"}]}}))
         .unwrap();
-        let pod = |n: &str, ready: &str| -> Arc<Pod> {
+        let pod = |n: &str, ready: &str| -> Arc<SlimPod> {
             Arc::new(serde_json::from_value(json!({"metadata": {"name": n}, "spec": {"containers": [], "nodeName": "x"},
                 "status": {"phase": "Running", "podIP": format!("10.1.0.{n}"), "conditions": [{"type": "Ready", "status": ready}]}})).unwrap())
         };
         let e = endpoints(&s, &[pod("2", "True"), pod("1", "True"), pod("3", "False")], None).unwrap();
-        expect![[r#"[{"addresses":[{"ip":"10.1.0.1","nodeName":"x","targetRef":{"kind":"Pod","name":"1"}},{"ip":"10.1.0.2","nodeName":"x","targetRef":{"kind":"Pod","name":"2"}}],"notReadyAddresses":[{"ip":"10.1.0.3","nodeName":"x","targetRef":{"kind":"Pod","name":"3"}}],"ports":[{"port":8080,"protocol":"TCP"}]}]"#]]
+        expect![[r#"[{"addresses":[{"ip":"10.1.0.1","nodeName":"x","targetRef":{"kind":"SlimPod","name":"1"}},{"ip":"10.1.0.2","nodeName":"x","targetRef":{"kind":"SlimPod","name":"2"}}],"notReadyAddresses":[{"ip":"10.1.0.3","nodeName":"x","targetRef":{"kind":"SlimPod","name":"3"}}],"ports":[{"port":8080,"protocol":"TCP"}]}]"#]]
         .assert_eq(&serde_json::to_string(&e.subsets).unwrap());
         assert!(is_ours(&e));
         assert!(!differ(&e, &e));

@@ -2,9 +2,10 @@
 use crate::common::limits::Exceeded;
 use crate::common::pods::{is_ready, node_name};
 use crate::common::service_pods::{has_cluster_ip, hostname, may_serve, pod_ips, port_groups, target_ref};
-use k8s_openapi::api::core::v1::{Pod, Service, ServiceSpec};
+use k8s_openapi::api::core::v1::{Service, ServiceSpec};
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointConditions, EndpointPort};
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -59,7 +60,12 @@ pub fn address_types(spec: &ServiceSpec) -> Vec<&'static str> {
     types
 }
 
-fn endpoint(service: &Service, pod: &Pod, addresses: Vec<String>, zone: &impl Fn(&str) -> Option<String>) -> Endpoint {
+fn endpoint(
+    service: &Service,
+    pod: &SlimPod,
+    addresses: Vec<String>,
+    zone: &impl Fn(&str) -> Option<String>,
+) -> Endpoint {
     let publish = service.spec.as_ref().and_then(|s| s.publish_not_ready_addresses) == Some(true);
     let serving = is_ready(pod);
     let terminating = pod.is_deleting();
@@ -82,7 +88,7 @@ fn endpoint(service: &Service, pod: &Pod, addresses: Vec<String>, zone: &impl Fn
 /// By address type.
 pub fn desired(
     service: &Service,
-    pods: &[Arc<Pod>],
+    pods: &[Arc<SlimPod>],
     zone: impl Fn(&str) -> Option<String>,
 ) -> Result<BTreeMap<&'static str, Groups>, Exceeded> {
     let Some(spec) = &service.spec else {

@@ -6,15 +6,18 @@ mod plan;
 mod tests;
 mod topology;
 
+use crate::common::batching::Batching;
 use crate::common::keyed::{Reconcile, enqueue_own, serve};
 use crate::common::pods::node_name;
-use crate::common::service_pods::{follow_pods, may_serve, selected, selector};
+use crate::common::service_pods::{enqueue_services_of, follow_pods, may_serve, selected, selector};
 use crate::common::slices::Slices;
 use crate::common::trigger_time::{TriggerTimes, stamp};
-use crate::common::{Context, Error, Outcome, key};
-use k8s_openapi::api::core::v1::{Node, Pod, Service};
+use crate::common::{Context, Error, Outcome};
+use crate::nodelifecycle::{index_pods_by_node, pods_on};
+use k8s_openapi::api::core::v1::{Node, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use keelson_client::{Event, ObjectExt, Store, WorkQueue};
+use keelson_pods::slim::SlimPod;
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -26,11 +29,12 @@ pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 struct Controller {
     ctx: Context,
     services: Store<Service>,
-    pods: Store<Pod>,
+    pods: Store<SlimPod>,
     nodes: Store<Node>,
     slices: Slices,
     topology: topology::Topology,
     triggers: TriggerTimes,
+    batching: Batching,
     /// Services that have a pod on a node that does not exist.
     awaiting_node: Mutex<HashSet<String>>,
     queue: WorkQueue<String>,
@@ -38,7 +42,7 @@ struct Controller {
 
 pub async fn run(ctx: Context) {
     let services = ctx.factory.informer::<Service>();
-    let pods = ctx.factory.informer::<Pod>();
+    let pods = ctx.factory.informer::<SlimPod>();
     let nodes = ctx.factory.informer::<Node>();
     let slices = ctx.factory.informer::<EndpointSlice>();
     let c = Arc::new(Controller {
@@ -48,10 +52,12 @@ pub async fn run(ctx: Context) {
         slices: Slices::new(&ctx, slices.store(), MANAGED_BY),
         topology: Default::default(),
         triggers: TriggerTimes::default(),
+        batching: Batching::default(),
         awaiting_node: Mutex::default(),
         queue: WorkQueue::new("endpoint_slice"),
         ctx: ctx.clone(),
     });
+    index_pods_by_node(&c.pods);
     enqueue_own(&services, &c.queue);
     follow_pods(&pods, services.store(), c.queue.clone());
     let h = c.clone();
@@ -62,6 +68,7 @@ pub async fn run(ctx: Context) {
     pods.wait_synced().await;
     nodes.wait_synced().await;
     slices.wait_synced().await;
+    c.queue.defer_waiting(|_| false);
     serve(&ctx, &c.queue, c.clone()).await;
 }
 
@@ -81,20 +88,20 @@ impl Controller {
             Event::Added(n) | Event::Deleted(n) => n.label(ZONE_LABEL).is_some(),
         };
         if changed {
-            for s in self.services.list() {
-                self.queue.add(key(&s.metadata));
+            for pod in pods_on(&self.pods, event.object().name()) {
+                enqueue_services_of(&pod, &self.services, &self.queue);
             }
         }
     }
 
     /// Leaves out the pods of deleted nodes. They look ready until they are collected, and their addresses lead nowhere.
-    fn with_nodes(&self, k: &str, service: &Service, mut pods: Vec<Arc<Pod>>) -> Vec<Arc<Pod>> {
+    fn with_nodes(&self, k: &str, service: &Service, mut pods: Vec<Arc<SlimPod>>) -> Vec<Arc<SlimPod>> {
         if service.spec.as_ref().and_then(|s| s.publish_not_ready_addresses) == Some(true) {
             return pods;
         }
         // Noted first, so that a node that arrives during the search queues the Service again.
         self.awaiting_node.lock().insert(k.to_owned());
-        let is_lost = |pod: &Pod| !node_name(pod).is_empty() && !self.nodes.contains(node_name(pod));
+        let is_lost = |pod: &SlimPod| !node_name(pod).is_empty() && !self.nodes.contains(node_name(pod));
         match pods.iter().find(|pod| is_lost(pod) && may_serve(pod, true)) {
             Some(pod) => {
                 let (name, node) = (pod.name(), node_name(pod));
@@ -127,6 +134,9 @@ impl Controller {
 
 impl Reconcile for Controller {
     async fn reconcile(&self, k: &str) -> Outcome {
+        if let Some(wait) = self.batching.wait(k) {
+            return Ok(Some(wait));
+        }
         let Some(service) = self.services.get(k) else {
             // The garbage collector takes the slices.
             self.slices.forget(k);
@@ -156,6 +166,9 @@ impl Reconcile for Controller {
         let trigger = self.triggers.advance(k, &service, &pods);
         for slice in plan.create.iter_mut().chain(&mut plan.update) {
             stamp(&mut slice.metadata, trigger);
+        }
+        if !plan.create.is_empty() || !plan.update.is_empty() {
+            self.batching.wrote(k, pods.len());
         }
         match self.slices.apply(k, plan).await {
             Ok(()) => Ok(None),

@@ -5,19 +5,24 @@ use crate::common::service_pods::ENDPOINTS_PER_SLICE_MAX;
 use crate::common::slices::Plan;
 use crate::common::untyped::patched;
 use expect_test::expect;
-use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-fn desired(service: &Service, pods: &[Arc<Pod>], zone: fn(&str) -> Option<String>) -> BTreeMap<&'static str, Groups> {
+fn desired(
+    service: &Service,
+    pods: &[Arc<SlimPod>],
+    zone: fn(&str) -> Option<String>,
+) -> BTreeMap<&'static str, Groups> {
     super::desired::desired(service, pods, zone).unwrap()
 }
 
 /// The plan for pods on nodes without a zone.
-fn planned(service: &Service, pods: &[Arc<Pod>], have: &[Arc<EndpointSlice>]) -> Plan {
+fn planned(service: &Service, pods: &[Arc<SlimPod>], have: &[Arc<EndpointSlice>]) -> Plan {
     plan(service, desired(service, pods, |_| None), have)
 }
 
@@ -28,7 +33,7 @@ fn service(extra: Value) -> Service {
     patched(base, &json!({"spec": extra}))
 }
 
-fn pod(n: usize, port: u16, ready: bool, extra: Value) -> Arc<Pod> {
+fn pod(n: usize, port: u16, ready: bool, extra: Value) -> Arc<SlimPod> {
     let p = json!({"metadata": {"name": format!("p{n}"), "namespace": "d", "uid": format!("u{n}"), "labels": {"app": "x"}},
         "spec": {"nodeName": "n1", "containers": [{"name": "c", "ports": [{"name": "web", "containerPort": port, "protocol": "TCP"}]}]},
         "status": {"phase": "Running", "podIP": format!("10.1.{}.{}", n / 250, n % 250),

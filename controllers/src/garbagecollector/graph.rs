@@ -21,7 +21,8 @@ pub struct Node {
     pub namespace: String,
     pub name: String,
     pub resource_version: Option<String>,
-    pub owners: Box<[OwnerReference]>,
+    /// Shared by the dependents that have the same.
+    pub owners: Arc<[OwnerReference]>,
     pub has_finalizers: bool,
     pub deleting: bool,
     /// Waits for its dependents to go first.
@@ -123,6 +124,14 @@ impl Graph {
         // A restored backup brings uids back.
         self.deleted.remove(&uid);
         let deleting = meta.deletion_timestamp.is_some();
+        let owners = meta.owner_references.as_deref().unwrap_or_default();
+        let sibling = owners
+            .first()
+            .and_then(|owner| self.nodes.get(self.dependents.get(&*owner.uid)?.iter().next()?));
+        let owners = sibling
+            .map(|node| &node.owners)
+            .filter(|theirs| ***theirs == *owners)
+            .map_or_else(|| owners.into(), Arc::clone);
         let node = Arc::new(Node {
             kind: kind.clone(),
             deleting,
@@ -132,7 +141,7 @@ impl Graph {
             namespace: meta.namespace.unwrap_or_default(),
             name: meta.name.unwrap_or_default(),
             resource_version: meta.resource_version,
-            owners: meta.owner_references.unwrap_or_default().into(),
+            owners,
         });
         let mut work = Vec::new();
         let old = self.nodes.get(&uid).cloned();

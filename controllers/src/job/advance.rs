@@ -6,15 +6,15 @@ use crate::common::bounded::join_bounded;
 use crate::common::owned::Look;
 use crate::common::pods::is_ready;
 use k8s_openapi::api::batch::v1::{Job, JobStatus};
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 impl Controller {
-    pub(super) async fn advance(&self, look: &Look<Job>, pods: Vec<Arc<Pod>>, leaving: HashSet<String>) -> Outcome {
+    pub(super) async fn advance(&self, look: &Look<Job>, pods: Vec<Arc<SlimPod>>, leaving: HashSet<String>) -> Outcome {
         let (k, job, now) = (look.key.as_str(), &*look.owner, Timestamp::now());
         let backoff = self.backoffs.lock().get(k).copied().unwrap_or_default();
         let mut tally = Tally::new(job, &pods, &leaving, backoff);
@@ -88,7 +88,7 @@ impl Controller {
         &self,
         job: &Job,
         tally: &mut Tally,
-        pods: &[Arc<Pod>],
+        pods: &[Arc<SlimPod>],
         now: Timestamp,
     ) -> (i32, Option<keelson_client::Error>, Option<Duration>) {
         let active = tally.active.len() as i32;
@@ -141,7 +141,7 @@ impl Controller {
     async fn delete(
         &self,
         job: &Job,
-        victims: &[Arc<Pod>],
+        victims: &[Arc<SlimPod>],
         uncounted: bool,
     ) -> (usize, usize, Option<keelson_client::Error>) {
         let freed = join_bounded(victims.iter().map(|p| async move {

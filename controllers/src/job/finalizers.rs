@@ -6,9 +6,9 @@ use crate::common::keyed::done;
 use crate::common::owner::{controller_of, owner_key};
 use crate::common::{Error, Outcome};
 use k8s_openapi::api::batch::v1::{Job, JobCondition, JobStatus};
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::{ObjectExt, Patch, PatchParams};
+use keelson_pods::slim::SlimPod;
 use serde_json::{Value, json};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ impl Controller {
         k: &str,
         job: &Job,
         status: JobStatus,
-        pods: &[Arc<Pod>],
+        pods: &[Arc<SlimPod>],
         leaving: &HashSet<String>,
         finish: Option<JobCondition>,
         tally: &Tally,
@@ -66,7 +66,7 @@ impl Controller {
     }
 
     /// Removes the finalizers; returns the uids that are free, and a failure.
-    pub(super) async fn release(&self, k: &str, pods: &[Arc<Pod>]) -> (Vec<String>, Option<keelson_client::Error>) {
+    pub(super) async fn release(&self, k: &str, pods: &[Arc<SlimPod>]) -> (Vec<String>, Option<keelson_client::Error>) {
         if pods.is_empty() {
             return (Vec::new(), None);
         }
@@ -96,7 +96,7 @@ impl Controller {
     }
 
     /// False when the pod was gone.
-    pub(super) async fn remove_finalizer(&self, pod: &Pod) -> Result<bool, keelson_client::Error> {
+    pub(super) async fn remove_finalizer(&self, pod: &SlimPod) -> Result<bool, keelson_client::Error> {
         let patch = json!({"metadata": {
             "uid": pod.metadata.uid,
             "$deleteFromPrimitiveList/finalizers": [pods::FINALIZER],
@@ -109,8 +109,8 @@ impl Controller {
         }
     }
 
-    async fn patch_pod(&self, pod: &Pod, patch: Value) -> Result<Pod, keelson_client::Error> {
-        let api = self.ctx.api_beside::<Pod>(pod);
+    async fn patch_pod(&self, pod: &SlimPod, patch: Value) -> Result<SlimPod, keelson_client::Error> {
+        let api = self.ctx.api_beside::<SlimPod>(pod);
         api.patch(pod.name(), &PatchParams::default(), &Patch::Strategic(patch))
             .await
     }

@@ -14,9 +14,9 @@ use crate::common::owned::{Look, Owned, Owner, Reconcile};
 use crate::common::owner::owner_key;
 use crate::common::{Context, Outcome, key};
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::Pod;
 use keelson_client::{Event, ObjectExt, WorkQueue};
 use keelson_machinery::labels::Selector;
+use keelson_pods::slim::SlimPod;
 use parking_lot::Mutex;
 use pods::has_finalizer;
 use std::collections::{HashMap, HashSet};
@@ -30,7 +30,7 @@ const PODS_PER_SYNC_MAX: usize = 500;
 const MANAGED_BY: &str = "kubernetes.io/job-controller";
 
 impl Owner for Job {
-    type Child = Pod;
+    type Child = SlimPod;
     const FINALIZER: Option<&'static str> = Some(pods::FINALIZER);
 
     fn selector(&self) -> Option<Selector> {
@@ -63,7 +63,7 @@ pub async fn run(ctx: Context) {
         .on_event(move |event| handler.on_job(event));
     let handler = controller.clone();
     ctx.factory
-        .informer::<Pod>()
+        .informer::<SlimPod>()
         .on_event(move |event| handler.on_pod(event));
     let handler = controller.clone();
     let orphans = ctx.work(&controller.orphans, move |pod| {
@@ -116,12 +116,12 @@ impl Controller {
     }
 
     /// Whether the Job that controls the pod is there to count it.
-    fn counts(&self, pod: &Pod) -> bool {
+    fn counts(&self, pod: &SlimPod) -> bool {
         self.frame.controller_key(&pod.metadata).is_some()
     }
 
     /// Follows the finalizers of pods.
-    fn on_pod(&self, event: &Event<Pod>) {
+    fn on_pod(&self, event: &Event<SlimPod>) {
         let pod = event.object();
         let job = owner_key::<Job>(&pod.metadata);
         if let Event::Updated(old, _) = event
@@ -138,7 +138,7 @@ impl Controller {
         }
     }
 
-    fn observe_left(&self, k: &str, pod: &Pod) {
+    fn observe_left(&self, k: &str, pod: &SlimPod) {
         let mut leaving = self.leaving.lock();
         if let Some(set) = leaving.get_mut(k) {
             set.remove(pod.uid());
@@ -149,7 +149,7 @@ impl Controller {
     }
 
     /// Takes the finalizer off those of `pods` that have it, uncounted.
-    async fn let_go(&self, k: &str, mut pods: Vec<Arc<Pod>>) -> Outcome {
+    async fn let_go(&self, k: &str, mut pods: Vec<Arc<SlimPod>>) -> Outcome {
         pods.retain(|p| has_finalizer(p));
         self.release(k, &pods).await.1.map_or(Ok(None), |e| Err(e.into()))
     }

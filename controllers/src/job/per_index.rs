@@ -6,9 +6,9 @@ use super::policy::{self, Verdict};
 use super::tally::{completions, index_of, is_failed, pause_left, spec};
 use crate::common::pods::is_active;
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,21 +23,21 @@ pub struct PerIndex {
     /// Those that get no pod any more.
     pub failed: Indexes,
     /// The last failed pod of each index that waits for another.
-    waiting: HashMap<i32, Arc<Pod>>,
+    waiting: HashMap<i32, Arc<SlimPod>>,
 }
 
 /// What cannot be read as a number from 0 on counts as none: users can write annotations.
-fn count(pod: &Pod, key: &str) -> i32 {
+fn count(pod: &SlimPod, key: &str) -> i32 {
     let text = pod.annotation(key);
     text.and_then(|t| t.parse().ok()).filter(|n| *n >= 0).unwrap_or(0)
 }
 
-fn all_failures(pod: &Pod) -> i32 {
+fn all_failures(pod: &SlimPod) -> i32 {
     count(pod, FAILURES).saturating_add(count(pod, IGNORED_FAILURES))
 }
 
 /// Whether this failed pod was the last that its index may have.
-fn exhausts(job: &Job, pod: &Pod, limit: i32) -> bool {
+fn exhausts(job: &Job, pod: &SlimPod, limit: i32) -> bool {
     is_failed(pod, job)
         && match policy::judge(spec(job).pod_failure_policy.as_ref(), pod) {
             Verdict::FailIndex => true,
@@ -48,7 +48,7 @@ fn exhausts(job: &Job, pod: &Pod, limit: i32) -> bool {
 
 impl PerIndex {
     /// `None` for Jobs without backoffLimitPerIndex. `leaving` are the uids whose finalizer is being removed.
-    pub fn new(job: &Job, pods: &[Arc<Pod>], leaving: &HashSet<String>, succeeded: &Indexes) -> Option<Self> {
+    pub fn new(job: &Job, pods: &[Arc<SlimPod>], leaving: &HashSet<String>, succeeded: &Indexes) -> Option<Self> {
         let limit = spec(job).backoff_limit_per_index?;
         let completions = completions(job)?;
         let known = job.status.as_ref().and_then(|s| s.failed_indexes.as_deref());
@@ -65,7 +65,7 @@ impl PerIndex {
             .filter(|p| is_active(p))
             .filter_map(|p| index_of(p))
             .collect();
-        let mut waiting: HashMap<i32, Arc<Pod>> = HashMap::new();
+        let mut waiting: HashMap<i32, Arc<SlimPod>> = HashMap::new();
         for (i, pod) in held {
             let uid = pod.uid();
             let over = succeeded.contains(i) || failed.contains(i) || active.contains(&i);
@@ -73,7 +73,7 @@ impl PerIndex {
                 continue;
             }
             let later =
-                |last: &Arc<Pod>| all_failures(last) <= all_failures(pod) && finished_at(last) <= finished_at(pod);
+                |last: &Arc<SlimPod>| all_failures(last) <= all_failures(pod) && finished_at(last) <= finished_at(pod);
             if waiting.get(&i).is_none_or(later) {
                 waiting.insert(i, pod.clone());
             }
@@ -82,7 +82,7 @@ impl PerIndex {
     }
 
     /// Whether a failed pod must stay until its index has the next one.
-    pub fn holds(&self, pod: &Pod) -> bool {
+    pub fn holds(&self, pod: &SlimPod) -> bool {
         index_of(pod)
             .and_then(|i| self.waiting.get(&i))
             .is_some_and(|p| p.metadata.uid == pod.metadata.uid)

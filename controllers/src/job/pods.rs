@@ -5,9 +5,11 @@ use crate::common::pod_control::pod_from_template;
 use crate::common::pods::{condition, is_ready, node_name, ready_since, restarts_max, sidecar_statuses};
 use crate::common::ranking::phase_order;
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::{Container, EnvVar, EnvVarSource, ObjectFieldSelector, Pod};
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Container, EnvVar, EnvVarSource, ObjectFieldSelector};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -19,7 +21,7 @@ const INDEX_ENV: &str = "JOB_COMPLETION_INDEX";
 /// The API server cuts a longer `generateName`, which would lose the index at its end.
 const GENERATE_NAME_BYTES_MAX: usize = 58;
 
-pub fn has_finalizer(pod: &Pod) -> bool {
+pub fn has_finalizer(pod: &SlimPod) -> bool {
     pod.has_finalizer(FINALIZER)
 }
 
@@ -75,7 +77,7 @@ pub fn build_indexed(job: &Job, index: i32, per_index: Option<&PerIndex>) -> Pod
 }
 
 /// Least worth keeping first.
-fn worth(p: &Pod) -> impl Ord + use<> {
+fn worth(p: &SlimPod) -> impl Ord + use<> {
     let created = p.metadata.creation_timestamp.as_ref().map_or(Timestamp::MAX, |t| t.0);
     let ready = ready_since(p).map_or(Timestamp::MAX, |t| t.0);
     (
@@ -87,7 +89,7 @@ fn worth(p: &Pod) -> impl Ord + use<> {
 }
 
 /// Active pods to delete: at least `count`, and of an indexed Job every second pod of an index.
-pub fn to_delete(active: &[Arc<Pod>], completions: Option<i32>, count: usize) -> Vec<Arc<Pod>> {
+pub fn to_delete(active: &[Arc<SlimPod>], completions: Option<i32>, count: usize) -> Vec<Arc<SlimPod>> {
     let mut pods = active.to_vec();
     pods.sort_by_cached_key(|p| worth(p));
     let mut doubles = Vec::new();
@@ -109,7 +111,7 @@ pub fn to_delete(active: &[Arc<Pod>], completions: Option<i32>, count: usize) ->
 }
 
 /// When a pod ended: by its containers and sidecars, else by its readiness, else by its deletion.
-pub fn finished_at(p: &Pod) -> Timestamp {
+pub fn finished_at(p: &SlimPod) -> Timestamp {
     let statuses = p.status.iter().flat_map(|s| s.container_statuses.iter().flatten());
     let ends: Option<Vec<Timestamp>> = statuses
         .chain(sidecar_statuses(p))
@@ -161,7 +163,7 @@ mod tests {
 
     #[test]
     fn pods_with_the_least_progress_go_first() {
-        let pods: [Arc<Pod>; 3] = [(10, 0), (10, 3), (20, 0)].map(|(ready, restarts)| {
+        let pods: [Arc<SlimPod>; 3] = [(10, 0), (10, 3), (20, 0)].map(|(ready, restarts)| {
             from_value(json!({"status": {"containerStatuses": [{"restartCount": restarts}],
                 "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": second(ready)}]}}))
             .unwrap()

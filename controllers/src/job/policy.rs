@@ -2,8 +2,8 @@
 use super::indexes::Indexes;
 use crate::common::pods::container_statuses;
 use k8s_openapi::api::batch::v1::{PodFailurePolicy, PodFailurePolicyOnExitCodesRequirement, SuccessPolicy};
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use keelson_client::ObjectExt;
+use keelson_pods::slim::{ContainerStatus, SlimPod};
 
 /// What the policy says about one failed pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ fn exit_code_matches(r: &PodFailurePolicyOnExitCodesRequirement, s: &ContainerSt
 }
 
 /// The first rule that matches decides.
-pub fn judge(policy: Option<&PodFailurePolicy>, pod: &Pod) -> Verdict {
+pub fn judge(policy: Option<&PodFailurePolicy>, pod: &SlimPod) -> Verdict {
     let place = pod.sibling(pod.name());
     for (i, rule) in policy.iter().flat_map(|p| &p.rules).enumerate() {
         let message = if let Some(codes) = &rule.on_exit_codes {
@@ -99,7 +99,7 @@ mod tests {
             {"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget", "status": "True"}]},
             {"action": "FailJob", "onExitCodes": {"containerName": "c", "operator": "In", "values": [42]}}]}))
         .unwrap();
-        let pod = |code: i32, condition: &str| -> Pod {
+        let pod = |code: i32, condition: &str| -> SlimPod {
             serde_json::from_value(json!({"metadata": {"namespace": "d", "name": "p"}, "status": {
                 "conditions": [{"type": condition, "status": "True"}],
                 "containerStatuses": [{"name": "c", "image": "", "imageID": "", "ready": false, "restartCount": 0,

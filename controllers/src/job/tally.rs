@@ -6,9 +6,9 @@ use super::policy::{self, Verdict};
 use crate::common::pods::{container_statuses, is_active, is_ready, is_terminating, phase};
 use crate::common::time::{remaining, truncate};
 use k8s_openapi::api::batch::v1::{Job, JobCondition, JobSpec, JobStatus};
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use std::collections::HashSet;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -35,7 +35,7 @@ pub fn completions(job: &Job) -> Option<i32> {
 pub fn replaces_only_failed(job: &Job) -> bool {
     spec(job).pod_replacement_policy.as_deref() == Some("Failed") || spec(job).pod_failure_policy.is_some()
 }
-pub fn index_of(pod: &Pod) -> Option<i32> {
+pub fn index_of(pod: &SlimPod) -> Option<i32> {
     pod.annotation(INDEX_KEY)?.parse().ok().filter(|i| *i >= 0)
 }
 pub fn find<'a>(status: &'a JobStatus, kind: &str) -> Option<&'a JobCondition> {
@@ -50,7 +50,7 @@ pub fn is_finished(job: &Job) -> bool {
         .as_ref()
         .is_some_and(|s| find(s, "Complete").is_some() || find(s, "Failed").is_some())
 }
-pub fn is_failed(pod: &Pod, job: &Job) -> bool {
+pub fn is_failed(pod: &SlimPod, job: &Job) -> bool {
     match phase(pod) {
         "Failed" => true,
         "Succeeded" => false,
@@ -77,7 +77,7 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    fn advance(self, succeeded: &[Arc<Pod>], failed: &[Arc<Pod>]) -> Self {
+    fn advance(self, succeeded: &[Arc<SlimPod>], failed: &[Arc<SlimPod>]) -> Self {
         let last_success = succeeded.iter().map(|p| finished_at(p)).max();
         let recent: Vec<Timestamp> = failed
             .iter()
@@ -111,7 +111,7 @@ pub fn pause_left(failures: u32, last: Timestamp, now: Timestamp) -> Option<Dura
 /// One look at a Job's pods.
 #[derive(Debug)]
 pub struct Tally {
-    pub active: Vec<Arc<Pod>>,
+    pub active: Vec<Arc<SlimPod>>,
     pub ready: i32,
     pub terminating: i32,
     pub succeeded: i32,
@@ -129,7 +129,7 @@ fn count(n: usize) -> i32 {
 
 impl Tally {
     /// `leaving` are the uids whose finalizer is being removed: they are counted already.
-    pub fn new(job: &Job, pods: &[Arc<Pod>], leaving: &HashSet<String>, backoff: Backoff) -> Self {
+    pub fn new(job: &Job, pods: &[Arc<SlimPod>], leaving: &HashSet<String>, backoff: Backoff) -> Self {
         let status = job.status.clone().unwrap_or_default();
         let uncounted = status.uncounted_terminated_pods.clone().unwrap_or_default();
         let (done, broken) = (
@@ -137,17 +137,17 @@ impl Tally {
             uncounted.failed.unwrap_or_default(),
         );
         let limit = completions(job).filter(|_| is_indexed(job));
-        let fresh = |known: &[String], p: &Pod| {
+        let fresh = |known: &[String], p: &SlimPod| {
             let uid = p.uid();
             let valid = !is_indexed(job) || index_of(p).is_some_and(|i| limit.is_none_or(|l| i < l));
             valid && has_finalizer(p) && !leaving.contains(uid) && !known.iter().any(|k| k == uid)
         };
-        let new_succeeded: Vec<Arc<Pod>> = pods
+        let new_succeeded: Vec<Arc<SlimPod>> = pods
             .iter()
             .filter(|p| phase(p) == "Succeeded" && fresh(&done, p))
             .cloned()
             .collect();
-        let new_failed: Vec<Arc<Pod>> = pods
+        let new_failed: Vec<Arc<SlimPod>> = pods
             .iter()
             .filter(|p| is_failed(p, job) && fresh(&broken, p))
             .cloned()
@@ -171,7 +171,7 @@ impl Tally {
             }
             succeeded = indexes.len();
         }
-        let active: Vec<Arc<Pod>> = pods.iter().filter(|p| is_active(p)).cloned().collect();
+        let active: Vec<Arc<SlimPod>> = pods.iter().filter(|p| is_active(p)).cloned().collect();
         Tally {
             ready: count(active.iter().filter(|p| is_ready(p)).count()),
             terminating: count(pods.iter().filter(|p| is_terminating(p)).count()),
@@ -185,7 +185,12 @@ impl Tally {
     }
 
     /// Whether the Job is over, other than by all completions reached; and else when the deadline is.
-    pub fn verdict(&self, job: &Job, pods: &[Arc<Pod>], now: Timestamp) -> (Option<JobCondition>, Option<Duration>) {
+    pub fn verdict(
+        &self,
+        job: &Job,
+        pods: &[Arc<SlimPod>],
+        now: Timestamp,
+    ) -> (Option<JobCondition>, Option<Duration>) {
         let status = job.status.clone().unwrap_or_default();
         if let Some(c) = find(&status, "SuccessCriteriaMet") {
             return (Some(c.clone()), None);
@@ -267,7 +272,7 @@ impl Tally {
     }
 
     /// Indexes that need a pod.
-    pub fn pending_indexes(&self, job: &Job, pods: &[Arc<Pod>], n: usize) -> Vec<i32> {
+    pub fn pending_indexes(&self, job: &Job, pods: &[Arc<SlimPod>], n: usize) -> Vec<i32> {
         let mut taken = self.succeeded_indexes.clone();
         if let Some(per_index) = &self.per_index {
             taken.extend(&per_index.failed);
@@ -283,7 +288,7 @@ impl Tally {
 }
 
 /// With restartPolicy OnFailure it is the containers' restarts that count.
-fn restarts_exceed(job: &Job, pods: &[Arc<Pod>], limit: i32) -> bool {
+fn restarts_exceed(job: &Job, pods: &[Arc<SlimPod>], limit: i32) -> bool {
     let policy = spec(job)
         .template
         .spec

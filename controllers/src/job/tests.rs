@@ -2,11 +2,12 @@
 use super::pods::{build_indexed, to_delete};
 use super::tally::{Backoff, Tally};
 use super::{per_index, track};
+use crate::common::rig::slim;
 use crate::common::untyped::patched;
 use expect_test::expect;
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
+use keelson_pods::slim::SlimPod;
 use serde_json::{Value, json};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ fn job(spec: Value, status: Value) -> Job {
     patched(job, &json!({"spec": spec}))
 }
 
-fn pod(uid: &str, phase: &str, index: Option<i32>, end: &str) -> Arc<Pod> {
+fn pod(uid: &str, phase: &str, index: Option<i32>, end: &str) -> Arc<SlimPod> {
     let annotations = index.map(|i| json!({"batch.kubernetes.io/job-completion-index": i.to_string()}));
     let state = match end {
         "" => json!({}),
@@ -36,7 +37,7 @@ fn pod(uid: &str, phase: &str, index: Option<i32>, end: &str) -> Arc<Pod> {
 fn now() -> Timestamp {
     "2026-01-01T00:10:00Z".parse().unwrap()
 }
-fn tally(j: &Job, pods: &[Arc<Pod>]) -> Tally {
+fn tally(j: &Job, pods: &[Arc<SlimPod>]) -> Tally {
     Tally::new(j, pods, &HashSet::new(), Backoff::default())
 }
 
@@ -94,7 +95,7 @@ fn completion_is_announced_and_then_made() {
 
 #[test]
 fn failures_deadlines_and_restarts_end_a_job() {
-    let reason = |j: &Job, pods: &[Arc<Pod>]| {
+    let reason = |j: &Job, pods: &[Arc<SlimPod>]| {
         let (c, _) = tally(j, pods).verdict(j, pods, now());
         c.map(|c| format!("{} {}", c.type_, c.reason.unwrap()))
     };
@@ -161,7 +162,7 @@ fn pods_back_off_by_failures_since_the_last_success() {
 /// A Job of three indexes that fail by themselves, with a world that does what it is told.
 struct Indexed {
     job: Job,
-    pods: Vec<Arc<Pod>>,
+    pods: Vec<Arc<SlimPod>>,
     made: usize,
 }
 
@@ -190,7 +191,10 @@ impl Indexed {
         if end.is_none() {
             (new, _) = p.due(t.pending_indexes(&self.job, &self.pods, missing), at);
         }
-        let made: Vec<Pod> = new.iter().map(|i| build_indexed(&self.job, *i, Some(p))).collect();
+        let made: Vec<SlimPod> = new
+            .iter()
+            .map(|i| slim(&build_indexed(&self.job, *i, Some(p))))
+            .collect();
         let status = self.job.status.clone().unwrap();
         let reason = end.as_ref().map(|c| c.reason.clone().unwrap());
         let s = track::step(&self.job, status, &self.pods, &HashSet::new(), Some(p), end, at);
@@ -224,7 +228,7 @@ impl Indexed {
     }
 
     fn failures(&self) -> Vec<String> {
-        let of = |p: &Arc<Pod>| {
+        let of = |p: &Arc<SlimPod>| {
             let a = p.metadata.annotations.as_ref().unwrap();
             let key = |k| a.get(k).cloned().unwrap_or_default();
             format!(

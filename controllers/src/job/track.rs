@@ -7,9 +7,9 @@ use super::policy::{self, Verdict};
 use super::tally::{completions, condition, find, index_of, is_failed, is_indexed, spec};
 use crate::common::pods::phase;
 use k8s_openapi::api::batch::v1::{Job, JobCondition, JobStatus, UncountedTerminatedPods};
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ pub const UNCOUNTED_PODS_MAX: usize = 500;
 #[derive(Debug)]
 pub struct Step {
     pub status: JobStatus,
-    pub release: Vec<Arc<Pod>>,
+    pub release: Vec<Arc<SlimPod>>,
     /// Pods still to be counted after this step.
     pub more: bool,
     /// The condition that ends the Job once everything is counted.
@@ -48,7 +48,7 @@ pub fn settle(status: &mut JobStatus, holding: &HashSet<String>) {
 }
 
 /// Uids of pods that hold the finalizer.
-pub fn holding(pods: &[Arc<Pod>], leaving: &HashSet<String>) -> HashSet<String> {
+pub fn holding(pods: &[Arc<SlimPod>], leaving: &HashSet<String>) -> HashSet<String> {
     pods.iter()
         .filter(|p| has_finalizer(p))
         .filter_map(|p| p.metadata.uid.clone())
@@ -59,7 +59,7 @@ pub fn holding(pods: &[Arc<Pod>], leaving: &HashSet<String>) -> HashSet<String> 
 pub fn step(
     job: &Job,
     mut status: JobStatus,
-    pods: &[Arc<Pod>],
+    pods: &[Arc<SlimPod>],
     leaving: &HashSet<String>,
     per_index: Option<&PerIndex>,
     finish: Option<JobCondition>,

@@ -5,12 +5,23 @@ pub mod triggers;
 use crate::common::Context;
 use crate::table::Run;
 use crate::{CONTROLLERS, Controller, Error, MANAGER, Options};
+use k8s_openapi::api::apps::v1::{Deployment, ReplicaSet};
+use k8s_openapi::api::core::v1::{Endpoints, Node, Service};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
 use keelson_client::leader::Leadership;
 use keelson_client::{Client, EventRecorder, InformerFactory};
+use keelson_pods::slim::{self, SlimPod};
 use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use triggers::Triggers;
+
+/// The images are most of a Node. Controllers only ever patch one.
+const NODE_FIELDS: &str = "*,metadata(*,-managedFields),status(*,-images)";
+
+/// Of the kinds that grow with the pods, so many objects stay decoded: 3 KB for a pod, and 15 for a Deployment.
+const DECODED_PODS: usize = 4096;
+const DECODED_OTHERS: usize = 512;
 
 type ClientFor<'a> = &'a (dyn Fn(&str) -> Client + Send + Sync);
 
@@ -38,7 +49,15 @@ async fn lead(options: &Arc<Options>, client_for: ClientFor<'_>, leadership: Lea
     // Whatever ends this future ends the informers and the controllers with it.
     let stop = leadership.lost().child_token();
     let _end = stop.clone().drop_guard();
-    let factory = InformerFactory::new(leadership.guard(client_for(MANAGER)), stop.clone());
+    let factory = InformerFactory::new(leadership.guard(client_for(MANAGER)), stop.clone())
+        .with_fields::<SlimPod>(slim::FIELDS)
+        .with_fields::<Node>(NODE_FIELDS)
+        .compact::<SlimPod>(DECODED_PODS)
+        .compact::<Deployment>(DECODED_OTHERS)
+        .compact::<ReplicaSet>(DECODED_OTHERS)
+        .compact::<Service>(DECODED_OTHERS)
+        .compact::<Endpoints>(DECODED_OTHERS)
+        .compact::<EndpointSlice>(DECODED_OTHERS);
     let mut triggers = Triggers::new(factory.client.clone());
     let mut running = JoinSet::new();
     for controller in CONTROLLERS {

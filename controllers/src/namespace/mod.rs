@@ -6,11 +6,12 @@ use crate::common::keyed::{Reconcile, serve};
 use crate::common::status::write_status;
 use crate::common::{Context, Error, Outcome, key};
 use conditions::Findings;
-use k8s_openapi::api::core::v1::{Namespace, Pod};
+use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::{
     Api, Client, DeleteParams, DynamicApi, DynamicObject, Event, ListParams, ObjectExt, Propagation, Store, WorkQueue,
 };
+use keelson_pods::slim::SlimPod;
 use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::HashMap;
@@ -39,7 +40,7 @@ struct Controller {
 
 pub async fn run(ctx: Context) {
     let namespaces = ctx.factory.informer::<Namespace>();
-    let pods = ctx.factory.informer::<Pod>();
+    let pods = ctx.factory.informer::<SlimPod>();
     let queue = WorkQueue::<String>::new("namespace");
     let q = queue.clone();
     namespaces.on_event(move |e| {

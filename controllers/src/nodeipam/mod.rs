@@ -1,16 +1,16 @@
 //! Gives each node that has none a part of the pod network; runs only where `cluster_cidr` is set.
+mod ledger;
 mod pool;
 
 pub use pool::{NodeRanges, Pool};
 
 use crate::common::keyed::{Reconcile, done, serve};
 use crate::common::{Context, Error, Outcome, key};
-use ipnet::IpNet;
 use k8s_openapi::api::core::v1::Node;
 use keelson_client::{Api, Event, Patch, PatchParams, Store, WorkQueue};
+use ledger::Ledger;
 use parking_lot::Mutex;
 use serde_json::json;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 fn cidr(n: &Node) -> Option<&str> {
@@ -21,9 +21,7 @@ fn cidr(n: &Node) -> Option<&str> {
 struct Controller {
     ctx: Context,
     nodes: Store<Node>,
-    pools: Vec<Pool>,
-    /// Given, and perhaps not yet seen on the node.
-    given: Mutex<HashMap<String, Vec<IpNet>>>,
+    ledger: Mutex<Ledger>,
 }
 
 pub async fn run(ctx: Context) {
@@ -36,19 +34,26 @@ pub async fn run(ctx: Context) {
     let queue = WorkQueue::<String>::new("cidrallocator_node");
     let c = Arc::new(Controller {
         nodes: nodes.store(),
-        pools,
-        given: Mutex::default(),
+        ledger: Mutex::new(Ledger::new(pools, &ctx.options.node_ranges.reserved)),
         ctx: ctx.clone(),
     });
     // What nodes have must be known before anything is given.
     nodes.wait_synced().await;
     let (h, q) = (c.clone(), queue.clone());
-    nodes.on_event(move |e| match e {
-        Event::Deleted(n) => {
-            h.given.lock().remove(&key(&n.metadata));
+    nodes.on_event(move |event| {
+        let (node, name) = (event.object(), key(&event.object().metadata));
+        let texts = node
+            .spec
+            .iter()
+            .flat_map(|spec| spec.pod_cidrs.as_deref().unwrap_or(spec.pod_cidr.as_slice()));
+        match event {
+            Event::Deleted(_) => h.ledger.lock().set(&name, Vec::new()),
+            _ if cidr(node).is_none() => q.add(name),
+            _ => h
+                .ledger
+                .lock()
+                .set(&name, texts.filter_map(|text| text.parse().ok()).collect()),
         }
-        e if cidr(e.object()).is_none() => q.add(key(&e.object().metadata)),
-        _ => {}
     });
     serve(&ctx, &queue, c).await;
 }
@@ -58,7 +63,7 @@ impl Reconcile for Controller {
         let Some(node) = self.nodes.get(name).filter(|n| cidr(n).is_none()) else {
             return Ok(None);
         };
-        let Some(parts) = self.give(name) else {
+        let Some(parts) = self.ledger.lock().give(name) else {
             let message = format!("Node {name} status is now: CIDRNotAvailable");
             self.ctx.event(&*node, "Normal", "CIDRNotAvailable", message);
             return Err(Error::Other(format!("no pod network is left for node {name}")));
@@ -69,28 +74,5 @@ impl Reconcile for Controller {
         });
         let api = Api::<Node>::all(self.ctx.client.clone());
         done(api.patch(name, &PatchParams::default(), &Patch::Strategic(patch)).await)
-    }
-}
-
-impl Controller {
-    /// A part of each pool; the same ones again if the node's patch has failed.
-    fn give(&self, name: &str) -> Option<Vec<IpNet>> {
-        let mut given = self.given.lock();
-        if let Some(parts) = given.get(name) {
-            return Some(parts.clone());
-        }
-        let mut taken = self.ctx.options.node_ranges.reserved.clone();
-        taken.extend(given.values().flatten());
-        for spec in self.nodes.list().iter().filter_map(|n| n.spec.as_ref()) {
-            let all = spec.pod_cidrs.iter().flatten().chain(&spec.pod_cidr);
-            taken.extend(all.filter_map(|text| text.parse::<IpNet>().ok()));
-        }
-        let parts: Vec<IpNet> = self
-            .pools
-            .iter()
-            .map(|pool| pool.free(&mut taken))
-            .collect::<Option<_>>()?;
-        given.insert(name.to_owned(), parts.clone());
-        Some(parts)
     }
 }

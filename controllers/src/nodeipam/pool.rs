@@ -11,6 +11,8 @@ pub struct NodeRanges {
     pub ipv6_mask_size: u8,
     /// No node's part overlaps these (`--service-cluster-ip-range`).
     pub reserved: Vec<IpNet>,
+    /// Further networks, each with the prefix length of a node's part. They are used in order when the first is full.
+    pub extra: Vec<(IpNet, u8)>,
 }
 
 impl Default for NodeRanges {
@@ -19,6 +21,7 @@ impl Default for NodeRanges {
             ipv4_mask_size: 24,
             ipv6_mask_size: 64,
             reserved: Vec::new(),
+            extra: Vec::new(),
         }
     }
 }
@@ -26,10 +29,28 @@ impl Default for NodeRanges {
 pub struct Pool {
     network: IpNet,
     mask_size: u8,
+    /// No part below this address is free.
+    next: IpAddr,
 }
 
+/// The ranges that are in use, of any size and family, each with the number of its users.
+pub type Taken = std::collections::BTreeMap<IpNet, usize>;
+
 impl Pool {
-    /// One pool for each network in `cluster_cidr`.
+    fn new(network: IpNet, mask_size: u8) -> Pool {
+        Pool {
+            network,
+            mask_size,
+            next: network.network(),
+        }
+    }
+
+    /// Whether its addresses are IPv4.
+    pub fn is_ipv4(&self) -> bool {
+        self.next.is_ipv4()
+    }
+
+    /// One pool for each network in `cluster_cidr`, then the extra ones.
     pub fn parse(cluster_cidr: &str, ranges: &NodeRanges) -> Result<Vec<Pool>, String> {
         let mut pools: Vec<Pool> = Vec::new();
         for text in cluster_cidr.split(',').map(str::trim) {
@@ -50,21 +71,43 @@ impl Pool {
                     "cluster CIDR {cluster_cidr:?} has two networks of one IP family"
                 ));
             }
-            pools.push(Pool { network, mask_size });
+            pools.push(Pool::new(network, mask_size));
         }
+        pools.extend(
+            ranges
+                .extra
+                .iter()
+                .map(|(network, mask_size)| Pool::new(*network, *mask_size)),
+        );
         Ok(pools)
     }
 
-    /// The lowest part that overlaps none of `taken`, which may be of any size and family.
-    pub fn free(&self, taken: &mut [IpNet]) -> Option<IpNet> {
-        taken.sort_unstable_by_key(IpNet::network);
-        let mut part = IpNet::new(self.network.network(), self.mask_size).ok()?;
-        for other in &*taken {
-            if other.contains(&part) || part.contains(other) {
-                part = IpNet::new(after(other.broadcast().max(part.broadcast()))?, self.mask_size).ok()?;
+    /// The lowest part that overlaps nothing that is taken.
+    pub fn free(&mut self, taken: &Taken) -> Option<IpNet> {
+        loop {
+            let part = IpNet::new(self.next, self.mask_size).ok()?.trunc();
+            if !self.network.contains(&part) {
+                return None;
+            }
+            let inside = taken
+                .range(part..)
+                .next()
+                .filter(|(other, _)| part.contains(*other))
+                .map(|_| part);
+            let around =
+                || std::iter::successors(part.supernet(), IpNet::supernet).find(|wider| taken.contains_key(wider));
+            match inside.or_else(around) {
+                Some(used) => self.next = after(used.broadcast())?,
+                None => return Some(part),
             }
         }
-        self.network.contains(&part).then_some(part)
+    }
+
+    /// Notes that `range` may be free again.
+    pub fn release(&mut self, range: &IpNet) {
+        if self.network.contains(range) || range.contains(&self.network) {
+            self.next = self.next.min(range.network().max(self.network.network()));
+        }
     }
 }
 
@@ -89,11 +132,11 @@ mod tests {
             ("10.0.0.0/22", "0.0.0.0/0", ""),
             ("fd00::/48,10.0.0.0/8", "fd00::/64", "fd00:0:0:1::/64 10.0.0.0/24"),
         ] {
-            let mut taken: Vec<IpNet> = taken.split_whitespace().map(|t| t.parse().unwrap()).collect();
+            let taken: Taken = taken.split_whitespace().map(|t| (t.parse().unwrap(), 1)).collect();
             let pools = Pool::parse(cluster, &NodeRanges::default()).unwrap();
             let parts: Vec<_> = pools
-                .iter()
-                .filter_map(|p| Some(p.free(&mut taken)?.to_string()))
+                .into_iter()
+                .filter_map(|mut p| Some(p.free(&taken)?.to_string()))
                 .collect();
             assert_eq!(parts.join(" "), want, "{cluster} without {taken:?}");
         }

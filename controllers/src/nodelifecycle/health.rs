@@ -175,35 +175,56 @@ impl Pace {
     }
 }
 
-/// The pace of each zone. Where all nodes of all zones are gone, it is more likely that the network to the
-/// API server is, and nobody is evicted.
-pub fn paces<'a>(nodes: impl Iterator<Item = &'a Node>, limits: &NodeEviction) -> HashMap<String, Pace> {
-    let mut zones: HashMap<String, (usize, usize)> = HashMap::new();
-    for n in nodes {
-        let (all, bad) = zones.entry(zone(n)).or_default();
-        if n.label(EXCLUDE_DISRUPTION).is_some() {
-            continue;
+/// The nodes of each zone, counted as they come and go.
+#[derive(Default)]
+pub struct Zones(HashMap<String, Zone>);
+
+#[derive(Default)]
+struct Zone {
+    nodes: usize,
+    /// Those that count for disruptions, and of these the ones that are not ready.
+    all: usize,
+    bad: usize,
+}
+
+impl Zones {
+    /// Adds a node if `change` is 1, and takes one out if it is -1.
+    pub fn count(&mut self, node: &Node, change: isize) {
+        let (name, counts) = (zone(node), node.label(EXCLUDE_DISRUPTION).is_none());
+        let Zone { nodes, all, bad } = self.0.entry(name.clone()).or_default();
+        for (count, applies) in [
+            (&mut *nodes, true),
+            (all, counts),
+            (bad, counts && ready(node) != "True"),
+        ] {
+            *count = count.saturating_add_signed(change * isize::from(applies));
         }
-        *all += 1;
-        *bad += usize::from(ready(n) != "True");
+        if *nodes == 0 {
+            self.0.remove(&name);
+        }
     }
-    let all_gone = zones.values().all(|(all, bad)| all == bad);
-    zones
-        .into_iter()
-        .map(|(z, (all, bad))| {
-            let partly = bad > 2 && bad as f64 / all as f64 >= limits.unhealthy_zone_threshold && bad < all;
-            let pace = if all_gone {
-                Pace::Revoked
-            } else if partly && all <= limits.small_zone_nodes_max {
-                Pace::Never
-            } else if partly {
-                Pace::of(limits.secondary_rate)
-            } else {
-                Pace::of(limits.rate)
-            };
-            (z, pace)
-        })
-        .collect()
+
+    /// The pace of each zone. Where all nodes of all zones are gone, it is more likely that the network to the
+    /// API server is, and nobody is evicted.
+    pub fn paces(&self, limits: &NodeEviction) -> HashMap<String, Pace> {
+        let all_gone = self.0.values().all(|zone| zone.all == zone.bad);
+        self.0
+            .iter()
+            .map(|(z, &Zone { all, bad, .. })| {
+                let partly = bad > 2 && bad as f64 / all as f64 >= limits.unhealthy_zone_threshold && bad < all;
+                let pace = if all_gone {
+                    Pace::Revoked
+                } else if partly && all <= limits.small_zone_nodes_max {
+                    Pace::Never
+                } else if partly {
+                    Pace::of(limits.secondary_rate)
+                } else {
+                    Pace::of(limits.rate)
+                };
+                (z.clone(), pace)
+            })
+            .collect()
+    }
 }
 
 #[cfg(test)]
@@ -217,6 +238,13 @@ mod tests {
             "status": {"conditions": [{"type": "Ready", "status": ready}]}}),
         )
         .unwrap()
+    }
+    fn paces<'a>(nodes: impl Iterator<Item = &'a Node>, limits: &NodeEviction) -> HashMap<String, Pace> {
+        let (mut zones, passing) = (Zones::default(), node("x", "True", "left", json!([])));
+        zones.count(&passing, 1);
+        nodes.for_each(|node| zones.count(node, 1));
+        zones.count(&passing, -1);
+        zones.paces(limits)
     }
     fn now() -> Timestamp {
         Timestamp::UNIX_EPOCH

@@ -13,11 +13,12 @@ use crate::common::keyed::{Reconcile, serve};
 use crate::common::pods::is_ready;
 use crate::common::taints::UNREACHABLE;
 use crate::common::{Context, Error, Outcome, key};
-use health::{eviction_taint, is_evicting, paces, ready, unknown_conditions, wanted_taints, zone};
+use health::{Zones, eviction_taint, is_evicting, ready, unknown_conditions, wanted_taints, zone};
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::{Api, Event, Informer, ListParams, ObjectExt, Patch, PatchParams, Store, WorkQueue};
+use keelson_pods::slim::SlimPod;
 use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::HashMap;
@@ -31,41 +32,44 @@ const NODE_INDEX: &str = "node";
 struct Controller {
     ctx: Context,
     nodes: Store<Node>,
-    pods: Store<Pod>,
+    pods: Store<SlimPod>,
     queue: WorkQueue<String>,
     /// When each node was last heard of.
     heard: Mutex<HashMap<String, Instant>>,
     limiter: Mutex<limiter::Limiter>,
+    zones: Mutex<Zones>,
     /// Whether an eviction waits for more healthy nodes.
     is_holding_back: AtomicBool,
 }
 
 /// Adds the index of pods by node, which several controllers use.
-pub fn index_pods_by_node(pods: &Store<Pod>) {
+pub fn index_pods_by_node(pods: &Store<SlimPod>) {
     pods.add_index(NODE_INDEX, |p| {
         let name = p.spec.as_ref().and_then(|s| s.node_name.clone());
         name.filter(|n| !n.is_empty()).into_iter().collect()
     });
 }
 
-pub fn pods_on(pods: &Store<Pod>, node: &str) -> Vec<Arc<Pod>> {
+pub fn pods_on(pods: &Store<SlimPod>, node: &str) -> Vec<Arc<SlimPod>> {
     pods.by_index(NODE_INDEX, node)
 }
 
 pub async fn run(ctx: Context) {
     let nodes = ctx.factory.informer::<Node>();
-    let pods = ctx.factory.informer::<Pod>();
+    let pods = ctx.factory.informer::<SlimPod>();
     index_pods_by_node(&pods.store());
     let leases = Informer::new(
         Api::<Lease>::namespaced(ctx.factory.client.clone(), LEASE_NAMESPACE),
         ListParams::default(),
-    );
+    )
+    .with_fields("spec");
     let c = Arc::new(Controller {
         nodes: nodes.store(),
         pods: pods.store(),
         queue: WorkQueue::new("node_lifecycle_controller"),
         heard: Mutex::default(),
         limiter: Mutex::default(),
+        zones: Mutex::default(),
         is_holding_back: AtomicBool::default(),
         ctx: ctx.clone(),
     });
@@ -85,10 +89,10 @@ pub async fn run(ctx: Context) {
     let h = c.clone();
     nodes.on_event(move |e| h.on_node(e));
     nodes.wait_synced().await;
-    pods.wait_synced().await;
     leases.wait_synced().await;
     let h = c.clone();
     pods.on_event(move |e| h.on_pod(e));
+    pods.wait_synced().await;
     serve(&ctx, &c.queue, c.clone()).await;
 }
 
@@ -104,41 +108,50 @@ impl Controller {
     fn on_node(&self, event: &Event<Node>) {
         let node = event.object();
         let name = node.metadata.name.clone().unwrap_or_default();
+        if self.count(event) {
+            self.wake_waiting();
+        }
         match event {
             Event::Deleted(_) => {
                 self.heard.lock().remove(&name);
                 let message = format!("Node {name} event: Removing Node {name} from Controller");
                 self.ctx.event(&**node, "Normal", "RemovingNode", message);
-                // The others' evictions may depend on how many there are.
-                self.wake_waiting();
                 return;
             }
             Event::Added(_) => {
                 self.hear(&name);
                 let message = format!("Node {name} event: Registered Node {name} in Controller");
                 self.ctx.event(&**node, "Normal", "RegisteredNode", message);
-                if ready(node) == "True" && self.is_holding_back.load(Relaxed) {
-                    self.wake_waiting();
-                }
             }
             Event::Updated(old, new) => {
                 if heartbeat(old) != heartbeat(new) {
                     self.hear(&name);
                 }
-                if old.metadata.labels != new.metadata.labels {
-                    self.wake_waiting();
-                }
-                let same = old.spec == new.spec && conditions(old) == conditions(new);
+                let same = old.spec == new.spec && zone(old) == zone(new) && conditions(old) == conditions(new);
                 if same && labels::outdated(new).is_empty() {
                     return;
                 }
                 if ready(old) != ready(new) {
                     self.tell_change(old, new);
-                    self.wake_waiting();
                 }
             }
         }
         self.queue.add(name);
+    }
+
+    /// Returns whether the event changes the pace of any zone.
+    fn count(&self, event: &Event<Node>) -> bool {
+        let (mut zones, limits) = (self.zones.lock(), &self.ctx.options.node_eviction);
+        let before = zones.paces(limits);
+        match event {
+            Event::Added(new) => zones.count(new, 1),
+            Event::Updated(old, new) => {
+                zones.count(old, -1);
+                zones.count(new, 1);
+            }
+            Event::Deleted(old) => zones.count(old, -1),
+        }
+        zones.paces(limits) != before
     }
 
     fn wake_waiting(&self) {
@@ -154,7 +167,7 @@ impl Controller {
     }
 
     /// A pod that lands on, or turns ready on, a node that is not ready is not ready either.
-    fn on_pod(&self, event: &Event<Pod>) {
+    fn on_pod(&self, event: &Event<SlimPod>) {
         if matches!(event, Event::Deleted(_)) {
             return;
         }
@@ -182,8 +195,7 @@ impl Controller {
     }
 
     fn count_zones(&self) {
-        let nodes = self.nodes.list();
-        let paces = paces(nodes.iter().map(|n| &**n), &self.ctx.options.node_eviction);
+        let paces = self.zones.lock().paces(&self.ctx.options.node_eviction);
         self.limiter.lock().set(paces, Instant::now());
     }
 
@@ -225,7 +237,7 @@ impl Controller {
     async fn mark_pods_not_ready(&self, node: &str) -> Result<(), Error> {
         let mut outcome = Ok(());
         for pod in pods_on(&self.pods, node).into_iter().filter(|p| is_ready(p)) {
-            let api = self.ctx.api_beside::<Pod>(&*pod);
+            let api = self.ctx.api_beside::<SlimPod>(&*pod);
             let patch = json!({
                 "metadata": {"uid": pod.metadata.uid},
                 "status": {"conditions": [{

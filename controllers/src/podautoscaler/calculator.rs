@@ -1,10 +1,10 @@
 //! How many replicas the values of one metric ask for. All values are in thousandths.
 use super::AutoscalerOptions;
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use keelson_client::ObjectExt;
 use keelson_machinery::quantity::Quantity;
-use keelson_pods::status::{condition, is_ready, phase};
+use keelson_pods::slim::SlimPod;
+use keelson_pods::slim::status::{condition, is_ready, phase};
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ pub struct PerPod {
 
 /// The scale target at one time.
 pub struct Calculator<'a> {
-    pub pods: &'a [Arc<Pod>],
+    pub pods: &'a [Arc<SlimPod>],
     /// `spec.replicas` and `status.replicas` of the scale.
     pub current: i32,
     pub observed: i32,
@@ -203,7 +203,7 @@ impl Calculator<'_> {
     }
 
     /// Whether a measurement that began at `since` may include the pod's start-up.
-    fn was_starting(&self, pod: &Pod, since: Timestamp) -> bool {
+    fn was_starting(&self, pod: &SlimPod, since: Timestamp) -> bool {
         let started = pod.status.as_ref().and_then(|s| s.start_time.as_ref());
         let (Some(started), Some(ready)) = (started, condition(pod, "Ready")) else {
             return true;
@@ -219,7 +219,7 @@ impl Calculator<'_> {
 }
 
 /// What a pod requests while it runs, or what one of its containers does.
-fn request(pod: &Pod, resource: &str, container: Option<&str>) -> Result<Quantity, String> {
+fn request(pod: &SlimPod, resource: &str, container: Option<&str>) -> Result<Quantity, String> {
     let name = pod.name();
     let pod_level = pod.spec.as_ref().and_then(|s| s.resources.as_ref()?.requests.as_ref());
     if container.is_none() && pod_level.is_some_and(|requests| !requests.is_empty()) {
@@ -228,15 +228,8 @@ fn request(pod: &Pod, resource: &str, container: Option<&str>) -> Result<Quantit
             .ok_or_else(|| format!("missing pod-level request for {resource} in Pod {name}"))?
             .0);
     }
-    let running = pod.spec.iter().flat_map(|spec| {
-        let sidecars = spec
-            .init_containers
-            .iter()
-            .flatten()
-            .filter(|c| keelson_pods::is_sidecar(c));
-        spec.containers.iter().chain(sidecars)
-    });
-    let mut measured = running
+    let mut measured = pod
+        .running_containers()
         .filter(|c| container.is_none_or(|wanted| c.name == wanted))
         .peekable();
     if let (Some(container), None) = (container, measured.peek()) {

@@ -8,10 +8,11 @@ use super::sources::{Proposal, Sources};
 use crate::common::limits::{self, LIMIT_EXCEEDED, METRICS_MAX};
 use crate::common::scale::Scale;
 use crate::common::time::now;
-use k8s_openapi::api::core::v1::{ObjectReference, Pod};
+use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::jiff::Timestamp;
 use keelson_machinery::labels::Selector;
 use keelson_machinery::quantity::Quantity;
+use keelson_pods::slim::SlimPod;
 use serde_json::json;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -173,7 +174,7 @@ impl Evaluation<'_> {
     }
 
     /// The target's pods, unless another autoscaler selects one of them too.
-    fn pods(&mut self, text: &str) -> Result<Vec<Arc<Pod>>, String> {
+    fn pods(&mut self, text: &str) -> Result<Vec<Arc<SlimPod>>, String> {
         if text.is_empty() {
             let error = "selector is required".to_owned();
             self.warn("SelectorRequired", error.clone());
@@ -189,8 +190,7 @@ impl Evaluation<'_> {
             let error = format!("couldn't convert selector into a corresponding internal selector object: {e}");
             self.deactivate("InvalidSelector", error)
         })?;
-        let mut pods = self.controller.pods.list_namespace(self.namespace);
-        pods.retain(|pod| selector.matches_map(pod.metadata.labels.as_ref()));
+        let pods = crate::common::by_label::selected(&self.controller.pods, self.namespace, &selector);
         self.controller.selectors.lock().insert(self.key.to_owned(), selector);
         let autoscalers = self.controller.selecting(self.namespace, &pods);
         if autoscalers.len() > 1 {

@@ -21,9 +21,10 @@ use crate::common::{Context, Error, Outcome, key};
 use api::{Spec, Status};
 use behavior::History;
 use evaluation::Evaluation;
-use k8s_openapi::api::core::v1::{ObjectReference, Pod};
+use k8s_openapi::api::core::v1::ObjectReference;
 use keelson_client::{DynamicObject, Event, Informer, ListParams, ObjectExt, Store, WorkQueue};
 use keelson_machinery::labels::Selector;
+use keelson_pods::slim::SlimPod;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::json;
@@ -35,7 +36,7 @@ const AUTOSCALERS: Resource = Resource("autoscaling", "v2", "horizontalpodautosc
 struct Controller {
     ctx: Context,
     autoscalers: Store<DynamicObject>,
-    pods: Store<Pod>,
+    pods: Store<SlimPod>,
     scales: Scales,
     /// The pod selector of each autoscaler's target, by key.
     selectors: Mutex<BTreeMap<String, Selector>>,
@@ -53,7 +54,8 @@ struct Memory {
 pub async fn run(ctx: Context) {
     let api = AUTOSCALERS.api(&ctx.client, "");
     let autoscalers = Informer::dynamic(api, ListParams::default()).run(ctx.factory.stop.clone());
-    let pods = ctx.factory.informer::<Pod>();
+    let pods = ctx.factory.informer::<SlimPod>();
+    crate::common::by_label::index_labels(&pods.store());
     let queue = WorkQueue::new("horizontalpodautoscaler");
     let q = queue.clone();
     autoscalers.on_event(move |event| match event {
@@ -129,7 +131,7 @@ impl Reconcile for Controller {
 
 impl Controller {
     /// The keys of the autoscalers that select any of these pods.
-    fn selecting(&self, namespace: &str, pods: &[Arc<Pod>]) -> Vec<String> {
+    fn selecting(&self, namespace: &str, pods: &[Arc<SlimPod>]) -> Vec<String> {
         let prefix = format!("{namespace}/");
         let selectors = self.selectors.lock();
         selectors

@@ -1,8 +1,8 @@
 //! Cases of the replica calculator.
 use super::AutoscalerOptions;
 use super::calculator::{Calculator, Goal, Sample, Samples};
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
+use keelson_pods::slim::SlimPod;
 use serde_json::json;
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ fn ago(seconds: i64) -> Timestamp {
 }
 
 /// A pod that requests one CPU: 600m in its container and 400m in a sidecar.
-fn pod(name: usize, state: &str) -> Arc<Pod> {
+fn pod(name: usize, state: &str) -> Arc<SlimPod> {
     let (phase, ready, started, changed) = match state {
         "pending" => ("Pending", "False", 5, 5),
         "failed" => ("Failed", "False", 900, 5),

@@ -4,8 +4,9 @@ use crate::common::pods::{disruption_target, is_terminal, node_name};
 use crate::common::taints::{OUT_OF_SERVICE, taints};
 use crate::common::{Context, Error, Outcome, key, nodes};
 use crate::nodelifecycle::{index_pods_by_node, pods_on};
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::Node;
 use keelson_client::{Api, DeleteParams, Event, ObjectExt, Patch, PatchParams, Store, WorkQueue};
+use keelson_pods::slim::SlimPod;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,13 +29,13 @@ enum Work {
 struct Controller {
     ctx: Context,
     nodes: Store<Node>,
-    pods: Store<Pod>,
+    pods: Store<SlimPod>,
     queue: WorkQueue<Work>,
 }
 
 pub async fn run(ctx: Context) {
     let nodes = ctx.factory.informer::<Node>();
-    let pods = ctx.factory.informer::<Pod>();
+    let pods = ctx.factory.informer::<SlimPod>();
     index_pods_by_node(&pods.store());
     pods.store()
         .add_index(ENDED_INDEX, |p| is_terminal(p).then(String::new).into_iter().collect());
@@ -45,11 +46,11 @@ pub async fn run(ctx: Context) {
         ctx: ctx.clone(),
     });
     nodes.wait_synced().await;
-    pods.wait_synced().await;
     let h = c.clone();
     nodes.on_event(move |e| h.on_node(e));
     let h = c.clone();
     pods.on_event(move |e| h.on_pod(e));
+    pods.wait_synced().await;
     let queue = c.queue.clone();
     ctx.work(&queue, move |w| {
         let c = c.clone();
@@ -59,7 +60,7 @@ pub async fn run(ctx: Context) {
 }
 
 /// Evicted ones first, then the oldest.
-fn surplus(mut ended: Vec<Arc<Pod>>, threshold: i64) -> Vec<Arc<Pod>> {
+fn surplus(mut ended: Vec<Arc<SlimPod>>, threshold: i64) -> Vec<Arc<SlimPod>> {
     let keep = usize::try_from(threshold).unwrap_or(usize::MAX);
     if threshold <= 0 || ended.len() <= keep {
         return Vec::new();
@@ -86,7 +87,7 @@ impl Controller {
         }
     }
 
-    fn on_pod(&self, event: &Event<Pod>) {
+    fn on_pod(&self, event: &Event<SlimPod>) {
         let pod = match event {
             Event::Deleted(_) => return,
             e => e.object(),
@@ -122,7 +123,7 @@ impl Controller {
                 if self.nodes.contains(&name) || api.get_opt(&name).await?.is_some() {
                     return Ok(None);
                 }
-                let why = |pod: &Pod| {
+                let why = |pod: &SlimPod| {
                     Some(disruption_target(
                         pod,
                         "DeletionByPodGC",
@@ -145,7 +146,7 @@ impl Controller {
     }
 
     /// A pod whose deletion is refused, by a webhook say, must not keep the others.
-    async fn remove_all(&self, pods: Vec<Arc<Pod>>, condition: fn(&Pod) -> Option<Value>) -> Result<(), Error> {
+    async fn remove_all(&self, pods: Vec<Arc<SlimPod>>, condition: fn(&SlimPod) -> Option<Value>) -> Result<(), Error> {
         let mut outcome = Ok(());
         for pod in pods {
             let removed = self.remove(&pod, condition(&pod)).await;
@@ -155,8 +156,8 @@ impl Controller {
     }
 
     /// Marks the pod failed, if it has not ended, and deletes it at once.
-    async fn remove(&self, pod: &Pod, condition: Option<Value>) -> Result<(), Error> {
-        let api = self.ctx.api_beside::<Pod>(pod);
+    async fn remove(&self, pod: &SlimPod, condition: Option<Value>) -> Result<(), Error> {
+        let api = self.ctx.api_beside::<SlimPod>(pod);
         let name = pod.name();
         let gone = |e: &keelson_client::Error| e.is_not_found() || e.is_conflict();
         if !is_terminal(pod) {
@@ -183,7 +184,7 @@ impl Controller {
 }
 
 /// The node at which a pod arrives with this event. A binding may come after the node's deletion.
-fn new_node(event: &Event<Pod>) -> Option<&str> {
+fn new_node(event: &Event<SlimPod>) -> Option<&str> {
     match event {
         Event::Updated(old, new) if node_name(old) == node_name(new) => None,
         _ => Some(node_name(event.object())).filter(|node| !node.is_empty()),
@@ -212,7 +213,7 @@ mod tests {
                 rig.put("pods", pod);
             }
             rig.refuse("/pods/", "");
-            let pods = rig.ctx.factory.informer::<Pod>();
+            let pods = rig.ctx.factory.informer::<SlimPod>();
             index_pods_by_node(&pods.store());
             pods.store().add_index(ENDED_INDEX, |_| vec![String::new()]);
             pods.wait_synced().await;
@@ -234,7 +235,7 @@ mod tests {
 
     #[test]
     fn the_evicted_and_the_oldest_go_first() {
-        let pod = |name: &str, at: &str, reason: &str| -> Arc<Pod> {
+        let pod = |name: &str, at: &str, reason: &str| -> Arc<SlimPod> {
             Arc::new(
                 serde_json::from_value(json!({"metadata": {"name": name, "creationTimestamp": at},
                     "status": {"phase": "Failed", "reason": reason}}))
@@ -258,7 +259,7 @@ mod tests {
 
     #[test]
     fn a_pod_arrives_at_its_node_by_creation_or_binding() {
-        let on = |node| Arc::new(serde_json::from_value::<Pod>(json!({"spec": {"nodeName": node}})).unwrap());
+        let on = |node| Arc::new(serde_json::from_value::<SlimPod>(json!({"spec": {"nodeName": node}})).unwrap());
         assert_eq!(new_node(&Event::Added(on("n"))), Some("n"));
         assert_eq!(new_node(&Event::Updated(on(""), on("n"))), Some("n"));
         assert_eq!(new_node(&Event::Updated(on("n"), on("n"))), None);

@@ -8,11 +8,11 @@ use crate::common::pods::{is_active, is_terminating, next_available};
 use crate::common::ranking::pods_to_delete;
 use crate::common::{Context, Outcome};
 use k8s_openapi::api::apps::v1::{ReplicaSet, ReplicaSetStatus};
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::ObjectExt;
 use keelson_client::informer::OWNER_INDEX;
 use keelson_machinery::labels::Selector;
+use keelson_pods::slim::SlimPod;
 use serde::Serialize;
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use std::sync::Arc;
 const BURST_PODS_MAX: usize = 500;
 
 /// A kind that behaves as a ReplicaSet.
-pub trait Replicated: Owner<Child = Pod> {
+pub trait Replicated: Owner<Child = SlimPod> {
     /// The kind's own status.
     type Status: Serialize + Send;
     /// Its metadata, spec and conditions as those of a ReplicaSet.
@@ -33,7 +33,11 @@ pub trait Replicated: Owner<Child = Pod> {
 }
 
 impl Owner for ReplicaSet {
-    type Child = Pod;
+    type Child = SlimPod;
+
+    fn observed_generation(&self) -> Option<i64> {
+        self.status.as_ref()?.observed_generation
+    }
 
     fn selector(&self) -> Option<Selector> {
         Selector::from_structured(&self.spec.as_ref()?.selector).ok()
@@ -79,7 +83,7 @@ impl<R: Replicated> Reconcile<R> for Controller<R> {
         }
         let now = Timestamp::now();
         let own =
-            |p: &Pod| controller_of(&p.metadata).is_some() && look.selector.matches_map(p.metadata.labels.as_ref());
+            |p: &SlimPod| controller_of(&p.metadata).is_some() && look.selector.matches_map(p.metadata.labels.as_ref());
         let terminating = inactive.iter().filter(|p| is_terminating(p) && own(p)).count();
         let failed = failure.as_ref().map(ToString::to_string);
         let status = R::status_from(status::calculate(&rs, &active, terminating, failed, now));
@@ -94,7 +98,7 @@ impl<R: Replicated> Reconcile<R> for Controller<R> {
 
 impl<R: Replicated> Controller<R> {
     /// Creates the pods that are missing or deletes the surplus, and returns what failed.
-    async fn manage(&self, owner: &R, rs: &ReplicaSet, active: &[Arc<Pod>]) -> Option<keelson_client::Error> {
+    async fn manage(&self, owner: &R, rs: &ReplicaSet, active: &[Arc<SlimPod>]) -> Option<keelson_client::Error> {
         let spec = rs.spec.as_ref()?;
         let wanted = usize::try_from(spec.replicas.unwrap_or(1)).unwrap_or(0);
         let count = wanted.abs_diff(active.len()).min(BURST_PODS_MAX);
@@ -114,7 +118,7 @@ impl<R: Replicated> Controller<R> {
     }
 
     /// Active pods of all sets with the same owner, for the ranking of what to delete.
-    fn related(&self, set: &R) -> Vec<Arc<Pod>> {
+    fn related(&self, set: &R) -> Vec<Arc<SlimPod>> {
         let mut pods = match controller_of(set.metadata()) {
             Some(owner) => {
                 let siblings = self.frame.owners.by_index(OWNER_INDEX, &owner.uid);

@@ -2,8 +2,8 @@
 use crate::common::pods::{is_available, is_ready};
 use crate::common::time::truncate;
 use k8s_openapi::api::apps::v1::{ReplicaSet, ReplicaSetCondition, ReplicaSetStatus};
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
+use keelson_pods::slim::SlimPod;
 use std::sync::Arc;
 
 fn count(n: usize) -> Option<i32> {
@@ -13,7 +13,7 @@ fn count(n: usize) -> Option<i32> {
 
 pub fn calculate(
     rs: &ReplicaSet,
-    active: &[Arc<Pod>],
+    active: &[Arc<SlimPod>],
     terminating: usize,
     failure: Option<String>,
     now: Timestamp,
@@ -25,7 +25,7 @@ pub fn calculate(
         .and_then(|s| s.template.as_ref())
         .and_then(|t| t.metadata.as_ref())
         .and_then(|m| m.labels.as_ref());
-    let labelled = |p: &Pod| {
+    let labelled = |p: &SlimPod| {
         template
             .into_iter()
             .flatten()
@@ -73,7 +73,7 @@ mod tests {
     use expect_test::expect;
     use serde_json::json;
 
-    fn pod(name: &str, ready_at: Option<&str>) -> Arc<Pod> {
+    fn pod(name: &str, ready_at: Option<&str>) -> Arc<SlimPod> {
         let conditions = ready_at.map(|t| json!([{"type": "Ready", "status": "True", "lastTransitionTime": t}]));
         let p = json!({"metadata": {"name": name, "labels": {"app": "x"}}, "status": {"conditions": conditions}});
         Arc::new(serde_json::from_value(p).unwrap())

@@ -4,10 +4,11 @@ use crate::common::owned::Owner;
 use crate::replicaset::{Replicated, replicate};
 use k8s_openapi::api::apps::v1::{ReplicaSet, ReplicaSetCondition, ReplicaSetSpec, ReplicaSetStatus};
 use k8s_openapi::api::core::v1::{
-    Pod, ReplicationController, ReplicationControllerCondition, ReplicationControllerSpec, ReplicationControllerStatus,
+    ReplicationController, ReplicationControllerCondition, ReplicationControllerSpec, ReplicationControllerStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use keelson_machinery::labels::Selector;
+use keelson_pods::slim::SlimPod;
 use std::borrow::Cow;
 
 pub async fn run(ctx: Context) {
@@ -22,7 +23,7 @@ fn label_selector(spec: &ReplicationControllerSpec) -> LabelSelector {
 }
 
 impl Owner for ReplicationController {
-    type Child = Pod;
+    type Child = SlimPod;
 
     fn selector(&self) -> Option<Selector> {
         Selector::from_structured(&label_selector(self.spec.as_ref()?)).ok()

@@ -4,9 +4,9 @@ use crate::common::Outcome;
 use crate::common::keyed::{Reconcile, done};
 use crate::common::owner::owner_key;
 use crate::common::untyped::field;
-use k8s_openapi::api::core::v1::Pod;
 use keelson_client::{Api, Client, DynamicObject, ObjectExt, Result, Store};
 use keelson_machinery::tree::text;
+use keelson_pods::slim::SlimPod;
 use serde_json::Value;
 
 /// The scheduler adds it when it allocates. An allocation without it is somebody else's to undo.
@@ -41,7 +41,7 @@ fn plan(claim: &DynamicObject, remaining: Vec<Value>, owner_is_done: bool) -> Pl
 /// The half of the controller that reconciles claims.
 pub struct Claims {
     pub client: Client,
-    pub pods: Store<Pod>,
+    pub pods: Store<SlimPod>,
     pub claims: Store<DynamicObject>,
 }
 
@@ -63,7 +63,7 @@ impl Claims {
             }
         }
         // The claim of an owner that is gone is the garbage collector's.
-        let owner = owner_key::<Pod>(&claim.metadata).and_then(|key| self.pods.get(&key));
+        let owner = owner_key::<SlimPod>(&claim.metadata).and_then(|key| self.pods.get(&key));
         let owner_is_done = owner.is_some_and(|pod| claim.is_controlled_by(&pod.metadata) && is_done(&pod));
         let plan = plan(&claim, remaining, owner_is_done);
         if let Some(status) = plan.status {
@@ -92,7 +92,7 @@ impl Claims {
         if let Some(pod) = self.pods.get(&claim.sibling(name)).filter(|pod| pod.uid() == uid) {
             return Ok(!is_done(&pod));
         }
-        let live = Api::<Pod>::namespaced(self.client.clone(), claim.namespace())
+        let live = Api::<SlimPod>::namespaced(self.client.clone(), claim.namespace())
             .get_opt(name)
             .await?;
         Ok(live.is_some_and(|pod| pod.uid() == uid && !is_done(&pod)))

@@ -6,9 +6,9 @@ mod pods;
 use crate::common::keyed::{enqueue, enqueue_own, keys, serve};
 use crate::common::untyped::{Resource, field};
 use crate::common::{self, Context, key};
-use k8s_openapi::api::core::v1::Pod;
 use keelson_client::{DynamicObject, ObjectExt, WorkQueue};
 use keelson_machinery::tree::{items, text};
+use keelson_pods::slim::SlimPod;
 use serde_json::Value;
 
 const CLAIMS: Resource = Resource("resource.k8s.io", "v1", "resourceclaims");
@@ -20,7 +20,7 @@ const BY_REFERENCE: &str = "resource-claim";
 
 /// Runs the controller until it is dropped.
 pub async fn run(ctx: Context) {
-    let pods = ctx.factory.informer::<Pod>();
+    let pods = ctx.factory.informer::<SlimPod>();
     let (claims, templates, ()) = tokio::join!(CLAIMS.informer(&ctx), TEMPLATES.informer(&ctx), pods.wait_synced());
     pods.store().add_index(BY_REFERENCE, pods::references);
     claims.store().add_index(BY_POD, |claim| {
@@ -71,6 +71,6 @@ fn is_allocated(claim: &DynamicObject) -> bool {
 }
 
 /// Whether the pod has ended, or will never start.
-fn is_done(pod: &Pod) -> bool {
+fn is_done(pod: &SlimPod) -> bool {
     common::pods::is_terminal(pod) || (pod.is_deleting() && common::pods::node_name(pod).is_empty())
 }

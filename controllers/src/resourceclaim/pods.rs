@@ -4,8 +4,9 @@ use crate::common::keyed::{Reconcile, done};
 use crate::common::limits::{self, Exceeded, RESOURCE_CLAIMS_MAX};
 use crate::common::untyped::field;
 use crate::common::{Context, Error, Outcome, key, pods};
-use k8s_openapi::api::core::v1::{Pod, PodResourceClaim, PodResourceClaimStatus};
+use k8s_openapi::api::core::v1::{PodResourceClaim, PodResourceClaimStatus};
 use keelson_client::{Api, DynamicObject, ObjectExt, Patch, PatchParams, Store};
+use keelson_pods::slim::SlimPod;
 use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::{BTreeSet, HashMap};
@@ -16,19 +17,19 @@ const REQUEST_ANNOTATION: &str = "resource.kubernetes.io/pod-claim-name";
 const PREFIX_LEN_MAX: usize = 57;
 
 /// The pod's `resourceClaims`.
-pub fn requests(pod: &Pod) -> &[PodResourceClaim] {
+pub fn requests(pod: &SlimPod) -> &[PodResourceClaim] {
     pod.spec
         .as_ref()
         .and_then(|s| s.resource_claims.as_deref())
         .unwrap_or_default()
 }
 
-fn recorded<'a>(pod: &'a Pod, request: &PodResourceClaim) -> Option<&'a PodResourceClaimStatus> {
+fn recorded<'a>(pod: &'a SlimPod, request: &PodResourceClaim) -> Option<&'a PodResourceClaimStatus> {
     let statuses = pod.status.as_ref()?.resource_claim_statuses.as_ref()?;
     statuses.iter().find(|status| status.name == request.name)
 }
 
-fn claim_name<'a>(pod: &'a Pod, request: &'a PodResourceClaim) -> Option<&'a str> {
+fn claim_name<'a>(pod: &'a SlimPod, request: &'a PodResourceClaim) -> Option<&'a str> {
     request
         .resource_claim_name
         .as_deref()
@@ -36,7 +37,7 @@ fn claim_name<'a>(pod: &'a Pod, request: &'a PodResourceClaim) -> Option<&'a str
 }
 
 /// The keys of the claims and templates that `pod` names.
-pub fn references(pod: &Pod) -> Vec<String> {
+pub fn references(pod: &SlimPod) -> Vec<String> {
     let names = requests(pod)
         .iter()
         .take(RESOURCE_CLAIMS_MAX)
@@ -57,7 +58,7 @@ fn name_prefix(pod: &str, request: &str) -> String {
     }
 }
 
-fn from_template(pod: &Pod, request: &str, template: &DynamicObject) -> serde_json::Result<DynamicObject> {
+fn from_template(pod: &SlimPod, request: &str, template: &DynamicObject) -> serde_json::Result<DynamicObject> {
     let template = field(template, "spec");
     let owner = json!({"apiVersion": "v1", "kind": "Pod", "name": pod.name(), "uid": pod.uid(), "controller": true});
     let claim = json!({"apiVersion": "resource.k8s.io/v1", "kind": "ResourceClaim", "spec": template["spec"],
@@ -71,7 +72,7 @@ fn from_template(pod: &Pod, request: &str, template: &DynamicObject) -> serde_js
 /// The half of the controller that reconciles pods.
 pub struct Pods {
     pub ctx: Context,
-    pub pods: Store<Pod>,
+    pub pods: Store<SlimPod>,
     pub claims: Store<DynamicObject>,
     pub templates: Store<DynamicObject>,
     /// The claim last created for each pod and request. Names are random, so a lagging cache would cause duplicates.
@@ -101,7 +102,7 @@ impl Reconcile for Pods {
             return self.reserve(&pod).await;
         }
         let patch = json!({"metadata": {"uid": pod.uid()}, "status": {"resourceClaimStatuses": statuses}});
-        let api = Api::<Pod>::namespaced(self.ctx.client.clone(), pod.namespace());
+        let api = Api::<SlimPod>::namespaced(self.ctx.client.clone(), pod.namespace());
         done(
             api.patch_status(pod.name(), &PatchParams::default(), &Patch::Strategic(patch))
                 .await,
@@ -111,7 +112,7 @@ impl Reconcile for Pods {
 
 impl Pods {
     /// Each request copies its template.
-    fn check_size(&self, pod: &Pod) -> Result<(), Exceeded> {
+    fn check_size(&self, pod: &SlimPod) -> Result<(), Exceeded> {
         limits::check_count(requests(pod).len(), RESOURCE_CLAIMS_MAX, "the pod's resourceClaims")?;
         let names: Vec<_> = requests(pod)
             .iter()
@@ -127,7 +128,7 @@ impl Pods {
     }
 
     /// The name of the claim for a request that has a template.
-    async fn ensure_claim(&self, pod: &Pod, request: &PodResourceClaim) -> Result<Option<String>, Error> {
+    async fn ensure_claim(&self, pod: &SlimPod, request: &PodResourceClaim) -> Result<Option<String>, Error> {
         // A status without a name says that no claim is needed.
         let needed = recorded(pod, request).is_none_or(|status| status.resource_claim_name.is_some());
         let Some(template) = request.resource_claim_template_name.as_ref().filter(|_| needed) else {
@@ -151,7 +152,7 @@ impl Pods {
     }
 
     /// Looks for the claim in the pod's status, the one just created, and one that a crash left unrecorded.
-    async fn find_claim(&self, pod: &Pod, request: &PodResourceClaim) -> Result<Option<String>, Error> {
+    async fn find_claim(&self, pod: &SlimPod, request: &PodResourceClaim) -> Result<Option<String>, Error> {
         let mut owned = self.claims.by_index(BY_POD, pod.uid());
         owned.retain(|claim| claim.namespace() == pod.namespace() && claim.is_controlled_by(&pod.metadata));
         let created = self
@@ -178,7 +179,7 @@ impl Pods {
     }
 
     /// Reserves allocated claims for a pod that got its node without the scheduler.
-    async fn reserve(&self, pod: &Pod) -> Outcome {
+    async fn reserve(&self, pod: &SlimPod) -> Outcome {
         if pods::node_name(pod).is_empty() {
             return Ok(None);
         }

@@ -9,9 +9,9 @@ use crate::common::definition::Definition;
 use crate::common::untyped::{Resource, field};
 use crate::common::{Context, Error, Outcome, key};
 use events::Events;
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::{DynamicObject, Informer, ListParams, ObjectExt, Store, WorkQueue};
+use keelson_pods::slim::SlimPod;
 use keelson_quota::{Amounts, Footprint, PODS, Quota, resource_of};
 use ledger::Ledger;
 use parking_lot::Mutex;
@@ -31,7 +31,7 @@ const QUOTAS: Resource = Resource("", "v1", "resourcequotas");
 struct Controller {
     ctx: Context,
     events: Arc<Events>,
-    pods: Store<Pod>,
+    pods: Store<SlimPod>,
     watches: Watches,
     memory: Mutex<HashMap<String, Memory>>,
 }
@@ -60,7 +60,7 @@ pub async fn run(ctx: Context) {
             resources(quota).into_iter().map(str::to_owned).collect()
         })
         .run(ctx.factory.stop.clone());
-    let pods = ctx.factory.informer::<Pod>();
+    let pods = ctx.factory.informer::<SlimPod>();
     let queue = WorkQueue::new("resource_quota_primary");
     let events = Arc::new(Events {
         quotas: quotas.store(),

@@ -4,9 +4,10 @@ use super::identity::{Ordinal, ordinals, pod_name};
 use super::spec;
 use crate::common::limits::json_bytes;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use keelson_client::events::controller_ref;
+use keelson_pods::slim::SlimPod;
 use std::collections::HashMap;
 
 /// When the retention policy deletes claims.
@@ -90,7 +91,7 @@ pub struct Retention {
 }
 
 /// Applies the retention policy to a claim of `pod`.
-pub fn retention(set: &StatefulSet, ordinal: Ordinal, pod: &Pod, claim: &PersistentVolumeClaim) -> Retention {
+pub fn retention(set: &StatefulSet, ordinal: Ordinal, pod: &SlimPod, claim: &PersistentVolumeClaim) -> Retention {
     let (to_set, to_pod) = (controller_ref(set), controller_ref(pod));
     let (ours, mut owners): (Vec<_>, Vec<_>) = references(claim).iter().cloned().partition(|r| {
         [&to_set, &to_pod]

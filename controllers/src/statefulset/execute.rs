@@ -9,8 +9,10 @@ use crate::common::limits::{self, LIMIT_EXCEEDED};
 use crate::common::owned::Owned;
 use crate::common::pod_control::{delete_pod, namespace_terminating, slow_start};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::core::v1::Pod;
 use keelson_client::{ObjectExt, Patch, PatchParams};
+use keelson_pods::slim::SlimPod;
 
 type Answer = Result<(), keelson_client::Error>;
 
@@ -36,7 +38,7 @@ impl Executor<'_> {
     }
 
     async fn run(&self, (ordinal, steps): &Task) -> Result<(), Error> {
-        let (pods, name) = (self.frame.api::<Pod>(self.set), pod_name(self.set, *ordinal));
+        let (pods, name) = (self.frame.api::<SlimPod>(self.set), pod_name(self.set, *ordinal));
         self.check_size(*ordinal, steps)?;
         for step in steps {
             match step {
@@ -54,7 +56,7 @@ impl Executor<'_> {
                 }
                 Step::CreatePod(source) => {
                     let pod = self.pod(*ordinal, *source)?;
-                    self.record("Create", &name, pods.create(&pod).await.map(drop))?;
+                    self.record("Create", &name, pods.create_for_metadata(&pod).await.map(drop))?;
                 }
                 Step::PatchPod(patch) => {
                     let answer = pods

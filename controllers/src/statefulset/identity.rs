@@ -3,8 +3,10 @@ use super::{claims, spec};
 use crate::common::history::REVISION_LABEL;
 use crate::common::pod_control::pod_from_template;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, Pod, PodTemplateSpec, Volume};
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, PodTemplateSpec, Volume};
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -34,7 +36,7 @@ pub fn pod_name(set: &StatefulSet, ordinal: Ordinal) -> String {
 }
 
 /// The name of the revision that `pod` was created from.
-pub fn revision_of(pod: &Pod) -> &str {
+pub fn revision_of(pod: &SlimPod) -> &str {
     pod.label(REVISION_LABEL).unwrap_or_default()
 }
 
@@ -46,15 +48,9 @@ fn labels(set: &StatefulSet, ordinal: Ordinal) -> BTreeMap<String, String> {
     .into()
 }
 
-/// The volumes that `pod` needs, if it lacks one of its claims. A claim replaces a volume of the same name.
-fn volumes_with_claims(set: &StatefulSet, ordinal: Ordinal, pod: &Pod) -> Option<Vec<Volume>> {
-    fn source(volume: &Volume) -> (&str, Option<&String>) {
-        (
-            &volume.name,
-            volume.persistent_volume_claim.as_ref().map(|c| &c.claim_name),
-        )
-    }
-    let claimed: Vec<Volume> = claims::templates(set)
+/// The volumes of the claims of the pod `ordinal`.
+fn claim_volumes(set: &StatefulSet, ordinal: Ordinal) -> Vec<Volume> {
+    claims::templates(set)
         .map(|template| Volume {
             name: template.metadata.name.clone().unwrap_or_default(),
             persistent_volume_claim: Some(PersistentVolumeClaimVolumeSource {
@@ -63,13 +59,7 @@ fn volumes_with_claims(set: &StatefulSet, ordinal: Ordinal, pod: &Pod) -> Option
             }),
             ..Volume::default()
         })
-        .collect();
-    let present = pod.spec.as_ref()?.volumes.as_deref().unwrap_or_default();
-    if claimed.iter().all(|c| present.iter().any(|v| source(v) == source(c))) {
-        return None;
-    }
-    let others = present.iter().filter(|v| claimed.iter().all(|c| c.name != v.name));
-    Some(claimed.iter().chain(others).cloned().collect())
+        .collect()
 }
 
 /// The pod `ordinal`, from the `template` of the revision named `revision`.
@@ -79,28 +69,41 @@ pub fn new_pod(set: &StatefulSet, ordinal: Ordinal, revision: &str, template: &P
     let pod_labels = pod.metadata.labels.get_or_insert_default();
     pod_labels.extend(labels(set, ordinal));
     pod_labels.insert(REVISION_LABEL.into(), revision.into());
-    let volumes = volumes_with_claims(set, ordinal, &pod);
     let pod_spec = pod.spec.get_or_insert_default();
     pod_spec.hostname.clone_from(&pod.metadata.name);
     pod_spec.subdomain.clone_from(&spec(set).service_name);
-    pod_spec.volumes = volumes.or(pod_spec.volumes.take());
+    let claimed = claim_volumes(set, ordinal);
+    if !claimed.is_empty() {
+        // A claim replaces a volume of the same name.
+        let mut others = pod_spec.volumes.take().unwrap_or_default();
+        others.retain(|volume| claimed.iter().all(|claim| claim.name != volume.name));
+        pod_spec.volumes = Some([claimed, others].concat());
+    }
     pod
 }
 
 /// The merge patch that restores the identity of `pod`, if it needs one. The API server refuses a change of volumes;
 /// as upstream, the event of that refusal tells the user to delete the pod.
-pub fn repair(set: &StatefulSet, ordinal: Ordinal, pod: &Pod) -> Option<Value> {
-    let volumes = volumes_with_claims(set, ordinal, pod);
-    if volumes.is_none() && pod.label(POD_NAME_LABEL) == pod.metadata.name.as_deref() {
+pub fn repair(set: &StatefulSet, ordinal: Ordinal, pod: &SlimPod) -> Option<Value> {
+    let claimed =
+        Vec::from_iter(claims::templates(set).map(|template| (template.name(), claims::name(set, template, ordinal))));
+    let has_claims = pod.spec.as_ref().is_none_or(|spec| {
+        let present = spec
+            .volumes
+            .iter()
+            .filter_map(|v| Some((&*v.name, &v.persistent_volume_claim.as_ref()?.claim_name)));
+        claimed
+            .iter()
+            .all(|(name, claim)| present.clone().any(|volume| volume == (name, claim)))
+    });
+    if has_claims && pod.label(POD_NAME_LABEL) == pod.metadata.name.as_deref() {
         return None;
     }
     let mut patch =
         json!({"metadata": {"resourceVersion": pod.metadata.resource_version, "labels": labels(set, ordinal)}});
-    if volumes.is_some() {
-        // By way of a whole pod, whose serializer is compiled already.
-        let mut repaired = pod.clone();
-        repaired.spec.get_or_insert_default().volumes = volumes;
-        patch["spec"]["volumes"] = keelson_client::json::to_value(&repaired).ok()?["spec"]["volumes"].take();
+    if !has_claims {
+        let volume = |(name, claim)| json!({"name": name, "persistentVolumeClaim": {"claimName": claim}});
+        patch["spec"]["volumes"] = claimed.into_iter().map(volume).collect();
     }
     Some(patch)
 }

@@ -18,11 +18,12 @@ use crate::common::pods::next_available;
 use crate::common::{Context, Outcome, key};
 use execute::Executor;
 use k8s_openapi::api::apps::v1::{ControllerRevision, StatefulSet, StatefulSetSpec};
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::{Event, ObjectExt, Store};
 use keelson_machinery::labels::Selector;
+use keelson_pods::slim::SlimPod;
 use std::sync::{Arc, LazyLock};
 
 /// The index of sets by the keys of their claims, less the ordinal.
@@ -34,7 +35,7 @@ fn spec(set: &StatefulSet) -> &StatefulSetSpec {
 }
 
 impl Owner for StatefulSet {
-    type Child = Pod;
+    type Child = SlimPod;
 
     fn selector(&self) -> Option<Selector> {
         Selector::from_structured(&self.spec.as_ref()?.selector).ok()
@@ -53,7 +54,7 @@ struct Controller {
 
 pub async fn run(ctx: Context) {
     let (pods, claims) = (
-        ctx.factory.informer::<Pod>(),
+        ctx.factory.informer::<SlimPod>(),
         ctx.factory.informer::<PersistentVolumeClaim>(),
     );
     let frame = Owned::<StatefulSet>::start(ctx, "statefulset").await;
@@ -92,7 +93,7 @@ impl Controller {
     }
 
     /// A set may be waiting for the name of a pod that it does not own.
-    fn on_pod(&self, event: &Event<Pod>) {
+    fn on_pod(&self, event: &Event<SlimPod>) {
         if let Event::Deleted(pod) = event
             && let Some((set, _)) = identity::split(&key(&pod.metadata))
             && self.frame.owners.contains(set)

@@ -4,9 +4,10 @@ use super::status::is_running_and_ready;
 use super::{claims, spec};
 use crate::common::pods::{is_available, is_terminal, phase};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -31,7 +32,7 @@ pub enum Step {
     UpdateClaim(Box<PersistentVolumeClaim>),
     CreatePod(Source),
     PatchPod(Value),
-    DeletePod(Arc<Pod>),
+    DeletePod(Arc<SlimPod>),
 }
 
 /// The writes for one ordinal, in their order.
@@ -44,15 +45,15 @@ pub struct Plan {
     /// Reasons and messages of warning events.
     pub warnings: Vec<(&'static str, String)>,
     /// The pod that the rolling update deletes.
-    pub replaced: Option<Arc<Pod>>,
+    pub replaced: Option<Arc<SlimPod>>,
 }
 
 /// Looks a claim up by its name, in the namespace of the set.
 pub type Claims<'a> = &'a dyn Fn(&str) -> Option<Arc<PersistentVolumeClaim>>;
 
 /// Plans the next steps of `set`, which controls `pods` and whose template is the revision `update`.
-pub fn plan(set: &StatefulSet, pods: &[Arc<Pod>], update: &str, claims: Claims<'_>, now: Timestamp) -> Plan {
-    let ordinal_of = |pod: &Pod| Some(identity::split(pod.metadata.name.as_deref()?)?.1);
+pub fn plan(set: &StatefulSet, pods: &[Arc<SlimPod>], update: &str, claims: Claims<'_>, now: Timestamp) -> Plan {
+    let ordinal_of = |pod: &SlimPod| Some(identity::split(pod.metadata.name.as_deref()?)?.1);
     let mut planner = Planner {
         set,
         pods: pods.iter().filter_map(|pod| Some((ordinal_of(pod)?, pod))).collect(),
@@ -76,7 +77,7 @@ fn partition(set: &StatefulSet) -> Option<i32> {
     spec(set).update_strategy.as_ref()?.rolling_update.as_ref()?.partition
 }
 
-fn delete(pod: &Arc<Pod>) -> Vec<Step> {
+fn delete(pod: &Arc<SlimPod>) -> Vec<Step> {
     (!pod.is_deleting())
         .then(|| Step::DeletePod(pod.clone()))
         .into_iter()
@@ -85,7 +86,7 @@ fn delete(pod: &Arc<Pod>) -> Vec<Step> {
 
 struct Planner<'a> {
     set: &'a StatefulSet,
-    pods: BTreeMap<Ordinal, &'a Arc<Pod>>,
+    pods: BTreeMap<Ordinal, &'a Arc<SlimPod>>,
     claims: Claims<'a>,
     /// `OrderedReady`: each pod waits for the one before it.
     ordered: bool,
@@ -94,7 +95,7 @@ struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    fn is_healthy(&self, pod: &Pod) -> bool {
+    fn is_healthy(&self, pod: &SlimPod) -> bool {
         let min_ready = spec(self.set).min_ready_seconds.unwrap_or(0);
         !pod.is_deleting() && is_running_and_ready(pod) && is_available(pod, min_ready, self.now)
     }
@@ -207,7 +208,7 @@ impl Planner<'_> {
         steps
     }
 
-    fn maintain(&mut self, ordinal: Ordinal, pod: &Pod) -> Vec<Step> {
+    fn maintain(&mut self, ordinal: Ordinal, pod: &SlimPod) -> Vec<Step> {
         let mut steps = self.retain_claims(ordinal, pod);
         let repair = identity::repair(self.set, ordinal, pod);
         if phase(pod) == "Pending" || repair.is_some() {
@@ -232,7 +233,7 @@ impl Planner<'_> {
             .collect()
     }
 
-    fn retain_claims(&mut self, ordinal: Ordinal, pod: &Pod) -> Vec<Step> {
+    fn retain_claims(&mut self, ordinal: Ordinal, pod: &SlimPod) -> Vec<Step> {
         let mut steps = Vec::new();
         for (name, claim) in self.existing_claims(ordinal) {
             let retention = claims::retention(self.set, ordinal, pod, &claim);

@@ -5,8 +5,8 @@ use crate::common::Error;
 use crate::common::history::{Revision, Snapshot, next_number};
 use crate::common::owned::Look;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::Pod;
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub struct Revisions {
 
 impl Revisions {
     /// The oldest revisions beyond the history limit. Those in use neither expire nor count.
-    pub fn expired(&self, set: &StatefulSet, pods: &[Arc<Pod>]) -> Vec<&Revision> {
+    pub fn expired(&self, set: &StatefulSet, pods: &[Arc<SlimPod>]) -> Vec<&Revision> {
         // A negative limit keeps all.
         let limit =
             usize::try_from(spec(set).revision_history_limit.unwrap_or(HISTORY_LIMIT_DEFAULT)).unwrap_or(usize::MAX);

@@ -4,13 +4,13 @@ use super::plan::is_rolling;
 use super::spec;
 use crate::common::pods::{is_available, is_ready, phase};
 use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetStatus};
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::ObjectExt;
+use keelson_pods::slim::SlimPod;
 use std::sync::Arc;
 
 /// Whether `pod` counts as ready; a pod that has ended may still have the condition.
-pub fn is_running_and_ready(pod: &Pod) -> bool {
+pub fn is_running_and_ready(pod: &SlimPod) -> bool {
     phase(pod) == "Running" && is_ready(pod)
 }
 
@@ -19,13 +19,13 @@ pub fn is_running_and_ready(pod: &Pod) -> bool {
 pub fn calculate(
     set: &StatefulSet,
     mut status: StatefulSetStatus,
-    pods: &[Arc<Pod>],
-    replaced: Option<&Pod>,
+    pods: &[Arc<SlimPod>],
+    replaced: Option<&SlimPod>,
     now: Timestamp,
 ) -> StatefulSetStatus {
     let count =
-        |test: &dyn Fn(&Pod) -> bool| i32::try_from(pods.iter().filter(|p| test(p)).count()).unwrap_or(i32::MAX);
-    let stays = |p: &Pod| !p.is_deleting() && replaced.is_none_or(|r| r.metadata.uid != p.metadata.uid);
+        |test: &dyn Fn(&SlimPod) -> bool| i32::try_from(pods.iter().filter(|p| test(p)).count()).unwrap_or(i32::MAX);
+    let stays = |p: &SlimPod| !p.is_deleting() && replaced.is_none_or(|r| r.metadata.uid != p.metadata.uid);
     let of_revision = |name: Option<&str>| count(&|p| stays(p) && Some(revision_of(p)) == name);
     // Zero is left out where Go has `omitempty`.
     let nonzero = |n: i32| (n > 0).then_some(n);

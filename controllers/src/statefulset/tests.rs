@@ -2,6 +2,7 @@
 //! available and has the revision `new`.
 use super::plan::{Step, plan};
 use super::*;
+use crate::common::rig::slim;
 use serde_json::{Value, json};
 
 const NOW: &str = "2026-01-01T01:00:00Z";
@@ -16,7 +17,7 @@ fn set(mut spec: Value) -> StatefulSet {
     from(json!({"metadata": {"name": "web", "namespace": "d", "uid": "set"}, "spec": spec}))
 }
 
-fn pods(set: &StatefulSet, text: &str) -> Vec<Arc<Pod>> {
+fn pods(set: &StatefulSet, text: &str) -> Vec<Arc<SlimPod>> {
     let pod = |text: &str| {
         let has = |word: &str| text.split(':').any(|t| t == word);
         let ordinal = text.split(':').next().unwrap().parse().unwrap();
@@ -40,7 +41,7 @@ fn pods(set: &StatefulSet, text: &str) -> Vec<Arc<Pod>> {
         pod.status = from(json!({"phase": phase, "conditions": [{"type": "Ready",
             "status": if has("unready") { "False" } else { "True" },
             "lastTransitionTime": if has("fresh") { NOW } else { "2026-01-01T00:00:00Z" }}]}));
-        Arc::new(pod)
+        Arc::new(slim(&pod))
     };
     text.split_whitespace().map(pod).collect()
 }

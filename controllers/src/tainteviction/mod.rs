@@ -5,8 +5,9 @@ use crate::common::pods::{disruption_target, node_name};
 use crate::common::taints::{taints, tolerates};
 use crate::common::{Context, Outcome, key};
 use crate::nodelifecycle::{index_pods_by_node, pods_on};
-use k8s_openapi::api::core::v1::{Node, Pod, Taint, Toleration};
+use k8s_openapi::api::core::v1::{Node, Taint, Toleration};
 use keelson_client::{Event, ObjectExt, Patch, PatchParams, Store, WorkQueue};
+use keelson_pods::slim::SlimPod;
 use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::HashMap;
@@ -20,7 +21,7 @@ const TOLERATION_SECONDS_MAX: i64 = i64::MAX / 1_000_000_000;
 struct Controller {
     ctx: Context,
     nodes: Store<Node>,
-    pods: Store<Pod>,
+    pods: Store<SlimPod>,
     queue: WorkQueue<String>,
     /// By the key of the pod.
     running: Mutex<HashMap<String, Countdown>>,
@@ -34,7 +35,7 @@ struct Countdown {
 
 pub async fn run(ctx: Context) {
     let nodes = ctx.factory.informer::<Node>();
-    let pods = ctx.factory.informer::<Pod>();
+    let pods = ctx.factory.informer::<SlimPod>();
     index_pods_by_node(&pods.store());
     let c = Arc::new(Controller {
         nodes: nodes.store(),
@@ -44,11 +45,11 @@ pub async fn run(ctx: Context) {
         ctx: ctx.clone(),
     });
     nodes.wait_synced().await;
-    pods.wait_synced().await;
     let h = c.clone();
     nodes.on_event(move |e| h.on_node(e));
     let h = c.clone();
     pods.on_event(move |e| h.on_pod(e));
+    pods.wait_synced().await;
     serve(&ctx, &c.queue, c.clone()).await;
 }
 
@@ -93,7 +94,7 @@ impl Controller {
         }
     }
 
-    fn on_pod(&self, event: &Event<Pod>) {
+    fn on_pod(&self, event: &Event<SlimPod>) {
         let pod = event.object();
         let k = key(&pod.metadata);
         if let Event::Deleted(_) = event {
@@ -105,7 +106,7 @@ impl Controller {
             .get(node_name(pod))
             .is_some_and(|n| !no_execute(&n).is_empty());
         if let Event::Updated(old, new) = event {
-            let of = |p: &Pod| p.spec.as_ref().and_then(|s| s.tolerations.clone());
+            let of = |p: &SlimPod| p.spec.as_ref().and_then(|s| s.tolerations.clone());
             if node_name(old) == node_name(new) && of(old) == of(new) {
                 return;
             }
@@ -115,10 +116,10 @@ impl Controller {
         }
     }
 
-    async fn evict(&self, k: &str, pod: &Pod) -> Outcome {
+    async fn evict(&self, k: &str, pod: &SlimPod) -> Outcome {
         let message = format!("Marking for deletion Pod {k}");
         self.ctx.event(pod, "Normal", "TaintManagerEviction", message);
-        let api = self.ctx.api_beside::<Pod>(pod);
+        let api = self.ctx.api_beside::<SlimPod>(pod);
         let why = "Taint manager: deleting due to NoExecute taint";
         let condition = disruption_target(pod, "DeletionByTaintManager", why);
         let patch = json!({"metadata": {"uid": pod.metadata.uid}, "status": {"conditions": [condition]}});

@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, ServiceAccount};
 use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::civil::Date;
 use k8s_openapi::jiff::tz::Offset;
+use keelson_client::ListParams;
 use keelson_client::{Api, ObjectExt, Patch, PatchParams, Store, WorkQueue};
 use keelson_machinery::tree::items;
 use serde_json::{Value, json};
@@ -20,14 +21,13 @@ const INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// Runs the controller until it is dropped.
 pub async fn run(ctx: Context) {
-    let (accounts, pods) = (ctx.factory.informer::<ServiceAccount>(), ctx.factory.informer::<Pod>());
-    tokio::join!(accounts.wait_synced(), pods.wait_synced());
+    let accounts = ctx.factory.informer::<ServiceAccount>();
+    accounts.wait_synced().await;
     let queue = WorkQueue::new("legacy_token_cleaner");
     queue.add(TRACKING.to_owned());
     let cleaner = Cleaner {
         ctx: ctx.clone(),
         accounts: accounts.store(),
-        pods: pods.store(),
     };
     serve(&ctx, &queue, cleaner).await;
 }
@@ -72,7 +72,31 @@ fn refers_to(spec: &Value, name: &str) -> bool {
 struct Cleaner {
     ctx: Context,
     accounts: Store<ServiceAccount>,
-    pods: Store<Pod>,
+}
+
+impl Cleaner {
+    /// The informer's pods lack the fields that name Secrets, and a token is retired once in a year.
+    async fn is_mounted(&self, secret: &Secret) -> Result<bool, Error> {
+        const PAGE_PODS: u32 = 100;
+        let api = Api::<Pod>::namespaced(self.ctx.factory.client.clone(), secret.namespace());
+        let mut params = ListParams {
+            limit: Some(PAGE_PODS),
+            ..ListParams::default()
+        };
+        loop {
+            let page = api.list(&params).await?;
+            for pod in &page.items {
+                let pod = keelson_client::json::to_value(pod).map_err(|e| Error::Other(e.to_string()))?;
+                if refers_to(&pod["spec"], secret.name()) {
+                    return Ok(true);
+                }
+            }
+            params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+            if params.continue_token.is_none() {
+                return Ok(false);
+            }
+        }
+    }
 }
 
 impl Reconcile for Cleaner {
@@ -105,11 +129,8 @@ impl Cleaner {
         else {
             return Ok(None);
         };
-        for pod in self.pods.list_namespace(secret.namespace()) {
-            let pod = keelson_client::json::to_value(&*pod).map_err(|e| Error::Other(e.to_string()))?;
-            if refers_to(&pod["spec"], secret.name()) {
-                return Ok(None);
-            }
+        if self.is_mounted(secret).await? {
+            return Ok(None);
         }
         tracing::info!(
             namespace = secret.namespace(),

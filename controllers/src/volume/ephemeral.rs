@@ -1,11 +1,11 @@
 //! Creates the claims of generic ephemeral volumes (KEP-1698). The garbage collector deletes them with their pod.
-use super::{BY_CLAIM, claim_name, pod_volumes};
+use super::{BY_CLAIM, pod_volumes};
 use crate::common::keyed::{Reconcile, enqueue, keys, serve};
 use crate::common::{Context, Error, Outcome, key};
-use k8s_openapi::api::core::v1::{Pod, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_client::events::controller_ref;
 use keelson_client::{Api, ObjectExt, Store, WorkQueue};
+use keelson_pods::slim::{SlimPod, Volume};
 use keelson_volumes::Claim;
 
 /// Runs the controller until it is dropped.
@@ -32,7 +32,7 @@ pub async fn run(ctx: Context) {
 struct Ephemeral {
     ctx: Context,
     claims: Store<Claim>,
-    pods: Store<Pod>,
+    pods: Store<SlimPod>,
 }
 
 impl Reconcile for Ephemeral {
@@ -62,11 +62,11 @@ impl Reconcile for Ephemeral {
     }
 }
 
-fn claim_for(pod: &Pod, volume: &Volume) -> Option<Claim> {
+fn claim_for(pod: &SlimPod, volume: &Volume) -> Option<Claim> {
     let template = volume.ephemeral.as_ref()?.volume_claim_template.clone()?;
     Some(Claim {
         metadata: ObjectMeta {
-            name: claim_name(pod, volume),
+            name: Some(pod.claim_name(volume)),
             namespace: pod.metadata.namespace.clone(),
             owner_references: Some(vec![controller_ref(pod)]),
             labels: template.metadata.as_ref().and_then(|m| m.labels.clone()),

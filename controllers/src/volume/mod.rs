@@ -8,34 +8,34 @@ pub mod local;
 pub mod protection;
 
 use crate::common::Context;
-use k8s_openapi::api::core::v1::{self, Pod};
 use keelson_client::ObjectExt;
 use keelson_client::informer::InformerHandle;
-use keelson_pods::volumes::claim_name;
+use keelson_pods::slim;
+use keelson_pods::slim::SlimPod;
 use keelson_volumes::{Claim, StorageClass, Volume};
 
 /// Finds pods and volumes by the key of a claim that they name.
 const BY_CLAIM: &str = "volume-claim";
 
-fn pod_volumes(pod: &Pod) -> impl Iterator<Item = &v1::Volume> {
-    pod.spec.iter().flat_map(|s| s.volumes.iter().flatten())
+fn pod_volumes(pod: &SlimPod) -> impl Iterator<Item = &slim::Volume> {
+    pod.spec.iter().flat_map(|s| &s.volumes)
 }
 
-fn claim_keys(pod: &Pod) -> Vec<String> {
-    let names = pod_volumes(pod).filter_map(|v| claim_name(pod, v));
+fn claim_keys(pod: &SlimPod) -> Vec<String> {
+    let names = pod_volumes(pod).map(|v| pod.claim_name(v));
     names.map(|name| pod.sibling(&name)).collect()
 }
 
 /// The volumes by which `pod` uses `claim`. An ephemeral volume never uses a claim that was not created for its pod.
-fn uses<'a>(pod: &'a Pod, claim: &'a Claim) -> impl Iterator<Item = &'a v1::Volume> {
+fn uses<'a>(pod: &'a SlimPod, claim: &'a Claim) -> impl Iterator<Item = &'a slim::Volume> {
     pod_volumes(pod)
-        .filter(|v| claim_name(pod, v).as_deref() == Some(claim.name()))
+        .filter(|v| pod.claim_name(v) == claim.name())
         .filter(|v| v.ephemeral.is_none() || claim.is_controlled_by(&pod.metadata))
 }
 
 /// The shared pod informer, synced and indexed [`BY_CLAIM`].
-async fn pods(ctx: &Context) -> InformerHandle<Pod> {
-    let pods = ctx.factory.informer::<Pod>();
+async fn pods(ctx: &Context) -> InformerHandle<SlimPod> {
+    let pods = ctx.factory.informer::<SlimPod>();
     pods.store().add_index(BY_CLAIM, claim_keys);
     pods.wait_synced().await;
     pods

@@ -4,8 +4,8 @@ use super::{BY_CLAIM, claim_keys, uses};
 use crate::common::keyed::{Reconcile, done, enqueue, enqueue_own, serve};
 use crate::common::untyped::Resource;
 use crate::common::{Context, Error, Outcome, pods};
-use k8s_openapi::api::core::v1::Pod;
 use keelson_client::{Api, Client, DynamicObject, ListParams, ObjectExt, Store, WorkQueue};
+use keelson_pods::slim::SlimPod;
 use keelson_volumes::{Claim, ClaimExt, Volume};
 
 const ATTRIBUTES_CLASSES: Resource = Resource("storage.k8s.io", "v1", "volumeattributesclasses");
@@ -38,11 +38,11 @@ pub async fn run_claims(ctx: Context) {
 struct Claims {
     client: Client,
     claims: Store<Claim>,
-    pods: Store<Pod>,
+    pods: Store<SlimPod>,
 }
 
 /// A pod that has shut down lets go of its ephemeral claims: in a foreground deletion it waits for them in turn.
-fn holds(pod: &Pod, claim: &Claim) -> bool {
+fn holds(pod: &SlimPod, claim: &Claim) -> bool {
     let shut_down = pod.is_deleting() && pod.metadata.deletion_grace_period_seconds == Some(0);
     !pods::node_name(pod).is_empty() && uses(pod, claim).any(|v| v.ephemeral.is_none() || !shut_down)
 }
@@ -55,7 +55,7 @@ impl Reconcile for Claims {
         };
         if claim.is_deleting() {
             // The cache may not show a pod that was just scheduled.
-            let api = Api::<Pod>::namespaced(self.client.clone(), claim.namespace());
+            let api = Api::<SlimPod>::namespaced(self.client.clone(), claim.namespace());
             let live = api.list(&ListParams::default()).await?;
             // A pod that cannot be read may use any claim of its namespace.
             if live.items.iter().any(|p| holds(p, &claim)) || !self.pods.unreadable_in(claim.namespace()).is_empty() {

@@ -49,7 +49,8 @@ impl Group {
 #[derive(Default)]
 pub(crate) struct Summary {
     pub(super) nodes: usize,
-    pub(super) groups: AHashMap<u64, Group>,
+    /// By the digest of their namespace.
+    groups: AHashMap<u64, AHashMap<u64, Group>>,
     hostnames: Multiset<Arc<str>>,
     duplicate_hostnames: i32,
     /// Digests of the keys of the nodes' labels.
@@ -91,14 +92,26 @@ impl Summary {
         }
         let terms = (!pod.class.terms.is_empty()).then_some(pod.class.id);
         let key = digest_of((pod.labels.id, terms, pod.terminating));
-        let group = self.groups.entry(key).or_insert_with(|| Group {
+        let namespace = digest_of(pod.namespace());
+        let groups = self.groups.entry(namespace).or_default();
+        let group = groups.entry(key).or_insert_with(|| Group {
             sample: pod.clone(),
             slots: Multiset::default(),
         });
         group.slots.add(slot, || (), delta);
         if group.slots.0.is_empty() {
-            self.groups.remove(&key);
+            groups.remove(&key);
         }
+        if groups.is_empty() {
+            self.groups.remove(&namespace);
+        }
+    }
+
+    /// The groups of a namespace, or of all.
+    pub(super) fn groups(&self, namespace: Option<&str>) -> impl Iterator<Item = &Group> {
+        let one = namespace.and_then(|name| self.groups.get(&digest_of(name)));
+        let all = namespace.is_none().then(|| self.groups.values());
+        all.into_iter().flatten().chain(one).flat_map(|groups| groups.values())
     }
 
     pub(super) fn claim_users(&self, namespace: &str, name: &str) -> usize {

@@ -21,6 +21,8 @@ pub(crate) struct Rule {
     pub weight: Box<dyn Fn(&PodInfo) -> i64 + Send + Sync>,
     /// Whether [`Counts::minimum`] is needed, and with it the domains without pods.
     pub needs_minimum: bool,
+    /// Set if only the pods of one namespace have a weight.
+    pub namespace: Option<String>,
 }
 
 #[derive(Clone, Default)]
@@ -54,7 +56,7 @@ impl Tally {
         if rule.needs_minimum {
             cluster.nodes().for_each(|node| tally.update(cluster, node.slot, 0));
         }
-        for group in cluster.summary.groups.values() {
+        for group in cluster.summary.groups(rule.namespace.as_deref()) {
             let weight = (rule.weight)(&group.sample);
             if weight != 0 {
                 group

@@ -8,6 +8,7 @@ pub use node::NodeDecoder;
 pub use pod::{DecodedPod, PodDecoder};
 use std::sync::{Arc, Weak};
 pub use wire::Header;
+pub use wire::POD_FIELDS;
 
 /// Shares equal values, by their digests, for as long as anybody holds them.
 struct Interner<T: ?Sized> {

@@ -21,7 +21,7 @@ pub struct DecodedPod {
 
 #[derive(Default)]
 pub struct PodDecoder {
-    keeps_json: bool,
+    pub keeps_json: bool,
     classes: Interner<PodClass>,
     labels: Interner<PodLabels>,
     strings: Interner<str>,

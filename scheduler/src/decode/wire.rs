@@ -8,7 +8,7 @@ use std::borrow::Cow;
 pub type Raw<'a> = Option<&'a RawValue>;
 
 /// Any object.
-#[derive(Default, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Header<'a> {
     #[serde(borrow)]
@@ -16,7 +16,7 @@ pub struct Header<'a> {
     pub metadata: Metadata<'a>,
 }
 
-#[derive(Default, Deserialize, Serialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Metadata<'a> {
     #[serde(borrow)]
@@ -46,7 +46,7 @@ impl Metadata<'_> {
     }
 }
 
-#[derive(Deserialize, Serialize)]
+#[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Owner<'a> {
     #[serde(borrow)]
@@ -56,7 +56,7 @@ pub struct Owner<'a> {
     pub controller: Option<bool>,
 }
 
-#[derive(Default, Deserialize, Serialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Pod<'a> {
     #[serde(borrow)]
@@ -65,7 +65,7 @@ pub struct Pod<'a> {
     pub status: Status<'a>,
 }
 
-#[derive(Default, Deserialize, Serialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Spec<'a> {
     #[serde(borrow)]
@@ -89,7 +89,7 @@ pub struct Spec<'a> {
     pub resource_claims: Option<Vec<Claim>>,
 }
 
-#[derive(Deserialize, Serialize)]
+#[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Affinity<'a> {
     #[serde(borrow)]
@@ -98,7 +98,7 @@ pub struct Affinity<'a> {
     pod_anti_affinity: Raw<'a>,
 }
 
-#[derive(Deserialize, Serialize)]
+#[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Container<'a> {
     #[serde(borrow)]
@@ -109,7 +109,7 @@ pub struct Container<'a> {
     restart_policy: Raw<'a>,
 }
 
-#[derive(Default, Deserialize, Serialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Status<'a> {
     #[serde(borrow)]
@@ -126,7 +126,7 @@ pub struct Status<'a> {
     pub resource_claim_statuses: Option<Vec<Claim>>,
 }
 
-#[derive(Deserialize, Serialize)]
+#[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ContainerStatus<'a> {
     #[serde(borrow)]
@@ -135,7 +135,7 @@ struct ContainerStatus<'a> {
     allocated_resources: Raw<'a>,
 }
 
-#[derive(Default, Deserialize, Serialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Condition<'a> {
     #[serde(borrow, rename = "type")]
@@ -151,7 +151,7 @@ pub struct Condition<'a> {
 }
 
 /// An entry of `spec.resourceClaims` or of `status.resourceClaimStatuses`.
-#[derive(Deserialize)]
+#[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Claim {
     pub name: String,
@@ -159,7 +159,7 @@ pub struct Claim {
     pub resource_claim_template_name: Option<String>,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Volume<'a> {
     #[serde(borrow)]
@@ -179,8 +179,29 @@ pub struct Volume<'a> {
     pub disk: Raw<'a>,
 }
 
-#[derive(Deserialize)]
+#[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClaimSource {
     pub claim_name: String,
+}
+
+/// The fields of [`Pod`], as a projection.
+pub const POD_FIELDS: &str = "metadata(uid,generation,labels,deletionTimestamp,ownerReferences),\
+    spec(containers(name,image,resources,ports,restartPolicy),initContainers(name,image,resources,ports,restartPolicy),\
+    resources,overhead,priority,preemptionPolicy,schedulerName,schedulingGates,affinity,nodeSelector,tolerations,\
+    topologySpreadConstraints,nodeName,resourceClaims,volumes(*,-projected)),\
+    status(phase,startTime,nominatedNodeName,resourceClaimStatuses,conditions(type,status,reason,message,observedGeneration),\
+    containerStatuses(name,resources,allocatedResources),initContainerStatuses(name,resources,allocatedResources))";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_projection_has_every_field_of_a_pod() {
+        let (mut whole, projected) = keelson_testing::full_object("", "Pod", POD_FIELDS);
+        whole["spec"]["volumes"][0].as_object_mut().unwrap().remove("projected");
+        let read = |json: serde_json::Value| format!("{:?}", serde_json::from_str::<Pod>(&json.to_string()).unwrap());
+        assert_eq!(read(projected), read(whole));
+    }
 }

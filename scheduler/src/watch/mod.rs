@@ -4,7 +4,7 @@
 #[cfg(test)]
 mod tests;
 
-use crate::decode::{DecodedPod, Header, NodeDecoder, PodDecoder};
+use crate::decode::{DecodedPod, Header, NodeDecoder, POD_FIELDS, PodDecoder};
 use crate::framework::{ClusterEvent, Feed, Node, PodId};
 use ahash::AHashSet;
 use futures::future::BoxFuture;
@@ -29,12 +29,14 @@ pub fn reflector(client: Client, path: &str) -> Reflector {
 
 /// Sends the changes of the sink's kind until the future is dropped.
 pub fn follow(client: Client, sink: Sink, to: Sender<Vec<Update>>) -> BoxFuture<'static, ()> {
-    reflector(client, sink.path()).run(Box::new(Batches {
-        sink,
-        to,
-        batch: Vec::new(),
-        synced: false,
-    }))
+    reflector(client, sink.path())
+        .with_fields(sink.fields())
+        .run(Box::new(Batches {
+            sink,
+            to,
+            batch: Vec::new(),
+            synced: false,
+        }))
 }
 
 pub enum Update {
@@ -63,6 +65,14 @@ impl Sink {
             Sink::Pods(..) => PODS,
             Sink::Nodes(..) => NODES,
             Sink::Objects(feed, _) => feed.path,
+        }
+    }
+
+    /// Extenders are sent whole objects.
+    fn fields(&self) -> &'static str {
+        match self {
+            Sink::Pods(decoder, _) if !decoder.keeps_json => POD_FIELDS,
+            _ => keelson_machinery::codec::WITHOUT_MANAGED_FIELDS,
         }
     }
 

@@ -10,9 +10,10 @@ use super::{BY_CLAIM, claim_keys};
 use crate::common::keyed::{enqueue, serve};
 use crate::common::untyped::Resource;
 use crate::common::{Context, key, pods};
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::Node;
 use keelson_client::informer::InformerHandle;
 use keelson_client::{Event, ObjectExt, Store, WorkQueue};
+use keelson_pods::slim::SlimPod;
 use keelson_volumes::Volume;
 use objects::{NodeView, source, split_unique_name, unique_name};
 
@@ -75,7 +76,7 @@ fn claimed(volumes: &Store<Volume>, claims: &[String]) -> Vec<String> {
 }
 
 /// Queues a node's volumes when it changes in a way that matters. Heartbeats do not.
-fn follow_nodes(nodes: &InformerHandle<Node>, queue: WorkQueue<String>, pods: Store<Pod>, volumes: Store<Volume>) {
+fn follow_nodes(nodes: &InformerHandle<Node>, queue: WorkQueue<String>, pods: Store<SlimPod>, volumes: Store<Volume>) {
     pods.add_index(CLAIMANTS_BY_NODE, |p| {
         Vec::from_iter(claim_keys(p).first().map(|_| pods::node_name(p).to_owned()))
     });

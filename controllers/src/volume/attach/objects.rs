@@ -2,8 +2,9 @@
 use super::plan::Attachment;
 use crate::common::untyped::field;
 use crate::common::{nodes, pods};
-use k8s_openapi::api::core::v1::{AttachedVolume, Node, Pod};
+use k8s_openapi::api::core::v1::{AttachedVolume, Node};
 use keelson_client::{DynamicObject, ObjectExt};
+use keelson_pods::slim::SlimPod;
 use keelson_volumes::Volume;
 use sha2::{Digest, Sha256};
 
@@ -51,7 +52,7 @@ pub fn is_shareable(volume: &Volume) -> bool {
 }
 
 /// Whether containers of `pod` run, or may still start.
-pub fn needs_volumes(pod: &Pod) -> bool {
+pub fn needs_volumes(pod: &SlimPod) -> bool {
     let lists = pod.status.iter().flat_map(|s| {
         [
             &s.init_container_statuses,

@@ -6,9 +6,10 @@ use crate::common::keyed::{Reconcile, done};
 use crate::common::untyped::field;
 use crate::common::{Context, Error, Outcome, key, pods};
 use crate::volume::{BY_CLAIM, uses};
-use k8s_openapi::api::core::v1::{AttachedVolume, Node, Pod};
+use k8s_openapi::api::core::v1::{AttachedVolume, Node};
 use keelson_client::{Api, DeleteParams, DynamicObject, ObjectExt, Patch, PatchParams, Store};
 use keelson_machinery::tree::text;
+use keelson_pods::slim::SlimPod;
 use keelson_volumes::{Claim, ClaimExt, Volume};
 use parking_lot::Mutex;
 use serde_json::json;
@@ -21,7 +22,7 @@ pub struct Attacher {
     pub ctx: Context,
     pub volumes: Store<Volume>,
     pub claims: Store<Claim>,
-    pub pods: Store<Pod>,
+    pub pods: Store<SlimPod>,
     pub nodes: Store<Node>,
     pub attachments: Store<DynamicObject>,
     pub drivers: Store<DynamicObject>,
@@ -41,7 +42,7 @@ pub struct Note {
 #[derive(Default)]
 struct Site {
     /// The pods that need it there, and their PersistentVolume.
-    pods: Vec<Arc<Pod>>,
+    pods: Vec<Arc<SlimPod>>,
     volume: Arc<Volume>,
     attachment_name: String,
     attachment: Option<Arc<DynamicObject>>,
@@ -109,7 +110,7 @@ impl Attacher {
     }
 
     /// The scheduled pods that need `volume`.
-    fn users(&self, volume: &Volume) -> Vec<Arc<Pod>> {
+    fn users(&self, volume: &Volume) -> Vec<Arc<SlimPod>> {
         let is_bound =
             |c: &Arc<Claim>| c.phase() == "Bound" && c.volume_name() == Some(volume.name()) && volume.points_to(c);
         let Some(claim) = volume
@@ -176,7 +177,7 @@ impl Attacher {
                     .inspect_err(|e| self.warn(site, |_| format!("AttachVolume.Attach failed for {volume} : {e}")))?;
             }
             Step::Refuse => {
-                let users: Vec<&Pod> = holders().flat_map(|s| &s.pods).map(Arc::as_ref).collect();
+                let users: Vec<&SlimPod> = holders().flat_map(|s| &s.pods).map(Arc::as_ref).collect();
                 self.warn(site, |pod| {
                     format!("Multi-Attach error for {volume} {}", refusal(pod, &users))
                 });
@@ -215,7 +216,7 @@ impl Attacher {
         Ok(())
     }
 
-    fn warn(&self, site: &Site, message: impl Fn(&Pod) -> String) {
+    fn warn(&self, site: &Site, message: impl Fn(&SlimPod) -> String) {
         for pod in &site.pods {
             self.ctx.event(&**pod, "Warning", "FailedAttachVolume", message(pod));
         }
@@ -239,7 +240,7 @@ fn new_attachment(site: &Site, node: &str) -> DynamicObject {
 }
 
 /// Tells `pod` who has its volume, without naming pods of other namespaces.
-fn refusal(pod: &Pod, users: &[&Pod]) -> String {
+fn refusal(pod: &SlimPod, users: &[&SlimPod]) -> String {
     let local = users.iter().filter(|p| p.namespace() == pod.namespace());
     let mut names: Vec<&str> = local.map(|p| p.name()).collect();
     names.sort_unstable();

@@ -6,10 +6,10 @@ use crate::common::keyed::{Reconcile, done};
 use crate::common::status::write_status;
 use crate::common::{Context, Error, Outcome, pods};
 use crate::volume::BY_CLAIM;
-use k8s_openapi::api::core::v1::Pod;
 use keelson_client::events::object_ref;
 use keelson_client::{Api, ListParams, ObjectExt, Result, Store};
 use keelson_machinery::well_known::{BIND_COMPLETED, BOUND_BY_CONTROLLER};
+use keelson_pods::slim::SlimPod;
 use keelson_volumes::{Claim, ClaimExt, StorageClass, Volume};
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ pub struct Claims {
     pub ctx: Context,
     pub claims: Store<Claim>,
     pub volumes: Store<Volume>,
-    pub pods: Store<Pod>,
+    pub pods: Store<SlimPod>,
     pub classes: Store<StorageClass>,
 }
 

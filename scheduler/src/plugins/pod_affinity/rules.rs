@@ -64,6 +64,7 @@ fn terms(pod: &PodInfo, kind: TermKind) -> impl Iterator<Item = &Arc<AffinityTer
 
 fn rule(id: u64, key: &str, weight: impl Fn(&PodInfo) -> i64 + Send + Sync + 'static) -> Arc<Rule> {
     Arc::new(Rule {
+        namespace: None,
         id,
         key: key.to_owned(),
         admits: Box::new(|_| true),

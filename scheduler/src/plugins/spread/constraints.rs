@@ -78,6 +78,7 @@ impl Constraint {
             by_taints.then_some(class.id),
         );
         let rule = Rule {
+            namespace: Some(pod.namespace().to_owned()),
             id: digest_of((
                 super::NAME,
                 nodes,
