@@ -21,7 +21,7 @@ use crate::userns::UserNamespaces;
 use crate::volumes::token::Tokens;
 use crate::volumes::{CsiRegistration, Volumes};
 use crate::{Error, Handle, Options, Result, eviction, shutdown};
-use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::core::v1::Pod;
 use keelson_client::{Api, Client, EventRecorder, Informer, ListParams};
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
@@ -52,9 +52,7 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
         let pods = pods.clone();
         Arc::new(move |uid: &str| pods.wake(uid))
     };
-    let services = Informer::new(Api::<Service>::all(client.clone()), ListParams::default())
-        .with_transform(|s| s.metadata.managed_fields = None)
-        .run(stop.child_token());
+    let services = keelson_client::node::services(&client, &stop);
     let machine = Machine::detect(&options);
     // All but what is reserved: the node is under pressure before the kernel has to kill.
     let memory_bytes = machine.memory_bytes - options.reserved.memory_bytes;

@@ -135,7 +135,7 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
     options.access.administrators = Some(crate::state::pki::ADMINISTRATORS.into());
     options.access.workers = Some(Workers {
         own_node: state.node_name.clone(),
-        pod_ranges: cluster.pod_cidrs.clone(),
+        pod_ranges: cluster.pod_ranges(),
         service_ranges: [&cluster.service_cidrs[..], &cluster.load_balancer_ranges].concat(),
     });
     Ok((options, warnings))

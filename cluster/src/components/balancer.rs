@@ -4,7 +4,7 @@ use crate::components::api_balancer;
 use crate::components::supervisor::Supervisor;
 use crate::state::State;
 use crate::state::layout::Layout;
-use keelson_client::Config;
+use keelson_client::{Client, Config};
 use keelson_kubelet::credentials::ClientCredentials;
 use keelson_stdx::failure::{Context as _, Result};
 use std::net::Ipv4Addr;
@@ -33,10 +33,11 @@ pub fn start(
         async move {
             loop {
                 let listener = socket.try_clone().and_then(tokio::net::TcpListener::from_std);
-                let round = stop.child_token();
+                let (client, round) = (Client::new(credentials.clone(), "keelson"), stop.child_token());
                 let _end = round.clone().drop_guard();
+                let listener = listener.context(|| "use the listener")?;
                 tokio::select! {
-                    ended = api_balancer::run(listener.context(|| "use the listener")?, options.clone(), round) => return ended,
+                    ended = api_balancer::run(listener, options.clone(), client, round) => return ended,
                     // This also closes the connections that were made with the old certificate.
                     () = credentials.renewed() => {}
                 }

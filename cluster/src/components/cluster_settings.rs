@@ -57,8 +57,8 @@ async fn follow(ctx: Context) -> Result<()> {
     let own = &ctx.state.cluster;
     while published.changed().await.is_ok() {
         let parsed = parse(&published.borrow_and_update()).ok();
-        // The ranges never change, so others are a mistaken edit.
-        match parsed.filter(|facts| facts.generation >= own.generation && facts.ranges().eq(own.ranges())) {
+        // Ranges are only ever added, so others are a mistaken edit.
+        match parsed.filter(|facts| facts.generation >= own.generation && facts.keeps_ranges_of(own)) {
             Some(facts) if facts == *own => {}
             Some(cluster) => {
                 State {

@@ -35,6 +35,8 @@ pub struct Context {
     pub(super) granted: watch::Sender<bool>,
     /// The state of each component's informers.
     pub(super) informers: Arc<Mutex<BTreeMap<&'static str, Health>>>,
+    /// The informers that components share, once one of them has started.
+    pub(super) shared: Arc<std::sync::OnceLock<Arc<keelson_client::node::Informers>>>,
 }
 
 /// What only the control plane's components get.
@@ -58,7 +60,10 @@ impl Context {
     ///
     /// Call it in the component's `start`, not in its task: that is how the role gets installed.
     pub fn client(&self, identity: &'static Identity) -> Client {
-        self.identities.lock().push(identity);
+        let mut identities = self.identities.lock();
+        if identities.iter().all(|known| known.role != identity.role) {
+            identities.push(identity);
+        }
         let transport = match &self.master {
             Some(master) => AsIdentity::InProcess {
                 inner: match identity.service_account() {

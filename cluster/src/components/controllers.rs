@@ -21,6 +21,12 @@ pub fn start(ctx: &Context, master: &Master) {
         cluster_cidr: (!state.owns_pod_network()).then(|| comma_separated(&state.cluster.pod_cidrs)),
         node_ranges: keelson_controllers::NodeRanges {
             reserved: state.cluster.first_node_cidrs(),
+            extra: state
+                .cluster
+                .extra_pod_cidrs
+                .iter()
+                .map(|extra| (extra.cidr, extra.node_prefix))
+                .collect(),
             ..Default::default()
         },
         ..Default::default()

@@ -141,7 +141,7 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State) -> Result<Con
         None => {
             let credentials = credentials::client(&supervisor, layout, state)?;
             balancer::start(&supervisor, layout, state, credentials.clone())?;
-            credentials
+            keelson_client::openings::paced(credentials)
         }
     };
     Ok(Context {
@@ -155,6 +155,7 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State) -> Result<Con
         exit: watch::Sender::new(None),
         identities: Arc::default(),
         informers: Arc::default(),
+        shared: Arc::default(),
         granted: watch::Sender::new(false),
     })
 }

@@ -18,7 +18,7 @@ static IDENTITY: Identity = Identity {
 pub fn start(ctx: &Context) -> keelson_client::Client {
     let options = keelson_pod_network::Options {
         node_name: ctx.state.node_name.clone(),
-        cluster_cidrs: ctx.state.cluster.pod_cidrs.clone(),
+        cluster_cidrs: ctx.state.cluster.pod_ranges(),
         tunnel: network::tunnel(&ctx.layout),
         table: network::table(&ctx.layout),
         always_tunnel: ctx.state.cluster.vxlan,

@@ -5,7 +5,7 @@ use keelson_proxy::{Family, Options, PodTraffic};
 use keelson_stdx::failure::Context as _;
 
 /// Upstream's role `system:node-proxier` is bound to this user too.
-static IDENTITY: Identity = Identity {
+pub(super) static IDENTITY: Identity = Identity {
     role: "keelson:proxy",
     user: "system:kube-proxy",
     rules: &[("", &["pods"], &["list", "watch"])],
@@ -20,8 +20,8 @@ pub fn start(ctx: &Context) {
             .filter(|f| state.cluster.ranges().any(|r| Family::of(r.addr()) == *f))
             .collect(),
         service_cidrs: state.cluster.service_cidrs.clone(),
-        pod_traffic: PodTraffic::Ranges(state.cluster.pod_cidrs.clone()),
-        masquerade_cidrs: state.cluster.pod_cidrs.clone(),
+        pod_traffic: PodTraffic::Ranges(state.cluster.pod_ranges()),
+        masquerade_cidrs: state.cluster.pod_ranges(),
         localhost_node_ports: true,
         host_ports: true,
         local_dns: state.link_ips(),

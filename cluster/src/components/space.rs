@@ -66,6 +66,9 @@ async fn report(ctx: &Context, master: &Master, kv: Kv) -> Infallible {
             .filter(|report| report.full)
             .map(|_| "database space exceeded".to_owned());
         if let Some(api) = &*master.current.borrow() {
+            if let Some(report) = measured {
+                api.set_store_size(report.size_bytes, report.quota_bytes);
+            }
             api.set_store_trouble(
                 damage
                     .clone()

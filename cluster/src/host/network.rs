@@ -70,7 +70,7 @@ pub fn tcp_ports(state: &State) -> Vec<u16> {
 /// What a firewall on this machine must let pass.
 pub fn firewall_needs(state: &State) -> firewall::Needs {
     firewall::Needs {
-        ranges: state.cluster.pod_cidrs.clone(),
+        ranges: state.cluster.pod_ranges(),
         tcp_ports: tcp_ports(state),
     }
 }
@@ -105,7 +105,7 @@ pub fn remove(layout: &Layout) -> Result<()> {
     }
     // `down` must also work when the state file is damaged.
     let ranges = State::load_or_copy(layout)
-        .map(|state| state.cluster.pod_cidrs)
+        .map(|state| state.cluster.pod_ranges())
         .unwrap_or_default();
     keelson_pod_network::remove(&ranges, &tunnel(layout), &table(layout)).context(|| "remove the pod network")?;
     let main = layout.nft_table();

@@ -1,5 +1,6 @@
 //! The flags that make or change a [`State`].
 
+use super::settings::ExtraRange;
 use super::{ClusterSettings, Part, Role, State, comma_separated, overlap};
 use crate::state::layout::Layout;
 use clap::Args;
@@ -13,12 +14,18 @@ use std::path::PathBuf;
 /// Clusters on one machine: each takes a /16 for pods and one for Services.
 const CLUSTERS_MAX: u8 = 12;
 
+/// A cluster with the default pod range also gets the first free /11 at 10.N.0.0, for 8,192 more nodes.
+const WIDE_RANGES: [u8; 5] = [192, 160, 128, 64, 32];
+
 /// Settings of the whole cluster.
 #[derive(Args, Clone, Debug, Default, PartialEq)]
 pub struct ClusterFlags {
-    /// Pod range, or one of each address family; a node gets a /24 or /64 (default: 10.244.0.0/16 or the next free one)
+    /// Pod range, or one of each address family; a node gets a /24 or /64 (default: 10.244.0.0/16 and then 10.192.0.0/11, or the next free ones)
     #[arg(long, value_name = "CIDR", value_delimiter = ',')]
     pub cluster_cidr: Vec<IpNet>,
+    /// A further pod range, for more nodes, also on a running cluster; with @25 each of its nodes gets a /25. It cannot be removed
+    #[arg(long, value_name = "CIDR[@PREFIX]", value_delimiter = ',')]
+    pub add_cluster_cidr: Vec<ExtraRange>,
     /// Service range, or one of each address family (default: 10.96.0.0/16 or the next free one)
     #[arg(long, value_name = "CIDR", value_delimiter = ',')]
     pub service_cidr: Vec<IpNet>,
@@ -107,6 +114,7 @@ impl ClusterFlags {
     fn choose(&self) -> Result<ClusterSettings> {
         let mut used = used_ranges();
         used.extend(self.cluster_cidr.iter().chain(&self.service_cidr));
+        used.extend(self.add_cluster_cidr.iter().map(|extra| extra.cidr));
         let or_default = |given: &[IpNet], second: u8| match given {
             [] => {
                 let net = IpNet::new([10, second, 0, 0].into(), 16).ok()?;
@@ -125,6 +133,16 @@ impl ClusterFlags {
             ..ClusterSettings::default()
         };
         self.apply(&mut facts)?;
+        if self.cluster_cidr.is_empty() && self.add_cluster_cidr.is_empty() {
+            used.extend(&facts.load_balancer_ranges);
+            let mut wide = WIDE_RANGES
+                .into_iter()
+                .flat_map(|second| IpNet::new([10, second, 0, 0].into(), 11));
+            facts.extra_pod_cidrs.extend(
+                wide.find(|net| used.iter().all(|other| !overlap(other, net)))
+                    .map(ExtraRange::from),
+            );
+        }
         Ok(facts)
     }
 
@@ -136,9 +154,19 @@ impl ClusterFlags {
         ] {
             if !given.is_empty() && given != fixed {
                 return Err(Failure::new(format!(
-                    "{flag} cannot change: the cluster was created with {}",
-                    comma_separated(fixed)
+                    "{flag} cannot change: the cluster was created with {}{}",
+                    comma_separated(fixed),
+                    if flag == "--cluster-cidr" {
+                        "; for more nodes use --add-cluster-cidr"
+                    } else {
+                        ""
+                    }
                 )));
+            }
+        }
+        for extra in &self.add_cluster_cidr {
+            if !facts.extra_pod_cidrs.contains(extra) {
+                facts.extra_pod_cidrs.push(*extra);
             }
         }
         if let Some(names) = &self.tls_san {
@@ -222,6 +250,23 @@ impl State {
     pub fn with_flags(&self, cluster: &ClusterFlags, machine: &MachineFlags) -> Result<State> {
         let mut state = self.clone();
         cluster.apply(&mut state.cluster)?;
+        for ExtraRange { cidr, .. } in state
+            .cluster
+            .extra_pod_cidrs
+            .iter()
+            .skip(self.cluster.extra_pod_cidrs.len())
+        {
+            if self.owns_pod_network() {
+                return Err(Failure::new(
+                    "--add-cluster-cidr: no machine can join this cluster; `keelson token create` says why",
+                ));
+            }
+            if let Some(used) = used_ranges().iter().find(|used| overlap(cidr, used)) {
+                return Err(Failure::new(format!(
+                    "--add-cluster-cidr {cidr} overlaps {used}, which a route or another cluster on this machine uses: choose another range"
+                )));
+            }
+        }
         machine.apply(&mut state)?;
         if state.cluster != self.cluster {
             if !self.is_master() {

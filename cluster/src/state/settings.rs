@@ -13,6 +13,9 @@ pub struct ClusterSettings {
     /// Counts the changes, so that machines can tell which facts are newer.
     pub generation: u64,
     pub pod_cidrs: Vec<IpNet>,
+    /// Further pod ranges, of any of these families. Nodes get parts of them when those before are full.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub extra_pod_cidrs: Vec<ExtraRange>,
     pub service_cidrs: Vec<IpNet>,
     /// Addresses for Services of type LoadBalancer. Without any, they get the nodes' addresses.
     pub load_balancer_ranges: Vec<IpNet>,
@@ -27,6 +30,40 @@ pub struct ClusterSettings {
     /// The cipher suites of TLS 1.2 on every port. Empty is all.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tls_cipher_suites: Vec<String>,
+}
+
+/// A further pod range, written `CIDR` or `CIDR@PREFIX`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct ExtraRange {
+    pub cidr: IpNet,
+    /// The prefix length of one node's part.
+    pub node_prefix: u8,
+}
+
+impl From<IpNet> for ExtraRange {
+    fn from(cidr: IpNet) -> Self {
+        ExtraRange {
+            cidr,
+            node_prefix: node_prefix(&cidr),
+        }
+    }
+}
+
+impl std::str::FromStr for ExtraRange {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let parsed = match text.split_once('@') {
+            Some((cidr, prefix)) => cidr
+                .parse()
+                .ok()
+                .zip(prefix.parse().ok())
+                .map(|(cidr, node_prefix)| ExtraRange { cidr, node_prefix }),
+            None => text.parse::<IpNet>().ok().map(ExtraRange::from),
+        };
+        parsed.ok_or("use a range such as 10.64.0.0/11, or 10.64.0.0/11@25 to give each node a /25")
+    }
 }
 
 /// A built-in part that `--disable` turns off.
@@ -80,7 +117,23 @@ impl ClusterSettings {
 
     /// The pod and Service ranges.
     pub fn ranges(&self) -> impl Iterator<Item = &IpNet> {
-        self.pod_cidrs.iter().chain(&self.service_cidrs)
+        let extra = self.extra_pod_cidrs.iter().map(|extra| &extra.cidr);
+        self.pod_cidrs.iter().chain(extra).chain(&self.service_cidrs)
+    }
+
+    /// All pod ranges, the primary one first.
+    pub fn pod_ranges(&self) -> Vec<IpNet> {
+        self.ranges()
+            .filter(|range| !self.service_cidrs.contains(range))
+            .copied()
+            .collect()
+    }
+
+    /// Whether it has the ranges of `earlier`, and at most further ones for pods.
+    pub fn keeps_ranges_of(&self, earlier: &ClusterSettings) -> bool {
+        self.pod_cidrs == earlier.pod_cidrs
+            && self.service_cidrs == earlier.service_cidrs
+            && self.extra_pod_cidrs.starts_with(&earlier.extra_pod_cidrs)
     }
 
     /// Fails unless a cluster can run with these settings.
@@ -99,6 +152,20 @@ impl ClusterSettings {
             if !(shortest..=longest).contains(&net.prefix_len()) {
                 return refuse(format!(
                     "--cluster-cidr {net}: use a /{shortest} to /{longest}, since each node gets a /{longest}"
+                ));
+            }
+        }
+        for ExtraRange { cidr, node_prefix } in &self.extra_pod_cidrs {
+            if !families(&self.pod_cidrs).contains(&cidr.addr().is_ipv4()) {
+                return refuse(format!(
+                    "--add-cluster-cidr {cidr}: the cluster does not have this address family"
+                ));
+            }
+            // A node keeps 16 addresses for itself.
+            let longest = cidr.max_prefix_len() - 5;
+            if !(cidr.prefix_len()..=longest).contains(node_prefix) {
+                return refuse(format!(
+                    "--add-cluster-cidr {cidr}@{node_prefix}: a node's part must fit into the range, and be a /{longest} or larger"
                 ));
             }
         }

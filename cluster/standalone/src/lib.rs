@@ -105,7 +105,6 @@ pub async fn until_signal<E: std::fmt::Display>(
 
 pub fn runtime() -> Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(std::thread::available_parallelism().map_or(2, |n| n.get().min(4)))
         .enable_all()
         .build()
         .context(|| "start the runtime")

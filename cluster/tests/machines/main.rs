@@ -24,6 +24,7 @@ mod network;
 mod policy;
 mod released;
 mod repair;
+mod scale;
 mod scripts;
 mod services;
 mod settings;
@@ -54,6 +55,7 @@ fn main() -> std::process::ExitCode {
     cases.extend(repair::cases());
     cases.extend(damage::cases());
     cases.extend(released::cases());
+    cases.extend(scale::cases());
     cases.extend(scripts::cases());
     harness::run(cases)
 }

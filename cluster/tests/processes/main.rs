@@ -9,6 +9,7 @@ mod controller_manager;
 mod free;
 mod kubelet;
 mod plane;
+mod scale;
 mod tls;
 mod yaml;
 

@@ -22,7 +22,7 @@ const OWN_SERVICE: (&str, &str) = ("kube-system", "kube-dns");
 
 /// Index names.
 pub const BY_CLUSTER_IP: &str = "clusterIP";
-pub const BY_SERVICE: &str = "service";
+pub const BY_SERVICE: &str = "dns/service";
 pub const BY_ADDRESS: &str = "address";
 
 /// What is known of a name.

@@ -28,8 +28,8 @@ pub use options::Options;
 use answer::Resolver;
 use futures::future::{BoxFuture, join, join_all};
 use index::{BY_ADDRESS, BY_CLUSTER_IP, BY_SERVICE, Stores};
-use k8s_openapi::api::core::v1::{Namespace, Service};
-use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::api::core::v1::Namespace;
+use keelson_client::node;
 use keelson_client::{Api, Client, Informer, ListParams};
 use reload::{ConfigMaps, Reloader};
 use std::net::SocketAddr;
@@ -82,18 +82,22 @@ async fn serve(options: Options, client: Client, stop: CancellationToken) -> Res
 
 /// Watches what answers are made of. Returns when it was read whole.
 async fn watch(client: Client, stop: &CancellationToken) -> Stores {
-    let namespaces = Informer::<Namespace>::new(Api::all(client.clone()), ListParams::default()).run(stop.clone());
-    let services = Informer::<Service>::new(Api::all(client.clone()), ListParams::default())
-        .with_index(BY_CLUSTER_IP, |s| {
-            index::cluster_ips(s).iter().map(ToString::to_string).collect()
-        })
+    let namespaces = Informer::<Namespace>::new(Api::all(client.clone()), ListParams::default())
+        .batched(node::NAMESPACE_FIELDS)
         .run(stop.clone());
-    let slices = Informer::<EndpointSlice>::new(Api::all(client), ListParams::default())
-        .with_index(BY_SERVICE, |s| index::service_of(s).into_iter().collect())
-        .with_index(BY_ADDRESS, |s| {
-            s.endpoints.iter().flat_map(|e| e.addresses.iter().cloned()).collect()
-        })
-        .run(stop.clone());
+    let (services, slices) = (
+        node::services(&client, stop),
+        node::slices(&client, ListParams::default(), stop),
+    );
+    services.store().add_index(BY_CLUSTER_IP, |s| {
+        index::cluster_ips(s).iter().map(ToString::to_string).collect()
+    });
+    slices
+        .store()
+        .add_index(BY_SERVICE, |s| index::service_of(s).into_iter().collect());
+    slices.store().add_index(BY_ADDRESS, |s| {
+        s.endpoints.iter().flat_map(|e| e.addresses.iter().cloned()).collect()
+    });
     tokio::join!(namespaces.wait_synced(), services.wait_synced(), slices.wait_synced());
     Stores {
         namespaces: namespaces.store(),

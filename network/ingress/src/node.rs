@@ -19,7 +19,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a taken port is tried again and idle connections are closed.
 const UPKEEP_PERIOD: Duration = Duration::from_secs(5);
-const BY_SERVICE: &str = "service";
+const BY_SERVICE: &str = "ingress/service";
 
 /// Serves Ingresses and Gateways on this node until `stop`. A port that cannot be opened is reported by an Event.
 pub async fn run_proxy(options: Options, client: Client, listen: Listen, stop: CancellationToken) {
@@ -80,7 +80,7 @@ async fn follow(sources: &mut Sources, proxy: &Arc<Proxy>, mut ports: Ports) {
 }
 
 fn follow_slices(factory: &InformerFactory, proxy: Arc<Proxy>) -> InformerHandle<EndpointSlice> {
-    let slices = factory.informer::<EndpointSlice>();
+    let slices = keelson_client::node::slices(&factory.client, Default::default(), &factory.stop);
     let store = slices.store();
     store.add_index(BY_SERVICE, |slice| service_of(slice).into_iter().collect());
     slices.on_event(move |event| {

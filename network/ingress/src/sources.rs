@@ -262,7 +262,8 @@ impl Sources {
     }
 
     async fn follow_services(&mut self) {
-        let services = self.services.insert(self.watcher.factory.informer());
+        let InformerFactory { client, stop, .. } = &self.watcher.factory;
+        let services = self.services.insert(keelson_client::node::services(client, stop));
         let (looked_up, changed) = (self.looked_up.clone(), self.watcher.changed.clone());
         services.on_event(move |event| {
             if looked_up.lock().contains(&key_of(&**event.object())) {

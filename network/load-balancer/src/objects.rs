@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 const CLASS: &str = "keelson.io/load-balancer";
 const EXCLUDE_LABEL: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
-const BY_SERVICE: &str = "service";
+const BY_SERVICE: &str = "load-balancer/service";
 
 /// Whether another implementation is responsible for the Service.
 pub fn is_foreign(service: &Service) -> bool {
@@ -53,17 +53,13 @@ pub fn service_of(slice: &EndpointSlice) -> Option<String> {
     Some(format!("{}/{name}", slice.metadata.namespace.as_ref()?))
 }
 
-/// Watches EndpointSlices, and keeps what [`endpoint_nodes`] reads.
+/// Watches EndpointSlicesfor [`endpoint_nodes`].
 pub fn watch_slices(client: &Client, stop: &CancellationToken) -> InformerHandle<EndpointSlice> {
-    Informer::<EndpointSlice>::new(Api::all(client.clone()), ListParams::default())
-        .with_index(BY_SERVICE, |slice| service_of(slice).into_iter().collect())
-        .with_transform(|slice| {
-            slice
-                .endpoints
-                .iter_mut()
-                .for_each(|endpoint| endpoint.target_ref = None)
-        })
-        .run(stop.clone())
+    let slices = keelson_client::node::slices(client, ListParams::default(), stop);
+    slices
+        .store()
+        .add_index(BY_SERVICE, |slice| service_of(slice).into_iter().collect());
+    slices
 }
 
 /// The nodes with a ready endpoint of the Service or, if there is none, with a terminating one that still serves.

@@ -99,12 +99,14 @@ pub fn remove(cluster_cidrs: &[IpNet], tunnel: &str, table: &str) -> Result<(), 
 async fn follow(options: Options, client: Client, stop: CancellationToken) -> Result<(), Error> {
     let changed = Arc::new(Mutex::new(BTreeSet::new()));
     let wake = Arc::new(Notify::new());
-    let nodes = Informer::<Node>::new(Api::all(client), ListParams::default()).with_transform(|node| {
-        node.status = node.status.take().map(|status| NodeStatus {
-            addresses: status.addresses,
-            ..NodeStatus::default()
+    let nodes = Informer::<Node>::new(Api::all(client), ListParams::default())
+        .batched(keelson_client::node::ROUTE_FIELDS)
+        .with_transform(|node| {
+            node.status = node.status.take().map(|status| NodeStatus {
+                addresses: status.addresses,
+                ..NodeStatus::default()
+            });
         });
-    });
     let (mark, notify) = (changed.clone(), wake.clone());
     nodes.on_event(move |event| {
         if !matches!(event, Event::Updated(old, new) if Peer::of(old) == Peer::of(new)) {

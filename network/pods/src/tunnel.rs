@@ -72,12 +72,16 @@ pub fn table(options: &Options) -> String {
              add rule inet {table} {hook} udp dport {VXLAN_PORT} @th,96,24 {id} goto guard\n"
         );
     }
-    for range in options.cluster_cidrs.iter().filter(|_| options.masquerade) {
-        let ip = Family::of(range.addr()).header();
-        script += &format!(
-            "add chain inet {table} postrouting {{ type nat hook postrouting priority srcnat + 10; }}\n\
-             add rule inet {table} postrouting {ip} saddr {range} {ip} daddr != {range} masquerade fully-random\n"
-        );
+    if options.masquerade {
+        script +=
+            &format!("add chain inet {table} postrouting {{ type nat hook postrouting priority srcnat + 10; }}\n");
+        // Pods keep their addresses among each other, whichever ranges they are in.
+        for (side, verdict) in [("daddr", "return"), ("saddr", "masquerade fully-random")] {
+            for range in &options.cluster_cidrs {
+                let ip = Family::of(range.addr()).header();
+                script += &format!("add rule inet {table} postrouting {ip} {side} {range} {verdict}\n");
+            }
+        }
     }
     script
 }

@@ -1,7 +1,7 @@
 //! Feeds the planner from the API and the kubelet, and writes its plans.
 
+use crate::peers::Peers;
 use crate::plan::Planner;
-use crate::pod::{self, Pod};
 use crate::policy::Policy;
 use crate::render::{Renderer, skeleton};
 use crate::watch::Watched;
@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use keelson_client::events::object_ref;
 use keelson_client::informer::split_key;
-use keelson_client::{Client, EventRecorder};
+use keelson_client::{Api, Client, EventRecorder, Informer, ListParams, node};
 use keelson_nftables::{Table, UnusedChains};
 use keelson_stdx::Backoff;
 use std::collections::HashMap;
@@ -21,8 +21,8 @@ const RETRY: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_s
 
 /// Runs until the future is dropped.
 pub async fn run(options: Options, client: Client, gate: Arc<Gate>) -> Result<(), Error> {
-    let policies =
-        Watched::<NetworkPolicy>::start(&client, &gate, |policy| policy.metadata.managed_fields = None).await;
+    // Not in batches: a pod could start before the policy that was created ahead of it.
+    let policies = Watched::start(Informer::new(Api::all(client.clone()), ListParams::default()), &gate).await;
     gate.set_policies(policies.store.clone());
     let table = Table::new(&options.table);
     let mut may_exist = true;
@@ -49,9 +49,10 @@ async fn enforce(
     policies: &Watched<NetworkPolicy>,
     table: &Table,
 ) -> Result<(), Error> {
-    let (pods, namespaces) = tokio::join!(
-        Watched::start(client, gate, pod::strip),
-        Watched::<Namespace>::start(client, gate, |namespace| namespace.metadata.managed_fields = None),
+    let namespaces = Informer::<Namespace>::new(Api::all(client.clone()), ListParams::default());
+    let (mut pods, namespaces) = tokio::join!(
+        Peers::start(client, gate, &options.node_name),
+        Watched::start(namespaces.batched(node::NAMESPACE_FIELDS), gate),
     );
     policies.mark_all();
     let events = EventRecorder::new(client.clone(), "network-policy", &options.node_name);
@@ -82,9 +83,15 @@ async fn enforce(
         for (name, namespace) in namespaces.take_changed() {
             planner.set_namespace(&name, namespace.map(|n| n.metadata.labels.clone().unwrap_or_default()));
         }
-        for (key, pod) in pods.take_changed() {
-            planner.set_pod(&key, pod.and_then(|pod| Pod::from_status(&pod, &options.node_name)));
+        pods.take_local()
+            .into_iter()
+            .for_each(|(key, pod)| planner.set_pod(&key, pod));
+        if let Some(namespaces) = planner.peer_namespaces() {
+            pods.follow(namespaces).await;
         }
+        pods.take_others()
+            .into_iter()
+            .for_each(|(key, pod)| planner.set_pod(&key, pod));
         if let Err(error) = writer.write(&mut planner).await {
             tracing::warn!(%error, "write the rules of network policies; replacing the table");
             writer = Writer::new(table);

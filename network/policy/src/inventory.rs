@@ -124,6 +124,24 @@ impl Inventory {
         selected.flat_map(|(_, ips)| ips).copied().collect()
     }
 
+    /// Whether the pod `namespace/name` is known to run on this node.
+    pub fn is_local(&self, key: &str) -> bool {
+        self.pods.get(key).is_some_and(|pod| pod.local)
+    }
+
+    /// The names of `namespaces`.
+    pub fn names(&self, namespaces: &Namespaces) -> Vec<String> {
+        match namespaces {
+            Namespaces::Named(name) => vec![name.clone()],
+            Namespaces::Selected(_) => self
+                .namespaces
+                .keys()
+                .filter(|name| self.includes(namespaces, name))
+                .cloned()
+                .collect(),
+        }
+    }
+
     /// Whether `name` is among `namespaces`. No selector matches a namespace whose labels are not known yet.
     pub fn includes(&self, namespaces: &Namespaces, name: &str) -> bool {
         match namespaces {

@@ -14,6 +14,7 @@ mod engine;
 mod gate;
 mod inventory;
 mod limits;
+mod peers;
 mod plan;
 mod pod;
 mod policy;

@@ -6,10 +6,11 @@
 use crate::DnsServer;
 use crate::inventory::{Inventory, Sandboxes};
 use crate::limits::Budget;
+use crate::peers::ALL;
 use crate::pod::{Labels, Pod};
-use crate::policy::{Direction, Policy};
+use crate::policy::{Direction, Peer, Policy, Port};
 use crate::rules::{ChainId, Compiler, DNS_NAMESPACE, Match, Member, Rules, Set, Verdict};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 
 /// One step of a transaction. Everything is added before its first use and deleted after its last.
@@ -39,6 +40,8 @@ pub struct Planner {
     stale: BTreeSet<IpAddr>,
     isolated: HashMap<(Direction, IpAddr), ChainId>,
     table: Contents,
+    /// Whether the last result of [`Planner::peer_namespaces`] still holds.
+    knows_peers: bool,
 }
 
 impl Planner {
@@ -52,16 +55,19 @@ impl Planner {
 
     /// Adds, changes or removes the pod `namespace/name`.
     pub fn set_pod(&mut self, key: &str, pod: Option<Pod>) {
+        self.knows_peers &= !self.inventory.is_local(key) && pod.as_ref().is_none_or(|pod| !pod.local);
         self.inventory.set_pod(key, pod);
     }
 
     /// Replaces the kubelet's view of this node's pods.
     pub fn set_sandboxes(&mut self, sandboxes: Sandboxes) {
+        self.knows_peers = false;
         self.inventory.set_sandboxes(sandboxes);
     }
 
     /// Adds, relabels or removes a namespace.
     pub fn set_namespace(&mut self, name: &str, labels: Option<Labels>) {
+        self.knows_peers = false;
         self.inventory.set_namespace(name, labels);
         if name == DNS_NAMESPACE {
             self.stale.extend(self.inventory.local());
@@ -76,6 +82,7 @@ impl Planner {
         if policies.is_empty() {
             self.policies.remove(namespace);
         }
+        self.knows_peers = false;
         self.unchecked.insert(namespace.to_owned());
         let within = |ip: &&IpAddr| self.inventory.owner(**ip).is_some_and(|pod| pod.namespace == namespace);
         self.stale.extend(self.inventory.local().iter().filter(within));
@@ -97,6 +104,47 @@ impl Planner {
             }
         }
         refused
+    }
+
+    /// The namespaces whose pods the rules of this node depend on, perhaps [`ALL`]. `None` if they cannot have changed.
+    pub fn peer_namespaces(&mut self) -> Option<BTreeSet<String>> {
+        if std::mem::replace(&mut self.knows_peers, true) {
+            return None;
+        }
+        let (mut policies, mut named) = (BTreeMap::new(), HashSet::new());
+        for pod in self.inventory.local().iter().filter_map(|ip| self.inventory.owner(*ip)) {
+            let selecting = self
+                .policies
+                .get(&pod.namespace)
+                .into_iter()
+                .flatten()
+                .filter(|(_, policy)| policy.pods.matches(&pod.labels));
+            policies.extend(selecting.map(|(name, policy)| ((&pod.namespace, name), policy)));
+        }
+        for direction in Direction::ALL {
+            for allow in policies
+                .values()
+                .filter_map(|policy| policy.allows(direction))
+                .flatten()
+            {
+                // The name of a port is looked up in the destination, which may be any pod.
+                let names_port =
+                    direction == Direction::Egress && allow.ports.iter().any(|port| matches!(port, Port::Named(..)));
+                for peer in &allow.peers {
+                    match peer {
+                        Peer::Pods(namespaces, _) => drop(named.insert(namespaces)),
+                        Peer::Any | Peer::Block { .. } if names_port => return Some([ALL.to_owned()].into()),
+                        Peer::Any | Peer::Block { .. } => {}
+                    }
+                }
+            }
+        }
+        Some(
+            named
+                .into_iter()
+                .flat_map(|namespaces| self.inventory.names(namespaces))
+                .collect(),
+        )
     }
 
     /// Assumes an empty table, so that the next plan has everything.

@@ -79,7 +79,7 @@ fn ports(spec: &api::PodSpec) -> impl Iterator<Item = &api::ContainerPort> {
         .flat_map(|container| container.ports.iter().flatten())
 }
 
-/// Drops what [`Pod::from_status`] does not read: every node holds a copy of every pod.
+/// Drops what [`Pod::from_status`] does not read, for servers that send whole pods.
 pub fn strip(pod: &mut api::Pod) {
     pod.metadata.annotations = None;
     pod.metadata.managed_fields = None;

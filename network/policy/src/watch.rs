@@ -3,13 +3,13 @@
 use crate::Gate;
 use keelson_client::api::Object;
 use keelson_client::informer::key_of;
-use keelson_client::{Api, Client, Informer, ListParams, Store};
+use keelson_client::{Informer, Store};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// All objects of a kind. The watch ends when this value is dropped.
+/// The objects of an informer. The watch ends when this value is dropped.
 pub struct Watched<K> {
     pub store: Store<K>,
     changed: Arc<Mutex<BTreeSet<String>>>,
@@ -18,8 +18,7 @@ pub struct Watched<K> {
 
 impl<K: Object> Watched<K> {
     /// Returns when all objects were read. Each change wakes the engine.
-    pub async fn start(client: &Client, gate: &Arc<Gate>, strip: fn(&mut K)) -> Watched<K> {
-        let informer = Informer::new(Api::<K>::all(client.clone()), ListParams::default()).with_transform(strip);
+    pub async fn start(informer: Informer<K>, gate: &Arc<Gate>) -> Watched<K> {
         let stop = CancellationToken::new();
         let watched = Watched {
             store: informer.store(),

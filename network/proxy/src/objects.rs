@@ -9,7 +9,8 @@ use crate::{Options, host_ports, service};
 use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::jiff::Timestamp;
-use keelson_client::informer::{HasMeta, key_of};
+use keelson_client::informer::{HasMeta, InformerHandle, key_of};
+use keelson_client::node;
 use keelson_client::{
     Api, Client, DynamicApi, DynamicObject, Event, GroupVersionResource, Informer, ListParams, Store,
 };
@@ -20,7 +21,8 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 /// Index of EndpointSlices by `namespace/service`.
-const BY_SERVICE: &str = "service";
+const BY_SERVICE: &str = "proxy/service";
+const HEADLESS: &str = "service.kubernetes.io/headless";
 /// Trigger times that are kept between two transactions.
 const TRIGGERS_MAX: usize = 10_000;
 
@@ -43,7 +45,7 @@ pub struct Queue {
 impl Queue {
     fn follow<K: HasMeta>(
         self: &Arc<Self>,
-        informer: &Informer<K>,
+        informer: &InformerHandle<K>,
         note: impl Fn(&Event<K>, &mut Changed) + Send + Sync + 'static,
     ) {
         let queue = self.clone();
@@ -66,7 +68,13 @@ pub struct Objects {
 }
 
 fn service_of(slice: &EndpointSlice) -> Option<String> {
-    let name = slice.metadata.labels.as_ref()?.get("kubernetes.io/service-name")?;
+    // A shared informer has the slices of headless Services too.
+    let labels = slice
+        .metadata
+        .labels
+        .as_ref()
+        .filter(|labels| !labels.contains_key(HEADLESS))?;
+    let name = labels.get("kubernetes.io/service-name")?;
     Some(format!("{}/{name}", slice.metadata.namespace.as_deref()?))
 }
 
@@ -97,22 +105,24 @@ impl Objects {
             ..ListParams::default()
         };
         let proxied = ListParams {
-            label_selector: "!service.kubernetes.io/headless".into(),
+            label_selector: format!("!{HEADLESS}"),
             ..ListParams::default()
         };
-        let services = Informer::<Service>::new(Api::all(client.clone()), ListParams::default())
-            .with_transform(|s| s.metadata.managed_fields = None);
-        let slices = Informer::<EndpointSlice>::new(Api::all(client.clone()), proxied)
-            .with_transform(|s| s.metadata.managed_fields = None)
-            .with_index(BY_SERVICE, |s| service_of(s).into_iter().collect());
-        let pods = Informer::<Pod>::new(Api::all(client.clone()), ours("spec.nodeName"));
-        let nodes = Informer::<Node>::new(Api::all(client.clone()), ours("metadata.name"));
+        let (services, slices) = (node::services(client, stop), node::slices(client, proxied, stop));
+        slices
+            .store()
+            .add_index(BY_SERVICE, |s| service_of(s).into_iter().collect());
+        let pods = options
+            .host_ports
+            .then(|| Informer::<Pod>::new(Api::all(client.clone()), ours("spec.nodeName")).run(stop.clone()));
+        let nodes = Informer::<Node>::new(Api::all(client.clone()), ours("metadata.name")).run(stop.clone());
         let resource = GroupVersionResource {
             group: "networking.k8s.io".into(),
             version: "v1".into(),
             resource: "servicecidrs".into(),
         };
-        let ranges = Informer::dynamic(DynamicApi::new(client.clone(), resource, None), ListParams::default());
+        let ranges =
+            Informer::dynamic(DynamicApi::new(client.clone(), resource, None), ListParams::default()).run(stop.clone());
 
         let queue = Arc::new(Queue::default());
         let (service_changes, endpoint_changes) = (metrics.service_changes.clone(), metrics.endpoint_changes.clone());
@@ -124,30 +134,24 @@ impl Objects {
             endpoint_changes.inc();
             note_slice(event, changed);
         });
-        queue.follow(&pods, |event, changed| {
-            changed.sources.insert(Source::Pod(key_of(&**event.object())));
-        });
+        if let Some(pods) = &pods {
+            queue.follow(pods, |event, changed| {
+                changed.sources.insert(Source::Pod(key_of(&**event.object())));
+            });
+            pods.wait_synced().await;
+        }
         queue.follow(&nodes, |_, changed| changed.host = true);
         queue.follow(&ranges, |_, changed| changed.host = true);
         let objects = Objects {
             services: services.store(),
             slices: slices.store(),
-            pods: pods.store(),
+            pods: pods.map(|pods| pods.store()).unwrap_or_default(),
             nodes: nodes.store(),
             ranges: ranges.store(),
             queue,
         };
 
         // Nothing waits for ServiceCIDRs: clusters before 1.33 do not have them.
-        ranges.run(stop.clone());
-        let (services, slices, nodes) = (
-            services.run(stop.clone()),
-            slices.run(stop.clone()),
-            nodes.run(stop.clone()),
-        );
-        if options.host_ports {
-            pods.run(stop.clone()).wait_synced().await;
-        }
         tokio::join!(services.wait_synced(), slices.wait_synced(), nodes.wait_synced());
         objects
     }

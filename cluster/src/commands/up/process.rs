@@ -171,10 +171,11 @@ impl Process<'_> {
     }
 
     fn serve(&self, state: &State, settings: Settings, is_first: bool, keeps_trying: bool) -> Result<Ended> {
+        let threads = std::thread::available_parallelism().map_or(2, usize::from);
         let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(std::thread::available_parallelism().map_or(2, |n| n.get().min(4)))
-            // Up to half of these compute for the API server's heavy requests.
-            .max_blocking_threads(32)
+            .worker_threads(threads)
+            // Up to 16 compute for the API server's heavy requests, and one for each core loads its caches.
+            .max_blocking_threads(32 + threads)
             .enable_all()
             .build()
             .context(|| "start the runtime")?;

@@ -1,7 +1,9 @@
 //! The API balancer: a TCP port on loopback that leads to an API server which works.
 //!
-//! A machine uses one server at a time, chosen by chance, and probes only that one, so the masters answer one probe a
-//! second for each machine. A machine that knows a single server probes nothing. TLS passes through untouched.
+//! A machine uses one server at a time, chosen by chance, and probes that one: once a second, or less often if the
+//! server has many connections. It may then also move to one that has fewer. A machine that knows a single server probes
+//! nothing. TLS passes through untouched.
+
 //!
 //! Invariant: connections are closed only when another server is ready to take their clients.
 
@@ -53,10 +55,8 @@ pub fn client_named(server: &str, name: &str, credentials: &Config) -> Result<Cl
     Client::from_config(config, "keelson").context(|| format!("set up a client of {server}"))
 }
 
-/// Forwards the connections of `listener` until `stop`.
-pub async fn run(listener: TcpListener, options: Options, stop: CancellationToken) -> Result<()> {
-    let own = listener.local_addr().context(|| "read the API balancer's address")?;
-    let client = client_of(&own.to_string(), &options.credentials)?;
+/// Forwards the connections of `listener` until `stop`. `client` is one of them, and follows the list of servers.
+pub async fn run(listener: TcpListener, options: Options, client: Client, stop: CancellationToken) -> Result<()> {
     let servers = watch::Sender::new(Servers::load(&options.file, &options.seed));
     let probe = Https::new(options.credentials);
     tokio::select! {

@@ -17,10 +17,10 @@ impl Answering {
 
 #[async_trait::async_trait]
 impl Probe for Answering {
-    async fn ready(&self, server: &str, version_min: u64) -> Result<()> {
+    async fn ready(&self, server: &str, version_min: u64) -> Result<usize> {
         let version = self.0.lock().get(server).copied();
         match version {
-            Some(version) if version >= version_min => Ok(()),
+            Some(version) if version >= version_min => Ok(0),
             Some(_) => Err(Failure::new("older")),
             None => std::future::pending().await,
         }
@@ -91,5 +91,72 @@ async fn connections_to_a_silent_server_are_closed_and_new_ones_reach_another() 
     tokio::select! {
         done = tokio::time::timeout(Duration::from_secs(120), script) => done.unwrap(),
         () = serve(listener, servers.subscribe(), &probe) => panic!("ended"),
+    }
+}
+
+/// Many machines, and servers that count them.
+struct Crowd {
+    chosen: Vec<watch::Sender<Option<Chosen>>>,
+    /// The connections and the delay of each server that runs.
+    servers: Mutex<BTreeMap<&'static str, (usize, Duration)>>,
+}
+
+#[async_trait::async_trait]
+impl Probe for Crowd {
+    async fn ready(&self, server: &str, _: u64) -> Result<usize> {
+        let (connections, delay) = self
+            .servers
+            .lock()
+            .get(server)
+            .copied()
+            .ok_or(Failure::new("refused"))?;
+        sleep(delay).await;
+        Ok(connections)
+    }
+}
+
+impl Crowd {
+    /// Lets servers run with these delays, and returns how many machines the first has after `seconds`.
+    async fn after(&self, seconds: u32, delays: &[(&'static str, u64)]) -> usize {
+        let users = |name| {
+            self.chosen
+                .iter()
+                .filter(|c| c.borrow().as_ref().is_some_and(|c| c.server == name))
+                .count()
+        };
+        for _ in 0..seconds {
+            let servers = delays
+                .iter()
+                .map(|(name, delay)| (*name, (1 + 30 * users(*name), Duration::from_secs(*delay))));
+            *self.servers.lock() = servers.collect();
+            sleep(Duration::from_secs(1)).await;
+        }
+        users(delays[0].0)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn machines_spread_to_a_server_that_returns_and_a_slow_one_keeps_most() {
+    let servers = watch::Sender::new(Servers::default().updated(vec!["a".into(), "b".into()], 7, "a"));
+    let crowd = Crowd {
+        chosen: (0..300).map(|_| watch::Sender::new(None)).collect(),
+        servers: Mutex::default(),
+    };
+    let refused = Notify::new();
+    let machines = crowd
+        .chosen
+        .iter()
+        .map(|chosen| choose::run(servers.subscribe(), &crowd, chosen, &refused));
+    let script = async {
+        assert_eq!(crowd.after(10, &[("a", 0)]).await, 300);
+        let even = crowd.after(600, &[("a", 0), ("b", 0)]).await;
+        assert!((130..=170).contains(&even), "{even}");
+        let slow = crowd.after(30, &[("a", 3), ("b", 0)]).await;
+        assert!((even / 2..even).contains(&slow), "{slow}");
+        assert_eq!(crowd.after(35, &[("a", 1000), ("b", 0)]).await, 0);
+    };
+    tokio::select! {
+        () = script => {}
+        _ = futures::future::join_all(machines) => panic!("ended"),
     }
 }

@@ -105,6 +105,7 @@ impl Nodes {
         let services = self.service_cluster_ip_range.iter().filter(|text| !text.is_empty());
         let reserved: Result<_, _> = services.map(|text| text.trim().parse::<ipnet::IpNet>()).collect();
         options.node_ranges = NodeRanges {
+            extra: Vec::new(),
             ipv4_mask_size: self.node_cidr_mask_size.unwrap_or(self.node_cidr_mask_size_ipv4),
             ipv6_mask_size: self.node_cidr_mask_size.unwrap_or(self.node_cidr_mask_size_ipv6),
             reserved: reserved.context(|| "use --service-cluster-ip-range")?,

@@ -37,7 +37,9 @@ pub fn run(node_name: String, ranges: Vec<IpNet>, client: Client, stop: Cancella
 async fn follow(node_name: &str, ranges: &[IpNet], client: Client, stop: CancellationToken, tasks: &mut JoinSet<()>) {
     let queue = WorkQueue::<String>::new("announcer");
     let balancers = ListParams::fields("spec.type=LoadBalancer");
-    let services = Informer::<Service>::new(Api::all(client.clone()), balancers).run(stop.clone());
+    let services = Informer::<Service>::new(Api::all(client.clone()), balancers)
+        .batched(keelson_client::node::SERVICE_FIELDS)
+        .run(stop.clone());
     let is_needed = CancellationToken::new();
     let (changed, needed) = (queue.clone(), is_needed.clone());
     services.on_event(move |event| {

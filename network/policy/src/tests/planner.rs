@@ -264,3 +264,31 @@ fn a_policy_past_a_limit_allows_nothing_and_costs_only_its_namespace() {
         keelson_testing::Machine::new().nft(&(skeleton("t") + &transaction.script + &transaction.elements.script("t")));
     }
 }
+
+#[test]
+fn no_set_needs_a_pod_outside_the_followed_namespaces() {
+    let (mut needed, mut spared) = (0, 0);
+    for seed in 0..25 {
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let (mut world, mut planner, mut followed) = <(World, Planner, std::collections::BTreeSet<String>)>::default();
+        for step in 0..120 {
+            mutate(rng, step, &mut world, &mut planner);
+            followed = planner.peer_namespaces().unwrap_or(followed);
+            spared += usize::from(followed.is_empty());
+            planner.reset();
+            for change in planner.plan() {
+                let Change::AddMember(Set::Pods(..), (ip, _)) = change else {
+                    continue;
+                };
+                let mut pods = world.pods.values().cloned().filter_map(parse_pod);
+                let is_followed = pods.any(|pod| pod.ips.contains(&ip) && followed.contains(&pod.namespace));
+                assert!(
+                    is_followed || followed.contains(crate::peers::ALL),
+                    "seed {seed}, step {step}: {ip}"
+                );
+                needed += 1;
+            }
+        }
+    }
+    assert!(needed > 100 && spared > 100, "{needed} {spared}");
+}

@@ -1,0 +1,33 @@
+//! The counts of `bench/scale` that decide how large a cluster can be. None of them is a time.
+
+use keelson_bench_scale::master::{Master, Programs};
+use keelson_bench_scale::phases::{self, Options, Phase};
+use keelson_bench_scale::report::Figures;
+
+#[test]
+fn a_pod_costs_few_writes_and_each_node_few_bytes() {
+    let (dir, keelson) = (tempfile::tempdir().unwrap(), env!("CARGO_BIN_EXE_keelson"));
+    let [manager, scheduler] =
+        ["kube-controller-manager", "kube-scheduler"].map(|name| vec![keelson.into(), name.into()]);
+    let master = Master::apart(&Programs::Ours(keelson.into()), manager, scheduler, dir.path()).unwrap();
+    let options = Options {
+        nodes: 20,
+        pods: 260,
+        skip: vec![Phase::Idle, Phase::Hold, Phase::Loss],
+        timeout: 180,
+    };
+    let figures = Figures::default();
+    phases::run(master, &options, &figures).unwrap();
+    let record = figures.finish("test", options.nodes, options.pods);
+    for (figure, range) in [
+        ("create: writes a pod", 3.0..=10.0),
+        ("roll: writes a pod", 5.0..=25.0),
+        ("list of a node's pods: objects scanned", 1.0..=40.0),
+        // Each change is a batch of its own here, and the policy selects a pod on every node.
+        ("replace: bytes to each node for a pod", 100.0..=2000.0),
+        ("restart: watches that listed again", 0.0..=20.0),
+        ("living nodes marked lost", 0.0..=0.0),
+    ] {
+        assert!(range.contains(&record.get(figure).unwrap()), "{figure}: {record:?}");
+    }
+}
