@@ -212,6 +212,13 @@ impl Chain {
         validate(&self.last, request, object).await
     }
 
+    /// Whether both phases would pass a change of nothing but the `renewTime` of a node's Lease, whatever the Lease holds.
+    /// Of the built-in plugins only NodeRestriction looks at one.
+    pub fn admits_renewal(&self, request: &Request<'_>) -> bool {
+        keelson_auth::node::name_of(request.user).is_none_or(|node| node == request.name)
+            && self.dynamic.as_ref().is_none_or(|dynamic| !dynamic.may_match(request))
+    }
+
     /// Whether who may update may also create: a PUT of an object that is not there does
     /// (upstream: handlers/update.go, withAuthorization).
     pub async fn authorize_create(&self, request: &Request<'_>) -> Result<(), ApiError> {

@@ -216,6 +216,16 @@ impl Cacher {
         }
     }
 
+    /// A readable object, if the cache is loaded and has seen `revision`. It does not load it.
+    pub fn peek(&self, key: &[u8], revision: Revision) -> Option<Arc<Object>> {
+        let state = self.state.lock();
+        state
+            .objects
+            .get(key)
+            .filter(|object| state.revision >= revision && !object.is_damaged)
+            .cloned()
+    }
+
     /// Brings stored values into the version of the cache, if that needs a webhook.
     async fn convert(&self, items: &mut [KeyValue]) -> Result<(), ApiError> {
         if conversion::by_webhook(&self.kind).is_none() {

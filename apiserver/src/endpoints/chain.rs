@@ -164,6 +164,8 @@ impl FilterChain<'_> {
         }
         let user = impersonate::apply(&*api.access.authorizer, user?, request.headers()).await?;
         let (timeout, is_bounded) = (self.timeout()?, !self.is_long_running());
+        // Before it takes a seat.
+        super::heartbeat::wait_for_round(&api.registry, info, &user).await;
         let listed_bytes = estimate::listed_bytes(&api.registry, info);
         let (lane, gauge) = match self.is_read() {
             true => (&api.reads, &api.metrics.reads_in_flight),

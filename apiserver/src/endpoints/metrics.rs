@@ -60,6 +60,7 @@ pub(crate) struct Metrics {
     pub reads_in_flight: Arc<Gauge>,
     pub writes_in_flight: Arc<Gauge>,
     pub certificate_seconds: Arc<Histogram>,
+    pub renewals: Arc<Counter>,
     /// Other components of this process, by name.
     pub components: Mutex<BTreeMap<&'static str, Registry>>,
 }
@@ -96,6 +97,13 @@ impl Metrics {
             reads_in_flight: in_flight.with(&["readOnly"]),
             writes_in_flight: in_flight.with(&["mutating"]),
             certificate_seconds: certificates.with(&[]),
+            renewals: registry
+                .counters(
+                    "keelson_apiserver_plain_renewals_total",
+                    "Renewals of nodes' Leases that needed no decoding.",
+                    &[],
+                )
+                .with(&[]),
             components: Mutex::default(),
             seconds,
             registry,

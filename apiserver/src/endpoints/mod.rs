@@ -10,6 +10,7 @@ mod connect;
 mod discovery;
 mod document_cache;
 mod health;
+mod heartbeat;
 mod impersonate;
 mod list;
 mod list_stream;
@@ -149,9 +150,9 @@ impl Api {
         request: Request<Body>,
     ) -> Result<Response<Body>, ApiError> {
         let resource = match Route::find(self, info, request.method()).await? {
-            Route::Remote(remote) => return self.aggregation.serve(&remote, &user, request).await,
+            Route::Remote(remote) => return Box::pin(self.aggregation.serve(&remote, &user, request)).await,
             Route::NonResource => return self.other(info, &request).await,
-            Route::Stream(kind) => return connect::serve(self, &kind, info, user, request).await,
+            Route::Stream(kind) => return Box::pin(connect::serve(self, &kind, info, user, request)).await,
             Route::Metrics(resource) => {
                 let headers = request.into_parts().0.headers;
                 return resource_metrics::serve(&self.resource_metrics, resource, info, &headers).await;

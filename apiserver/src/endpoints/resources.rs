@@ -122,6 +122,12 @@ impl Call<'_> {
                 verb,
             ));
         }
+        if let Some(sent) = super::heartbeat::form(self)
+            && let Some(lease) = self.api.registry.renew(&self.ask(false), sent, &body).await?
+        {
+            self.api.metrics.renewals.inc();
+            return respond::written(200, &self.resource, &lease, self.wanted);
+        }
         if !body.is_empty() {
             self.afford(sub, &body).await?;
         }
@@ -153,11 +159,12 @@ impl Call<'_> {
                 list::respond(&self.resource, page, self.wanted).await
             }
             "watch" => Box::pin(watch::respond(self)).await,
-            "create" => self.create(sub, &body).await,
-            "update" => self.update(sub, &body).await,
-            "patch" => self.patch(sub, &body).await,
-            "delete" => self.delete(&body).await,
-            "deletecollection" => self.delete_collection(&body).await,
+            // Boxed, or every request would allocate and move the state of the largest.
+            "create" => Box::pin(self.create(sub, &body)).await,
+            "update" => Box::pin(self.update(sub, &body)).await,
+            "patch" => Box::pin(self.patch(sub, &body)).await,
+            "delete" => Box::pin(self.delete(&body)).await,
+            "deletecollection" => Box::pin(self.delete_collection(&body)).await,
             _ => Err(ApiError::method_not_allowed(
                 &self.resource.group,
                 &self.resource.plural,

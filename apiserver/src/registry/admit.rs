@@ -33,6 +33,13 @@ impl Registry {
         }
     }
 
+    /// Whether a Lease's `renewTime` may change unseen.
+    pub(super) fn admits_renewal(&self, ask: &WriteRequest) -> bool {
+        self.admission
+            .get()
+            .is_some_and(|chain| chain.admits_renewal(&admission_request(ask, Operation::Update, None)))
+    }
+
     /// Both phases at once, for what is not stored as it is sent: a deletion (`Null`), or the body of an action.
     pub(super) async fn admit_whole(
         &self,

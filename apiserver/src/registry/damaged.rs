@@ -31,6 +31,7 @@ impl Registry {
             revision: kv.mod_revision,
             bytes: kv.value,
             is_stale: false,
+            is_cached: false,
         };
         // A client may know the uid of the last readable version, which nothing here can confirm.
         let mut options = options.clone();

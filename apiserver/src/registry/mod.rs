@@ -13,6 +13,8 @@ mod internal;
 mod managed_fields;
 mod patch;
 mod pods;
+mod recent;
+pub(crate) mod renewal;
 mod scale;
 pub(crate) mod size;
 mod update;
@@ -98,6 +100,8 @@ pub struct Current {
     pub bytes: bytes::Bytes,
     /// Whether an update has to write even the same bytes, to encrypt them with the current key.
     pub is_stale: bool,
+    /// It is from the watch cache, and may be outdated.
+    pub is_cached: bool,
 }
 
 pub struct Registry {
@@ -109,6 +113,7 @@ pub struct Registry {
     /// By storage prefix: versions of a kind share one.
     cachers: Opaque<HashMap<Name, Arc<Cacher>>>,
     custom: Opaque<CustomCaches>,
+    own_writes: recent::OwnWrites,
     pub(crate) allocators: Allocators,
     /// For tasks that outlive a request.
     pub(crate) this: Weak<Registry>,
@@ -153,6 +158,7 @@ impl Registry {
             served: Notify::new(),
             cachers: Opaque::new(cachers),
             custom: Opaque::new(CustomCaches::default()),
+            own_writes: Default::default(),
             allocators,
             metrics,
             admission: OnceLock::new(),
@@ -212,17 +218,7 @@ impl Registry {
 
     /// The object as it is stored now; a linearizable read.
     pub(crate) async fn current(&self, ask: &WriteRequest) -> Result<Option<Current>, ApiError> {
-        let (kv, _) = self.storage.get(&ask.key()).await.map_err(storage_error)?;
-        let Some(kv) = kv else { return Ok(None) };
-        keelson_storage::encryption::require_plain(&kv)?;
-        size::before_decoding(&kv.value).await?;
-        let served = Written::read(&ask.resource, kv.value.clone(), kv.mod_revision).await?;
-        Ok(Some(Current {
-            value: served.into_tree(&ask.resource)?,
-            revision: kv.mod_revision,
-            bytes: kv.value,
-            is_stale: kv.is_stale,
-        }))
+        self.current_or(ask, None).await
     }
 
     /// GET of one object.
@@ -262,9 +258,13 @@ async fn put_bytes(
     let bytes = bytes::Bytes::from(bytes);
     let ttl = registry.ttl_seconds(&ask.resource);
     reservation.sending();
-    let written = registry.storage.put(&ask.key(), bytes.clone(), expected, ttl).await;
+    let key = ask.key();
+    let written = registry.storage.put(&key, bytes.clone(), expected, ttl).await;
     match &written {
-        Ok(Guarded::Done(revision)) => reservation.stored(*revision),
+        Ok(Guarded::Done(revision)) => {
+            registry.own_writes.note(&key, *revision);
+            reservation.stored(*revision);
+        }
         Ok(Guarded::Conflict { .. })
         | Err(keelson_storage::Error::TooLarge | keelson_storage::Error::Unavailable(_)) => reservation.refused(),
         Err(_) => {}

@@ -2,7 +2,7 @@
 
 use super::create::check_namespace;
 use super::update::{Updated, check_name};
-use super::{MODIFIED, RACE_RETRIES_MAX, Registry, WriteRequest, Written, managed_fields, size};
+use super::{Current, MODIFIED, RACE_RETRIES_MAX, Registry, WriteRequest, Written, managed_fields, size};
 use bytes::Bytes;
 use keelson_kinds::unstructured;
 use keelson_machinery::patch::{Error, json_patch, merge_patch};
@@ -92,50 +92,56 @@ impl Registry {
         patch: &Patch,
         check: impl Fn(&mut Value) -> Result<(), String>,
     ) -> Result<Updated, ApiError> {
-        let is_scale = ask.subresource == "scale";
+        let mut cached = self.cached(ask);
         for _ in 0..RACE_RETRIES_MAX {
-            let current = match self.current(ask).await? {
+            let current = match self.current_or(ask, cached.take()).await? {
                 Some(current) => current,
                 None if patch.is_apply() && ask.subresource.is_empty() => {
                     return self.apply_new(ask, patch, &check).await;
                 }
                 None => return Err(ask.not_found()),
             };
-            let scale = is_scale.then(|| super::scale::scale_to_change(&ask.resource, &current.value));
-            let scale = scale.transpose()?;
-            let before = scale.as_ref().unwrap_or(&current.value);
-            let mut after = patch.on(ask, before).await?;
-            size::check(&after, Some(before)).await?;
-            if let Err(why) = check(&mut after) {
-                return Err(patch.unfit_outcome(ask, before, &why).await);
-            }
-            let (had, has) = (meta::resource_version(before), meta::resource_version(&after));
-            let guarded = !has.is_empty() && has != had;
-            if guarded {
-                return Err(ask.conflict(MODIFIED));
-            }
-            check_name(ask, &after)?;
-            check_namespace(ask, &mut after)?;
-            if is_scale {
-                match self.update_scale(ask, &after, patch.is_apply()).await {
-                    Ok(scale) => {
-                        return Ok(Updated {
-                            object: Written::Tree(scale),
-                            created: false,
-                        });
-                    }
-                    Err(e) if e.reason == "Conflict" => continue,
-                    Err(e) => return Err(e),
-                }
-            }
-            if let Some(object) = self.write(ask, &current, after, patch.is_apply()).await? {
-                return Ok(Updated { object, created: false });
-            }
-            if names_version(&patch.tree) {
-                return Err(ask.conflict(MODIFIED));
+            let outcome = self.patch_once(ask, &current, patch, &check).await;
+            match self.confirm(ask, &current, outcome).await? {
+                Some(object) => return Ok(Updated { object, created: false }),
+                None if names_version(&patch.tree) && !current.is_cached => break,
+                None => {}
             }
         }
         Err(ask.conflict(MODIFIED))
+    }
+
+    /// `None` when the race was lost.
+    async fn patch_once(
+        &self,
+        ask: &WriteRequest,
+        current: &Current,
+        patch: &Patch,
+        check: &impl Fn(&mut Value) -> Result<(), String>,
+    ) -> Result<Option<Written>, ApiError> {
+        let is_scale = ask.subresource == "scale";
+        let scale = is_scale.then(|| super::scale::scale_to_change(&ask.resource, &current.value));
+        let scale = scale.transpose()?;
+        let before = scale.as_ref().unwrap_or(&current.value);
+        let mut after = patch.on(ask, before).await?;
+        size::check(&after, Some(before)).await?;
+        if let Err(why) = check(&mut after) {
+            return Err(patch.unfit_outcome(ask, before, &why).await);
+        }
+        let (had, has) = (meta::resource_version(before), meta::resource_version(&after));
+        let guarded = !has.is_empty() && has != had;
+        if guarded {
+            return Err(ask.conflict(MODIFIED));
+        }
+        check_name(ask, &after)?;
+        check_namespace(ask, &mut after)?;
+        if !is_scale {
+            return self.write(ask, current, after, patch.is_apply()).await;
+        }
+        match self.update_scale(ask, &after, patch.is_apply()).await {
+            Err(e) if e.reason == "Conflict" => Ok(None),
+            outcome => outcome.map(|scale| Some(Written::Tree(scale))),
+        }
     }
 
     /// Applies what is not there yet.

@@ -5,6 +5,7 @@ use keelson_admission::Operation;
 use keelson_kinds::stored;
 use keelson_machinery::meta;
 use keelson_machinery::status::{ApiError, FieldError};
+use keelson_storage::Revision;
 use serde_json::{Value, json};
 
 impl Registry {
@@ -24,48 +25,67 @@ impl Registry {
         }
         let node = target(ask, &binding)?;
         self.admit(ask, Operation::Create, &binding, None).await?;
+        let mut cached = self.cached(ask);
         for _ in 0..RACE_RETRIES_MAX {
-            let current = self.current(ask).await?.ok_or_else(|| ask.not_found())?;
-            let mut pod = current.value;
-            let precondition = |what: &str, wanted: &str, is: &str| match wanted.is_empty() || wanted == is {
-                true => Ok(()),
-                false => Err(ask.conflict(&format!(
-                    "Precondition failed: {what} in precondition: {wanted}, {what} in object meta: {is}"
-                ))),
-            };
-            precondition("UID", meta::uid(&binding), meta::uid(&pod))?;
-            precondition(
-                "ResourceVersion",
-                meta::resource_version(&binding),
-                meta::resource_version(&pod),
-            )?;
-            if let Some(why) = unbindable(&pod) {
-                return Err(ApiError::conflict("", "pods/binding", &ask.name, &why));
-            }
-            pod["spec"]["nodeName"] = node.into();
-            if let Some(status) = pod["status"].as_object_mut() {
-                // The hint has served: autoscalers would count the pod twice.
-                status.remove("nominatedNodeName");
-            }
-            for (set, field) in [
-                (meta::set_annotation as fn(&mut Value, &str, &str), "annotations"),
-                (meta::set_label, "labels"),
-            ] {
-                for (k, v) in binding["metadata"][field].as_object().into_iter().flatten() {
-                    set(&mut pod, k, v.as_str().unwrap_or_default());
-                }
-            }
-            set_condition(&mut pod, "PodScheduled", "", "");
-            let bytes = stored::encode(&ask.resource, pod).await?;
-            if ask.dry_run
-                || put_bytes(self, ask, bytes, current.revision, &mut Default::default())
-                    .await?
-                    .is_some()
-            {
+            let mut current = self
+                .current_or(ask, cached.take())
+                .await?
+                .ok_or_else(|| ask.not_found())?;
+            let outcome = self
+                .bind_once(ask, current.value.take(), current.revision, &binding, node)
+                .await;
+            if self.confirm(ask, &current, outcome).await?.is_some() {
                 return Ok(());
             }
         }
         Err(ask.conflict(super::MODIFIED))
+    }
+
+    /// `None` when the race was lost.
+    async fn bind_once(
+        &self,
+        ask: &WriteRequest,
+        mut pod: Value,
+        revision: Revision,
+        binding: &Value,
+        node: &str,
+    ) -> Result<Option<()>, ApiError> {
+        let precondition = |what: &str, wanted: &str, is: &str| match wanted.is_empty() || wanted == is {
+            true => Ok(()),
+            false => Err(ask.conflict(&format!(
+                "Precondition failed: {what} in precondition: {wanted}, {what} in object meta: {is}"
+            ))),
+        };
+        precondition("UID", meta::uid(binding), meta::uid(&pod))?;
+        precondition(
+            "ResourceVersion",
+            meta::resource_version(binding),
+            meta::resource_version(&pod),
+        )?;
+        if let Some(why) = unbindable(&pod) {
+            return Err(ApiError::conflict("", "pods/binding", &ask.name, &why));
+        }
+        pod["spec"]["nodeName"] = node.into();
+        if let Some(status) = pod["status"].as_object_mut() {
+            // The hint has served: autoscalers would count the pod twice.
+            status.remove("nominatedNodeName");
+        }
+        for (set, field) in [
+            (meta::set_annotation as fn(&mut Value, &str, &str), "annotations"),
+            (meta::set_label, "labels"),
+        ] {
+            for (k, v) in binding["metadata"][field].as_object().into_iter().flatten() {
+                set(&mut pod, k, v.as_str().unwrap_or_default());
+            }
+        }
+        set_condition(&mut pod, "PodScheduled", "", "");
+        let bytes = stored::encode(&ask.resource, pod).await?;
+        if ask.dry_run {
+            return Ok(Some(()));
+        }
+        Ok(put_bytes(self, ask, bytes, revision, &mut Default::default())
+            .await?
+            .map(drop))
     }
 }
 

@@ -31,8 +31,9 @@ impl Registry {
         let wanted = meta::resource_version(&object).to_owned();
         let is_conditional = !matches!(wanted.as_str(), "" | "0");
         let strategy = ask.resource.strategy();
+        let mut cached = self.cached(ask).filter(|kv| wanted == kv.mod_revision.to_string());
         for _ in 0..RACE_RETRIES_MAX {
-            let Some(current) = self.current(ask).await? else {
+            let Some(current) = self.current_or(ask, cached.take()).await? else {
                 if strategy.allow_create_on_update() && ask.subresource.is_empty() && wanted.is_empty() {
                     self.authorize_create(ask).await?;
                     let object = self.create(ask, object).await?;
@@ -57,8 +58,10 @@ impl Registry {
             } else if wanted != current.revision.to_string() && !seeded!(ResourceVersionIgnored) {
                 return Err(ask.conflict(MODIFIED));
             }
-            match self.write(ask, &current, new, false).await? {
+            let outcome = self.write(ask, &current, new, false).await;
+            match self.confirm(ask, &current, outcome).await? {
                 Some(object) => return Ok(Updated { object, created: false }),
+                None if current.is_cached && self.stored(ask).await?.is_none() => return Err(ask.not_found()),
                 None if is_conditional => return Err(ask.conflict(MODIFIED)),
                 None => {}
             }
@@ -131,7 +134,7 @@ impl Registry {
             let gone = self.remove_finished(ask, current, last).await?;
             return Ok(gone.map(Written::Tree));
         }
-        if ask.dry_run || (bytes == current.bytes && !current.is_stale) {
+        if ask.dry_run || self.holds(ask, current, &bytes).await? {
             return Written::read(r, bytes.into(), current.revision).await.map(Some);
         }
         put_bytes(self, ask, bytes, current.revision, reservation).await

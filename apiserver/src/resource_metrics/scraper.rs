@@ -14,6 +14,8 @@ use tokio::time::Instant;
 
 /// A report, or a failure, answers all requests for this long.
 const REPORT_LIFETIME: Duration = Duration::from_secs(5);
+/// With thousands of nodes it lives longer, so that at most 200 are read in a second.
+const LIFETIME_PER_NODE: Duration = Duration::from_millis(5);
 /// The bounds of the time between two readings that give a rate of CPU usage.
 const WINDOW_MIN: Duration = Duration::from_secs(1);
 const WINDOW_MAX: Duration = Duration::from_secs(70);
@@ -50,8 +52,9 @@ impl Scraper {
     /// The recent usage on a node. The report is empty if its kubelet does not answer.
     pub async fn report(&self, name: &str) -> Arc<Report> {
         let node = self.node(name);
+        let lifetime = REPORT_LIFETIME.max(LIFETIME_PER_NODE.mul_f64(self.nodes.lock().len() as f64));
         let mut node = node.lock().await;
-        if let Some((_, report)) = node.report.as_ref().filter(|(at, _)| at.elapsed() < REPORT_LIFETIME) {
+        if let Some((_, report)) = node.report.as_ref().filter(|(at, _)| at.elapsed() < lifetime) {
             return report.clone();
         }
         let report = Arc::new(self.measure(name, &mut node).await.unwrap_or_else(|error| {

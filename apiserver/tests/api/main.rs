@@ -52,6 +52,7 @@ mod resource_metrics;
 mod rules;
 mod scope;
 mod scripts;
+mod shortcuts;
 mod steps;
 mod storage;
 mod storm;

@@ -77,6 +77,12 @@ bugs! {
         "A list that has to be consistent is answered from the watch cache as it is."
     BackfillSkipsEvent "backfill-skips-event"
         "A watch from before the API server's start misses the last change before that start."
+    BatchDropsDeletion "batch-drops-deletion"
+        "A batched watch leaves out deletions."
+    CachedWriteUnconfirmed "cached-write-unconfirmed"
+        "A write that would not change the cached object is answered without a read of the store."
+    RenewalUnguarded "renewal-unguarded"
+        "The renewal of a Lease overwrites what was written after the Lease was read."
     CacheSkipsEvent "cache-skips-event"
         "A watch of the apiserver that starts in the past misses the first change after its start."
 }

@@ -243,6 +243,28 @@ pub fn rows() -> Vec<Row> {
             ..USUAL
         },
         Row {
+            bug: Bug::BatchDropsDeletion,
+            program: Program::Keelson,
+            workloads: &["kube-watchlist"],
+            expect: &[("kube", &["wrong-list"])],
+            ..USUAL
+        },
+        Row {
+            bug: Bug::CachedWriteUnconfirmed,
+            program: Program::Keelson,
+            workloads: &["kube-rv"],
+            faults: &["pause", "cut-apiserver"],
+            expect: &[("kube", &["stale-get"])],
+            ..USUAL
+        },
+        Row {
+            bug: Bug::RenewalUnguarded,
+            program: Program::Keelson,
+            workloads: &["kube-lease"],
+            expect: &[("kube", &["lost-element"])],
+            ..USUAL
+        },
+        Row {
             bug: Bug::CacheSkipsEvent,
             program: Program::Keelson,
             workloads: &["kube-watch"],

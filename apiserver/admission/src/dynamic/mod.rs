@@ -67,6 +67,17 @@ impl Dynamic {
             .is_some_and(|rules| !(rules.mutating.is_empty() && rules.validating.is_empty()))
     }
 
+    /// Whether the rules of any webhook or policy name the request, which must be of a kind with one version.
+    pub fn may_match(&self, request: &Request<'_>) -> bool {
+        self.store.rules().is_some_and(|rules| {
+            [&rules.mutating, &rules.validating].into_iter().any(|phase| {
+                let policies = phase.policies(request).iter().map(|bound| &bound.policy.matcher);
+                let mut all = policies.chain(phase.webhooks(request).iter().map(|webhook| &webhook.matcher));
+                all.any(|matcher| matcher.version(request, &[]).is_some())
+            })
+        })
+    }
+
     /// One round of the mutating policies and webhooks.
     pub async fn mutate(
         &self,

@@ -23,7 +23,7 @@ pub struct Validation {
 /// A ValidatingAdmissionPolicy or a MutatingAdmissionPolicy.
 pub struct Policy {
     pub name: String,
-    matcher: Matcher,
+    pub matcher: Matcher,
     param_kind: Option<ParamKind>,
     pub fails_open: bool,
     pub reads_namespace: bool,

@@ -23,7 +23,7 @@ pub struct Webhook {
     configuration: String,
     name: String,
     is_mutating: bool,
-    matcher: Matcher,
+    pub matcher: Matcher,
     conditions: Vec<Compiled>,
     endpoint: Endpoint,
     review_version: Option<&'static str>,

@@ -49,6 +49,7 @@ impl Encoder {
         }
         let (mut outcomes, mut batch) = (Vec::from_iter(by_key.into_values()), Writer::default());
         outcomes.sort_by_key(|change| change.revision);
+        outcomes.retain(|change| change.after.is_some() || !seeded!(BatchDropsDeletion));
         for change in outcomes {
             let Some(first) = change.sides().next() else { continue };
             let (key, mut before) = (self.key(first), self.text(change.before.as_deref())?);

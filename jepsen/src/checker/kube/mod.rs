@@ -1,5 +1,5 @@
 //! The Kubernetes API: what its servers promise on top of the store, for the workloads `kube-rv`, `kube-page`,
-//! `kube-watch`, `kube-watchlist` and `kube-bind`. [`crate::workload::kube`] tells what they record.
+//! `kube-watch`, `kube-watchlist`, `kube-lease` and `kube-bind`. [`crate::workload::kube`] tells what they record.
 //!
 //! A resourceVersion is a revision of the store, so that the [`Replay`] is the truth which answers are set against.
 //!
@@ -74,6 +74,7 @@ impl Checker for KubeChecker {
             informers(evidence, &truth, &floor, &mut told);
             converge(evidence, &ops, &truth, &mut told);
         }
+        set::check(&evidence.history.of("kube-lease"), &mut told);
         if evidence.meta.workloads.iter().any(|w| w == "kube-bind") {
             let truth = Truth::new(&replay, "/registry/pods/kube-bind/");
             informers(evidence, &truth, &Floor::default(), &mut told);

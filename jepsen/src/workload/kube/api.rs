@@ -137,12 +137,22 @@ impl Api {
     /// # Errors
     /// A refusal by the server is an answer, in the inner `Err`.
     pub async fn stream(&self, path: &str) -> Result<Result<Lines, Answer>, NoAnswer> {
-        let request = self.request(Method::GET, path, "", None)?;
+        self.stream_as(path, "application/json").await
+    }
+
+    /// As [`Api::stream`], with another `Accept`.
+    pub async fn stream_as(&self, path: &str, accept: &str) -> Result<Result<Lines, Answer>, NoAnswer> {
+        let mut request = self.request(Method::GET, path, "", None)?;
+        let accept = accept
+            .parse()
+            .map_err(|e| NoAnswer::NotSent(format!("{accept}: {e}")))?;
+        request.headers_mut().insert(header::ACCEPT, accept);
         let mut connection = self.connect().await?;
         let open = async {
             let response = connection.send_request(request).await?;
             if response.status() == StatusCode::OK {
                 return Ok(Ok(Lines {
+                    content_type: response.headers().get(header::CONTENT_TYPE).cloned(),
                     body: response.into_body(),
                     held: Vec::new(),
                     _connection: connection,
@@ -220,6 +230,7 @@ async fn in_time<T>(exchange: impl Future<Output = Result<T, hyper::Error>>) -> 
 
 /// A stream of JSON values, one a line.
 pub struct Lines {
+    pub content_type: Option<http::HeaderValue>,
     body: Incoming,
     held: Vec<u8>,
     /// The stream ends with it.
@@ -227,6 +238,15 @@ pub struct Lines {
 }
 
 impl Lines {
+    /// The next bytes of a stream that is not made of lines; `None` if it ends before.
+    pub async fn take(&mut self, len: usize) -> Option<Bytes> {
+        while self.held.len() < len {
+            self.held
+                .extend(self.body.frame().await?.ok()?.into_data().unwrap_or_default());
+        }
+        Some(self.held.drain(..len).collect())
+    }
+
     /// The next value; `None` when the server ended the stream in order. Nothing is lost when the future is dropped.
     ///
     /// # Errors

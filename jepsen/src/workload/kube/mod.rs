@@ -46,6 +46,11 @@
 //! - `read` null → `[17, …]`, consistent, at any API server; `read-final` likewise after healing. No acknowledged
 //!   element may ever be missing from a read that was called after the acknowledgement.
 //!
+//! `kube-lease` has the same three on the annotations of a Lease, and `renew` null → null.
+//!
+//! A patch that changes nothing is recorded as a consistent `get`, and what the client of a batched watch has after each
+//! batch as a `list` with `rv` `"0"`.
+//!
 //! `kube-page` compacts: `compact` `{"revision": n}` → null, asked of a member.
 //!
 //! `kube-bind`:
@@ -81,10 +86,12 @@
 //!   bound; a stream that did not is `liveness`.
 
 pub(crate) mod api;
+mod batches;
 mod bind;
 mod client;
 pub mod identity;
 mod informer;
+mod lease;
 mod object;
 mod page;
 mod rv;
@@ -106,6 +113,7 @@ pub fn all() -> Vec<Box<dyn Workload>> {
     vec![
         Box::new(rv::KubeRv::default()),
         Box::new(watch::KubeWatch::plain()),
+        Box::new(lease::KubeLease::default()),
         Box::new(page::KubePage::default()),
         Box::new(watch::KubeWatch::watch_list()),
         Box::new(bind::KubeBind::default()),

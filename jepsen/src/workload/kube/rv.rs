@@ -72,6 +72,7 @@ async fn work(mut client: Client, elements: Arc<AtomicU64>) {
         let _ = match client.rng.random_range(0..20) {
             0..3 => add(&mut client, server, &elements).await,
             3 => read_set(&mut client, server, "read").await,
+            4..6 => touch(&mut client, server).await,
             _ => change(&mut client, server).await,
         };
     }
@@ -104,6 +105,23 @@ async fn change(client: &mut Client, server: usize) -> Result<(), Failed> {
         10 => delete(client, server, &name, &found).await,
         _ => client.get(server, &name, &rv).await.map(drop),
     }
+}
+
+/// A patch that changes nothing must return the object as it is now.
+async fn touch(client: &mut Client, server: usize) -> Result<(), Failed> {
+    let name = format!("c{}", client.rng.random_range(0..OBJECTS));
+    let call = Call::new(
+        "get",
+        Some(&name),
+        json!({"rv": ""}),
+        Method::PATCH,
+        format!("{}/{name}", client.config_maps()),
+    );
+    let call = call.sending(PatchForm::Merge.content_type(), json!({}));
+    client
+        .act(server, call, |body| Some((json!(super::object::seen(body)?), None)))
+        .await
+        .map(drop)
 }
 
 async fn delete(client: &mut Client, server: usize, name: &str, found: &Seen) -> Result<(), Failed> {
@@ -139,7 +157,7 @@ async fn read_set(client: &mut Client, server: usize, f: &str) -> Result<(), Fai
 }
 
 /// The numbers in the data of the set, ascending.
-fn elements_of(body: &Value) -> Option<Value> {
+pub(super) fn elements_of(body: &Value) -> Option<Value> {
     let mut all: Vec<u64> = match &body["data"] {
         Value::Null => Vec::new(),
         data => data

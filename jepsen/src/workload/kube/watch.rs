@@ -98,7 +98,14 @@ impl Workload for KubeWatch {
             let watcher = Watcher::new(env, &access, self, number);
             Box::pin(watch(watcher, env.clone(), self.informers.clone()))
         });
-        clients.chain(informers).collect()
+        let batched = (3_000..)
+            .zip(["", "", "red"])
+            .filter(|_| self.initial)
+            .map(|(number, color)| -> Worker {
+                let client = Client::new(env, &access, self.name, number, &self.values);
+                Box::pin(super::batches::follow(client, access.clone(), color))
+            });
+        clients.chain(informers).chain(batched).collect()
     }
 
     fn finals<'a>(&'a self, env: &'a Env) -> BoxFuture<'a, Result<(), String>> {

@@ -1,0 +1,254 @@
+//! Writes that begin with the cached object, and renewals without a tree, have the outcome of the ordinary way.
+use super::harness::{Answer, Cluster, JSON, PROTOBUF, User, protobuf};
+use super::{CONFIG_MAPS, PODS, config_map, pod};
+use bytes::Bytes;
+use http::Method;
+use keelson_storage::{Error, Guarded, KeyValue, ListResult, Revision, Storage, VersionTxn, WatchReceiver};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
+const MERGE: &str = "application/merge-patch+json";
+const EARLY: &str = "2026-01-02T03:04:05.000000Z";
+const LATE: &str = "2026-01-02T03:04:15.999999Z";
+
+/// A store whose watches report no change of a key that ends with `-unseen`. It notes the keys that are read.
+struct Lagging(Arc<dyn Storage>, Mutex<Vec<Vec<u8>>>);
+
+#[async_trait::async_trait]
+impl Storage for Lagging {
+    async fn get(&self, key: &[u8]) -> Result<(Option<KeyValue>, Revision), Error> {
+        self.1.lock().push(key.to_vec());
+        self.0.get(key).await
+    }
+    async fn watch(&self, prefix: &[u8], from: Revision, with_previous: bool) -> Result<WatchReceiver, Error> {
+        use keelson_storage::WatchItem::{Delete, Put};
+        let (mut all, (sender, rest)) = (
+            self.0.watch(prefix, from, with_previous).await?,
+            tokio::sync::mpsc::channel(16),
+        );
+        tokio::spawn(async move {
+            while let Some(Ok(mut items)) = all.recv().await {
+                items.retain(|item| !matches!(item, Put { kv: KeyValue { key, .. }, create: false, .. } | Delete { key, .. } if key.ends_with(b"-unseen")));
+                let _ = sender.send(Ok(items)).await;
+            }
+        });
+        Ok(rest)
+    }
+    async fn list(&self, start: &[u8], end: &[u8], limit: u64, at: Revision) -> Result<ListResult, Error> {
+        self.0.list(start, end, limit, at).await
+    }
+    async fn put(&self, key: &[u8], value: Bytes, expected: Revision, ttl: u64) -> Result<Guarded, Error> {
+        self.0.put(key, value, expected, ttl).await
+    }
+    async fn put_leased(&self, key: &[u8], value: Bytes, ttl: u64) -> Result<i64, Error> {
+        self.0.put_leased(key, value, ttl).await
+    }
+    async fn keep_alive(&self, lease: i64) -> Result<(), Error> {
+        self.0.keep_alive(lease).await
+    }
+    async fn delete(&self, key: &[u8], expected: Revision) -> Result<Guarded, Error> {
+        self.0.delete(key, expected).await
+    }
+    async fn request_progress(&self, prefix: &[u8]) -> Result<(), Error> {
+        self.0.request_progress(prefix).await
+    }
+    async fn compact(&self, revision: Revision) -> Result<(), Error> {
+        self.0.compact(revision).await
+    }
+    async fn current_revision(&self) -> Result<Revision, Error> {
+        self.0.current_revision().await
+    }
+    async fn put_version(&self, key: &[u8], version: u64, value: Bytes) -> Result<VersionTxn, Error> {
+        self.0.put_version(key, version, value).await
+    }
+}
+
+#[tokio::test]
+async fn an_outdated_cache_changes_no_response() {
+    let cluster = Cluster::start().await;
+    let store = Arc::new(Lagging(cluster.storage(), Mutex::default()));
+    let server = cluster.server_with(store.clone(), |_| {}).await.unwrap();
+    let (other, behind) = (cluster.admin(), User(server.transport("admin", &["system:masters"])));
+    let cache = async |collection: &str, object| {
+        let created = other.create(collection, object).await;
+        behind.get(collection).await.ok();
+        (
+            format!("{collection}/{}", keelson_machinery::meta::name(&created)),
+            created,
+        )
+    };
+    let (path, _) = cache(CONFIG_MAPS, config_map("current", json!({}))).await;
+    behind.merge(&path, json!({"data": {"a": "1"}})).await;
+    assert!(!store.1.lock().iter().any(|key| key.ends_with(b"/current")));
+
+    // The cache has `a: 1`, and the store `a: 2`.
+    for case in 0..8 {
+        let (path, old) = cache(CONFIG_MAPS, config_map(&format!("c{case}-unseen"), json!({"a": "1"}))).await;
+        let new = other.merge(&path, json!({"data": {"a": "2"}})).await;
+        let test = |value| {
+            behind.patch(
+                &path,
+                "json",
+                json!([{"op": "test", "path": "/data/a", "value": value}]),
+            )
+        };
+        match case {
+            0 => assert_eq!(
+                behind.merge(&path, json!({"data": {"b": "3"}})).await["data"],
+                json!({"a": "2", "b": "3"})
+            ),
+            1 => assert_eq!(
+                behind.merge(&path, json!({"data": {"a": "1"}})).await,
+                other.get(&path).await.ok()
+            ),
+            2 => assert_eq!(behind.merge(&path, new.clone()).await, new),
+            3 => assert_eq!((test("1").await.code, test("2").await.code), (422, 200)),
+            4 => assert_eq!(behind.put(&path, old).await.code, 409),
+            5 => assert_eq!(behind.patch(&path, "merge", old).await.code, 409),
+            6 => assert_eq!(behind.put(&path, new.clone()).await.ok(), new),
+            _ => {
+                other.delete(&path).await.ok();
+                assert_eq!((behind.put(&path, old).await.code, test("1").await.code), (404, 404));
+            }
+        }
+    }
+
+    let mut gated = pod("p-unseen", json!({}));
+    gated["spec"]["schedulingGates"] = json!([{"name": "wait"}]);
+    let (path, _) = cache(PODS, gated).await;
+    other.merge(&path, json!({"spec": {"schedulingGates": null}})).await;
+    behind
+        .create(
+            &format!("{path}/binding"),
+            json!({"metadata": {"name": "p-unseen"}, "target": {"name": "n"}}),
+        )
+        .await;
+
+    let (path, _) = cache(LEASES, lease("n-unseen")).await;
+    other.merge(&path, json!({"spec": {"leaseTransitions": 7}})).await;
+    assert_eq!(
+        behind.merge(&path, renewal("n-unseen", LATE)).await["spec"]["leaseTransitions"],
+        7
+    );
+}
+
+fn renewal(node: &str, time: &str) -> Value {
+    json!({"spec": {"holderIdentity": node, "leaseDurationSeconds": 40, "renewTime": time}})
+}
+
+fn lease(node: &str) -> Value {
+    json!({"metadata": {"name": node}, "spec": renewal(node, EARLY)["spec"]})
+}
+
+async fn plain_renewals(cluster: &Cluster) -> usize {
+    let page = cluster.admin().metrics().await;
+    page.lines()
+        .find_map(|line| {
+            line.strip_prefix("keelson_apiserver_plain_renewals_total ")?
+                .parse()
+                .ok()
+        })
+        .unwrap()
+}
+
+/// Without what differs between any two runs.
+fn comparable(answer: &Answer) -> (u16, Value) {
+    let mut object = answer.json();
+    for path in [
+        "uid",
+        "resourceVersion",
+        "creationTimestamp",
+        "managedFields/0/time",
+        "managedFields/1/time",
+    ] {
+        object.pointer_mut(&format!("/metadata/{path}")).map(Value::take);
+    }
+    (answer.code, object)
+}
+
+#[tokio::test]
+async fn a_renewal_stores_the_same_either_way() {
+    let cluster = Cluster::start().await;
+    let (node, path) = (cluster.node("n"), format!("{LEASES}/n"));
+    // An edit of the request, its user agent, and whether it is a plain renewal.
+    let cases = [
+        ("", "", "kubelet", true),
+        (".999999", ".000000", "kubelet", true),
+        ("", "", "other", false),
+        (LATE, EARLY, "kubelet", false),
+        (LATE, "0001-01-01T00:00:00.000000Z", "kubelet", false),
+        (":40,", ":41,", "kubelet", false),
+        (":40,", ":0,", "kubelet", false),
+        ("Identity\":\"n", "Identity\":\"m", "kubelet", false),
+        ("\"spec\":{", "\"spec\":{\"leaseTransitions\":1,", "kubelet", false),
+    ];
+    for (from, to, agent, is_plain) in cases {
+        for form in [MERGE, JSON, PROTOBUF] {
+            let (mut outcomes, before) = (Vec::new(), plain_renewals(&cluster).await);
+            for query in ["", "?fieldValidation=Warn"] {
+                let created = node.post(&format!("{LEASES}?fieldManager=kubelet"), lease("n")).await;
+                let (method, text) = match form {
+                    MERGE => (Method::PATCH, renewal("n", LATE).to_string()),
+                    _ => (Method::PUT, created.text().replace(EARLY, LATE)),
+                };
+                let text = text.replace(from, to);
+                let body = if form == PROTOBUF {
+                    protobuf(&text.parse().unwrap())
+                } else {
+                    text.into()
+                };
+                let answer = node
+                    .send(
+                        method,
+                        &format!("{path}{query}"),
+                        &[("content-type", form), ("user-agent", agent)],
+                        body,
+                    )
+                    .await;
+                outcomes.push([answer, node.get(&path).await].each_ref().map(comparable));
+                node.delete(&path).await.ok();
+            }
+            assert_eq!(outcomes[0], outcomes[1], "{form} {to}");
+            assert_eq!(
+                plain_renewals(&cluster).await - before,
+                usize::from(is_plain),
+                "{form} {to}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_renewal_passes_admission() {
+    let cluster = Cluster::start().await;
+    let (admin, node, path) = (cluster.admin(), cluster.node("n"), format!("{LEASES}/n"));
+    node.create(LEASES, lease("n")).await;
+    let authorized = cluster.user("system:node:m", &["system:nodes", "system:masters"]);
+    authorized
+        .patch(&path, "merge", renewal("n", LATE))
+        .await
+        .assert_refused(403, "the same name");
+    for (resource, time, code) in [("pods", LATE, 200), ("leases", EARLY, 422)] {
+        let policies = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolic";
+        let rule = json!({"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["UPDATE"], "resources": [resource]});
+        let policy = json!({"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false"}]});
+        for (ending, spec) in [
+            ("ies", policy),
+            (
+                "ybindings",
+                json!({"policyName": resource, "validationActions": ["Deny"]}),
+            ),
+        ] {
+            admin
+                .create(
+                    &format!("{policies}{ending}"),
+                    json!({"metadata": {"name": resource}, "spec": spec}),
+                )
+                .await;
+        }
+        assert_eq!(node.patch(&path, "merge", renewal("n", time)).await.code, code);
+        assert_eq!(plain_renewals(&cluster).await, 1);
+    }
+}
