@@ -85,7 +85,7 @@ impl Elections {
                 if contested {
                     drop(unopposed);
                     let _candidate = self.candidates.read().await;
-                    election.run(client.clone(), round.clone(), lead).await;
+                    election.run_quickly(client.clone(), round.clone(), lead).await;
                 } else {
                     lead(Leadership::unopposed(round.clone())).await;
                 }

@@ -72,7 +72,11 @@ fn join_fail_recover_and_leave() {
     wait_for_roles(&b, &["leader", "learner"]);
     c.sh(&format!("{ENCRYPTION}; {line}"));
     wait_for_roles(&c, &THREE);
-    a.sh_eventually("kubectl -n kube-system get lease kube-scheduler kube-controller-manager");
+    for lease in ["kube-scheduler", "kube-controller-manager"] {
+        a.sh_eventually(&format!(
+            "kubectl -n kube-system get lease {lease} -o yaml | grep 'DurationSeconds: [4-9]$'"
+        ));
+    }
     wait_for_servers(&worker, &[&a, &b, &c]);
 
     // The worker uses this master, which is also the leader.

@@ -5,6 +5,7 @@
 //! process that stood still for longer holds it no more when it goes on: client-go gives it another `renew_deadline`
 //! then, in which two lead.
 mod guard;
+mod quick;
 
 use crate::{Api, Client, Error, Result};
 use futures::future::BoxFuture;
@@ -37,6 +38,8 @@ pub struct Leadership {
     lost: CancellationToken,
     /// When it ends unless it is renewed; `None` is never.
     until: Option<Arc<Mutex<Instant>>>,
+    /// Whether it can be held again after that.
+    can_resume: bool,
 }
 
 impl Leadership {
@@ -45,6 +48,7 @@ impl Leadership {
         Leadership {
             lost: stop,
             until: None,
+            can_resume: false,
         }
     }
 
@@ -52,6 +56,7 @@ impl Leadership {
         Leadership {
             lost,
             until: Some(Arc::new(Mutex::new(at))),
+            can_resume: false,
         }
     }
 
@@ -110,17 +115,41 @@ impl LeaderElection {
         F: FnOnce(Leadership) -> Fut + Send,
         Fut: std::future::Future<Output = ()> + Send,
     {
+        self.elect(client, stop, lead, false).await;
+    }
+
+    /// As [`LeaderElection::run`], but the Lease lasts 4 s, and up to `lease_duration` while the server is slow. If it runs out,
+    /// [`Leadership::holds`] is false and guarded requests wait until it is renewed or lost. It needs the right to watch the Lease.
+    pub async fn run_quickly<Fut: Future<Output = ()> + Send>(
+        &self,
+        client: Client,
+        stop: CancellationToken,
+        lead: impl FnOnce(Leadership) -> Fut + Send,
+    ) {
+        self.elect(client, stop, lead, true).await;
+    }
+
+    async fn elect<Fut: Future<Output = ()> + Send>(
+        &self,
+        client: Client,
+        stop: CancellationToken,
+        lead: impl FnOnce(Leadership) -> Fut + Send,
+        is_quick: bool,
+    ) {
         let api: Api<Lease> = Api::namespaced(client, &self.namespace);
         let mut seen = Observed {
             lease: None,
             at: Instant::now(),
         };
-        let sent = tokio::select! {
+        let end = tokio::select! {
             () = stop.cancelled() => return,
-            sent = self.acquire(&api, &mut seen) => sent,
+            end = self.acquire(&api, &mut seen, is_quick) => end,
         };
         tracing::info!(lease = self.name, identity = self.identity, "leading");
-        let leading = Leadership::until(sent + self.renew_deadline, stop.child_token());
+        let leading = Leadership {
+            can_resume: is_quick,
+            ..Leadership::until(end, stop.child_token())
+        };
         let work = lead(leading.clone());
         tokio::pin!(work);
         let end = tokio::select! {
@@ -141,14 +170,17 @@ impl LeaderElection {
         }
     }
 
-    /// Tries until the Lease is held, and returns when the request for it was sent. Boxed, as are the two below: what
+    /// Tries until the Lease is held, and returns until when. Boxed, as are the two below: what
     /// a generic function awaits is compiled again with each of its callers.
-    fn acquire<'a>(&'a self, api: &'a Api<Lease>, seen: &'a mut Observed) -> BoxFuture<'a, Instant> {
+    fn acquire<'a>(&'a self, api: &'a Api<Lease>, seen: &'a mut Observed, is_quick: bool) -> BoxFuture<'a, Instant> {
+        if is_quick {
+            return Box::pin(self.acquire_quickly(api, seen));
+        }
         Box::pin(async move {
             loop {
                 let sent = Instant::now();
                 if self.attempt(api, seen).await {
-                    return sent;
+                    return sent + self.renew_deadline;
                 }
                 let jitter = rand::rng().random_range(0.0..JITTER_MAX);
                 tokio::time::sleep(self.retry_period.mul_f64(1.0 + jitter)).await;
@@ -158,7 +190,10 @@ impl LeaderElection {
 
     /// Renews until that has not succeeded for `renew_deadline`, or another is seen to hold the Lease.
     fn renew<'a>(&'a self, api: &'a Api<Lease>, seen: &'a mut Observed, leading: &'a Leadership) -> BoxFuture<'a, ()> {
-        Box::pin(self.keep(api, seen, leading))
+        match leading.can_resume {
+            true => Box::pin(self.keep_quickly(api, seen, leading)),
+            false => Box::pin(self.keep(api, seen, leading)),
+        }
     }
 
     async fn keep(&self, api: &Api<Lease>, seen: &mut Observed, leading: &Leadership) {
@@ -224,15 +259,8 @@ impl LeaderElection {
             seen.set(created);
             return Ok(true);
         };
-        if seen.lease.as_ref().and_then(|l| l.spec.as_ref()) != current.spec.as_ref() {
-            seen.set(current.clone());
-        }
-        let duration = current
-            .spec
-            .as_ref()
-            .and_then(|s| s.lease_duration_seconds)
-            .unwrap_or(0);
-        let valid = seen.at.elapsed() < Duration::from_secs(u64::try_from(duration).unwrap_or(0));
+        seen.note(&current);
+        let valid = Instant::now() < seen.expiry();
         if !holder(Some(&current)).is_empty() && valid && !self.is_leader(seen) {
             return Ok(false);
         }
@@ -304,6 +332,24 @@ impl LeaderElection {
 }
 
 impl Observed {
+    fn spec(&self) -> Option<&LeaseSpec> {
+        self.lease.as_ref()?.spec.as_ref()
+    }
+
+    /// The time starts again only with a changed record.
+    fn note(&mut self, lease: &Lease) {
+        if self.spec() != lease.spec.as_ref() {
+            self.set(lease.clone());
+        }
+    }
+
+    fn expiry(&self) -> Instant {
+        let seconds = self
+            .spec()
+            .and_then(|spec| spec.lease_duration_seconds?.try_into().ok());
+        self.at + Duration::from_secs(seconds.unwrap_or(0))
+    }
+
     fn set(&mut self, lease: Lease) {
         self.lease = Some(lease);
         self.at = Instant::now();

@@ -5,6 +5,8 @@ use crate::{Body, Client, Transport};
 use async_trait::async_trait;
 use std::sync::Arc;
 
+const LAPSE_POLL: std::time::Duration = std::time::Duration::from_millis(50);
+
 struct Guarded(Leadership, Arc<dyn Transport>);
 
 impl Leadership {
@@ -21,6 +23,9 @@ impl Leadership {
 #[async_trait]
 impl Transport for Guarded {
     async fn send(&self, req: http::Request<Body>) -> Result<http::Response<Body>, BoxError> {
+        while self.0.can_resume && !self.0.holds() && !self.0.lost.is_cancelled() {
+            tokio::time::sleep(LAPSE_POLL).await;
+        }
         if !self.0.holds() {
             return Err("this process is not the leader any more".into());
         }
