@@ -1,5 +1,7 @@
 //! The ConfigMaps and Secrets that pods here refer to: one watch an object, shared, and ended with the last pod
 //! that needs it (upstream: pkg/kubelet/util/manager, watch-based).
+mod root_ca;
+
 use crate::{Error, Result};
 use bytes::Bytes;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
@@ -10,6 +12,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// A first list that takes longer is told as a failed mount, and retried.
@@ -106,6 +109,7 @@ impl ObjectKey {
 enum Watched {
     ConfigMap(InformerHandle<ConfigMap>),
     Secret(InformerHandle<Secret>),
+    RootCa(watch::Receiver<Option<InformerHandle<ConfigMap>>>),
 }
 
 struct Entry {
@@ -123,6 +127,7 @@ pub struct Objects {
     stop: CancellationToken,
     wake: Wake,
     entries: Arc<Mutex<HashMap<ObjectKey, Entry>>>,
+    root_ca: Arc<root_ca::Reference>,
 }
 
 impl Objects {
@@ -133,6 +138,7 @@ impl Objects {
             stop,
             wake,
             entries: Arc::default(),
+            root_ca: Arc::default(),
         }
     }
 
@@ -167,6 +173,9 @@ impl Objects {
         let stop = self.stop.child_token();
         let users = Arc::new(Mutex::new(BTreeSet::from([uid.to_owned()])));
         let watched = match key.source {
+            Source::ConfigMap if key.name == root_ca::NAME => {
+                self.follow_root_ca(key.clone(), users.clone(), stop.clone())
+            }
             Source::ConfigMap => Watched::ConfigMap(self.inform(key, &users, stop.clone())),
             Source::Secret => Watched::Secret(self.inform(key, &users, stop.clone())),
         };
@@ -174,6 +183,25 @@ impl Objects {
             watched: Arc::new(watched),
             stop,
             users,
+        }
+    }
+
+    fn follow_root_ca(&self, key: ObjectKey, users: Arc<Mutex<BTreeSet<String>>>, stop: CancellationToken) -> Watched {
+        let (this, reference, (latest, receiver)) = (self.clone(), self.root_ca.clone(), watch::channel(None));
+        let replica = root_ca::Replica {
+            wake: Box::new(self.waker(&users)),
+            inform: Box::new(move |stop| this.inform(&key, &users, stop)),
+            latest,
+        };
+        tokio::spawn(stop.run_until_cancelled_owned(async move { replica.follow(&reference).await }));
+        Watched::RootCa(receiver)
+    }
+
+    fn waker(&self, users: &Arc<Mutex<BTreeSet<String>>>) -> impl Fn() + Send + Sync + use<> {
+        let (wake, users) = (self.wake.clone(), users.clone());
+        move || {
+            let uids = users.lock().clone();
+            uids.iter().for_each(|uid| wake(uid));
         }
     }
 
@@ -185,13 +213,8 @@ impl Objects {
     ) -> InformerHandle<K> {
         let params = ListParams::fields(format!("metadata.name={}", key.name));
         let informer = Informer::new(Api::<K>::namespaced(self.client.clone(), &key.namespace), params);
-        let (wake, users) = (self.wake.clone(), users.clone());
-        informer.on_event(move |_| {
-            let uids: Vec<String> = users.lock().iter().cloned().collect();
-            for uid in uids {
-                wake(&uid);
-            }
-        });
+        let wake = self.waker(users);
+        informer.on_event(move |_| wake());
         informer.run(stop)
     }
 
@@ -201,6 +224,13 @@ impl Objects {
         Ok(match (watched.as_deref(), key.source) {
             (Some(Watched::ConfigMap(h)), _) => stored(h, key).await?.map(Object::ConfigMap),
             (Some(Watched::Secret(h)), _) => stored(h, key).await?.map(Object::Secret),
+            (Some(Watched::RootCa(latest)), _) => {
+                let first = async { latest.clone().wait_for(Option::is_some).await.ok()?.clone() };
+                let informer = tokio::time::timeout(SYNC_TIMEOUT, first).await.ok().flatten();
+                stored(&informer.ok_or_else(|| not_synced(key))?, key)
+                    .await?
+                    .map(Object::ConfigMap)
+            }
             _ if !key.is_valid() => None,
             (None, Source::ConfigMap) => self.fetch(key).await?.map(Object::ConfigMap),
             (None, Source::Secret) => self.fetch(key).await?.map(Object::Secret),
@@ -223,13 +253,23 @@ impl Objects {
     }
 }
 
+fn not_synced(
+    ObjectKey {
+        source,
+        namespace,
+        name,
+    }: &ObjectKey,
+) -> Error {
+    let kind = format!("{source:?}").to_ascii_lowercase();
+    Error::Config(format!(
+        "failed to sync {kind} cache: timed out waiting for {namespace}/{name}"
+    ))
+}
+
 async fn stored<K: keelson_client::api::Object>(h: &InformerHandle<K>, key: &ObjectKey) -> Result<Option<Arc<K>>> {
     let ObjectKey { namespace, name, .. } = key;
     if tokio::time::timeout(SYNC_TIMEOUT, h.wait_synced()).await.is_err() {
-        return Err(Error::Config(format!(
-            "failed to sync {} cache: timed out waiting for {namespace}/{name}",
-            K::KIND.to_ascii_lowercase()
-        )));
+        return Err(not_synced(key));
     }
     let key = format!("{namespace}/{name}");
     match (h.store().get(&key), h.store().get_unreadable(&key)) {

@@ -21,8 +21,7 @@ use crate::userns::UserNamespaces;
 use crate::volumes::token::Tokens;
 use crate::volumes::{CsiRegistration, Volumes};
 use crate::{Error, Handle, Options, Result, eviction, shutdown};
-use k8s_openapi::api::core::v1::Pod;
-use keelson_client::{Api, Client, EventRecorder, Informer, ListParams};
+use keelson_client::{Client, EventRecorder};
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -122,9 +121,7 @@ fn private_dir(dir: &Path) -> Result<()> {
 async fn watch_pods(agent: Arc<Agent>, pods: Pods, wake: cri::events::Wake) {
     // Before the runtime answers there is nothing to adopt, and a pod's worker could only retry.
     let stop = agent.stop.clone();
-    let params = ListParams::fields(format!("spec.nodeName={}", agent.options.node_name));
-    let informer = Informer::new(Api::<Pod>::all(agent.client.clone()), params)
-        .with_transform(|p| p.metadata.managed_fields = None);
+    let informer = keelson_client::node::own_pods(&agent.client, &agent.options.node_name, &stop);
     let mirrors = Arc::new(Mirrors::default());
     let listeners = (mirrors.clone(), pods.clone());
     informer.on_event(move |event| {
@@ -133,7 +130,6 @@ async fn watch_pods(agent: Arc<Agent>, pods: Pods, wake: cri::events::Wake) {
             pods.on_event(event);
         }
     });
-    let informer = informer.run(stop.child_token());
     let busy = {
         let pods = pods.clone();
         Arc::new(move || !pods.is_empty())

@@ -306,11 +306,17 @@ impl Api {
 
     /// Whether a watch of `plural` is open.
     pub fn is_watched(&self, plural: &str) -> bool {
+        self.watches(plural) > 0
+    }
+
+    /// How many are.
+    pub fn watches(&self, plural: &str) -> usize {
         self.state
             .lock()
             .watches
             .iter()
-            .any(|w| w.plural == plural && !w.to.is_closed())
+            .filter(|w| w.plural == plural && !w.to.is_closed())
+            .count()
     }
 
     /// Merges `change` into the object at `path`.

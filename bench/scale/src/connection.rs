@@ -65,7 +65,8 @@ impl Server {
         Ok(Connection {
             address: self.address,
             tls: tls.into(),
-            open: Mutex::default(),
+            open: Arc::default(),
+            node: None,
             openings: Default::default(),
         })
     }
@@ -76,11 +77,14 @@ type Open = (
     AbortOnDropHandle<std::result::Result<(), h2::Error>>,
 );
 
+#[derive(Clone)]
 pub struct Connection {
     address: SocketAddr,
     tls: Arc<ClientConfig>,
-    open: Mutex<Option<Open>>,
-    pub openings: keelson_client::openings::Openings,
+    open: Arc<Mutex<Option<Open>>>,
+    /// The node that requests impersonate, on a shared connection.
+    node: Option<String>,
+    pub openings: Arc<keelson_client::openings::Openings>,
 }
 
 /// A request with a body.
@@ -115,6 +119,14 @@ impl Write {
 }
 
 impl Connection {
+    /// The same connection, for the node that is `user`.
+    pub fn lend_to(&self, user: String) -> Connection {
+        Connection {
+            node: Some(user),
+            ..self.clone()
+        }
+    }
+
     async fn connect(&self) -> Result<Open> {
         let socket = tokio::net::TcpStream::connect(self.address).await?;
         socket.set_nodelay(true)?;
@@ -129,7 +141,16 @@ impl Connection {
         Ok((sender, AbortOnDropHandle::new(tokio::spawn(connection))))
     }
 
-    async fn send(&self, head: http::request::Builder, path: &str, body: Bytes) -> Result<Response<RecvStream>> {
+    async fn send(&self, mut head: http::request::Builder, path: &str, body: Bytes) -> Result<Response<RecvStream>> {
+        if let Some(node) = &self.node
+            && head
+                .headers_ref()
+                .is_some_and(|headers| !headers.contains_key("impersonate-user"))
+        {
+            head = head
+                .header("impersonate-user", node)
+                .header("impersonate-group", "system:nodes");
+        }
         let sender = match &mut *self.open.lock().await {
             Some((sender, task)) if !task.is_finished() => sender.clone(),
             closed => closed.insert(Box::pin(self.connect()).await?).0.clone(),

@@ -10,8 +10,8 @@ use keelson_bench_load::histogram::Histogram;
 use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::HashMap;
-use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::SetOnce;
@@ -31,6 +31,8 @@ pub struct Fleet {
     pub is_stock: bool,
     /// Whether the cluster has the roles of Keelson's components.
     pub impersonates: bool,
+    /// The watches that the nodes have without any pod.
+    pub standing_watches: AtomicUsize,
     /// Watches that are open and have had their list.
     pub current_watches: AtomicUsize,
     /// Watches that ended with an error, and listed again.
@@ -80,6 +82,27 @@ struct Pod {
     _watches: Vec<Arc<Task>>,
 }
 
+/// What is there once for the nodes on one connection.
+#[derive(Default)]
+pub struct Rack {
+    /// An administrator's, if there is more than one node.
+    connection: Option<Connection>,
+    has_common_watches: AtomicBool,
+    peers: SharedWatches,
+}
+
+type SharedWatches = Mutex<HashMap<String, Weak<Task>>>;
+
+impl Rack {
+    pub fn new(server: &Server, is_shared: bool) -> Result<Arc<Rack>> {
+        let connection = is_shared.then(|| server.client("rack", "system:masters")).transpose()?;
+        Ok(Arc::new(Rack {
+            connection,
+            ..Rack::default()
+        }))
+    }
+}
+
 /// A worker without containers.
 pub struct Node {
     number: usize,
@@ -89,7 +112,10 @@ pub struct Node {
     range: SetOnce<Ipv4Net>,
     /// By their paths.
     pods: Mutex<HashMap<String, Pod>>,
-    watches_of_pods: Mutex<HashMap<String, Weak<Task>>>,
+    rack: Arc<Rack>,
+    root_cas: SharedWatches,
+    /// Held for the one of them that stays open.
+    root_ca_turn: tokio::sync::Mutex<()>,
     stop: CancellationToken,
 }
 
@@ -98,11 +124,16 @@ impl Node {
     pub async fn join(
         number: usize,
         server: &Server,
+        rack: Arc<Rack>,
         fleet: Arc<Fleet>,
         stop: CancellationToken,
     ) -> Result<Weak<Node>> {
         let name = format!("hollow-{number:06}");
-        let connection = server.client(&format!("system:node:{name}"), "system:nodes")?;
+        let user = format!("system:node:{name}");
+        let connection = match &rack.connection {
+            Some(shared) => shared.lend_to(user),
+            None => server.client(&user, "system:nodes")?,
+        };
         let node = Arc::new(Node {
             number,
             name,
@@ -110,7 +141,9 @@ impl Node {
             fleet,
             range: SetOnce::new(),
             pods: Mutex::default(),
-            watches_of_pods: Mutex::default(),
+            rack,
+            root_cas: Mutex::default(),
+            root_ca_turn: Default::default(),
             stop,
         });
         let created = node
@@ -131,8 +164,12 @@ impl Node {
         ))
         .await;
         let mut handlers = [Node::on_pod, Node::on_node].into_iter();
+        let is_first = !node.rack.has_common_watches.swap(true, Relaxed);
         for watch in watches::of_worker(&node.name) {
-            node.follow(watch, handlers.next()).detach();
+            if is_first || watch.selector.ends_with(&node.name) {
+                node.fleet.standing_watches.fetch_add(1, Relaxed);
+                node.follow(watch, handlers.next()).detach();
+            }
         }
         node.spawn(node.clone().beat()).detach();
         node.range.wait().await;
@@ -214,12 +251,12 @@ impl Node {
             let host = (16..256)
                 .find(|host| pods.values().all(|pod| pod.host != *host))
                 .unwrap_or_default();
-            let peers = line.contains(objects::GUARDED).then(|| watches::peers(namespace));
-            let _watches = peers
-                .into_iter()
-                .chain([watches::root_ca(namespace)])
-                .map(|watch| self.share(watch))
-                .collect();
+            let mut _watches = vec![share(&self.root_cas, namespace, || self.follow_root_ca(namespace))];
+            if line.contains(objects::GUARDED) {
+                _watches.push(share(&self.rack.peers, namespace, || {
+                    self.follow(watches::peers(namespace), None)
+                }));
+            }
             pods.insert(
                 path.clone(),
                 Pod {
@@ -242,13 +279,16 @@ impl Node {
         }
     }
 
-    /// A watch that ends with the last pod that holds it.
-    fn share(self: &Arc<Self>, watch: Watch) -> Arc<Task> {
-        let mut all = self.watches_of_pods.lock();
-        let known = all.entry(watch.path.clone()).or_default();
-        let task = known.upgrade().unwrap_or_else(|| self.follow(watch, None).into());
-        *known = Arc::downgrade(&task);
-        task
+    fn follow_root_ca(self: &Arc<Self>, namespace: &str) -> Task {
+        let (node, mut watch) = (self.clone(), watches::root_ca(namespace));
+        self.spawn(async move {
+            let mut turn = node.root_ca_turn.try_lock().ok();
+            loop {
+                watch.is_brief = turn.is_none();
+                Box::pin(stream::follow(&node.connection, &node.fleet, &watch, None)).await;
+                turn = Some(node.root_ca_turn.lock().await);
+            }
+        })
     }
 
     async fn start_pod(self: Arc<Self>, path: String, name: String, host: u32) {
@@ -268,4 +308,13 @@ impl Node {
             self.fleet.started.fetch_add(1, Relaxed);
         }
     }
+}
+
+/// A watch that ends with the last pod that holds it.
+fn share(all: &SharedWatches, namespace: &str, start: impl FnOnce() -> Task) -> Arc<Task> {
+    let mut all = all.lock();
+    let known = all.entry(namespace.to_owned()).or_default();
+    let task = known.upgrade().unwrap_or_else(|| start().into());
+    *known = Arc::downgrade(&task);
+    task
 }

@@ -38,7 +38,7 @@ fn run(args: &Args) -> Result<()> {
     for (side, is_ours) in SIDES.into_iter().zip([true, false]) {
         let dir = tempfile::tempdir()?;
         let master = match (&args.keelson, &args.stock[..]) {
-            (Some(keelson), _) if is_ours => Master::up(keelson, dir.path())?,
+            (Some(keelson), _) if is_ours => Master::up(keelson, nodes, dir.path())?,
             (_, [etcd, apiserver, manager, scheduler]) if !is_ours && nodes <= args.stock_nodes_max => {
                 let server = Programs::Stock {
                     apiserver: apiserver.clone(),

@@ -13,6 +13,8 @@ use std::process::{Child, Command};
 use std::time::Duration;
 
 const CLUSTER: &str = "scale";
+/// What the default pod ranges hold.
+const DEFAULT_NODES_MAX: usize = 8448;
 const START_TRIES: usize = 120;
 /// Nothing limits the rate of a component's requests.
 const UNLIMITED: [&str; 4] = [
@@ -61,10 +63,11 @@ pub struct Master {
 
 impl Master {
     /// `keelson up` with its defaults, on this machine: with a kubelet, routes to all nodes, and rules for all Services.
-    pub fn up(keelson: &Path, dir: &Path) -> Result<Master> {
+    pub fn up(keelson: &Path, nodes: usize, dir: &Path) -> Result<Master> {
         let port = process::free_ports(1)?[0];
         let args = ["up", "--foreground", "--name", CLUSTER, "--api-port", &port.to_string()].map(OsString::from);
-        let commands = vec![[&[keelson.into()][..], &args].concat()];
+        let ranges = Vec::from_iter((nodes >= DEFAULT_NODES_MAX).then(|| "--add-cluster-cidr=24.0.0.0/8@25".into()));
+        let commands = vec![[&[keelson.into()][..], &args, &ranges].concat()];
         let children = Children::start(&commands, dir)?;
         for _ in 0..START_TRIES {
             std::thread::sleep(Duration::from_millis(500));

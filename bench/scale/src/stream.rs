@@ -41,10 +41,10 @@ impl Drop for Current<'_> {
     }
 }
 
-/// Runs until it is dropped.
+/// Runs until it is dropped, unless the watch is brief.
 pub async fn follow(connection: &Connection, fleet: &Fleet, watch: &Watch, handler: Handler<'_>) {
     let (mut place, mut backoff) = (Place::default(), BACKOFF);
-    loop {
+    while !(watch.is_brief && place.is_listed) {
         if let Err(error) = place.read(connection, fleet, watch, handler).await {
             fleet.note(&error);
             tokio::time::sleep(backoff.next_pause()).await;
@@ -120,6 +120,9 @@ impl Place {
         (self.pending, self.frame) = (Vec::new(), None);
         let mut current = None;
         loop {
+            if self.is_listed && watch.is_brief {
+                return Ok(());
+            }
             if self.is_listed && current.is_none() {
                 fleet.current_watches.fetch_add(1, Relaxed);
                 current = Some(Current(fleet));

@@ -22,6 +22,8 @@ pub struct Watch {
     pub fields: &'static str,
     /// Whether it accepts batches.
     pub is_batched: bool,
+    /// Whether it is closed after its first list.
+    pub is_brief: bool,
 }
 
 impl Watch {
@@ -32,6 +34,7 @@ impl Watch {
             user,
             fields: WITHOUT_MANAGED_FIELDS,
             is_batched: false,
+            is_brief: false,
         }
     }
 
@@ -60,15 +63,11 @@ pub(crate) fn pods_of(node: &str, user: &'static str) -> Watch {
 
 /// What a worker without pods watches while the cluster has a NetworkPolicy. The kubelet's pods and Node come first.
 pub fn of_worker(node: &str) -> Vec<Watch> {
-    let own = |user| Watch::new("/api/v1/nodes", user).named(node);
     let setting = |name, user| Watch::new("/api/v1/namespaces/kube-system/configmaps", user).named(name);
     let networking = |plural, user| Watch::new(format!("/apis/networking.k8s.io/v1/{plural}"), user);
     vec![
         pods_of(node, ""),
-        own(""),
-        own(""),
-        own(PROXY),
-        pods_of(node, PROXY),
+        Watch::new("/api/v1/nodes", "").named(node),
         Watch {
             fields: PEER_FIELDS,
             ..pods_of(node, POLICY)
@@ -84,15 +83,15 @@ pub fn of_worker(node: &str) -> Vec<Watch> {
         setting("coredns-custom", DNS),
         networking("servicecidrs", PROXY),
         networking("networkpolicies", POLICY),
-        networking("ingressclasses", INGRESS),
-        networking("ingresses", INGRESS),
+        networking("ingressclasses", INGRESS).batched(WITHOUT_MANAGED_FIELDS),
+        networking("ingresses", INGRESS).batched(WITHOUT_MANAGED_FIELDS),
         Watch::new("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", INGRESS),
         Watch::new("/api/v1/persistentvolumeclaims", ""),
         Watch::new("/api/v1/persistentvolumes", ""),
     ]
 }
 
-/// What the kubelet watches for each namespace in which it has a pod.
+/// What the kubelet reads in each namespace in which it has a pod, and watches in one of them.
 pub(crate) fn root_ca(namespace: &str) -> Watch {
     Watch::new(format!("/api/v1/namespaces/{namespace}/configmaps"), "").named("kube-root-ca.crt")
 }

@@ -17,13 +17,15 @@ impl Context {
         self.informers.lock().entry(component).or_insert_with(new).clone()
     }
 
-    /// The same client, whose informers appear under `component` in the status. Shared ones appear under the proxy.
+    /// The same client, whose informers appear under `component` in the status. Shared ones appear under the proxy
+    /// or the kubelet.
     pub fn reporting(&self, component: &'static str, client: Client) -> Client {
         let shared = self.shared.get_or_init(|| {
             // The kubelet needs Services, so they depend on no role but the node's.
             let clients = [self.node_client("keelson"), self.client(&super::proxy::IDENTITY)];
             let [services, slices] = clients.map(|client| client.with_health(self.informer_health("proxy")));
-            keelson_client::node::Informers::new(services, slices)
+            let own = self.node_client("kubelet").with_health(self.informer_health("kubelet"));
+            keelson_client::node::Informers::new(services, slices, own)
         });
         shared.share_with(client).with_health(self.informer_health(component))
     }

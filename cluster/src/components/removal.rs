@@ -3,7 +3,7 @@
 use super::{Context, Exit};
 use crate::state::comma_separated;
 use k8s_openapi::api::core::v1::Node;
-use keelson_client::{Api, Informer, ListParams};
+use keelson_client::Api;
 use keelson_stdx::failure::{Context as _, Result};
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -20,7 +20,7 @@ async fn follow(ctx: Context) -> Result<()> {
     let _informer = stop.clone().drop_guard();
     let client = ctx.reporting("registration", ctx.node_client("keelson"));
     let (name, api) = (&ctx.state.node_name, Api::<Node>::all(client));
-    let nodes = Informer::new(api.clone(), ListParams::fields(format!("metadata.name={name}"))).run(stop);
+    let nodes = keelson_client::node::own_node(api.client(), name, &stop);
     let changed = Arc::new(Notify::new());
     let notify = changed.clone();
     nodes.on_event(move |_| notify.notify_one());

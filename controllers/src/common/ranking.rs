@@ -120,7 +120,7 @@ mod tests {
             "spec": {"initContainers": [{"name": "sidecar", "restartPolicy": "Always"}, {"name": "init"}]},
             "status": {"containerStatuses": [status("main", main)],
                 "initContainerStatuses": [status("sidecar", sidecar), status("init", init)]}});
-            Arc::new(patched(json!(*pod(name, "n", "Running", true, json!({}))), &change))
+            Arc::new(patched(json!({"metadata": {"name": name}}), &change))
         };
         let pods = vec![
             restarted("a", [0, 0, 9]),

@@ -152,7 +152,7 @@ mod tests {
                 "status": {"phase": "Running", "podIP": format!("10.1.0.{n}"), "conditions": [{"type": "Ready", "status": ready}]}})).unwrap())
         };
         let e = endpoints(&s, &[pod("2", "True"), pod("1", "True"), pod("3", "False")], None).unwrap();
-        expect![[r#"[{"addresses":[{"ip":"10.1.0.1","nodeName":"x","targetRef":{"kind":"SlimPod","name":"1"}},{"ip":"10.1.0.2","nodeName":"x","targetRef":{"kind":"SlimPod","name":"2"}}],"notReadyAddresses":[{"ip":"10.1.0.3","nodeName":"x","targetRef":{"kind":"SlimPod","name":"3"}}],"ports":[{"port":8080,"protocol":"TCP"}]}]"#]]
+        expect![[r#"[{"addresses":[{"ip":"10.1.0.1","nodeName":"x","targetRef":{"kind":"Pod","name":"1"}},{"ip":"10.1.0.2","nodeName":"x","targetRef":{"kind":"Pod","name":"2"}}],"notReadyAddresses":[{"ip":"10.1.0.3","nodeName":"x","targetRef":{"kind":"Pod","name":"3"}}],"ports":[{"port":8080,"protocol":"TCP"}]}]"#]]
         .assert_eq(&serde_json::to_string(&e.subsets).unwrap());
         assert!(is_ours(&e));
         assert!(!differ(&e, &e));

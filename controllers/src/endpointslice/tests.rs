@@ -33,13 +33,16 @@ fn service(extra: Value) -> Service {
     patched(base, &json!({"spec": extra}))
 }
 
-fn pod(n: usize, port: u16, ready: bool, extra: Value) -> Arc<SlimPod> {
-    let p = json!({"metadata": {"name": format!("p{n}"), "namespace": "d", "uid": format!("u{n}"), "labels": {"app": "x"}},
+fn pod_json(n: usize, port: u16, ready: bool) -> Value {
+    json!({"metadata": {"name": format!("p{n}"), "namespace": "d", "uid": format!("u{n}"), "labels": {"app": "x"}},
         "spec": {"nodeName": "n1", "containers": [{"name": "c", "ports": [{"name": "web", "containerPort": port, "protocol": "TCP"}]}]},
         "status": {"phase": "Running", "podIP": format!("10.1.{}.{}", n / 250, n % 250),
             "podIPs": [{"ip": format!("10.1.{}.{}", n / 250, n % 250)}],
-            "conditions": [{"type": "Ready", "status": if ready {"True"} else {"False"}}]}});
-    Arc::new(patched(p, &json!({"metadata": extra})))
+            "conditions": [{"type": "Ready", "status": if ready {"True"} else {"False"}}]}})
+}
+
+fn pod(n: usize, port: u16, ready: bool, extra: Value) -> Arc<SlimPod> {
+    Arc::new(patched(pod_json(n, port, ready), &json!({"metadata": extra})))
 }
 
 /// Slices as the server would hold them after the plan.
@@ -170,7 +173,7 @@ async fn a_pod_without_its_node_is_left_out_until_the_node_is_back() {
         rig.put("services", json!(s));
         rig.put("nodes", json!({"metadata": {"name": "n1"}}));
         for n in [1, 2] {
-            let mut pod = json!(*pod(n, 8080, true, json!({})));
+            let mut pod = pod_json(n, 8080, true);
             pod["spec"]["nodeName"] = json!(format!("n{n}"));
             rig.put("pods", pod);
         }

@@ -21,7 +21,7 @@ use keelson_client::{Api, Event, Informer, ListParams, ObjectExt, Patch, PatchPa
 use keelson_pods::slim::SlimPod;
 use parking_lot::Mutex;
 use serde_json::json;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -36,6 +36,8 @@ struct Controller {
     queue: WorkQueue<String>,
     /// When each node was last heard of.
     heard: Mutex<HashMap<String, Instant>>,
+    /// Unreachable nodes without a ready pod. They come back at each turn of their zone, which must not read their pods.
+    marked: Mutex<HashSet<String>>,
     limiter: Mutex<limiter::Limiter>,
     zones: Mutex<Zones>,
     /// Whether an eviction waits for more healthy nodes.
@@ -68,6 +70,7 @@ pub async fn run(ctx: Context) {
         pods: pods.store(),
         queue: WorkQueue::new("node_lifecycle_controller"),
         heard: Mutex::default(),
+        marked: Mutex::default(),
         limiter: Mutex::default(),
         zones: Mutex::default(),
         is_holding_back: AtomicBool::default(),
@@ -108,6 +111,9 @@ impl Controller {
     fn on_node(&self, event: &Event<Node>) {
         let node = event.object();
         let name = node.metadata.name.clone().unwrap_or_default();
+        if !matches!(event, Event::Updated(old, new) if ready(old) == ready(new)) {
+            self.marked.lock().remove(&name);
+        }
         if self.count(event) {
             self.wake_waiting();
         }
@@ -174,6 +180,7 @@ impl Controller {
         let pod = event.object();
         let name = crate::common::pods::node_name(pod);
         if !name.is_empty() && is_ready(pod) && self.nodes.get(name).is_some_and(|n| is_unreachable(&n)) {
+            self.marked.lock().remove(name);
             self.queue.add(name.to_owned());
         }
     }
@@ -290,8 +297,10 @@ impl Reconcile for Controller {
         }
         let wait = self.taint(&node, now).await?;
         self.update_labels(&node).await;
-        if is_unreachable(&node) {
-            self.mark_pods_not_ready(name).await?;
+        if is_unreachable(&node) && self.marked.lock().insert(name.to_owned()) {
+            self.mark_pods_not_ready(name).await.inspect_err(|_| {
+                self.marked.lock().remove(name);
+            })?;
         }
         // Once it is known to be silent, only a heartbeat changes anything, and that is an event.
         Ok(silent_in.into_iter().chain(wait).min())

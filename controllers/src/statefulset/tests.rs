@@ -209,7 +209,7 @@ fn claims_are_owned_as_the_retention_policy_says() {
 #[test]
 fn a_pod_has_the_identity_of_its_ordinal() {
     let set = with_claims("Retain", "Retain");
-    let pod = keelson_client::json::to_value(&*pods(&set, "3")[0]).unwrap();
+    let pod = keelson_client::json::to_value(&identity::new_pod(&set, 3, "new", &spec(&set).template)).unwrap();
     let labels = json!({"apps.kubernetes.io/pod-index": "3", "controller-revision-hash": "new",
         "statefulset.kubernetes.io/pod-name": "web-3"});
     assert_eq!(pod["metadata"]["labels"], labels);

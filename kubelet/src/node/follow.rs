@@ -1,7 +1,6 @@
 //! Reacts to what the control plane writes into the Node.
 use crate::agent::Agent;
 use k8s_openapi::api::core::v1::Node;
-use keelson_client::{Api, Informer, ListParams};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -13,13 +12,10 @@ const RETRY: Duration = Duration::from_secs(2);
 /// partition: its status must then be written although nothing changed here.
 pub async fn run(agent: &Agent, overwritten: &AtomicBool) {
     let name = &agent.options.node_name;
-    let params = ListParams::fields(format!("metadata.name={name}"));
-    let informer = Informer::new(Api::<Node>::all(agent.client.clone()), params)
-        .with_transform(|node| node.metadata.managed_fields = None);
+    let informer = keelson_client::node::own_node(&agent.client, name, &agent.stop);
     let changed = Arc::new(Notify::new());
     let notify = changed.clone();
     informer.on_event(move |_| notify.notify_one());
-    let informer = informer.run(agent.stop.child_token());
     // Whoever chose the range in the options has configured the network with it.
     let mut passed = agent.options.pod_cidr.clone();
     loop {

@@ -211,6 +211,7 @@ struct Running {
     synced: Vec<watch::Receiver<bool>>,
     fields: HashMap<TypeId, &'static str>,
     compact: HashMap<TypeId, usize>,
+    is_batched: bool,
 }
 
 impl InformerFactory {
@@ -248,6 +249,13 @@ impl InformerFactory {
         self
     }
 
+    /// For a factory that runs on every node (see [`Reflector::batched`]). Call it before its informers start.
+    #[must_use]
+    pub fn batched(self) -> Self {
+        self.running.lock().is_batched = true;
+        self
+    }
+
     fn root(&self) -> &CancellationToken {
         self.root.as_ref().unwrap_or(&self.stop)
     }
@@ -263,6 +271,9 @@ impl InformerFactory {
             return InformerHandle { scope, ..h.clone() };
         }
         let mut informer = Informer::new(Api::<K>::all(self.client.clone()), ListParams::default());
+        if running.is_batched {
+            informer.reflector = informer.reflector.batched();
+        }
         informer.recent = running
             .compact
             .get(&TypeId::of::<K>())

@@ -5,7 +5,7 @@
 use crate::api::Object;
 use crate::informer::InformerHandle;
 use crate::{Api, Client, Informer, ListParams};
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use std::sync::{Arc, OnceLock};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -26,23 +26,27 @@ pub const PEER_FIELDS: &str = "metadata(uid,labels,creationTimestamp,deletionTim
 pub struct Informers {
     services: (Client, OnceLock<InformerHandle<Service>>),
     slices: (Client, OnceLock<InformerHandle<EndpointSlice>>),
+    node: (Client, OnceLock<InformerHandle<Node>>),
+    pods: (Client, OnceLock<InformerHandle<Pod>>),
     stop: CancellationToken,
     _guard: DropGuard,
 }
 
 impl Informers {
-    /// Takes the clients that watch Services and EndpointSlices.
-    pub fn new(services: Client, slices: Client) -> Arc<Informers> {
+    /// Takes the clients that watch Services, EndpointSlices, and the node's own objects.
+    pub fn new(services: Client, slices: Client, own: Client) -> Arc<Informers> {
         let stop = CancellationToken::new();
         Arc::new(Informers {
             services: (services, OnceLock::new()),
             slices: (slices, OnceLock::new()),
+            node: (own.clone(), OnceLock::new()),
+            pods: (own, OnceLock::new()),
             _guard: stop.clone().drop_guard(),
             stop,
         })
     }
 
-    /// The same client, whose [`services`] and [`slices`] are these.
+    /// The same client, for which the functions of this module return these informers. All its users must be on one node.
     pub fn share_with(self: &Arc<Self>, client: Client) -> Client {
         Client {
             node_informers: Some(self.clone()),
@@ -57,35 +61,59 @@ pub fn services(client: &Client, stop: &CancellationToken) -> InformerHandle<Ser
     follow(
         client,
         |shared| &shared.services,
-        ListParams::default(),
-        SERVICE_FIELDS,
         stop,
+        |api| Informer::new(api, ListParams::default()).batched(SERVICE_FIELDS),
     )
 }
 
 /// At least the EndpointSlices that `params` selects, until `stop`. They are for reading: fields are missing.
 #[inline(never)]
 pub fn slices(client: &Client, params: ListParams, stop: &CancellationToken) -> InformerHandle<EndpointSlice> {
-    follow(client, |shared| &shared.slices, params, SLICE_FIELDS, stop)
+    let params = if client.node_informers.is_some() {
+        ListParams::default()
+    } else {
+        params
+    };
+    follow(
+        client,
+        |shared| &shared.slices,
+        stop,
+        |api| Informer::new(api, params).batched(SLICE_FIELDS),
+    )
+}
+
+/// The Node `name` alone, until `stop`.
+#[inline(never)]
+pub fn own_node(client: &Client, name: &str, stop: &CancellationToken) -> InformerHandle<Node> {
+    follow(
+        client,
+        |shared| &shared.node,
+        stop,
+        |api| Informer::new(api, ListParams::fields(format!("metadata.name={name}"))),
+    )
+}
+
+/// The pods on the node `name`, until `stop`.
+#[inline(never)]
+pub fn own_pods(client: &Client, name: &str, stop: &CancellationToken) -> InformerHandle<Pod> {
+    follow(
+        client,
+        |shared| &shared.pods,
+        stop,
+        |api| Informer::new(api, ListParams::fields(format!("spec.nodeName={name}"))),
+    )
 }
 
 fn follow<K: Object>(
     client: &Client,
     pick: fn(&Informers) -> &(Client, OnceLock<InformerHandle<K>>),
-    params: ListParams,
-    fields: &'static str,
     stop: &CancellationToken,
+    build: impl FnOnce(Api<K>) -> Informer<K>,
 ) -> InformerHandle<K> {
-    let start = |client: &Client, params, stop: &CancellationToken| {
-        Informer::new(Api::all(client.clone()), params)
-            .batched(fields)
-            .run(stop.clone())
-    };
+    let start = |client: &Client, stop: &CancellationToken| build(Api::all(client.clone())).run(stop.clone());
     let Some(shared) = &client.node_informers else {
-        return start(client, params, stop);
+        return start(client, stop);
     };
     let (client, informer) = pick(shared);
-    informer
-        .get_or_init(|| start(client, ListParams::default(), &shared.stop))
-        .scoped(stop)
+    informer.get_or_init(|| start(client, &shared.stop)).scoped(stop)
 }

@@ -10,6 +10,7 @@ use crate::{CONFIG_MAP, Options, ROLE};
 use k8s_openapi::api::core::v1::Service;
 use keelson_client::informer::{InformerHandle, key_of, split_key};
 use keelson_client::{Client, DynamicObject, Event, Informer, InformerFactory, ListParams};
+use keelson_machinery::codec::WITHOUT_MANAGED_FIELDS;
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
@@ -72,7 +73,14 @@ impl Watcher {
         // Definitions are large, also in their annotations, and only their names matter.
         let names_only = kind.3 == DEFINITION.3;
         api.metadata_only = names_only;
-        let informer = Informer::dynamic(api, params).with_transform(move |object| {
+        let informer = match Informer::dynamic(api, params) {
+            informer if names_only => informer.with_fields("metadata(generation)"),
+            informer if self.reader == Reader::Proxy && namespace.is_empty() => {
+                informer.batched(WITHOUT_MANAGED_FIELDS)
+            }
+            informer => informer,
+        };
+        let informer = informer.with_transform(move |object| {
             // The items of a list come without these.
             object.api_version = kind.api_version();
             object.kind = kind.3.into();

@@ -11,9 +11,7 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::jiff::Timestamp;
 use keelson_client::informer::{HasMeta, InformerHandle, key_of};
 use keelson_client::node;
-use keelson_client::{
-    Api, Client, DynamicApi, DynamicObject, Event, GroupVersionResource, Informer, ListParams, Store,
-};
+use keelson_client::{Client, DynamicApi, DynamicObject, Event, GroupVersionResource, Informer, ListParams, Store};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -100,10 +98,6 @@ fn note_slice(event: &Event<EndpointSlice>, changed: &mut Changed) {
 impl Objects {
     /// Starts the informers, and returns when they have their first lists.
     pub async fn follow(options: &Options, client: &Client, metrics: &Metrics, stop: &CancellationToken) -> Objects {
-        let ours = |field| ListParams {
-            field_selector: format!("{field}={}", options.node_name),
-            ..ListParams::default()
-        };
         let proxied = ListParams {
             label_selector: format!("!{HEADLESS}"),
             ..ListParams::default()
@@ -114,8 +108,8 @@ impl Objects {
             .add_index(BY_SERVICE, |s| service_of(s).into_iter().collect());
         let pods = options
             .host_ports
-            .then(|| Informer::<Pod>::new(Api::all(client.clone()), ours("spec.nodeName")).run(stop.clone()));
-        let nodes = Informer::<Node>::new(Api::all(client.clone()), ours("metadata.name")).run(stop.clone());
+            .then(|| node::own_pods(client, &options.node_name, stop));
+        let nodes = node::own_node(client, &options.node_name, stop);
         let resource = GroupVersionResource {
             group: "networking.k8s.io".into(),
             version: "v1".into(),

@@ -11,9 +11,6 @@ use std::collections::HashSet;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-/// A little more than the time after which a silent node is lost.
-const HOLD: Duration = Duration::from_secs(55);
-
 impl Run<'_> {
     pub(super) async fn restart(&mut self) -> Result<()> {
         let (watches, relists) = (
@@ -46,8 +43,19 @@ impl Run<'_> {
     }
 
     pub(super) async fn hold(&self) -> Result<()> {
-        tokio::time::sleep(HOLD).await;
+        tokio::time::sleep(Duration::from_secs(self.options.hold)).await;
+        self.time_deployment("hold").await;
         self.put_memory("hold: memory, MB")
+    }
+
+    async fn time_deployment(&self, phase: &str) {
+        let (started, created) = (self.started(), Instant::now());
+        self.write(Deployment::extra(&format!("after-{phase}")).create()).await;
+        until(|| self.started() >= started + SMALL).await;
+        self.figures.put(
+            &format!("{phase}: then until a new Deployment runs, s"),
+            created.elapsed().as_secs_f64(),
+        );
     }
 
     pub(super) async fn lose_zone(&self) -> Result<()> {
@@ -67,13 +75,7 @@ impl Run<'_> {
         }
         self.figures
             .put("loss: until all are tainted, s", began.elapsed().as_secs_f64());
-        let (started, created) = (self.started(), Instant::now());
-        self.write(Deployment::extra("after-loss").create()).await;
-        until(|| self.started() >= started + SMALL).await;
-        self.figures.put(
-            "loss: then until a new Deployment runs, s",
-            created.elapsed().as_secs_f64(),
-        );
+        self.time_deployment("loss").await;
         self.settle().await?;
         self.figures
             .put("loss: until endpoints have settled, s", began.elapsed().as_secs_f64());

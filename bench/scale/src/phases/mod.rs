@@ -5,12 +5,12 @@ mod failures;
 mod reads;
 
 use crate::connection::{Connection, Write};
-use crate::hollow::{Fleet, Node};
+use crate::hollow::{Fleet, Node, Rack};
 use crate::load::{self, Deployment};
 use crate::master::Master;
 use crate::report::{self, Figures};
 use crate::stream::after;
-use crate::{Result, objects, watches};
+use crate::{Result, objects};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::json;
 use std::sync::atomic::Ordering::Relaxed;
@@ -40,7 +40,7 @@ pub enum Phase {
     List,
     /// The master is killed and started again.
     Restart,
-    /// Nothing happens for as long as a node may be silent.
+    /// Nothing happens for a while, and then a Deployment is created.
     Hold,
     /// A third of the nodes vanish.
     Loss,
@@ -57,6 +57,12 @@ pub struct Options {
     /// Pods, with the DaemonSet's one on each node
     #[arg(long)]
     pub pods: usize,
+    /// Nodes that share one connection, and the watches that are the same for all of them. Real workers do not
+    #[arg(long, default_value_t = 1, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=150))]
+    pub nodes_per_connection: usize,
+    /// Seconds of the phase `hold`. A silent node is lost after 50
+    #[arg(long, default_value_t = 55)]
+    pub hold: u64,
     /// Phases to leave out
     #[arg(long, value_delimiter = ',')]
     pub skip: Vec<Phase>,
@@ -79,7 +85,7 @@ struct Run<'a> {
 
 /// Measures `master`. After an error `figures` has what was measured until then.
 pub fn run(master: Master, options: &Options, figures: &Figures) -> Result<()> {
-    if keelson_net::raise_open_files() < (options.nodes + 100) as u64 {
+    if keelson_net::raise_open_files() < (options.nodes / options.nodes_per_connection + 100) as u64 {
         return Err("each node needs a socket: raise `ulimit -Hn`".into());
     }
     if !(options.nodes + 4 * load::SMALL..=options.nodes * 70).contains(&options.pods) {
@@ -222,20 +228,25 @@ impl Run<'_> {
         )])
         .await;
         let began = Instant::now();
-        let join = |n| {
+        let (server, shared) = (&self.master.server, self.options.nodes_per_connection);
+        let racks: Vec<_> = (0..self.options.nodes.div_ceil(shared))
+            .map(|_| Rack::new(server, shared > 1))
+            .collect::<Result<_>>()?;
+        let join = |n: usize| {
             Node::join(
                 n,
-                &self.master.server,
+                server,
+                racks[n % racks.len()].clone(),
                 self.fleet.clone(),
                 self.zones[n % objects::ZONES].child_token(),
             )
         };
         self.nodes = stream::iter(0..self.options.nodes)
             .map(join)
-            .buffer_unordered(CONCURRENCY)
+            .buffer_unordered(CONCURRENCY.max(shared))
             .try_collect()
             .await?;
-        let watches = self.options.nodes * watches::of_worker("").len();
+        let watches = self.fleet.standing_watches.load(Relaxed);
         until(|| self.fleet.current_watches.load(Relaxed) >= watches).await;
         self.figures.put("join: seconds", began.elapsed().as_secs_f64());
         self.figures.put("join: calls p99, s", self.take_calls_p99());

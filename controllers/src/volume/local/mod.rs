@@ -62,7 +62,7 @@ pub fn provision_local_volumes(
         let stop = CancellationToken::new();
         let _end = stop.clone().drop_guard();
         let ctx = Context {
-            factory: InformerFactory::new(client.clone(), stop),
+            factory: InformerFactory::new(client.clone(), stop).batched(),
             events: EventRecorder::new(client.clone(), LOCAL_PROVISIONER, &node),
             options: Arc::default(),
             workers: WORKERS,
