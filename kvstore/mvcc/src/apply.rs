@@ -294,7 +294,11 @@ fn lease_grant(writer: &mut Writer<'_>, request: &pb::LeaseGrantRequest) -> Resu
 /// Deletes the attached keys in sorted order, at one revision; without keys there is no new revision.
 fn lease_revoke(writer: &mut Writer<'_>, request: &pb::LeaseRevokeRequest) -> Result<pb::LeaseRevokeResponse, Error> {
     let lease = writer.state.leases.get(request.id).ok_or(Error::LeaseNotFound)?;
-    let keys: Vec<_> = lease.keys.iter().cloned().collect();
+    let keys: Vec<_> = lease
+        .keys
+        .iter()
+        .map(|key| bytes::Bytes::copy_from_slice(key))
+        .collect();
     for key in keys {
         writer.delete_range(&KeyRange::single(key));
     }

@@ -3,6 +3,7 @@
 use ahash::AHashMap;
 use bytes::{Buf, BufMut, Bytes};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// Shortest TTL that the log carries, seconds. What a server grants follows its election timeout and is no shorter.
 pub const TTL_MIN_SECONDS: i64 = 1;
@@ -24,7 +25,7 @@ pub struct Lease {
     pub ttl: i64,
     /// As checkpointed, seconds; 0 when never.
     pub remaining_ttl: i64,
-    pub keys: BTreeSet<Bytes>,
+    pub keys: BTreeSet<Arc<[u8]>>,
 }
 
 impl Lease {
@@ -48,7 +49,7 @@ impl Lease {
 pub struct Leases {
     by_id: AHashMap<i64, Lease>,
     /// Only keys that hang on a lease.
-    of_key: AHashMap<Bytes, i64>,
+    of_key: AHashMap<Arc<[u8]>, i64>,
 }
 
 pub fn meta_key(id: i64) -> Vec<u8> {
@@ -97,23 +98,36 @@ impl Leases {
         if id == 0 && self.of_key.is_empty() {
             return;
         }
-        let before = if id == 0 {
-            self.of_key.remove(key)
-        } else {
-            self.of_key.insert(key.clone(), id)
+        // The key is a slice of its request, which it would keep in memory with the value.
+        let own = (id != 0).then(|| Arc::<[u8]>::from(&key[..]));
+        let before = match &own {
+            Some(own) => self.of_key.insert(own.clone(), id),
+            None => self.of_key.remove(&key[..]),
         };
         if let Some(before) = before
             && before != id
             && let Some(lease) = self.by_id.get_mut(&before)
         {
-            lease.keys.remove(key);
+            lease.keys.remove(&key[..]);
         }
         if let Some(lease) = self.by_id.get_mut(&id) {
-            lease.keys.insert(key.clone());
+            lease.keys.extend(own);
         }
     }
 
     pub fn detach(&mut self, key: &Bytes) {
         self.attach(key, 0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_attached_key_does_not_hold_its_request() {
+        let (mut leases, request) = (Leases::default(), Bytes::from(b"key and value".to_vec()));
+        leases.attach(&request.slice(..3), 7);
+        assert!(request.is_unique() && leases.of_key[&b"key"[..]] == 7);
     }
 }

@@ -272,7 +272,7 @@ impl Store {
             .read()
             .leases
             .get(id)
-            .map(|l| l.keys.iter().cloned().collect())
+            .map(|l| l.keys.iter().map(|key| bytes::Bytes::copy_from_slice(key)).collect())
             .unwrap_or_default()
     }
 
