@@ -131,7 +131,7 @@ fn serve_requests(
     let leaf = chain
         .first()
         .and_then(|der| keelson_pki::Certificate::from_der(der).ok());
-    // Unverified: it only decides when to write.
+    // Unverified: it only decides how responses are written.
     let is_node = leaf
         .as_ref()
         .is_some_and(|leaf| leaf.subject.common_name().starts_with("system:node:"));
@@ -161,6 +161,13 @@ fn serve_requests(
         let answer = api.clone().handle(peer, address, request);
         async move {
             let mut response = answer.await;
+            if is_node {
+                // Keeps them out of the table of HTTP/2.
+                response
+                    .headers_mut()
+                    .values_mut()
+                    .for_each(|value| value.set_sensitive(true));
+            }
             if let Some(drain) = http1 {
                 drain.announce(&mut response);
             }
@@ -235,6 +242,10 @@ async fn serve_http2<F: Future<Output = Response<Body>> + Send + 'static>(
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .keep_alive_interval(PING_INTERVAL);
+    if is_node {
+        // The tables of header compression would take 15 KB for each node, and save it little.
+        builder.header_table_size(0).auto_date_header(false);
+    }
     let shared = connection.clone();
     let service = hyper::service::service_fn(move |request| shared.respond(request, &handle));
     let mut served = pin!(builder.serve_connection(TokioIo::new(io), service));

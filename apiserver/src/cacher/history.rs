@@ -11,6 +11,8 @@ pub(super) const AGE_MAX: Duration = Duration::from_secs(75);
 const CHANGES_MIN: usize = 100;
 /// The memory of the objects that only the history holds.
 pub(super) const BYTES_MAX: usize = 32 << 20;
+/// Heartbeats would always fill that, and few clients watch them.
+pub(super) const LEASE_BYTES_MAX: usize = 8 << 20;
 
 /// One change, as stored. At least one side is there.
 #[derive(Clone, Debug)]
@@ -37,6 +39,7 @@ impl Change {
 pub(super) struct History {
     changes: VecDeque<Change>,
     bytes: usize,
+    pub bytes_max: usize,
     /// A watch may start at this revision or later.
     pub oldest: Revision,
     /// The revision of the cache's load, until a change has been forgotten.
@@ -44,8 +47,9 @@ pub(super) struct History {
 }
 
 impl History {
-    pub fn new(revision: Revision) -> History {
+    pub fn new(revision: Revision, bytes_max: usize) -> History {
         History {
+            bytes_max,
             oldest: revision,
             loaded_at: Some(revision),
             ..History::default()
@@ -70,14 +74,14 @@ impl History {
 
     /// How many more bytes it has room for.
     pub fn room(&self) -> usize {
-        BYTES_MAX.saturating_sub(self.bytes)
+        self.bytes_max.saturating_sub(self.bytes)
     }
 
     /// Forgets what no watch may start from any more.
     pub fn trim(&mut self, now: Instant) {
         while let Some(first) = self.changes.front()
             && self.changes.len() > CHANGES_MIN
-            && (self.bytes > BYTES_MAX || now.saturating_duration_since(first.at) > AGE_MAX)
+            && (self.bytes > self.bytes_max || now.saturating_duration_since(first.at) > AGE_MAX)
         {
             (self.oldest, self.loaded_at) = (first.revision, None);
             self.bytes -= first.size_bytes();
@@ -93,7 +97,7 @@ impl History {
 
     /// How far back it reaches, if changes come so fast that its size limits that.
     pub fn reach(&self, now: Instant) -> Option<Duration> {
-        let first = self.changes.front().filter(|_| self.room() < BYTES_MAX / 8)?;
+        let first = self.changes.front().filter(|_| self.room() < self.bytes_max / 8)?;
         Some(now.saturating_duration_since(first.at))
     }
 }

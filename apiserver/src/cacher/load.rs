@@ -30,23 +30,28 @@ impl Cacher {
 
     /// The outer error is the store's, the inner one that of a conversion webhook.
     pub(super) async fn load(self: &Arc<Self>) -> Result<Result<(), ApiError>, Error> {
-        let (mut objects, mut at, mut packers) = (Objects::default(), 0, Vec::new());
-        let (mut start, end) = (
-            Some(self.prefix.as_bytes().to_vec()),
-            keys::prefix_end(self.prefix.as_bytes()),
-        );
-        while let Some(from) = start {
-            let mut page = self.storage.list(&from, &end, PAGE_KEYS, at).await?;
+        let (mut objects, mut packers, end) =
+            (Objects::default(), Vec::new(), keys::prefix_end(self.prefix.as_bytes()));
+        let first = self.storage.list(self.prefix.as_bytes(), &end, PAGE_KEYS, 0).await?;
+        let (at, mut next) = (first.revision, Some(first));
+        while let Some(mut page) = next {
             if let Err(error) = self.convert(&mut page.items).await {
                 return Ok(Err(error));
             }
-            if at == 0 {
-                at = page.revision;
-            }
             page.items.iter().try_for_each(require_plain)?;
-            let last = page.items.last().filter(|_| page.count > page.items.len() as u64);
-            start = last.map(|last| [&last.key[..], &[0]].concat());
-            for object in self.load_page(&page.items, &mut packers).await? {
+            let read_on = async {
+                match page.items.last().filter(|_| page.count > page.items.len() as u64) {
+                    Some(last) => self
+                        .storage
+                        .list(&[&last.key[..], &[0]].concat(), &end, PAGE_KEYS, at)
+                        .await
+                        .map(Some),
+                    None => Ok(None),
+                }
+            };
+            let loaded;
+            (loaded, next) = tokio::try_join!(self.load_page(&page.items, &mut packers), read_on)?;
+            for object in loaded {
                 objects.insert(object);
             }
         }

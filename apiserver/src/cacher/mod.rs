@@ -166,11 +166,17 @@ impl Cacher {
     }
 
     fn timed(storage: Arc<dyn Storage>, kind: Arc<Kind>, stop: CancellationToken, timing: Timing) -> Arc<Cacher> {
+        let history_bytes = if kind.is("coordination.k8s.io", "leases") {
+            history::LEASE_BYTES_MAX
+        } else {
+            history::BYTES_MAX
+        };
         Arc::new(Cacher {
             storage,
             prefix: keys::prefix(&kind),
             state: Mutex::new(state::State {
                 prefix_len: keys::prefix(&kind).len(),
+                history: history::History::new(0, history_bytes),
                 ..Default::default()
             }),
             kind,

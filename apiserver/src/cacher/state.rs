@@ -30,7 +30,7 @@ impl State {
     /// The whole content anew. Watchers are closed: what happened in between is not known.
     pub fn reset(&mut self, objects: Objects, revision: Revision) {
         (self.objects, self.revision) = (objects, revision);
-        (self.history, self.watchers) = (History::new(revision), Watchers::default());
+        (self.history, self.watchers) = (History::new(revision, self.history.bytes_max), Watchers::default());
     }
 
     /// Applies one change and notifies the watchers.

@@ -162,7 +162,9 @@ impl FilterChain<'_> {
         if let Some(trail) = self.trail {
             trail.receive(user.as_ref().ok(), info).await?;
         }
-        let user = impersonate::apply(&*api.access.authorizer, user?, request.headers()).await?;
+        let user = user?;
+        api.herd.wait(info, request.uri(), &user).await;
+        let user = impersonate::apply(&*api.access.authorizer, user, request.headers()).await?;
         let (timeout, is_bounded) = (self.timeout()?, !self.is_long_running());
         // Before it takes a seat.
         super::heartbeat::wait_for_round(&api.registry, info, &user).await;

@@ -11,6 +11,7 @@ mod discovery;
 mod document_cache;
 mod health;
 mod heartbeat;
+mod herd;
 mod impersonate;
 mod list;
 mod list_stream;
@@ -85,6 +86,7 @@ pub struct Api {
     /// Without it, `reads` and `writes` limit the requests in flight.
     pub(crate) fairness: Option<Arc<Fairness>>,
     pacer: pacing::Pacer,
+    herd: herd::Herd,
     lanes: Arc<crate::heavy::Lanes>,
     watches: open_watches::OpenWatches,
     projections: projections::Projections,
@@ -109,6 +111,7 @@ impl Api {
         let is_fair = limits.priority_and_fairness && seats > 0;
         let places = |limit: usize| Semaphore::new(if limit == 0 { Semaphore::MAX_PERMITS } else { limit });
         Ok(Api {
+            herd: herd::Herd::start(Arc::downgrade(&registry)),
             resource_metrics: ResourceMetrics::new(registry.clone(), streaming.clone()),
             registry,
             definitions,

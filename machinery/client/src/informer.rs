@@ -105,6 +105,12 @@ impl<K: HasMeta> Informer<K> {
         self
     }
 
+    /// See [`InformerFactory::compact`]. It takes no transform.
+    pub(crate) fn compact(mut self, decoded: usize) -> Self {
+        self.recent = Some(entry::Recent::new(self.decode, decoded));
+        self
+    }
+
     /// Adds an index: `f` gives the values under which an object is found.
     #[must_use]
     pub fn with_index(self, name: &'static str, f: impl Fn(&K) -> Vec<String> + Send + Sync + 'static) -> Self {

@@ -22,6 +22,9 @@ pub const NAMESPACE_FIELDS: &str = "metadata(labels)";
 pub const PEER_FIELDS: &str = "metadata(uid,labels,creationTimestamp,deletionTimestamp),status(phase,podIPs),\
     spec(nodeName,hostNetwork,containers(ports),initContainers(ports,restartPolicy))";
 
+/// So many Services stay decoded, and as many EndpointSlices.
+const DECODED: usize = 1024;
+
 /// The informers that the components of one process share. Each starts with its first user, and ends with this value.
 pub struct Informers {
     services: (Client, OnceLock<InformerHandle<Service>>),
@@ -62,7 +65,11 @@ pub fn services(client: &Client, stop: &CancellationToken) -> InformerHandle<Ser
         client,
         |shared| &shared.services,
         stop,
-        |api| Informer::new(api, ListParams::default()).batched(SERVICE_FIELDS),
+        |api| {
+            Informer::new(api, ListParams::default())
+                .batched(SERVICE_FIELDS)
+                .compact(DECODED)
+        },
     )
 }
 
@@ -78,7 +85,7 @@ pub fn slices(client: &Client, params: ListParams, stop: &CancellationToken) -> 
         client,
         |shared| &shared.slices,
         stop,
-        |api| Informer::new(api, params).batched(SLICE_FIELDS),
+        |api| Informer::new(api, params).batched(SLICE_FIELDS).compact(DECODED),
     )
 }
 

@@ -1,53 +1,60 @@
 //! Paces the watches that a node opens.
 //!
-//! When a master restarts, thousands of nodes resume dozens of watches each. So a node opens one at a time, and those that
-//! can wait get a pause that grows with the server's delay.
-
+//! When a master restarts, thousands of nodes resume all their watches. So a node opens one of each [`Urgency`] at a time,
+//! and the server takes them in that order.
 use crate::transport::BoxError;
 use crate::{Body, Transport};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::timeout;
 
 /// A request that takes longer no longer holds up the next.
-const TURN_MAX: Duration = Duration::from_secs(5);
-/// The pause is so many times the server's last delay, at most [`PAUSE_MAX`].
-const PAUSE_PER_DELAY: u32 = 20;
-const PAUSE_MAX: Duration = Duration::from_secs(3);
-/// Where traffic goes, and which is allowed, depends on these.
-const URGENT: [&str; 4] = ["/pods", "/services", "/endpointslices", "/networkpolicies"];
+const TURN_MAX: Duration = Duration::from_secs(60);
+
+/// How soon a node needs a watch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Urgency {
+    /// Its own pods, and the first read of a ConfigMap or Secret, for which one of them may wait.
+    Pods,
+    /// Where traffic goes, and which is allowed.
+    Traffic,
+    /// All else.
+    Other,
+}
+
+impl Urgency {
+    /// How many there are.
+    pub const COUNT: usize = 3;
+
+    /// That of a request's path and query; `None` if it is no watch.
+    pub fn of(target: &str) -> Option<Urgency> {
+        let (path, query) = target.split_once('?')?;
+        let has = |parameter| query.split('&').any(|pair| pair.starts_with(parameter));
+        has("watch=true").then(|| match path.rsplit('/').next() {
+            _ if has("fieldSelector=spec.nodeName") => Urgency::Pods,
+            Some("configmaps" | "secrets") if has("sendInitialEvents=true") => Urgency::Pods,
+            Some("pods" | "services" | "endpointslices" | "networkpolicies") => Urgency::Traffic,
+            _ => Urgency::Other,
+        })
+    }
+}
 
 /// The turns of one node.
 #[derive(Default)]
-pub struct Openings {
-    urgent: Mutex<Option<Instant>>,
-    /// It holds the end of the pause.
-    others: Mutex<Option<Instant>>,
-}
+pub struct Openings([Mutex<()>; Urgency::COUNT]);
 
 impl Openings {
     /// Runs `request` in its turn, or at once if `target`, its path and query, is not that of a watch.
     pub async fn pace<T>(&self, target: &str, request: impl Future<Output = T>) -> T {
-        let (path, query) = target.split_once('?').unwrap_or_default();
-        let has = |parameter| query.split('&').any(|pair| pair == parameter);
-        if !has("watch=true") {
-            return request.await;
+        let mut request = std::pin::pin!(request);
+        if let Some(urgency) = Urgency::of(target) {
+            let _turn = self.0[urgency as usize].lock().await;
+            if let Ok(response) = timeout(TURN_MAX, &mut request).await {
+                return response;
+            }
         }
-        // Somebody waits for a first list.
-        let is_urgent = has("sendInitialEvents=true") || URGENT.iter().any(|resource| path.ends_with(resource));
-        let mut turn = if is_urgent { &self.urgent } else { &self.others }.lock().await;
-        if let Some(end) = turn.filter(|_| !is_urgent) {
-            sleep_until(end).await;
-        }
-        let (began, mut request) = (Instant::now(), std::pin::pin!(request));
-        let outcome = timeout(TURN_MAX, &mut request).await;
-        *turn = Some(Instant::now() + PAUSE_MAX.min(began.elapsed() * PAUSE_PER_DELAY));
-        drop(turn);
-        match outcome {
-            Ok(response) => response,
-            Err(_) => request.await,
-        }
+        request.await
     }
 }
 
@@ -70,12 +77,13 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn resumed_watches_wait_for_a_slow_server_and_nothing_waits_for_them() {
-        let (openings, began) = (&Openings::default(), Instant::now());
+    async fn a_watch_waits_only_for_those_of_its_urgency() {
+        let (openings, began) = (&Openings::default(), tokio::time::Instant::now());
         let requests = [
             ("/api/v1/configmaps?watch=true", 1, 0),
-            ("/api/v1/secrets?watch=true", 60, 4),
-            ("/api/v1/nodes?watch=true", 1, 12),
+            ("/api/v1/secrets?watch=true", 99, 1),
+            ("/api/v1/nodes?watch=true", 1, 61),
+            ("/api/v1/pods?watch=true&fieldSelector=spec.nodeName%3Dn", 1, 0),
             ("/api/v1/pods?watch=true", 1, 0),
             ("/api/v1/secrets?watch=true&sendInitialEvents=true", 1, 1),
             ("/api/v1/secrets", 1, 0),

@@ -70,6 +70,7 @@ pub struct Reflector {
     /// A projection; empty for whole objects.
     fields: &'static str,
     texts: batches::Texts,
+    packer: keelson_machinery::packed::Packer,
     reporter: Reporter,
     /// Empty before the first list, and after the server said that it is gone.
     resource_version: String,
@@ -91,6 +92,7 @@ impl Reflector {
             is_optional: false,
             fields: "",
             texts: Default::default(),
+            packer: Default::default(),
             resource_version: String::new(),
             is_listed: false,
             lists_only: false,

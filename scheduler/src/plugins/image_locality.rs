@@ -43,7 +43,7 @@ impl Plugin for ImageLocality {
             .iter()
             .zip(state.read::<Sizes>().into_iter().flat_map(|s| &s.0));
         let bytes = sizes
-            .filter(|(image, _)| has(node, image))
+            .filter(|(image, size)| **size != 0 && has(node, image))
             .fold(0, |sum, (_, size)| size.saturating_add(sum));
         let max = CONTAINER_BYTES_MAX * pod.class.images.len().max(1) as i64;
         NODE_SCORE_MAX * (bytes.clamp(BYTES_MIN, max) - BYTES_MIN) / (max - BYTES_MIN)

@@ -6,15 +6,17 @@ use super::references::{self, Kind};
 use keelson_machinery::tree::text;
 use serde_json::Value;
 use std::collections::{BTreeSet, HashMap};
+use std::hash::BuildHasher;
+use std::sync::Arc;
 
 /// Namespace and name.
 pub type Key = (String, String);
 
 #[derive(Debug, Default)]
 struct Pod {
-    node: String,
-    /// What of the pod decides its references: while it is the same, they are.
-    mark: String,
+    node: Arc<str>,
+    /// A keyed hash of what decides its references: while it is the same, they are.
+    mark: u64,
     references: Box<[(Kind, String)]>,
 }
 
@@ -26,8 +28,9 @@ struct Volume {
 
 #[derive(Debug, Default)]
 pub struct Graph {
-    pods: HashMap<Key, Pod>,
-    readers: HashMap<(Kind, Key), HashMap<String, usize>>,
+    /// By [`path`].
+    pods: HashMap<Box<str>, Pod>,
+    readers: HashMap<(Kind, Key), HashMap<Arc<str>, usize>>,
     volumes: HashMap<String, Volume>,
     /// The volumes that need a secret.
     by_secret: HashMap<Key, Vec<String>>,
@@ -41,17 +44,26 @@ pub fn key(object: &Value) -> Key {
     (of("namespace"), of("name"))
 }
 
+fn path((namespace, name): &Key) -> Box<str> {
+    [namespace, "/", name].concat().into()
+}
+
 impl Graph {
     /// Whether the pod is known with this mark, so that it need not be read.
     pub fn knows_pod(&self, key: &Key, mark: &str) -> bool {
-        self.pods.get(key).is_some_and(|p| p.mark == mark)
+        self.pods
+            .get(&path(key))
+            .is_some_and(|p| p.mark == self.pods.hasher().hash_one(mark))
     }
 
     /// A pod that has a node. One without is nobody's: [`Graph::remove_pod`].
     pub fn put_pod(&mut self, pod: &Value, mark: String) {
         let key = key(pod);
         self.remove_pod(&key);
-        let node = text(&pod["spec"]["nodeName"]).to_owned();
+        let (node, mark) = (
+            Arc::<str>::from(text(&pod["spec"]["nodeName"])),
+            self.pods.hasher().hash_one(mark),
+        );
         // A pod that the node made for itself gives it nothing (NodeRestriction refuses such pods too).
         let mirror = pod["metadata"]["annotations"]["kubernetes.io/config.mirror"].is_string();
         let references = if mirror {
@@ -64,11 +76,13 @@ impl Graph {
             *self.readers.entry(object).or_default().entry(node.clone()).or_default() += 1;
         }
         let references = references.into_iter().collect();
-        self.pods.insert(key, Pod { node, mark, references });
+        self.pods.insert(path(&key), Pod { node, mark, references });
     }
 
     pub fn remove_pod(&mut self, key: &Key) {
-        let Some(pod) = self.pods.remove(key) else { return };
+        let Some(pod) = self.pods.remove(&path(key)) else {
+            return;
+        };
         for (kind, name) in pod.references {
             let object = (kind, (key.0.clone(), name));
             let Some(nodes) = self.readers.get_mut(&object) else {
@@ -156,7 +170,7 @@ impl Graph {
     }
 
     pub fn runs(&self, node: &str, pod: &Key) -> bool {
-        self.pods.get(pod).is_some_and(|p| p.node == node)
+        self.pods.get(&path(pod)).is_some_and(|p| *p.node == *node)
     }
 
     pub fn attached(&self, node: &str, attachment: &str) -> bool {

@@ -76,7 +76,7 @@ impl Node {
     /// another server, or a moment ago.
     pub async fn authorize(&self, a: &Attributes) -> Verdict {
         let answer = self.decide(a);
-        if answer.is_allowed() || name_of(&a.user).is_none() || a.name.is_empty() {
+        if answer.is_allowed() || name_of(&a.user).is_none() || a.name.is_empty() || a.verb == "impersonate" {
             return answer;
         }
         let needed = sources(&a.resource);

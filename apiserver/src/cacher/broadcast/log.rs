@@ -11,6 +11,7 @@ use std::time::Instant;
 
 /// The memory of a log's batches, and again of its entrances.
 const BYTES_MAX: usize = 4 << 20;
+const STRETCH_BYTES_MAX: usize = 8 << 10;
 
 /// Frames, and the position in the log that they lead to.
 #[derive(Clone)]
@@ -82,6 +83,18 @@ impl Log {
     pub fn link(&self, position: Revision) -> Option<&Link> {
         let at = self.links.binary_search_by_key(&position, |(from, _)| *from).ok()?;
         self.links.get(at).map(|(_, link)| link)
+    }
+
+    /// The links from `position` on as one, while they are small. A connection keeps room for as many frames as it ever queued.
+    pub fn stretch(&self, position: Revision) -> Option<Link> {
+        let mut stretch = self.link(position)?.clone();
+        while let Some(next) = self
+            .link(stretch.to)
+            .filter(|next| stretch.frames.len() + next.frames.len() <= STRETCH_BYTES_MAX)
+        {
+            stretch = Link::new([&stretch.frames[..], &next.frames].concat().into(), next.to);
+        }
+        Some(stretch)
     }
 
     /// Whether a member at `position` can follow the log.

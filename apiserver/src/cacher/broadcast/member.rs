@@ -36,7 +36,7 @@ impl Member {
         while !*self.published.borrow_and_update() {
             let (link, (head, scanned)) = {
                 let log = self.broadcast.log.lock();
-                (self.position.and_then(|at| log.link(at)).cloned(), log.position())
+                (self.position.and_then(|at| log.stretch(at)), log.position())
             };
             let link = match link {
                 Some(link) => link,

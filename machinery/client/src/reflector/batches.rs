@@ -2,15 +2,16 @@
 
 use super::{Reflector, Sink};
 use crate::{Body, Error, Result, json};
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use keelson_machinery::batch::{self, Content, Frame, FrameKind};
 use keelson_machinery::codec;
+use keelson_machinery::packed::Packed;
 use std::collections::HashMap;
 
 /// The last text of each object by its key, which the next patch refers to.
-pub(super) type Texts = HashMap<Box<[u8]>, Box<[u8]>>;
+pub(super) type Texts = HashMap<Box<[u8]>, Packed>;
 
 /// What cannot be followed ends in a new list.
 fn unusable(error: codec::Error) -> Error {
@@ -60,15 +61,19 @@ impl Reflector {
     fn take_records(&mut self, frame: Frame, sink: &mut dyn Sink) -> Result<(), codec::Error> {
         const METADATA: &str = "\"metadata\":{";
         for record in batch::records(&frame.into_payload()?)? {
-            let (text, is_deleted): (Box<[u8]>, _) = match (record.content, self.texts.remove(record.key)) {
-                (Content::Whole(text), _) => (text.into(), false),
-                (Content::Patch(patch), Some(last)) => (batch::apply(&last, patch)?.into(), false),
-                (Content::Deleted, Some(last)) => (last, true),
+            let (text, is_deleted) = match (record.content, self.texts.remove(record.key)) {
+                (Content::Whole(text), _) => (Bytes::copy_from_slice(text), false),
+                (Content::Patch(patch), Some(last)) => {
+                    (batch::apply(&last.unpack(), patch)?.into_boxed_slice().into(), false)
+                }
+                (Content::Deleted, Some(last)) => (last.unpack(), true),
                 (_, None) => return Err(codec::Error::Decode("a batch changes an unknown object".into())),
             };
             let version = format!("{METADATA}\"resourceVersion\":\"{}\",", record.revision);
             self.deliver(&json::lossy(&text).replacen(METADATA, &version, 1), is_deleted, sink);
             if !is_deleted {
+                let mut text = Packed::from(text);
+                self.packer.pack(&mut text);
                 self.texts.insert(record.key.into(), text);
             }
         }
