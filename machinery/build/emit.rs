@@ -63,7 +63,10 @@ pub fn table(
             .collect();
         let name_lengths: Vec<_> = rows.iter().map(|row| row.json.len()).collect();
         put(w, format_args!("], by_tag: &{by_tag:?}, at_tag: &{at_tag:?}, "));
-        put(w, format_args!("name_lengths: &{name_lengths:?} }},\n"));
+        put(
+            w,
+            format_args!("name_lengths: &{name_lengths:?}, shown_absent: 0 }}.completed(),\n"),
+        );
     }
     put(w, format_args!("];\n"));
     let props = named

@@ -102,6 +102,7 @@ impl Field {
 
 /// No type has more fields.
 pub(crate) const FIELDS_MAX: usize = table::FIELDS_MAX;
+const _: () = assert!(FIELDS_MAX <= u64::BITS as usize);
 
 #[derive(Debug)]
 pub struct Type {
@@ -119,9 +120,23 @@ pub struct Type {
     pub(crate) at_tag: &'static [Option<u8>],
     /// The length of each field's JSON name. It leaves one or two names to compare.
     pub(crate) name_lengths: &'static [u8],
+    /// A bit for each field that JSON may show although the message lacks it.
+    pub(crate) shown_absent: u64,
 }
 
 impl Type {
+    const fn completed(mut self) -> Type {
+        let mut index = 0;
+        while index < self.fields.len() {
+            let field = &self.fields[index];
+            if !field.omit_empty || !field.pointer && matches!(field.shape, Shape::Single) {
+                self.shown_absent |= 1 << index;
+            }
+            index += 1;
+        }
+        self
+    }
+
     /// The field of that JSON name, in this type or in the types inlined into it (then its tag is that
     /// of the inlined message).
     pub fn field(&self, json: &str) -> Option<&'static Field> {
@@ -185,6 +200,7 @@ pub fn get(id: TypeId) -> &'static Type {
         by_tag: &[],
         at_tag: &[],
         name_lengths: &[],
+        shown_absent: 0,
     };
     // Every TypeId comes from the table; a foreign one has no fields rather than a panic.
     table::TYPES.get(usize::from(id.0)).unwrap_or(&EMPTY)

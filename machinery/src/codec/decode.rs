@@ -7,6 +7,7 @@ use super::{DEPTH_MAX, Error, MAGIC, raw_json, time, too_deep, unwrap_envelope};
 use crate::resources;
 use crate::schema::{self, Field, JSON_SCHEMA_PROPS, Kind, Shape, Type, TypeId};
 use keelson_stdx::duration;
+use std::cell::RefCell;
 
 /// How deep JSON text inside a message may nest, in levels. Go's decoder ends at 10,000, and counts the object and the
 /// list around it.
@@ -32,6 +33,26 @@ pub(super) fn read<O: Output>(id: TypeId, raw: &[u8], view: View, out: O) -> Res
     let mut reader = Reader { out };
     reader.object(id, raw, view.gvk, place)?;
     Ok(reader.out)
+}
+
+/// Texts up to this size are remembered as valid.
+const KNOWN_BYTES_MAX: usize = 4096;
+
+/// The pods of one owner have equal `managedFields`, and a write reads them three times.
+fn check_unless_known(json: &[u8]) -> Result<(), Error> {
+    thread_local! {
+        static KNOWN: RefCell<[Vec<u8>; 16]> = RefCell::default();
+    }
+    KNOWN.with_borrow_mut(|known| {
+        let known = &mut known[json.len() % known.len()];
+        if known != json {
+            check(json)?;
+            if json.len() <= KNOWN_BYTES_MAX {
+                json.clone_into(known);
+            }
+        }
+        Ok(())
+    })
 }
 
 fn check(json: &[u8]) -> Result<(), Error> {
@@ -78,6 +99,7 @@ impl Slot {
         Records::from(raw.get(..self.end as usize).unwrap_or(raw), self.start as usize)
     }
 
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn payload(self, raw: &[u8]) -> Result<Option<Payload<'_>>, Error> {
         if self.end == 0 {
             return Ok(None);
@@ -111,6 +133,8 @@ impl<O: Output> Reader<O> {
         // Most messages are small; clearing 64 slots for each would cost more than reading it.
         if t.fields.len() <= 8 {
             self.fields_in(t, raw, place, &mut [Slot::default(); 8])
+        } else if t.fields.len() <= 20 {
+            self.fields_in(t, raw, place, &mut [Slot::default(); 20])
         } else {
             self.fields_in(t, raw, place, &mut [Slot::default(); schema::FIELDS_MAX])
         }
@@ -123,22 +147,25 @@ impl<O: Output> Reader<O> {
         if u32::try_from(raw.len()).is_err() {
             return Err(Error::Decode("message is larger than 4 GiB".to_owned()));
         }
-        let mut records = Records::new(raw);
+        // Most fields of most messages are absent and not shown.
+        let (mut records, mut due) = (Records::new(raw), t.shown_absent);
         while let Some(record) = records.next_record()? {
-            let Some(slot) = t.tag_index(record.tag).and_then(|i| slots.get_mut(i)) else {
+            let Some((index, slot)) = t.tag_index(record.tag).and_then(|i| Some((i, slots.get_mut(i)?))) else {
                 continue;
             };
+            due |= 1 << index;
             if slot.end == 0 {
                 slot.start = record.start as u32;
             }
             slot.last = record.start as u32;
             slot.end = record.end as u32;
         }
-        for (index, (field, slot)) in t.fields.iter().zip(slots.iter()).enumerate() {
-            // Most fields of most messages are absent and not shown.
-            if slot.end == 0 && field.omit_empty && (field.pointer || field.shape != Shape::Single) {
-                continue;
-            }
+        while due != 0 {
+            let index = due.trailing_zeros() as usize;
+            due &= due - 1;
+            let Some((field, slot)) = t.fields.get(index).zip(slots.get(index)) else {
+                break;
+            };
             let only = match place.only.and_then(|only| only.choice(index)) {
                 Some(Choice::Nothing) => continue,
                 Some(Choice::Part(part)) => Some(part),
@@ -209,6 +236,7 @@ impl<O: Output> Reader<O> {
         }
     }
 
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn value(&mut self, kind: Kind, payload: Payload, place: Place) -> Result<(), Error> {
         match kind {
             Kind::Message(id) => return self.object(id, payload.bytes()?, None, place),
@@ -387,7 +415,7 @@ impl<O: Output> Reader<O> {
     fn fields_v1(&mut self, payload: Option<Payload>) -> Result<(), Error> {
         let json = payload.map_or(Ok(&[][..]), wrapped)?;
         if !json.is_empty() {
-            check(json)?;
+            check_unless_known(json)?;
             self.out.key(raw_json::FIELDS_V1_TEXT.as_bytes());
             self.out.string(json);
         }

@@ -199,9 +199,13 @@ pub(super) fn put_compact(json: &[u8], out: &mut Vec<u8>) {
     let is_plain = |chunk: &[u8]| {
         !chunk
             .iter()
-            .fold(false, |found, b| found | is_space(b) | may_need_escape(*b))
+            .fold(false, |found, b| found | (*b <= b' ') | may_need_escape(*b))
     };
-    if json.chunks(128).all(is_plain) {
+    if json.as_chunks::<64>().0.iter().all(|chunk| is_plain(chunk))
+        && json
+            .last_chunk::<64>()
+            .map_or_else(|| is_plain(json), |last| is_plain(last))
+    {
         out.extend_from_slice(json);
         return;
     }

@@ -2,16 +2,43 @@
 use base64::Engine;
 use std::borrow::Cow;
 
-/// Appends a JSON string. Bytes that are not UTF-8 become U+FFFD, as in Go.
-pub fn put_string(bytes: &[u8], out: &mut Vec<u8>) {
-    let is_plain = |byte: &u8| (0x20..0x80).contains(byte) && *byte != b'"' && *byte != b'\\';
-    // Without an early exit, the compiler checks many bytes at once.
-    if bytes.iter().fold(true, |so_far, byte| so_far & is_plain(byte)) {
-        out.push(b'"');
-        out.extend_from_slice(bytes);
-        out.push(b'"');
-        return;
+/// Whether all bytes are ASCII that needs no escape. Most strings are too short for vector instructions, so it takes words.
+fn is_plain(bytes: &[u8]) -> bool {
+    const ONES: u64 = u64::from_ne_bytes([1; 8]);
+    // A byte's highest bit is set if it was, or if a subtraction borrows.
+    let marks = |word: &[u8; 8]| {
+        let word = u64::from_ne_bytes(*word);
+        let equal = |byte: u8| (word ^ (ONES * u64::from(byte))).wrapping_sub(ONES);
+        (word | word.wrapping_sub(ONES * 0x20) | equal(b'"') | equal(b'\\')) & (ONES * 0x80)
+    };
+    match bytes.last_chunk() {
+        Some(last) => {
+            bytes
+                .as_chunks()
+                .0
+                .iter()
+                .fold(marks(last), |all, word| all | marks(word))
+                == 0
+        }
+        None => bytes
+            .iter()
+            .all(|byte| (0x20..0x80).contains(byte) && *byte != b'"' && *byte != b'\\'),
     }
+}
+
+/// Appends a JSON string. Bytes that are not UTF-8 become U+FFFD, as in Go.
+#[inline]
+pub fn put_string(bytes: &[u8], out: &mut Vec<u8>) {
+    if !is_plain(bytes) {
+        return put_escaped(bytes, out);
+    }
+    out.push(b'"');
+    out.extend_from_slice(bytes);
+    out.push(b'"');
+}
+
+#[inline(never)]
+fn put_escaped(bytes: &[u8], out: &mut Vec<u8>) {
     let text = match std::str::from_utf8(bytes) {
         Ok(text) => Cow::Borrowed(text),
         Err(_) => String::from_utf8_lossy(bytes),
@@ -141,5 +168,20 @@ mod tests {
         }
         assert_eq!(parse_base64("YWJj\nZA==").unwrap(), b"abcd");
         assert!(parse_base64("YWJjZA").is_none());
+    }
+
+    #[test]
+    fn every_byte_is_judged_at_every_place() {
+        for (len, byte) in (1..20).flat_map(|len| (0..=u8::MAX).map(move |byte| (len, byte))) {
+            for at in 0..len {
+                let mut text = vec![b' '; len];
+                text[at] = byte;
+                assert_eq!(
+                    is_plain(&text),
+                    byte.is_ascii() && byte >= b' ' && !b"\"\\".contains(&byte),
+                    "{text:?}"
+                );
+            }
+        }
     }
 }

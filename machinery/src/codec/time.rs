@@ -102,24 +102,29 @@ pub(crate) fn format(seconds: i64, micros: Option<u32>, out: &mut Vec<u8>) -> bo
     };
     let (year, month, day) = civil_from_days(seconds.div_euclid(86_400));
     let rest = seconds.rem_euclid(86_400);
-    let mut put = |value: i64, width: u32, after: u8| {
-        for place in (0..width).rev() {
-            out.push(b'0' + (value / 10_i64.pow(place) % 10) as u8);
-        }
-        out.push(after);
-    };
-    put(year, 4, b'-');
-    put(month, 2, b'-');
-    put(day, 2, b'T');
-    put(rest / 3600, 2, b':');
-    put(rest / 60 % 60, 2, b':');
-    match micros {
-        Some(micros) => {
-            put(rest % 60, 2, b'.');
-            put(i64::from(micros), 6, zone);
-        }
-        None => put(rest % 60, 2, zone),
+    let digits = |value: i64| [b'0' + value as u8 / 10, b'0' + value as u8 % 10];
+    let mut text = *b"0000-00-00T00:00:00";
+    for (at, value) in [
+        (0, year / 100),
+        (2, year % 100),
+        (5, month),
+        (8, day),
+        (11, rest / 3600),
+        (14, rest / 60 % 60),
+        (17, rest % 60),
+    ] {
+        text[at..at + 2].copy_from_slice(&digits(value));
     }
+    out.extend_from_slice(&text);
+    if let Some(micros) = micros.map(i64::from) {
+        out.push(b'.');
+        out.extend_from_slice(
+            [micros / 10_000 % 100, micros / 100 % 100, micros % 100]
+                .map(digits)
+                .as_flattened(),
+        );
+    }
+    out.push(zone);
     if beyond != 0 {
         out.extend_from_slice(format!("{:02}:{:02}", offset_minutes / 60, offset_minutes % 60).as_bytes());
     }
