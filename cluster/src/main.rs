@@ -7,7 +7,7 @@
 //! deletes data (see [`state::data`]); `down` leaves nothing in the kernel.
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: keelson_allocator::Allocator = keelson_allocator::Allocator;
 
 mod commands;
 mod components;

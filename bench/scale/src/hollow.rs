@@ -10,6 +10,7 @@ use keelson_bench_load::histogram::Histogram;
 use parking_lot::Mutex;
 use serde_json::json;
 use std::collections::HashMap;
+use std::net::Ipv4Addr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Weak};
@@ -21,7 +22,9 @@ use tokio_util::task::AbortOnDropHandle;
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
 const LEASE_PERIOD: Duration = Duration::from_secs(10);
-const LEASES_PER_STATUS: usize = 30;
+const STATUS_PERIOD: Duration = Duration::from_secs(300);
+/// The addresses of pods within the smallest range of a node.
+const HOSTS: std::ops::Range<u32> = 16..128;
 const RETRY: Duration = Duration::from_secs(1);
 
 /// What all hollow nodes share.
@@ -31,8 +34,9 @@ pub struct Fleet {
     pub is_stock: bool,
     /// Whether the cluster has the roles of Keelson's components.
     pub impersonates: bool,
-    /// The watches that the nodes have without any pod.
-    pub standing_watches: AtomicUsize,
+    /// Watches that have not had their first list yet.
+    pub opening_watches: AtomicUsize,
+    pub renewals: AtomicUsize,
     /// Watches that are open and have had their list.
     pub current_watches: AtomicUsize,
     /// Watches that ended with an error, and listed again.
@@ -88,6 +92,8 @@ pub struct Rack {
     /// An administrator's, if there is more than one node.
     connection: Option<Connection>,
     has_common_watches: AtomicBool,
+    /// When in the first period its nodes renew their Leases.
+    phase: f64,
     peers: SharedWatches,
 }
 
@@ -98,6 +104,7 @@ impl Rack {
         let connection = is_shared.then(|| server.client("rack", "system:masters")).transpose()?;
         Ok(Arc::new(Rack {
             connection,
+            phase: rand::random(),
             ..Rack::default()
         }))
     }
@@ -120,21 +127,21 @@ pub struct Node {
 }
 
 impl Node {
-    /// Registers a node, and returns when it has its pod range. It runs until `stop`.
-    pub async fn join(
+    /// A node that runs until `stop`.
+    pub fn new(
         number: usize,
         server: &Server,
         rack: Arc<Rack>,
         fleet: Arc<Fleet>,
         stop: CancellationToken,
-    ) -> Result<Weak<Node>> {
-        let name = format!("hollow-{number:06}");
+    ) -> Result<Arc<Node>> {
+        let name = objects::node_name(number);
         let user = format!("system:node:{name}");
         let connection = match &rack.connection {
             Some(shared) => shared.lend_to(user),
             None => server.client(&user, "system:nodes")?,
         };
-        let node = Arc::new(Node {
+        Ok(Arc::new(Node {
             number,
             name,
             connection,
@@ -145,35 +152,50 @@ impl Node {
             root_cas: Mutex::default(),
             root_ca_turn: Default::default(),
             stop,
-        });
-        let created = node
-            .write(Write::create("/api/v1/nodes", &objects::node(&node.name, number)))
+        }))
+    }
+
+    /// Creates its Node, Lease and CSINode.
+    pub async fn register(&self) {
+        let created = self
+            .write(Write::create("/api/v1/nodes", &objects::node(&self.name, self.number)))
             .await
             .unwrap_or_default();
         let owner =
-            json!({"apiVersion": "v1", "kind": "Node", "name": node.name, "uid": after(&created, "\"uid\":\"")});
-        let metadata = json!({"name": node.name, "ownerReferences": [owner]});
-        node.write(Write::create(
+            json!({"apiVersion": "v1", "kind": "Node", "name": self.name, "uid": after(&created, "\"uid\":\"")});
+        let metadata = json!({"name": self.name, "ownerReferences": [owner]});
+        self.write(Write::create(
             LEASES,
-            &json!({"metadata": metadata, "spec": objects::renewal(&node.name)}),
+            &json!({"metadata": metadata, "spec": objects::renewal(&self.name)}),
         ))
         .await;
-        node.write(Write::create(
+        self.write(Write::create(
             "/apis/storage.k8s.io/v1/csinodes",
             &json!({"metadata": metadata, "spec": {}}),
         ))
         .await;
+    }
+
+    /// Begins to renew its Lease.
+    pub fn start_heartbeats(self: &Arc<Self>) {
+        self.spawn(self.clone().beat()).detach();
+    }
+
+    /// Begins to report its status.
+    pub fn start_reports(self: &Arc<Self>) {
+        self.spawn(self.clone().keep_reporting()).detach();
+    }
+
+    /// Opens its watches, and returns when it has seen its pod range.
+    pub async fn watch(self: &Arc<Self>) {
         let mut handlers = [Node::on_pod, Node::on_node].into_iter();
-        let is_first = !node.rack.has_common_watches.swap(true, Relaxed);
-        for watch in watches::of_worker(&node.name) {
-            if is_first || watch.selector.ends_with(&node.name) {
-                node.fleet.standing_watches.fetch_add(1, Relaxed);
-                node.follow(watch, handlers.next()).detach();
+        let is_first = !self.rack.has_common_watches.swap(true, Relaxed);
+        for watch in watches::of_worker(&self.name) {
+            if is_first || watch.selector.ends_with(&self.name) {
+                self.follow(watch, handlers.next()).detach();
             }
         }
-        node.spawn(node.clone().beat()).detach();
-        node.range.wait().await;
-        Ok(Arc::downgrade(&node))
+        self.range.wait().await;
     }
 
     /// How many pods it has.
@@ -205,15 +227,21 @@ impl Node {
     }
 
     async fn beat(self: Arc<Self>) {
-        sleep(LEASE_PERIOD.mul_f64(rand::random())).await;
-        for turn in self.number.. {
+        sleep(LEASE_PERIOD.mul_f64(self.rack.phase)).await;
+        loop {
             let renewal = json!({"spec": objects::renewal(&self.name)});
-            self.write(Write::patch(format!("{LEASES}/{}", self.name), MERGE_PATCH, &renewal))
-                .await;
-            if turn % LEASES_PER_STATUS == 0 {
-                self.clone().report().await;
-            }
+            let renewal = Write::patch(format!("{LEASES}/{}", self.name), MERGE_PATCH, &{ renewal });
+            self.write(renewal).await;
+            self.fleet.renewals.fetch_add(1, Relaxed);
             sleep(LEASE_PERIOD).await;
+        }
+    }
+
+    async fn keep_reporting(self: Arc<Self>) {
+        sleep(STATUS_PERIOD.mul_f64(rand::random())).await;
+        loop {
+            self.clone().report().await;
+            sleep(STATUS_PERIOD).await;
         }
     }
 
@@ -248,10 +276,17 @@ impl Node {
             return;
         }
         if !pods.contains_key(&path) {
-            let host = (16..256)
-                .find(|host| pods.values().all(|pod| pod.host != *host))
+            // Those of a copied cluster run already.
+            let address = after(line, "\"podIP\":\"").and_then(|address| address.parse::<Ipv4Addr>().ok());
+            let is_running = address.is_some();
+            let is_free = |host: &u32| pods.values().all(|pod| pod.host != *host);
+            let host = address
+                .map(|address| address.to_bits() % HOSTS.end)
+                .or_else(|| { HOSTS }.find(is_free))
                 .unwrap_or_default();
-            let mut _watches = vec![share(&self.root_cas, namespace, || self.follow_root_ca(namespace))];
+            let mut _watches = vec![share(&self.root_cas, namespace, || {
+                self.follow_root_ca(namespace, is_running)
+            })];
             if line.contains(objects::GUARDED) {
                 _watches.push(share(&self.rack.peers, namespace, || {
                     self.follow(watches::peers(namespace), None)
@@ -262,12 +297,16 @@ impl Node {
                 Pod {
                     host,
                     is_deleting: false,
-                    is_running: false,
+                    is_running,
                     _watches,
                 },
             );
-            self.spawn(self.clone().start_pod(path.clone(), name.to_owned(), host))
-                .detach();
+            if is_running {
+                self.fleet.started.fetch_add(1, Relaxed);
+            } else {
+                self.spawn(self.clone().start_pod(path.clone(), name.to_owned(), host))
+                    .detach();
+            }
         }
         if let Some(pod) = pods
             .get_mut(&path)
@@ -279,15 +318,16 @@ impl Node {
         }
     }
 
-    fn follow_root_ca(self: &Arc<Self>, namespace: &str) -> Task {
+    fn follow_root_ca(self: &Arc<Self>, namespace: &str, is_read: bool) -> Task {
         let (node, mut watch) = (self.clone(), watches::root_ca(namespace));
         self.spawn(async move {
-            let mut turn = node.root_ca_turn.try_lock().ok();
-            loop {
-                watch.is_brief = turn.is_none();
+            if !is_read && node.root_ca_turn.try_lock().is_err() {
+                watch.is_brief = true;
                 Box::pin(stream::follow(&node.connection, &node.fleet, &watch, None)).await;
-                turn = Some(node.root_ca_turn.lock().await);
             }
+            let _turn = node.root_ca_turn.lock().await;
+            watch.is_brief = false;
+            Box::pin(stream::follow(&node.connection, &node.fleet, &watch, None)).await;
         })
     }
 

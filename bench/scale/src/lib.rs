@@ -6,6 +6,7 @@
 //! Entry points: [`master::Master`], [`phases::run`], and [`watches::of_worker`].
 
 mod connection;
+mod copies;
 mod hollow;
 mod load;
 pub mod master;

@@ -8,6 +8,10 @@ use keelson_bench_scale::report::{self, Figures, Record, SIDES};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+/// The load shares the cores with what it measures.
+#[global_allocator]
+static ALLOCATOR: keelson_allocator::Allocator = keelson_allocator::Allocator;
+
 #[derive(Parser)]
 struct Args {
     #[command(flatten)]
@@ -38,7 +42,7 @@ fn run(args: &Args) -> Result<()> {
     for (side, is_ours) in SIDES.into_iter().zip([true, false]) {
         let dir = tempfile::tempdir()?;
         let master = match (&args.keelson, &args.stock[..]) {
-            (Some(keelson), _) if is_ours => Master::up(keelson, nodes, dir.path())?,
+            (Some(keelson), _) if is_ours => Master::up(keelson, &args.options, dir.path())?,
             (_, [etcd, apiserver, manager, scheduler]) if !is_ours && nodes <= args.stock_nodes_max => {
                 let server = Programs::Stock {
                     apiserver: apiserver.clone(),

@@ -2,6 +2,8 @@
 
 use crate::Result;
 use crate::connection::Server;
+use crate::copies::{self, NODE_PREFIX, POD_RANGE};
+use crate::phases::Options;
 use keelson_bench_apiserver::pki::Keys;
 pub use keelson_bench_apiserver::servers::Programs;
 use keelson_bench_apiserver::servers::{Side, spawn};
@@ -13,8 +15,9 @@ use std::process::{Child, Command};
 use std::time::Duration;
 
 const CLUSTER: &str = "scale";
+const DIRECTORY: &str = "/var/lib/keelson/scale";
 /// What the default pod ranges hold.
-const DEFAULT_NODES_MAX: usize = 8448;
+pub(crate) const DEFAULT_NODES_MAX: usize = 8448;
 const START_TRIES: usize = 120;
 /// Nothing limits the rate of a component's requests.
 const UNLIMITED: [&str; 4] = [
@@ -63,10 +66,11 @@ pub struct Master {
 
 impl Master {
     /// `keelson up` with its defaults, on this machine: with a kubelet, routes to all nodes, and rules for all Services.
-    pub fn up(keelson: &Path, nodes: usize, dir: &Path) -> Result<Master> {
+    pub fn up(keelson: &Path, options: &Options, dir: &Path) -> Result<Master> {
         let port = process::free_ports(1)?[0];
         let args = ["up", "--foreground", "--name", CLUSTER, "--api-port", &port.to_string()].map(OsString::from);
-        let ranges = Vec::from_iter((nodes >= DEFAULT_NODES_MAX).then(|| "--add-cluster-cidr=24.0.0.0/8@25".into()));
+        let is_wide = options.nodes >= DEFAULT_NODES_MAX || options.copies > 1;
+        let ranges = Vec::from_iter(is_wide.then(|| format!("--add-cluster-cidr={POD_RANGE}@{NODE_PREFIX}").into()));
         let commands = vec![[&[keelson.into()][..], &args, &ranges].concat()];
         let children = Children::start(&commands, dir)?;
         for _ in 0..START_TRIES {
@@ -78,7 +82,7 @@ impl Master {
                 .status
                 .success()
             {
-                let keys = Path::new("/var/lib/keelson").join(CLUSTER).join("pki");
+                let keys = Path::new(DIRECTORY).join("pki");
                 let server = Server::new((Ipv4Addr::LOCALHOST, port).into(), &keys)?;
                 return Ok(Master {
                     children,
@@ -127,6 +131,13 @@ impl Master {
         self.side.as_mut().map(Side::crash).transpose()?;
         self.children = Children::start(&self.commands, &self.dir)?;
         Ok(())
+    }
+
+    /// Kills it, multiplies what its `nodes` hollow nodes hold, and starts it again.
+    pub(crate) async fn multiply(&mut self, nodes: usize, copies: usize) -> Result<()> {
+        self.children = Children::default();
+        copies::multiply(&Path::new(DIRECTORY).join("store"), nodes, copies).await?;
+        self.crash()
     }
 
     fn pids(&self) -> impl Iterator<Item = u32> {

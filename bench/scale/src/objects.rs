@@ -17,8 +17,12 @@ fn digest() -> String {
     format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>())
 }
 
+pub fn node_name(number: usize) -> String {
+    format!("hollow-{number:06}")
+}
+
 /// In the range that RFC 2544 reserves for benchmarks.
-fn node_address(number: usize) -> Ipv4Addr {
+pub fn node_address(number: usize) -> Ipv4Addr {
     (Ipv4Addr::new(198, 18, 0, 1).to_bits() + number as u32).into()
 }
 

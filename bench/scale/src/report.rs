@@ -22,6 +22,10 @@ impl Figures {
         self.0.lock().push((name.to_owned(), value));
     }
 
+    pub(crate) fn clear(&self) {
+        self.0.lock().clear();
+    }
+
     /// The record of the run.
     pub fn finish(self, side: &str, nodes: usize, pods: usize) -> Record {
         Record {

@@ -5,11 +5,12 @@ use crate::connection::{Connection, JSON, PROTOBUF, chunk};
 use crate::hollow::Fleet;
 use crate::watches::Watch;
 use bytes::{Buf, Bytes};
-use keelson_client::reflector::NAMED_WATCH_FACTOR;
+use keelson_client::reflector::duration_factor;
 use keelson_machinery::batch::{self, FrameKind, Header};
 use keelson_machinery::codec::wire::Records;
 use keelson_machinery::codec::{self, FIELDS_PARAMETER};
 use keelson_stdx::Backoff;
+use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -23,7 +24,8 @@ pub type Handler<'a> = Option<&'a (dyn Fn(&str) + Sync)>;
 
 /// How far a watch has got.
 #[derive(Default)]
-struct Place {
+struct Place<'a> {
+    opening: Option<Counted<'a>>,
     revision: u64,
     is_listed: bool,
     /// The start of an event, or of a frame's header.
@@ -32,18 +34,26 @@ struct Place {
     frame: Option<Header>,
 }
 
-/// Counts a watch as current while it lives.
-struct Current<'a>(&'a Fleet);
+/// Adds one to a count while it lives.
+struct Counted<'a>(&'a AtomicUsize);
 
-impl Drop for Current<'_> {
+impl<'a> Counted<'a> {
+    fn new(count: &'a AtomicUsize) -> Self {
+        count.fetch_add(1, Relaxed);
+        Counted(count)
+    }
+}
+
+impl Drop for Counted<'_> {
     fn drop(&mut self) {
-        self.0.current_watches.fetch_sub(1, Relaxed);
+        self.0.fetch_sub(1, Relaxed);
     }
 }
 
 /// Runs until it is dropped, unless the watch is brief.
 pub async fn follow(connection: &Connection, fleet: &Fleet, watch: &Watch, handler: Handler<'_>) {
     let (mut place, mut backoff) = (Place::default(), BACKOFF);
+    place.opening = Some(Counted::new(&fleet.opening_watches));
     while !(watch.is_brief && place.is_listed) {
         if let Err(error) = place.read(connection, fleet, watch, handler).await {
             fleet.note(&error);
@@ -69,7 +79,7 @@ fn field<'a>(message: &'a [u8], tags: &[u32]) -> Option<&'a [u8]> {
     })
 }
 
-impl Place {
+impl Place<'_> {
     async fn read(
         &mut self,
         connection: &Connection,
@@ -81,18 +91,10 @@ impl Place {
             true => format!("resourceVersion={}", self.revision),
             false => "sendInitialEvents=true&resourceVersionMatch=NotOlderThan".into(),
         };
-        let (
-            Watch {
-                path, selector, fields, ..
-            },
-            seconds,
-        ) = (watch, rand::random_range(300..600));
-        let seconds = seconds
-            * if selector.starts_with("metadata.name=") {
-                NAMED_WATCH_FACTOR
-            } else {
-                1
-            };
+        let Watch {
+            path, selector, fields, ..
+        } = watch;
+        let seconds = rand::random_range(300..600) * duration_factor(selector);
         let url = format!(
             "{path}?watch=true&allowWatchBookmarks=true&includeDamaged=true&timeoutSeconds={seconds}&{start}\
             &fieldSelector={selector}&{FIELDS_PARAMETER}={fields}"
@@ -124,8 +126,7 @@ impl Place {
                 return Ok(());
             }
             if self.is_listed && current.is_none() {
-                fleet.current_watches.fetch_add(1, Relaxed);
-                current = Some(Current(fleet));
+                (self.opening, current) = (None, Some(Counted::new(&fleet.current_watches)));
             }
             let Some(chunk) = chunk(&mut body).await? else {
                 return Ok(());

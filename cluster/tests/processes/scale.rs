@@ -14,6 +14,7 @@ fn a_pod_costs_few_writes_and_each_node_few_bytes() {
         nodes: 20,
         pods: 260,
         nodes_per_connection: 1,
+        copies: 1,
         hold: 0,
         skip: vec![Phase::Idle, Phase::Hold, Phase::Loss],
         timeout: 180,

@@ -17,7 +17,7 @@ use crate::{Api, Client, DynamicApi, DynamicObject, ListParams, json};
 use keelson_machinery::codec::WITHOUT_MANAGED_FIELDS;
 pub use meta::HasMeta;
 pub(crate) use metadata::Slim;
-pub use metadata::{Change, follow_metadata};
+pub use metadata::{Change, follow_metadata, stream_metadata};
 use parking_lot::Mutex;
 use shared::Shared;
 use sink::Decoder;
@@ -56,6 +56,7 @@ impl<K> Event<K> {
 pub struct Informer<K> {
     reflector: Reflector,
     decode: fn(&[u8]) -> serde_json::Result<K>,
+    decode_briefly: fn(&[u8]) -> serde_json::Result<K>,
     shared: Arc<Shared<K>>,
     /// Set if it is compact.
     recent: Option<Arc<entry::Recent<K>>>,
@@ -64,7 +65,10 @@ pub struct Informer<K> {
 impl<K: Object> Informer<K> {
     #[inline(never)]
     pub fn new(api: Api<K>, params: ListParams) -> Self {
-        Informer::from_reflector(api.endpoint().reflector(params), decode_to_keep)
+        Informer {
+            decode_briefly: json::from_slice,
+            ..Informer::from_reflector(api.endpoint().reflector(params), decode_to_keep)
+        }
     }
 }
 
@@ -87,6 +91,7 @@ impl<K: HasMeta> Informer<K> {
         Informer {
             reflector: reflector.with_fields(WITHOUT_MANAGED_FIELDS),
             decode,
+            decode_briefly: decode,
             shared: Arc::new(Shared::new()),
             recent: None,
         }
@@ -147,6 +152,7 @@ impl<K: HasMeta> Informer<K> {
             Some(recent) => Box::new(compact::CompactSink {
                 shared: self.shared,
                 recent,
+                decode_briefly: self.decode_briefly,
                 unlisted: Default::default(),
             }),
             None => Box::new(Decoder::new(self.decode, self.shared)),

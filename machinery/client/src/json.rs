@@ -32,8 +32,9 @@ fn error(what: &str, source: serde_json::Error) -> Error {
 /// `9999-12-31T23:59:59Z`, are read as stand-ins. [`to_vec`] writes the values again.
 #[inline(never)]
 pub fn from_slice<T: DeserializeOwned>(bytes: &[u8]) -> serde_json::Result<T> {
-    serde_json::from_slice(bytes)
-        .or_else(|error| serde_json::from_slice(with_stand_ins(&lossy(bytes)).ok_or(error)?.as_bytes()))
+    // One check of the whole text is faster than one of each string.
+    let text = lossy(bytes);
+    serde_json::from_str(&text).or_else(|error| serde_json::from_str(&with_stand_ins(&text).ok_or(error)?))
 }
 
 /// JSON with the stand-ins that [`from_slice`] would read; `None` if it needs none.

@@ -24,7 +24,7 @@ impl Lines {
     }
 
     /// The next line that is not blank, if it has arrived whole.
-    pub fn buffered(&mut self) -> Option<Bytes> {
+    fn buffered(&mut self) -> Option<Bytes> {
         loop {
             let mut fresh = self.buffer.get(self.scanned..).unwrap_or_default();
             // It compares many bytes at once, and a slice cannot fail.

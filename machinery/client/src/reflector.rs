@@ -14,6 +14,7 @@ use crate::lines::Lines;
 use crate::query::Query;
 use crate::watch::RawEvent;
 use crate::{Client, Error, ListParams, Result, json};
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;
 use keelson_machinery::batch;
@@ -33,6 +34,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(800), Duration::from
 const BACKOFF_RESET_AFTER: Duration = Duration::from_secs(120);
 /// Objects in one page of a consistent list.
 const PAGE_OBJECTS: u32 = 500;
+const LINES_PER_FLUSH_MAX: usize = 256;
 /// How long a server may take for a page, or to end a watch whose time is over.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 /// A watch that ends sooner than this without an event counts as failed, or a broken server would be asked in a loop.
@@ -40,8 +42,17 @@ const WATCH_DURATION_MIN: Duration = Duration::from_secs(1);
 /// How often an optional resource that the server does not serve is requested again.
 const ABSENT_PERIOD: Duration = Duration::from_secs(300);
 
-/// A watch of one object lasts so many times as long as others. A node has one for each of its ConfigMaps and Secrets.
-pub const NAMED_WATCH_FACTOR: u32 = 6;
+/// How many times as long as others a watch with this field selector lasts. Each node has several of one object, or of its pods.
+pub fn duration_factor(selector: &str) -> u32 {
+    if ["metadata.name=", "spec.nodeName="]
+        .iter()
+        .any(|field| selector.starts_with(field))
+    {
+        6
+    } else {
+        1
+    }
+}
 
 /// Where a reflector delivers.
 pub trait Sink: Send {
@@ -160,6 +171,8 @@ impl Reflector {
     async fn turn(&mut self, sink: &mut dyn Sink) -> Result<()> {
         if self.is_listed || !self.lists_only {
             match self.watch(sink).await {
+                // A list would cost a server that is overloaded, or still loading, much more.
+                Err(e) if matches!(e.code(), 429 | 504) => return Err(e),
                 Err(e) if !(self.is_listed || e.is_transport() || e.is_gone() || is_too_large(&e)) => {
                     // Servers without WatchList say Invalid (upstream) or BadRequest; for other errors only this once.
                     self.lists_only = matches!(e.code(), 400 | 422);
@@ -248,8 +261,11 @@ impl Reflector {
 
     /// Unless there was a list, the watch begins with all objects (KEP-3157).
     async fn watch(&mut self, sink: &mut dyn Sink) -> Result<()> {
-        let is_long = self.params.timeout_seconds.is_none() && self.params.field_selector.starts_with("metadata.name=");
-        let seconds = watch_seconds(&self.params) * if is_long { NAMED_WATCH_FACTOR } else { 1 };
+        let factor = self
+            .params
+            .timeout_seconds
+            .map_or(duration_factor(&self.params.field_selector), |_| 1);
+        let seconds = watch_seconds(&self.params) * factor;
         let mut query = watch_query(&self.params, &self.resource_version, !self.is_listed, seconds);
         let url = self.url(query.add(FIELDS_PARAMETER, self.fields));
         if !self.is_listed {
@@ -282,8 +298,9 @@ impl Reflector {
         while let Some(line) = lines.next().await? {
             has_events = true;
             self.take_line(&line, sink)?;
-            while let Some(line) = lines.buffered() {
-                self.take_line(&line, sink)?;
+            // A server in this process sends each event as a frame of its own.
+            for line in std::iter::from_fn(|| lines.next().now_or_never()?.transpose()).take(LINES_PER_FLUSH_MAX) {
+                self.take_line(&line?, sink)?;
             }
             sink.flush().await;
         }

@@ -23,6 +23,10 @@ use tokio::time::Instant;
 const BACKOFF_MIN: Duration = Duration::from_millis(5);
 const BACKOFF_MAX: Duration = Duration::from_secs(1000);
 
+/// While the other tasks of the runtime take so long for one turn each, the backlog rests after each item.
+const BUSY_PASS: Duration = Duration::from_millis(20);
+const BACKLOG_REST: Duration = Duration::from_millis(100);
+
 /// When to come again, or why it failed.
 type Outcome = Result<Option<Duration>, String>;
 type Reconcile<T> = Arc<dyn Fn(T) -> BoxFuture<'static, Outcome> + Send + Sync>;
@@ -52,6 +56,8 @@ struct State<T> {
     /// Their order. It may hold stale entries; the set decides.
     backlog_order: VecDeque<T>,
     is_backlogs_turn: bool,
+    /// The backlog rests until then.
+    backlog_due: Instant,
     /// Items to be processed: those in `queue`, and those added while being processed. Each with the time it came.
     dirty: HashMap<T, Instant>,
     processing: HashMap<T, Instant>,
@@ -66,12 +72,17 @@ struct State<T> {
 }
 
 impl<T: Clone + Eq + Hash> State<T> {
-    fn pop(&mut self) -> Option<T> {
+    fn pop(&mut self, now: Instant) -> Option<T> {
         self.is_backlogs_turn ^= true;
         while (self.is_backlogs_turn || self.queue.is_empty())
+            && now >= self.backlog_due
             && let Some(item) = self.backlog_order.pop_front()
         {
             if self.backlog.remove(&item) {
+                if self.backlog.is_empty() {
+                    (self.backlog, self.backlog_order) = Default::default();
+                    self.dirty.shrink_to_fit();
+                }
                 return Some(item);
             }
         }
@@ -133,6 +144,7 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
                     backlog: HashSet::new(),
                     backlog_order: VecDeque::new(),
                     is_backlogs_turn: false,
+                    backlog_due: Instant::now(),
                     dirty: HashMap::new(),
                     processing: HashMap::new(),
                     delayed: HashMap::new(),
@@ -240,7 +252,7 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
                 }
                 let now = Instant::now();
                 let next = s.promote(now);
-                if let Some(item) = s.pop() {
+                if let Some(item) = s.pop(now) {
                     if let (Some(added), Some(metrics)) = (s.dirty.remove(&item), &s.metrics) {
                         metrics.waited.observe_seconds(now.saturating_duration_since(added));
                     }
@@ -250,7 +262,9 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
                     }
                     return Some(item);
                 }
-                next
+                next.into_iter()
+                    .chain((!s.backlog.is_empty()).then_some(s.backlog_due))
+                    .min()
             };
             match next {
                 None => self.inner.wake.notified().await,
@@ -314,7 +328,15 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
                     let outcome = attempt.catch_unwind().await;
                     queue.settle(item, outcome);
                     // A reconcile that has nothing to write never waits.
-                    tokio::task::coop::consume_budget().await;
+                    if queue.inner.state.lock().backlog.is_empty() {
+                        tokio::task::coop::consume_budget().await;
+                    } else {
+                        let began = Instant::now();
+                        tokio::task::yield_now().await;
+                        if began.elapsed() > BUSY_PASS {
+                            queue.inner.state.lock().backlog_due = Instant::now() + BACKLOG_REST;
+                        }
+                    }
                 }
             });
         }

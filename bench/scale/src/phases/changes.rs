@@ -159,7 +159,7 @@ impl Run<'_> {
         stream::iter(&self.deployments)
             .for_each_concurrent(CONCURRENCY, |deployment| self.write(deployment.delete()))
             .await;
-        let rest = ["deployments", "daemonsets"].map(|plural| format!("/apis/apps/v1/namespaces/load-0/{plural}"));
+        let rest = ["load-0/deployments", "default/daemonsets"].map(|path| format!("/apis/apps/v1/namespaces/{path}"));
         self.write(rest.map(|path| Write::delete(path, &json!({})))).await;
         until(|| held() == 0).await;
         self.figures

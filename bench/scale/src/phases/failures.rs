@@ -43,7 +43,21 @@ impl Run<'_> {
     }
 
     pub(super) async fn hold(&self) -> Result<()> {
+        let (renewals, usage, seconds) = (
+            self.fleet.renewals.load(Relaxed),
+            self.master.usage()?,
+            self.options.hold as f64,
+        );
         tokio::time::sleep(Duration::from_secs(self.options.hold)).await;
+        self.figures.put(
+            "hold: renewals a second",
+            (self.fleet.renewals.load(Relaxed) - renewals) as f64 / seconds.max(1.0),
+        );
+        self.figures.put(
+            "hold: cores",
+            self.master.usage()?.since(usage).cpu_seconds / seconds.max(1.0),
+        );
+        self.figures.put("hold: calls p99, s", self.take_calls_p99());
         self.time_deployment("hold").await;
         self.put_memory("hold: memory, MB")
     }

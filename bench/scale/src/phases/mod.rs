@@ -3,26 +3,23 @@
 mod changes;
 mod failures;
 mod reads;
+mod setup;
 
 use crate::connection::{Connection, Write};
-use crate::hollow::{Fleet, Node, Rack};
+use crate::hollow::{Fleet, Node};
 use crate::load::{self, Deployment};
-use crate::master::Master;
-use crate::report::{self, Figures};
+use crate::master::{DEFAULT_NODES_MAX, Master};
+use crate::report::Figures;
 use crate::stream::after;
 use crate::{Result, objects};
-use futures::{StreamExt, TryStreamExt, stream};
-use serde_json::json;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 /// Nodes that join at once, and requests of the user.
 const CONCURRENCY: usize = 32;
-/// Pods that are requested and do not run yet.
-const PENDING_PODS_MAX: usize = 1000;
 const POLL: Duration = Duration::from_millis(10);
 
 /// What can be skipped, in the order of a run.
@@ -44,7 +41,7 @@ pub enum Phase {
     Hold,
     /// A third of the nodes vanish.
     Loss,
-    /// Everything is deleted.
+    /// Everything is deleted, unless it was copied.
     Delete,
 }
 
@@ -60,6 +57,9 @@ pub struct Options {
     /// Nodes that share one connection, and the watches that are the same for all of them. Real workers do not
     #[arg(long, default_value_t = 1, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=150))]
     pub nodes_per_connection: usize,
+    /// Creates only one in so many nodes and pods through the API, and copies them in the stopped datastore. Only for Keelson
+    #[arg(long, default_value_t = 1, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=1000))]
+    pub copies: usize,
     /// Seconds of the phase `hold`. A silent node is lost after 50
     #[arg(long, default_value_t = 55)]
     pub hold: u64,
@@ -73,7 +73,8 @@ pub struct Options {
 
 struct Run<'a> {
     master: Master,
-    options: &'a Options,
+    /// With the size that the cluster has now.
+    options: Options,
     figures: &'a Figures,
     admin: Connection,
     fleet: Arc<Fleet>,
@@ -88,6 +89,22 @@ pub fn run(master: Master, options: &Options, figures: &Figures) -> Result<()> {
     if keelson_net::raise_open_files() < (options.nodes / options.nodes_per_connection + 100) as u64 {
         return Err("each node needs a socket: raise `ulimit -Hn`".into());
     }
+    let Options {
+        nodes, pods, copies, ..
+    } = *options;
+    if copies > 1
+        && (master.side.is_some() || nodes % copies + pods % copies > 0 || nodes / copies >= DEFAULT_NODES_MAX)
+    {
+        return Err(format!(
+            "--copies needs Keelson, and must divide --nodes and --pods into parts of under {DEFAULT_NODES_MAX} nodes"
+        )
+        .into());
+    }
+    let options = &Options {
+        nodes: nodes / copies,
+        pods: pods / copies,
+        ..options.clone()
+    };
     if !(options.nodes + 4 * load::SMALL..=options.nodes * 70).contains(&options.pods) {
         return Err("--pods must be at least 20 more than --nodes, and at most 70 for each node".into());
     }
@@ -99,7 +116,7 @@ pub fn run(master: Master, options: &Options, figures: &Figures) -> Result<()> {
     let mut run = Run {
         admin: master.server.client("bench", "system:masters")?,
         master,
-        options,
+        options: options.clone(),
         figures,
         fleet: fleet.into(),
         nodes: Vec::new(),
@@ -114,7 +131,7 @@ pub fn run(master: Master, options: &Options, figures: &Figures) -> Result<()> {
         .build()?;
     let phases = <Phase as clap::ValueEnum>::value_variants()
         .iter()
-        .filter(|phase| !options.skip.contains(phase));
+        .filter(|phase| !options.skip.contains(phase) && (copies == 1 || **phase != Phase::Delete));
     for phase in [None].into_iter().chain(phases.copied().map(Some)) {
         let outcome = runtime
             .block_on(async { tokio::time::timeout(Duration::from_secs(options.timeout), run.phase(phase)).await });
@@ -143,7 +160,8 @@ impl Run<'_> {
         match phase {
             None => {
                 self.join().await?;
-                self.create().await
+                self.create().await?;
+                self.multiply().await
             }
             Some(Phase::Idle) => self.idle().await,
             Some(Phase::Replace) => self.replace().await,
@@ -204,87 +222,6 @@ impl Run<'_> {
         Ok(series
             .filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok())
             .sum())
-    }
-
-    async fn join(&mut self) -> Result<()> {
-        if !self.fleet.impersonates {
-            let path = |plural| format!("/apis/rbac.authorization.k8s.io/v1/{plural}");
-            let rule = json!({"apiGroups": ["*"], "resources": ["*"], "verbs": ["list", "watch"]});
-            let role = json!({"metadata": {"name": "hollow"}, "rules": [rule]});
-            let binding = json!({"metadata": {"name": "hollow"}, "roleRef": {"kind": "ClusterRole", "name": "hollow"},
-                "subjects": [{"kind": "Group", "name": "system:nodes"}]});
-            self.write([
-                Write::create(path("clusterroles"), &role),
-                Write::create(path("clusterrolebindings"), &binding),
-            ])
-            .await;
-        }
-        let namespaces = load::namespaces(self.options.nodes).into_iter();
-        self.write(namespaces.map(|name| Write::create("/api/v1/namespaces", &json!({"metadata": {"name": name}}))))
-            .await;
-        self.write([Write::create(
-            "/apis/networking.k8s.io/v1/namespaces/load-0/networkpolicies",
-            &objects::policy(),
-        )])
-        .await;
-        let began = Instant::now();
-        let (server, shared) = (&self.master.server, self.options.nodes_per_connection);
-        let racks: Vec<_> = (0..self.options.nodes.div_ceil(shared))
-            .map(|_| Rack::new(server, shared > 1))
-            .collect::<Result<_>>()?;
-        let join = |n: usize| {
-            Node::join(
-                n,
-                server,
-                racks[n % racks.len()].clone(),
-                self.fleet.clone(),
-                self.zones[n % objects::ZONES].child_token(),
-            )
-        };
-        self.nodes = stream::iter(0..self.options.nodes)
-            .map(join)
-            .buffer_unordered(CONCURRENCY.max(shared))
-            .try_collect()
-            .await?;
-        let watches = self.fleet.standing_watches.load(Relaxed);
-        until(|| self.fleet.current_watches.load(Relaxed) >= watches).await;
-        self.figures.put("join: seconds", began.elapsed().as_secs_f64());
-        self.figures.put("join: calls p99, s", self.take_calls_p99());
-        self.put_memory("join: memory, MB")
-    }
-
-    async fn create(&self) -> Result<()> {
-        let (writes, before, began) = (self.writes().await?, self.master.usage()?, Instant::now());
-        self.write([Write::create(
-            "/apis/apps/v1/namespaces/load-0/daemonsets",
-            &objects::workload("agent", "open"),
-        )])
-        .await;
-        let mut requested = self.options.nodes;
-        let creations = stream::iter(&self.deployments).for_each_concurrent(CONCURRENCY, |deployment| {
-            let earlier = requested;
-            requested += deployment.replicas;
-            async move {
-                until(|| earlier < self.started() + PENDING_PODS_MAX).await;
-                self.write(deployment.create()).await;
-            }
-        });
-        creations.await;
-        until(|| self.started() >= self.options.pods).await;
-        let pods = self.options.pods as f64;
-        self.figures
-            .put("create: pods a second", pods / began.elapsed().as_secs_f64());
-        self.figures.put("create: calls p99, s", self.take_calls_p99());
-        self.settle().await?;
-        self.figures.put(
-            report::CPU_A_POD,
-            self.master.usage()?.since(before).cpu_seconds * 1e3 / pods,
-        );
-        self.figures
-            .put("create: writes a pod", (self.writes().await? - writes) / pods);
-        self.figures
-            .put("create: open watches", self.fleet.current_watches.load(Relaxed) as f64);
-        self.put_memory(report::MEMORY)
     }
 
     /// Waits until statuses, endpoints and Events are written too, and little but the nodes' reports is left.

@@ -12,6 +12,8 @@ use std::sync::Arc;
 pub(super) struct CompactSink<K> {
     pub shared: Arc<Shared<K>>,
     pub recent: Arc<Recent<K>>,
+    /// For objects that do not stay decoded.
+    pub decode_briefly: fn(&[u8]) -> serde_json::Result<K>,
     /// The keys from before the list in progress that it has not had yet.
     pub unlisted: BTreeSet<Arc<str>>,
 }
@@ -40,11 +42,20 @@ impl<K: HasMeta> Sink for CompactSink<K> {
     }
 
     fn take(&mut self, json: &str, deleted: bool) -> serde_json::Result<String> {
-        let object = Arc::new((self.recent.decode)(json.as_bytes())?);
+        let is_brief = !*self.shared.synced.borrow() && self.recent.is_exceeded_by(self.shared.store.len());
+        let decode = if is_brief {
+            self.decode_briefly
+        } else {
+            self.recent.decode
+        };
+        let object = Arc::new(decode(json.as_bytes())?);
         let (key, version) = (key_of(&*object), object.meta().resource_version.clone());
         self.note_listed(&key, &object.meta().uid);
         match deleted {
             true => self.shared.remove(&key, Some(object)),
+            false if is_brief => self
+                .recent
+                .with_brief_entry(object, json, |entry| self.shared.insert(&key, entry)),
             false => self.shared.insert(&key, self.recent.entry(object, json)),
         }
         Ok(version.unwrap_or_default())
@@ -78,6 +89,7 @@ mod tests {
         let (shared, seen) = (Arc::new(Shared::<ConfigMap>::new()), Arc::new(Mutex::new(Vec::new())));
         let mut sink = CompactSink {
             shared: shared.clone(),
+            decode_briefly: crate::json::from_slice,
             recent: Recent::new(crate::json::from_slice, 1),
             unlisted: BTreeSet::new(),
         };

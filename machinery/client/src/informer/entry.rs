@@ -51,6 +51,23 @@ impl<K> Recent<K> {
         Entry::Compact(compact)
     }
 
+    /// Whether a store of this size has more objects than stay decoded.
+    pub fn is_exceeded_by(&self, objects: usize) -> bool {
+        objects >= self.queue.lock().capacity
+    }
+
+    /// Lends an entry whose object is decoded only meanwhile.
+    pub fn with_brief_entry(self: &Arc<Self>, object: Arc<K>, json: &str, insert: impl FnOnce(Entry<K>)) {
+        let mut text = Bytes::copy_from_slice(json.as_bytes()).into();
+        self.queue.lock().packer.pack(&mut text);
+        let compact = Arc::new(Compact {
+            recent: self.clone(),
+            forms: Mutex::new((text, Some(object))),
+        });
+        insert(Entry::Compact(compact.clone()));
+        compact.forms.lock().1 = None;
+    }
+
     fn push(&self, entry: &Arc<Compact<K>>, read_together: usize) {
         let queue = &mut *self.queue.lock();
         // Otherwise each reconcile of a very large owner would decode all its pods.

@@ -27,12 +27,38 @@ pub fn follow_metadata(
     params: ListParams,
     on_change: impl Fn(Change) + Send + Sync + 'static,
 ) -> BoxFuture<'static, ()> {
-    follow(api, params, Handler(Box::new(on_change)))
+    follow(
+        api,
+        params,
+        Handler {
+            on_change: Box::new(on_change),
+            on_listed: None,
+        },
+    )
+}
+
+/// As [`follow_metadata`], without the memory for a whole list: the objects of the first one come as [`Change::Put`], and
+/// `on_listed` follows. If that list breaks off, a [`Change::Listed`] follows instead.
+pub fn stream_metadata(
+    api: DynamicApi,
+    on_change: impl Fn(Change) + Send + Sync + 'static,
+    on_listed: impl Fn() + Send + Sync + 'static,
+) -> BoxFuture<'static, ()> {
+    follow(
+        api,
+        ListParams::default(),
+        Handler {
+            on_change: Box::new(on_change),
+            on_listed: Some(Box::new(on_listed)),
+        },
+    )
 }
 
 #[inline(never)]
 fn follow(api: DynamicApi, params: ListParams, handler: Handler) -> BoxFuture<'static, ()> {
-    let sink = Decoder::new(json::from_slice::<Slim>, Arc::new(handler));
+    let is_streamed = handler.on_listed.is_some();
+    let mut sink = Decoder::new(json::from_slice::<Slim>, Arc::new(handler));
+    sink.streams_next_list = is_streamed;
     api.metadata_only()
         .endpoint()
         .reflector(params)
@@ -84,12 +110,15 @@ impl HasMeta for Slim {
     }
 }
 
-struct Handler(Box<dyn Fn(Change) + Send + Sync>);
+struct Handler {
+    on_change: Box<dyn Fn(Change) + Send + Sync>,
+    on_listed: Option<Box<dyn Fn() + Send + Sync>>,
+}
 
 impl Handler {
     fn report(&self, change: fn(ObjectMeta) -> Change, object: Decoded<Slim>) {
         if let Some(metadata) = metadata_of(object) {
-            (self.0)(change(metadata));
+            (self.on_change)(change(metadata));
         }
     }
 }
@@ -108,7 +137,13 @@ impl Consumer<Slim> for Handler {
     fn delete(&self, _: &str, object: Decoded<Slim>) {
         self.report(Change::Deleted, object);
     }
+    fn end_streamed_list(&self) {
+        if let Some(on_listed) = &self.on_listed {
+            on_listed();
+        }
+    }
+
     fn replace(&self, objects: BTreeMap<String, Decoded<Slim>>) {
-        (self.0)(Change::Listed(objects.into_values().filter_map(metadata_of).collect()));
+        (self.on_change)(Change::Listed(objects.into_values().filter_map(metadata_of).collect()));
     }
 }

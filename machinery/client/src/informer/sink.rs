@@ -12,6 +12,8 @@ pub(crate) type Decoded<K> = Result<Box<K>, Arc<Unreadable>>;
 pub(crate) trait Consumer<K>: Send + Sync {
     /// Changes an object as it arrives, so that a list in progress holds no more than is kept.
     fn prepare(&self, _object: &mut K) {}
+    /// Ends a first list whose objects were put one by one.
+    fn end_streamed_list(&self) {}
     fn put(&self, key: String, object: Decoded<K>);
     fn delete(&self, key: &str, object: Decoded<K>);
     /// All objects that exist, by key.
@@ -23,6 +25,8 @@ pub(crate) struct Decoder<K> {
     consumer: Arc<dyn Consumer<K>>,
     /// The list in progress.
     listed: Option<BTreeMap<String, Decoded<K>>>,
+    /// The objects of the next list are handed on as they come.
+    pub streams_next_list: bool,
 }
 
 impl<K: HasMeta> Decoder<K> {
@@ -31,6 +35,7 @@ impl<K: HasMeta> Decoder<K> {
             decode,
             consumer,
             listed: None,
+            streams_next_list: false,
         }
     }
 
@@ -46,7 +51,7 @@ impl<K: HasMeta> Decoder<K> {
 
 impl<K: HasMeta> Sink for Decoder<K> {
     fn begin_list(&mut self) {
-        self.listed = Some(BTreeMap::new());
+        self.listed = (!std::mem::take(&mut self.streams_next_list)).then(BTreeMap::new);
     }
 
     fn take(&mut self, json: &str, deleted: bool) -> serde_json::Result<String> {
@@ -63,7 +68,10 @@ impl<K: HasMeta> Sink for Decoder<K> {
     }
 
     fn end_list(&mut self) {
-        self.consumer.replace(self.listed.take().unwrap_or_default());
+        match self.listed.take() {
+            Some(all) => self.consumer.replace(all),
+            None => self.consumer.end_streamed_list(),
+        }
     }
 }
 

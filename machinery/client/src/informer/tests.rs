@@ -424,3 +424,48 @@ async fn a_list_of_the_readable_leaves_the_others_out() {
     let (found, ()) = tokio::join!(api.list_readable(&all), async { fake.next().await.answer(200, list) });
     assert_eq!(found.unwrap().iter().map(key_of).collect::<Vec<_>>(), ["d/b"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_a_first_list_of_metadata_is_streamed() {
+    for (is_whole, expected) in [(true, &["put", "end", "listed"][..]), (false, &["put", "listed"])] {
+        let (fake, (tx, mut told)) = (Fake::new(), mpsc::unbounded_channel());
+        let gvr = crate::GroupVersionResource {
+            group: String::new(),
+            version: "v1".into(),
+            resource: "configmaps".into(),
+        };
+        let ends = tx.clone();
+        tokio::spawn(stream_metadata(
+            DynamicApi::new(fake.client(), gvr, None),
+            move |change| {
+                tx.send(if matches!(change, Change::Put(_)) {
+                    "put"
+                } else {
+                    "listed"
+                })
+                .unwrap()
+            },
+            move || ends.send("end").unwrap(),
+        ));
+        let w = fake.next().await.stream();
+        w.send("ADDED", cm("a", 3));
+        if is_whole {
+            w.bookmark("5", true);
+        }
+        w.error(410, "Expired");
+        fake.next().await.stream().bookmark("9", true);
+        for want in expected {
+            assert_eq!(told.recv().await, Some(*want));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_busy_server_is_not_asked_for_a_list() {
+    let r = rig();
+    for (code, reason) in [(429, "TooManyRequests"), (504, "Timeout"), (429, "TooManyRequests")] {
+        let request = r.fake.next().await;
+        assert_eq!(request.param("sendInitialEvents"), Some("true"));
+        request.status(code, reason);
+    }
+}

@@ -1,0 +1,190 @@
+//! The allocator of a process that holds a cluster's objects: mimalloc, with two changes.
+//!
+//! - A request builds and drops trees of thousands of small blocks. mimalloc fills the gaps between long-lived objects with
+//!   them, and each gap misses the processor's caches. So a thread first takes the blocks that it has just freed.
+//! - mimalloc uses huge pages, in which an untouched byte is resident too. Buffers, of which each connection has several
+//!   and uses little, come from the system's allocator.
+//!
+//! Invariant: the layout alone decides where a block comes from.
+
+use mimalloc::MiMalloc;
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::cell::Cell;
+use std::ops::RangeInclusive;
+use std::ptr;
+
+/// The step between the sizes of small blocks, and their alignment.
+const STEP: usize = 16;
+const CLASSES: usize = 64;
+/// A thread that holds more gives all of them back.
+const FREED_BYTES_MAX: usize = 1 << 20;
+const BUFFER_BYTES: RangeInclusive<usize> = 4096..=512 << 10;
+
+/// For `#[global_allocator]`.
+pub struct Allocator;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Source {
+    Small(usize),
+    System,
+    Mimalloc,
+}
+
+fn source(size: usize, align: usize) -> Source {
+    match size.wrapping_sub(1) / STEP {
+        class @ ..CLASSES if align <= STEP => Source::Small(class),
+        _ if BUFFER_BYTES.contains(&size) => Source::System,
+        _ => Source::Mimalloc,
+    }
+}
+
+fn layout_of(class: usize) -> Layout {
+    // SAFETY: the alignment is a power of two, and the size is small.
+    unsafe { Layout::from_size_align_unchecked((class + 1) * STEP, STEP) }
+}
+
+/// A stack of free blocks for each class. Each block begins with the address of the next.
+struct Freed {
+    tops: [Cell<*mut u8>; CLASSES],
+    bytes: Cell<usize>,
+}
+
+thread_local! {
+    static FREED: Freed = const {
+        Freed {
+            tops: [const { Cell::new(ptr::null_mut()) }; CLASSES],
+            bytes: Cell::new(0),
+        }
+    };
+}
+
+impl Freed {
+    fn pop(&self, class: usize) -> Option<*mut u8> {
+        let block = Some(self.tops[class].get()).filter(|block| !block.is_null())?;
+        // SAFETY: `push` has written it, and nobody else has the block.
+        self.tops[class].set(unsafe { block.cast::<*mut u8>().read() });
+        self.bytes.set(self.bytes.get() - layout_of(class).size());
+        Some(block)
+    }
+
+    /// # Safety
+    /// mimalloc has made `block` with the layout of `class`, and nobody uses it any more.
+    unsafe fn push(&self, class: usize, block: *mut u8) {
+        // SAFETY: every class has the size and the alignment for an address.
+        unsafe { block.cast::<*mut u8>().write(self.tops[class].replace(block)) };
+        self.bytes.set(self.bytes.get() + layout_of(class).size());
+        if self.bytes.get() > FREED_BYTES_MAX {
+            self.give_back();
+        }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn give_back(&self) {
+        for class in 0..CLASSES {
+            while let Some(block) = self.pop(class) {
+                // SAFETY: by the contract of `push`.
+                unsafe { MiMalloc.dealloc(block, layout_of(class)) };
+            }
+        }
+    }
+}
+
+impl Drop for Freed {
+    fn drop(&mut self) {
+        self.give_back();
+    }
+}
+
+// SAFETY: each block goes back to the allocator that made it, with the same layout, and is on at most one stack. Nothing
+// here unwinds. The blocks below only pass on the caller's guarantees.
+unsafe impl GlobalAlloc for Allocator {
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        match source(layout.size(), layout.align()) {
+            Source::Small(class) => match FREED.try_with(|freed| freed.pop(class)) {
+                Ok(Some(block)) => block,
+                _ => unsafe { MiMalloc.alloc(layout_of(class)) },
+            },
+            Source::System => unsafe { System.alloc(layout) },
+            Source::Mimalloc => unsafe { MiMalloc.alloc(layout) },
+        }
+    }
+
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        match source(layout.size(), layout.align()) {
+            Source::Small(class) => unsafe { MiMalloc.alloc_zeroed(layout_of(class)) },
+            Source::System => unsafe { System.alloc_zeroed(layout) },
+            Source::Mimalloc => unsafe { MiMalloc.alloc_zeroed(layout) },
+        }
+    }
+
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        match source(layout.size(), layout.align()) {
+            // A thread that is ending has no stacks.
+            Source::Small(class) => FREED
+                .try_with(|freed| unsafe { freed.push(class, block) })
+                .unwrap_or_else(|_| unsafe { MiMalloc.dealloc(block, layout_of(class)) }),
+            Source::System => unsafe { System.dealloc(block, layout) },
+            Source::Mimalloc => unsafe { MiMalloc.dealloc(block, layout) },
+        }
+    }
+
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        match [layout.size(), size].map(|size| source(size, layout.align())) {
+            [Source::System, Source::System] => unsafe { System.realloc(block, layout, size) },
+            [Source::Mimalloc, Source::Mimalloc] => unsafe { MiMalloc.realloc(block, layout, size) },
+            [from, to] if from == to => block,
+            _ => unsafe {
+                let moved = self.alloc(Layout::from_size_align_unchecked(size, layout.align()));
+                if !moved.is_null() {
+                    ptr::copy_nonoverlapping(block, moved, layout.size().min(size));
+                    self.dealloc(block, layout);
+                }
+                moved
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[global_allocator]
+    static ALLOCATOR: Allocator = Allocator;
+
+    #[test]
+    fn bytes_survive_every_move_between_sizes_and_threads() {
+        let edges = [STEP, STEP * CLASSES, *BUFFER_BYTES.start(), *BUFFER_BYTES.end()];
+        let sizes = edges.map(|edge| [edge - 1, edge, edge + 1]).concat();
+        let pairs = Vec::from_iter(sizes.iter().flat_map(|from| sizes.iter().map(move |to| (*from, *to))));
+        let blocks = Vec::from_iter(pairs.iter().zip(1..=u8::MAX).map(|((from, _), byte)| vec![byte; *from]));
+        std::thread::spawn(move || {
+            for ((mut block, (from, to)), byte) in blocks.into_iter().zip(pairs).zip(1..=u8::MAX) {
+                block.reserve_exact(to.saturating_sub(from));
+                block.resize(to, byte);
+                block.shrink_to_fit();
+                assert!(block == vec![byte; to], "{from} to {to}");
+                assert!(!vec![0; to].contains(&byte));
+            }
+        })
+        .join()
+        .unwrap();
+    }
+
+    #[test]
+    fn a_thread_reuses_its_last_block_and_keeps_few() {
+        #[repr(align(256))]
+        struct Aligned(#[expect(dead_code)] u8);
+
+        let address = || {
+            let block = std::hint::black_box(Box::new([1_u8; 256]));
+            block.as_ptr().addr()
+        };
+        assert_eq!(address(), address());
+        let aligned = Vec::from_iter((0..100).map(|_| Box::new(Aligned(0))));
+        assert!(aligned.iter().all(|block| ptr::from_ref(&**block).is_aligned()));
+        drop(vec![vec![1_u8; 100]; FREED_BYTES_MAX / 10]);
+        assert!(FREED.with(|freed| freed.bytes.get()) <= FREED_BYTES_MAX);
+    }
+}
