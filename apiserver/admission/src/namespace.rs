@@ -1,6 +1,6 @@
 //! NamespaceLifecycle: nothing new in a namespace that is absent or going away; the system's namespaces stay
 //! (upstream: apiserver/pkg/admission/plugin/namespace/lifecycle).
-use super::{Operation, Plugin, Request, core_object};
+use super::{Operation, Plugin, Request};
 use keelson_kinds::objects::Objects;
 use keelson_machinery::status::ApiError;
 use keelson_machinery::tree::text;
@@ -39,7 +39,8 @@ impl Plugin for Lifecycle {
         if r.namespace.is_empty() || r.operation != Operation::Create || review {
             return Ok(());
         }
-        let Some(namespace) = core_object(&self.objects, "namespaces", "", r.namespace).await? else {
+        let kind = keelson_kinds::require("", "v1", "namespaces")?;
+        let Some(namespace) = self.objects.get_known(kind, "", r.namespace).await? else {
             return Err(ApiError::not_found("", "namespaces", r.namespace));
         };
         if text(&namespace["status"]["phase"]) != "Terminating" {

@@ -1,6 +1,6 @@
 //! ServiceAccount: every pod runs as one, and finds its token, the cluster's CA and its namespace in a
 //! projected volume (upstream: plugin/pkg/admission/serviceaccount).
-use super::{Operation, Plugin, Request, core_object, mountable_secrets};
+use super::{Operation, Plugin, Request, mountable_secrets};
 use keelson_auth::node::references;
 use keelson_auth::tokens::WARN_ONLY_LIFETIME_SECONDS;
 
@@ -45,12 +45,12 @@ impl ServiceAccount {
     }
 
     async fn account(&self, namespace: &str, name: &str) -> Result<Option<Value>, ApiError> {
-        let found = core_object(&self.objects, "serviceaccounts", namespace, name).await?;
+        let resource = keelson_kinds::require("", "v1", "serviceaccounts")?;
+        let found = self.objects.get_known(resource, namespace, name).await?;
         if found.is_some() || name != "default" {
             return Ok(found);
         }
         // The controller that makes it may be a moment behind: its watch tells when it is there.
-        let resource = keelson_kinds::require("", "v1", "serviceaccounts")?;
         let mut changes = self.objects.watch(resource).await?;
         let wanted = |o: &Value| text(&o["metadata"]["namespace"]) == namespace && text(&o["metadata"]["name"]) == name;
         let wait = async {

@@ -107,6 +107,7 @@ async fn changes(registry: &Arc<Registry>, remote: &Remote) -> BoxFuture<'static
         allow_bookmarks: false,
         include_damaged: false,
         backfill: false,
+        only_metadata: false,
         timeout: INTERVAL * 2,
     };
     let mut watches = FuturesUnordered::new();

@@ -3,6 +3,7 @@
 use keelson_kinds::stored::object::Object;
 use keelson_storage::Revision;
 use std::collections::{VecDeque, vec_deque};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -24,7 +25,19 @@ pub(super) struct Change {
     pub after: Option<Arc<Object>>,
 }
 
+/// The mark of an object whose indexed field is not known.
+const ANY: u32 = 0;
+
+fn mark(indexed: &str) -> u32 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(indexed) as u32
+}
+
 impl Change {
+    fn marks(&self) -> [u32; 2] {
+        [self.sides().next(), self.sides().last()]
+            .map(|side| side.and_then(|object| object.indexed.as_deref()).map_or(ANY, mark))
+    }
+
     pub fn size_bytes(&self) -> usize {
         size_of::<Change>() + self.before.as_ref().map_or(0, |o| o.size_bytes())
     }
@@ -38,6 +51,8 @@ impl Change {
 #[derive(Default)]
 pub(super) struct History {
     changes: VecDeque<Change>,
+    /// Those of each change. A node's watch finds its changes here, without a visit to each object.
+    marks: VecDeque<[u32; 2]>,
     bytes: usize,
     pub bytes_max: usize,
     /// A watch may start at this revision or later.
@@ -59,6 +74,7 @@ impl History {
     pub fn push(&mut self, change: Change) {
         let now = change.at;
         self.bytes += change.size_bytes();
+        self.marks.push_back(change.marks());
         self.changes.push_back(change);
         self.trim(now);
     }
@@ -68,6 +84,7 @@ impl History {
         self.oldest = from;
         for change in changes.into_iter().rev() {
             self.bytes += change.size_bytes();
+            self.marks.push_front(change.marks());
             self.changes.push_front(change);
         }
     }
@@ -86,6 +103,7 @@ impl History {
             (self.oldest, self.loaded_at) = (first.revision, None);
             self.bytes -= first.size_bytes();
             self.changes.pop_front();
+            self.marks.pop_front();
         }
     }
 
@@ -93,6 +111,20 @@ impl History {
     pub fn after(&self, revision: Revision) -> Option<vec_deque::Iter<'_, Change>> {
         let first = self.changes.partition_point(|change| change.revision <= revision);
         (revision >= self.oldest).then(|| self.changes.range(first..))
+    }
+
+    /// As [`History::after`], without most of those whose indexed field has another value.
+    pub fn concerning(&self, revision: Revision, indexed: Option<&str>) -> Option<Vec<&Change>> {
+        let (changes, wanted) = (self.after(revision)?, indexed.map(mark));
+        let may_match =
+            |marks: &[u32; 2]| wanted.is_none_or(|wanted| marks.iter().any(|mark| *mark == wanted || *mark == ANY));
+        let marked = self.marks.range(self.marks.len() - changes.len()..).zip(changes);
+        Some(
+            marked
+                .filter(|(marks, _)| may_match(marks))
+                .map(|(_, change)| change)
+                .collect(),
+        )
     }
 
     /// How far back it reaches, if changes come so fast that its size limits that.

@@ -106,6 +106,8 @@ pub struct WatchOptions {
     pub include_damaged: bool,
     /// A start before the cache's load is served from the store's history, where upstream refuses it.
     pub backfill: bool,
+    /// No event for a change that leaves the metadata as it is, apart from `managedFields`.
+    pub only_metadata: bool,
     /// Zero: half an hour to an hour.
     pub timeout: Duration,
 }
@@ -151,6 +153,8 @@ pub struct Cacher {
     failure: tokio::sync::watch::Sender<Option<ApiError>>,
     used: Mutex<Instant>,
     next_id: AtomicU64,
+    /// Each holds a clone.
+    long_lists: Arc<()>,
     follower: OnceLock<Arc<dyn Follower>>,
     /// Locked before `state`.
     broadcasts: broadcast::Broadcasts,
@@ -188,6 +192,7 @@ impl Cacher {
             failure: tokio::sync::watch::Sender::new(None),
             used: Mutex::new(Instant::now()),
             next_id: AtomicU64::new(1),
+            long_lists: Arc::default(),
             follower: OnceLock::new(),
             broadcasts: Default::default(),
             backfill_floor: Default::default(),

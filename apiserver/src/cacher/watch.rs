@@ -18,6 +18,9 @@ use tokio::time::{Instant, Sleep, sleep_until};
 /// Events that may wait for one client: this many, or one in so many of the kind's objects if that is more.
 const QUEUE_MIN: usize = 1_000;
 const OBJECTS_PER_QUEUED_EVENT: usize = 16;
+/// The stored bytes that count as one operation of a task's turn.
+const BYTES_PER_BUDGET: usize = 4096;
+const LONG_LIST_MIN: usize = 10_000;
 /// A watch without timeout lasts this long to twice as long (upstream: minRequestTimeout).
 const TIMEOUT_MIN: Duration = Duration::from_secs(1800);
 const TIMEOUT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -45,6 +48,11 @@ pub(super) fn too_old(requested: Revision, oldest: Revision) -> ApiError {
 }
 
 impl Cacher {
+    /// Whether a component, such as the scheduler, is reading a large cluster for the first time.
+    pub fn sends_long_list(&self) -> bool {
+        Arc::strong_count(&self.long_lists) > 1
+    }
+
     /// Begins a watch.
     pub async fn watch(self: &Arc<Self>, o: WatchOptions) -> Result<Watch, ApiError> {
         let start = options::watch(&o)?;
@@ -108,21 +116,22 @@ impl Cacher {
         initial: Vec<Arc<Object>>,
     ) -> Option<Watch> {
         let mut state = self.state.lock();
-        let past = state.history.after(after);
+        let past = state.history.concerning(after, selection.indexed());
         if state.revision == 0 || past.is_none() && start != Start::After(after) {
             return None;
         }
         // What is known already fits whatever it is; the limit is on what comes while the client reads.
-        let known = initial.len() + past.as_ref().map_or(0, ExactSizeIterator::len);
+        let known = initial.len() + past.as_ref().map_or(0, Vec::len);
         let watcher = Arc::new(Watcher {
             id: self.next_id.fetch_add(1, Ordering::Relaxed),
             selection,
             after,
             capacity: known + QUEUE_MIN.max(state.objects.len() / OBJECTS_PER_QUEUED_EVENT),
+            only_metadata: o.only_metadata,
             queue: Default::default(),
         });
         let after_initial = if let Some(past) = past {
-            for change in past.skip(usize::from(seeded!(CacheSkipsEvent))) {
+            for change in past.into_iter().skip(usize::from(seeded!(CacheSkipsEvent))) {
                 watcher.offer(change, &mut Forms::default());
             }
             state.watchers.add(watcher.clone());
@@ -143,7 +152,9 @@ impl Cacher {
         let mut watch = Watch {
             cacher: self.clone(),
             watcher,
+            long_list: (o.backfill && initial.len() > LONG_LIST_MIN).then(|| self.long_lists.clone()),
             initial: initial.into_iter(),
+            unpaid_bytes: 0,
             after_initial: after_initial.map(Box::new),
             timer: Box::pin(sleep_until(deadline)),
             deadline,
@@ -162,6 +173,8 @@ pub struct Watch {
     cacher: Arc<Cacher>,
     watcher: Arc<Watcher>,
     initial: std::vec::IntoIter<Arc<Object>>,
+    long_list: Option<Arc<()>>,
+    unpaid_bytes: usize,
     after_initial: Option<Box<WatchEvent>>,
     /// The next bookmark, or the deadline. Each watch has its own, so that they do not all wake at once.
     timer: Pin<Box<Sleep>>,
@@ -186,7 +199,15 @@ impl Watch {
         // A reader in this process would otherwise keep its thread for a whole list.
         let budget = ready!(tokio::task::coop::poll_proceed(cx));
         let event = ready!(self.poll_event(cx));
-        budget.made_progress();
+        // Leases are small, and a reader must keep up with hundreds of tasks that write them.
+        self.unpaid_bytes += match &event {
+            Some(WatchEvent::Object { object, .. }) => object.value.len(),
+            _ => BYTES_PER_BUDGET,
+        };
+        if self.unpaid_bytes >= BYTES_PER_BUDGET {
+            self.unpaid_bytes = 0;
+            budget.made_progress();
+        }
         Poll::Ready(event)
     }
 
@@ -199,7 +220,7 @@ impl Watch {
                 encodings,
             }));
         }
-        self.initial = Default::default();
+        (self.initial, self.long_list) = Default::default();
         if let Some(event) = self.after_initial.take() {
             return Poll::Ready(Some(*event));
         }

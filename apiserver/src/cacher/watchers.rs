@@ -5,6 +5,7 @@ use super::select::Selection;
 use super::{EventType, WatchEvent};
 use bytes::Bytes;
 use keelson_kinds::stored::object::{Encodings, Object};
+use keelson_machinery::codec::wire::Records;
 use keelson_storage::Revision;
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
@@ -21,6 +22,7 @@ pub(super) struct Watcher {
     pub after: Revision,
     /// So many events may wait. One more closes it, as upstream does.
     pub capacity: usize,
+    pub only_metadata: bool,
     pub queue: Mutex<Queue>,
 }
 
@@ -69,6 +71,24 @@ pub(super) struct Forms {
     deleted: Option<Event>,
 }
 
+/// The records of a message's metadata, but for those of `managedFields`.
+fn metadata(message: &[u8]) -> impl Iterator<Item = &[u8]> {
+    const METADATA: u32 = 1;
+    const MANAGED_FIELDS: u32 = 17;
+    let records = |bytes| {
+        let mut records = Records::new(bytes);
+        std::iter::from_fn(move || records.next_record().ok()?)
+    };
+    let found = records(message)
+        .filter(|record| record.tag == METADATA)
+        .filter_map(|record| record.payload.bytes().ok());
+    found.flat_map(move |bytes| {
+        records(bytes)
+            .filter(|record| record.tag != MANAGED_FIELDS)
+            .map(|record| &bytes[record.start..record.end])
+    })
+}
+
 impl Watcher {
     /// Queues what `change` means to it. False if its queue is full.
     pub fn offer(&self, change: &Change, forms: &mut Forms) -> bool {
@@ -81,6 +101,9 @@ impl Watcher {
             [&change.before, &change.after].map(|side| side.as_ref().filter(|o| self.selection.may_match(o)));
         let event = match (before, after) {
             (None, None) => return true,
+            (Some(old), Some(new)) if self.only_metadata && metadata(&old.raw()).eq(metadata(&new.raw())) => {
+                return true;
+            }
             (None, Some(new)) => forms
                 .added
                 .get_or_insert_with(|| (EventType::Added, new.clone(), Arc::default())),
@@ -200,5 +223,26 @@ impl Drop for Watchers {
             .values()
             .flat_map(HashMap::values)
             .for_each(|watcher| watcher.close());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_renewal_leaves_the_metadata_and_an_owner_does_not() {
+        let lease = |holder: &str, owner: &str| {
+            let object = json!({"metadata": {"ownerReferences": [{"uid": owner}], "managedFields": [{"manager": holder}]}, "spec": {"holderIdentity": holder}});
+            let (kind, mut raw) = (
+                keelson_kinds::find("coordination.k8s.io", "v1", "leases").unwrap(),
+                Vec::new(),
+            );
+            keelson_machinery::codec::value_to_proto(kind.type_id().unwrap(), &object, &mut raw).unwrap();
+            raw
+        };
+        assert!(metadata(&lease("a", "1")).eq(metadata(&lease("b", "1"))));
+        assert!(metadata(&lease("a", "1")).ne(metadata(&lease("a", "2"))));
     }
 }

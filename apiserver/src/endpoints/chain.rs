@@ -163,17 +163,18 @@ impl FilterChain<'_> {
             trail.receive(user.as_ref().ok(), info).await?;
         }
         let user = user?;
-        api.herd.wait(info, request.uri(), &user).await;
+        let _opening = api.herd.wait(info, request.uri(), &user).await;
         let user = impersonate::apply(&*api.access.authorizer, user, request.headers()).await?;
         let (timeout, is_bounded) = (self.timeout()?, !self.is_long_running());
-        // Before it takes a seat.
-        super::heartbeat::wait_for_round(&api.registry, info, &user).await;
+        let renewal = api.heartbeats.begin(&api.registry, info, &user, timeout).await;
+        let is_paced = renewal.as_ref().is_some_and(|renewal| renewal.is_paced);
         let listed_bytes = estimate::listed_bytes(&api.registry, info);
         let (lane, gauge) = match self.is_read() {
             true => (&api.reads, &api.metrics.reads_in_flight),
             false => (&api.writes, &api.metrics.writes_in_flight),
         };
         let (mut seats, _permit) = match &api.fairness {
+            _ if is_paced => (None, None),
             Some(fairness) if is_bounded || info.verb == "watch" => {
                 (Some(self.queue(fairness, &user, listed_bytes, timeout).await?), None)
             }

@@ -23,16 +23,26 @@ const PACE: Duration = Duration::from_millis(4);
 
 /// How often the first round waits out the timeout of a cache's load.
 const LOAD_WAITS_MAX: usize = 4;
+/// For so long after that load, only the nodes' pods may compete with the first lists of the scheduler and the controllers.
+const HOLD_MAX: Duration = Duration::from_secs(30);
+/// Watches that were let in and have no response yet. All nodes' proxies are one flow, whose queues take 300.
+const OPENING_MAX: usize = 128;
+/// Past that number one more is let in so often: some may wait for a server that is down.
+const STALLED_PAUSE: Duration = Duration::from_millis(20);
+
+/// Held until the watch has its response.
+pub type Opening = Arc<()>;
 
 #[derive(Default)]
 struct Waiting {
-    queues: [VecDeque<(String, oneshot::Sender<()>)>; Urgency::COUNT],
+    openings: Opening,
+    queues: [VecDeque<(String, oneshot::Sender<Opening>)>; Urgency::COUNT],
     by_node: HashMap<String, usize>,
 }
 
 impl Waiting {
-    /// The receiver resolves when the sender is dropped.
-    fn push(&mut self, node: &str, urgency: Urgency) -> oneshot::Receiver<()> {
+    /// The receiver fails if the watch does not have to wait.
+    fn push(&mut self, node: &str, urgency: Urgency) -> oneshot::Receiver<Opening> {
         let ((sender, turn), count) = (oneshot::channel(), self.by_node.entry(node.to_owned()).or_default());
         if *count < WAITING_PER_NODE_MAX {
             *count += 1;
@@ -42,8 +52,12 @@ impl Waiting {
     }
 
     /// Lets the next one in, if there is one.
-    fn pop(&mut self) -> Option<()> {
-        let (node, _) = self.queues.iter_mut().find_map(VecDeque::pop_front)?;
+    fn pop(&mut self, least: Urgency) -> Option<()> {
+        let (node, turn) = self.queues[..=least as usize]
+            .iter_mut()
+            .find_map(VecDeque::pop_front)?;
+        // Its client may have left.
+        let _ = turn.send(self.openings.clone());
         let left = self.by_node.remove(&node)? - 1;
         self.by_node.extend((left > 0).then_some((node, left)));
         Some(())
@@ -67,15 +81,16 @@ impl Herd {
     }
 
     /// Returns at once unless the request is a watch, and `user` is a node before any impersonation.
-    pub async fn wait(&self, info: &RequestInfo, uri: &http::Uri, user: &UserInfo) {
+    pub async fn wait(&self, info: &RequestInfo, uri: &http::Uri, user: &UserInfo) -> Option<Opening> {
         if info.verb == "watch"
             && let Some(node) = keelson_auth::node::name_of(user)
             && let Some(urgency) = uri.path_and_query().and_then(|target| Urgency::of(target.as_str()))
         {
             let turn = self.shared.0.lock().push(node, urgency);
             self.shared.1.notify_one();
-            let _ = turn.await;
+            return turn.await.ok();
         }
+        None
     }
 }
 
@@ -87,14 +102,19 @@ async fn run_rounds(shared: Shared, registry: Weak<Registry>) {
     for pods in std::iter::from_fn(pods).take(LOAD_WAITS_MAX) {
         let _ = pods.loaded().await;
     }
-    let mut last = Instant::now();
+    let (loaded, mut last) = (Instant::now(), Instant::now());
     loop {
         let due = std::mem::replace(&mut last, Instant::now())
             .elapsed()
             .div_duration_f64(PACE) as usize;
         let round = threads * (ROUND_PER_THREAD_MIN + due).min(ROUND_PER_THREAD_MAX);
-        match (0..round).try_for_each(|_| waiting.lock().pop()) {
-            Some(()) => tokio::task::yield_now().await,
+        let room = OPENING_MAX.saturating_sub(Arc::strong_count(&waiting.lock().openings));
+        let is_held = loaded.elapsed() < HOLD_MAX && pods().is_some_and(|pods| pods.sends_long_list());
+        let least = if is_held { Urgency::Pods } else { Urgency::Other };
+        match (0..round.min(room.max(1))).try_for_each(|_| waiting.lock().pop(least)) {
+            Some(()) if room > 0 => tokio::task::yield_now().await,
+            Some(()) => tokio::time::sleep(STALLED_PAUSE).await,
+            None if is_held => tokio::time::sleep(STALLED_PAUSE).await,
             None => arrived.notified().await,
         }
     }
@@ -112,12 +132,16 @@ mod tests {
         let [traffic, pods] = [Urgency::Traffic, Urgency::Pods].map(|urgency| waiting.push("b", urgency));
         for mut turn in [pods, traffic] {
             assert!((&mut turn).now_or_never().is_none());
-            waiting.pop();
+            waiting.pop(Urgency::Other);
             assert!(turn.now_or_never().is_some());
         }
+        assert!(waiting.pop(Urgency::Traffic).is_none());
         flood.retain_mut(|turn| turn.now_or_never().is_none());
         assert_eq!(flood.len(), WAITING_PER_NODE_MAX);
-        assert_eq!(std::iter::from_fn(|| waiting.pop()).count(), WAITING_PER_NODE_MAX);
+        assert_eq!(
+            std::iter::from_fn(|| waiting.pop(Urgency::Other)).count(),
+            WAITING_PER_NODE_MAX
+        );
         assert!(waiting.by_node.is_empty());
     }
 }

@@ -87,6 +87,7 @@ pub struct Api {
     pub(crate) fairness: Option<Arc<Fairness>>,
     pacer: pacing::Pacer,
     herd: herd::Herd,
+    heartbeats: heartbeat::Heartbeats,
     lanes: Arc<crate::heavy::Lanes>,
     watches: open_watches::OpenWatches,
     projections: projections::Projections,
@@ -112,6 +113,7 @@ impl Api {
         let places = |limit: usize| Semaphore::new(if limit == 0 { Semaphore::MAX_PERMITS } else { limit });
         Ok(Api {
             herd: herd::Herd::start(Arc::downgrade(&registry)),
+            heartbeats: heartbeat::Heartbeats::new(),
             resource_metrics: ResourceMetrics::new(registry.clone(), streaming.clone()),
             registry,
             definitions,

@@ -62,6 +62,7 @@ pub fn options(r: &Kind, info: &RequestInfo) -> Result<WatchOptions, ApiError> {
         allow_bookmarks: info.query.flag("allowWatchBookmarks"),
         include_damaged: false,
         backfill: false,
+        only_metadata: false,
         timeout,
     })
 }
@@ -216,6 +217,9 @@ pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
         None => None,
     };
     options.backfill = fields.is_some();
+    // The garbage collector would get every heartbeat. Of other kinds it uses the current resourceVersion.
+    options.only_metadata =
+        fields.is_some() && wanted.form == Form::PartialMetadata && r.is("coordination.k8s.io", "leases");
     if let Some((_, fields)) = &fields
         && wanted.form == Form::Object
         && batched_watch::is_accepted(call.headers)

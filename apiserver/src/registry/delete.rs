@@ -115,6 +115,7 @@ impl Registry {
             .map_err(storage_error)?
         {
             Guarded::Done(revision) => {
+                self.own_writes.note(&ask.key(), revision);
                 self.release(&ask.resource, &current.value, revision).await;
                 Ok(Some(()))
             }

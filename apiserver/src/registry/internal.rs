@@ -3,6 +3,7 @@
 use super::{Registry, WriteRequest};
 use crate::cacher::{EventType, ListOptions, WatchEvent, WatchOptions};
 use keelson_api_common::UserInfo;
+use keelson_api_common::limits::LIGHT_BYTES_MAX;
 use keelson_kinds::Kind;
 use keelson_kinds::objects::{Caches, Change, Follower, Labels, LazyList, Objects, Served};
 use keelson_machinery::labels::{FieldSelector, Selector};
@@ -74,6 +75,14 @@ impl Objects for Internal {
             .current(&Registry::internal(resource, namespace, name))
             .await?
             .map(|c| c.value))
+    }
+
+    async fn get_known(&self, resource: &Arc<Kind>, namespace: &str, name: &str) -> Result<Option<Value>, ApiError> {
+        let known = self.0.known(resource, namespace, name);
+        match known.filter(|object| !object.meta.deletion_timestamp && object.value.len() <= LIGHT_BYTES_MAX) {
+            Some(object) => object.tree(resource).map(Some),
+            None => self.get(resource, namespace, name).await,
+        }
     }
 
     async fn list(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError> {
@@ -237,6 +246,7 @@ impl Registry {
                 allow_bookmarks: true,
                 include_damaged: false,
                 backfill: false,
+                only_metadata: false,
                 timeout: FEED_TIMEOUT,
             };
             let Ok(cacher) = self.cacher(resource) else {

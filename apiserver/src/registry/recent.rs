@@ -3,15 +3,20 @@
 //! Invariant: no response rests on the cache alone. A write is guarded by the revision, and any other outcome is
 //! confirmed by a read of the store.
 use super::{Current, Registry, WriteRequest, storage_error};
+use futures::FutureExt;
+use keelson_kinds::Kind;
+use keelson_kinds::stored::{Object, keys};
 use keelson_machinery::status::ApiError;
 use keelson_storage::{KeyValue, Revision};
 use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-const SLOTS: usize = 4096;
+const SLOTS: usize = 1 << 14;
+const REVISION_BITS: u64 = (1 << 52) - 1;
 
-/// The revision of this server's last write of each key, or of a later one. Without it, the second of two quick writes
-/// would often begin with an old object, and be admitted twice.
+/// The revisions of this server's last writes, each with a part of its key's hash. Without them, the second of two quick
+/// writes would often begin with an old object, and be admitted twice.
 pub(super) struct OwnWrites {
     hasher: RandomState,
     revisions: Box<[AtomicU64]>,
@@ -27,12 +32,25 @@ impl Default for OwnWrites {
 }
 
 impl OwnWrites {
-    fn slot(&self, key: &[u8]) -> &AtomicU64 {
-        &self.revisions[self.hasher.hash_one(key) as usize % SLOTS]
+    fn slot(&self, key: &[u8]) -> (&AtomicU64, u64) {
+        let hash = self.hasher.hash_one(key);
+        (&self.revisions[hash as usize % SLOTS], hash & !REVISION_BITS)
     }
 
     pub fn note(&self, key: &[u8], revision: Revision) {
-        self.slot(key).fetch_max(revision, Relaxed);
+        let (slot, mark) = self.slot(key);
+        let noted = mark | revision.min(REVISION_BITS);
+        let _ = slot.fetch_update(Relaxed, Relaxed, |old| {
+            (old & !REVISION_BITS != mark || old < noted).then_some(noted)
+        });
+    }
+
+    /// 0 once another key has taken its place.
+    fn last(&self, key: &[u8]) -> Revision {
+        let (slot, mark) = self.slot(key);
+        Some(slot.load(Relaxed) ^ mark)
+            .filter(|revision| *revision <= REVISION_BITS)
+            .unwrap_or(0)
     }
 }
 
@@ -43,13 +61,20 @@ impl Registry {
             return None;
         }
         let (key, cacher) = (ask.key(), self.cachers.get(&ask.resource.storage_prefix)?);
-        let object = cacher.peek(&key, self.own_writes.slot(&key).load(Relaxed))?;
+        let object = cacher.peek(&key, self.own_writes.last(&key))?;
         Some(KeyValue {
             key: object.key.clone(),
             value: object.value.unpack(),
             mod_revision: object.revision,
             is_stale: false,
         })
+    }
+
+    /// An object for admission, which upstream too takes from a cache. It starts the cache's load, and does not wait for it.
+    pub(super) fn known(&self, kind: &Arc<Kind>, namespace: &str, name: &str) -> Option<Arc<Object>> {
+        let (key, cacher) = (keys::object(kind, namespace, name), self.cacher(kind).ok()?);
+        cacher.loaded().now_or_never()?.ok()?;
+        cacher.peek(key.as_bytes(), self.own_writes.last(key.as_bytes()))
     }
 
     /// The stored value, by a linearizable read.

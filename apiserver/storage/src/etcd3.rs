@@ -16,7 +16,8 @@ use tonic::{Code, Status};
 pub type WatchStream = Pin<Box<dyn Stream<Item = Result<pb::WatchResponse, Status>> + Send>>;
 
 /// Batches of events that wait for a reader; then the store's own flow control holds them.
-const WATCH_BATCHES_MAX: usize = 16;
+const WATCH_BATCHES_MAX: usize = 4;
+const RESPONSES_PER_BATCH_MAX: usize = 128;
 /// Requests that wait on one watch stream: its creation, then progress requests.
 const WATCH_REQUESTS_MAX: usize = 4;
 
@@ -357,31 +358,29 @@ impl<C: Calls> Storage for Etcd3<C> {
 
 /// Carries one watch stream to its reader. `requests` is held so that the stream lives as long as the reader.
 async fn pump(
-    mut stream: WatchStream,
+    stream: WatchStream,
     requests: mpsc::Sender<pb::WatchRequest>,
     sender: mpsc::Sender<Result<Vec<WatchItem>, Error>>,
 ) {
+    // Each revision is a response. One by one they would not keep up with their writers on a busy runtime.
+    let mut stream = stream.ready_chunks(RESPONSES_PER_BATCH_MAX);
     let end = loop {
         let next = tokio::select! {
             () = sender.closed() => break None,
             next = stream.next() => next,
         };
-        let response = match next {
-            None => break Some(Error::Unavailable("watch stream ended".into())),
-            Some(Err(s)) => break Some(error(s)),
-            Some(Ok(r)) => r,
+        let Some(responses) = next else {
+            break Some(Error::Unavailable("watch stream ended".into()));
         };
-        if response.canceled {
-            break Some(cancelled(&response));
-        }
-        match items(response) {
-            Err(e) => break Some(e),
-            Ok(batch) if batch.is_empty() => {}
-            Ok(batch) => {
-                if sender.send(Ok(batch)).await.is_err() {
-                    break None;
-                }
-            }
+        let mut batch = Vec::new();
+        let outcome = responses
+            .into_iter()
+            .try_for_each(|response| match response.map_err(error)? {
+                response if response.canceled => Err(cancelled(&response)),
+                response => items(response).map(|items| batch.extend(items)),
+            });
+        if !batch.is_empty() && sender.send(Ok(batch)).await.is_err() || outcome.is_err() {
+            break outcome.err();
         }
     };
     drop(requests);

@@ -252,3 +252,30 @@ async fn a_renewal_passes_admission() {
         assert_eq!(plain_renewals(&cluster).await, 1);
     }
 }
+
+#[tokio::test]
+async fn admission_reads_the_cache_but_never_misses_a_write_of_its_own_server() {
+    const ACCOUNTS: &str = "/api/v1/namespaces/n-unseen/serviceaccounts";
+    let cluster = Cluster::start().await;
+    let store = Arc::new(Lagging(cluster.storage(), Mutex::default()));
+    let server = cluster.server_with(store.clone(), |_| {}).await.unwrap();
+    let user = User(server.transport("admin", &["system:masters"]));
+    user.create("/api/v1/namespaces", json!({"metadata": {"name": "n-unseen"}}))
+        .await;
+    user.create(ACCOUNTS, json!({"metadata": {"name": "a-unseen"}})).await;
+    for collection in ["/api/v1/namespaces", ACCOUNTS] {
+        user.get(collection).await.ok();
+    }
+    let create = async |name| {
+        let mut pod = pod(name, json!({}));
+        pod["spec"]["serviceAccountName"] = "a-unseen".into();
+        user.post("/api/v1/namespaces/n-unseen/pods", pod).await.code
+    };
+    store.1.lock().clear();
+    assert_eq!(create("first").await, 201);
+    assert!(!store.1.lock().iter().any(|key| key.ends_with(b"-unseen")));
+    user.delete(&format!("{ACCOUNTS}/a-unseen")).await.ok();
+    assert_eq!(create("second").await, 403);
+    user.delete("/api/v1/namespaces/n-unseen").await.ok();
+    assert_eq!(user.post(ACCOUNTS, json!({"metadata": {"name": "b"}})).await.code, 403);
+}

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 /// Answers of a watch stream that wait for the embedder.
-const WATCH_RESPONSES_WAITING_MAX: usize = 16;
+const WATCH_RESPONSES_WAITING_MAX: usize = 128;
 
 /// A call under way. It is boxed here, so that the store is compiled with this crate and not with each that calls it.
 pub type Answer<'a, T> = BoxFuture<'a, Result<T, Status>>;

@@ -15,14 +15,12 @@ use tokio::sync::mpsc::Sender;
 
 pub const NODES: &str = "/api/v1/nodes";
 pub const PODS: &str = "/api/v1/pods";
-/// Pods that have ended hold no resources, so the server leaves them out.
-const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
 /// The reflector of one of the scheduler's kinds. A server need not serve those of plugins.
 pub fn reflector(client: Client, path: &str) -> Reflector {
     match path {
-        PODS => Reflector::new(client, path, ListParams::fields(UNFINISHED)),
-        NODES => Reflector::new(client, path, ListParams::default()),
+        // A selector for the pods that have not ended would make the server read each one twice.
+        PODS | NODES => Reflector::new(client, path, ListParams::default()),
         _ => Reflector::new(client, path, ListParams::default()).optional(),
     }
 }

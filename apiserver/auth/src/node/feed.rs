@@ -87,7 +87,11 @@ impl Feed {
         if generation != "0" && graph.knows_pod(&key, &mark) {
             return;
         }
-        match self.decode(object) {
+        let decoded = self
+            .kind
+            .type_id()
+            .and_then(|id| codec::project_to_value(id, &raw, Some(&self.fields)).ok());
+        match decoded {
             // Claims that are made from templates come later, in the status.
             Some(pod) if !items(&pod["spec"]["resourceClaims"]).is_empty() => graph.put_pod(&pod, String::new()),
             Some(pod) => graph.put_pod(&pod, mark),

@@ -31,6 +31,10 @@ pub type Labels = std::collections::BTreeMap<&'static str, String>;
 pub trait Objects: Send + Sync + 'static {
     /// The object as last committed (a linearizable read, or a cache known to be as fresh).
     async fn get(&self, resource: &Arc<Kind>, namespace: &str, name: &str) -> Result<Option<Value>, ApiError>;
+    /// The object as it was a moment ago. That it is absent or being deleted is never outdated.
+    async fn get_known(&self, resource: &Arc<Kind>, namespace: &str, name: &str) -> Result<Option<Value>, ApiError> {
+        self.get(resource, namespace, name).await
+    }
     /// All objects of a namespace; of all namespaces when it is empty.
     async fn list(&self, resource: &Arc<Kind>, namespace: &str) -> Result<Vec<Value>, ApiError>;
     /// All objects as they were a moment ago: nobody is asked for anything newer.
