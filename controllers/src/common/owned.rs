@@ -25,6 +25,9 @@ use std::time::{Duration, Instant};
 /// A reconcile visits every child. Events are therefore batched for this long per child after each reconcile (50 ms
 /// for 5,000 pods), which keeps a large owner's share of a processor constant however many events it gets.
 const BATCH_PER_CHILD: Duration = Duration::from_micros(10);
+/// Or for so many times as long as it took to read them, if they had to be decoded again.
+const BATCH_PER_READ: u32 = 20;
+const BATCH_MAX: Duration = Duration::from_secs(10);
 /// Timers cannot wait for less than this.
 const BATCH_MIN: Duration = Duration::from_millis(1);
 /// How often an object is looked at again while it, or one that it depends on, cannot be read.
@@ -75,7 +78,8 @@ pub struct Look<O> {
 /// What the frame remembers of an owner between reconciles.
 struct Tracked {
     uid: Option<String>,
-    children: u32,
+    /// For how long events are batched.
+    batch: Duration,
     reconciled: Instant,
 }
 
@@ -151,11 +155,15 @@ impl<O: Owner> Owned<O> {
         let Some(selector) = owner.selector() else {
             return Err(Error::Other(format!("{key}: invalid selector")));
         };
-        self.tracked.lock().entry(key.clone()).or_insert(Tracked {
-            uid,
-            children: 0,
-            reconciled: Instant::now(),
-        });
+        self.tracked
+            .lock()
+            .entry(key.clone())
+            .or_insert(Tracked {
+                uid,
+                batch: Duration::ZERO,
+                reconciled: Instant::now(),
+            })
+            .reconciled = Instant::now();
         // Read before the children are: otherwise a child that arrives in between would be created twice.
         let expectations_met = self.expectations.pending(&key).is_none();
         let look = Look {
@@ -182,7 +190,7 @@ impl<O: Owner> Owned<O> {
 
     /// Asks for a reconcile of the owner `key`.
     pub fn enqueue(&self, key: String) {
-        let rest = |t: &Tracked| (BATCH_PER_CHILD * t.children).checked_sub(t.reconciled.elapsed());
+        let rest = |t: &Tracked| t.batch.checked_sub(t.reconciled.elapsed());
         let delay = self.tracked.lock().get(&key).and_then(rest);
         self.queue
             .add_after(key, delay.filter(|d| *d >= BATCH_MIN).unwrap_or_default());
@@ -268,9 +276,13 @@ impl<O: Owner> Owned<O> {
 
     /// The children that the owner controls, and the orphans that it selects.
     pub fn candidates(&self, look: &Look<O>) -> Vec<Arc<O::Child>> {
+        let began = Instant::now();
         let found = candidates(&self.children, look.owner.metadata(), &look.selector);
         if let Some(tracked) = self.tracked.lock().get_mut(&look.key) {
-            tracked.children = u32::try_from(found.len()).unwrap_or(u32::MAX);
+            let least = BATCH_PER_CHILD * u32::try_from(found.len()).unwrap_or(u32::MAX);
+            // The thread may have been interrupted.
+            let read = began.elapsed().min(least * 10);
+            (tracked.batch, tracked.reconciled) = (least.max(read * BATCH_PER_READ).min(BATCH_MAX), Instant::now());
         }
         found
     }

@@ -23,6 +23,8 @@ struct State {
     changes: Vec<(&'static str, Value)>,
     /// `METHOD path` and the body of each write that the test has not taken yet.
     writes: Vec<(String, Value)>,
+    /// The end of a path, and the response to a read of it. The first that fits counts.
+    reads: Vec<(&'static str, Value)>,
     /// Writes whose path contains the text are forbidden, with the cause.
     refusals: Vec<(&'static str, &'static str)>,
 }
@@ -64,6 +66,11 @@ impl Rig {
             object["metadata"]["resourceVersion"] = json!((state.changes.len() + 1).to_string());
             state.changes.push((resource, json!({"type": kind, "object": object})));
         });
+    }
+
+    /// Answers the reads whose path has this `end`. No watch learns of it.
+    pub fn serve(&self, end: &'static str, body: Value) {
+        self.state.send_modify(|state| state.reads.insert(0, (end, body)));
     }
 
     /// Forbids the writes whose path contains `part`.
@@ -110,7 +117,10 @@ async fn respond(state: Arc<watch::Sender<State>>, request: Request<Body>) -> Re
     if parts.method == Method::GET {
         return match query.contains("watch=") {
             true => Response::new(full(next_events(&state, path, query).await)),
-            false => failure(404, "NotFound", ""),
+            false => match state.borrow().reads.iter().find(|(end, _)| path.ends_with(end)) {
+                Some((_, body)) => Response::new(full(body.to_string())),
+                None => failure(404, "NotFound", ""),
+            },
         };
     }
     let body = read(body).await;

@@ -13,9 +13,15 @@ use crate::common::Context;
 use keelson_client::WorkQueue;
 use monitors::Monitors;
 use std::sync::Arc;
+use std::time::Duration;
 use worker::Collector;
 
+/// In a large cluster the first lists take seconds, and those of the other controllers are more urgent.
+const HEAD_START_MAX: Duration = Duration::from_secs(60);
+
 pub async fn run(ctx: Context) {
+    tokio::time::sleep(monitors::LISTING_PAUSE).await;
+    let _ = tokio::time::timeout(HEAD_START_MAX, ctx.factory.wait_synced()).await;
     let queue = WorkQueue::new("garbage_collector_attempt_to_delete");
     let monitors = Arc::new(Monitors::new(ctx.client.clone(), queue.clone()));
     let collector = Arc::new(Collector::new(&ctx, monitors.clone()));

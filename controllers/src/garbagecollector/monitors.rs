@@ -1,8 +1,8 @@
 //! One watch for each kind that discovery lists, feeding the graph.
 use super::graph::{Graph, Work};
 use crate::common::discovery::{Kind, Served};
-use keelson_client::informer::{Change, follow_metadata};
-use keelson_client::{Client, DynamicApi, GroupVersionResource, ListParams, WorkQueue};
+use keelson_client::informer::{Change, stream_metadata};
+use keelson_client::{Client, DynamicApi, GroupVersionResource, WorkQueue};
 use keelson_stdx::Backoff;
 use parking_lot::{Mutex, RwLock};
 use std::collections::HashMap;
@@ -28,7 +28,7 @@ pub struct Monitors {
     queue: WorkQueue<Work>,
     /// By group and kind: every version of a kind names the same objects.
     kinds: RwLock<HashMap<(String, String), Kind>>,
-    /// The watches whose first list is outstanding, and since when.
+    /// The watches whose first list is outstanding, and when it last delivered.
     listing: Mutex<HashMap<GroupVersionResource, Instant>>,
     definitions_changed: Notify,
 }
@@ -140,9 +140,14 @@ impl Monitors {
         let api = DynamicApi::new(self.client.clone(), kind.gvr.clone(), None);
         let kind = Arc::new(kind.clone());
         let (this, watched) = (self.clone(), kind.clone());
-        let watch = follow_metadata(api, ListParams::default(), move |change| {
-            this.on_change(&watched, change)
-        });
+        let (also, gvr) = (self.clone(), kind.gvr.clone());
+        let watch = stream_metadata(
+            api,
+            move |change| this.on_change(&watched, change),
+            move || {
+                also.listing.lock().remove(&gvr);
+            },
+        );
         Monitor {
             kind,
             missing_since: None,
@@ -159,12 +164,15 @@ impl Monitors {
     }
 
     fn on_change(&self, kind: &Arc<Kind>, change: Change) {
+        if let Some(delivered) = self.listing.lock().get_mut(&kind.gvr) {
+            *delivered = Instant::now();
+        }
         self.update(|graph| match change {
             Change::Put(meta) => graph.observe(kind, meta),
             Change::Deleted(meta) => graph.delete(meta.uid.as_deref().unwrap_or_default()),
             Change::Listed(all) => {
-                let is_first = self.listing.lock().remove(&kind.gvr).is_some();
-                let mut work = if is_first { Vec::new() } else { graph.sweep(kind, &all) };
+                self.listing.lock().remove(&kind.gvr);
+                let mut work = graph.sweep(kind, &all);
                 work.extend(all.into_iter().flat_map(|meta| graph.observe(kind, meta)));
                 work
             }

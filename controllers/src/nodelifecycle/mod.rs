@@ -3,15 +3,15 @@
 //! Time is taken when a heartbeat is seen here, not from the heartbeat, so that clocks need not agree.
 mod health;
 mod labels;
+mod lateness;
 mod limiter;
+mod pods;
 #[cfg(test)]
 mod tests;
 
 pub use health::NodeEviction;
 
 use crate::common::keyed::{Reconcile, serve};
-use crate::common::pods::is_ready;
-use crate::common::taints::UNREACHABLE;
 use crate::common::{Context, Error, Outcome, key};
 use health::{Zones, eviction_taint, is_evicting, ready, unknown_conditions, wanted_taints, zone};
 use k8s_openapi::api::coordination::v1::Lease;
@@ -21,23 +21,24 @@ use keelson_client::{Api, Event, Informer, ListParams, ObjectExt, Patch, PatchPa
 use keelson_pods::slim::SlimPod;
 use parking_lot::Mutex;
 use serde_json::json;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 const LEASE_NAMESPACE: &str = "kube-node-lease";
+/// A server that takes so long for a read may keep heartbeats waiting too. Nodes then get up to twice their time.
+const OVERLOADED_READ: Duration = Duration::from_secs(1);
 const NODE_INDEX: &str = "node";
 
 struct Controller {
     ctx: Context,
     nodes: Store<Node>,
-    pods: Store<SlimPod>,
+    leases: Store<Lease>,
     queue: WorkQueue<String>,
     /// When each node was last heard of.
     heard: Mutex<HashMap<String, Instant>>,
-    /// Unreachable nodes without a ready pod. They come back at each turn of their zone, which must not read their pods.
-    marked: Mutex<HashSet<String>>,
+    lateness: Mutex<lateness::Lateness>,
     limiter: Mutex<limiter::Limiter>,
     zones: Mutex<Zones>,
     /// Whether an eviction waits for more healthy nodes.
@@ -57,9 +58,12 @@ pub fn pods_on(pods: &Store<SlimPod>, node: &str) -> Vec<Arc<SlimPod>> {
 }
 
 pub async fn run(ctx: Context) {
+    tokio::join!(pods::run(ctx.clone()), run_nodes(ctx));
+}
+
+async fn run_nodes(ctx: Context) {
     let nodes = ctx.factory.informer::<Node>();
     let pods = ctx.factory.informer::<SlimPod>();
-    index_pods_by_node(&pods.store());
     let leases = Informer::new(
         Api::<Lease>::namespaced(ctx.factory.client.clone(), LEASE_NAMESPACE),
         ListParams::default(),
@@ -67,10 +71,10 @@ pub async fn run(ctx: Context) {
     .with_fields("spec");
     let c = Arc::new(Controller {
         nodes: nodes.store(),
-        pods: pods.store(),
+        leases: leases.store(),
         queue: WorkQueue::new("node_lifecycle_controller"),
         heard: Mutex::default(),
-        marked: Mutex::default(),
+        lateness: Mutex::default(),
         limiter: Mutex::default(),
         zones: Mutex::default(),
         is_holding_back: AtomicBool::default(),
@@ -93,9 +97,9 @@ pub async fn run(ctx: Context) {
     nodes.on_event(move |e| h.on_node(e));
     nodes.wait_synced().await;
     leases.wait_synced().await;
-    let h = c.clone();
-    pods.on_event(move |e| h.on_pod(e));
     pods.wait_synced().await;
+    // A master that was busy with its start may have kept the heartbeats waiting.
+    c.heard.lock().values_mut().for_each(|heard| *heard = Instant::now());
     serve(&ctx, &c.queue, c.clone()).await;
 }
 
@@ -105,15 +109,32 @@ fn heartbeat(n: &Node) -> Option<k8s_openapi::apimachinery::pkg::apis::meta::v1:
 
 impl Controller {
     fn hear(&self, node: &str) {
-        self.heard.lock().insert(node.to_owned(), Instant::now());
+        if let Some(last) = self.heard.lock().insert(node.to_owned(), Instant::now()) {
+            self.lateness.lock().note(last.elapsed());
+        }
+    }
+
+    /// Asks the server, because the watch of a busy master can be a minute behind.
+    async fn has_unseen_renewal(&self, node: &str, heard: Instant) -> Result<bool, Error> {
+        let seen = self.leases.get(&format!("{LEASE_NAMESPACE}/{node}"));
+        // The manager may only list Leases.
+        let params = ListParams {
+            field_selector: format!("metadata.name={node}"),
+            ..ListParams::default()
+        };
+        let stored = Api::<Lease>::namespaced(self.ctx.factory.client.clone(), LEASE_NAMESPACE)
+            .list(&params)
+            .await?;
+        let is_newer = stored
+            .items
+            .first()
+            .is_some_and(|stored| seen.is_none_or(|seen| seen.spec != stored.spec));
+        Ok(is_newer || self.heard.lock().get(node) != Some(&heard))
     }
 
     fn on_node(&self, event: &Event<Node>) {
         let node = event.object();
         let name = node.metadata.name.clone().unwrap_or_default();
-        if !matches!(event, Event::Updated(old, new) if ready(old) == ready(new)) {
-            self.marked.lock().remove(&name);
-        }
         if self.count(event) {
             self.wake_waiting();
         }
@@ -172,19 +193,6 @@ impl Controller {
         }
     }
 
-    /// A pod that lands on, or turns ready on, a node that is not ready is not ready either.
-    fn on_pod(&self, event: &Event<SlimPod>) {
-        if matches!(event, Event::Deleted(_)) {
-            return;
-        }
-        let pod = event.object();
-        let name = crate::common::pods::node_name(pod);
-        if !name.is_empty() && is_ready(pod) && self.nodes.get(name).is_some_and(|n| is_unreachable(&n)) {
-            self.marked.lock().remove(name);
-            self.queue.add(name.to_owned());
-        }
-    }
-
     fn tell_change(&self, old: &Node, new: &Node) {
         if ready(old) == "True" {
             let name = new.name();
@@ -239,34 +247,6 @@ impl Controller {
             tracing::warn!(node = node.name(), %error, "update the beta labels of a node");
         }
     }
-
-    /// A pod that cannot be written does not keep the others in their Services.
-    async fn mark_pods_not_ready(&self, node: &str) -> Result<(), Error> {
-        let mut outcome = Ok(());
-        for pod in pods_on(&self.pods, node).into_iter().filter(|p| is_ready(p)) {
-            let api = self.ctx.api_beside::<SlimPod>(&*pod);
-            let patch = json!({
-                "metadata": {"uid": pod.metadata.uid},
-                "status": {"conditions": [{
-                    "type": "Ready",
-                    "status": "False",
-                    "lastTransitionTime": crate::common::time::now(),
-                }]},
-            });
-            match api
-                .patch_status(pod.name(), &PatchParams::default(), &Patch::Strategic(patch))
-                .await
-            {
-                Ok(_) => {
-                    self.ctx
-                        .event(&*pod, "Warning", "NodeNotReady", "Node is not ready".into());
-                }
-                Err(e) if e.is_not_found() || e.is_conflict() => {}
-                Err(e) => outcome = Err(e.into()),
-            }
-        }
-        outcome
-    }
 }
 
 impl Reconcile for Controller {
@@ -279,11 +259,21 @@ impl Reconcile for Controller {
             None => self.ctx.options.node_startup_grace_period,
         };
         let heard = *self.heard.lock().entry(name.to_owned()).or_insert_with(Instant::now);
-        let silent_in = grace.checked_sub(heard.elapsed()).filter(|d| !d.is_zero());
+        let nodes = self.nodes.len();
+        let extended = self.lateness.lock().extend(grace, nodes);
+        let silent_in = extended.checked_sub(heard.elapsed()).filter(|d| !d.is_zero());
         let now = Timestamp::now();
         if silent_in.is_none() {
             let unknown = unknown_conditions(&node, now);
             if !unknown.is_empty() {
+                let asked = Instant::now();
+                if self.has_unseen_renewal(name, heard).await? {
+                    self.hear(name);
+                    return Ok(Some(grace));
+                }
+                if asked.elapsed() > OVERLOADED_READ && heard.elapsed() < grace.saturating_mul(2) {
+                    return Ok(Some(grace / 5));
+                }
                 // A status that the cache has not seen yet is a heartbeat.
                 let metadata = json!({"uid": node.metadata.uid, "resourceVersion": node.metadata.resource_version});
                 let patch = json!({"metadata": metadata, "status": {"conditions": unknown}});
@@ -297,19 +287,9 @@ impl Reconcile for Controller {
         }
         let wait = self.taint(&node, now).await?;
         self.update_labels(&node).await;
-        if is_unreachable(&node) && self.marked.lock().insert(name.to_owned()) {
-            self.mark_pods_not_ready(name).await.inspect_err(|_| {
-                self.marked.lock().remove(name);
-            })?;
-        }
         // Once it is known to be silent, only a heartbeat changes anything, and that is an event.
         Ok(silent_in.into_iter().chain(wait).min())
     }
-}
-
-/// A kubelet that reports its node as not ready still reports on its pods, which go on serving.
-fn is_unreachable(node: &Node) -> bool {
-    eviction_taint(node) == Some(UNREACHABLE)
 }
 
 /// Conditions without their heartbeats.

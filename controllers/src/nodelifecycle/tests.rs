@@ -37,11 +37,17 @@ async fn beta_labels_follow_the_stable_ones() {
 #[tokio::test]
 async fn a_node_turns_unknown_only_if_it_has_not_reported_meanwhile() {
     let rig = Rig::new(crate::Options {
-        node_monitor_grace_period: Duration::ZERO,
+        node_monitor_grace_period: Duration::from_millis(10),
         ..Default::default()
     });
     rig.put("nodes", node("True", &json!({})));
+    let lease = json!({"metadata": {"name": "n", "namespace": LEASE_NAMESPACE}, "spec": {"renewTime": "2026-01-01T00:00:00.000000Z"}});
+    rig.serve("/leases", json!({"metadata": {}, "items": [lease]}));
     tokio::spawn(run(rig.ctx.clone()));
+    rig.event("RegisteredNode").await;
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    assert_eq!(rig.other_writes(), [""; 0], "the watch lacks a renewal");
+    rig.put("leases", lease);
     let patch = rig.written("PATCH", "/nodes/n/status").await;
     assert_eq!(patch["status"]["conditions"][0]["status"], "Unknown");
     assert_eq!(patch["metadata"]["resourceVersion"], "1");

@@ -45,11 +45,11 @@ pub async fn run(ctx: Context) {
         queue: WorkQueue::new("orphaned_pods_nodes"),
         ctx: ctx.clone(),
     });
-    nodes.wait_synced().await;
     let h = c.clone();
     nodes.on_event(move |e| h.on_node(e));
     let h = c.clone();
     pods.on_event(move |e| h.on_pod(e));
+    nodes.wait_synced().await;
     pods.wait_synced().await;
     let queue = c.queue.clone();
     ctx.work(&queue, move |w| {

@@ -44,11 +44,11 @@ pub async fn run(ctx: Context) {
         running: Mutex::default(),
         ctx: ctx.clone(),
     });
-    nodes.wait_synced().await;
     let h = c.clone();
     nodes.on_event(move |e| h.on_node(e));
     let h = c.clone();
     pods.on_event(move |e| h.on_pod(e));
+    nodes.wait_synced().await;
     pods.wait_synced().await;
     serve(&ctx, &c.queue, c.clone()).await;
 }
