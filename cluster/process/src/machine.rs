@@ -3,6 +3,7 @@
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use keelson_stdx::failure::{Failure, Result};
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 
 /// The node's name: the machine's, as a DNS subdomain.
@@ -51,31 +52,41 @@ pub fn default_address(ipv4: bool) -> Option<IpAddr> {
 
 /// Destinations in the kernel's routing tables, without default routes and the halves that VPNs use for them.
 pub fn local_networks() -> Vec<IpNet> {
-    let table = fs::read_to_string("/proc/net/ipv6_route").unwrap_or_default();
-    let ipv6 = table.lines().filter_map(|line| {
-        let mut columns = line.split_whitespace();
-        let destination = u128::from_str_radix(columns.next()?, 16).ok()?;
-        Ipv6Net::new(destination.into(), u8::from_str_radix(columns.next()?, 16).ok()?).ok()
-    });
-    let all = ipv4_networks().into_iter().map(IpNet::V4).chain(ipv6.map(IpNet::V6));
+    let all = ipv4_networks().map(IpNet::V4).chain(ipv6_networks().map(IpNet::V6));
     all.filter(|net| net.prefix_len() > 1).collect()
 }
 
-fn ipv4_networks() -> Vec<Ipv4Net> {
-    let Ok(table) = fs::read_to_string("/proc/net/route") else {
-        return Vec::new();
-    };
-    table
-        .lines()
-        .skip(1)
-        .filter_map(|line| {
-            let columns: Vec<&str> = line.split_whitespace().collect();
-            let hex = |i: usize| u32::from_str_radix(columns.get(i)?, 16).ok().map(u32::from_be);
-            let (destination, mask) = (hex(1)?, hex(7)?);
-            if mask == 0 {
-                return None;
-            }
-            Ipv4Net::new(destination.into(), mask.leading_ones() as u8).ok()
-        })
-        .collect()
+/// Whether there is a route to exactly this range. It reads no further than that: each other node has a route too.
+pub fn has_route(range: &IpNet) -> bool {
+    match range {
+        IpNet::V4(range) => ipv4_networks().any(|net| net == *range),
+        IpNet::V6(range) => ipv6_networks().any(|net| net == *range),
+    }
+}
+
+fn lines_of(table: &str) -> impl Iterator<Item = String> {
+    let lines = fs::File::open(table)
+        .into_iter()
+        .flat_map(|file| BufReader::new(file).lines());
+    lines.map_while(std::io::Result::ok)
+}
+
+fn ipv6_networks() -> impl Iterator<Item = Ipv6Net> {
+    lines_of("/proc/net/ipv6_route").filter_map(|line| {
+        let mut columns = line.split_whitespace();
+        let destination = u128::from_str_radix(columns.next()?, 16).ok()?;
+        Ipv6Net::new(destination.into(), u8::from_str_radix(columns.next()?, 16).ok()?).ok()
+    })
+}
+
+fn ipv4_networks() -> impl Iterator<Item = Ipv4Net> {
+    lines_of("/proc/net/route").skip(1).filter_map(|line| {
+        let columns: Vec<&str> = line.split_whitespace().collect();
+        let hex = |i: usize| u32::from_str_radix(columns.get(i)?, 16).ok().map(u32::from_be);
+        let (destination, mask) = (hex(1)?, hex(7)?);
+        if mask == 0 {
+            return None;
+        }
+        Ipv4Net::new(destination.into(), mask.leading_ones() as u8).ok()
+    })
 }

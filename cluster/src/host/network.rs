@@ -39,10 +39,9 @@ pub fn create(layout: &Layout, state: &State) -> Result<()> {
 
 /// Whether all is there that [`create`] makes. A link that is down has no routes.
 pub fn is_whole(layout: &Layout, state: &State) -> bool {
-    let routes = machine::local_networks();
     links::index(&layout.link()).is_some()
         && state.link_ips().into_iter().all(machine::has_address)
-        && state.cluster.service_cidrs.iter().all(|range| routes.contains(range))
+        && state.cluster.service_cidrs.iter().all(machine::has_route)
 }
 
 /// The name of the VXLAN link. It is as long as that of the cluster's own link.

@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 
 /// Marks our routes: `ip route show proto 107` lists them.
 const PROTOCOL: u8 = 107;
+/// The kernel compares a new IPv4 route with all that have the same link and metric: 100,000 would take many minutes.
+const ROUTES_PER_METRIC: usize = 1000;
 
 fn field<T: std::str::FromStr>(object: &Value, name: &str) -> Option<T> {
     object[name].as_str()?.parse().ok()
@@ -53,6 +55,7 @@ pub fn read(options: &Options) -> Result<BTreeSet<Entry>, Error> {
 /// Deletes the entries that only `old` has, then adds those that only `new` has.
 pub fn change(tunnel: &str, old: &BTreeSet<Entry>, new: &BTreeSet<Entry>) -> Result<(), Error> {
     let (mut ip, mut bridge) = (Vec::new(), Vec::new());
+    let mut added_routes = 0;
     let deleted = old.difference(new).map(|entry| ("delete", entry));
     for (verb, entry) in deleted.chain(new.difference(old).map(|entry| ("replace", entry))) {
         match entry {
@@ -65,8 +68,15 @@ pub fn change(tunnel: &str, old: &BTreeSet<Entry>, new: &BTreeSet<Entry>) -> Res
             )),
             Entry::Route { range, via, link } => {
                 let flags = if link == tunnel && via.is_ipv4() { "onlink" } else { "" };
+                // Deletions come first, and with 0 they match any metric.
+                added_routes += usize::from(verb == "replace" && via.is_ipv4());
+                let metric = if via.is_ipv4() {
+                    added_routes / ROUTES_PER_METRIC
+                } else {
+                    0
+                };
                 ip.push(format!(
-                    "route {verb} {range} via {via} dev {link} proto {PROTOCOL} {flags}"
+                    "route {verb} {range} metric {metric} via {via} dev {link} proto {PROTOCOL} {flags}"
                 ));
             }
         }
