@@ -40,14 +40,26 @@ pub fn enqueue<K: HasMeta, I: IntoIterator<Item = String>>(
     queue: &WorkQueue<String>,
     keys: impl Fn(&K) -> I + Send + Sync + 'static,
 ) {
-    let queue = queue.clone();
-    informer.on_event(move |event| {
-        let mut all: Vec<String> = keys(event.object()).into_iter().collect();
+    informer.on_event(enqueuer(queue.clone(), move |object| Vec::from_iter(keys(object))));
+}
+
+/// Like [`enqueue`], where all keys are queued at the start anyway: the objects that exist already are skipped.
+pub fn enqueue_later<K: HasMeta, I: IntoIterator<Item = String>>(
+    informer: &InformerHandle<K>,
+    queue: &WorkQueue<String>,
+    keys: impl Fn(&K) -> I + Send + Sync + 'static,
+) {
+    informer.on_later_event(enqueuer(queue.clone(), move |object| Vec::from_iter(keys(object))));
+}
+
+fn enqueuer<K>(queue: WorkQueue<String>, keys: impl Fn(&K) -> Vec<String>) -> impl Fn(&Event<K>) {
+    move |event| {
+        let mut all: Vec<String> = keys(event.object());
         if let Event::Updated(old, _) = event {
             all.extend(keys(old));
         }
         add_once(&queue, all);
-    });
+    }
 }
 
 /// A key that is added twice would be reconciled twice if a worker took it in between.

@@ -102,6 +102,13 @@ pub struct Owned<O: Owner> {
 impl<O: Owner> Owned<O> {
     /// Follows owners and children, and returns when both caches are filled. `queue` names the workqueue.
     pub async fn start(ctx: Context, queue: &'static str) -> Arc<Self> {
+        let frame = Self::follow(ctx, queue);
+        frame.wait_synced().await;
+        frame
+    }
+
+    /// [`Self::start`] without the wait, for a controller with handlers that must see every child.
+    pub fn follow(ctx: Context, queue: &'static str) -> Arc<Self> {
         let (owners, children) = (ctx.factory.informer::<O>(), ctx.factory.informer::<O::Child>());
         let frame = Arc::new(Owned {
             ctx,
@@ -117,10 +124,14 @@ impl<O: Owner> Owned<O> {
         let handler = frame.clone();
         owners.on_event(move |event| handler.on_owner(event));
         let handler = frame.clone();
-        children.on_event(move |event| handler.on_child(event));
-        owners.wait_synced().await;
-        children.wait_synced().await;
+        children.on_later_event(move |event| handler.on_child(event));
         frame
+    }
+
+    /// Returns when both caches are filled.
+    pub async fn wait_synced(&self) {
+        self.ctx.factory.informer::<O>().wait_synced().await;
+        self.ctx.factory.informer::<O::Child>().wait_synced().await;
     }
 
     /// Reconciles owners until the future is dropped.

@@ -48,7 +48,7 @@ pub async fn run(ctx: Context) {
         pods: pods.store(),
     });
     let handler = controller.clone();
-    pods.on_event(move |event| handler.on_pod(event));
+    pods.on_later_event(move |event| handler.on_pod(event));
     pods.wait_synced().await;
     frame.run(controller).await;
 }

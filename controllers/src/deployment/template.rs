@@ -54,11 +54,32 @@ fn normalize_quantities(kind: Kind, value: &mut Value) {
     }
 }
 
+/// What most rollouts change: images, and the values of labels and annotations.
+fn landmarks(template: &PodTemplateSpec) -> impl Iterator<Item = &String> {
+    let pairs = template
+        .metadata
+        .iter()
+        .flat_map(|meta| [&meta.labels, &meta.annotations])
+        .flatten()
+        .flatten();
+    let values = pairs.filter(|(key, _)| *key != HASH_LABEL).map(|(_, value)| value);
+    let images = template
+        .spec
+        .iter()
+        .flat_map(|spec| &spec.containers)
+        .flat_map(|container| &container.image);
+    images.chain(values).filter(|text| !text.is_empty())
+}
+
 /// Whether the set makes the pods that the Deployment asks for. An empty list or map equals an absent one. An empty
 /// optional structure does not: an empty selector selects everything.
 pub fn has_template(rs: &ReplicaSet, d: &Deployment) -> bool {
-    // Nearly always the two are equal as they stand, which is found much sooner.
-    let mut own = rs.spec.as_ref().and_then(|spec| spec.template.clone());
+    // Nearly always the two plainly differ or are equal as they stand, which is found much sooner.
+    let own = rs.spec.as_ref().and_then(|spec| spec.template.as_ref());
+    if own.is_some_and(|own| landmarks(own).ne(landmarks(&spec(d).template))) {
+        return false;
+    }
+    let mut own = own.cloned();
     own.iter_mut()
         .filter_map(|template| template.metadata.as_mut()?.labels.as_mut())
         .for_each(|labels| drop(labels.remove(HASH_LABEL)));
@@ -90,6 +111,6 @@ pub fn find_new(d: &Deployment, sets: &[ReplicaSet]) -> Option<usize> {
     };
     let chosen = sets
         .iter()
-        .position(|rs| is_chosen(rs) && ((is_served && is_close(rs)) || has_template(rs, d)));
+        .position(|rs| is_chosen(rs) && (has_template(rs, d) || (is_served && is_close(rs))));
     chosen.or_else(|| sets.iter().position(|rs| has_template(rs, d)))
 }

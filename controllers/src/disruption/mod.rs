@@ -74,10 +74,10 @@ pub async fn run(ctx: Context) {
     budgets.wait_synced().await;
     let h = c.clone();
     pods.on_event(move |e| h.on_pod(e));
-    deployments.on_event(on_owner(c.clone()));
-    replica_sets.on_event(on_owner(c.clone()));
-    stateful_sets.on_event(on_owner(c.clone()));
-    replication_controllers.on_event(on_owner(c.clone()));
+    deployments.on_later_event(on_owner(c.clone()));
+    replica_sets.on_later_event(on_owner(c.clone()));
+    stateful_sets.on_later_event(on_owner(c.clone()));
+    replication_controllers.on_later_event(on_owner(c.clone()));
     pods.wait_synced().await;
     deployments.wait_synced().await;
     replica_sets.wait_synced().await;

@@ -49,7 +49,7 @@ struct Controller {
 }
 
 pub async fn run(ctx: Context) {
-    let frame = Owned::start(ctx.clone(), "job").await;
+    let frame = Owned::follow(ctx.clone(), "job");
     let controller = Arc::new(Controller {
         ctx: ctx.clone(),
         frame: frame.clone(),
@@ -65,6 +65,7 @@ pub async fn run(ctx: Context) {
     ctx.factory
         .informer::<SlimPod>()
         .on_event(move |event| handler.on_pod(event));
+    frame.wait_synced().await;
     let handler = controller.clone();
     let orphans = ctx.work(&controller.orphans, move |pod| {
         let handler = handler.clone();

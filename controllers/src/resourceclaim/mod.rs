@@ -3,7 +3,7 @@
 mod claims;
 mod pods;
 
-use crate::common::keyed::{enqueue, enqueue_own, keys, serve};
+use crate::common::keyed::{enqueue, enqueue_later, enqueue_own, keys, serve};
 use crate::common::untyped::{Resource, field};
 use crate::common::{self, Context, key};
 use keelson_client::{DynamicObject, ObjectExt, WorkQueue};
@@ -21,8 +21,8 @@ const BY_REFERENCE: &str = "resource-claim";
 /// Runs the controller until it is dropped.
 pub async fn run(ctx: Context) {
     let pods = ctx.factory.informer::<SlimPod>();
-    let (claims, templates, ()) = tokio::join!(CLAIMS.informer(&ctx), TEMPLATES.informer(&ctx), pods.wait_synced());
     pods.store().add_index(BY_REFERENCE, pods::references);
+    let (claims, templates) = tokio::join!(CLAIMS.informer(&ctx), TEMPLATES.informer(&ctx));
     claims.store().add_index(BY_POD, |claim| {
         let owner = common::owner::controller_of(&claim.metadata).map(|owner| owner.uid.clone());
         consumers(claim)
@@ -45,8 +45,9 @@ pub async fn run(ctx: Context) {
     let claim_queue = WorkQueue::new("resource_claim");
     enqueue_own(&claims, &claim_queue);
     let store = claims.store();
-    enqueue(&pods, &claim_queue, move |pod| keys(store.by_index(BY_POD, pod.uid())));
+    enqueue_later(&pods, &claim_queue, move |pod| keys(store.by_index(BY_POD, pod.uid())));
 
+    pods.wait_synced().await;
     let of_pods = pods::Pods {
         ctx: ctx.clone(),
         pods: pods.store(),

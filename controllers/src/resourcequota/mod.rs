@@ -70,7 +70,7 @@ pub async fn run(ctx: Context) {
     let e = events.clone();
     quotas.on_event(move |event| e.on_quota(event));
     let e = events.clone();
-    pods.on_event(move |event| e.on_object(PODS, event, |pod| Footprint::of_pod(pod, Timestamp::now())));
+    pods.on_later_event(move |event| e.on_object(PODS, event, |pod| Footprint::of_pod(pod, Timestamp::now())));
     let e = events.clone();
     let on_object: watches::Handler = Arc::new(move |resource, event| {
         e.on_object(resource, event, |object| {

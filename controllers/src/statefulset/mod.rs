@@ -71,7 +71,7 @@ pub async fn run(ctx: Context) {
     let handler = controller.clone();
     claims.on_event(move |event| handler.on_claim(event.object()));
     let handler = controller.clone();
-    pods.on_event(move |event| handler.on_pod(event));
+    pods.on_later_event(move |event| handler.on_pod(event));
     // A revision may reach the cache only after it has expired.
     let (revisions, handler) = (frame.ctx.factory.informer::<ControllerRevision>(), frame.clone());
     revisions.on_event(move |event| {

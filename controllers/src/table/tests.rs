@@ -53,3 +53,32 @@ fn triggers_name_resources_that_are_served() {
         assert!(found.is_some(), "{trigger}");
     }
 }
+
+/// Reading all pods again holds every controller up: for 0.7 s with 150,000 of them.
+#[tokio::test(start_paused = true)]
+async fn controllers_do_not_read_all_pods_again_when_they_start() {
+    let rig = crate::common::rig::Rig::new(crate::Options::default());
+    rig.put("pods", serde_json::json!({"metadata": {"name": "a", "namespace": "d"}}));
+    let revisits_of = async |controllers: &[&super::Controller]| {
+        let runs = controllers.iter().filter_map(|controller| controller.run.ok());
+        let runs = futures::future::join_all(runs.map(|run| run(rig.ctx.clone())));
+        let pods = rig.ctx.factory.informer::<keelson_pods::slim::SlimPod>().store();
+        let before = pods.revisits();
+        let _ = tokio::time::timeout(std::time::Duration::from_secs(1), tokio::task::unconstrained(runs)).await;
+        assert_eq!(pods.len(), 1);
+        pods.revisits() - before
+    };
+    let (first, later): (Vec<_>, Vec<_>) = CONTROLLERS
+        .iter()
+        .partition(|controller| controller.triggers.is_empty());
+    assert_eq!(revisits_of(&first).await, 0);
+    for controller in later {
+        // These have work for pods that none of their own objects leads to.
+        let needed = match controller.name {
+            "disruption-controller" => 1,
+            "resourceclaim-controller" => 2,
+            _ => 0,
+        };
+        assert_eq!(revisits_of(&[controller]).await, needed, "{}", controller.name);
+    }
+}

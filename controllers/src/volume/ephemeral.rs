@@ -10,13 +10,13 @@ use keelson_volumes::Claim;
 
 /// Runs the controller until it is dropped.
 pub async fn run(ctx: Context) {
-    let (claims, pods) = tokio::join!(super::claims(&ctx), super::pods(&ctx));
     let queue = WorkQueue::new("ephemeral_volume");
-    enqueue(&pods, &queue, |pod| {
+    enqueue(&ctx.factory.informer::<SlimPod>(), &queue, |pod| {
         pod_volumes(pod)
             .any(|v| v.ephemeral.is_some())
             .then(|| key(&pod.metadata))
     });
+    let (claims, pods) = tokio::join!(super::claims(&ctx), super::pods(&ctx));
     let store = pods.store();
     enqueue(&claims, &queue, move |c| {
         keys(store.by_index(BY_CLAIM, &key(&c.metadata)))

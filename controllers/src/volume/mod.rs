@@ -7,7 +7,7 @@ pub mod expander;
 pub mod local;
 pub mod protection;
 
-use crate::common::Context;
+use crate::common::{Context, pods};
 use keelson_client::ObjectExt;
 use keelson_client::informer::InformerHandle;
 use keelson_pods::slim;
@@ -16,6 +16,8 @@ use keelson_volumes::{Claim, StorageClass, Volume};
 
 /// Finds pods and volumes by the key of a claim that they name.
 const BY_CLAIM: &str = "volume-claim";
+/// Finds the pods that have claims by their node.
+const CLAIMANTS_BY_NODE: &str = "claimant-node";
 
 fn pod_volumes(pod: &SlimPod) -> impl Iterator<Item = &slim::Volume> {
     pod.spec.iter().flat_map(|s| &s.volumes)
@@ -33,10 +35,13 @@ fn uses<'a>(pod: &'a SlimPod, claim: &'a Claim) -> impl Iterator<Item = &'a slim
         .filter(|v| v.ephemeral.is_none() || claim.is_controlled_by(&pod.metadata))
 }
 
-/// The shared pod informer, synced and indexed [`BY_CLAIM`].
+/// The shared pod informer, synced, with [`BY_CLAIM`] and [`CLAIMANTS_BY_NODE`].
 async fn pods(ctx: &Context) -> InformerHandle<SlimPod> {
     let pods = ctx.factory.informer::<SlimPod>();
     pods.store().add_index(BY_CLAIM, claim_keys);
+    pods.store().add_index(CLAIMANTS_BY_NODE, |p| {
+        Vec::from_iter(claim_keys(p).first().map(|_| pods::node_name(p).to_owned()))
+    });
     pods.wait_synced().await;
     pods
 }

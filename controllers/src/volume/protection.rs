@@ -1,7 +1,7 @@
 //! Keeps claims, volumes and VolumeAttributesClasses from being deleted while they are in use. Admission adds the
 //! finalizers; these controllers remove them, and add them to objects that were created without.
 use super::{BY_CLAIM, claim_keys, uses};
-use crate::common::keyed::{Reconcile, done, enqueue, enqueue_own, serve};
+use crate::common::keyed::{Reconcile, done, enqueue, enqueue_later, enqueue_own, serve};
 use crate::common::untyped::Resource;
 use crate::common::{Context, Error, Outcome, pods};
 use keelson_client::{Api, Client, DynamicObject, ListParams, ObjectExt, Store, WorkQueue};
@@ -26,7 +26,7 @@ pub async fn run_claims(ctx: Context) {
     let (claims, pods) = tokio::join!(super::claims(&ctx), super::pods(&ctx));
     let queue = WorkQueue::new("pvcprotection");
     enqueue_own(&claims, &queue);
-    enqueue(&pods, &queue, claim_keys);
+    enqueue_later(&pods, &queue, claim_keys);
     let controller = Claims {
         client: ctx.client.clone(),
         claims: claims.store(),

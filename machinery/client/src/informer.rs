@@ -131,7 +131,7 @@ impl<K: HasMeta> Informer<K> {
     /// Calls `f` for each change, in order, on the informer's task: it must not block (put a key on a queue),
     /// nor add handlers itself.
     pub fn on_event(&self, f: impl Fn(&Event<K>) + Send + Sync + 'static) {
-        self.shared.add_handler(Arc::new(f), None);
+        self.shared.add_handler(Arc::new(f), shared::Since::Start, None);
     }
     /// Calls `f` with the key of an object that has become unreadable, or has ceased to be (see [`Store::unreadable`]).
     /// It replaces the `f` of an earlier call, and must not block.
@@ -198,7 +198,14 @@ impl<K: HasMeta> InformerHandle<K> {
     }
     /// A handler added late is first told of what the store holds, as Added.
     pub fn on_event(&self, f: impl Fn(&Event<K>) + Send + Sync + 'static) {
-        self.shared.add_handler(Arc::new(f), self.scope.as_ref());
+        self.shared
+            .add_handler(Arc::new(f), shared::Since::Start, self.scope.as_ref());
+    }
+    /// Like [`Self::on_event`], without events for what the store holds already. In a large cluster those hold the informer
+    /// up for seconds.
+    pub fn on_later_event(&self, f: impl Fn(&Event<K>) + Send + Sync + 'static) {
+        self.shared
+            .add_handler(Arc::new(f), shared::Since::Now, self.scope.as_ref());
     }
 }
 

@@ -6,10 +6,10 @@ mod objects;
 mod plan;
 mod reconcile;
 
-use super::{BY_CLAIM, claim_keys};
-use crate::common::keyed::{enqueue, serve};
+use super::{BY_CLAIM, CLAIMANTS_BY_NODE, claim_keys};
+use crate::common::keyed::{enqueue, enqueue_later, serve};
 use crate::common::untyped::Resource;
-use crate::common::{Context, key, pods};
+use crate::common::{Context, key};
 use k8s_openapi::api::core::v1::Node;
 use keelson_client::informer::InformerHandle;
 use keelson_client::{Event, ObjectExt, Store, WorkQueue};
@@ -23,8 +23,6 @@ const DRIVERS: Resource = Resource("storage.k8s.io", "v1", "csidrivers");
 const BY_UNIQUE_NAME: &str = "unique-volume-name";
 /// Finds attachments by the name of their PersistentVolume.
 const BY_SOURCE: &str = "source";
-/// Finds the pods that have claims by their node.
-const CLAIMANTS_BY_NODE: &str = "claimant-node";
 
 /// Runs the controller until it is dropped.
 pub async fn run(ctx: Context) {
@@ -45,7 +43,7 @@ pub async fn run(ctx: Context) {
     let store = volumes.store();
     enqueue(&claims, &queue, move |c| claimed(&store, &[key(&c.metadata)]));
     let store = volumes.store();
-    enqueue(&pods, &queue, move |p| claimed(&store, &claim_keys(p)));
+    enqueue_later(&pods, &queue, move |p| claimed(&store, &claim_keys(p)));
     let store = volumes.store();
     enqueue(&attachments, &queue, move |a| unique_name(&*store.get(source(a)?)?));
     let store = volumes.store();
@@ -77,9 +75,6 @@ fn claimed(volumes: &Store<Volume>, claims: &[String]) -> Vec<String> {
 
 /// Queues a node's volumes when it changes in a way that matters. Heartbeats do not.
 fn follow_nodes(nodes: &InformerHandle<Node>, queue: WorkQueue<String>, pods: Store<SlimPod>, volumes: Store<Volume>) {
-    pods.add_index(CLAIMANTS_BY_NODE, |p| {
-        Vec::from_iter(claim_keys(p).first().map(|_| pods::node_name(p).to_owned()))
-    });
     nodes.on_event(move |event| {
         let view = NodeView::of(event.object());
         let mut names = match event {

@@ -9,7 +9,7 @@ mod tests;
 mod volumes;
 
 use super::{BY_CLAIM, claim_keys};
-use crate::common::keyed::{enqueue, enqueue_own, keys, serve};
+use crate::common::keyed::{enqueue, enqueue_later, enqueue_own, keys, serve};
 use crate::common::{Context, key, pods};
 use keelson_client::{Event, ObjectExt, WorkQueue};
 use keelson_volumes::{Claim, ClaimExt, Volume};
@@ -56,7 +56,7 @@ pub async fn run(ctx: Context) {
             .map(|name| keys(store.by_index(UNBOUND_BY_CLASS, name)))
             .concat()
     });
-    enqueue(&pods, &claim_queue, |pod| match pods::node_name(pod) {
+    enqueue_later(&pods, &claim_queue, |pod| match pods::node_name(pod) {
         "" => claim_keys(pod),
         _ => Vec::new(),
     });

@@ -114,7 +114,7 @@ mod tests {
             };
             log.lock().push(format!("{sign}{}", event.object().uid()));
         };
-        shared.add_handler(Arc::new(note), None);
+        shared.add_handler(Arc::new(note), crate::informer::shared::Since::Start, None);
         list(&[["a", "A", "1"], ["b", "B", "2"], ["c", "E", "2"]]);
         assert_eq!(seen.lock().join(" "), "+A +B +C +D ~B -C +E -D");
         assert_eq!(

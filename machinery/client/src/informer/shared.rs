@@ -16,6 +16,13 @@ pub(super) type Handler<K> = Arc<dyn Fn(&Event<K>) + Send + Sync>;
 type Transform<K> = Arc<dyn Fn(&mut K) + Send + Sync>;
 type KeyHandler = Box<dyn Fn(&str) + Send + Sync>;
 
+/// Which events a new handler gets.
+pub(super) enum Since {
+    /// First an `Added` for each object of the store.
+    Start,
+    Now,
+}
+
 pub(super) struct Shared<K> {
     pub store: Store<K>,
     /// Held while a change is put into the store and told: a handler that comes late sees a store that
@@ -37,12 +44,14 @@ impl<K: HasMeta> Shared<K> {
         }
     }
 
-    /// Adds a handler and first tells it what the store holds. It is removed when `scope` is cancelled.
+    /// Adds a handler, which is removed when `scope` is cancelled.
     #[inline(never)]
-    pub fn add_handler(self: &Arc<Self>, f: Handler<K>, scope: Option<&CancellationToken>) {
+    pub fn add_handler(self: &Arc<Self>, f: Handler<K>, since: Since, scope: Option<&CancellationToken>) {
         let mut handlers = self.handlers.lock();
-        for o in self.store.entries().iter().filter_map(Entry::peek) {
-            call(&f, &Event::Added(o));
+        if let Since::Start = since {
+            for o in self.store.revisit().iter().filter_map(Entry::peek) {
+                call(&f, &Event::Added(o));
+            }
         }
         if let Some(scope) = scope {
             let (shared, f) = (self.clone(), f.clone());

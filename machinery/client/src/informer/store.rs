@@ -40,6 +40,7 @@ pub(super) struct Inner<K> {
     objects: BTreeMap<Arc<str>, Entry<K>>,
     indexes: Vec<Index<K>>,
     unreadable: BTreeMap<String, Arc<Unreadable>>,
+    revisits: usize,
 }
 
 struct Index<K> {
@@ -63,6 +64,7 @@ impl<K> Default for Store<K> {
                 objects: BTreeMap::new(),
                 indexes: Vec::new(),
                 unreadable: BTreeMap::new(),
+                revisits: 0,
             })),
         }
     }
@@ -89,6 +91,16 @@ impl<K: HasMeta> Store<K> {
     #[inline(never)]
     pub fn keys(&self) -> Vec<Arc<str>> {
         self.inner.read().objects.keys().cloned().collect()
+    }
+    /// All entries, for a handler that comes late.
+    pub(super) fn revisit(&self) -> Vec<Entry<K>> {
+        let entries = self.entries();
+        self.inner.write().revisits += entries.len();
+        entries
+    }
+    /// How many objects were read again for handlers and indexes that were added after them.
+    pub fn revisits(&self) -> usize {
+        self.inner.read().revisits
     }
     pub fn len(&self) -> usize {
         self.inner.read().objects.len()
@@ -185,6 +197,7 @@ impl<K: HasMeta> Store<K> {
         for (key, entry) in &inner.objects {
             index.insert(key, entry.peek().as_deref().map(&*index.of).unwrap_or_default());
         }
+        inner.revisits += inner.objects.len();
         inner.indexes.push(index);
     }
 
