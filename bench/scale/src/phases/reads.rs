@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 const IDLE: Duration = Duration::from_secs(10);
 /// The most pods in a list whose time and memory are compared.
 const LISTED_PODS: usize = 30_000;
+/// The stock server needs 0.8 MB for each pod of a list in YAML: 30,000 would exhaust the machine.
+const STOCK_YAML_PODS_MAX: usize = 5000;
 const FORMS: [(&str, &str); 5] = [
     (
         "metadata",
@@ -39,6 +41,9 @@ impl Run<'_> {
         self.figures
             .put("list of a node's pods: objects scanned", scanned().await? - before);
         for (form, accept) in FORMS {
+            if form == "YAML" && self.fleet.is_stock && self.options.pods > STOCK_YAML_PODS_MAX {
+                continue;
+            }
             self.master.take_peak_bytes()?;
             let before = self.master.usage()?.resident_bytes;
             self.figures.put(
