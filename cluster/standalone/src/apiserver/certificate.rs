@@ -69,6 +69,10 @@ impl SelfSigned {
     }
 
     fn renew_if_due(&self) -> Result<()> {
+        // Servers that share the directory must not end up with one's key and another's certificate.
+        let directory = self.cert.with_file_name(".");
+        let lock = std::fs::File::open(&directory).and_then(|file| file.lock().map(|()| file));
+        let _lock = lock.inspect_err(|error| tracing::debug!(%error, "lock the directory of certificates"));
         if self.cert.exists() && self.key.exists() && !is_due(&self.cert)? {
             return Ok(());
         }
@@ -94,4 +98,20 @@ impl SelfSigned {
 fn is_due(cert: &Path) -> Result<bool> {
     let certificate = Certificate::read(cert)?;
     Ok(certificate.not_after < Timestamp::now() + RENEW_BEFORE && certificate.subject.common_name().starts_with(MARK))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn servers_that_start_together_get_one_pair() {
+        let dir = tempfile::tempdir().unwrap();
+        let start = || {
+            let own = SelfSigned::named(dir.path(), "a", vec!["a".into()]).unwrap();
+            keelson_pki::KeyPair::read(&own.cert, &own.key).unwrap().key.to_pem()
+        };
+        let keys = std::thread::scope(|threads| [(); 8].map(|()| threads.spawn(start)).map(|t| t.join().unwrap()));
+        assert!(keys.iter().all(|key| *key == keys[0]));
+    }
 }
