@@ -10,6 +10,7 @@
 //! | `cacher` | the watch cache |
 //! | `catalogue`, `crd`, `aggregation` | the kinds served now: built in, custom, and of other servers |
 //! | `streaming`, `resource_metrics` | logs, exec, attach, port-forward, proxy; usage of nodes and pods |
+//! | `insight`, `trace` | what `keelson-insight` reads and records; spans |
 //! | `fairness`, `heavy` | priority and fairness; keeps costly requests off the shared threads |
 //! | `audit`, `allocation`, `bootstrap` | the audit log; cluster IPs and node ports; a cluster's first objects |
 
@@ -33,11 +34,13 @@ mod connection;
 mod crd;
 mod fairness;
 mod heavy;
+mod insight;
 mod options;
 mod resource_metrics;
 mod server;
 mod service_resolver;
 pub mod tls;
+mod trace;
 pub use options::{Access, Limits, Options};
 pub use server::Server;
 

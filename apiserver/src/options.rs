@@ -38,6 +38,8 @@ pub struct Options {
     pub access: Access,
     pub limits: Limits,
     pub audit: crate::audit::Options,
+    pub insight: keelson_insight::Options,
+    pub tracing: Option<keelson_otlp::Config>,
 }
 
 /// Who is let in, and what is looked at before a write.

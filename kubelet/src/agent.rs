@@ -46,6 +46,8 @@ pub struct Agent {
     pub memory: MemoryPolicy,
     pub metrics: Arc<Metrics>,
     pub stats: Stats,
+    pub usage: parking_lot::Mutex<keelson_reports::Usage>,
+    pub log_archive: Arc<crate::logs::archive::Archive>,
     pub pods: Pods,
     /// Has the Node's status written at once.
     pub node_changed: Notify,

@@ -54,6 +54,8 @@ mod stats;
 mod status;
 #[cfg(test)]
 mod tests;
+mod trace;
+mod usage;
 mod userns;
 mod volumes;
 
@@ -61,7 +63,7 @@ pub use cgroups::CgroupDriver;
 pub use error::{Error, Result};
 pub use eviction::settings::{Amount, Eviction, EvictionMaps, Signal, Threshold};
 pub use node::{Registration, VERSION};
-pub use options::{ImageGc, Options, Reserved, SwapBehavior, resolv_conf_for_pods};
+pub use options::{ImageGc, Insight, Options, Reserved, SwapBehavior, resolv_conf_for_pods};
 pub use pod_worker::network_gate::NetworkGate;
 pub use pod_worker::stop_all::{StopAll, StopProgress, stop_all};
 pub use registry_auth::{CredentialProvider, docker_config_files};

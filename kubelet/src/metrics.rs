@@ -1,7 +1,11 @@
 //! What the kubelet counts and times for `/metrics`, under upstream's names.
-use keelson_metrics::{Counter, Family, Histogram, Registry};
+use crate::pod::PodExt;
+use k8s_openapi::api::core::v1::{Pod, Volume};
+use keelson_metrics::{Counter, Family, HealthChecks, Histogram, Registry};
+use parking_lot::Mutex;
+use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Prometheus' default buckets.
 pub const SHORT_SECONDS: &[f64] = &[0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
@@ -12,6 +16,12 @@ const OPERATION: &[&str] = &["operation_type"];
 
 type Counters = Arc<Family<Counter>>;
 type Histograms = Arc<Family<Histogram>>;
+
+struct Mount {
+    plugin: &'static str,
+    /// Since when it is being set up; `None` once it is.
+    pending: Option<Instant>,
+}
 
 /// The instruments of one kubelet.
 pub struct Metrics {
@@ -25,6 +35,12 @@ pub struct Metrics {
     pub pod_worker: Histograms,
     pub cgroups: Histograms,
     pub relist: Histograms,
+    pub health: HealthChecks,
+    relist_interval: Histograms,
+    last_relist: Mutex<Option<Instant>>,
+    mounts: Histograms,
+    /// By the pod's uid and the volume's name.
+    volumes: Mutex<HashMap<String, HashMap<String, Mount>>>,
     runtime_calls: Counters,
     runtime_errors: Counters,
     runtime_seconds: Histograms,
@@ -32,7 +48,7 @@ pub struct Metrics {
 
 impl Default for Metrics {
     fn default() -> Self {
-        let r = Registry::default();
+        let r = Registry::default().with_build_info(crate::VERSION);
         Metrics {
             evictions: r.counters("kubelet_evictions", "Evicted pods.", &["eviction_signal"]),
             preemptions: r.counters("kubelet_preemptions", "Preempted pods.", &["preemption_signal"]),
@@ -67,6 +83,21 @@ impl Default for Metrics {
                 &[],
                 SHORT_SECONDS,
             ),
+            health: HealthChecks::default(),
+            relist_interval: r.histograms(
+                "kubelet_pleg_relist_interval_seconds",
+                "Time between two lists of all containers.",
+                &[],
+                LONG_SECONDS,
+            ),
+            last_relist: Mutex::default(),
+            mounts: r.histograms(
+                "storage_operation_duration_seconds",
+                "Time to set a volume up, or to fail at it.",
+                &["volume_plugin", "operation_name", "status"],
+                LONG_SECONDS,
+            ),
+            volumes: Mutex::default(),
             runtime_calls: r.counters("kubelet_runtime_operations_total", "CRI calls.", OPERATION),
             runtime_errors: r.counters(
                 "kubelet_runtime_operations_errors_total",
@@ -85,6 +116,61 @@ impl Default for Metrics {
 }
 
 impl Metrics {
+    /// Records that all containers are listed now.
+    pub fn relisting(&self) {
+        if let Some(last) = self.last_relist.lock().replace(Instant::now()) {
+            self.relist_interval.with(&[]).observe_seconds(last.elapsed());
+        }
+    }
+
+    /// Records how far an attempt has got with the `volumes` of a pod.
+    pub fn mounted<'a>(
+        &self,
+        pod: &Pod,
+        volumes: impl Iterator<Item = &'a Volume>,
+        ready: &crate::volumes::Ready,
+        began: Instant,
+    ) {
+        let mut all = self.volumes.lock();
+        let mounts = all.entry(pod.uid().into()).or_default();
+        for volume in volumes {
+            let name = &volume.name;
+            let mount = mounts.entry(name.clone()).or_insert(Mount {
+                plugin: plugin_name(volume),
+                pending: Some(began),
+            });
+            let observe = |status, since: Instant| {
+                self.mounts
+                    .with(&[mount.plugin, "volume_mount", status])
+                    .observe_seconds(since.elapsed())
+            };
+            if ready.failures.contains_key(name) {
+                observe("fail-unknown", began);
+            } else if let Some(since) = mount
+                .pending
+                .take_if(|_| ready.paths.contains_key(name) || ready.devices.contains_key(name))
+            {
+                observe("success", since);
+            }
+        }
+    }
+
+    /// The plugin of each volume of a pod, and whether it is set up.
+    pub fn volumes_of(&self, uid: &str) -> Vec<(&'static str, bool)> {
+        self.volumes
+            .lock()
+            .get(uid)
+            .into_iter()
+            .flatten()
+            .map(|(_, mount)| (mount.plugin, mount.pending.is_none()))
+            .collect()
+    }
+
+    /// The pod is gone.
+    pub fn forget(&self, uid: &str) {
+        self.volumes.lock().remove(uid);
+    }
+
     /// Records a call of a CRI method, named in snake case.
     pub fn runtime_call(&self, method: &str, took: Duration, failed: bool) {
         let operation = method.replace("pod_sandbox", "podsandbox");
@@ -94,4 +180,21 @@ impl Metrics {
             self.runtime_errors.with(&[&operation]).inc();
         }
     }
+}
+
+fn plugin_name(volume: &Volume) -> &'static str {
+    let plugins = [
+        (volume.config_map.is_some(), "kubernetes.io/configmap"),
+        (volume.secret.is_some(), "kubernetes.io/secret"),
+        (volume.projected.is_some(), "kubernetes.io/projected"),
+        (volume.downward_api.is_some(), "kubernetes.io/downward-api"),
+        (volume.empty_dir.is_some(), "kubernetes.io/empty-dir"),
+        (volume.host_path.is_some(), "kubernetes.io/host-path"),
+        (volume.nfs.is_some(), "kubernetes.io/nfs"),
+        (volume.csi.is_some(), "kubernetes.io/csi"),
+    ];
+    plugins
+        .into_iter()
+        .find_map(|(is_used, name)| is_used.then_some(name))
+        .unwrap_or("kubernetes.io/persistent-volume")
 }

@@ -64,6 +64,19 @@ impl std::str::FromStr for SwapBehavior {
     }
 }
 
+/// What the node keeps and serves beyond upstream's kubelet. All is off by default.
+#[derive(Clone, Debug, Default)]
+pub struct Insight {
+    /// Keep the logs of containers that are gone.
+    pub archives_logs: bool,
+    /// Keep the last hour of usage.
+    pub keeps_usage: bool,
+    /// Annotate the Node with trouble that only it can see.
+    pub reports_findings: bool,
+    /// Other components of this process, for `/metrics?component=NAME`.
+    pub component_metrics: BTreeMap<&'static str, keelson_metrics::Registry>,
+}
+
 /// How one node agent runs. Paths are absolute; PEM files are made by whoever composes the cluster.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -99,6 +112,10 @@ pub struct Options {
     pub advertise_port: Option<u16>,
     pub tls_cert: PathBuf,
     pub tls_key: PathBuf,
+    /// The node's client certificate, if it is in a file. Only its expiry is read.
+    pub client_cert: PathBuf,
+    pub tracing: Option<keelson_otlp::Config>,
+    pub insight: Insight,
     /// CA of client certificates that the HTTPS server accepts; empty accepts none.
     pub client_ca: PathBuf,
     pub serving: Serving,
@@ -174,6 +191,9 @@ impl Options {
             advertise_port: None,
             tls_cert: PathBuf::new(),
             tls_key: PathBuf::new(),
+            client_cert: PathBuf::new(),
+            tracing: None,
+            insight: Insight::default(),
             client_ca: PathBuf::new(),
             serving: Serving::default(),
             registration: Registration::default(),

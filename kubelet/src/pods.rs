@@ -197,7 +197,7 @@ impl Pods {
         for uid in in_cgroups.iter().filter(|u| !known.contains(*u)) {
             agent.cgroups.remove_pod(uid).await;
         }
-        remove_logs(agent, &known);
+        remove_logs(agent, &known).await;
     }
 }
 
@@ -208,17 +208,21 @@ fn was_here(pod: &Pod) -> bool {
 }
 
 /// Log directories end in the pod's uid.
-fn remove_logs(agent: &Agent, known: &BTreeSet<String>) {
+async fn remove_logs(agent: &Agent, known: &BTreeSet<String>) {
     let Ok(entries) = std::fs::read_dir(&agent.options.pod_logs_dir) else {
         return;
     };
-    for e in entries.flatten() {
+    for e in Vec::from_iter(entries.flatten()) {
         let name = e.file_name();
         let parts: Vec<&str> = name.to_str().unwrap_or_default().split('_').collect();
         let [_, _, uid] = parts.as_slice() else { continue };
         if known.contains(*uid) {
             continue;
         }
+        agent
+            .log_archive
+            .keep(None, &e.path(), "", crate::logs::archive::POD_BYTES_MAX)
+            .await;
         crate::logs::links::remove(&agent.options, &e.path());
         if let Err(error) = std::fs::remove_dir_all(e.path()) {
             tracing::warn!(dir = %e.path().display(), %error, "remove an orphaned pod's logs");

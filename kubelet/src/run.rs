@@ -57,12 +57,19 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
     let memory_bytes = machine.memory_bytes - options.reserved.memory_bytes;
     cgroups.ensure_node(machine.allocatable(&options).cpu_milli, memory_bytes)?;
     let metrics = Arc::new(Metrics::default());
-    client.health().measure(&metrics.registry);
+    let client = client.measured(&metrics.registry, "kubernetes");
+    if let Some(tracing) = &options.tracing {
+        tracing
+            .install(crate::trace::SERVICE, &[("host.name", options.node_name.clone())])
+            .map_err(Error::Config)?;
+    }
     let agent = Arc::new(Agent {
         cri: Cri::new(&options.cri_endpoint, metrics.clone())?,
         metrics,
         memory: MemoryPolicy::new(&options, &machine, &cgroups)?,
         stats: Stats::default(),
+        usage: Default::default(),
+        log_archive: Arc::new(logs::archive::Archive::new(&options)),
         pods: pods.clone(),
         node_changed: Notify::new(),
         recorder: EventRecorder::new(client.clone(), "kubelet", &options.node_name),
@@ -94,6 +101,11 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
     tasks.spawn(stop.clone().run_until_cancelled_owned(shutdown::run(agent.clone())));
     tasks.spawn(keep_logs(agent.clone(), pods.clone()));
     tasks.spawn(collect_images(agent.clone()));
+    tasks.spawn(crate::usage::run(agent.clone()));
+    tasks.spawn(
+        stop.clone()
+            .run_until_cancelled_owned(agent.log_archive.clone().keep_bounded()),
+    );
     let mut handlers = Vec::from(devices::start(&agent, &tasks));
     handlers.push(Arc::new(CsiRegistration(agent.clone())));
     tasks.spawn(plugins::run(agent.options.root_dir.clone(), handlers, stop));

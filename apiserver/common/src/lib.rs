@@ -3,6 +3,7 @@
 //! It knows no kind and no store.
 
 pub mod audit;
+pub mod computed;
 pub mod config_file;
 mod delete_options;
 pub mod expiring;

@@ -29,3 +29,17 @@ pub struct Attributes {
     pub fields: FieldSelector,
     pub labels: Selector,
 }
+
+impl UserInfo {
+    /// Whether it is a part of the cluster: the API server, a controller in `kube-system`, the scheduler or a node.
+    pub fn is_component(&self) -> bool {
+        let starts = [
+            "system:apiserver",
+            "system:kube-",
+            "system:keelson-",
+            "system:node:",
+            "system:serviceaccount:kube-system:",
+        ];
+        starts.iter().any(|start| self.name.starts_with(start))
+    }
+}

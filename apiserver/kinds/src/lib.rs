@@ -14,7 +14,7 @@ use serde_json::Value;
 use std::borrow::Cow;
 
 mod access;
-mod age;
+pub mod age;
 mod api_service;
 mod autoscaling;
 mod certificates;
@@ -27,7 +27,7 @@ pub mod crd;
 pub mod custom;
 pub mod decode;
 mod devices;
-mod diff;
+pub mod diff;
 mod disabled;
 mod dispatch;
 mod event;

@@ -158,6 +158,17 @@ async fn look(all: &Aggregation, registry: &Arc<Registry>, remote: &Remote) -> R
 async fn report(registry: &Arc<Registry>, remote: &Remote, found: Result<Condition, ApiError>) -> bool {
     let done = async {
         let found = found?;
+        if !found.is_true && remote.is_available() {
+            let (name, help) = (
+                "aggregator_unavailable_apiservice_total",
+                "Times that an APIService became unavailable.",
+            );
+            registry
+                .metrics
+                .counters(name, help, &["name", "reason"])
+                .with(&[&remote.name, found.reason])
+                .inc();
+        }
         write(registry, remote, &found).await?;
         Ok::<_, ApiError>(found.is_true)
     };

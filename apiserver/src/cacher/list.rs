@@ -32,6 +32,7 @@ struct Ask<'a> {
 
 impl Cacher {
     pub async fn list(self: &Arc<Self>, o: &ListOptions) -> Result<Page, ApiError> {
+        let _span = keelson_trace::Span::child("cacher.GetList").with("type", &self.kind.plural);
         let mut read = options::list(o)?;
         let prefix = keys::list_prefix(&self.kind, &o.namespace);
         let selection = Selection::new(self.kind.clone(), &o.namespace, o.labels.clone(), o.fields.clone())

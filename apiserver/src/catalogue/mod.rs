@@ -6,6 +6,7 @@ mod sources;
 pub use sources::{CUSTOM_PRIORITY, Priority, Sources, built_in_priority};
 
 use crate::aggregation::Remote;
+use keelson_api_common::computed;
 use keelson_kinds::{Kind, Name, built_in};
 use keelson_machinery::resources;
 use std::collections::HashMap;
@@ -32,8 +33,8 @@ pub struct Version {
     pub kinds: Vec<Arc<Kind>>,
     /// The server that has this group version for itself, where it is another one; then there are no kinds.
     pub remote: Option<Arc<Remote>>,
-    /// Whether this is the server's own `metrics.k8s.io`, which has no kinds either.
-    pub is_resource_metrics: bool,
+    /// The resources of a group that the server computes, which has no kinds either.
+    pub computed: Vec<&'static computed::Resource>,
 }
 
 impl Catalogue {
@@ -60,7 +61,7 @@ impl Catalogue {
                     name: Name::Borrowed(version),
                     kinds: kinds_of(group, version),
                     remote: None,
-                    is_resource_metrics: false,
+                    computed: Vec::new(),
                 })
                 .collect(),
         });
@@ -85,9 +86,9 @@ impl Catalogue {
         self.version(group, version)?.remote.as_ref()
     }
 
-    /// Whether the group version is the server's own `metrics.k8s.io`.
-    pub fn is_resource_metrics(&self, group: &str, version: &str) -> bool {
-        self.version(group, version).is_some_and(|v| v.is_resource_metrics)
+    /// The computed resources of a group version.
+    pub fn computed(&self, group: &str, version: &str) -> &[&'static computed::Resource] {
+        self.version(group, version).map_or(&[], |v| &v.computed)
     }
 
     pub fn remotes(&self) -> impl Iterator<Item = &Arc<Remote>> {

@@ -2,7 +2,7 @@
 
 use super::{Catalogue, Group, Version};
 use crate::aggregation::Remote;
-use crate::resource_metrics;
+use keelson_api_common::computed;
 use keelson_kinds::{Kind, Name, crd};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -18,6 +18,12 @@ pub struct Priority {
 /// Group versions of definitions (upstream: controller/crdregistration).
 pub const CUSTOM_PRIORITY: Priority = Priority {
     group: 1000,
+    version: 100,
+};
+
+/// That of metrics-server. So a definition with the same plural comes first.
+const COMPUTED_PRIORITY: Priority = Priority {
+    group: 100,
     version: 100,
 };
 
@@ -66,8 +72,8 @@ pub struct Sources {
     pub custom: Vec<Arc<Kind>>,
     /// Of APIServices with a Service.
     pub remote: Vec<Arc<Remote>>,
-    /// Whether the server offers `metrics.k8s.io` where no other source does.
-    pub has_resource_metrics: bool,
+    /// The groups and versions that the server computes, where no other source has them.
+    pub computed: Vec<([&'static str; 2], Vec<&'static computed::Resource>)>,
 }
 
 impl Sources {
@@ -91,7 +97,7 @@ impl Sources {
                         name: kind.version.clone(),
                         kinds: vec![kind.clone()],
                         remote: None,
-                        is_resource_metrics: false,
+                        computed: Vec::new(),
                     },
                 )),
             }
@@ -104,20 +110,25 @@ impl Sources {
                 name: remote.version.clone().into(),
                 kinds: Vec::new(),
                 remote: Some(remote.clone()),
-                is_resource_metrics: false,
+                computed: Vec::new(),
             };
             versions.push((remote.priority, version));
         }
-        if self.has_resource_metrics {
-            let versions = groups.entry(resource_metrics::GROUP.into()).or_default();
-            if versions.iter().all(|(_, v)| v.name != resource_metrics::VERSION) {
+        for ([group, name], resources) in self
+            .computed
+            .iter()
+            .filter(|(_, resources)| !resources.is_empty())
+            .cloned()
+        {
+            let versions = groups.entry(group.into()).or_default();
+            if versions.iter().all(|(_, v)| v.name != name) {
                 let version = Version {
-                    name: resource_metrics::VERSION.into(),
+                    name: name.into(),
                     kinds: Vec::new(),
                     remote: None,
-                    is_resource_metrics: true,
+                    computed: resources,
                 };
-                versions.push((resource_metrics::PRIORITY, version));
+                versions.push((COMPUTED_PRIORITY, version));
             }
         }
         let mut ranked: Vec<(i64, Group)> = groups

@@ -5,7 +5,7 @@ use super::{Api, Peer, impersonate, metrics, pretty, resources, respond};
 use crate::aggregation::Aggregation;
 use crate::audit::{self, Ending, Trail};
 use crate::fairness::{Fairness, Schema, Seats, estimate};
-use crate::heavy;
+use crate::{heavy, trace};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Response};
@@ -14,6 +14,7 @@ use keelson_auth::rbac::MASTERS;
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
 use keelson_stdx::duration;
+use keelson_trace::Span;
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
@@ -33,6 +34,8 @@ struct FilterChain<'a> {
     schema: Option<Arc<Schema>>,
     queued: Duration,
     has_panicked: bool,
+    began: Instant,
+    span: Span,
 }
 
 impl Api {
@@ -64,6 +67,8 @@ impl Api {
             schema: None,
             queued: Duration::ZERO,
             has_panicked: false,
+            began,
+            span: Span::default(),
         };
         let mut response = {
             let guarded = pin!(passage.guarded(peer, request));
@@ -88,6 +93,11 @@ impl Api {
         {
             headers.append("server-timing", timing);
         }
+        let status = response.status();
+        passage
+            .span
+            .with("http.response.status_code", status.as_u16())
+            .end(status.is_server_error().then_some(status));
         metrics::record(self, &info, verb, response.status(), began.elapsed());
         response
     }
@@ -159,12 +169,21 @@ impl FilterChain<'_> {
     async fn filtered(&mut self, peer: &Peer, request: Request<Body>) -> Result<Response<Body>, ApiError> {
         let (api, info) = (self.api, self.info);
         let user = peer.authenticate(&api.access, request.headers(), info).await;
+        if let Ok(user) = &user {
+            self.span = trace::request(&request, info, user, api.access.administrators.as_deref()).since(self.began);
+        }
+        let parent = self.span.context();
+        let filter = |name| Span::following(trace::SERVICE, name, parent);
+        drop(filter("authentication").since(self.began));
         if let Some(trail) = self.trail {
+            let _span = filter("audit");
             trail.receive(user.as_ref().ok(), info).await?;
         }
         let user = user?;
         let _opening = api.herd.wait(info, request.uri(), &user).await;
-        let user = impersonate::apply(&*api.access.authorizer, user, request.headers()).await?;
+        let user = filter("impersonation")
+            .around(impersonate::apply(&*api.access.authorizer, user, request.headers()))
+            .await?;
         let (timeout, is_bounded) = (self.timeout()?, !self.is_long_running());
         let renewal = api.heartbeats.begin(&api.registry, info, &user, timeout).await;
         let is_paced = renewal.as_ref().is_some_and(|renewal| renewal.is_paced);
@@ -176,6 +195,7 @@ impl FilterChain<'_> {
         let (mut seats, _permit) = match &api.fairness {
             _ if is_paced => (None, None),
             Some(fairness) if is_bounded || info.verb == "watch" => {
+                let _span = filter("priorityandfairness");
                 (Some(self.queue(fairness, &user, listed_bytes, timeout).await?), None)
             }
             None if is_bounded => {
@@ -194,7 +214,10 @@ impl FilterChain<'_> {
             follows_tenant: info.is_resource,
             deadline: Instant::now().checked_add(left).filter(|_| is_bounded),
         };
-        let serve = Box::pin(api.clone().authorized(info.clone(), user, listed_bytes, request));
+        let serve = Box::pin(
+            self.span
+                .scope(api.clone().authorized(info.clone(), user, listed_bytes, request)),
+        );
         // Its tenant's lane bounds a heavy request. With its seats it would make the other users of its level wait.
         let free_seats = || drop(seats.take_if(|_| listed_bytes <= UNPACED_BYTES_MAX));
         let authorized = api.lanes.run(terms, serve, free_seats);
@@ -241,7 +264,9 @@ impl Api {
         request: Request<Body>,
     ) -> Result<Response<Body>, ApiError> {
         let (api, info) = (&*self, &*info);
-        api.authorize(info.attributes(user.clone())).await?;
+        Span::child("authorization")
+            .around(api.authorize(info.attributes(user.clone())))
+            .await?;
         // A WebSocket opens with GET: whoever may only read pods must not get a shell by it
         // (upstream: AuthorizePodWebsocketUpgradeCreatePermission).
         if api.streaming.handles(info)
@@ -255,6 +280,13 @@ impl Api {
         if listed_bytes > UNPACED_BYTES_MAX {
             api.pacer.turn().await;
         }
-        api.dispatch(info, user, request).await
+        let cause = trace::causes::for_kubelet(info, &user);
+        let mut response = trace::handler(&request, info)
+            .around(api.dispatch(info, user, request))
+            .await?;
+        if let Some(cause) = cause {
+            response.headers_mut().extend(cause);
+        }
+        Ok(response)
     }
 }

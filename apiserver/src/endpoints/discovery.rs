@@ -7,7 +7,8 @@ use keelson_kinds::{Kind, Subresource};
 use keelson_machinery::status::ApiError;
 use serde_json::{Value, json};
 
-use super::{negotiate, resource_metrics, respond};
+use super::{negotiate, respond};
+use keelson_api_common::computed;
 
 fn group_version(group: &str, version: &str) -> String {
     if group.is_empty() {
@@ -20,6 +21,12 @@ fn group_version(group: &str, version: &str) -> String {
 /// `/apis/<group>/<version>` and `/api/v1`.
 fn resource_list(catalogue: &Catalogue, group: &str, version: &str) -> Value {
     let mut all = Vec::new();
+    for r in catalogue.computed(group, version) {
+        all.push(json!({
+            "name": r.plural, "singularName": r.kind.to_lowercase(), "namespaced": r.namespaced, "kind": r.kind,
+            "verbs": computed::VERBS,
+        }));
+    }
     for r in catalogue.of(group, version) {
         let mut e = json!({
             "name": r.plural, "singularName": r.singular, "namespaced": r.namespaced, "kind": r.kind, "verbs": r.shown_verbs(),
@@ -68,9 +75,9 @@ fn aggregated(catalogue: &Catalogue, version: &str, core: bool) -> Value {
     let groups = catalogue.groups.iter().filter(|g| g.name.is_empty() == core);
     let items: Vec<Value> = groups
         .map(|g| {
-            let resources = |v: &Version| match v.is_resource_metrics {
-                true => resource_metrics::aggregated_resources(),
-                false => v.kinds.iter().map(|k| aggregated_resource(k)).collect(),
+            let resources = |v: &Version| {
+                let computed = v.computed.iter().map(|r| aggregated_computed(&g.name, &v.name, r));
+                Value::from_iter(v.kinds.iter().map(|k| aggregated_resource(k)).chain(computed))
             };
             let each = |v: &Version| match &v.remote {
                 Some(remote) => remote.documents().discovery(&v.name),
@@ -85,6 +92,14 @@ fn aggregated(catalogue: &Catalogue, version: &str, core: bool) -> Value {
         })
         .collect();
     json!({"kind": "APIGroupDiscoveryList", "apiVersion": format!("apidiscovery.k8s.io/{version}"), "metadata": {}, "items": items})
+}
+
+fn aggregated_computed(group: &str, version: &str, r: &computed::Resource) -> Value {
+    json!({
+        "resource": r.plural, "responseKind": {"group": group, "version": version, "kind": r.kind},
+        "singularResource": r.kind.to_lowercase(), "verbs": computed::VERBS,
+        "scope": if r.namespaced { "Namespaced" } else { "Cluster" },
+    })
 }
 
 fn aggregated_resource(r: &Kind) -> Value {
@@ -145,7 +160,9 @@ pub fn respond(
             g
         }
         ["apis", name, version] if !catalogue.of(name, version).is_empty() => resource_list(catalogue, name, version),
-        ["apis", name, version] if catalogue.is_resource_metrics(name, version) => resource_metrics::resource_list(),
+        ["apis", name, version] if !catalogue.computed(name, version).is_empty() => {
+            resource_list(catalogue, name, version)
+        }
         _ => return None,
     };
     let encoding = match negotiate::accept(headers) {

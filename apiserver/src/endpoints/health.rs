@@ -4,9 +4,8 @@ use super::{Api, respond};
 use http::Response;
 use keelson_api_common::RequestInfo;
 use keelson_client::Body;
-use keelson_metrics::{CONTENT_TYPE, Counter, Family, Gauge, Registry};
+use keelson_metrics::{CONTENT_TYPE, HealthChecks};
 use serde_json::json;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// A store without a quorum does not answer, and balancers need to know soon (upstream: etcd-readycheck-timeout).
@@ -40,42 +39,18 @@ pub enum StoreTrouble {
 }
 
 /// What the checks have found.
+#[derive(Default)]
 pub struct Results {
     pub trouble: parking_lot::Mutex<Option<StoreTrouble>>,
-    registry: Registry,
-    last: Arc<Family<Gauge>>,
-    counts: Arc<Family<Counter>>,
+    /// The size of the datastore and its quota.
+    pub store_bytes: parking_lot::Mutex<Option<(u64, u64)>>,
+    checks: HealthChecks,
 }
 
 impl Results {
-    pub fn new() -> Self {
-        let registry = Registry::default();
-        Results {
-            trouble: parking_lot::Mutex::default(),
-            last: registry.gauges(
-                "kubernetes_healthcheck",
-                "1 if the check passed last time.",
-                &["name", "type"],
-            ),
-            counts: registry.counters(
-                "kubernetes_healthchecks_total",
-                "Runs of a check.",
-                &["name", "status", "type"],
-            ),
-            registry,
-        }
-    }
-
-    fn record(&self, kind: &str, name: &str, passed: bool) {
-        self.last.with(&[name, kind]).set(passed.into());
-        self.counts
-            .with(&[name, if passed { "success" } else { "error" }, kind])
-            .inc();
-    }
-
     /// `/metrics/slis`.
     pub fn page(&self) -> Response<Body> {
-        respond::bytes(200, CONTENT_TYPE, self.registry.render())
+        respond::bytes(200, CONTENT_TYPE, self.checks.render())
     }
 }
 
@@ -119,7 +94,7 @@ pub async fn respond(api: &Api, info: &RequestInfo) -> Option<Response<Body>> {
     }
     checks.retain(|(n, _)| !excluded.contains(n));
     for (name, result) in &checks {
-        api.health.record(kind, name, result.is_ok());
+        api.health.checks.record(kind, name, result.is_ok());
     }
     let failed = checks.iter().any(|(_, r)| r.is_err());
     let verbose = info.query.get("verbose").is_some();

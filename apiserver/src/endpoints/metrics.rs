@@ -2,7 +2,7 @@
 //!
 //! A request updates one counter and one histogram. Everything else is read at the time of a scrape.
 
-use super::health::{GIT_VERSION, PLATFORM};
+use super::health::GIT_VERSION;
 use super::{Api, respond};
 use crate::catalogue::Catalogue;
 use http::{HeaderMap, Response, StatusCode, header};
@@ -41,15 +41,7 @@ const NAMED_PATHS: [&str; 7] = ["/healthz", "/livez", "/readyz", "/metrics", "/v
 
 /// A registry for a component of the control plane, which starts with `kubernetes_build_info`.
 pub fn component_registry() -> Registry {
-    let registry = Registry::default();
-    let labels = &["major", "minor", "git_version", "compiler", "platform"];
-    let info = registry.gauges(
-        "kubernetes_build_info",
-        "Always 1; the labels give the version.",
-        labels,
-    );
-    info.with(&["1", "35", GIT_VERSION, "rustc", PLATFORM]).set(1);
-    registry
+    Registry::default().with_build_info(GIT_VERSION)
 }
 
 pub(crate) struct Metrics {
@@ -180,7 +172,15 @@ pub fn record(api: &Api, info: &RequestInfo, verb: &'static str, status: StatusC
 /// The server's own page, or with `?component=` that of another component in this process.
 pub fn respond(api: &Api, info: &RequestInfo) -> Result<Response<Body>, ApiError> {
     let text = match info.query.get("component") {
-        None => api.metrics.registry.render() + &state(api),
+        None => {
+            forget_deleted_kinds(api);
+            api.metrics.registry.render() + &state(api)
+        }
+        Some("kube-state-metrics")
+            if let Some(page) = api.insight.get().and_then(|insight| insight.state_metrics()) =>
+        {
+            return Ok(respond::stream(CONTENT_TYPE, page));
+        }
         Some(name) => {
             let registry = api.metrics.components.lock().get(name).cloned();
             let absent = || ApiError::new(404, "NotFound", format!("no component {name:?} runs in this process"));
@@ -205,8 +205,7 @@ fn state(api: &Api) -> String {
     }
     let mut page = Page::default();
     for (at, (name, kind, help)) in crate::cacher::STATISTICS.into_iter().enumerate() {
-        page.help(name, help);
-        page.family(name, kind);
+        page.describe(name, kind, help);
         for ((group, resource), figures) in &counts {
             page.sample(name, &[("group", group), ("resource", resource)], figures[at] as f64);
         }
@@ -223,11 +222,10 @@ fn state(api: &Api) -> String {
             api.connections.capacity(),
         ),
     ] {
-        page.help(name, help);
-        page.gauge(name, value as f64);
+        page.describe(name, "gauge", help);
+        page.sample(name, &[], value as f64);
     }
-    page.help(UNAVAILABLE, "1 while the APIService is not available.");
-    page.family(UNAVAILABLE, "gauge");
+    page.describe(UNAVAILABLE, "gauge", "1 while the APIService is not available.");
     for remote in catalogue.remotes() {
         page.sample(
             UNAVAILABLE,
@@ -239,4 +237,16 @@ fn state(api: &Api) -> String {
         fairness.write_gauges(&mut page);
     }
     page.into_text()
+}
+
+fn forget_deleted_kinds(api: &Api) {
+    let catalogue = api.registry.catalogue();
+    api.metrics
+        .registry
+        .forget(["group", "resource"], &|[group, resource]| {
+            let mut versions = catalogue.group(group).into_iter().flat_map(|group| &group.versions);
+            // A version without kinds is computed, or another server's.
+            !resource.is_empty()
+                && !versions.any(|v| v.kinds.is_empty() || v.kinds.iter().any(|kind| kind.plural == resource))
+        });
 }

@@ -13,6 +13,7 @@ mod health;
 mod heartbeat;
 mod herd;
 mod impersonate;
+mod insight;
 mod list;
 mod list_stream;
 mod metrics;
@@ -35,6 +36,7 @@ pub(crate) mod yaml;
 
 pub use health::{GIT_VERSION, StoreTrouble};
 use keelson_api_common::RequestInfo;
+use keelson_stdx::log_level;
 pub use metrics::component_registry;
 pub use peer::Peer;
 
@@ -82,6 +84,8 @@ pub struct Api {
     pub(crate) health: health::Results,
     documents: openapi::Documents,
     resource_metrics: ResourceMetrics,
+    /// It refers back to this, so it comes later.
+    pub(crate) insight: std::sync::OnceLock<keelson_insight::Insight>,
     pub(crate) audit: Option<Arc<Audit>>,
     /// Without it, `reads` and `writes` limit the requests in flight.
     pub(crate) fairness: Option<Arc<Fairness>>,
@@ -127,9 +131,10 @@ impl Api {
             lanes: crate::heavy::Lanes::new(&metrics.registry),
             watches: open_watches::OpenWatches::default(),
             projections: Default::default(),
+            insight: Default::default(),
             connections: keelson_net::Connections::new(crate::server::CONNECTIONS_BASE),
             metrics,
-            health: health::Results::new(),
+            health: health::Results::default(),
             documents: openapi::Documents::default(),
             reads: places(limits.reads_in_flight),
             writes: places(limits.writes_in_flight),
@@ -156,9 +161,16 @@ impl Api {
     ) -> Result<Response<Body>, ApiError> {
         let resource = match Route::find(self, info, request.method()).await? {
             Route::Remote(remote) => return Box::pin(self.aggregation.serve(&remote, &user, request)).await,
+            Route::NonResource if info.verb == "put" && info.path == log_level::PATH => {
+                let (code, text) = log_level::put(&body::read(request.into_body()).await?);
+                return Ok(respond::bytes(code, "text/plain", text));
+            }
             Route::NonResource => return self.other(info, &request).await,
             Route::Stream(kind) => return Box::pin(connect::serve(self, &kind, info, user, request)).await,
-            Route::Metrics(resource) => {
+            Route::Computed(_) if info.group == keelson_insight::GROUP => {
+                return Box::pin(insight::serve(self, info, user, request)).await;
+            }
+            Route::Computed(resource) => {
                 let headers = request.into_parts().0.headers;
                 return resource_metrics::serve(&self.resource_metrics, resource, info, &headers).await;
             }

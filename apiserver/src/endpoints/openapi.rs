@@ -56,7 +56,7 @@ fn versions(catalogue: &Catalogue) -> impl Iterator<Item = (String, &str, &Versi
         .groups
         .iter()
         .flat_map(|g| g.versions.iter().map(move |v| (g, v)))
-        .filter(|(_, v)| !v.is_resource_metrics);
+        .filter(|(_, v)| v.computed.is_empty());
     all.map(|(g, v)| (place(&g.name, &v.name), &*g.name, v))
 }
 

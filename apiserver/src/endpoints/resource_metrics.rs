@@ -1,38 +1,15 @@
-//! GET and LIST of NodeMetrics and PodMetrics, and their entries in discovery.
+//! GET and LIST of NodeMetrics and PodMetrics.
 
 use super::negotiate::{self, Form, Include};
 use super::{list, respond};
 use crate::cacher::ListOptions;
-use crate::resource_metrics::{GROUP, Measured, RESOURCES, Resource, ResourceMetrics, VERBS, VERSION};
+use crate::resource_metrics::{GROUP, Measured, ResourceMetrics, VERSION};
 use http::{HeaderMap, Response};
 use keelson_api_common::RequestInfo;
+use keelson_api_common::computed::Resource;
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
 use serde_json::{Value, json};
-
-/// The `resources` of the version in aggregated discovery.
-pub fn aggregated_resources() -> Value {
-    let entry = |r: &Resource| {
-        json!({
-            "resource": r.plural, "responseKind": {"group": GROUP, "version": VERSION, "kind": r.kind},
-            "singularResource": r.kind.to_lowercase(), "verbs": VERBS,
-            "scope": if r.namespaced { "Namespaced" } else { "Cluster" },
-        })
-    };
-    RESOURCES.iter().map(entry).collect()
-}
-
-/// The APIResourceList of the version.
-pub fn resource_list() -> Value {
-    let resources = RESOURCES.map(|r| {
-        json!({
-            "name": r.plural, "singularName": r.kind.to_lowercase(), "namespaced": r.namespaced, "kind": r.kind,
-            "verbs": VERBS,
-        })
-    });
-    let version = format!("{GROUP}/{VERSION}");
-    json!({"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": version, "resources": resources})
-}
 
 /// Answers an authorized request for a resource of the group.
 pub async fn serve(
@@ -41,9 +18,6 @@ pub async fn serve(
     info: &RequestInfo,
     headers: &HeaderMap,
 ) -> Result<Response<Body>, ApiError> {
-    if !VERBS.contains(&info.verb.as_str()) {
-        return Err(ApiError::method_not_allowed(GROUP, resource.plural, &info.verb));
-    }
     let wanted = negotiate::accept_of(headers, false)?;
     let include = Include::parse(info.query.text("includeObject"))?;
     let found = metrics.list(resource, selection(info)?).await?;

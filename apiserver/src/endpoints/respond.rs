@@ -181,6 +181,7 @@ pub fn object(code: u16, r: &Kind, o: &Value, wanted: Accept) -> Result<Response
 
 /// One object as a write left it.
 pub fn written(code: u16, r: &Kind, o: &Written, wanted: Accept) -> Result<Response<Body>, ApiError> {
+    let _span = keelson_trace::Span::child("SerializeObject");
     match o {
         Written::Stored { bytes, revision } => stored_object(code, r, bytes, *revision, wanted),
         Written::Tree(tree) => object(code, r, tree, wanted),

@@ -5,9 +5,9 @@
 
 use super::Api;
 use crate::aggregation::{Aggregation, Remote};
-use crate::resource_metrics::{self, Resource};
 use http::Method;
 use keelson_api_common::RequestInfo;
+use keelson_api_common::computed::{self, Resource};
 use keelson_kinds::Kind;
 use keelson_machinery::status::ApiError;
 use std::sync::Arc;
@@ -20,8 +20,8 @@ pub(super) enum Route {
     NonResource,
     /// Logs, exec, attach, port-forward and proxy.
     Stream(Arc<Kind>),
-    /// The built-in `metrics.k8s.io`.
-    Metrics(&'static Resource),
+    /// The built-in `metrics.k8s.io` and `insight.keelson.io`.
+    Computed(&'static Resource),
     /// The registry.
     Objects(Arc<Kind>),
 }
@@ -36,7 +36,12 @@ impl Route {
         match &route {
             Route::NonResource => {}
             Route::Remote(_) => check_segments(info)?,
-            Route::Metrics(resource) => check_shape(info, method, resource.namespaced, &resource_metrics::VERBS)?,
+            Route::Computed(resource) => {
+                check_shape(info, method, resource.namespaced, &computed::VERBS)?;
+                if !computed::VERBS.contains(&&*info.verb) {
+                    return Err(ApiError::method_not_allowed(&info.group, resource.plural, &info.verb));
+                }
+            }
             Route::Objects(kind) if kind.custom().is_some() => check_custom_shape(info, method, kind.namespaced)?,
             Route::Stream(kind) | Route::Objects(kind) => check_shape(info, method, kind.namespaced, kind.verbs)?,
         }
@@ -54,12 +59,19 @@ impl Route {
         if info.is_deeper {
             return Err(no_route());
         }
-        if info.group == resource_metrics::GROUP && catalogue.is_resource_metrics(&info.group, &info.version) {
-            let is_named = |r: &&Resource| r.plural == info.resource && info.subresource.is_empty();
-            let resource = resource_metrics::RESOURCES.iter().find(is_named);
-            return resource.map(Route::Metrics).ok_or_else(no_route);
-        }
         let mut kind = catalogue.find(&info.group, &info.version, &info.resource).cloned();
+        if kind.is_none()
+            && let resources @ [_, ..] = catalogue.computed(&info.group, &info.version)
+        {
+            let is_served = info.subresource.is_empty()
+                || (&*info.resource, &*info.name, &*info.subresource) == ("loglines", "all", "log");
+            return resources
+                .iter()
+                .copied()
+                .find(|r| is_served && r.plural == info.resource)
+                .map(Route::Computed)
+                .ok_or_else(no_route);
+        }
         if kind.is_none() && !info.group.is_empty() {
             // A definition may be established a moment ago, by this server or by another.
             api.definitions.caught_up().await?;
@@ -78,7 +90,7 @@ impl Route {
         match self {
             Route::NonResource => None,
             Route::Remote(remote) => remote.documents().is_namespaced(&info.resource),
-            Route::Metrics(resource) => Some(resource.namespaced),
+            Route::Computed(resource) => Some(resource.namespaced),
             Route::Stream(kind) | Route::Objects(kind) => Some(kind.namespaced),
         }
     }

@@ -64,14 +64,16 @@ fn negotiate(headers: &HeaderMap, response: &Response<Body>) -> Result<(Content,
         .collect();
     let (content, protocol) = match response.headers().get(header::CONTENT_TYPE).map(HeaderValue::as_bytes) {
         Some(b"application/json") => (Content::JsonEvents, offered.first()),
-        Some(b"text/plain") => match offered.iter().find(|p| [LOG_BINARY, LOG_BASE64].contains(p)) {
-            None if !offered.is_empty() => {
-                let why = format!("requested protocol(s) are not supported: use {LOG_BINARY} or {LOG_BASE64}");
-                return Err(ApiError::bad_request(why));
+        Some(b"text/plain" | b"application/x-ndjson") => {
+            match offered.iter().find(|p| [LOG_BINARY, LOG_BASE64].contains(p)) {
+                None if !offered.is_empty() => {
+                    let why = format!("requested protocol(s) are not supported: use {LOG_BINARY} or {LOG_BASE64}");
+                    return Err(ApiError::bad_request(why));
+                }
+                protocol @ Some(&LOG_BASE64) => (Content::Base64Log, protocol),
+                protocol => (Content::Log, protocol),
             }
-            protocol @ Some(&LOG_BASE64) => (Content::Base64Log, protocol),
-            protocol => (Content::Log, protocol),
-        },
+        }
         _ => (Content::ProtobufEvents, offered.first()),
     };
     Ok((content, protocol.and_then(|name| name.parse().ok())))

@@ -185,15 +185,19 @@ impl Controller {
         let (level_kind, schema_kind) = keelson_kinds()?;
         let mut levels = self.registry.objects().watch(level_kind).await?;
         let mut schemas = self.registry.objects().watch(schema_kind).await?;
+        let queue = keelson_client::WorkQueue::new("priority_and_fairness_config_queue");
+        queue.measure(&self.registry.metrics);
         loop {
             tokio::select! {
-                Some(_) = levels.recv() => {}
-                Some(_) = schemas.recv() => {}
+                Some(_) = levels.recv() => queue.add(()),
+                Some(_) = schemas.recv() => queue.add(()),
                 else => return Ok(()),
             }
             tokio::time::sleep(SYNC_PAUSE).await;
             while levels.try_recv().is_ok() || schemas.try_recv().is_ok() {}
+            queue.get().await;
             self.sync().await?;
+            queue.done(&());
         }
     }
 }

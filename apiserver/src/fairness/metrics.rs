@@ -113,8 +113,7 @@ const SCHEMA_GAUGES: [(&str, &str); 4] = [
 
 fn begin_gauge(page: &mut Page, suffix: &str, help: &str) -> String {
     let name = format!("apiserver_flowcontrol_{suffix}");
-    page.help(&name, help);
-    page.family(&name, "gauge");
+    page.describe(&name, "gauge", help);
     name
 }
 

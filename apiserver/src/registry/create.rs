@@ -137,7 +137,7 @@ impl Registry {
                 }),
             };
         }
-        let written = put_bytes(self, ask, bytes, 0, reservation).await?;
+        let written = put_bytes(self, ask, bytes, Default::default(), reservation).await?;
         written.ok_or_else(|| ApiError::already_exists(&r.group, &r.plural, &ask.name))
     }
 }

@@ -100,7 +100,7 @@ impl Registry {
         if ask.dry_run {
             return Ok(Some(Deleted::Marked(new)));
         }
-        Ok(put(self, ask, &new, current.revision).await?.map(Deleted::Marked))
+        Ok(put(self, ask, &new, current.base()).await?.map(Deleted::Marked))
     }
 
     /// Takes the key away; `None` when the race was lost.
@@ -108,14 +108,8 @@ impl Registry {
         if ask.dry_run {
             return Ok(Some(()));
         }
-        match self
-            .storage
-            .delete(&ask.key(), current.revision)
-            .await
-            .map_err(storage_error)?
-        {
+        match self.commit(ask, current.base(), None).await.map_err(storage_error)? {
             Guarded::Done(revision) => {
-                self.own_writes.note(&ask.key(), revision);
                 self.release(&ask.resource, &current.value, revision).await;
                 Ok(Some(()))
             }

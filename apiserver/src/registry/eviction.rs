@@ -92,14 +92,14 @@ impl Registry {
             }
             let current = self.current(ask).await?.ok_or_else(|| ask.not_found())?;
             super::delete::check_preconditions(ask, &current, &options)?;
-            let mut pod = current.value;
+            let (base, mut pod) = (current.base(), current.value);
             set_condition(
                 &mut pod,
                 "DisruptionTarget",
                 "EvictionByEvictionAPI",
                 "Eviction API: evicting",
             );
-            if let Some(written) = put(self, ask, &pod, current.revision).await? {
+            if let Some(written) = put(self, ask, &pod, base).await? {
                 marked = true;
                 if options.resource_version.is_some() {
                     options.resource_version = Some(meta::resource_version(&written).to_owned());
@@ -165,7 +165,7 @@ impl Registry {
     async fn spend(&self, budget: &WriteRequest, pod: &str) -> Result<(), ApiError> {
         for _ in 0..RACE_RETRIES_MAX {
             let current = self.current(budget).await?.ok_or_else(|| budget.not_found())?;
-            let mut new = current.value;
+            let (base, mut new) = (current.base(), current.value);
             let left = allowed(&new)? - 1;
             if budget.dry_run {
                 return Ok(());
@@ -178,7 +178,7 @@ impl Registry {
                 new["status"]["disruptedPods"] = json!({});
             }
             new["status"]["disruptedPods"][pod] = keelson_machinery::time::format(jiff::Timestamp::now()).into();
-            if put(self, budget, &new, current.revision).await?.is_some() {
+            if put(self, budget, &new, base).await?.is_some() {
                 return Ok(());
             }
         }

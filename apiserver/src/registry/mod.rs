@@ -5,6 +5,7 @@
 
 mod admit;
 mod caches;
+mod commit;
 mod create;
 mod damaged;
 pub mod delete;
@@ -20,6 +21,7 @@ pub(crate) mod size;
 mod update;
 
 use caches::CustomCaches;
+use commit::Base;
 use keelson_api_common::Warnings;
 use keelson_kinds::stored;
 pub use keelson_kinds::stored::Written;
@@ -124,6 +126,7 @@ pub struct Registry {
     /// The server's metrics.
     pub(crate) metrics: keelson_metrics::Registry,
     admission: OnceLock<keelson_admission::Chain>,
+    pub(crate) journal: OnceLock<Arc<keelson_insight::history::Journal>>,
     event_ttl: Duration,
     stop: CancellationToken,
 }
@@ -162,6 +165,7 @@ impl Registry {
             allocators,
             metrics,
             admission: OnceLock::new(),
+            journal: OnceLock::new(),
             event_ttl,
             stop,
         })
@@ -252,19 +256,14 @@ async fn put_bytes(
     registry: &Registry,
     ask: &WriteRequest,
     bytes: Vec<u8>,
-    expected: Revision,
+    base: Base,
     reservation: &mut Reservation,
 ) -> Result<Option<Written>, ApiError> {
     let bytes = bytes::Bytes::from(bytes);
-    let ttl = registry.ttl_seconds(&ask.resource);
     reservation.sending();
-    let key = ask.key();
-    let written = registry.storage.put(&key, bytes.clone(), expected, ttl).await;
+    let written = registry.commit(ask, base, Some(bytes.clone())).await;
     match &written {
-        Ok(Guarded::Done(revision)) => {
-            registry.own_writes.note(&key, *revision);
-            reservation.stored(*revision);
-        }
+        Ok(Guarded::Done(revision)) => reservation.stored(*revision),
         Ok(Guarded::Conflict { .. })
         | Err(keelson_storage::Error::TooLarge | keelson_storage::Error::Unavailable(_)) => reservation.refused(),
         Err(_) => {}
@@ -276,13 +275,8 @@ async fn put_bytes(
 }
 
 /// Writes a tree under the guard, and gives it as readers get it: see [`put_bytes`].
-async fn put(
-    registry: &Registry,
-    ask: &WriteRequest,
-    value: &Value,
-    expected: Revision,
-) -> Result<Option<Value>, ApiError> {
+async fn put(registry: &Registry, ask: &WriteRequest, value: &Value, base: Base) -> Result<Option<Value>, ApiError> {
     let bytes = stored::encode(&ask.resource, value.clone()).await?;
-    let written = put_bytes(registry, ask, bytes, expected, &mut Reservation::default()).await?;
+    let written = put_bytes(registry, ask, bytes, base, &mut Reservation::default()).await?;
     written.map(|w| w.into_tree(&ask.resource)).transpose()
 }

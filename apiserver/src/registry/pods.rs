@@ -5,7 +5,6 @@ use keelson_admission::Operation;
 use keelson_kinds::stored;
 use keelson_machinery::meta;
 use keelson_machinery::status::{ApiError, FieldError};
-use keelson_storage::Revision;
 use serde_json::{Value, json};
 
 impl Registry {
@@ -32,7 +31,7 @@ impl Registry {
                 .await?
                 .ok_or_else(|| ask.not_found())?;
             let outcome = self
-                .bind_once(ask, current.value.take(), current.revision, &binding, node)
+                .bind_once(ask, current.value.take(), current.base(), &binding, node)
                 .await;
             if self.confirm(ask, &current, outcome).await?.is_some() {
                 return Ok(());
@@ -46,7 +45,7 @@ impl Registry {
         &self,
         ask: &WriteRequest,
         mut pod: Value,
-        revision: Revision,
+        base: super::Base,
         binding: &Value,
         node: &str,
     ) -> Result<Option<()>, ApiError> {
@@ -83,7 +82,7 @@ impl Registry {
         if ask.dry_run {
             return Ok(Some(()));
         }
-        Ok(put_bytes(self, ask, bytes, revision, &mut Default::default())
+        Ok(put_bytes(self, ask, bytes, base, &mut Default::default())
             .await?
             .map(drop))
     }

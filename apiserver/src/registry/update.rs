@@ -137,7 +137,7 @@ impl Registry {
         if ask.dry_run || self.holds(ask, current, &bytes).await? {
             return Written::read(r, bytes.into(), current.revision).await.map(Some);
         }
-        put_bytes(self, ask, bytes, current.revision, reservation).await
+        put_bytes(self, ask, bytes, current.base(), reservation).await
     }
 }
 

@@ -9,10 +9,10 @@ mod reading;
 mod scraper;
 
 use crate::cacher::ListOptions;
-use crate::catalogue::Priority;
 use crate::registry::Registry;
 use crate::streaming::Streaming;
 use futures::future::join_all;
+use keelson_api_common::computed::Resource;
 use keelson_kinds::Kind;
 use keelson_kinds::stored::Object;
 use keelson_machinery::quantity::{Format, Quantity};
@@ -26,22 +26,9 @@ use std::sync::Arc;
 
 pub const GROUP: &str = "metrics.k8s.io";
 pub const VERSION: &str = "v1beta1";
-/// The place in discovery that metrics-server has.
-pub const PRIORITY: Priority = Priority {
-    group: 100,
-    version: 100,
-};
-/// Without `delete` and `watch`, namespace deletion, quotas and garbage collection pass these resources by.
-pub const VERBS: [&str; 2] = ["get", "list"];
 
-/// A resource of the group. Its plural is also that of the core resource that it measures.
-pub struct Resource {
-    pub plural: &'static str,
-    pub kind: &'static str,
-    pub namespaced: bool,
-}
-
-pub const RESOURCES: [Resource; 2] = [
+/// The plural of each is also that of the core resource that it measures.
+pub static RESOURCES: [Resource; 2] = [
     Resource {
         plural: "nodes",
         kind: "NodeMetrics",

@@ -86,7 +86,10 @@ pub(super) async fn compose(
     registry.set_admission(chain.map_err(|e| store_failed("load admission webhooks and policies")(&e))?);
     let streaming = Streaming::new(&options.kubelet, objects.clone(), stop.clone())
         .map_err(|e| failed("set up the way to kubelets")(&e))?;
-    registry.serve(|sources| sources.has_resource_metrics = options.kubelet.serves_resource_metrics);
+    if options.kubelet.serves_resource_metrics {
+        use crate::resource_metrics::{GROUP, RESOURCES, VERSION};
+        registry.serve(|sources| sources.computed.push(([GROUP, VERSION], RESOURCES.iter().collect())));
+    }
     let mut authentication = Authentication::new(tokens.clone())
         .with_static_tokens(users)
         .with_anonymous(access.anonymous && !authorizer.has(Mode::AlwaysAllow))

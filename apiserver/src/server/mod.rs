@@ -7,7 +7,7 @@ use crate::endpoints::{Api, Peer, StoreTrouble};
 use crate::options::Options;
 use crate::registry::Registry;
 use crate::tls::{Caller, Tls};
-use crate::{bootstrap, connection, fairness};
+use crate::{bootstrap, connection, fairness, trace};
 use async_trait::async_trait;
 use compose::compose;
 use futures::future::BoxFuture;
@@ -112,6 +112,19 @@ impl Server {
         let tls = Tls::open(&options).map_err(|e| failed("set up TLS")(&e))?;
         let api = Arc::new(compose(&options, storage.clone(), &stop).await?);
         let tasks = TaskTracker::new();
+        crate::insight::start(&api, &options, &storage, &tasks, &stop)
+            .await
+            .map_err(|e| failed("set up the receivers of problems")(&e))?;
+        if let Some(tracing) = &options.tracing {
+            let instance = [("service.instance.id", options.advertise.to_string())];
+            tracing
+                .install(trace::SERVICE, &instance)
+                .map_err(|e| failed("set up tracing")(&e))?;
+            tasks.spawn(
+                stop.clone()
+                    .run_until_cancelled_owned(trace::causes::follow(api.registry.storage.clone())),
+            );
+        }
         let compaction = options.limits.compaction_interval;
         tasks.spawn(
             stop.clone()
@@ -155,19 +168,7 @@ impl Server {
     /// An in-memory transport through the full handler chain, under the given identity (as if a client
     /// certificate had said so).
     pub fn transport(&self, user: &str, groups: &[&str]) -> Arc<dyn Transport> {
-        let user = UserInfo {
-            name: user.to_owned(),
-            groups: groups.iter().map(|g| (*g).to_owned()).collect(),
-            ..UserInfo::default()
-        };
-        Arc::new(InMemory {
-            api: self.api.clone(),
-            peer: Arc::new(Peer {
-                caller: Caller::from_user(user),
-                connection: None,
-            }),
-            stop: self.api.registry.draining.clone(),
-        })
+        transport(&self.api, user, groups)
     }
 
     /// Serves the metrics of another component of this process at `/metrics?component=<name>`.
@@ -182,6 +183,7 @@ impl Server {
 
     /// Reports the size of the datastore and its quota in the metrics.
     pub fn set_store_size(&self, bytes: u64, quota_bytes: u64) {
+        *self.api.health.store_bytes.lock() = Some((bytes, quota_bytes));
         for (name, help, value) in [
             ("apiserver_storage_size_bytes", "Size of the datastore.", bytes),
             (
@@ -267,6 +269,11 @@ async fn bootstrap_objects(options: &Options, registry: &Arc<Registry>) -> start
     {
         tracing::warn!(%error, group, "grant the administrators their rights");
     }
+    if !options.insight.parts.is_empty()
+        && let Err(error) = bootstrap::insight::grant(&objects).await
+    {
+        tracing::warn!(%error, "let users call insight.keelson.io");
+    }
     Ok(wanted)
 }
 
@@ -344,4 +351,21 @@ impl Transport for InMemory {
             .handle(self.peer.clone(), Ipv4Addr::LOCALHOST.into(), request)
             .await)
     }
+}
+
+/// See [`Server::transport`].
+pub(crate) fn transport(api: &Arc<Api>, user: &str, groups: &[&str]) -> Arc<dyn Transport> {
+    let user = UserInfo {
+        name: user.to_owned(),
+        groups: groups.iter().map(|g| (*g).to_owned()).collect(),
+        ..UserInfo::default()
+    };
+    Arc::new(InMemory {
+        api: api.clone(),
+        peer: Arc::new(Peer {
+            caller: Caller::from_user(user),
+            connection: None,
+        }),
+        stop: api.registry.draining.clone(),
+    })
 }

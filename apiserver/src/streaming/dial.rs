@@ -70,6 +70,7 @@ impl Upstream {
     pub async fn send(&self, mut request: Request<Body>) -> io::Result<Response<Incoming>> {
         let mut sender = self.route.connect_http1().await?;
         request.headers_mut().extend(self.headers.clone());
+        keelson_trace::inject(request.headers_mut());
         sender
             .send_request(request)
             .await

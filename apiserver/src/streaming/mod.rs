@@ -92,6 +92,11 @@ impl Streaming {
         })
     }
 
+    /// A place for a stream that is served elsewhere.
+    pub(crate) fn place(&self, holder: &str) -> Result<Lease, ApiError> {
+        self.places.take(holder)
+    }
+
     /// Whether the request is of the kinds that end at a kubelet or a pod.
     pub fn handles(&self, info: &RequestInfo) -> bool {
         info.is_resource

@@ -19,8 +19,16 @@ const ANSWER_BYTES_MAX: usize = 16 << 20;
 impl Streaming {
     /// Reads a document from a node's kubelet. The caller sets the deadline.
     pub(crate) async fn kubelet_get(&self, node: &str, path: &str) -> Result<Bytes, String> {
+        let body = Limited::new(self.kubelet_open(node, path).await?, ANSWER_BYTES_MAX)
+            .collect()
+            .await;
+        Ok(body.map_err(|e| e.to_string())?.to_bytes())
+    }
+
+    /// The body of a successful response of a node's kubelet.
+    pub(crate) async fn kubelet_open(&self, node: &str, path: &str) -> Result<hyper::body::Incoming, String> {
         let backend = async {
-            let found = self.objects.get(row("", "v1", "nodes")?, "", node).await?;
+            let found = self.objects.get_known(row("", "v1", "nodes")?, "", node).await?;
             locate(
                 &found.ok_or_else(|| ApiError::not_found("", "nodes", node))?,
                 &self.address_types,
@@ -33,8 +41,7 @@ impl Streaming {
         if !answer.status().is_success() {
             return Err(format!("the kubelet answered {}", answer.status()));
         }
-        let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await;
-        Ok(body.map_err(|e| e.to_string())?.to_bytes())
+        Ok(answer.into_body())
     }
 }
 

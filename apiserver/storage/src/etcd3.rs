@@ -6,6 +6,7 @@ use super::{Error, Guarded, KeyValue, ListResult, Revision, Storage, VersionTxn,
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use keelson_proto::{etcdserverpb as pb, mvccpb};
+use keelson_trace::{Kind, Span};
 use parking_lot::Mutex;
 use pb::{compare, request_op, response_op, watch_request};
 use std::pin::Pin;
@@ -56,6 +57,11 @@ impl<C: Calls> Etcd3<C> {
         }
     }
 
+    async fn range(&self, request: pb::RangeRequest) -> Result<pb::RangeResponse, Error> {
+        let span = Span::child("etcdserverpb.KV/Range").kind(Kind::Client);
+        span.around(self.calls.range(request)).await.map_err(error)
+    }
+
     async fn lease(&self, ttl_seconds: u64, fresh: bool) -> Result<i64, Error> {
         if ttl_seconds == 0 {
             return Ok(0);
@@ -76,9 +82,9 @@ impl<C: Calls> Etcd3<C> {
 
     async fn guarded(&self, key: &[u8], expected: Revision, write: request_op::Request) -> Result<Guarded, Status> {
         let target = compare::TargetUnion::ModRevision(signed(expected));
-        let answer = self
-            .calls
-            .txn(when(key, compare::CompareTarget::Mod, target, write))
+        let span = Span::child("etcdserverpb.KV/Txn").kind(Kind::Client);
+        let answer = span
+            .around(self.calls.txn(when(key, compare::CompareTarget::Mod, target, write)))
             .await?;
         let revision = revision(answer.header.as_ref());
         if answer.succeeded {
@@ -198,7 +204,7 @@ impl<C: Calls> Storage for Etcd3<C> {
             limit: 1,
             ..Default::default()
         };
-        let answer = self.calls.range(request).await.map_err(error)?;
+        let answer = self.range(request).await?;
         let revision = revision(answer.header.as_ref());
         Ok((answer.kvs.into_iter().next().map(key_value), revision))
     }
@@ -211,7 +217,9 @@ impl<C: Calls> Storage for Etcd3<C> {
             revision: signed(at),
             ..Default::default()
         };
-        let answer = self.calls.range(request).await.map_err(error)?;
+        let answer = Span::child("List(recursive=true) etcd3")
+            .around(self.range(request))
+            .await?;
         Ok(ListResult {
             revision: revision(answer.header.as_ref()),
             count: unsigned(answer.count),

@@ -231,7 +231,7 @@ impl Calls for Grpc {
     async fn range(&self, r: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
         let call = move |c| {
             let r = r.clone();
-            async move { Ok(kv(c).range(r).await?.into_inner()) }
+            async move { Ok(kv(c).range(keelson_grpc::request(r)).await?.into_inner()) }
         };
         self.members.ask(Again::Always, call).await
     }
@@ -242,7 +242,7 @@ impl Calls for Grpc {
     async fn txn(&self, r: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
         let call = move |c| {
             let r = r.clone();
-            async move { Ok(kv(c).txn(r).await?.into_inner()) }
+            async move { Ok(kv(c).txn(keelson_grpc::request(r)).await?.into_inner()) }
         };
         self.members.ask(Again::IfNotSent, call).await
     }

@@ -105,6 +105,11 @@ pub trait Storage: Send + Sync + 'static {
     fn stored_key(&self, key: &[u8]) -> Vec<u8> {
         key.to_vec()
     }
+    /// Whether encryption at rest covers the key.
+    fn encrypts(&self, _key: &[u8]) -> bool {
+        false
+    }
+
     /// Checks what this storage needs beside the datastore.
     fn health_check(&self) -> Option<HealthCheck> {
         None

@@ -346,6 +346,8 @@ impl Cluster {
             aggregation: Default::default(),
             encryption: Default::default(),
             token_file: None,
+            insight: Default::default(),
+            tracing: None,
             audit: Default::default(),
             access: Access::default(),
             limits: Limits::default(),

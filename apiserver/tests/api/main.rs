@@ -33,6 +33,7 @@ mod generated;
 mod harness;
 mod https;
 mod identity_mocks;
+mod insight;
 mod kms_plugin;
 mod kubectl;
 mod lifecycle;

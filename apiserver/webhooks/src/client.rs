@@ -85,13 +85,14 @@ impl WebhookClient {
     }
 
     async fn exchange(&self, method: Method, body: Bytes) -> Result<Response<Bytes>, BoxError> {
-        let request = Request::builder()
+        let mut request = Request::builder()
             .method(method)
             .uri(&self.path)
             .header(CONTENT_TYPE, "application/json")
             .header(ACCEPT, "application/json, */*")
             .header(http::header::USER_AGENT, "kube-apiserver")
             .body(body)?;
+        keelson_trace::inject(request.headers_mut());
         let (head, body) = self.transport.call(request).await?.into_parts();
         let limited: keelson_client::Body = Limited::new(body, RESPONSE_BYTES_MAX).boxed();
         Ok(Response::from_parts(head, limited.collect().await?.to_bytes()))

@@ -127,6 +127,7 @@ impl Endpoint {
             let (host, port) = places.choose(&mut rand::rng()).ok_or("no endpoints available")?;
             request = request.extension(Address(host.clone(), *port));
         }
+        request.headers_mut().into_iter().for_each(keelson_trace::inject);
         let transport = self
             .transport
             .get_or_init(|| self.connect())

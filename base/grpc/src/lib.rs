@@ -51,3 +51,10 @@ impl Dialer {
 pub fn unix_channel(socket: impl Into<PathBuf>) -> Channel {
     Dialer::unix(socket.into()).lazy(&Endpoint::from_static("http://localhost"))
 }
+
+/// A request that continues the current trace.
+pub fn request<T>(message: T) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    keelson_trace::inject(request.metadata_mut().as_mut());
+    request
+}

@@ -95,17 +95,26 @@ impl<I> Family<I> {
 /// A family of any instrument.
 pub(crate) trait AnyFamily: Any + Send + Sync {
     fn write(&self, page: &mut Page, name: &str, help: &str);
+    fn forget(&self, labels: [&str; 2], is_gone: &dyn Fn([&str; 2]) -> bool);
 }
 
 impl<I: Instrument> AnyFamily for Family<I> {
+    fn forget(&self, labels: [&str; 2], is_gone: &dyn Fn([&str; 2]) -> bool) {
+        if let [Some(a), Some(b)] = labels.map(|wanted| self.labels.iter().position(|label| *label == wanted)) {
+            self.series
+                .write()
+                .retain(|(values, _)| !is_gone([&values[a], &values[b]]));
+        }
+    }
     fn write(&self, page: &mut Page, name: &str, help: &str) {
         // A copy, so that no request waits for a scrape.
         let series = self.series.read().clone();
         if series.is_empty() {
             return;
         }
-        page.help(name, help);
-        page.family(name, I::TYPE);
+        // Some of upstream's names break the convention that linters hold counters to.
+        let is_misnamed = I::TYPE == "counter" && !name.ends_with("_total");
+        page.describe(name, if is_misnamed { "untyped" } else { I::TYPE }, help);
         for (values, instrument) in series {
             let mut labels: Vec<_> = self.labels.iter().copied().zip(values.iter().map(|v| &**v)).collect();
             labels.sort_unstable();

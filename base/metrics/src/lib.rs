@@ -9,15 +9,19 @@
 //! Entry points: [`Registry`]; [`Page`] for a component that writes its samples itself. Nothing outlives the process.
 
 mod family;
+mod health_checks;
 mod instruments;
 mod page;
 pub mod process;
 mod registry;
+mod samples;
 
 pub use family::{Computed, Family, SERIES_MAX};
+pub use health_checks::HealthChecks;
 pub use instruments::{Counter, Exponential, Gauge, Histogram, InFlight, SECONDS, Timed};
 pub use page::{Labels, Page, float};
 pub use registry::Registry;
+pub use samples::Samples;
 
 /// The `Content-Type` of a page. Prometheus 3 refuses an answer without it.
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";

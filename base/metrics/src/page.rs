@@ -10,10 +10,14 @@ pub type Labels<'a> = &'a [(&'a str, &'a str)];
 #[derive(Default)]
 pub struct Page {
     text: String,
+    helps: &'static str,
 }
 
 /// As Go prints numbers (`%g`): with an exponent from a million on, and below a ten-thousandth.
 fn number(value: f64) -> String {
+    if value.fract() == 0.0 && value.abs() < 1e6 {
+        return (value as i64).to_string();
+    }
     if value.is_infinite() {
         return if value > 0.0 { "+Inf" } else { "-Inf" }.to_owned();
     }
@@ -37,15 +41,26 @@ impl Page {
         self.text
     }
 
-    /// Describes the family that follows, in one line.
-    pub fn help(&mut self, name: &str, help: &str) {
-        // Writing to a string cannot fail, here and below.
-        let _ = writeln!(self.text, "# HELP {name} {help}");
+    /// A page whose families are described in `helps`: a line for each, with its name, a space and a sentence.
+    pub fn with_helps(helps: &'static str) -> Page {
+        Page {
+            text: String::new(),
+            helps,
+        }
     }
 
     /// Begins a family; `kind` is `counter`, `gauge` or `histogram`.
+    pub fn describe(&mut self, name: &str, kind: &str, help: &str) {
+        debug_assert!(!help.is_empty(), "{name} has no help text");
+        // Writing to a string cannot fail, here and below.
+        let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
+    }
+
+    /// Begins a family that the page's `helps` describe.
     pub fn family(&mut self, name: &str, kind: &str) {
-        let _ = writeln!(self.text, "# TYPE {name} {kind}");
+        let mut lines = self.helps.lines().chain(crate::process::HELPS.lines());
+        let help = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        self.describe(name, kind, help.unwrap_or_default());
     }
 
     /// One series of the current family.
@@ -53,6 +68,14 @@ impl Page {
         self.text.push_str(name);
         self.labels(labels, None);
         let _ = writeln!(self.text, " {}", number(value));
+    }
+
+    pub(crate) fn sample_at(&mut self, name: &str, labels: Labels<'_>, value: f64, at_ms: Option<i64>) {
+        self.sample(name, labels, value);
+        if let Some(at_ms) = at_ms {
+            self.text.pop();
+            let _ = writeln!(self.text, " {at_ms}");
+        }
     }
 
     fn labels(&mut self, labels: Labels<'_>, bound: Option<&str>) {
@@ -133,15 +156,15 @@ mod tests {
 
     #[test]
     fn samples_and_histograms_are_written_as_prometheus_reads_them() {
-        let mut page = Page::default();
+        let mut page = Page::with_helps("a A.\nb_total B.\nc C.");
         page.gauge("a", 1.5);
         page.family("b_total", "counter");
         page.sample("b_total", &[("x", "say \"hi\"\n"), ("y", "\\")], 2_147_483_648.0);
         let histogram = Histogram::new(vec![0.001, 0.5]);
         histogram.observe(0.25);
         page.histogram("c", &histogram);
-        let expected = "# TYPE a gauge\na 1.5\n# TYPE b_total counter\n\
-            b_total{x=\"say \\\"hi\\\"\\n\",y=\"\\\\\"} 2.147483648e+09\n# TYPE c histogram\n\
+        let expected = "# HELP a A.\n# TYPE a gauge\na 1.5\n# HELP b_total B.\n# TYPE b_total counter\n\
+            b_total{x=\"say \\\"hi\\\"\\n\",y=\"\\\\\"} 2.147483648e+09\n# HELP c C.\n# TYPE c histogram\n\
             c_bucket{le=\"0.001\"} 0\nc_bucket{le=\"0.5\"} 1\nc_bucket{le=\"+Inf\"} 1\nc_sum 0.25\nc_count 1\n";
         assert_eq!(page.into_text(), expected);
     }

@@ -10,6 +10,19 @@ const UTIME: usize = 11;
 const STIME: usize = 12;
 const START_TICKS: usize = 19;
 
+pub(crate) const HELPS: &str = "\
+os_fd_limit Files that the process may open.
+os_fd_used Files that the process has open.
+process_cpu_seconds_total Processor time, in user and system mode.
+process_max_fds Files that the process may open.
+process_network_receive_bytes_total Bytes that its network namespace has received.
+process_network_transmit_bytes_total Bytes that its network namespace has sent.
+process_open_fds Files that the process has open.
+process_resident_memory_bytes Resident memory.
+process_start_time_seconds When the process started, since the epoch.
+process_virtual_memory_bytes Address space in use.
+process_virtual_memory_max_bytes Limit of the address space.";
+
 /// Writes the `process_*` families.
 pub fn write(page: &mut Page) {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();

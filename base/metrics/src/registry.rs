@@ -74,15 +74,47 @@ impl Registry {
         known.downcast().unwrap_or(new)
     }
 
+    /// Drops the series that have both `labels`, and whose values for them `is_gone` selects.
+    pub fn forget(&self, labels: [&str; 2], is_gone: &dyn Fn([&str; 2]) -> bool) {
+        self.0
+            .lock()
+            .values()
+            .for_each(|entry| entry.family.forget(labels, is_gone));
+    }
+
+    /// Adds `kubernetes_build_info`, for a version such as `v1.35.4`.
+    #[must_use]
+    pub fn with_build_info(self, version: &str) -> Registry {
+        let platform = if cfg!(target_arch = "aarch64") {
+            "linux/arm64"
+        } else {
+            "linux/amd64"
+        };
+        let mut numbers = version.trim_start_matches('v').split('.');
+        let [major, minor] = [(); 2].map(|()| numbers.next().unwrap_or_default());
+        let labels = &["major", "minor", "git_version", "compiler", "platform"];
+        let info = self.gauges(
+            "kubernetes_build_info",
+            "Always 1; the labels give the version.",
+            labels,
+        );
+        info.with(&[major, minor, version, "rustc", platform]).set(1);
+        self
+    }
+
     /// Every series, followed by those of the process.
     pub fn render(&self) -> String {
-        let entries = self.0.lock().clone();
-        let mut page = Page::default();
+        let mut page = self.page();
+        process::write(&mut page);
+        page.into_text()
+    }
+
+    pub(crate) fn page(&self) -> Page {
+        let (entries, mut page) = (self.0.lock().clone(), Page::default());
         for (name, entry) in entries {
             entry.family.write(&mut page, name, entry.help);
         }
-        process::write(&mut page);
-        page.into_text()
+        page
     }
 }
 
@@ -104,7 +136,7 @@ mod tests {
         registry.computed("c", "Half.", &[]).with(&[]).set(|| 0.5);
         let expected = "# HELP a_total Calls.\n# TYPE a_total counter\n\
             a_total{code=\"200\",verb=\"GET\"} 1\na_total{code=\"200\",verb=\"PUT\"} 2\n\
-            # HELP c Half.\n# TYPE c gauge\nc 0.5\n# TYPE process_cpu_seconds_total counter\n";
+            # HELP c Half.\n# TYPE c gauge\nc 0.5\n# HELP process_cpu_seconds_total ";
         assert_eq!(&registry.render()[..expected.len()], expected);
         assert!(!Registry::default().render().contains("a_total"));
     }

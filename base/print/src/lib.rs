@@ -20,6 +20,12 @@ macro_rules! println {
     ($($arg:tt)*) => { $crate::stdout(::std::format_args!("{}\n", ::std::format_args!($($arg)*))) };
 }
 
+/// Writes to standard error.
+#[macro_export]
+macro_rules! eprint {
+    ($($arg:tt)*) => { $crate::stderr(::std::format_args!($($arg)*)) };
+}
+
 /// Writes a line to standard error.
 #[macro_export]
 macro_rules! eprintln {

@@ -8,6 +8,7 @@ pub mod duration;
 mod errors;
 pub mod failure;
 mod log_file;
+pub mod log_level;
 mod text;
 mod watched;
 

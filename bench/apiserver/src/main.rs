@@ -60,6 +60,9 @@ struct Args {
     /// Only one side: ours or stock
     #[arg(long, value_parser = ["ours", "stock"])]
     side: Option<String>,
+    /// Measure what the history costs: our side records it, and the other side is our program without it
+    #[arg(long)]
+    history: bool,
     /// Every sample as JSON into this file
     #[arg(long)]
     json: Option<PathBuf>,
@@ -137,7 +140,14 @@ fn run(args: &Args) -> io::Result<()> {
         ),
     ] {
         if args.side.as_ref().is_none_or(|only| only == name) {
-            let mut side = Side::start(&programs, &keys, &dir.path().join(name))?;
+            let programs = if args.history {
+                Programs::Ours(args.ours.clone())
+            } else {
+                programs
+            };
+            let flag = (args.history && name == "ours").then_some("--insight=history");
+            let mut side = Side::start_with(&programs, &keys, &dir.path().join(name), flag.as_slice())?;
+            side.name = name;
             measure::fill(&mut side, args.pods)?;
             if wanted.iter().any(|w| w.load.is_custom()) {
                 custom::fill(&side, args.pods)?;

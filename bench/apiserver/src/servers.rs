@@ -61,6 +61,11 @@ fn last_line(log: &Path) -> String {
 impl Side {
     /// Starts a side in a folder of its own and waits until it is ready.
     pub fn start(programs: &Programs, keys: &Keys, dir: &Path) -> io::Result<Side> {
+        Side::start_with(programs, keys, dir, &[])
+    }
+
+    /// As [`Side::start`], with further flags of the API server.
+    pub fn start_with(programs: &Programs, keys: &Keys, dir: &Path, flags: &[&str]) -> io::Result<Side> {
         std::fs::create_dir_all(dir)?;
         let tokens = dir.join("tokens.csv");
         std::fs::write(
@@ -94,6 +99,7 @@ impl Side {
             ]
             .map(OsString::from),
         );
+        args.extend(flags.iter().map(OsString::from));
         args.push(format!("--secure-port={port}").into());
         let mut side = Side {
             name: "",

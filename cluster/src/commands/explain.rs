@@ -1,9 +1,7 @@
 //! `keelson explain pod`: runs the scheduler's plugins on a copy of the cluster, and prints their answers node by node.
 
-use crate::commands::Output;
+use crate::commands::insight::session::{ClusterArgs, object_name};
 use clap::{Args, Subcommand};
-use keelson_client::{Client, Kubeconfig};
-use keelson_machinery::names::dns_subdomain;
 use keelson_print::println;
 use keelson_scheduler::offline::{Explanation, NodeReport, Simulator};
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -26,25 +24,11 @@ pub struct PodArgs {
     /// Name of the pod
     #[arg(value_parser = object_name)]
     name: String,
-    /// Namespace of the pod (default: that of the context)
-    #[arg(short, long, value_parser = object_name)]
-    namespace: Option<String>,
-    /// Form of the answer
-    #[arg(short, long, value_enum, default_value_t = Output::Text)]
-    output: Output,
-    /// Kubeconfig of the cluster (default: $KUBECONFIG, else ~/.kube/config)
-    #[arg(long, value_name = "FILE")]
-    kubeconfig: Option<PathBuf>,
-    /// Context in the kubeconfig (default: the current one)
-    #[arg(long)]
-    context: Option<String>,
+    #[command(flatten)]
+    cluster: ClusterArgs,
     /// The KubeSchedulerConfiguration that the cluster's scheduler runs with, if any
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-}
-
-fn object_name(name: &str) -> Result<String, String> {
-    dns_subdomain(name).pop().map_or_else(|| Ok(name.to_owned()), Err)
 }
 
 pub fn run(Subject::Pod(args): Subject) -> Result<()> {
@@ -52,14 +36,8 @@ pub fn run(Subject::Pod(args): Subject) -> Result<()> {
 }
 
 async fn explain(args: PodArgs) -> Result<()> {
-    let file = args.kubeconfig.unwrap_or_else(crate::host::kubeconfig::default_path);
-    let using = || format!("use the kubeconfig {}", file.display());
-    let connection = Kubeconfig::read(&file)
-        .and_then(|file| file.connection(args.context.as_deref()))
-        .context(using)?;
-    let namespace = args.namespace.unwrap_or_else(|| connection.config.namespace.clone());
-    let client = Client::from_connection(connection, "keelson-explain").context(using)?;
-
+    let session = args.cluster.connect()?;
+    let (client, namespace) = (&session.client, &session.namespace);
     let key = format!("{namespace}/{}", args.name);
     let path = format!("/api/v1/namespaces/{namespace}/pods/{}", args.name);
     let getting = || format!("get the pod {key}");
@@ -71,12 +49,32 @@ async fn explain(args: PodArgs) -> Result<()> {
         .remove("nodeName")
         .unwrap_or_default();
     let nominated = &pod["status"]["nominatedNodeName"];
-    let mut cluster = Simulator::of_cluster(&client, args.config.as_deref())
-        .await
-        .context(|| "read the cluster")?;
+    let mut cluster = match Simulator::of_cluster(client, args.config.as_deref()).await {
+        // The API server tells as much as this user may know.
+        Err(_)
+            if let Ok(list) = session
+                .list(
+                    "explanations",
+                    &[("fieldSelector", &format!("metadata.name={}", args.name))],
+                    1,
+                )
+                .await =>
+        {
+            let told = &list["items"][0];
+            match session.is_json {
+                true => println!("{told:#}"),
+                false => super::insight::print::line(&format!(
+                    "Pod {key}: {}",
+                    told["message"].as_str().unwrap_or("it does not wait for a node.")
+                )),
+            }
+            return Ok(());
+        }
+        read => read.context(|| "read the cluster")?,
+    };
     let explanation = cluster.explain(&pod.to_string()).context(|| "evaluate the pod")?;
 
-    if let Output::Json = args.output {
+    if session.is_json {
         let mut all = json!(explanation);
         all["pod"] = json!({"namespace": namespace, "name": args.name, "node": node, "nominatedNode": nominated});
         println!("{all:#}");

@@ -19,15 +19,38 @@ pub struct LogsArgs {
     #[arg(short, long)]
     follow: bool,
     /// Print only this many lines from the end
-    #[arg(short = 'n', long, visible_alias = "lines", value_name = "COUNT")]
+    #[arg(long, visible_alias = "lines", value_name = "COUNT")]
     tail: Option<usize>,
+    /// A number is --tail, and anything else --namespace
+    #[arg(short = 'n', value_name = "COUNT|NAMESPACE")]
+    count_or_namespace: Option<String>,
+    #[command(flatten)]
+    pods: super::insight::logs::PodLogsArgs,
     /// Print containerd's log instead
     #[arg(long)]
     containerd: bool,
 }
 
-/// Prints the log, with the part that was rotated last.
+impl LogsArgs {
+    fn tail(&self) -> Option<usize> {
+        self.tail.or_else(|| self.count_or_namespace.as_ref()?.parse().ok())
+    }
+}
+
+/// Prints the logs of pods if any are selected, and else the process's log with the part that was rotated last.
 pub fn run(args: &LogsArgs) -> Result<()> {
+    let namespace = args
+        .count_or_namespace
+        .as_deref()
+        .filter(|text| text.parse::<usize>().is_err());
+    match (args.pods.selects_pods(namespace)?, args.containerd) {
+        (true, true) => return Err(Failure::new("--containerd takes no object, selector or namespace")),
+        (true, false) if args.name.name != "keelson" => {
+            return Err(Failure::new("for the logs of pods, name the cluster with --context"));
+        }
+        (true, false) => return super::join::api::block_on(args.pods.run(namespace, args.tail(), args.follow)),
+        (false, _) => {}
+    }
     crate::host::preflight::root()?;
     let layout = Layout::new(&args.name.name)?;
     let path = if args.containerd {
@@ -55,7 +78,7 @@ fn print(args: &LogsArgs, path: &Path, mut file: File) -> io::Result<()> {
     );
     file.read_to_end(&mut text)?;
     let lines: Vec<_> = text.split_inclusive(|byte| *byte == b'\n').collect();
-    let skipped = args.tail.map_or(0, |count| lines.len().saturating_sub(count));
+    let skipped = args.tail().map_or(0, |count| lines.len().saturating_sub(count));
     out.write_all(&lines[skipped..].concat()).and_then(|()| out.flush())?;
     if !args.follow {
         return Ok(());

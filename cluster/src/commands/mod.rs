@@ -3,6 +3,7 @@
 pub mod backup;
 pub mod down;
 pub mod explain;
+pub mod insight;
 pub mod join;
 pub mod logs;
 pub mod pod_network;
@@ -54,8 +55,17 @@ enum Command {
     Convert(join::convert::ConvertArgs),
     /// Check that this machine serves, and name the remedy for each failure
     Status(status::StatusArgs),
-    /// Print the log of the cluster's process or of its containerd
-    Logs(logs::LogsArgs),
+    /// Print the logs of a workload, a selector or a namespace, also of pods that are gone; or Keelson's own log
+    Logs(Box<logs::LogsArgs>),
+    /// Change how much the running process logs, until it restarts
+    LogLevel {
+        /// error, warn, info, debug or trace; or by module, as in info,keelson_kubelet=debug
+        level: String,
+        #[command(flatten)]
+        name: NameArgs,
+    },
+    #[command(flatten)]
+    Insight(insight::Command),
     /// Print the versions of Keelson and Kubernetes, and the commit
     Version {
         /// Form of the answer
@@ -204,6 +214,11 @@ pub fn run() -> Result<()> {
         Command::Restart(args) => up::restart(&Layout::new(&args.name)?),
         Command::Reconnect(args) => crate::masters::reconnect::run(&args),
         Command::Logs(args) => logs::run(&args),
+        Command::LogLevel { level, name } => {
+            crate::host::preflight::root()?;
+            crate::host::requests::set_log_level(&Layout::new(&name.name)?, &level)
+        }
+        Command::Insight(command) => insight::run(command),
         Command::Version { output } => {
             upgrade::version::print(output);
             Ok(())

@@ -45,7 +45,7 @@ pub fn run(mut args: PodNetworkArgs) -> Result<()> {
     if args.cleanup {
         return clean_up(&args);
     }
-    keelson_process::logs::init_verbose(0);
+    keelson_process::logs::init_verbose(0, Default::default());
     let stop = CancellationToken::new();
     let work = async { stop.run_until_cancelled(serve(args, &stop)).await.unwrap_or(Ok(())) };
     keelson_standalone::runtime()?.block_on(keelson_standalone::until_signal("the pod network", work, &stop))

@@ -2,10 +2,10 @@
 //! `--kube-apiserver-arg`.
 
 use crate::components::CLUSTER_DOMAIN;
-use crate::state::State;
 use crate::state::layout::Layout;
 use crate::state::pki::{FRONT_PROXY_CLIENT, Pki};
-use clap::{Args, Command, FromArgMatches, ValueHint};
+use crate::state::{Part, State};
+use clap::{Args, Command, FromArgMatches, ValueEnum, ValueHint};
 use keelson_admission::workers::Workers;
 use keelson_apiserver::Options;
 use keelson_auth::modes::Mode;
@@ -14,7 +14,8 @@ use keelson_stdx::failure::{Context, Failure, Result};
 use std::path::PathBuf;
 
 /// Flags that `up` does not pass, and that cannot have their effect under it.
-const NOT_APPLICABLE: [&str; 8] = [
+const NOT_APPLICABLE: [&str; 9] = [
+    "insight",
     "endpoint-reconciler-type",
     "etcd-servers",
     "etcd-cafile",
@@ -24,6 +25,9 @@ const NOT_APPLICABLE: [&str; 8] = [
     "cert-dir",
     "v",
 ];
+
+/// By default the history takes no more than this part of a small quota.
+const HISTORY_QUOTA_DIVISOR: u64 = 16;
 
 fn command() -> Command {
     ApiserverArgs::augment_args(Command::new("kube-apiserver").no_binary_name(true))
@@ -103,11 +107,26 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
             "--kube-apiserver-arg: `keelson up` owns --{name}"
         )));
     }
+    if state.apiserver_args.iter().any(|arg| arg == "logging-format=json") {
+        return Err(Failure::new(
+            "--kube-apiserver-arg: all components share one log; use `keelson up --logging-format json`",
+        ));
+    }
     let mut line: Vec<String> = state.apiserver_args.iter().map(|arg| format!("--{arg}")).collect();
     line.extend(own.iter().map(|(name, value)| format!("--{name}={value}")));
     let cluster = &state.cluster;
+    let is_on = |name: &&str| Part::from_str(name, false).is_ok_and(|part| cluster.is_enabled(part));
+    line.extend(
+        keelson_insight::Part::ALL
+            .map(|(name, _)| name)
+            .into_iter()
+            .filter(is_on)
+            .map(|name| format!("--insight={name}")),
+    );
+    let history_bytes = (super::space::quota_bytes(layout, state) / HISTORY_QUOTA_DIVISOR).clamp(1 << 20, 64 << 20);
     for (name, value) in [
         ("enable-bootstrap-token-auth", "true"),
+        ("history-size", &history_bytes.to_string()),
         ("tls-min-version", &cluster.tls_min_version),
         ("tls-cipher-suites", &cluster.tls_cipher_suites.join(",")),
     ] {

@@ -23,6 +23,7 @@ pub struct Context {
     pub keys: Pki,
     /// `None` on a worker.
     pub master: Option<Master>,
+    pub(super) node_metrics: NodeMetrics,
     /// Lets a component end or restart the process.
     pub exit: watch::Sender<Option<super::Exit>>,
     /// Lets the kubelet be stopped while all else runs.
@@ -39,6 +40,14 @@ pub struct Context {
     pub(super) shared: Arc<std::sync::OnceLock<Arc<keelson_client::node::Informers>>>,
 }
 
+/// The metrics of a node's components beside the kubelet.
+#[derive(Clone)]
+pub(super) struct NodeMetrics {
+    pub proxy: Registry,
+    pub dns: Registry,
+    pub ingress: Registry,
+}
+
 /// What only the control plane's components get.
 #[derive(Clone)]
 pub struct Master {
@@ -51,6 +60,8 @@ pub struct Master {
     pub members: watch::Sender<Option<keelson_kvstore::membership::Membership>>,
     /// The room in it, while it runs.
     pub store: watch::Sender<Option<crate::host::control::StoreReport>>,
+    /// The datastore that has started last.
+    pub(super) kv: Arc<Mutex<Option<keelson_kvstore::Kv>>>,
     pub controller_metrics: Registry,
     pub scheduler_metrics: Registry,
 }

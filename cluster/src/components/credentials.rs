@@ -25,7 +25,8 @@ pub fn settings(layout: &Layout, state: &State) -> ClientSettings {
     }
 }
 
-fn client_file(layout: &Layout) -> std::path::PathBuf {
+/// The file with the certificate and its key.
+pub fn client_file(layout: &Layout) -> std::path::PathBuf {
     layout.pki().join("kubelet-client-current.pem")
 }
 

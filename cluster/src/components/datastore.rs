@@ -31,6 +31,7 @@ pub fn start(ctx: &Context, master: &Master) -> watch::Receiver<Option<Kv>> {
             options.limits.quota_bytes = super::space::quota_bytes(&ctx.layout, &ctx.state);
             let server = member::start(&ctx, &master, options).await?;
             kv.send_replace(Some(server.kv()));
+            *master.kv.lock() = Some(server.kv());
             let outcome = tokio::select! {
                 outcome = member::attend(&ctx, &master, &server, &stop) => outcome,
                 never = super::space::keep(&ctx, &master, &server) => match never {},

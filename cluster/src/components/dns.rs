@@ -28,6 +28,12 @@ pub fn start(ctx: &Context) {
         last_good: ctx.layout.data.join("dns.json"),
         cluster_domain: CLUSTER_DOMAIN.into(),
         resolv_conf: "/etc/resolv.conf".into(),
+        metrics: ctx.node_metrics.dns.clone(),
+        metrics_port: ctx
+            .state
+            .cluster
+            .is_enabled(crate::state::Part::MetricsPorts)
+            .then_some(super::monitoring::DNS_PORT),
     };
     let c = ctx.reporting("dns", ctx.client(&IDENTITY));
     ctx.supervisor.keep("dns", move |stop| {

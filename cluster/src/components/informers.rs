@@ -25,6 +25,8 @@ impl Context {
             let clients = [self.node_client("keelson"), self.client(&super::proxy::IDENTITY)];
             let [services, slices] = clients.map(|client| client.with_health(self.informer_health("proxy")));
             let own = self.node_client("kubelet").with_health(self.informer_health("kubelet"));
+            let [services, slices] =
+                [services, slices].map(|client| client.measured(&self.node_metrics.proxy, "kubernetes"));
             keelson_client::node::Informers::new(services, slices, own)
         });
         shared.share_with(client).with_health(self.informer_health(component))

@@ -54,6 +54,7 @@ fn options(ctx: &Context) -> Option<Options> {
         name_servers: state.link_ips().into_iter().map(|ip| (ip, 53).into()).collect(),
         cluster_domain: CLUSTER_DOMAIN.into(),
         access_log: ctx.layout.ingress_log(),
+        metrics: ctx.node_metrics.ingress.clone(),
     })
 }
 

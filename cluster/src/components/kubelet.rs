@@ -3,7 +3,7 @@
 use super::{CLUSTER_DOMAIN, Context};
 use crate::components::supervisor::Trouble;
 use crate::host::{containerd, standard_paths};
-use crate::state::comma_separated;
+use crate::state::{Part, comma_separated};
 use keelson_stdx::failure::Failure;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -60,6 +60,21 @@ pub fn start(
     options.client_ca = keys.ca();
     options.static_pod_path = Some(layout.manifests());
     options.network_gate = network_gate;
+    if !state.is_master() {
+        options.client_cert = super::credentials::client_file(layout);
+    }
+    let metrics = ctx.node_metrics.clone();
+    options.insight = keelson_kubelet::Insight {
+        archives_logs: state.cluster.is_enabled(Part::Logs),
+        keeps_usage: state.cluster.is_enabled(Part::Usage),
+        reports_findings: state.cluster.is_enabled(Part::Problems),
+        component_metrics: [
+            ("kube-proxy", metrics.proxy),
+            ("kube-dns", metrics.dns),
+            ("ingress", metrics.ingress),
+        ]
+        .into(),
+    };
     options.pause_image = containerd::PAUSE_IMAGE.into();
     options.resolv_conf = keelson_kubelet::resolv_conf_for_pods();
     let (post, posted) = watch::channel(false);

@@ -11,7 +11,7 @@ use keelson_stdx::failure::{Failure, Result};
 use std::path::Path;
 
 /// The fields that [`options::apply_tuning`] reads, by the start of their path.
-const TUNABLE: [&str; 19] = [
+const TUNABLE: [&str; 20] = [
     "allowedUnsafeSysctls",
     "containerLogMax",
     "crashLoopBackOff.",
@@ -31,6 +31,7 @@ const TUNABLE: [&str; 19] = [
     "shutdownGracePeriod",
     "singleProcessOOMKill",
     "systemReserved",
+    "tracing",
 ];
 
 /// The options that the user decides, and warnings about fields without effect.

@@ -27,6 +27,7 @@ mod load_balancer;
 pub mod local_volumes;
 pub mod loopback;
 pub mod machine;
+mod monitoring;
 mod network_policy;
 mod pod_network;
 mod proxy;
@@ -94,6 +95,7 @@ pub fn start(layout: &Layout, state: &State, settings: Settings) -> Result<Clust
 /// What only masters run.
 fn control_plane(ctx: &Context, master: &Master, api: keelson_apiserver::Options) {
     let store = datastore::start(ctx, master);
+    monitoring::start(ctx, master);
     apiserver::start(ctx, master, api, store);
     controllers::start(ctx, master);
     approver::start(ctx, master);
@@ -121,13 +123,14 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State) -> Result<Con
         let current = Arc::new(watch::Sender::new(None));
         Master {
             admin: Client::new(
-                LoopbackTransport::transport(&current, "kubernetes-admin", &["system:masters"]),
+                LoopbackTransport::transport(&current, "system:keelson-master", &["system:masters"]),
                 "keelson",
             ),
             current,
             elections: crate::masters::election::Elections::new(layout),
             members: watch::Sender::new(None),
             store: watch::Sender::new(None),
+            kv: Arc::default(),
             controller_metrics: component_registry(),
             scheduler_metrics: component_registry(),
         }
@@ -156,6 +159,11 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State) -> Result<Con
         identities: Arc::default(),
         informers: Arc::default(),
         shared: Arc::default(),
+        node_metrics: context::NodeMetrics {
+            proxy: component_registry(),
+            dns: Default::default(),
+            ingress: Default::default(),
+        },
         granted: watch::Sender::new(false),
     })
 }

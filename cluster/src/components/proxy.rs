@@ -26,6 +26,12 @@ pub fn start(ctx: &Context) {
         host_ports: true,
         local_dns: state.link_ips(),
         listen: keelson_process::listeners::tcp,
+        metrics: ctx.node_metrics.proxy.clone(),
+        metrics_address: state
+            .link_ips()
+            .first()
+            .map(|ip| (*ip, super::monitoring::PROXY_PORT).into())
+            .filter(|_| state.cluster.is_enabled(crate::state::Part::MetricsPorts)),
         ..Options::new(state.node_name.clone(), ctx.layout.nft_table())
     };
     let client = ctx.reporting("proxy", ctx.client(&IDENTITY));

@@ -55,6 +55,13 @@ async fn answer(ctx: &Context, caller: &mut UnixStream) -> Result<()> {
             ctx.exit
                 .send_replace(Some(Exit::Upgrade("/proc/self/exe".into(), Arc::new(handover))));
         }
+        Request::LogLevel(level) => {
+            let failure = keelson_stdx::log_level::set(&level).err();
+            caller
+                .write_all(Answer { failure }.line().as_bytes())
+                .await
+                .context(|| "answer the request")?;
+        }
         Request::HoldPods => {
             let _held = ctx.kubelet.hold().await;
             let answered = caller.write_all(Answer { failure: None }.line().as_bytes()).await;

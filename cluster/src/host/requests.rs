@@ -22,6 +22,8 @@ pub enum Request {
     Restart { may_go_back: bool },
     /// Stop the kubelet until the connection ends, so that the caller can end the pods while all else serves.
     HoldPods,
+    /// Log at this level until the process ends.
+    LogLevel(String),
 }
 
 pub fn socket(layout: &Layout) -> PathBuf {
@@ -68,4 +70,13 @@ pub fn restart(layout: &Layout, may_go_back: bool, mut lock: Option<CommandLock>
 pub fn hold_pods(layout: &Layout) -> Option<UnixStream> {
     let stream = send(layout, &Request::HoldPods, HOLD_TIMEOUT).ok()?;
     answer(&stream).ok().map(|_| stream)
+}
+
+/// Changes the level of the running process's log.
+pub fn set_log_level(layout: &Layout, level: &str) -> Result<()> {
+    let answered = send(layout, &Request::LogLevel(level.into()), HOLD_TIMEOUT).and_then(|stream| answer(&stream));
+    let failure = answered
+        .context(|| "the cluster's process did not answer (see `keelson status`)")?
+        .failure;
+    failure.map_or(Ok(()), |why| Err(Failure::new(why)))
 }

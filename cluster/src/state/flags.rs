@@ -79,6 +79,9 @@ pub struct MachineFlags {
     /// Let containerd label containers and their volumes, on a machine with SELinux
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     pub selinux: Option<bool>,
+    /// Form of Keelson's own log (default: text)
+    #[arg(long, value_enum, value_name = "FORMAT", alias = "log-format")]
+    pub logging_format: Option<keelson_process::logs::Format>,
 }
 
 /// Accepts a DNS subdomain.
@@ -211,6 +214,7 @@ impl MachineFlags {
             }
         }
         state.selinux = self.selinux.unwrap_or(state.selinux);
+        state.log_format = self.logging_format.or(state.log_format);
         if let Some(file) = &self.kubelet_config {
             state.kubelet_config.clone_from(file);
         }

@@ -74,6 +74,9 @@ pub struct State {
     /// The absolute path of the directory of their programs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_credential_provider_bin_dir: Option<std::path::PathBuf>,
+    /// The form of the process's log, if one was chosen.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_format: Option<keelson_process::logs::Format>,
     /// Whether containerd runs with `enable_selinux`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub selinux: bool,

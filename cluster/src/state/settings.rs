@@ -73,6 +73,14 @@ pub enum Part {
     Ingress,
     LoadBalancer,
     NetworkPolicy,
+    Problems,
+    History,
+    Logs,
+    Search,
+    Explain,
+    Usage,
+    StateMetrics,
+    MetricsPorts,
 }
 
 /// The address at offset `n` in `net`.

@@ -4,7 +4,7 @@ use crate::unsupported_flags::Verdict::{Idle, Missing, Only};
 use crate::unsupported_flags::{Flags, Row};
 
 pub const GATES: &str = "features are as Kubernetes 1.35 has them by default";
-const LOGS: &str = "the log is unbuffered text on standard error; KEELSON_LOG sets the levels of its parts";
+const LOGS: &str = "the log goes unbuffered to standard error; KEELSON_LOG sets the levels of its parts";
 const METRICS: &str = "the set of metrics is fixed";
 const PROFILES: &str = "there are no Go profiles";
 const HTTP2: &str = "the port serves HTTP/1.1, and HTTP/2 with 16 streams";
@@ -21,7 +21,6 @@ impl Flags for Table {
         ("log-json-split-stream", true, Idle(LOGS)),
         ("log-text-info-buffer-size", false, Idle(LOGS)),
         ("log-text-split-stream", true, Idle(LOGS)),
-        ("logging-format", false, Idle(LOGS)),
         ("vmodule", false, Idle(LOGS)),
         ("allow-metric-labels", false, Idle(METRICS)),
         ("allow-metric-labels-manifest", false, Idle(METRICS)),

@@ -13,7 +13,7 @@ pub mod flags;
 pub mod kube_proxy;
 pub mod kubelet;
 mod scheduler;
-mod serving;
+pub mod serving;
 mod throttle;
 mod unsupported_flags;
 
@@ -112,12 +112,12 @@ pub fn runtime() -> Result<tokio::runtime::Runtime> {
 
 /// Runs a component until it ends or a signal comes.
 pub fn run(component: Component) -> Result<()> {
-    let verbosity = match &component {
-        Component::Apiserver(args) => args.verbosity(),
-        Component::ControllerManager(args) => args.verbosity,
-        Component::Scheduler(args) => args.verbosity,
+    let (verbosity, format) = match &component {
+        Component::Apiserver(args) => (args.verbosity(), args.logging_format),
+        Component::ControllerManager(args) => (args.verbosity, args.logging_format),
+        Component::Scheduler(args) => (args.verbosity, args.logging_format),
     };
-    keelson_process::logs::init_verbose(verbosity);
+    keelson_process::logs::init_verbose(verbosity, format);
     runtime()?.block_on(async {
         match component {
             Component::Apiserver(args) => apiserver::run(*args).await,

@@ -36,6 +36,9 @@ pub struct SchedulerArgs {
     /// Verbosity of the log: 4 is debug, 6 is trace
     #[arg(short, long = "v", default_value_t = 0)]
     pub(super) verbosity: u8,
+    /// Form of the log
+    #[arg(long, value_enum, default_value_t)]
+    pub(super) logging_format: keelson_process::logs::Format,
     /// A KubeSchedulerConfiguration file (`kubescheduler.config.k8s.io/v1`)
     #[arg(long, value_name = "FILE")]
     config: Option<String>,
@@ -135,10 +138,7 @@ pub async fn run(args: SchedulerArgs) -> Result<()> {
     let stop = CancellationToken::new();
     let _end = stop.clone().drop_guard();
     let work = keelson_scheduler::run(options, client()?, stop.clone());
-    let pages = Pages {
-        metrics,
-        configz: Some(configz(document)),
-    };
+    let pages = Pages::new(metrics, Some(configz(document)));
     args.serving.serve(NAME, args.secure_port, pages, stop.clone()).await?;
     super::until_signal("the scheduler", work, &stop).await
 }

@@ -96,6 +96,8 @@ impl World {
             aggregation: Default::default(),
             encryption: Default::default(),
             token_file: None,
+            insight: Default::default(),
+            tracing: None,
             audit: Default::default(),
             access: Default::default(),
             limits: Default::default(),

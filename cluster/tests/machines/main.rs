@@ -16,6 +16,7 @@ mod database;
 mod dual_stack;
 mod harness;
 mod ingress;
+mod insight;
 mod join;
 mod lab;
 mod lab_script;
@@ -39,6 +40,7 @@ fn main() -> std::process::ExitCode {
     cases.extend(upgrade::cases());
     cases.extend(crowds::cases());
     cases.extend(ingress::cases());
+    cases.extend(insight::cases());
     cases.extend(dual_stack::cases());
     cases.extend(lab_script::cases());
     cases.extend(join::cases());

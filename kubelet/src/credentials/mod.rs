@@ -22,6 +22,19 @@ const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(
 /// Timers stand still while the machine is suspended, so a long wait reads the clock this often.
 const CLOCK_CHECK_SECONDS: u64 = 60;
 
+/// Failed requests for a client certificate, and for a serving one. Renewals begin before the kubelet and outlive it.
+pub(crate) static RENEWAL_ERRORS: std::sync::LazyLock<[keelson_metrics::Counter; 2]> =
+    std::sync::LazyLock::new(Default::default);
+
+/// The certificates that the node has in files, each after `client` or `server`.
+pub(crate) fn in_use(options: &crate::Options) -> Vec<(&'static str, keelson_pki::Certificate)> {
+    let files = [("client", &options.client_cert), ("server", &options.tls_cert)];
+    files
+        .into_iter()
+        .filter_map(|(role, file)| Some((role, keelson_pki::Certificate::read(file).ok()?)))
+        .collect()
+}
+
 fn now() -> i64 {
     jiff::Timestamp::now().as_second()
 }
@@ -38,7 +51,10 @@ async fn sleep_until(moment: i64) {
 async fn pause(backoff: &mut Backoff, what: &str, outcome: Result<(), Failure>) {
     match outcome {
         Ok(()) => tracing::info!("received a new {what} certificate"),
-        Err(error) => tracing::warn!(%error, "request a {what} certificate"),
+        Err(error) => {
+            RENEWAL_ERRORS[usize::from(what != "client")].inc();
+            tracing::warn!(%error, "request a {what} certificate");
+        }
     }
     tokio::time::sleep(backoff.next_pause()).await;
 }

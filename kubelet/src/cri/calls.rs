@@ -33,7 +33,7 @@ pub struct Cri {
 }
 
 fn request<T>(message: T, timeout: Duration) -> tonic::Request<T> {
-    let mut r = tonic::Request::new(message);
+    let mut r = keelson_grpc::request(message);
     r.set_timeout(timeout);
     r
 }
@@ -58,7 +58,16 @@ macro_rules! call {
     ($cri:ident.$client:ident, $method:ident, $timeout:expr, $message:expr) => {{
         let (mut client, began) = ($cri.$client.clone(), std::time::Instant::now());
         // A call's future is large, and would be part of every pod's worker and of many stack frames.
-        let answer = Box::pin(bounded($timeout, client.$method(request($message, $timeout)))).await;
+        let (span, message) = (
+            crate::trace::runtime_call(stringify!($client), stringify!($method)),
+            $message,
+        );
+        let answer = span
+            .scope(Box::pin(bounded($timeout, async {
+                client.$method(request(message, $timeout)).await
+            })))
+            .await;
+        span.end(answer.as_ref().err());
         $cri.metrics
             .runtime_call(stringify!($method), began.elapsed(), answer.is_err());
         answer

@@ -224,6 +224,7 @@ pub(super) fn states(containers: &[pb::Container], sandboxes: &[pb::PodSandbox])
 
 /// Compares all states with the last ones and wakes the pods that differ. Returns whether the runtime answered.
 async fn relist(cri: &Cri, known: &Known, wake: &Wake) -> bool {
+    cri.metrics.relisting();
     let durations = cri.metrics.relist.with(&[]);
     let _timer = durations.time();
     let lists = tokio::try_join!(cri.list_containers(None), cri.list_sandboxes(None));

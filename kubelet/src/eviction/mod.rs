@@ -148,6 +148,7 @@ impl Manager {
     /// Frees what costs no pod. The newest container of each name stays, because restarts are planned by it.
     async fn reclaim_disk(&self) -> Result<()> {
         let agent = &self.agent;
+        agent.log_archive.clear().await;
         for pod in agent.pods.list() {
             let view = agent.cri.pod_view(pod.uid()).await?;
             for dead in view

@@ -1,4 +1,6 @@
 //! Container logs in the format that CRI fixes: written by the runtime, read and rotated here.
+pub mod archive;
+pub mod gather;
 mod line;
 pub mod links;
 pub mod read;
@@ -86,6 +88,19 @@ pub fn remove(log_path: &str) {
             tracing::debug!(path = %e.path().display(), %error, "remove a log");
         }
     }
+}
+
+/// The paths in a directory; none if it cannot be read.
+fn entries(dir: impl AsRef<Path>) -> impl Iterator<Item = std::path::PathBuf> {
+    std::fs::read_dir(dir)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path())
+}
+
+fn file_name(path: &Path) -> &str {
+    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
 //! Keeps logs within their bounds (upstream: pkg/kubelet/logs/container_log_manager.go).
+use super::entries;
 use crate::agent::Agent;
 use crate::cri::labels;
 use keelson_proto::cri as pb;
@@ -38,11 +39,10 @@ pub async fn all(agent: &Agent, first: bool) -> crate::Result<()> {
 }
 
 fn any_too_large(root: &Path, bytes_max: u64) -> bool {
-    let entries = |p: PathBuf| std::fs::read_dir(p).into_iter().flatten().flatten().map(|e| e.path());
     let large = |p: PathBuf| {
         p.extension().is_some_and(|e| e == "log") && std::fs::metadata(&p).is_ok_and(|m| m.len() >= bytes_max)
     };
-    entries(root.to_owned()).flat_map(entries).flat_map(entries).any(large)
+    entries(root).flat_map(entries).flat_map(entries).any(large)
 }
 
 /// From the labels, without a call for each container.

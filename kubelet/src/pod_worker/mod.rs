@@ -34,6 +34,7 @@ use crate::cri::PodView;
 use crate::pod::{PodExt, all_containers, is_static};
 use crate::probes::ProbeSet;
 use crate::status::{self, Context, Messages, Resize, StatusWriter};
+use crate::trace;
 use crash_loop::{CrashLoops, Subject};
 use handle::{Desired, Progress};
 use jiff::Timestamp;
@@ -73,6 +74,8 @@ struct Worker {
     turn: Option<Turn>,
     /// When a new pod arrived, until it runs.
     arrived: Option<Instant>,
+    /// The span that has brought it here.
+    cause: Option<keelson_trace::Context>,
     writer: StatusWriter,
     probes: ProbeSet,
     context: Context,
@@ -119,6 +122,7 @@ impl Worker {
             wake: handle.wake.clone(),
             progress: handle.progress.clone(),
             arrived: turn.as_ref().map(|_| Instant::now()),
+            cause: None,
             turn,
             writer,
             probes: ProbeSet::default(),
@@ -147,6 +151,11 @@ impl Worker {
 
     async fn run(mut self) {
         let uid = self.desired.borrow().pod.uid().to_owned();
+        let pod = self.desired.borrow().pod.clone();
+        if keelson_trace::is_enabled() && self.arrived.is_some() && !is_static(&pod) {
+            self.cause = Box::pin(trace::cause(&self.agent.client, &pod)).await;
+        }
+        drop(pod);
         let mut woken = true;
         loop {
             let desired = self.desired.borrow_and_update().clone();
@@ -176,6 +185,7 @@ impl Worker {
         self.agent.tokens.forget(&uid);
         self.agent.probes.forget_counts(&uid);
         self.agent.stats.forget(&uid);
+        self.agent.metrics.forget(&uid);
         tracing::debug!(uid, "the pod is gone");
     }
 
@@ -208,7 +218,9 @@ impl Worker {
         }
         if desired.must_stop() || self.has_outcome(pod) {
             self.turn = None;
-            return self.terminate(desired).await;
+            return trace::pod_step("syncTerminatingPod", pod, None)
+                .around(self.terminate(desired))
+                .await;
         }
         if self.turn.is_some() || !self.agent.admission.holds(pod.uid()) {
             self.admit(pod).await;
@@ -217,7 +229,8 @@ impl Worker {
         let operation = if self.arrived.is_some() { "create" } else { "sync" };
         let durations = self.agent.metrics.pod_worker.with(&[operation]);
         let _timer = durations.time();
-        self.sync(pod).await
+        let span = trace::pod_step("syncPod", pod, self.arrived.and(self.cause));
+        span.with("k8s.pod.update_type", operation).around(self.sync(pod)).await
     }
 
     /// activeDeadlineSeconds ends the pod, however well it does.

@@ -327,6 +327,12 @@ impl Worker {
                 if let Err(e) = self.agent.cri.remove_container(&c.id).await {
                     tracing::debug!(container = c.id, error = %e, "remove a dead container");
                 }
+                if let Some(dir) = std::path::Path::new(&c.log_path).ancestors().nth(2) {
+                    self.agent
+                        .log_archive
+                        .keep(Some(pod), dir, &c.log_path, crate::logs::archive::POD_BYTES_MAX)
+                        .await;
+                }
                 crate::logs::links::remove(&self.agent.options, c.log_path.as_ref());
                 crate::logs::remove(&c.log_path);
                 // They count as the pod's storage. A message in a volume is the pod's own to remove.

@@ -2,6 +2,7 @@
 use super::{Desired, Next, RETRY, Worker, ending, kill};
 use crate::agent::Agent;
 use crate::cri::PodView;
+use crate::logs::archive;
 use crate::pod::{PodExt, is_static};
 use crate::volumes;
 use k8s_openapi::api::core::v1::Pod;
@@ -133,6 +134,13 @@ impl Worker {
             return false;
         }
         let dir = super::log_dir(&self.agent.options.pod_logs_dir, pod.namespace(), pod.name(), pod.uid());
+        let is_evicted = self.last_status.reason.as_deref() == Some(ending::EVICTED);
+        let room = if is_evicted {
+            archive::EVICTED_BYTES_MAX
+        } else {
+            archive::POD_BYTES_MAX
+        };
+        self.agent.log_archive.keep(Some(pod), &dir, "", room).await;
         crate::logs::links::remove(&self.agent.options, &dir);
         if let Err(e) = std::fs::remove_dir_all(&dir)
             && e.kind() != std::io::ErrorKind::NotFound

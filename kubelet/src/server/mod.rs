@@ -9,6 +9,7 @@ mod answer;
 mod auth;
 mod container_logs;
 mod metrics;
+mod pod_logs;
 mod query;
 mod routes;
 mod settings;
@@ -56,6 +57,7 @@ pub struct State {
     pub agent: Arc<Agent>,
     pub pods: Pods,
     pub auth: Auth,
+    pub log_queries: pod_logs::Queries,
     /// Upgraded streams.
     pub sessions: Arc<Semaphore>,
     pub tasks: TaskTracker,
@@ -91,6 +93,7 @@ impl Listener {
         let state = Arc::new(State {
             auth: Auth::new(agent.client.clone(), &agent.options.node_name, &agent.options.serving),
             sessions: Arc::new(Semaphore::new(SESSIONS_MAX)),
+            log_queries: Default::default(),
             tasks: TaskTracker::new(),
             agent,
             pods,

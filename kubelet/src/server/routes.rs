@@ -6,18 +6,21 @@ use super::streams::{self, Verb};
 use super::{State, container_logs, metrics, stats, summary, target};
 use crate::pod::PodExt;
 use http::{Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;
 use keelson_client::Body;
 use keelson_net::Connection;
+use keelson_stdx::log_level;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// A command of `/run`.
 const RUN_TIMEOUT: Duration = Duration::from_secs(120);
 /// What `enableDebuggingHandlers: false` switches off.
-const DEBUGGING: [&str; 7] = [
+const DEBUGGING: [&str; 8] = [
+    "podLogs",
     "run",
     "exec",
     "attach",
@@ -52,7 +55,16 @@ async fn authorized(
     if user.name != auth::ANONYMOUS {
         connection.identify(&user.name, false);
     }
-    dispatch(state, request).await
+    let parent = keelson_trace::Context::from_header(request.headers(), keelson_trace::HEADER);
+    let route = request.uri().path().split('/').nth(1).unwrap_or_default();
+    let span = keelson_trace::Span::new(
+        crate::trace::SERVICE,
+        format_args!("{} /{route}", request.method()),
+        parent,
+    );
+    span.kind(keelson_trace::Kind::Server)
+        .around(dispatch(state, request))
+        .await
 }
 
 async fn dispatch(state: &Arc<State>, request: Request<Incoming>) -> Result<Response<Body>, Refusal> {
@@ -66,11 +78,33 @@ async fn dispatch(state: &Arc<State>, request: Request<Incoming>) -> Result<Resp
             Err(disabled("Debug endpoints are disabled."))
         }
         (&Method::GET, ["configz"]) if serving.configz.is_some() => answer::json(&serving.configz),
-        (&Method::GET, ["healthz"] | ["healthz", "ping" | "log" | "syncloop"]) => Ok(answer::text("ok")),
+        (&Method::GET, ["healthz"] | ["healthz", "ping" | "log" | "syncloop"]) => {
+            state.agent.metrics.health.record("healthz", "ping", true);
+            Ok(answer::text("ok"))
+        }
         (&Method::GET, ["pods"]) => pods(state.pods.list()),
         (&Method::GET, ["runningpods"]) => pods(target::running(&state.agent.cri).await?),
         (&Method::GET, ["configz"]) => answer::json(&stats::config(&state.agent.options)),
-        (&Method::GET, ["metrics"]) => Ok(metrics::own(state).await),
+        (&Method::GET, ["metrics"]) => match query.get("component") {
+            Some(name) => metrics::component(state, name),
+            None => Ok(metrics::own(state).await),
+        },
+        (&Method::GET, ["metrics", "slis"]) => Ok(answer::typed(
+            keelson_metrics::CONTENT_TYPE,
+            state.agent.metrics.health.render(),
+        )),
+        (&Method::GET, ["stats", "history"]) if state.agent.options.insight.keeps_usage => {
+            answer::json(&crate::usage::select(
+                &state.agent,
+                query.flag(&["node"]),
+                query.get("namespace"),
+                query.get("pod"),
+            ))
+        }
+        (&Method::GET, ["podLogs"]) => super::pod_logs::serve(state, request.uri().query().unwrap_or_default()),
+        (&Method::PUT, ["debug", "flags", "v"]) if serving.debugging_handlers && serving.debug_flags_handler => {
+            set_verbosity(request).await
+        }
         (&Method::GET, ["metrics", "resource"]) => Ok(metrics::resource(state).await),
         (&Method::GET, ["metrics", "probes"]) => Ok(metrics::probes(state)),
         (&Method::GET, ["metrics", "cadvisor"]) => Ok(metrics::cadvisor(state).await?),
@@ -111,6 +145,14 @@ async fn dispatch(state: &Arc<State>, request: Request<Incoming>) -> Result<Resp
             Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, "405: Method Not Allowed"))
         }
         _ => Err(Refusal::not_found("404 page not found")),
+    }
+}
+
+async fn set_verbosity(request: Request<Incoming>) -> Result<Response<Body>, Refusal> {
+    let body: Body = Limited::new(request.into_body(), log_level::BODY_BYTES_MAX).boxed();
+    match log_level::put(&body.collect().await.unwrap_or_default().to_bytes()) {
+        (200, text) => Ok(answer::text(text)),
+        (_, text) => Err(Refusal::bad_request(text.trim_end())),
     }
 }
 

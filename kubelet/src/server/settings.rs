@@ -18,6 +18,8 @@ pub struct Serving {
     pub denied_ttl: Duration,
     /// Whether logs, exec, attach, port-forward and `/configz` are served.
     pub debugging_handlers: bool,
+    /// Whether the level of the log can be changed.
+    pub debug_flags_handler: bool,
     /// The versions and cipher suites of the port.
     pub tls: keelson_net::tls::Policy,
     /// The certificate may be missing at the start. Handshakes fail until it appears.
@@ -36,6 +38,7 @@ impl Default for Serving {
             allowed_ttl: Duration::from_secs(300),
             denied_ttl: Duration::from_secs(30),
             debugging_handlers: true,
+            debug_flags_handler: true,
             tls: Default::default(),
             certificate_pending: false,
             configz: None,

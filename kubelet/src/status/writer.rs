@@ -18,6 +18,7 @@ const RETRY_MAX: Duration = Duration::from_secs(10);
 struct Wanted {
     number: u64,
     patch: Value,
+    cause: Option<keelson_trace::Context>,
 }
 
 pub struct StatusWriter {
@@ -48,6 +49,7 @@ impl StatusWriter {
         self.wanted.send_modify(|w| {
             w.number += 1;
             w.patch = patch;
+            w.cause = keelson_trace::Context::current();
         });
     }
 
@@ -86,7 +88,15 @@ async fn write(
         loop {
             let now = wanted.borrow_and_update().clone();
             let patch = Patch::Strategic(now.patch.clone());
-            match api.patch_status(&name, &PatchParams::default(), &patch).await {
+            let span = keelson_trace::Span::following(crate::trace::SERVICE, "patchPodStatus", now.cause);
+            let span = span.with(
+                "k8s.pod.phase",
+                keelson_machinery::tree::text(&now.patch["status"]["phase"]),
+            );
+            let patched = span
+                .around(api.patch_status(&name, &PatchParams::default(), &patch))
+                .await;
+            match patched {
                 Ok(pod) => {
                     backoff.reset();
                     done.send_replace((now.number, pod.metadata.resource_version));

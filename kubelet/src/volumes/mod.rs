@@ -70,7 +70,9 @@ pub async fn setup(agent: &Arc<Agent>, pod: &Arc<Pod>, facts: &Facts, checked: &
     // All files are gathered before any is written, so a pod that is over its budget takes no room.
     let (mut gatherer, mut gathered) = (payload::Gatherer::new(agent, pod, facts), Vec::new());
     let volumes = pod.spec().volumes.iter().flatten();
-    for volume in volumes.filter(|v| v.image.is_none() && used.contains(&*v.name)) {
+    let volumes = Vec::from_iter(volumes.filter(|v| v.image.is_none() && used.contains(&*v.name)));
+    let began = std::time::Instant::now();
+    for &volume in &volumes {
         let dir = |kind| volume_dir(&agent.options.root_dir, pod.uid(), kind, &volume.name);
         if external::handles(volume) {
             external::request(agent, pod, volume, &mut ready);
@@ -112,6 +114,7 @@ pub async fn setup(agent: &Arc<Agent>, pod: &Arc<Pod>, facts: &Facts, checked: &
         ready.read_only.insert(volume.name.clone());
         ready.add(volume, Ok(dir));
     }
+    agent.metrics.mounted(pod, volumes.into_iter(), &ready, began);
     ready
 }
 

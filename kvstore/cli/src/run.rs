@@ -146,6 +146,7 @@ fn check_descriptors() -> Result<(), String> {
 
 async fn serve(settings: &Settings, data_dir: &Path) -> Result<End, String> {
     let mut signals = Signals::new()?;
+    start_tracing(&settings.tracing)?;
     let of_etcd = bootstrap::is_of_etcd(settings, data_dir);
     let initialised = of_etcd || bootstrap::is_initialised(data_dir);
     if initialised {
@@ -326,4 +327,21 @@ fn banner(s: &Settings, begin: &Bootstrap, initialised: bool, data_dir: &Path) {
         .into_iter()
         .fold(line, |line, (name, value)| line.with(name, value))
         .log();
+}
+
+fn start_tracing(settings: &crate::settings::TracingSettings) -> Result<(), String> {
+    if !settings.enabled {
+        return Ok(());
+    }
+    let config = keelson_otlp::Config {
+        endpoint: Some(settings.address.clone()),
+        sampling_rate_per_million: settings.samples_per_million,
+    };
+    let names = [
+        ("service.name", settings.service_name.clone()),
+        ("service.instance.id", settings.instance_id.clone()),
+    ];
+    config
+        .install("etcd", &names)
+        .map_err(|error| format!("--distributed-tracing-address: {error}"))
 }

@@ -29,20 +29,28 @@ impl Kv {
         self.core.upgrade().ok_or_else(status::stopped)
     }
 
+    /// The page of `/metrics`.
+    pub fn metrics(&self) -> Answer<'_, String> {
+        Box::pin(async move { crate::metrics::render(self.core()?).await.ok_or_else(status::stopped) })
+    }
+
     pub fn range(&self, r: pb::RangeRequest) -> Answer<'_, pb::RangeResponse> {
-        Box::pin(async move { self.core()?.range(&Caller::Member, r).await })
+        Box::pin(crate::trace::local("range").around(async move { self.core()?.range(&Caller::Member, r).await }))
     }
 
     pub fn put(&self, r: pb::PutRequest) -> Answer<'_, pb::PutResponse> {
-        Box::pin(async move { self.core()?.put(&Caller::Member, r).await })
+        Box::pin(crate::trace::local("put").around(async move { self.core()?.put(&Caller::Member, r).await }))
     }
 
     pub fn delete_range(&self, r: pb::DeleteRangeRequest) -> Answer<'_, pb::DeleteRangeResponse> {
-        Box::pin(async move { self.core()?.delete_range(&Caller::Member, r).await })
+        Box::pin(
+            crate::trace::local("delete_range")
+                .around(async move { self.core()?.delete_range(&Caller::Member, r).await }),
+        )
     }
 
     pub fn txn(&self, r: pb::TxnRequest) -> Answer<'_, pb::TxnResponse> {
-        Box::pin(async move { self.core()?.txn(&Caller::Member, r).await })
+        Box::pin(crate::trace::local("txn").around(async move { self.core()?.txn(&Caller::Member, r).await }))
     }
 
     pub fn compact(&self, r: pb::CompactionRequest) -> Answer<'_, pb::CompactionResponse> {

@@ -53,6 +53,7 @@ mod requests;
 mod server;
 mod slow;
 mod status;
+mod trace;
 mod trim;
 mod watch;
 

@@ -95,6 +95,7 @@ impl Client {
         {
             req.headers_mut().insert(header::USER_AGENT, v);
         }
+        keelson_trace::inject(req.headers_mut());
         let response = self
             .transport
             .send(req)

@@ -57,6 +57,7 @@ pub use events::EventRecorder;
 pub use health::Health;
 pub use informer::{Event, Informer, InformerFactory, Store};
 pub use kubeconfig::Kubeconfig;
+pub use lines::Lines;
 pub use object_ext::ObjectExt;
 pub use transport::{Body, Transport};
 pub use workqueue::WorkQueue;

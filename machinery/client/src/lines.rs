@@ -7,7 +7,8 @@ use http_body_util::BodyExt;
 pub const LINE_BYTES_MAX: usize = 64 << 20;
 
 /// Splits a body into lines as its frames arrive; what is left at the end without a newline is a line too.
-pub(crate) struct Lines {
+pub struct Lines {
+    line_bytes_max: usize,
     body: Option<Body>,
     buffer: BytesMut,
     /// Bytes of `buffer` already searched for a newline, so that a long line is scanned once.
@@ -15,8 +16,15 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
+    /// For the lines of a watch.
     pub fn new(body: Body) -> Self {
+        Lines::bounded(body, LINE_BYTES_MAX)
+    }
+
+    /// A longer line is an error.
+    pub fn bounded(body: Body, line_bytes_max: usize) -> Self {
         Lines {
+            line_bytes_max,
             body: Some(body),
             buffer: BytesMut::new(),
             scanned: 0,
@@ -47,9 +55,10 @@ impl Lines {
             if let Some(line) = self.buffered() {
                 return Ok(Some(line));
             }
-            if self.buffer.len() > LINE_BYTES_MAX {
+            if self.buffer.len() > self.line_bytes_max {
                 return Err(Error::Transport(format!(
-                    "a watch line of more than {LINE_BYTES_MAX} bytes"
+                    "a line of more than {} bytes",
+                    self.line_bytes_max
                 )));
             }
             let Some(body) = &mut self.body else {

@@ -325,7 +325,9 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
                 while let Some(item) = queue.get().await {
                     let (call, copy) = (reconcile.clone(), item.clone());
                     let attempt = AssertUnwindSafe(async move { call(copy).await });
-                    let outcome = attempt.catch_unwind().await;
+                    let span = reconcile_span(queue.inner.name, &item);
+                    let outcome = span.scope(attempt.catch_unwind()).await;
+                    span.end(outcome.as_ref().ok().and_then(|outcome| outcome.as_ref().err()));
                     queue.settle(item, outcome);
                     // A reconcile that has nothing to write never waits.
                     if queue.inner.state.lock().backlog.is_empty() {
@@ -363,6 +365,13 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
         }
         self.done(&item);
     }
+}
+
+/// The queues of workloads have the name of their kind, and keys as items.
+fn reconcile_span(queue: &str, item: &dyn std::any::Any) -> keelson_trace::Span {
+    let key = item.downcast_ref::<String>().map_or("", String::as_str);
+    let cause = keelson_trace::causes::find(|| format!("{queue}/{key}"));
+    keelson_trace::Span::following("kube-controller-manager", format_args!("sync {queue}"), cause).with("key", key)
 }
 
 #[cfg(test)]

@@ -60,7 +60,7 @@ async fn serve(options: Options, client: Client, stop: CancellationToken) -> Res
     for address in &options.listen {
         sockets.push(server::bind(&options, *address).map_err(|e| Error::Listen(*address, e))?);
     }
-    let metrics = plugins::pages::Metrics::default();
+    let metrics = plugins::pages::Metrics::new(options.metrics.clone());
     client.health().measure(&metrics.registry);
     let synced = join(watch(client.clone(), &stop), ConfigMaps::watch(&client, &stop));
     let Some((stores, maps)) = stop.run_until_cancelled(synced).await else {

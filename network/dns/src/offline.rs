@@ -32,7 +32,7 @@ impl OfflineResolver {
             stores: crate::watch(client, &stop).await,
             resolv_conf: ResolvConf::new(Default::default(), Vec::new()),
             config: Arc::new(config).into(),
-            metrics: Default::default(),
+            metrics: crate::plugins::pages::Metrics::new(Default::default()),
         };
         let _informers = stop.drop_guard();
         Ok(OfflineResolver { resolver, _informers })

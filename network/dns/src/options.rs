@@ -18,4 +18,7 @@ pub struct Options {
     pub cluster_domain: String,
     /// Names the servers that other names are forwarded to.
     pub resolv_conf: PathBuf,
+    pub metrics: keelson_metrics::Registry,
+    /// A Corefile without `prometheus` acts as if each block had it with this port.
+    pub metrics_port: Option<u16>,
 }

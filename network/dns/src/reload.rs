@@ -163,7 +163,15 @@ impl Reloader {
         true
     }
 
-    fn apply(&mut self, config: Config) {
+    fn apply(&mut self, mut config: Config) {
+        if let Some(port) = self
+            .options
+            .metrics_port
+            .filter(|_| config.servers.iter().all(|server| !server.prometheus))
+        {
+            config.servers.iter_mut().for_each(|server| server.prometheus = true);
+            config.pages.entry(port).or_default().insert(pages::Page::Metrics);
+        }
         let config = Arc::new(config);
         *self.resolver.config.write() = config.clone();
         self.pages

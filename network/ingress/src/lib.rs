@@ -53,6 +53,8 @@ pub struct Options {
     pub cluster_domain: String,
     /// The file of the access log. It is created when the first request is logged.
     pub access_log: std::path::PathBuf,
+    /// Gets the series of requests, while the setting `enable-metrics` is on.
+    pub metrics: keelson_metrics::Registry,
 }
 
 /// The name of the built-in IngressClass and GatewayClass.

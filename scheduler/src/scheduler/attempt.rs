@@ -52,6 +52,7 @@ impl Scheduler {
             .then(CancellationToken::new);
         self.delayed
             .extend(gone.clone().map(|gone| (pod.id, gone.drop_guard())));
+        let span = attempt.span().with("k8s.node.name", &node);
         let binding = Binding {
             shared: self.shared.clone(),
             status: self.statuses.writer(pod.id),
@@ -62,11 +63,12 @@ impl Scheduler {
             attempt,
             node,
         };
-        self.tasks.spawn(binding.run(reserved));
+        self.tasks.spawn(span.around(binding.run(reserved)));
     }
 
     fn no_node(&mut self, attempt: &Attempt, profile: &Profile, failure: Failure, nominated: Option<Arc<str>>) {
         let (pod, message) = (&attempt.pod, failure.message());
+        attempt.span().end(Some(&message));
         let is_error = matches!(failure, Failure::Error(_));
         let mut cause = Cause {
             message: message.clone(),
@@ -188,5 +190,15 @@ impl Scheduler {
             observed_generation,
         });
         self.statuses.write(pod, change);
+    }
+}
+
+impl Attempt {
+    /// Continues the trace in which the pod was created.
+    fn span(&self) -> keelson_trace::Span {
+        let cause = keelson_trace::causes::find(|| format!("pod/{}", self.pod.key()));
+        keelson_trace::Span::following("kube-scheduler", "schedulePod", cause)
+            .since(self.began)
+            .with("attempt", self.number)
     }
 }

@@ -194,10 +194,22 @@ impl Webhook {
             .review_version
             .ok_or("webhook does not accept known AdmissionReview versions (v1, v1beta1)")?;
         let uid = uuid::Uuid::new_v4().to_string();
-        let answer = self
-            .endpoint
-            .post(protocol::request(view, version, &uid).into(), self.timeout)
+        let span = keelson_trace::Span::child(if self.is_mutating {
+            "Call mutating webhook"
+        } else {
+            "Call validating webhook"
+        });
+        let span = span
+            .with("configuration", &self.configuration)
+            .with("webhook", &self.name)
+            .with("UID", &uid);
+        let answer = span
+            .scope(
+                self.endpoint
+                    .post(protocol::request(view, version, &uid).into(), self.timeout),
+            )
             .await;
+        span.end(answer.as_ref().err());
         let answer = answer.map_err(|e| format!("failed to call webhook: {e}"))?;
         Response::read(&answer, version, &uid, self.is_mutating)
     }

@@ -1,6 +1,7 @@
 //! Between stored bytes and trees: envelope, version, resourceVersion.
 
 pub mod damaged;
+pub mod digest;
 pub mod keys;
 pub mod labels;
 pub mod object;

@@ -1,4 +1,5 @@
 //! Stored bytes and the little of them that selection needs.
+use super::digest::Digest;
 use super::labels::Labels;
 use crate::custom::Custom;
 use crate::standard::scalar_at;
@@ -34,6 +35,7 @@ pub struct Object {
     pub indexed: Option<Arc<str>>,
     /// The stored value cannot be read, and `value` is a placeholder.
     pub is_damaged: bool,
+    pub digest: Digest,
     /// Of custom kinds.
     custom: Option<Box<CustomFacts>>,
 }
@@ -110,6 +112,7 @@ impl Object {
                 deletion_timestamp: meta.deletion_timestamp,
             },
             is_damaged: false,
+            digest: Digest::default(),
             custom: custom.map(Box::new),
         }
     }
@@ -123,7 +126,11 @@ impl Object {
             from_json(&kv.value)?
         };
         let meta = stored::check_envelope(kind, &value)?;
-        Ok(Object::new(kv, meta, value, None))
+        let digest = Digest::new(kind, &meta.name, codec::unwrap_envelope(&value)?.raw);
+        Ok(Object {
+            digest,
+            ..Object::new(kv, meta, value, None)
+        })
     }
 
     fn load_custom(kind: &Kind, custom: &Custom, kv: &KeyValue) -> Result<Object, codec::Error> {

@@ -31,6 +31,10 @@ impl Registry {
         if seeded!(RenewalUnguarded) {
             old = self.stored(ask).await?.unwrap_or(old);
         }
-        put_bytes(self, ask, new, old.mod_revision, &mut Default::default()).await
+        let base = super::Base {
+            revision: old.mod_revision,
+            bytes: old.value,
+        };
+        put_bytes(self, ask, new, base, &mut Default::default()).await
     }
 }

@@ -209,6 +209,10 @@ impl Storage for Encrypted {
         self.inner.put_version(key, version, value).await
     }
 
+    fn encrypts(&self, key: &[u8]) -> bool {
+        !self.providers.load().of(key).is_empty()
+    }
+
     fn health_check(&self) -> Option<HealthCheck> {
         let providers = self.providers.load_full();
         if providers.plugins.is_empty() && !self.reloads {

@@ -35,6 +35,8 @@ pub enum Phase {
     Scale,
     /// All pods are listed in every form.
     List,
+    /// Problems, summaries, searches and the history are read. Only under `keelson up`.
+    Insight,
     /// The master is killed and started again.
     Restart,
     /// Nothing happens for a while, and then a Deployment is created.
@@ -67,7 +69,7 @@ pub struct Options {
     #[arg(long, value_delimiter = ',')]
     pub skip: Vec<Phase>,
     /// Seconds after which a phase ends its side's run
-    #[arg(long, default_value_t = 1800)]
+    #[arg(long, default_value_t = 3600)]
     pub timeout: u64,
 }
 
@@ -168,6 +170,7 @@ impl Run<'_> {
             Some(Phase::Roll) => self.roll().await,
             Some(Phase::Scale) => self.scale().await,
             Some(Phase::List) => self.list().await,
+            Some(Phase::Insight) => self.insight().await,
             Some(Phase::Restart) => self.restart().await,
             Some(Phase::Hold) => self.hold().await,
             Some(Phase::Loss) => self.lose_zone().await,

@@ -22,6 +22,17 @@ const FORMS: [(&str, &str); 5] = [
     ("YAML", "application/yaml"),
 ];
 
+/// A text that no object has is the slowest to search for.
+const INSIGHT: [&str; 7] = [
+    "problems",
+    "summaries?by=phase",
+    "summaries?by=node",
+    "summaries?by=namespace",
+    "summaries?by=owner",
+    "searchresults?text=nowhere.example",
+    "changes?show=all",
+];
+
 impl Run<'_> {
     pub(super) async fn idle(&self) -> Result<()> {
         let before = self.master.usage()?;
@@ -61,13 +72,28 @@ impl Run<'_> {
         Ok(())
     }
 
+    pub(super) async fn insight(&self) -> Result<()> {
+        for query in INSIGHT.into_iter().filter(|_| self.master.side.is_none()) {
+            let mut seconds = [0.0; 5];
+            for one in &mut seconds {
+                *one = self
+                    .time_get(&format!("/apis/insight.keelson.io/v1alpha1/{query}"), JSON)
+                    .await?;
+            }
+            seconds.sort_by(f64::total_cmp);
+            self.figures.put(&format!("{query}: median, ms"), seconds[2] * 1e3);
+            self.figures.put(&format!("{query}: slowest, ms"), seconds[4] * 1e3);
+        }
+        Ok(())
+    }
+
     async fn time_list(&self, query: &str, accept: &str) -> Result<f64> {
+        self.time_get(&format!("/api/v1/pods{query}"), accept).await
+    }
+
+    async fn time_get(&self, path: &str, accept: &str) -> Result<f64> {
         let began = Instant::now();
-        let mut body = self
-            .admin
-            .get(&format!("/api/v1/pods{query}"), accept, "")
-            .await?
-            .into_body();
+        let mut body = self.admin.get(path, accept, "").await?.into_body();
         // On the connection's thread: from another one, each piece would cost a wake-up.
         let read = tokio::spawn(async move {
             while chunk(&mut body).await?.is_some() {}

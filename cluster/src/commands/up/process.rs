@@ -83,6 +83,7 @@ impl Process<'_> {
                 outcome => outcome,
             };
         };
+        known.log_format.unwrap_or_default().apply();
         keelson_process::logs::use_file(&layout.log_file());
         match preflight::machine() {
             Err(error) if !handover::can_roll_back() => self.progress.step(&error.to_string()),
@@ -99,6 +100,7 @@ impl Process<'_> {
 
     fn run_with(&self, mut state: State, is_first: bool) -> Result<()> {
         let (layout, progress) = (self.layout, &self.progress);
+        state.log_format.unwrap_or_default().apply();
         let keeps_trying = !is_first && !handover::can_roll_back();
         progress.step("preparing the node: keys, cgroup, network, containerd");
         survey::check_files(layout, &state)?;

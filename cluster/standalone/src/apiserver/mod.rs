@@ -5,6 +5,7 @@ mod admission;
 mod audit;
 pub mod certificate;
 mod identity;
+mod insight;
 mod ranges;
 mod store;
 mod unsupported_flags;
@@ -136,6 +137,11 @@ pub struct ApiserverArgs {
     /// How much is logged: 4 and more is for debugging
     #[arg(short, long = "v", default_value_t = 0, action = ArgAction::Set)]
     v: u8,
+    /// Form of the log
+    #[arg(long, value_enum, default_value_t)]
+    pub(super) logging_format: keelson_process::logs::Format,
+    #[command(flatten)]
+    insight: insight::InsightArgs,
     #[command(flatten)]
     pub unsupported: crate::unsupported_flags::Others<unsupported_flags::Table>,
 }
@@ -220,6 +226,8 @@ impl ApiserverArgs {
                 reloads: self.encryption_provider_config_automatic_reload,
             },
             token_file: self.access.token_auth_file,
+            tracing: self.insight.tracing()?,
+            insight: self.insight.options()?,
             access,
             audit: self.audit.options().map_err(Failure::new)?,
             limits: Limits {

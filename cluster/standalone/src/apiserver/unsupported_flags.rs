@@ -64,7 +64,6 @@ const FLAGS: &[Row] = &[
         false,
         Only(&["0"], "Service kubernetes has no node port"),
     ),
-    ("logging-format", false, Only(&["text"], "logs are text")),
     (
         "min-request-timeout",
         false,
@@ -105,7 +104,6 @@ const FLAGS: &[Row] = &[
         false,
         Missing("there is one certificate, for all names"),
     ),
-    ("tracing-config-file", false, Missing("traces are not built")),
     (
         "vmodule",
         false,

@@ -26,6 +26,9 @@ pub struct ControllerManagerArgs {
     /// Verbosity of the log: 4 is debug, 6 is trace
     #[arg(short, long = "v", default_value_t = 0)]
     pub(super) verbosity: u8,
+    /// Form of the log
+    #[arg(long, value_enum, default_value_t)]
+    pub(super) logging_format: keelson_process::logs::Format,
     #[command(flatten, next_help_heading = "Connection to the API server")]
     connection: connection::ConnectionArgs,
     #[command(flatten, next_help_heading = "Leader election")]
@@ -75,10 +78,7 @@ pub async fn run(args: ControllerManagerArgs) -> Result<()> {
     let client_for = args.connection.clients(config, options.metrics.clone())?;
     let stop = CancellationToken::new();
     let _end = stop.clone().drop_guard();
-    let pages = Pages {
-        metrics: options.metrics.clone(),
-        configz: Some(configz::page(&options)),
-    };
+    let pages = Pages::new(options.metrics.clone(), Some(configz::page(&options)));
     args.serving
         .serve(MANAGER, args.secure_port, pages, stop.clone())
         .await?;

@@ -86,7 +86,7 @@ impl KubeProxyArgs {
 /// Runs the proxy until a signal comes. Its rules stay.
 pub fn run(mut args: KubeProxyArgs) -> Result<()> {
     let config = args.configuration()?;
-    keelson_process::logs::init_verbose(config.get("logging.verbosity")?);
+    keelson_process::logs::init_verbose(config.get("logging.verbosity")?, config.get("logging.format")?);
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }

@@ -84,6 +84,7 @@ impl KubeletArgs {
     fn options(&self, config: &Configuration) -> Result<Options> {
         let mut options = self.node.options(config)?;
         options.root_dir.clone_from(&self.root_dir);
+        options.client_cert = self.cert_dir.join("kubelet-client-current.pem");
         options.container_logs_dir = Some("/var/log/containers".into());
         let in_working_dir = ["config.json", ".dockercfg"].map(PathBuf::from);
         options.docker_config_files = [in_working_dir.into(), keelson_kubelet::docker_config_files()].concat();
@@ -143,7 +144,7 @@ pub fn run(args: &KubeletArgs) -> Result<()> {
         return Ok(());
     }
     let config = args.configuration()?;
-    keelson_process::logs::init_verbose(config.get("logging.verbosity")?);
+    keelson_process::logs::init_verbose(config.get("logging.verbosity")?, config.get("logging.format")?);
     for warning in config.warnings.iter().chain(&args.unsupported.warnings) {
         tracing::warn!("{warning}");
     }

@@ -53,6 +53,11 @@ pub fn apply(c: &Configuration, o: &mut Options) -> Result<()> {
 /// Sets what concerns pods and resources, and not the node's place in its cluster. The eviction thresholds of `o` are
 /// the defaults.
 pub fn apply_tuning(c: &Configuration, o: &mut Options) -> Result<()> {
+    o.tracing = c.get("tracing")?;
+    o.tracing
+        .iter()
+        .try_for_each(|tracing| tracing.validate())
+        .map_err(|why| invalid("tracing", why))?;
     o.reserved = reserved(c)?;
     o.eviction = eviction(c, o.eviction.clone())?;
     o.shutdown = shutdown(c)?;
@@ -106,6 +111,7 @@ fn serving(c: &Configuration) -> Result<Serving> {
         })?,
         allowed_ttl: c.duration("authorization.webhook.cacheAuthorizedTTL")?,
         denied_ttl: c.duration("authorization.webhook.cacheUnauthorizedTTL")?,
+        debug_flags_handler: c.get("enableDebugFlagsHandler")?,
         debugging_handlers: c.get("enableDebuggingHandlers")?,
         tls: crate::flags::tls_policy(
             &c.get::<String>("tlsMinVersion")?,

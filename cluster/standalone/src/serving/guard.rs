@@ -40,6 +40,10 @@ pub struct GuardArgs {
 }
 
 impl GuardArgs {
+    pub fn authorization_client(&self, component: &str) -> Result<Option<Client>> {
+        client(&self.authorization_kubeconfig, component).context(|| "use --authorization-kubeconfig")
+    }
+
     pub fn authentication_client(&self, component: &str) -> Result<Option<Client>> {
         client(&self.authentication_kubeconfig, component).context(|| "use --authentication-kubeconfig")
     }
@@ -76,16 +80,14 @@ pub struct Guard {
 }
 
 impl Guard {
-    pub fn new(args: GuardArgs, authentication: Option<Client>, component: &str) -> Result<Self> {
-        let authorization =
-            client(&args.authorization_kubeconfig, component).context(|| "use --authorization-kubeconfig")?;
+    pub fn new(args: &GuardArgs, authentication: Option<Client>, authorization: Option<Client>) -> Self {
         let allowed = args.authorization_webhook_cache_authorized_ttl;
         let denied = args.authorization_webhook_cache_unauthorized_ttl;
-        Ok(Guard {
+        Guard {
             tokens: authentication.map(|c| TokenReviews::new(c, args.authentication_token_webhook_cache_ttl)),
             access: authorization.map(|c| AccessReviews::new(c, allowed, denied)),
-            open_paths: args.authorization_always_allow_paths,
-        })
+            open_paths: args.authorization_always_allow_paths.clone(),
+        }
     }
 
     pub async fn check(&self, caller: &Caller, head: &mut Parts) -> Result<(), Refusal> {

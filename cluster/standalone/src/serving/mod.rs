@@ -5,14 +5,16 @@ mod trust;
 
 use bytes::Bytes;
 use clap::Args;
+use futures::future::BoxFuture;
 use guard::{Guard, GuardArgs};
 use http::{HeaderValue, Request, Response, StatusCode, header, request::Parts};
-use http_body_util::Full;
+use http_body_util::{BodyExt, Full, Limited};
 use keelson_apiserver::tls::Caller;
 use keelson_client::transport::BoxError;
-use keelson_metrics::Registry;
+use keelson_metrics::{HealthChecks, Registry};
 use keelson_net::{Connection, Connections, EverySecond};
 use keelson_stdx::failure::{Context, Result};
+use keelson_stdx::log_level;
 use serde_json::Value;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -39,14 +41,26 @@ pub struct ServingArgs {
 
 /// What a component shows.
 pub struct Pages {
-    pub metrics: Registry,
+    /// Writes `/metrics`; `None` while the component does not run.
+    pub metrics: Box<dyn Fn() -> BoxFuture<'static, Option<String>> + Send + Sync>,
     pub configz: Option<Value>,
+}
+
+impl Pages {
+    /// With the metrics of a registry.
+    pub fn new(registry: Registry, configz: Option<Value>) -> Pages {
+        Pages {
+            metrics: Box::new(move || Box::pin(std::future::ready(Some(registry.render())))),
+            configz,
+        }
+    }
 }
 
 struct Server {
     trust: Trust,
     guard: Guard,
     pages: Pages,
+    checks: HealthChecks,
 }
 
 impl ServingArgs {
@@ -58,14 +72,36 @@ impl ServingArgs {
         let authentication = self.guard.authentication_client(component)?;
         let server = Server {
             trust: Trust::open(self.trust, authentication.clone(), stop.clone())?,
-            guard: Guard::new(self.guard, authentication, component)?,
+            guard: Guard::new(&self.guard, authentication, self.guard.authorization_client(component)?),
             pages,
+            checks: HealthChecks::default(),
         };
         let addr = SocketAddr::new(self.bind_address, port);
         let listener = TcpListener::bind(addr).await.context(|| format!("listen on {addr}"))?;
         tokio::spawn(stop.run_until_cancelled_owned(Arc::new(server).accept(listener)));
         Ok(())
     }
+}
+
+/// Serves the port of a component within `keelson up`, until it is dropped. `flags` are those of [`ServingArgs`], and
+/// `reviews` asks the API server about callers.
+pub fn serve_embedded(
+    flags: &[String],
+    reviews: keelson_client::Client,
+    listener: TcpListener,
+    pages: Pages,
+) -> Result<BoxFuture<'static, ()>> {
+    let matches = ServingArgs::augment_args(clap::Command::new("").no_binary_name(true)).try_get_matches_from(flags);
+    let args: ServingArgs = matches
+        .and_then(|matches| clap::FromArgMatches::from_arg_matches(&matches))
+        .context(|| "configure a port of metrics")?;
+    let server = Server {
+        trust: Trust::open(args.trust, None, CancellationToken::new())?,
+        guard: Guard::new(&args.guard, Some(reviews.clone()), Some(reviews)),
+        pages,
+        checks: HealthChecks::default(),
+    };
+    Ok(Box::pin(Arc::new(server).accept(listener)))
 }
 
 impl Server {
@@ -83,24 +119,36 @@ impl Server {
                 let (tls, proxy) = self.trust.current();
                 Arc::new(tls.caller(Some(&proxy), &chain))
             });
-            let (server, (head, _)) = (self.clone(), request.into_parts());
-            async move { server.answer(&caller, head).await }
+            let (server, (head, body)) = (self.clone(), request.into_parts());
+            let body = Limited::new(body, log_level::BODY_BYTES_MAX).boxed();
+            async move { server.answer(&caller, head, body).await }
         };
         let mut builder = keelson_net::http::builder();
         builder.http2().max_concurrent_streams(STREAMS_MAX);
         keelson_net::http::serve(&builder, stream, connection, handle, std::future::pending()).await
     }
 
-    async fn answer(&self, caller: &Caller, mut head: Parts) -> Response<Full<Bytes>> {
+    async fn answer(&self, caller: &Caller, mut head: Parts, body: keelson_client::Body) -> Response<Full<Bytes>> {
         let (status, content_type, text) = match self.guard.check(caller, &mut head).await {
             Err(refusal) => (refusal.code, JSON, refusal.status().to_string()),
             Ok(()) => match (head.uri.path(), &self.pages.configz) {
-                ("/healthz" | "/livez" | "/readyz", _) => (StatusCode::OK, TEXT, "ok".to_owned()),
-                ("/metrics", _) => (
-                    StatusCode::OK,
-                    keelson_metrics::CONTENT_TYPE,
-                    self.pages.metrics.render(),
-                ),
+                (path @ ("/healthz" | "/livez" | "/readyz"), _) => {
+                    self.checks.record(&path[1..], "ping", true);
+                    (StatusCode::OK, TEXT, "ok".to_owned())
+                }
+                ("/metrics", _) => match (self.pages.metrics)().await {
+                    Some(page) => (StatusCode::OK, keelson_metrics::CONTENT_TYPE, page),
+                    None => (
+                        StatusCode::SERVICE_UNAVAILABLE,
+                        TEXT,
+                        "the component does not run\n".to_owned(),
+                    ),
+                },
+                ("/metrics/slis", _) => (StatusCode::OK, keelson_metrics::CONTENT_TYPE, self.checks.render()),
+                (log_level::PATH, _) if head.method == http::Method::PUT => {
+                    let (code, text) = log_level::put(&body.collect().await.unwrap_or_default().to_bytes());
+                    (code.try_into().unwrap_or(StatusCode::BAD_REQUEST), TEXT, text)
+                }
                 ("/configz", Some(config)) => (StatusCode::OK, JSON, config.to_string()),
                 _ => (StatusCode::NOT_FOUND, TEXT, "404 page not found\n".to_owned()),
             },

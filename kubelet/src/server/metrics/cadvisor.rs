@@ -1,5 +1,4 @@
 //! `/metrics/cadvisor`: the series of cAdvisor that dashboards and alerts use.
-use super::samples::Samples;
 use super::seconds;
 use crate::agent::Agent;
 use crate::cgroups::usage::Group;
@@ -7,10 +6,10 @@ use crate::pod::{PodExt, resources};
 use crate::stats::host::{self, Interface};
 use crate::stats::{ContainerStats, PodStats, Usage};
 use jiff::Timestamp;
-use keelson_metrics::{Labels, float};
+use keelson_metrics::{Labels, Samples, float};
 
 pub fn render(agent: &Agent, pods: &[PodStats]) -> String {
-    let mut page = Samples::default();
+    let mut page = Samples::with_helps(super::HELPS);
     let mut root = Subject::new(&mut page, "/".to_owned(), None);
     root.usage(&host::usage());
     root.network(&host::interfaces(std::process::id()));
@@ -43,7 +42,7 @@ pub fn render(agent: &Agent, pods: &[PodStats]) -> String {
     page.add("machine_cpu_cores", &labels, machine.cpus as f64, None);
     page.add("machine_memory_bytes", &labels, machine.memory_bytes as f64, None);
     page.add("machine_swap_bytes", &labels, machine.swap_bytes as f64, None);
-    page.into_text()
+    page.take_text()
 }
 
 /// Writes the series of one cgroup. Labels that do not apply are empty.
@@ -84,7 +83,7 @@ impl<'a> Subject<'a> {
         ];
         labels.extend(extra);
         labels.sort_unstable();
-        self.page.add(name, &labels, value, Some(self.at));
+        self.page.add(name, &labels, value, Some(self.at.as_millisecond()));
     }
 
     fn usage(&mut self, usage: &Usage) {

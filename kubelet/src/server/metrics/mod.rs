@@ -1,6 +1,5 @@
 //! What Prometheus and metrics-server read (upstream: pkg/kubelet/metrics, pkg/kubelet/prober, cAdvisor).
 mod cadvisor;
-mod samples;
 
 use super::answer::Refusal;
 use super::{State, answer};
@@ -9,8 +8,9 @@ use crate::probes::results::Series;
 use crate::stats::{self, Detail, Usage, host};
 use http::Response;
 use keelson_client::Body;
-use keelson_metrics::{CONTENT_TYPE, Labels, Page, float};
-use samples::Samples;
+use keelson_metrics::{CONTENT_TYPE, Labels, Page, Samples, float};
+
+const HELPS: &str = include_str!("helps.txt");
 
 fn seconds(nanos: u64) -> f64 {
     float(nanos) / 1e9
@@ -19,7 +19,7 @@ fn seconds(nanos: u64) -> f64 {
 /// `/metrics`
 pub async fn own(state: &State) -> Response<Body> {
     let agent = &state.agent;
-    let mut page = Samples::default();
+    let mut page = Samples::with_helps(HELPS);
     let mut count = |name: &str, labels: Labels<'_>, count: usize| page.add(name, labels, count as f64, None);
     count("kubelet_node_name", &[("node", &agent.options.node_name)], 1);
     count(
@@ -55,7 +55,53 @@ pub async fn own(state: &State) -> Response<Body> {
         super::SESSIONS_MAX.saturating_sub(state.sessions.available_permits()),
     );
     add_claims(&mut page, state).await;
-    answer::typed(CONTENT_TYPE, page.into_text() + &agent.metrics.registry.render())
+    add_certificates(&mut page, state);
+    add_volumes(&mut page, state);
+    answer::typed(CONTENT_TYPE, page.take_text() + &agent.metrics.registry.render())
+}
+
+/// `/metrics?component=NAME`: the page of another component of this process.
+pub fn component(state: &State, name: &str) -> Result<Response<Body>, Refusal> {
+    let registry = state.agent.options.insight.component_metrics.get(name);
+    let registry = registry.ok_or_else(|| Refusal::not_found(format!("no component {name:?} runs in this process")))?;
+    Ok(answer::typed(CONTENT_TYPE, registry.render()))
+}
+
+fn add_certificates(page: &mut Samples, state: &State) {
+    for (role, certificate) in crate::credentials::in_use(&state.agent.options) {
+        let left = certificate.not_after.duration_since(jiff::Timestamp::now()).as_secs();
+        page.add(
+            &format!("kubelet_certificate_manager_{role}_ttl_seconds"),
+            &[],
+            left as f64,
+            None,
+        );
+    }
+    let names = [
+        "kubelet_certificate_manager_client_expiration_renew_errors",
+        "kubelet_server_expiration_renew_errors",
+    ];
+    for (name, errors) in names.into_iter().zip(&*crate::credentials::RENEWAL_ERRORS) {
+        page.add(name, &[], float(errors.get()), None);
+    }
+}
+
+fn add_volumes(page: &mut Samples, state: &State) {
+    let mut counts = std::collections::BTreeMap::<_, u32>::new();
+    for pod in state.agent.admission.active_pods() {
+        for (plugin, is_set_up) in state.agent.metrics.volumes_of(pod.uid()) {
+            *counts.entry((plugin, "desired_state_of_world")).or_default() += 1;
+            *counts.entry((plugin, "actual_state_of_world")).or_default() += u32::from(is_set_up);
+        }
+    }
+    for ((plugin, state), count) in counts {
+        page.add(
+            "volume_manager_total_volumes",
+            &[("plugin_name", plugin), ("state", state)],
+            count.into(),
+            None,
+        );
+    }
 }
 
 /// A claim that several pods use is reported once.
@@ -89,7 +135,7 @@ async fn add_claims(page: &mut Samples, state: &State) {
 pub async fn resource(state: &State) -> Response<Body> {
     let pods = stats::pods(&state.agent, state.agent.admission.active_pods(), Detail::WithoutFiles).await;
     let pods = pods.inspect_err(|error| tracing::warn!(%error, "ask for container stats"));
-    let mut page = Samples::default();
+    let mut page = Samples::with_helps(HELPS);
     page.add("resource_scrape_error", &[], f64::from(pods.is_err()), None);
     add_usage(&mut page, "node", &[], &host::usage());
     for stats in pods.iter().flatten() {
@@ -104,11 +150,11 @@ pub async fn resource(state: &State) -> Response<Body> {
                 "container_start_time_seconds",
                 &labels,
                 c.started_at.as_duration().as_secs_f64(),
-                Some(c.usage.at),
+                Some(c.usage.at.as_millisecond()),
             );
         }
     }
-    answer::typed(CONTENT_TYPE, page.into_text())
+    answer::typed(CONTENT_TYPE, page.take_text())
 }
 
 /// metrics-server drops samples without a timestamp.
@@ -118,7 +164,12 @@ fn add_usage(page: &mut Samples, subject: &str, labels: Labels<'_>, usage: &Usag
         ("memory_working_set_bytes", float(usage.memory.working_set)),
         ("swap_usage_bytes", float(usage.memory.swap)),
     ] {
-        page.add(&format!("{subject}_{name}"), labels, value, Some(usage.at));
+        page.add(
+            &format!("{subject}_{name}"),
+            labels,
+            value,
+            Some(usage.at.as_millisecond()),
+        );
     }
 }
 
@@ -134,7 +185,7 @@ pub fn probes(state: &State) -> Response<Body> {
             ("pod_uid", &s.pod_uid),
         ]
     }
-    let (mut page, all) = (Page::default(), state.agent.probes.counts());
+    let (mut page, all) = (Page::with_helps(HELPS), state.agent.probes.counts());
     page.family("prober_probe_total", "counter");
     for (series, durations) in &all {
         page.sample("prober_probe_total", &labels(series), float(durations.read().1));

@@ -90,7 +90,6 @@ const BBOLT: &str = "the store is not bbolt";
 const LOG_FILES: &str = "the log keeps what it needs and no more";
 const NO_V2: &str = "there is no v2 store";
 const NO_PPROF: &str = "there are no Go profiles; `perf record -g -p PID` profiles a member";
-const NO_TRACING: &str = "spans are not exported";
 
 use Group::{Auth, Clustering, Features, Hidden, Logging, Member, Monitoring, Security, Tracing, Unsafe};
 use Kind::{Bool, Choice, Choices, Ignored, Int, List, Origins, Set, Text, Uint, Uint32, Urls};
@@ -198,11 +197,11 @@ pub static FLAGS: &[Flag] = &[
     flag(Logging, "log-rotation-config-json", Text(|s| &mut s.log.rotation_json), crate::settings::LOG_ROTATION_DEFAULT, "How: megabytes a file, days and number of old ones to keep (0: all), local time in names, gzip."),
     flag(Logging, "warning-unary-request-duration", Kind::Span(|s| &mut s.warning_unary), "300ms", "Requests that take longer are logged."),
 
-    flag(Tracing, "enable-distributed-tracing", Bool(|s| &mut s.tracing.enabled), "false", "Export spans by OpenTelemetry.").without_effect(NO_TRACING),
-    flag(Tracing, "distributed-tracing-address", Text(|s| &mut s.tracing.address), "localhost:4317", "Address of the collector.").without_effect(NO_TRACING),
-    flag(Tracing, "distributed-tracing-service-name", Text(|s| &mut s.tracing.service_name), "etcd", "Name of the service in spans.").without_effect(NO_TRACING),
-    flag(Tracing, "distributed-tracing-instance-id", Text(|s| &mut s.tracing.instance_id), "", "Name of the instance in spans.").without_effect(NO_TRACING),
-    flag(Tracing, "distributed-tracing-sampling-rate", Int(|s| &mut s.tracing.samples_per_million), "0", "Spans kept of a million.").without_effect(NO_TRACING),
+    flag(Tracing, "enable-distributed-tracing", Bool(|s| &mut s.tracing.enabled), "false", "Export spans by OpenTelemetry."),
+    flag(Tracing, "distributed-tracing-address", Text(|s| &mut s.tracing.address), "localhost:4317", "Address of the collector."),
+    flag(Tracing, "distributed-tracing-service-name", Text(|s| &mut s.tracing.service_name), "etcd", "Name of the service in spans."),
+    flag(Tracing, "distributed-tracing-instance-id", Text(|s| &mut s.tracing.instance_id), "", "Name of the instance in spans."),
+    flag(Tracing, "distributed-tracing-sampling-rate", Int(|s| &mut s.tracing.samples_per_million), "0", "Spans kept of a million."),
 
     flag(Features, "corrupt-check-time", Kind::Span(|s| &mut s.corrupt_check_time), "0s", "Time between comparisons of all members' data; 0 is off."),
     flag(Features, "compact-hash-check-time", Kind::Span(|s| &mut s.compact_hash_check_time), "1m", "Time between comparisons of the hashes of compactions."),

@@ -9,6 +9,7 @@ use crate::listener::Remote;
 use crate::metrics::{Call, Metrics};
 use crate::slow::CallStats;
 use crate::status;
+use crate::trace::CallSpans;
 use axum::body::Body;
 use axum::response::IntoResponse;
 use bytes::Bytes;
@@ -108,7 +109,7 @@ where
             let metrics = core.metrics.clone();
             return Box::pin(async move { Ok(unknown::answer(metrics, request).await) });
         };
-        let mut counted = Counted::begin(core.metrics.clone(), at);
+        let mut counted = Counted::begin(core.metrics.clone(), at, &request);
         counted.is_snapshot = path == SNAPSHOT;
         let is_stream = counted.is_stream();
         let slow = (!is_stream && !self.with.warning_unary.is_zero()).then(|| Slow {
@@ -231,12 +232,14 @@ pub struct Counted {
     pub begun: Instant,
     is_snapshot: bool,
     done: bool,
+    spans: CallSpans,
 }
 
 impl Counted {
     /// Counts the call as started.
-    pub fn begin(metrics: Arc<Metrics>, at: usize) -> Counted {
+    pub fn begin<B>(metrics: Arc<Metrics>, at: usize, request: &Request<B>) -> Counted {
         let counted = Counted {
+            spans: CallSpans::begin(request.uri().path(), request.headers()),
             metrics,
             at,
             begun: Instant::now(),
@@ -269,6 +272,7 @@ impl Counted {
         if std::mem::replace(&mut self.done, true) {
             return;
         }
+        std::mem::take(&mut self.spans).end(code);
         let Some(call) = self.call() else { return };
         call.handled(code);
         if code == Code::Ok && self.is_snapshot {

@@ -216,7 +216,7 @@ mod tests {
         let put = calls.get(calls.find("/etcdserverpb.KV/Put").unwrap()).unwrap();
         put.handled(Code::ResourceExhausted);
         assert!(!put.is_stream);
-        let mut page = Page::default();
+        let mut page = Page::with_helps(include_str!("helps.txt"));
         calls.write(&mut page);
         let line = "grpc_server_handled_total{grpc_code=\"ResourceExhausted\",grpc_method=\"Put\",\
             grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 1";

@@ -14,11 +14,19 @@ use std::sync::Arc;
 const TEXT_FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
 
 pub async fn serve(State(core): State<Arc<Core>>) -> Response {
+    match render(core).await {
+        Some(text) => ([(CONTENT_TYPE, TEXT_FORMAT)], text).into_response(),
+        None => http::StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+    }
+}
+
+/// `None` while the runtime stops.
+pub async fn render(core: Arc<Core>) -> Option<String> {
     let metrics = core.metrics.clone();
     let _in_flight = InFlight::enter(&metrics.scrapes);
     // It asks the kernel and RocksDB: not on a thread that serves.
     let page = tokio::task::spawn_blocking(move || {
-        let mut page = Page::default();
+        let mut page = Page::with_helps(include_str!("helps.txt"));
         member(&core, &mut page);
         store(&core, &mut page);
         watches(&core, &mut page);
@@ -27,9 +35,7 @@ pub async fn serve(State(core): State<Arc<Core>>) -> Response {
         page
     });
     let tasks = tokio::runtime::Handle::current().metrics().num_alive_tasks();
-    let Ok(mut page) = page.await else {
-        return http::StatusCode::INTERNAL_SERVER_ERROR.into_response();
-    };
+    let mut page = page.await.ok()?;
     page.gauge("keelson_tasks", float(tasks as u64));
     page.gauge(
         "promhttp_metric_handler_requests_in_flight",
@@ -44,7 +50,7 @@ pub async fn serve(State(core): State<Arc<Core>>) -> Response {
         );
     }
     metrics.scraped.inc();
-    ([(CONTENT_TYPE, TEXT_FORMAT)], page.into_text()).into_response()
+    Some(page.into_text())
 }
 
 fn signed(count: i64) -> f64 {

@@ -13,7 +13,7 @@ mod log;
 mod peers;
 
 pub use calls::{Call, Calls};
-pub use collect::serve;
+pub use collect::{render, serve};
 pub use disk::{LogTimes, TimedDisk};
 pub use keelson_metrics::process::resident_bytes;
 pub use keelson_metrics::{Counter, Exponential, Gauge, Histogram, SECONDS};

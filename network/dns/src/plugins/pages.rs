@@ -1,4 +1,4 @@
-//! `health`, `ready` and `prometheus`: pages over HTTP. No port is open unless the Corefile asks for it.
+//! `health`, `ready` and `prometheus`: pages over HTTP. The Corefile and the options decide which ports are open.
 
 use super::{Request, code_name};
 use crate::answer::Resolver;
@@ -59,9 +59,8 @@ pub struct Metrics {
     durations: Arc<Family<Histogram>>,
 }
 
-impl Default for Metrics {
-    fn default() -> Metrics {
-        let registry = Registry::default();
+impl Metrics {
+    pub fn new(registry: Registry) -> Metrics {
         let buckets = Exponential {
             first: 0.00025,
             factor: 2.0,
@@ -87,9 +86,7 @@ impl Default for Metrics {
             registry,
         }
     }
-}
 
-impl Metrics {
     /// Counts one query.
     pub fn record(
         &self,

@@ -178,6 +178,8 @@ async fn until(what: &str, holds: impl AsyncFn() -> bool) {
 fn with_server(test: impl AsyncFnOnce(Served) + Send + 'static) {
     let dir = tempfile::tempdir().unwrap();
     let options = Options {
+        metrics: Default::default(),
+        metrics_port: None,
         listen: LISTEN.map(|address| address.parse().unwrap()).into(),
         bind_udp: |address| std::net::UdpSocket::bind(address).inspect(|s| s.set_nonblocking(true).unwrap()),
         bind_tcp: |address| std::net::TcpListener::bind(address).inspect(|s| s.set_nonblocking(true).unwrap()),

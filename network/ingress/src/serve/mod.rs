@@ -106,7 +106,7 @@ impl Proxy {
             secrets,
             tasks: TaskTracker::new(),
             egress,
-            observer: observe::Observer::new(options.access_log.clone()),
+            observer: observe::Observer::new(options.access_log.clone(), options.metrics.clone()),
             limiter: Arc::default(),
             decisions: Default::default(),
             mirrors: Default::default(),

@@ -46,8 +46,7 @@ pub struct Observer {
 
 impl Observer {
     /// Opens nothing yet.
-    pub fn new(path: PathBuf) -> Observer {
-        let registry = Registry::default();
+    pub fn new(path: PathBuf, registry: Registry) -> Observer {
         let sizes = |name, help| registry.histograms(name, help, LABELS, &BYTES.bounds());
         Observer {
             requests: registry.counters("nginx_ingress_controller_requests", "Finished requests.", LABELS),

@@ -123,7 +123,7 @@ impl Direct {
         let (Some((method, at)), Some(head)) = (known, Head::read(request.headers())) else {
             return Err(Box::new((request, respond)));
         };
-        let counted = Counted::begin(self.core.metrics.clone(), *at);
+        let counted = Counted::begin(self.core.metrics.clone(), *at, &request);
         let admission = Admission {
             for_learners: *method == Method::Range,
             requires_leader: head.requires_leader,

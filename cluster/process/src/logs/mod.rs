@@ -1,6 +1,10 @@
 //! Logging: to a file that is rotated by size, and to standard error. A log that cannot be written stops nothing.
 
-use keelson_stdx::{LogFile, Rotation};
+mod format;
+
+pub use format::Format;
+
+use keelson_stdx::{LogFile, Rotation, log_level};
 use parking_lot::Mutex;
 use std::io::Write;
 use std::path::Path;
@@ -51,7 +55,15 @@ impl Write for ToSink {
         }
         if !*is_detached {
             let text = String::from_utf8_lossy(line);
-            let priority = journal_priority(text.split_whitespace().nth(1).unwrap_or_default());
+            let in_json = text
+                .split_once(r#""level":""#)
+                .and_then(|(_, rest)| rest.split('"').next());
+            let level = if text.starts_with('{') {
+                in_json
+            } else {
+                text.split_whitespace().nth(1)
+            };
+            let priority = journal_priority(&level.unwrap_or_default().to_uppercase());
             let _ = std::io::stderr().write_all(format!("{priority}{text}").as_bytes());
         }
         Ok(line.len())
@@ -68,13 +80,16 @@ struct OneLine<W>(W);
 impl<W: Write> Write for OneLine<W> {
     fn write(&mut self, event: &[u8]) -> std::io::Result<usize> {
         let text = String::from_utf8_lossy(event.strip_suffix(b"\n").unwrap_or(event));
-        let mut line = String::new();
+        let (mut line, is_json) = (String::new(), text.starts_with('{'));
         for c in text.chars() {
-            if line.len() >= LINE_BYTES_MAX {
+            if line.len() >= LINE_BYTES_MAX && !is_json {
                 line.push_str("...");
                 break;
             } else if c.is_control() || matches!(c, '\u{2028}' | '\u{2029}') {
-                line.extend(c.escape_default());
+                match is_json {
+                    true => line += &format!("\\u{:04x}", u32::from(c)),
+                    false => line.extend(c.escape_default()),
+                }
             } else {
                 line.push(c);
             }
@@ -92,26 +107,43 @@ fn subscriber<W: Write + 'static>(
     writer: impl Fn() -> W + Send + Sync + 'static,
 ) -> impl Subscriber + Send + Sync {
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false);
-    builder.with_writer(move || OneLine(writer())).finish()
+    let builder = builder
+        .event_format(format::Formatter)
+        .with_writer(move || OneLine(writer()))
+        .with_filter_reloading();
+    let handle = builder.reload_handle();
+    log_level::install(Box::new(move |level| {
+        handle.reload(parse_level(level)?).map_err(|error| error.to_string())?;
+        tracing::warn!(filter = level, "the level of the log has changed");
+        Ok(())
+    }));
+    builder.finish()
+}
+
+/// Libraries stay quiet unless `level` names them.
+fn parse_level(level: &str) -> Result<EnvFilter, String> {
+    // A bare word would be taken for a module, and silence all others.
+    let is_valid = |part: &str| {
+        matches!(
+            part.rsplit('=').next(),
+            Some("error" | "warn" | "info" | "debug" | "trace")
+        )
+    };
+    let filter = EnvFilter::try_new(format!(
+        "info,openraft=warn,openraft::core::heartbeat=error,hyper=warn,h2=warn,{level}"
+    ));
+    let valid = filter.ok().filter(|_| level.split(',').all(is_valid));
+    valid.ok_or_else(|| format!("{level:?} is no level: use error, warn, info, debug or trace, or MODULE=LEVEL"))
 }
 
 fn filter(level: &str) -> EnvFilter {
-    let usual = || {
-        EnvFilter::new(format!(
-            "{level},openraft=warn,openraft::core::heartbeat=error,hyper=warn,h2=warn"
-        ))
-    };
-    EnvFilter::try_from_env("KEELSON_LOG").unwrap_or_else(|_| usual())
+    EnvFilter::try_from_env("KEELSON_LOG").unwrap_or_else(|_| parse_level(level).unwrap_or_default())
 }
 
 /// To standard error, as much as klog's `-v` asks for where `KEELSON_LOG` says nothing.
-pub fn init_verbose(verbosity: u8) {
-    let level = match verbosity {
-        0..=3 => "info",
-        4 | 5 => "debug",
-        _ => "trace",
-    };
-    subscriber(filter(level), std::io::stderr).init();
+pub fn init_verbose(verbosity: u8, format: Format) {
+    format.apply();
+    subscriber(filter(log_level::for_verbosity(verbosity)), std::io::stderr).init();
 }
 
 /// For the cluster's process. The level comes from `KEELSON_LOG` (default `info`).
@@ -147,14 +179,24 @@ mod tests {
         let path = dir.path().join("log");
         let file = std::sync::Arc::new(LogFile::append_to(&path).unwrap());
         tracing::subscriber::with_default(subscriber(EnvFilter::new("info"), move || file.clone()), || {
-            for text in texts {
+            for (format, text) in [Format::Text, Format::Json]
+                .into_iter()
+                .flat_map(|format| texts.map(|text| (format, text)))
+            {
+                format.apply();
                 tracing::info!("{text}");
                 tracing::info!(error = %text);
                 tracing::info_span!("span", name = %text).in_scope(|| tracing::info!("inside"));
             }
         });
         let log = std::fs::read_to_string(path).unwrap();
-        assert_eq!(log.split_terminator('\n').count(), 3 * texts.len());
+        assert_eq!(log.split_terminator('\n').count(), 6 * texts.len());
+        for (line, text) in log.lines().skip(3 * texts.len()).step_by(3).zip(texts) {
+            assert_eq!(
+                line.parse::<serde_json::Value>().unwrap()["msg"],
+                format!("{text:.4096}")
+            );
+        }
         for line in log.split_terminator('\n') {
             assert!(line.len() < 2 * LINE_BYTES_MAX && !line.contains(|c: char| c.is_control() || c == '\u{2028}'));
         }

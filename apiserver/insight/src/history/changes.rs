@@ -1,0 +1,358 @@
+//! The resource `changes`: the entries that a caller asks for and may see, the newest first.
+
+use super::block::{self, Block};
+use super::entry::{CLASSES, EVENT, Entry};
+use super::rings::{RINGS, Ring};
+use super::{Journal, differences};
+use crate::request::item;
+use crate::view::View;
+use crate::{List, Request, Result, excerpt};
+use bytes::Bytes;
+use jiff::Timestamp;
+use keelson_kinds::stored;
+use keelson_machinery::status::ApiError;
+use keelson_machinery::tree::text;
+use keelson_machinery::{codec, meta, time, work};
+use prost::Message;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, HashMap};
+
+/// The stored size of the objects that one response is made of.
+const PAGE_BYTES_MAX: usize = 4 << 20;
+/// Entries are ordered by revision and found by time. This allows for the masters' clocks, and for the span of a block.
+const SKEW_MICROS: i64 = 60_000_000;
+
+/// The revision and the time.
+type Position = (u64, i64);
+
+struct Found {
+    entry: Entry,
+    /// The packed content of its block, and its offset there.
+    content: (Bytes, usize),
+}
+
+struct Reader<'a> {
+    journal: &'a Journal,
+    view: &'a View,
+    request: &'a Request,
+    /// Group, resource and kind.
+    kind: Option<[String; 3]>,
+    namespace: &'a str,
+    classes: Vec<u32>,
+    since: Option<Timestamp>,
+    beginnings: HashMap<String, i64>,
+    /// The last blocks that were unpacked.
+    unpacked: Vec<(Bytes, Bytes)>,
+}
+
+pub async fn list(journal: &Journal, view: &View, request: &Request) -> Result<List> {
+    let mut reader = Reader::new(journal, view, request)?;
+    journal.flush().await;
+    let revision = |name| request.parse::<u64>(name, "use a revision from the history");
+    let mut list = match (revision("from")?, revision("to")?) {
+        (None, None) => reader.page().await?,
+        (from, to) => List::from_iter([reader.compare(from, to).await?]),
+    };
+    let gaps = journal.gaps(&reader.rings(), reader.since).await?;
+    for gap in gaps.iter().rev() {
+        let from = gap
+            .from
+            .map_or(String::new(), |from| format!("from {} ", time::format(from)));
+        view.warn(format!("gap {from}until {}: {}", time::format(gap.to), gap.reason));
+    }
+    list.fields.insert("gaps".into(), json!(gaps));
+    Ok(list)
+}
+
+impl<'a> Reader<'a> {
+    fn new(journal: &'a Journal, view: &'a View, request: &'a Request) -> Result<Self> {
+        let (word, mut namespace) = (request.text("kind"), view.namespace.as_str());
+        let kind = match (view.kind(word), word.split_once('.')) {
+            _ if word.is_empty() => None,
+            (Ok(kind), _) => {
+                namespace = if kind.namespaced { namespace } else { "" };
+                Some([&kind.group, &kind.plural, &kind.kind].map(|name| name.to_string()))
+            }
+            // Its definition may be gone.
+            (Err(_), Some((resource, group))) => Some([group, resource, ""].map(String::from)),
+            (Err(error), None) => return Err(error),
+        };
+        let names = match request.text("show") {
+            "all" => CLASSES.to_vec(),
+            "" if !request.name.is_empty() => CLASSES.to_vec(),
+            "" if kind.is_some() || !request.text("user").is_empty() => vec!["edits", "controllers", "events"],
+            "" => vec!["edits", "events"],
+            names => names.split([',', '+']).collect(),
+        };
+        let classes = names
+            .iter()
+            .map(|name| Some(CLASSES.iter().position(|known| known == name)? as u32));
+        let classes = classes
+            .collect::<Option<_>>()
+            .ok_or_else(|| request.invalid("show", &format!("use all, or some of {}", CLASSES.join(", "))))?;
+        Ok(Reader {
+            journal,
+            view,
+            request,
+            kind,
+            namespace,
+            classes,
+            since: request.since()?,
+            beginnings: HashMap::new(),
+            unpacked: Vec::new(),
+        })
+    }
+
+    fn rings(&self) -> Vec<&'static Ring> {
+        RINGS
+            .iter()
+            .filter(|ring| ring.classes.iter().any(|class| self.classes.contains(class)))
+            .collect()
+    }
+
+    fn selects(&self, entry: &Entry) -> bool {
+        let is = |wanted: &str, value: &str| wanted.is_empty() || wanted == value;
+        let (name, kind) = (self.request.text("name"), self.kind.as_ref());
+        let is_object = is(name, &entry.name)
+            && kind.is_none_or(|[group, resource, _]| *group == entry.group && *resource == entry.resource);
+        let is_its_event = |(its_kind, its_name)| is(name, its_name) && kind.is_none_or(|[.., kind]| kind == its_kind);
+        self.classes.contains(&entry.class)
+            && is(self.namespace, &entry.namespace)
+            && is(self.request.text("user"), &entry.user)
+            && (is_object || (entry.class == EVENT && entry.related.split_once('/').is_some_and(is_its_event)))
+    }
+
+    async fn may_see(&mut self, entry: &Entry) -> Result<bool> {
+        let (
+            view,
+            Entry {
+                group,
+                resource,
+                namespace,
+                name,
+                ..
+            },
+        ) = (self.view, entry);
+        if view.may_list(group, resource, "").await {
+            return Ok(true);
+        }
+        let is_named = self.request.text("name") == name;
+        if !(view.may_list(group, resource, namespace).await
+            || (is_named && view.may("get", group, resource, namespace, name).await))
+        {
+            return Ok(false);
+        }
+        if !namespace.is_empty() && !self.beginnings.contains_key(namespace) {
+            self.beginnings
+                .insert(namespace.clone(), view.beginning(namespace).await?.as_microsecond());
+        }
+        Ok(self
+            .beginnings
+            .get(namespace)
+            .is_none_or(|beginning| entry.time_micros >= *beginning))
+    }
+
+    /// The newest `count` entries before a position.
+    async fn find(
+        &mut self,
+        count: usize,
+        before: Position,
+        is_wanted: &(dyn Fn(&Entry) -> bool + Sync),
+    ) -> Result<Vec<Found>> {
+        let (since, mut found) = (
+            self.since.map_or(0, Timestamp::as_microsecond),
+            BTreeMap::<Position, Found>::new(),
+        );
+        for ring in self.rings() {
+            let mut blocks = ring.blocks(self.journal, since, before.1.saturating_add(SKEW_MICROS));
+            while let Some((newest, kv)) = blocks.next().await? {
+                let floor = found
+                    .keys()
+                    .next()
+                    .copied()
+                    .filter(|_| found.len() == count)
+                    .unwrap_or_default();
+                if newest < floor.1 - SKEW_MICROS {
+                    break;
+                }
+                let block = Block::decode(kv.value).unwrap_or_default();
+                let entries = block.entries().unwrap_or_default();
+                if entries.is_empty() {
+                    self.view.warn("gap: a block of the history cannot be read".into());
+                }
+                for (entry, offset) in entries {
+                    work::step(30);
+                    let position = (entry.revision, entry.time_micros);
+                    if (floor..before).contains(&position)
+                        && entry.time_micros >= since
+                        && is_wanted(&entry)
+                        && self.selects(&entry)
+                        && self.may_see(&entry).await?
+                    {
+                        found.insert(
+                            position,
+                            Found {
+                                entry,
+                                content: (block.content.clone(), offset),
+                            },
+                        );
+                        if found.len() > count {
+                            found.pop_first();
+                        }
+                    }
+                }
+            }
+        }
+        Ok(found.into_values().rev().collect())
+    }
+
+    /// The object before and after; `null` where there is none, or it is not kept.
+    fn versions(
+        &mut self,
+        Found {
+            entry,
+            content: (packed, offset),
+        }: &Found,
+    ) -> [Value; 2] {
+        let known = self
+            .unpacked
+            .iter()
+            .position(|(known, _)| known.as_ptr() == packed.as_ptr());
+        let content = known.map_or_else(
+            || block::unpack(packed).unwrap_or_default(),
+            |at| self.unpacked.remove(at).1,
+        );
+        self.unpacked.insert(0, (packed.clone(), content.clone()));
+        self.unpacked.truncate(RINGS.len());
+        let middle = offset + entry.before_len as usize;
+        [*offset..middle, middle..middle + entry.after_len as usize].map(|range| {
+            let bytes = content.get(range).unwrap_or_default();
+            work::step(bytes.len());
+            let mut kinds = keelson_kinds::built_in().iter().chain(keelson_kinds::optional());
+            let tree = match kinds.find(|kind| kind.is(&entry.group, &entry.resource) && kind.is_stored_version()) {
+                Some(kind) if bytes.starts_with(&codec::MAGIC) => stored::decode(kind, bytes, 0).ok(),
+                _ => codec::parse_tree(bytes).ok(),
+            };
+            differences::for_reading(tree.unwrap_or_default())
+        })
+    }
+
+    async fn page(&mut self) -> Result<List> {
+        let (request, limit) = (self.request, self.request.limit()?);
+        let before = match request.text("continue") {
+            "" => (u64::MAX, i64::MAX),
+            token => token
+                .split_once('-')
+                .and_then(|(revision, time)| revision.parse().ok().zip(time.parse().ok()))
+                .ok_or_else(|| request.invalid("continue", "use the token of the last page"))?,
+        };
+        let has_content = request.flag("content")? || !request.name.is_empty();
+        let found = self
+            .find(limit + 1, before, &|entry| {
+                request.name.is_empty() || name(entry) == request.name
+            })
+            .await?;
+        let (mut list, mut bytes) = (List::default(), 0);
+        for (at, one @ Found { entry, .. }) in found.iter().enumerate() {
+            list.items.push(change(entry, self.versions(one), has_content));
+            bytes += entry.before_len as usize + entry.after_len as usize;
+            if at + 1 < found.len() && (at + 1 == limit || bytes > PAGE_BYTES_MAX) {
+                list.continue_token = format!("{}-{}", entry.revision, entry.time_micros);
+                break;
+            }
+        }
+        Ok(list)
+    }
+
+    /// The change from one version to another. By default they are the one before `to`, and the newest.
+    async fn compare(&mut self, from: Option<u64>, to: Option<u64>) -> Result<Value> {
+        if self.kind.is_none() || self.request.text("name").is_empty() {
+            return Err(ApiError::bad_request(
+                "from and to need the kind and the name of an object",
+            ));
+        }
+        (self.classes, self.since) = ((0..EVENT).collect(), None);
+        let (mut entry, [mut before, after]) = self.version(to).await?;
+        if let Some(revision) = from {
+            [_, before] = self.version(from).await?.1;
+            entry.previous_revision = revision;
+        }
+        Ok(change(&entry, [before, after], true))
+    }
+
+    /// The change that made a version. Of one that is older than the journal, the next change has the content.
+    async fn version(&mut self, revision: Option<u64>) -> Result<(Entry, [Value; 2])> {
+        let has_it = |entry: &Entry| {
+            !entry.is_unconfirmed
+                && revision
+                    .is_none_or(|wanted| wanted > 0 && [entry.revision, entry.previous_revision].contains(&wanted))
+        };
+        let found = self
+            .find(1 + usize::from(revision.is_some()), (u64::MAX, i64::MAX), &has_it)
+            .await?
+            .pop();
+        let version = revision.map_or(String::new(), |revision| format!(" {revision}"));
+        let missing = || {
+            ApiError::new(
+                404,
+                "NotFound",
+                format!("the history has no version{version} of {}", self.request.text("name")),
+            )
+        };
+        let found = found.ok_or_else(missing)?;
+        let [before, after] = self.versions(&found);
+        Ok(match revision.filter(|revision| *revision != found.entry.revision) {
+            Some(revision) => {
+                let (user, manager, action, previous_revision) = Default::default();
+                (
+                    Entry {
+                        revision,
+                        user,
+                        manager,
+                        action,
+                        previous_revision,
+                        ..found.entry
+                    },
+                    [Value::Null, before],
+                )
+            }
+            None => (found.entry, [before, after]),
+        })
+    }
+}
+
+fn name(entry: &Entry) -> String {
+    match entry.is_unconfirmed {
+        true => format!("unconfirmed-{}", entry.time_micros),
+        false => entry.revision.to_string(),
+    }
+}
+
+fn change(entry: &Entry, [before, after]: [Value; 2], has_content: bool) -> Value {
+    let mut object = json!({"group": entry.group, "resource": entry.resource, "kind": entry.kind, "namespace": entry.namespace, "name": entry.name});
+    let is_marked = |object| meta::deletion_timestamp(object).is_some();
+    let (action, summary) = match entry.related.split_once('/') {
+        _ if before.is_null() && after.is_null() => (&*entry.action, "(the content is not kept)".into()),
+        Some((kind, name)) if entry.class == EVENT => {
+            object = json!({"kind": kind, "namespace": after["involvedObject"]["namespace"], "name": name});
+            let [kind, reason, message] = ["type", "reason", "message"].map(|field| text(&after[field]));
+            ("event", excerpt(&format!("{kind} {reason}: {message}"), 400))
+        }
+        _ if before.is_null() || after.is_null() => (&*entry.action, String::new()),
+        _ if is_marked(&after) && !is_marked(&before) => ("delete", "(terminating)".into()),
+        _ => (&*entry.action, differences::summary(&before, &after)),
+    };
+    let at = Timestamp::from_microsecond(entry.time_micros).unwrap_or_default();
+    let fields = json!({
+        "revision": (!entry.is_unconfirmed).then_some(entry.revision), "previousRevision": entry.previous_revision,
+        "time": time::format_micro(at), "user": entry.user, "manager": entry.manager, "action": action,
+        "subresource": entry.subresource, "class": CLASSES.get(entry.class as usize), "object": object, "summary": summary,
+    });
+    let mut change = item(&entry.namespace, &name(entry), fields);
+    meta::set(&mut change, "creationTimestamp", time::format(at));
+    if has_content {
+        change["diff"] = differences::unified(&before, &after).into();
+        (change["before"], change["after"]) = (before, after);
+    }
+    change
+}

@@ -1,0 +1,208 @@
+//! What the journal lacks. One document in the datastore has its gaps, and the servers that write to it.
+
+use super::Journal;
+use super::rings::{AGE_MICROS_MAX, ROOT, Ring};
+use jiff::Timestamp;
+use keelson_storage::{Error, Guarded, keys};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Beyond this, the two oldest become one.
+const GAPS_MAX: usize = 64;
+const MASTER_LEASES: &str = "/registry/masterleases/";
+const CRASHED: &str = "an API server ended abruptly, and its last second of changes may be missing";
+const OFF: &str = "an API server had the history switched off";
+pub const LOST: &str = "the datastore did not take the history in time, or was full";
+
+/// A time in which changes may be missing.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Gap {
+    /// `None`: all time before `to`.
+    pub from: Option<Timestamp>,
+    pub to: Timestamp,
+    pub reason: String,
+}
+
+/// A server that has not stopped in order.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+struct Server {
+    /// Nothing is missing before this.
+    since: Timestamp,
+    is_recording: bool,
+}
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Coverage {
+    /// When the journal began, unless that was with the cluster.
+    began: Option<Timestamp>,
+    /// By ring: the newest entry that was deleted.
+    trimmed: BTreeMap<String, Timestamp>,
+    servers: BTreeMap<String, Server>,
+    gaps: Vec<Gap>,
+}
+
+impl Server {
+    fn gap(&self) -> Gap {
+        Gap {
+            from: Some(self.since),
+            to: Timestamp::now(),
+            reason: if self.is_recording { CRASHED } else { OFF }.into(),
+        }
+    }
+}
+
+impl Coverage {
+    pub fn add(&mut self, gap: Gap) {
+        self.gaps
+            .retain(|old| gap.to.as_microsecond() - old.to.as_microsecond() < AGE_MICROS_MAX);
+        self.gaps.push(gap);
+        if self.gaps.len() > GAPS_MAX {
+            let (oldest, next) = (self.gaps.remove(0), &mut self.gaps[0]);
+            (next.from, next.to) = (next.from.min(oldest.from), next.to.max(oldest.to));
+        }
+    }
+
+    pub fn trimmed(&mut self, ring: &str, until: Timestamp) {
+        let known = self.trimmed.entry(ring.into()).or_insert(until);
+        *known = until.max(*known);
+    }
+
+    /// `server` has recorded all until now, and goes on.
+    pub fn confirm(&mut self, server: &str, since: Timestamp) {
+        self.servers.insert(
+            server.into(),
+            Server {
+                since,
+                is_recording: true,
+            },
+        );
+    }
+
+    pub fn close(&mut self, server: &str) {
+        self.servers.remove(server);
+    }
+
+    /// `server` is known to have ended.
+    fn bury(&mut self, server: &str) {
+        if let Some(ended) = self.servers.remove(server) {
+            self.add(ended.gap());
+        }
+    }
+}
+
+fn key() -> Vec<u8> {
+    format!("{ROOT}coverage").into()
+}
+
+impl Journal {
+    /// With its revision, which is 0 if there is none.
+    async fn coverage(&self) -> Result<(Coverage, u64), Error> {
+        let Some(kv) = self.storage.get(&key()).await?.0 else {
+            return Ok(Default::default());
+        };
+        let unknown = |_| Coverage {
+            began: Some(Timestamp::now()),
+            ..Coverage::default()
+        };
+        Ok((
+            serde_json::from_slice(&kv.value).unwrap_or_else(unknown),
+            kv.mod_revision,
+        ))
+    }
+
+    pub(super) async fn update_coverage(&self, change: impl Fn(&mut Coverage)) -> Result<(), Error> {
+        loop {
+            let (mut coverage, revision) = self.coverage().await?;
+            change(&mut coverage);
+            let text = serde_json::to_vec(&coverage).map_err(|error| Error::Other(error.to_string()))?;
+            if let Guarded::Done(_) = self.storage.put(&key(), text.into(), revision, 0).await? {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Notes that this server has started, with the history on or off.
+    pub async fn open(&self, is_recording: bool) -> Result<(), Error> {
+        let (is_new, since) = (self.coverage().await?.1 == 0, Timestamp::now());
+        if is_new && !is_recording {
+            return Ok(());
+        }
+        let is_late = is_new && self.storage.get(b"/registry/namespaces/kube-system").await?.0.is_some();
+        self.update_coverage(|coverage| {
+            coverage.began = coverage.began.or(is_late.then_some(since));
+            coverage.bury(&self.server);
+            coverage
+                .servers
+                .insert(self.server.clone(), Server { since, is_recording });
+        })
+        .await
+    }
+
+    /// The other servers that are noted and have no master lease.
+    async fn lost_servers(&self, coverage: &Coverage) -> Result<Vec<String>, Error> {
+        let leases = self
+            .storage
+            .list(
+                MASTER_LEASES.as_bytes(),
+                &keys::prefix_end(MASTER_LEASES.as_bytes()),
+                0,
+                0,
+            )
+            .await?
+            .items;
+        let has_lease = |name: &str| {
+            leases
+                .iter()
+                .any(|lease| lease.key[MASTER_LEASES.len()..] == *name.as_bytes())
+        };
+        // One that has just started has none yet. Without a lease of this server, they are not in use.
+        let is_lost = |name: &str, server: &Server| {
+            !has_lease(name) && Timestamp::now().duration_since(server.since).as_secs() > 10
+        };
+        Ok(coverage
+            .servers
+            .iter()
+            .filter(|(name, server)| has_lease(&self.server) && is_lost(name, server))
+            .map(|(name, _)| name.clone())
+            .collect())
+    }
+
+    /// The gaps of these rings after `since`.
+    pub(super) async fn gaps(&self, rings: &[&Ring], since: Option<Timestamp>) -> Result<Vec<Gap>, Error> {
+        let (mut coverage, _) = self.coverage().await?;
+        for server in self.lost_servers(&coverage).await? {
+            coverage.bury(&server);
+            // Stored, so that the gap has an end.
+            self.update_coverage(|coverage| coverage.bury(&server)).await?;
+        }
+        let mut gaps = Vec::from_iter(coverage.began.map(|to| Gap {
+            from: None,
+            to,
+            reason: "the history had not begun".into(),
+        }));
+        for ring in rings {
+            let reason = format!("older entries of {} have made room", ring.name);
+            gaps.extend(coverage.trimmed.get(ring.name).map(|to| Gap {
+                from: None,
+                to: *to,
+                reason,
+            }));
+        }
+        gaps.extend(coverage.gaps);
+        gaps.extend(
+            coverage
+                .servers
+                .values()
+                .filter(|server| !server.is_recording)
+                .map(Server::gap),
+        );
+        gaps.extend(self.queue.lock().lost.map(|[from, to]| Gap {
+            from: Some(from),
+            to,
+            reason: LOST.into(),
+        }));
+        gaps.retain(|gap| Some(gap.to) >= since);
+        Ok(gaps)
+    }
+}

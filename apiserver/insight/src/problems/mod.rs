@@ -1,0 +1,247 @@
+//! What is broken now, worst first.
+//!
+//! The checks run from causes to effects. Each leaves a note of what it has explained, and later ones pass over that: a
+//! lost node is one problem, and its pods, their Deployments and their Services are none.
+
+mod containers;
+mod control_plane;
+mod network;
+mod nodes;
+mod pods;
+mod problem;
+mod storage;
+mod workloads;
+
+pub use problem::{Problem, Severity};
+
+use crate::view::{View, built_in};
+use crate::{List, Result, excerpt};
+use jiff::Timestamp;
+use keelson_kinds::stored::Object;
+use keelson_machinery::codec::{Projection, WITHOUT_MANAGED_FIELDS};
+use keelson_machinery::labels::Selector;
+use keelson_machinery::tree::text;
+use keelson_machinery::{meta, work};
+use problem::{Layer, Subject};
+use serde_json::Value;
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+
+const PROBLEMS_MAX: usize = 1000;
+/// The objects of one manifest arrive one by one, and controllers take a moment. Nothing younger is judged.
+const SETTLE_SECONDS: i64 = 5;
+/// How long something may be under way without a sign of what holds it up.
+const PATIENCE_SECONDS: i64 = 60;
+/// Reads of Events in one survey, and the Events in one read.
+const EVENT_READS_MAX: usize = 200;
+const EVENTS_MAX: u64 = 100;
+
+/// One evaluation.
+struct Survey<'a> {
+    view: &'a View,
+    now: Timestamp,
+    /// In the order of their keys.
+    pods: Arc<[Arc<Object>]>,
+    /// By [`Problem::identity`].
+    problems: BTreeMap<String, Problem>,
+    /// The problem of each node that is lost, and of each that is under pressure.
+    lost_nodes: HashMap<String, Problem>,
+    pressed_nodes: HashMap<String, Problem>,
+    has_usable_node: bool,
+    /// By namespace and name.
+    unbound_claims: HashMap<(String, String), Problem>,
+    /// By the name that errors give them.
+    dead_webhooks: HashMap<String, Problem>,
+    /// How the pods of each Job have failed, by namespace and name.
+    job_failures: HashMap<(String, String), String>,
+    /// Workloads whose trouble has its problem already.
+    explained: HashSet<Subject>,
+    /// The Warning Events of one object of each workload, the newest first.
+    warnings: HashMap<Subject, Vec<Value>>,
+}
+
+/// All problems in a view, worst first.
+pub async fn survey(view: &View) -> Result<Vec<Problem>> {
+    let mut pods = view.list(built_in("pods")?).await?;
+    if !view.may_list("", "pods", &view.namespace).await {
+        pods.sort_by(|a, b| a.key.cmp(&b.key));
+    }
+    let mut survey = Survey {
+        view,
+        now: Timestamp::now(),
+        pods: pods.into(),
+        problems: BTreeMap::new(),
+        lost_nodes: HashMap::new(),
+        pressed_nodes: HashMap::new(),
+        has_usable_node: false,
+        unbound_claims: HashMap::new(),
+        dead_webhooks: HashMap::new(),
+        job_failures: HashMap::new(),
+        explained: HashSet::new(),
+        warnings: HashMap::new(),
+    };
+    Box::pin(survey.control_plane()).await?;
+    Box::pin(survey.nodes()).await?;
+    Box::pin(survey.storage()).await?;
+    Box::pin(survey.check_pods()).await?;
+    Box::pin(survey.workloads()).await?;
+    Box::pin(survey.network()).await?;
+    let mut problems = Vec::from_iter(survey.problems.into_values());
+    problems.retain(|problem| {
+        view.namespace.is_empty() || problem.subject.namespace == view.namespace || !problem.affected.is_empty()
+    });
+    problems.sort_by_key(|problem| (problem.severity, problem.layer, std::cmp::Reverse(problem.pod_count)));
+    Ok(problems)
+}
+
+pub async fn list(view: &View) -> Result<List> {
+    let problems = survey(view).await?;
+    if problems.len() > PROBLEMS_MAX {
+        view.warn(format!(
+            "these are the worst {PROBLEMS_MAX} of {} problems",
+            problems.len()
+        ));
+    }
+    Ok(problems.iter().take(PROBLEMS_MAX).map(Problem::item).collect())
+}
+
+/// What a component has said, as the end of a sentence.
+fn quote(message: &Value) -> String {
+    excerpt(text(message).trim_end().trim_end_matches('.'), 400)
+}
+
+fn count(number: &Value) -> i64 {
+    number.as_i64().unwrap_or(0)
+}
+
+/// From a LabelSelector.
+fn selector(structured: &Value) -> Option<Selector> {
+    Selector::from_structured(&serde_json::from_value(structured.clone()).ok()?).ok()
+}
+
+/// Decodes an object of a built-in kind.
+fn decoder(plural: &str, fields: &str) -> Result<impl Fn(&Object) -> Value + Send + Sync + use<>> {
+    let kind = built_in(plural)?;
+    let fields = kind.type_id().and_then(|id| Projection::parse(id, fields).ok());
+    let fields =
+        fields.ok_or_else(|| keelson_machinery::status::ApiError::internal(format!("bad projection of {plural}")))?;
+    Ok(move |object: &Object| {
+        work::step(object.value.len() / 8);
+        let mut tree = object.project(kind, &fields).unwrap_or_default();
+        tree["kind"] = (*kind.kind).into();
+        tree
+    })
+}
+
+impl Survey<'_> {
+    /// Adds a problem, or finds the one with the same cause.
+    fn add(&mut self, problem: Problem) -> &mut Problem {
+        let severity = problem.severity;
+        let known = self.problems.entry(problem.identity.clone()).or_insert(problem);
+        known.severity = known.severity.min(severity);
+        known
+    }
+
+    /// Seconds since a time; 0 if there is none.
+    fn age(&self, time: &Value) -> i64 {
+        text(time)
+            .parse()
+            .map_or(0, |time| self.now.duration_since(time).as_secs())
+    }
+
+    fn lifetime(&self, object: &Value) -> i64 {
+        self.age(&object["metadata"]["creationTimestamp"])
+    }
+
+    /// The objects of a kind that are not known to be well, decoded one at a time.
+    async fn suspects(&mut self, plural: &str) -> Result<impl Iterator<Item = Value> + Send + use<>> {
+        self.suspects_by(plural, &|object| !object.digest.is_well).await
+    }
+
+    async fn suspects_by(
+        &mut self,
+        plural: &str,
+        is_suspect: &(dyn Fn(&Object) -> bool + Sync),
+    ) -> Result<impl Iterator<Item = Value> + Send + use<>> {
+        let (kind, decode, now) = (built_in(plural)?, decoder(plural, WITHOUT_MANAGED_FIELDS)?, self.now);
+        let mut objects = self.view.list(kind).await?;
+        objects.retain(|object| self.is_readable(&kind.kind, object) && is_suspect(object));
+        let has_settled = move |object: &Value| {
+            let created = text(&object["metadata"]["creationTimestamp"]).parse();
+            created.is_ok_and(|created| now.duration_since(created).as_secs().abs() >= SETTLE_SECONDS)
+        };
+        Ok(objects
+            .into_iter()
+            .map(move |object| decode(&object))
+            .filter(has_settled))
+    }
+
+    fn is_readable(&mut self, kind: &str, object: &Object) -> bool {
+        if object.is_damaged {
+            let subject = Subject::new(kind, &object.meta.namespace, &object.meta.name);
+            let next = format!("Restore a backup, or delete it: {}", subject.kubectl("delete"));
+            self.add(
+                subject
+                    .critical("ObjectDamaged", "cannot be read from the datastore", next)
+                    .at(Layer::ControlPlane),
+            );
+        }
+        !object.is_damaged
+    }
+
+    /// The pods of a namespace that have not ended and match; `None` if the user may not list them.
+    async fn selected_pods(&self, namespace: &str, selector: &Selector) -> Option<Vec<&Object>> {
+        self.view.may_list("", "pods", namespace).await.then_some(())?;
+        let start = self.pods.partition_point(|pod| {
+            pod.meta
+                .namespace
+                .bytes()
+                .chain(*b"/")
+                .lt(namespace.bytes().chain(*b"/"))
+        });
+        let pods = self.pods[start..]
+            .iter()
+            .map(|pod| &**pod)
+            .take_while(|pod| pod.meta.namespace == namespace)
+            .inspect(|_| work::step(selector.requirements.len()));
+        Some(
+            pods.filter(|pod| {
+                !matches!(pod.digest.phase(), "Succeeded" | "Failed") && selector.matches(|key| pod.label(key))
+            })
+            .collect(),
+        )
+    }
+
+    /// The newest Warning of `object` whose reason or message begins with one of `starts`. All objects of one `group`
+    /// get the Events of the first.
+    async fn warning(&mut self, group: &Subject, object: &Value, starts: &[&str]) -> Result<Option<Value>> {
+        if !self.warnings.contains_key(group) && self.warnings.len() < EVENT_READS_MAX {
+            let events = self
+                .view
+                .events(
+                    meta::namespace(object),
+                    &format!("{}.", meta::name(object)),
+                    None,
+                    EVENTS_MAX,
+                )
+                .await?;
+            let decode = decoder("events", "involvedObject(uid),type,reason,message,lastTimestamp")?;
+            let own = events
+                .iter()
+                .map(decode)
+                .filter(|event| event["type"] == "Warning" && event["involvedObject"]["uid"] == meta::uid(object));
+            let mut own = Vec::from_iter(own.map(|mut event| {
+                event["message"] = quote(&event["message"]).into();
+                event
+            }));
+            own.sort_by_key(|event| self.age(&event["lastTimestamp"]));
+            self.warnings.insert(group.clone(), own);
+        }
+        let fits = |event: &&Value| {
+            starts
+                .iter()
+                .any(|start| text(&event["reason"]).starts_with(start) || text(&event["message"]).starts_with(start))
+        };
+        Ok(self.warnings.get(group).into_iter().flatten().find(fits).cloned())
+    }
+}

@@ -1,0 +1,247 @@
+//! Services, Ingresses and NetworkPolicies.
+
+use super::{Layer, PATIENCE_SECONDS, Problem, Subject, Survey, decoder, quote, selector};
+use crate::Result;
+use crate::view::{Lookup, built_in};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use keelson_machinery::labels::Selector;
+use keelson_machinery::tree::{is_empty, items, text};
+use serde_json::Value;
+use std::collections::{HashMap, HashSet};
+
+pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
+
+/// The labels of the pod templates of each namespace that was needed.
+type Templates = HashMap<String, Vec<Value>>;
+
+impl Survey<'_> {
+    pub(super) async fn network(&mut self) -> Result<()> {
+        let (slices, mut templates, mut found) = (
+            self.view.list(built_in("endpointslices")?).await?,
+            Templates::new(),
+            Vec::new(),
+        );
+        let serving = slices
+            .iter()
+            .filter(|slice| slice.digest.is_well)
+            .filter_map(|slice| Some((&*slice.meta.namespace, slice.label(SERVICE_NAME)?)));
+        let serving = HashSet::<_>::from_iter(serving);
+        for service in self
+            .suspects_by("services", &|service| {
+                !serving.contains(&(&*service.meta.namespace, &*service.meta.name))
+            })
+            .await?
+        {
+            found.extend(self.service(&service, &mut templates).await?);
+        }
+        for service in self.suspects("services").await? {
+            let subject = Subject::from_object(&service);
+            let why = self
+                .warning(&subject, &service, &[""])
+                .await?
+                .map(|event| quote(&event["message"]));
+            let why = why.or_else(|| {
+                (self.lifetime(&service) > PATIENCE_SECONDS).then(|| "no controller has given it one".into())
+            });
+            let next = "Use other ports, or give the cluster addresses: `keelson up --load-balancer-range CIDR`";
+            found.extend(
+                why.map(|why| subject.warning("LoadBalancerPending", format!("has no external address: {why}"), next)),
+            );
+        }
+        for ingress in self.suspects("ingresses").await? {
+            found.extend(self.ingress(&ingress).await?);
+            for tls in items(&ingress["spec"]["tls"]) {
+                found.extend(
+                    self.certificate(&Subject::from_object(&ingress), text(&tls["secretName"]))
+                        .await?,
+                );
+            }
+        }
+        for policy in self.suspects("networkpolicies").await? {
+            let subject = Subject::from_object(&policy);
+            if let Some(selector) = selector(&policy["spec"]["podSelector"]).filter(|selector| !selector.is_empty())
+                && self
+                    .selects_nothing(&subject.namespace, &selector, &mut templates)
+                    .await?
+            {
+                found.push(subject.info(
+                    "PolicySelectsNothing",
+                    "applies to no pod",
+                    format!("Correct its podSelector: {}", subject.kubectl("edit")),
+                ));
+            }
+        }
+        for problem in found {
+            self.add(problem.at(Layer::Network));
+        }
+        Ok(())
+    }
+
+    /// Whether no pod matches, and no workload would make one that does.
+    async fn selects_nothing(&self, namespace: &str, selector: &Selector, templates: &mut Templates) -> Result<bool> {
+        if self
+            .selected_pods(namespace, selector)
+            .await
+            .is_none_or(|pods| !pods.is_empty())
+        {
+            return Ok(false);
+        }
+        if !templates.contains_key(namespace) {
+            for plural in [
+                "deployments",
+                "statefulsets",
+                "daemonsets",
+                "replicationcontrollers",
+                "jobs",
+            ] {
+                let (decode, all) = (
+                    decoder(plural, "spec(template(metadata(labels)))")?,
+                    self.view.list_in(built_in(plural)?, namespace).await?,
+                );
+                templates.entry(namespace.into()).or_default().extend(
+                    all.iter()
+                        .map(|workload| decode(workload)["spec"]["template"]["metadata"]["labels"].clone()),
+                );
+            }
+        }
+        Ok(!templates
+            .get(namespace)
+            .into_iter()
+            .flatten()
+            .any(|labels| selector.matches(|key| labels[key].as_str())))
+    }
+
+    /// A Service without a ready endpoint. Pods that are not ready have problems of their own.
+    async fn service(&self, service: &Value, templates: &mut Templates) -> Result<Option<Problem>> {
+        let (subject, spec) = (Subject::from_object(service), &service["spec"]);
+        let has_pods =
+            !is_empty(&spec["selector"]) && spec["type"] != "ExternalName" && !self.explained.contains(&subject);
+        let Some(selector) = selector(&serde_json::json!({"matchLabels": spec["selector"]})).filter(|_| has_pods)
+        else {
+            return Ok(None);
+        };
+        if self.selects_nothing(&subject.namespace, &selector, templates).await? {
+            let next = format!(
+                "Compare it with `kubectl get pods -n {} --show-labels`",
+                subject.namespace
+            );
+            return Ok(Some(subject.warning(
+                "ServiceSelectsNothing",
+                format!(
+                    "has no endpoints: its selector {} matches no pod",
+                    quote(&selector.to_string().into())
+                ),
+                next,
+            )));
+        }
+        let pods = self
+            .selected_pods(&subject.namespace, &selector)
+            .await
+            .unwrap_or_default();
+        let (Some(pod), Some(name)) = (pods.first(), spec["ports"][0]["targetPort"].as_str()) else {
+            return Ok(None);
+        };
+        let pod = decoder("pods", "spec(containers(ports),initContainers(ports))")?(pod);
+        let containers = items(&pod["spec"]["containers"])
+            .iter()
+            .chain(items(&pod["spec"]["initContainers"]));
+        let is_unknown = containers
+            .flat_map(|container| items(&container["ports"]))
+            .all(|port| port["name"] != name);
+        let next = format!("Correct targetPort: {}", subject.kubectl("edit"));
+        Ok(is_unknown.then(|| {
+            subject.critical(
+                "ServicePortUnknown",
+                format!("has no endpoints: its pods have no port named {name}"),
+                next,
+            )
+        }))
+    }
+
+    async fn ingress(&self, ingress: &Value) -> Result<Option<Problem>> {
+        let (subject, spec) = (Subject::from_object(ingress), &ingress["spec"]);
+        let class = text(&spec["ingressClassName"]);
+        if self.view.lacks("ingressclasses", "", class).await? && is_empty(&ingress["status"]) {
+            let what = format!("is not served, because IngressClass {class} does not exist");
+            return Ok(Some(
+                subject
+                    .critical(
+                        "IngressClassMissing",
+                        what,
+                        "Use a class from `kubectl get ingressclasses`",
+                    )
+                    .caused_by(class),
+            ));
+        }
+        let backends = items(&spec["rules"])
+            .iter()
+            .flat_map(|rule| items(&rule["http"]["paths"]))
+            .map(|path| &path["backend"]);
+        let backends = Vec::from_iter(
+            backends
+                .chain([&spec["defaultBackend"]])
+                .filter_map(|backend| backend.get("service")),
+        );
+        for backend in backends {
+            let (name, port) = (
+                text(&backend["name"]),
+                backend["port"].get("name").unwrap_or(&backend["port"]["number"]),
+            );
+            let has_port = |spec: &Value| {
+                spec["type"] == "ExternalName"
+                    || items(&spec["ports"])
+                        .iter()
+                        .any(|own| own["name"] == *port || own["port"] == *port)
+            };
+            let state = match self.view.get("services", &subject.namespace, name).await? {
+                Lookup::Missing => "does not exist".into(),
+                Lookup::Found(service) if !has_port(&service["spec"]) => format!("has no port {port}"),
+                _ => continue,
+            };
+            let next = format!("Correct the backend, or the Service: {}", subject.kubectl("edit"));
+            return Ok(Some(
+                subject
+                    .critical(
+                        "IngressBackendMissing",
+                        format!("leads to Service {name}, which {state}"),
+                        next,
+                    )
+                    .caused_by(name),
+            ));
+        }
+        Ok(None)
+    }
+
+    async fn certificate(&self, ingress: &Subject, name: &str) -> Result<Option<Problem>> {
+        let subject = Subject::new("Secret", &ingress.namespace, name);
+        let secret = match self.view.get("secrets", &ingress.namespace, name).await? {
+            Lookup::Missing => {
+                return Ok(Some(subject.warning(
+                    "TLSSecretMissing",
+                    format!("does not exist, so {ingress} has no certificate"),
+                    "Create it with `kubectl create secret tls`",
+                )));
+            }
+            other => other.into_tree(),
+        };
+        let pem = BASE64_STANDARD
+            .decode(text(&secret["data"]["tls.crt"]))
+            .unwrap_or_default();
+        let leaf = keelson_pki::Certificate::all_from_pem(&pem)
+            .unwrap_or_default()
+            .into_iter()
+            .next();
+        let end = leaf
+            .filter(|leaf| keelson_reports::is_expiring([leaf.not_before, leaf.not_after], self.now))
+            .map(|leaf| leaf.not_after);
+        Ok(end.map(|end| {
+            let what = format!(
+                "holds the certificate of {ingress}, which {} at {end}",
+                if end < self.now { "has expired" } else { "expires" }
+            );
+            subject
+                .warning("CertificateExpiring", what, "Renew the certificate")
+                .critical_if(end.duration_since(self.now).as_hours() < 24)
+        }))
+    }
+}

@@ -1,0 +1,190 @@
+//! The conditions of nodes, and what their kubelets have found.
+
+use super::{Layer, Problem, Subject, Survey, decoder, quote};
+use crate::Result;
+use crate::view::{self, built_in, condition};
+use keelson_kinds::stored::Object;
+use keelson_machinery::meta;
+use keelson_machinery::tree::{items, text};
+use keelson_reports::{FINDINGS, FINDINGS_MAX, Finding};
+use serde_json::Value;
+use std::collections::HashMap;
+
+/// A node is nearly full with this share of the pods that it takes. None is looked at with fewer than `PODS_MIN`.
+const PODS_PERCENT: usize = 95;
+const PODS_MIN: usize = 100;
+
+impl Survey<'_> {
+    pub(super) async fn nodes(&mut self) -> Result<()> {
+        let (pods, mut pod_counts) = (self.pods.clone(), HashMap::<&str, usize>::new());
+        for pod in pods.iter().filter(|pod| pod.digest.phase() == "Running") {
+            *pod_counts.entry(view::node_name(pod)).or_default() += 1;
+        }
+        let decode = decoder("nodes", "metadata(annotations),status(conditions,allocatable)")?;
+        let (sees_nodes, mut of_pods) = (self.view.may_list("", "nodes", "").await, HashMap::<_, Vec<_>>::new());
+        // A finding about a pod is for whoever may see that pod.
+        for object in self.view.unchecked().objects(built_in("nodes")?, "", "").await? {
+            let pod_count = pod_counts.get(&*object.meta.name).copied().unwrap_or(0);
+            if object.digest.is_well && pod_count < PODS_MIN {
+                self.has_usable_node = true;
+                continue;
+            }
+            let node = decode(&object);
+            if sees_nodes && self.is_readable("Node", &object) {
+                self.node(&node, pod_count);
+            }
+            let findings: Vec<Value> = meta::annotation(&node, FINDINGS)
+                .and_then(|text| serde_json::from_str(text).ok())
+                .unwrap_or_default();
+            // A later kubelet may know more reasons.
+            for finding in findings.into_iter().take(FINDINGS_MAX).flat_map(serde_json::from_value) {
+                match &finding {
+                    Finding::CertificateExpiring { role, at } if sees_nodes => {
+                        let what = format!("has a {role:.6} certificate that ends at {at}, and has not renewed it");
+                        let next = "See whether its request waits, with `kubectl get csr`, and run `keelson status` on the node";
+                        self.add(
+                            Subject::from_object(&node)
+                                .warning("CertificateExpiring", what, next)
+                                .critical_if(at.duration_since(self.now).as_hours() < 24)
+                                .at(Layer::Node),
+                        );
+                    }
+                    Finding::CertificateExpiring { .. } => {}
+                    Finding::VolumeFillingUp { pod, .. }
+                    | Finding::MemoryNearLimit { pod }
+                    | Finding::CpuThrottled { pod } => {
+                        of_pods
+                            .entry(pod.clone())
+                            .or_default()
+                            .push((object.meta.name.clone(), finding));
+                    }
+                }
+            }
+        }
+        for pod in pods.iter() {
+            for (_, finding) in of_pods
+                .get(&pod.meta.uid)
+                .into_iter()
+                .flatten()
+                .filter(|(node, _)| node == view::node_name(pod))
+            {
+                let workload = super::pods::workload(pod);
+                if let Some(problem) = from_finding(finding, pod, &workload)? {
+                    self.add(problem).affects(&workload, 1);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn node(&mut self, node: &Value, pod_count: usize) {
+        let (subject, ready) = (Subject::from_object(node), condition(node, "Ready"));
+        if ready["status"] != "True" {
+            let since = text(&ready["lastHeartbeatTime"]);
+            let problem = match text(&ready["status"]) {
+                "Unknown" => subject.critical(
+                    "NodeUnreachable",
+                    format!("has stopped reporting; its last status is of {since}"),
+                    format!(
+                        "Check its power and network, and run `keelson status` there. If it is gone for good: {}",
+                        subject.kubectl("delete")
+                    ),
+                ),
+                _ if self.lifetime(node) < super::SETTLE_SECONDS || ready.is_null() => return,
+                _ => subject.critical(
+                    "NodeNotReady",
+                    format!("is not ready: {}", quote(&ready["message"])),
+                    "Run `keelson status` on the node",
+                ),
+            };
+            let problem = self.add(problem.at(Layer::Node)).clone();
+            self.lost_nodes.insert(subject.name, problem);
+            return;
+        }
+        for bad in items(&node["status"]["conditions"])
+            .iter()
+            .filter(|c| c["status"] == "True" && c["type"] != "Ready")
+        {
+            let (reason, what, next) = match text(&bad["type"]) {
+                "DiskPressure" => (
+                    "NodeDiskPressure",
+                    "is short of disk, and evicts pods",
+                    "Free space on it, or enlarge its disk",
+                ),
+                "MemoryPressure" => (
+                    "NodeMemoryPressure",
+                    "is short of memory, and evicts pods",
+                    "Find its largest pods, and give them limits: `keelson usage -A`",
+                ),
+                "PIDPressure" => (
+                    "NodePIDPressure",
+                    "is short of process ids, and evicts pods",
+                    "Set podPidsLimit in its kubelet's configuration",
+                ),
+                "NetworkUnavailable" => (
+                    "NodeNetworkUnavailable",
+                    "has no pod network",
+                    "Run `keelson status` on the node",
+                ),
+                other => {
+                    let what = format!("reports {other:.100}: {}", quote(&bad["message"]));
+                    self.add(
+                        subject
+                            .warning("NodeCondition", what, format!("See {}", subject.kubectl("describe")))
+                            .at(Layer::Node),
+                    );
+                    continue;
+                }
+            };
+            let problem = self.add(subject.critical(reason, what, next).at(Layer::Node)).clone();
+            self.pressed_nodes.insert(subject.name.clone(), problem);
+        }
+        self.has_usable_node |= !self.pressed_nodes.contains_key(&subject.name);
+        if let Ok(room @ 1..=1_000_000) = text(&node["status"]["allocatable"]["pods"]).parse::<usize>()
+            && pod_count * 100 > room * PODS_PERCENT
+        {
+            self.add(subject.info(
+                "NodeNearlyFull",
+                format!("runs {pod_count} of the {room} pods that it takes"),
+                "Add a node, or raise maxPods",
+            ));
+        }
+    }
+}
+
+fn from_finding(finding: &Finding, pod: &Object, workload: &Subject) -> Result<Option<Problem>> {
+    let raise = |resource| format!("Raise limits.{resource}: {}", workload.kubectl("edit"));
+    Ok(match finding {
+        Finding::VolumeFillingUp {
+            volume,
+            percent,
+            inodes,
+            ..
+        } => {
+            let volume = &decoder("pods", "spec(volumes)")?(pod)["spec"]["volumes"][volume];
+            super::storage::claim_name(&pod.meta.name, volume).map(|name| {
+                let claim = Subject::new("PersistentVolumeClaim", &pod.meta.namespace, &name);
+                let what = format!(
+                    "is nearly full: over {percent}% of its volume's {} are used",
+                    if *inodes { "inodes" } else { "bytes" }
+                );
+                let next = format!("Delete files in it, or request more: {}", claim.kubectl("edit"));
+                claim
+                    .warning("VolumeFillingUp", what, next)
+                    .critical_if(*percent > 95)
+                    .at(Layer::Storage)
+            })
+        }
+        Finding::MemoryNearLimit { .. } => Some(workload.warning(
+            "MemoryNearLimit",
+            "has used over 95% of its memory limit for five minutes",
+            raise("memory"),
+        )),
+        Finding::CpuThrottled { .. } => Some(workload.info(
+            "CPUThrottled",
+            "has hit its CPU limit over a quarter of the time for five minutes",
+            raise("cpu"),
+        )),
+        Finding::CertificateExpiring { .. } => None,
+    })
+}

@@ -1,0 +1,105 @@
+//! GET and LIST in the group `insight.keelson.io`, in every form that a client may ask for.
+
+use super::negotiate::{self, Accept, Form, Include};
+use super::{Api, list, respond, route, websocket};
+use futures::StreamExt;
+use http::{Request, Response};
+use keelson_api_common::{RequestInfo, UserInfo};
+use keelson_client::Body;
+use keelson_insight::{GROUP, List, RESOURCES, Resource, VERSION};
+use keelson_machinery::meta;
+use keelson_machinery::size::Size;
+use keelson_machinery::status::ApiError;
+use serde_json::{Value, json};
+
+/// What a request counts against its tenant's memory. So it is heavy, and few of them run at once.
+const ROOM_BYTES: usize = 2 << 20;
+
+pub async fn serve(
+    api: &Api,
+    info: &RequestInfo,
+    user: UserInfo,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let resource = RESOURCES.iter().find(|resource| resource.name.plural == info.resource);
+    let (insight, resource) = api.insight.get().zip(resource).ok_or_else(route::no_route)?;
+    let (mut head, tenant) = (request.into_parts().0, crate::heavy::tenant(&user.name).to_owned());
+    let request = keelson_insight::Request::new(resource, info, user, list::selectors(info)?)?;
+    crate::heavy::make_room(Size {
+        text_bytes: ROOM_BYTES,
+        ..Size::default()
+    })
+    .await?;
+    if info.subresource == "log" {
+        let (place, draining) = (api.streaming.place(&tenant)?, api.registry.draining.clone());
+        let lines = insight.log_stream(&request).await?.take_until(async move {
+            draining.cancelled().await;
+            drop(place);
+        });
+        let response = respond::stream("application/x-ndjson", lines.boxed());
+        return match websocket::is_asked(&head.headers) {
+            true => websocket::carry(&head.headers, head.extensions.remove(), response),
+            false => Ok(response),
+        };
+    }
+    let mut wanted = negotiate::accept_of(&head.headers, false)?;
+    wanted.include = Include::parse(info.query.text("includeObject"))?;
+    let mut list = insight.list(&request).await?;
+    list.items
+        .retain(|item| info.name.is_empty() || meta::name(item) == info.name);
+    if info.has_name_in_path && list.items.is_empty() {
+        return Err(ApiError::not_found(GROUP, &info.resource, &info.name));
+    }
+    let warnings = list.warnings.clone();
+    let mut response = respond::value(
+        200,
+        &document(resource, list, wanted, info.has_name_in_path),
+        wanted.encoding,
+    )?;
+    respond::warn(&mut response, &warnings);
+    Ok(response)
+}
+
+fn typed(kind: &str, mut object: Value) -> Value {
+    (object["kind"], object["apiVersion"]) = (kind.into(), format!("{GROUP}/{VERSION}").into());
+    object
+}
+
+fn document(resource: &Resource, list: List, wanted: Accept, is_single: bool) -> Value {
+    let metadata = if list.continue_token.is_empty() {
+        json!({})
+    } else {
+        json!({"continue": list.continue_token})
+    };
+    let mut items = list.items.into_iter().map(|item| match wanted.form {
+        Form::Object => typed(resource.name.kind, item),
+        Form::PartialMetadata => respond::partial(&item),
+        Form::Table => {
+            let mut row = json!({"cells": resource.cells(&item)});
+            match wanted.include {
+                Include::None => {}
+                Include::Metadata => row["object"] = respond::partial(&item),
+                Include::Object => row["object"] = typed(resource.name.kind, item),
+            }
+            row
+        }
+    });
+    let mut document = match wanted.form {
+        Form::Table => {
+            let column = |(name, _): &(&str, _)| json!({"name": name, "type": "string", "format": "", "description": "", "priority": 0});
+            return respond::table_of(
+                resource.columns.iter().map(column).collect(),
+                &metadata,
+                items.collect(),
+            );
+        }
+        _ if is_single => return items.next().unwrap_or_default(),
+        Form::PartialMetadata => json!({"kind": "PartialObjectMetadataList", "apiVersion": "meta.k8s.io/v1"}),
+        Form::Object => typed(&format!("{}List", resource.name.kind), Value::Object(list.fields)),
+    };
+    (document["metadata"], document["items"]) = (metadata, items.collect());
+    if !list.warnings.is_empty() {
+        document["warnings"] = list.warnings.into();
+    }
+    document
+}

@@ -1,0 +1,144 @@
+//! Starts `keelson-insight`, and gives it what it reads.
+
+use crate::cacher::ListOptions;
+use crate::endpoints::{Api, StoreTrouble};
+use crate::options::Options;
+use keelson_api_common::Attributes;
+use keelson_client::{Body, Client};
+use keelson_insight::history::Journal;
+use keelson_insight::{Cluster, GROUP, Insight, Part, RESOURCES, VERSION};
+use keelson_kinds::Kind;
+use keelson_kinds::stored::Object;
+use keelson_machinery::status::ApiError;
+use keelson_storage::Storage;
+use std::collections::HashSet;
+use std::sync::{Arc, Weak};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// The datastore compacts itself from 75% on, so more than this is data in use.
+const FILLING_PERCENT: u64 = 85;
+
+/// Serves the parts that are on. `storage` must not encrypt.
+pub async fn start(
+    api: &Arc<Api>,
+    options: &Options,
+    storage: &Arc<dyn Storage>,
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
+) -> Result<(), String> {
+    let (address, options) = (options.advertise.ip(), &options.insight);
+    let journal = Journal::new(storage.clone(), address, options.history_bytes);
+    // A full store takes no write, but the server must start so that users can make room.
+    if let Err(error) = journal.open(options.has(Part::History)).await {
+        tracing::warn!(%error, "open the history");
+    }
+    let journal = options
+        .has(Part::History)
+        .then(|| api.registry.journal.get_or_init(|| journal).clone());
+    if let Some(journal) = journal.clone() {
+        tasks.spawn(journal.run(stop.clone()));
+    }
+    let source = Source {
+        api: Arc::downgrade(api),
+        storage: api.registry.storage.clone(),
+    };
+    let insight = api
+        .insight
+        .get_or_init(|| Insight::new(options, Arc::new(source), journal));
+    if options.has(Part::Problems) {
+        tasks.spawn(stop.clone().run_until_cancelled_owned(insight.notify(storage.clone())?));
+    }
+    let served = RESOURCES
+        .iter()
+        .filter(|resource| options.has(resource.part))
+        .map(|resource| &resource.name);
+    api.registry
+        .serve(|sources| sources.computed.push(([GROUP, VERSION], served.collect())));
+    Ok(())
+}
+
+struct Source {
+    api: Weak<Api>,
+    storage: Arc<dyn Storage>,
+}
+
+impl Source {
+    fn api(&self) -> Result<Arc<Api>, String> {
+        self.api.upgrade().ok_or_else(|| "the API server has stopped".into())
+    }
+}
+
+#[async_trait::async_trait]
+impl Cluster for Source {
+    fn kinds(&self) -> Vec<Arc<Kind>> {
+        let (catalogue, mut seen) = (self.api().map(|api| api.registry.catalogue()), HashSet::new());
+        let stored = catalogue
+            .iter()
+            .flat_map(|all| all.kinds())
+            .filter(|kind| kind.is_stored() && (kind.is_stored_version() || kind.custom().is_some()));
+        stored
+            .filter(|kind| seen.insert(&kind.storage_prefix))
+            .cloned()
+            .collect()
+    }
+
+    async fn objects(&self, kind: &Arc<Kind>, namespace: &str, name: &str) -> Result<Vec<Arc<Object>>, ApiError> {
+        let mut options = ListOptions {
+            namespace: namespace.into(),
+            resource_version: "0".into(),
+            include_damaged: true,
+            ..ListOptions::default()
+        };
+        options
+            .fields
+            .terms
+            .extend((!name.is_empty()).then(|| ("metadata.name".into(), true, name.into())));
+        let cacher = self.api().map_err(ApiError::internal)?.registry.cacher(kind)?;
+        Ok(cacher.list(&options).await?.items)
+    }
+
+    fn storage(&self) -> Arc<dyn Storage> {
+        self.storage.clone()
+    }
+
+    async fn allows(&self, attributes: &Attributes) -> Result<bool, String> {
+        let verdict = self.api()?.access.authorizer.authorize(attributes).await;
+        let is_allowed = verdict.is_allowed();
+        verdict.error.filter(|_| !is_allowed).map_or(Ok(is_allowed), Err)
+    }
+
+    async fn kubelet(&self, node: &str, path: &str) -> Result<Body, String> {
+        let streaming = self.api()?.streaming.clone();
+        // Together these connections leave half of the places to `kubectl logs` and `exec`.
+        let place = streaming.place(GROUP).map_err(|error| error.message)?;
+        Ok(crate::streaming::body::held(
+            streaming.kubelet_open(node, path).await?,
+            place,
+        ))
+    }
+
+    fn store_trouble(&self) -> Option<keelson_insight::StoreTrouble> {
+        let api = self.api().ok()?;
+        let (trouble, bytes) = (api.health.trouble.lock().clone(), *api.health.store_bytes.lock());
+        Some(match trouble {
+            Some(StoreTrouble::Damaged(why)) => keelson_insight::StoreTrouble::Damaged(why),
+            Some(StoreTrouble::Full(_)) => keelson_insight::StoreTrouble::Full,
+            None => {
+                let percent = bytes.and_then(|(size, quota)| size.checked_div(quota / 100));
+                keelson_insight::StoreTrouble::Filling(percent.filter(|percent| *percent >= FILLING_PERCENT)?)
+            }
+        })
+    }
+
+    fn scheduler_client(&self) -> Option<Client> {
+        let api = self.api().ok()?;
+        Some(
+            Client::new(
+                crate::server::transport(&api, "system:kube-scheduler", &[]),
+                "keelson-explain",
+            )
+            .measured(&api.metrics.registry, "in-process"),
+        )
+    }
+}

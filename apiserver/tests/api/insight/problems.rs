@@ -1,0 +1,139 @@
+//! Problems of nodes and of the control plane, and their way to receivers.
+
+use super::*;
+use http_body_util::BodyExt;
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+async fn set_conditions(admin: &User, conditions: &[(&str, &str)]) {
+    let conditions = Value::from_iter(
+        conditions
+            .iter()
+            .map(|(kind, status)| json!({"type": kind, "status": status})),
+    );
+    admin
+        .merge("/api/v1/nodes/n/status", json!({"status": {"conditions": conditions}}))
+        .await;
+}
+
+#[tokio::test]
+async fn one_cause_is_one_problem_and_the_deepest_comes_first() {
+    let c = start().await;
+    let admin = c.admin();
+    let is =
+        async |expected: &[&str]| shows(&admin, "problems", "/severity /reason /object/name /podCount", expected).await;
+    admin.create("/api/v1/nodes", named("Node", "n")).await;
+    set_conditions(&admin, &[("Ready", "True"), ("DiskPressure", "False")]).await;
+    for n in 0..50 {
+        place(&admin, "default", &format!("w{}-h-{n}", n % 3), "n", ready()).await;
+    }
+    is(&[]).await;
+    set_conditions(&admin, &[("Ready", "Unknown")]).await;
+    is(&["critical NodeUnreachable n 50"]).await;
+    set_conditions(&admin, &[("Ready", "False")]).await;
+    is(&["critical NodeNotReady n 50"]).await;
+
+    set_conditions(&admin, &[("Ready", "True"), ("DiskPressure", "True")]).await;
+    place(
+        &admin,
+        "default",
+        "w0-h-x",
+        "n",
+        json!({"phase": "Failed", "reason": "Evicted"}),
+    )
+    .await;
+    let mut database = pod("db", json!({}));
+    (database["spec"]["nodeName"], database["spec"]["volumes"]) = (
+        "n".into(),
+        json!([{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]),
+    );
+    let uid = admin.create(PODS, database).await["metadata"]["uid"].take();
+    admin
+        .merge(&format!("{PODS}/db/status"), json!({"status": ready()}))
+        .await;
+    let findings = json!([
+        {"reason": "OfALaterVersion"},
+        {"reason": "CertificateExpiring", "role": "client", "at": "2020-01-01T00:00:00Z"},
+        {"reason": "VolumeFillingUp", "pod": uid, "volume": 0, "percent": 90, "inodes": false},
+    ]);
+    admin
+        .merge(
+            "/api/v1/nodes/n",
+            json!({"metadata": {"annotations": {"insight.keelson.io/findings": findings.to_string()}}}),
+        )
+        .await;
+    let webhook = json!({"name": "w.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"],
+        "clientConfig": {"service": {"namespace": "default", "name": "gone"}}});
+    admin
+        .create(
+            "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations",
+            json!({"metadata": {"name": "w"}, "webhooks": [webhook]}),
+        )
+        .await;
+    c.server.set_store_size(870, 1000);
+    is(&[
+        "critical WebhookUnavailable w 0",
+        "critical NodeDiskPressure n 1",
+        "critical CertificateExpiring n 0",
+        "warning DatastoreFillingUp etcd-0 0",
+        "warning VolumeFillingUp data 1",
+    ])
+    .await;
+}
+
+/// Its URL, and the path and the body of each request.
+async fn receiver() -> (String, mpsc::UnboundedReceiver<(String, Value)>) {
+    let (listener, (sender, posts)) = (
+        tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap(),
+        mpsc::unbounded_channel(),
+    );
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let service = hyper::service::service_fn(move |request: http::Request<hyper::body::Incoming>| {
+        let (sender, (head, body)) = (sender.clone(), request.into_parts());
+        async move {
+            let _ = sender.send((
+                head.uri.path().to_owned(),
+                serde_json::from_slice(&body.collect().await?.to_bytes()).unwrap(),
+            ));
+            Ok::<_, hyper::Error>(http::Response::new(String::new()))
+        }
+    });
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(
+                hyper::server::conn::http1::Builder::new()
+                    .serve_connection(hyper_util::rt::TokioIo::new(stream), service.clone()),
+            );
+        }
+    });
+    (url, posts)
+}
+
+#[tokio::test]
+async fn receivers_hear_of_a_problem_and_of_its_end_across_a_restart() {
+    let ((manager, mut alerts), (webhook, mut posts)) = (receiver().await, receiver().await);
+    let configure = |options: &mut Options| {
+        (options.insight.alertmanagers, options.insight.webhooks) = (vec![manager.clone()], vec![webhook.clone()]);
+        options.insight.notify_every = Duration::from_millis(50);
+    };
+    let c = start_with(tempfile::tempdir().unwrap(), configure).await;
+    c.admin().create("/api/v1/nodes", named("Node", "n")).await;
+    set_conditions(&c.admin(), &[("Ready", "Unknown")]).await;
+    let mut next_alert = async || {
+        let (path, sent) = harness::in_time(alerts.recv()).await.unwrap();
+        assert_eq!(
+            (&*path, text(&sent[0]["labels"]["alertname"])),
+            ("/api/v2/alerts", "NodeUnreachable")
+        );
+        text(&sent[0]["endsAt"]).parse::<jiff::Timestamp>().unwrap() > jiff::Timestamp::now()
+    };
+    assert_eq!([next_alert().await, next_alert().await, next_alert().await], [true; 3]);
+    let c = Cluster::start_in(c.stop().await).await;
+    set_conditions(&c.admin(), &[("Ready", "True")]).await;
+    let _c = start_with(c.stop().await, configure).await;
+    harness::in_time(async { while next_alert().await {} }).await;
+    for status in ["firing", "resolved"] {
+        let (_, post) = harness::in_time(posts.recv()).await.unwrap();
+        assert_eq!([&post["status"], &post["alerts"][0]["labels"]["name"]], [status, "n"]);
+    }
+}

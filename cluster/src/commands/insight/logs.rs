@@ -1,0 +1,119 @@
+//! `keelson logs` for pods.
+
+use super::print;
+use super::session::{ConnectionArgs, failure, object_name};
+use keelson_reports::logs::{Line, Record};
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::io::Write;
+
+#[derive(clap::Args)]
+pub struct PodLogsArgs {
+    /// A pod, a workload or a Service, such as deploy/web, or ns/NAME. Pods and workloads need not exist any more
+    object: Option<String>,
+    /// The pods with these labels
+    #[arg(short = 'l', long)]
+    selector: Option<String>,
+    /// The namespace (default: that of the context). Alone, it selects all its pods
+    #[arg(long)]
+    namespace: Option<String>,
+    /// Only containers of this name
+    #[arg(short, long)]
+    container: Option<String>,
+    /// Only lines that match this regular expression; (?i) ignores case
+    #[arg(long, value_name = "REGEX", allow_hyphen_values = true)]
+    grep: Option<String>,
+    /// Only lines after this: a duration such as 1h, or a time
+    #[arg(long, value_name = "TIME")]
+    since: Option<String>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+impl PodLogsArgs {
+    /// Fails for flags that need pods, if none are selected.
+    pub fn selects_pods(&self, namespace: Option<&str>) -> Result<bool> {
+        let is_any = |flags: [&Option<String>; 3]| flags.iter().any(|flag| flag.is_some());
+        let selects = namespace.is_some() || is_any([&self.object, &self.selector, &self.namespace]);
+        if !selects && (self.connection.is_given() || is_any([&self.container, &self.grep, &self.since])) {
+            return Err(Failure::new(
+                "these flags are for pods: name an object such as deploy/web, a --selector or a --namespace",
+            ));
+        }
+        Ok(selects)
+    }
+
+    pub async fn run(&self, namespace: Option<&str>, tail: Option<usize>, follow: bool) -> Result<()> {
+        let [object, selector, container, grep, since] =
+            [&self.object, &self.selector, &self.container, &self.grep, &self.since]
+                .map(|flag| flag.as_deref().unwrap_or_default());
+        let (namespace, kind, name) = match object.split_once('/').unwrap_or(("", object)) {
+            ("ns" | "namespace" | "namespaces", name) => (Some(name), "", ""),
+            (kind, name) => (self.namespace.as_deref().or(namespace), kind, name),
+        };
+        namespace.map(object_name).transpose().context(|| "the namespace")?;
+        let (session, tail) = (
+            self.connection.connect(namespace)?,
+            tail.map_or(String::new(), |count| count.to_string()),
+        );
+        let parameters = [
+            ("kind", kind),
+            ("name", name),
+            ("labelSelector", selector),
+            ("container", container),
+            ("grep", grep),
+            ("since", since),
+            ("tail", &tail),
+            ("follow", &follow.to_string()),
+        ];
+        let body = session
+            .client
+            .stream(&session.path("loglines/all/log", &parameters), "application/json")
+            .await;
+        let (mut lines, mut is_whole) = (
+            keelson_client::Lines::new(body.map_err(|error| failure("loglines", &error))?),
+            false,
+        );
+        while let Some(line) = lines.next().await.context(|| "read the logs")? {
+            let text = match serde_json::from_slice(&line).context(|| "read the logs")? {
+                Record::Line(_) if session.is_json => String::from_utf8_lossy(&line).into(),
+                Record::Line(Line {
+                    time,
+                    pod,
+                    container,
+                    message,
+                    ..
+                }) => print::plain(&format!("{time:.3} {pod}/{container} {}", without_colours(&message))),
+                Record::Warning { warning } => {
+                    print::warning(&warning);
+                    continue;
+                }
+                Record::CaughtUp { .. } => {
+                    is_whole = !follow;
+                    continue;
+                }
+            };
+            match writeln!(std::io::stdout(), "{text}") {
+                Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => return Ok(()),
+                written => written.context(|| "print the logs")?,
+            }
+        }
+        is_whole
+            .then_some(())
+            .ok_or_else(|| Failure::new("the server has ended the stream; --since goes on from a time"))
+    }
+}
+
+/// Many programs colour their lines, and the escaped sequences would be noise.
+fn without_colours(message: &str) -> String {
+    let mut parts = message.trim_end_matches('\r').split("\x1b[");
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |out, part| {
+        match part
+            .trim_start_matches(|c: char| c.is_ascii_digit() || c == ';')
+            .strip_prefix('m')
+        {
+            Some(rest) => out + rest,
+            None => out + "\x1b[" + part,
+        }
+    })
+}

@@ -1,0 +1,43 @@
+//! The commands over `insight.keelson.io`. They act as the user of a kubeconfig, and need no root.
+
+mod history;
+mod lists;
+pub mod logs;
+pub mod print;
+pub mod session;
+mod undo;
+
+use keelson_stdx::failure::Result;
+use session::ScopeArgs;
+
+#[derive(clap::Subcommand)]
+pub enum Command {
+    /// Show what is broken now, worst first, with its cause and the next step
+    Problems(ScopeArgs),
+    /// Show who changed what and when, or the difference between two versions
+    History(history::HistoryArgs),
+    /// Put an earlier version of an object back, after showing the difference
+    Undo(undo::UndoArgs),
+    /// Find a text in objects of all kinds
+    Search(lists::SearchArgs),
+    /// Count pods by phase, node, namespace or owner, or objects by kind
+    Summary(lists::SummaryArgs),
+    /// List the namespaces that you may see
+    Namespaces(session::ConnectionArgs),
+    /// Show CPU and memory of pods or nodes over the last hour
+    Usage(lists::UsageArgs),
+}
+
+pub fn run(command: Command) -> Result<()> {
+    super::join::api::block_on(async {
+        match command {
+            Command::Problems(args) => lists::problems(&args).await,
+            Command::History(args) => history::run(&args).await,
+            Command::Undo(args) => undo::run(&args).await,
+            Command::Search(args) => lists::search(&args).await,
+            Command::Summary(args) => lists::summary(&args).await,
+            Command::Namespaces(args) => lists::namespaces(&args).await,
+            Command::Usage(args) => lists::usage(&args).await,
+        }
+    })
+}

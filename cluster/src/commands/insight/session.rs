@@ -1,0 +1,165 @@
+//! The cluster and namespace that a command works on, and its requests.
+
+use super::print;
+use crate::commands::Output;
+use crate::commands::join::api::send;
+use clap::Args;
+use keelson_client::{Client, Error, Kubeconfig};
+use keelson_insight::{GROUP, VERSION};
+use keelson_machinery::tree::{items, text};
+use keelson_stdx::failure::{Context, Failure, Result};
+use serde_json::Value;
+use std::path::PathBuf;
+
+#[derive(Args)]
+pub struct ConnectionArgs {
+    /// Form of the answer
+    #[arg(short, long, value_enum, default_value_t = Output::Text)]
+    output: Output,
+    /// Kubeconfig of the cluster (default: $KUBECONFIG, else ~/.kube/config)
+    #[arg(long, value_name = "FILE")]
+    kubeconfig: Option<PathBuf>,
+    /// Context in the kubeconfig (default: the current one)
+    #[arg(long)]
+    context: Option<String>,
+}
+
+#[derive(Args)]
+pub struct ClusterArgs {
+    /// Namespace of the object (default: that of the context)
+    #[arg(short, long, value_parser = object_name)]
+    namespace: Option<String>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+#[derive(Args)]
+pub struct ScopeArgs {
+    /// Only this namespace (default: all that you may see; for a named object, that of the context)
+    #[arg(short, long, value_parser = object_name)]
+    namespace: Option<String>,
+    /// All namespaces that you may see, also for a named object
+    #[arg(short = 'A', long, conflicts_with = "namespace")]
+    all_namespaces: bool,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+/// Accepts a DNS subdomain.
+pub fn object_name(name: &str) -> Result<String, String> {
+    keelson_machinery::names::dns_subdomain(name)
+        .pop()
+        .map_or_else(|| Ok(name.to_owned()), Err)
+}
+
+pub struct Session {
+    pub client: Client,
+    /// Empty for all.
+    pub namespace: String,
+    pub is_json: bool,
+}
+
+impl ConnectionArgs {
+    /// Whether any of its flags has an effect.
+    pub fn is_given(&self) -> bool {
+        matches!(self.output, Output::Json) || self.kubeconfig.is_some() || self.context.is_some()
+    }
+
+    /// Without a namespace, it is that of the context.
+    pub fn connect(&self, namespace: Option<&str>) -> Result<Session> {
+        let file = self
+            .kubeconfig
+            .clone()
+            .unwrap_or_else(crate::host::kubeconfig::default_path);
+        let using = || format!("use the kubeconfig {}", file.display());
+        let connection = Kubeconfig::read(&file)
+            .and_then(|file| file.connection(self.context.as_deref()))
+            .context(using)?;
+        Ok(Session {
+            namespace: namespace.unwrap_or(&connection.config.namespace).into(),
+            client: Client::from_connection(connection, "keelson").context(using)?,
+            is_json: matches!(self.output, Output::Json),
+        })
+    }
+}
+
+impl ClusterArgs {
+    pub fn connect(&self) -> Result<Session> {
+        self.connection.connect(self.namespace.as_deref())
+    }
+}
+
+impl ScopeArgs {
+    pub fn connect(&self, names_object: bool) -> Result<Session> {
+        self.connection.connect(
+            self.namespace
+                .as_deref()
+                .or((self.all_namespaces || !names_object).then_some("")),
+        )
+    }
+}
+
+/// The failure of a request for `resource`.
+pub fn failure(resource: &str, error: &Error) -> Failure {
+    match error.to_string() {
+        text if text.contains("could not find the requested resource") => Failure::new(format!(
+            "this cluster does not serve {resource}.{GROUP}: it is not Keelson, is older, or has it off (`keelson up --disable`)"
+        )),
+        text => Failure::new(print::plain(&text)),
+    }
+}
+
+impl Session {
+    /// Empty parameters are left out.
+    pub fn path(&self, resource: &str, parameters: &[(&str, &str)]) -> String {
+        let scope = if self.namespace.is_empty() {
+            String::new()
+        } else {
+            format!("namespaces/{}/", self.namespace)
+        };
+        let query =
+            serde_urlencoded::to_string(Vec::from_iter(parameters.iter().filter(|(_, value)| !value.is_empty())));
+        format!(
+            "/apis/{GROUP}/{VERSION}/{scope}{resource}?{}",
+            query.unwrap_or_default()
+        )
+    }
+
+    /// Reads pages until there are `limit` items, and prints their warnings.
+    pub async fn list(&self, resource: &str, parameters: &[(&str, &str)], limit: usize) -> Result<Value> {
+        let (mut page, mut all, mut warned) = (Value::Null, Vec::new(), std::collections::HashSet::new());
+        loop {
+            let paging = [
+                ("continue", text(&page["metadata"]["continue"])),
+                ("limit", &(limit - all.len()).to_string()),
+            ];
+            let path = self.path(resource, &[parameters, &paging].concat());
+            page = send(&self.client, http::Method::GET, &path, None)
+                .await
+                .map_err(|error| failure(resource, &error))?;
+            items(&page["warnings"])
+                .iter()
+                .map(text)
+                .filter(|warning| warned.insert(warning.to_string()))
+                .for_each(print::warning);
+            all.append(
+                page.get_mut("items")
+                    .and_then(Value::as_array_mut)
+                    .ok_or_else(|| Failure::new("the server's response is no list"))?,
+            );
+            if all.len() >= limit || text(&page["metadata"]["continue"]).is_empty() {
+                page["items"] = all.into();
+                return Ok(page);
+            }
+        }
+    }
+
+    /// Prints a list as JSON, or passes its items to `as_text`. That there are none goes to standard error.
+    pub fn show(&self, list: &Value, nothing: &str, as_text: impl FnOnce(&[Value])) {
+        match items(&list["items"]) {
+            _ if self.is_json => keelson_print::println!("{list:#}"),
+            [] => keelson_print::eprintln!("{nothing}"),
+            items => as_text(items),
+        }
+    }
+}

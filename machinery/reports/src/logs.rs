@@ -1,0 +1,178 @@
+//! A query for the logs of many pods, and the records of its response.
+
+use jiff::Timestamp;
+use keelson_machinery::labels::Selector;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
+
+/// Where a kubelet takes a [`Query`] as parameters. It responds with a [`Record`] on each line.
+pub const PATH: &str = "/podLogs";
+/// The kinds that a query may name.
+pub const KINDS: [&str; 8] = [
+    "Pod",
+    "Deployment",
+    "ReplicaSet",
+    "StatefulSet",
+    "DaemonSet",
+    "Job",
+    "CronJob",
+    "ReplicationController",
+];
+/// A longer line comes in pieces.
+pub const LINE_BYTES_MAX: usize = 64 << 10;
+/// What a [`Tail`] holds.
+pub const TAIL_BYTES_MAX: usize = 8 << 20;
+const PATTERN_BYTES_MAX: usize = 1024;
+
+/// Which lines are wanted. An empty field selects all.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Query {
+    /// Required.
+    pub namespace: String,
+    /// With `name`: a pod, or the workload that owns the pods. It need not exist any more.
+    pub kind: String,
+    pub name: String,
+    pub label_selector: String,
+    pub container: String,
+    /// A regular expression, as in Go.
+    pub grep: String,
+    pub since: Option<Timestamp>,
+    /// Only so many of the last matching lines.
+    pub tail: Option<usize>,
+    pub follow: bool,
+}
+
+/// What selects a pod. A node keeps it beside the logs of one that is gone.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct PodFacts {
+    pub name: String,
+    pub labels: BTreeMap<String, String>,
+    /// The kind and the name of its controller.
+    pub owner: Option<(String, String)>,
+}
+
+/// The workload that people know a pod by: a ReplicaSet stands for its Deployment, and a scheduled Job for its CronJob.
+pub fn workload<'a>((kind, name): (&'a str, &'a str), template_hash: Option<&str>) -> (&'a str, &'a str) {
+    // A CronJob appends the minutes since the epoch.
+    let is_minutes = |suffix: &str| {
+        suffix
+            .parse()
+            .is_ok_and(|minutes: u32| (25_000_000..100_000_000).contains(&minutes))
+    };
+    match (kind, name.rsplit_once('-')) {
+        ("ReplicaSet", Some((stem, suffix))) if template_hash == Some(suffix) => ("Deployment", stem),
+        ("Job", Some((stem, suffix))) if is_minutes(suffix) => ("CronJob", stem),
+        _ => (kind, name),
+    }
+}
+
+/// A query that is ready to match.
+pub struct Filter {
+    pub query: Query,
+    selector: Selector,
+    pattern: Option<regex::Regex>,
+}
+
+impl Filter {
+    /// Fails for a malformed selector or expression.
+    pub fn new(query: Query) -> Result<Filter, String> {
+        if query.grep.len() > PATTERN_BYTES_MAX {
+            return Err(format!("grep: limit is {PATTERN_BYTES_MAX} bytes"));
+        }
+        let pattern = (!query.grep.is_empty()).then(|| keelson_machinery::regexp::compile(&query.grep));
+        Ok(Filter {
+            selector: Selector::parse(&query.label_selector)?,
+            pattern: pattern.transpose()?,
+            query,
+        })
+    }
+
+    /// Whether it selects a pod of its namespace.
+    pub fn selects(&self, pod: &PodFacts) -> bool {
+        let owner = pod.owner.as_ref().map(|(kind, name)| (&**kind, &**name));
+        let hash = pod.labels.get("pod-template-hash").map(String::as_str);
+        let names = [
+            Some(("Pod", &*pod.name)),
+            owner,
+            owner.map(|owner| workload(owner, hash)),
+        ];
+        (self.query.kind.is_empty() || names.contains(&Some((&self.query.kind, &self.query.name))))
+            && self.selector.matches_map(Some(&pod.labels))
+    }
+
+    /// Whether it takes a line of such a pod.
+    pub fn takes(&self, time: Timestamp, message: &str) -> bool {
+        self.query.since.is_none_or(|since| time >= since)
+            && self.pattern.as_ref().is_none_or(|pattern| pattern.is_match(message))
+    }
+}
+
+/// A line that a container wrote. Lines are ordered by time.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Line {
+    pub time: Timestamp,
+    pub pod: String,
+    pub container: String,
+    /// Set by the API server.
+    #[serde(default)]
+    pub node: String,
+    /// `stdout` or `stderr`.
+    pub stream: String,
+    pub message: String,
+}
+
+impl Line {
+    /// About the memory that it takes.
+    pub fn size_bytes(&self) -> usize {
+        size_of::<Line>()
+            + [&self.pod, &self.container, &self.node, &self.stream, &self.message]
+                .map(String::len)
+                .iter()
+                .sum::<usize>()
+    }
+}
+
+/// One line of a response.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(untagged, rename_all_fields = "camelCase")]
+pub enum Record {
+    Line(Line),
+    /// Some lines are missing.
+    Warning {
+        warning: String,
+    },
+    /// All that was written before the request has been sent.
+    CaughtUp {
+        caught_up: bool,
+    },
+}
+
+/// The last lines, up to a number and to [`TAIL_BYTES_MAX`].
+#[derive(Default)]
+pub struct Tail {
+    lines: VecDeque<Line>,
+    bytes: usize,
+    is_cut: bool,
+}
+
+impl Tail {
+    /// Adds the newest line.
+    pub fn push(&mut self, line: Line, count_max: usize) {
+        self.bytes += line.size_bytes();
+        self.lines.push_back(line);
+        while self.lines.len() > count_max || self.bytes > TAIL_BYTES_MAX {
+            self.is_cut = self.lines.len() <= count_max;
+            self.bytes -= self.lines.pop_front().map_or(0, |line| line.size_bytes());
+        }
+    }
+
+    /// The lines, after a warning if there was no room for all.
+    pub fn into_records(self) -> impl Iterator<Item = Record> {
+        let warning = format!("a tail holds at most {} MiB: ask by time instead", TAIL_BYTES_MAX >> 20);
+        self.is_cut
+            .then_some(Record::Warning { warning })
+            .into_iter()
+            .chain(self.lines.into_iter().map(Record::Line))
+    }
+}
