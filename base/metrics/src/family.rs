@@ -112,9 +112,7 @@ impl<I: Instrument> AnyFamily for Family<I> {
         if series.is_empty() {
             return;
         }
-        // Some of upstream's names break the convention that linters hold counters to.
-        let is_misnamed = I::TYPE == "counter" && !name.ends_with("_total");
-        page.describe(name, if is_misnamed { "untyped" } else { I::TYPE }, help);
+        page.describe(name, crate::lint::conventional_type(name, I::TYPE), help);
         for (values, instrument) in series {
             let mut labels: Vec<_> = self.labels.iter().copied().zip(values.iter().map(|v| &**v)).collect();
             labels.sort_unstable();

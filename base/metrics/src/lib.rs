@@ -11,6 +11,7 @@
 mod family;
 mod health_checks;
 mod instruments;
+pub mod lint;
 mod page;
 pub mod process;
 mod registry;

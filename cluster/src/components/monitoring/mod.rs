@@ -32,7 +32,7 @@ async fn serve_all(ctx: &Context, master: &Master) -> Result<()> {
     let (kv, state) = (master.kv.clone(), &ctx.state);
     let datastore = move || {
         let kv = kv.lock().clone();
-        async move { kv?.metrics().await.ok() }.boxed()
+        async move { Some(keelson_metrics::lint::conventional(&kv?.metrics().await.ok()?)) }.boxed()
     };
     let mut ports = vec![
         (CONTROLLERS_PORT, Pages::new(master.controller_metrics.clone(), None)),
