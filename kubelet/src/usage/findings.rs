@@ -1,8 +1,10 @@
 //! Keeps an annotation of the Node with the trouble that no object shows. Figures are coarse, so it rarely changes.
 
 use crate::agent::Agent;
+use crate::node::machine::Disk;
 use crate::pod::PodExt;
 use crate::stats;
+use crate::volumes::Figures;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use keelson_client::{Api, Patch, PatchParams};
 use keelson_reports::{FINDINGS, FINDINGS_MAX, Finding};
@@ -48,6 +50,7 @@ pub async fn run(agent: &Arc<Agent>) {
                 .concat(),
         );
         found.sort();
+        found.dedup();
         found.truncate(FINDINGS_MAX);
         let text = serde_json::to_string(&found).ok().filter(|_| !found.is_empty());
         let Some(node) = nodes.store().get(name) else { continue };
@@ -115,34 +118,29 @@ fn strain(agent: &Agent, pod: &Pod, before: Strain) -> Strain {
 }
 
 async fn volumes(agent: &Agent, pod: &Pod) -> Vec<Finding> {
-    let finding = |figures: crate::volumes::Figures| {
+    let finding = |figures: Figures| {
         let volume = pod
             .spec()
             .volumes
             .iter()
             .flatten()
             .position(|volume| volume.name == figures.name)?;
-        let shares = [
-            (
-                figures.used_bytes,
-                figures.available_bytes,
-                figures.capacity_bytes,
-                false,
-            ),
-            (figures.inodes_used, figures.inodes_free, figures.inodes, true),
-        ];
-        VOLUME_PERCENTS.into_iter().find_map(|percent| {
-            let is_over = |free: u64, all: u64| u128::from(free) * 100 < u128::from(all) * u128::from(100 - percent);
-            let (.., inodes) = shares
-                .into_iter()
-                .find(|(used, free, all, _)| *used > 0 && is_over(*free, *all))?;
-            Some(Finding::VolumeFillingUp {
-                pod: pod.uid().into(),
-                volume,
-                percent,
-                inodes,
-            })
-        })
+        let (percent, inodes) = fullness(&figures)?;
+        // Volumes of the default class share the node's disk, and fill up together.
+        let disk = Disk::of(&agent.options.root_dir);
+        Some(
+            match disk.is_some_and(|disk| {
+                [disk.total, disk.inodes].map(i64::unsigned_abs) == [figures.capacity_bytes, figures.inodes]
+            }) {
+                true => Finding::DiskFillingUp { percent },
+                false => Finding::VolumeFillingUp {
+                    pod: pod.uid().into(),
+                    volume,
+                    percent,
+                    inodes,
+                },
+            },
+        )
     };
     crate::volumes::figures(agent, pod)
         .await
@@ -150,4 +148,39 @@ async fn volumes(agent: &Agent, pod: &Pod) -> Vec<Finding> {
         .filter(|figures| figures.claim.is_some())
         .filter_map(finding)
         .collect()
+}
+
+/// The highest mark that is passed, and whether by inodes. As in `df`, reserved blocks count neither way.
+fn fullness(figures: &Figures) -> Option<(u8, bool)> {
+    let shares = [
+        (figures.used_bytes, figures.available_bytes, false),
+        (figures.inodes_used, figures.inodes_free, true),
+    ];
+    VOLUME_PERCENTS.into_iter().find_map(|percent| {
+        let is_over = |(used, free, _): &(u64, u64, bool)| {
+            u128::from(*used) * u128::from(100 - percent) > u128::from(*free) * u128::from(percent)
+        };
+        shares.into_iter().find(is_over).map(|(.., inodes)| (percent, inodes))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_volume_is_as_full_as_df_says() {
+        let of = |(used_bytes, available_bytes)| {
+            fullness(&Figures {
+                capacity_bytes: 1000,
+                used_bytes,
+                available_bytes,
+                ..Default::default()
+            })
+        };
+        assert_eq!(
+            [(0, 0), (260, 90), (910, 90), (950, 0)].map(of),
+            [None, None, Some((90, false)), Some((97, false))]
+        );
+    }
 }

@@ -32,6 +32,11 @@ pub enum Finding {
         role: String,
         at: jiff::Timestamp,
     },
+    /// The node's own disk has claims on it, and is so full.
+    DiskFillingUp {
+        percent: u8,
+    },
+
     /// At least `percent` of its bytes or of its inodes are used.
     VolumeFillingUp {
         pod: String,

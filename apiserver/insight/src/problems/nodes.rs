@@ -49,7 +49,19 @@ impl Survey<'_> {
                                 .at(Layer::Node),
                         );
                     }
-                    Finding::CertificateExpiring { .. } => {}
+                    Finding::DiskFillingUp { percent }
+                        if sees_nodes && !self.pressed_nodes.contains_key(&object.meta.name) =>
+                    {
+                        let what = format!("has used over {percent}% of the disk that its local volumes share");
+                        let next = "Free space on it, or enlarge its disk";
+                        self.add(
+                            Subject::from_object(&node)
+                                .warning("NodeDiskFillingUp", what, next)
+                                .critical_if(*percent > 95)
+                                .at(Layer::Node),
+                        );
+                    }
+                    Finding::CertificateExpiring { .. } | Finding::DiskFillingUp { .. } => {}
                     Finding::VolumeFillingUp { pod, .. }
                     | Finding::MemoryNearLimit { pod }
                     | Finding::CpuThrottled { pod } => {
@@ -185,6 +197,6 @@ fn from_finding(finding: &Finding, pod: &Object, workload: &Subject) -> Result<O
             "has hit its CPU limit over a quarter of the time for five minutes",
             raise("cpu"),
         )),
-        Finding::CertificateExpiring { .. } => None,
+        Finding::CertificateExpiring { .. } | Finding::DiskFillingUp { .. } => None,
     })
 }

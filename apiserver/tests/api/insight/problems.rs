@@ -53,6 +53,8 @@ async fn one_cause_is_one_problem_and_the_deepest_comes_first() {
         .await;
     let findings = json!([
         {"reason": "OfALaterVersion"},
+
+        {"reason": "DiskFillingUp", "percent": 97},
         {"reason": "CertificateExpiring", "role": "client", "at": "2020-01-01T00:00:00Z"},
         {"reason": "VolumeFillingUp", "pod": uid, "volume": 0, "percent": 90, "inodes": false},
     ]);
