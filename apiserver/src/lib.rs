@@ -41,7 +41,7 @@ mod server;
 mod service_resolver;
 pub mod tls;
 mod trace;
-pub use options::{Access, Limits, Options};
+pub use options::{Access, Console, Limits, Options};
 pub use server::Server;
 
 /// The header in which `/readyz?connections` gives the number of the server's connections. Workers spread by it.

@@ -40,6 +40,32 @@ pub struct Options {
     pub audit: crate::audit::Options,
     pub insight: keelson_insight::Options,
     pub tracing: Option<keelson_otlp::Config>,
+    pub console: Option<Console>,
+}
+
+/// The console under the server's own address.
+#[derive(Clone, Debug)]
+pub struct Console {
+    /// Which of several providers its users sign in at.
+    pub oidc_issuer: Option<String>,
+    pub oidc_client_secret_file: Option<PathBuf>,
+}
+
+impl Console {
+    /// Reads the file anew, so that the secret can be replaced.
+    pub fn client_secret(&self) -> Result<Option<String>, String> {
+        let bytes = self
+            .oidc_client_secret_file
+            .as_deref()
+            .map(keelson_api_common::config_file::contents)
+            .transpose()?;
+        Ok(bytes.map(|bytes| {
+            String::from_utf8_lossy(&bytes)
+                .trim_start_matches('\u{feff}')
+                .trim()
+                .into()
+        }))
+    }
 }
 
 /// Who is let in, and what is looked at before a write.

@@ -133,7 +133,11 @@ fn directories() -> BTreeMap<String, String> {
 fn files(dir: &Path, extension: &str) -> Vec<(String, String)> {
     let mut found = Vec::new();
     for path in std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
-        if path.is_dir() && !path.ends_with("target") && !path.ends_with(".git") {
+        if path.is_dir()
+            && !["target", ".git", "node_modules", "test-results"]
+                .iter()
+                .any(|name| path.ends_with(name))
+        {
             found.extend(files(&path, extension));
         } else if path.extension().is_some_and(|e| e == extension) {
             let name = path.strip_prefix(root()).unwrap().display().to_string();

@@ -79,6 +79,14 @@ impl Authentication {
         Ok(self)
     }
 
+    /// The OpenID provider with this URL, or the only one. `None` if the server has none.
+    pub async fn sign_in(&self, issuer: Option<&str>) -> Result<Option<crate::oidc::SignIn>, String> {
+        match &self.issuers {
+            Some(issuers) => issuers.sign_in(issuer).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
     /// For tokens that name no audience of Kubernetes: they are for this server.
     fn for_this_server(&self, user: UserInfo, wanted: &[String]) -> Option<Verified> {
         let audiences = self.tokens.implicit_audiences(wanted);

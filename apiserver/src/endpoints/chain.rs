@@ -47,7 +47,18 @@ impl Api {
         address: IpAddr,
         request: Request<Body>,
     ) -> BoxFuture<'static, Response<Body>> {
-        Box::pin(async move { self.observed(&peer, address, request).await })
+        Box::pin(async move {
+            if let Some(console) = &self.access.console
+                && super::console::covers(request.uri().path())
+            {
+                return Box::pin(console.serve(request)).await;
+            }
+            let mut response = self.observed(&peer, address, request).await;
+            if self.access.console.is_some() {
+                keelson_console::sandbox(response.headers_mut());
+            }
+            response
+        })
     }
 
     /// Surrounds the filters with audit and metrics.

@@ -78,6 +78,7 @@ fn document(resource: &Resource, list: List, wanted: Accept, is_single: bool) ->
             let mut row = json!({"cells": resource.cells(&item)});
             match wanted.include {
                 Include::None => {}
+                Include::Name => row["object"] = respond::name_only(&item),
                 Include::Metadata => row["object"] = respond::partial(&item),
                 Include::Object => row["object"] = typed(resource.name.kind, item),
             }

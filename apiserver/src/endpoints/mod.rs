@@ -7,6 +7,7 @@ pub(crate) mod body;
 mod chain;
 mod component_status;
 mod connect;
+mod console;
 mod discovery;
 mod document_cache;
 mod health;
@@ -34,6 +35,7 @@ mod watch;
 pub(crate) mod websocket;
 pub(crate) mod yaml;
 
+pub use console::Console;
 pub use health::{GIT_VERSION, StoreTrouble};
 use keelson_api_common::RequestInfo;
 use keelson_stdx::log_level;
@@ -69,6 +71,8 @@ pub struct Access {
     pub administrators: Option<String>,
     /// See [`crate::options::Access::workers`].
     pub restricts_workers: bool,
+    /// It comes before authentication.
+    pub console: Option<Console>,
 }
 
 /// Everything that a request may need.

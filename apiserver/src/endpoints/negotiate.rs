@@ -37,6 +37,8 @@ pub enum Form {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Include {
     None,
+    /// Name, namespace and creation time: a tenth of the metadata. Upstream lacks it.
+    Name,
     #[default]
     Metadata,
     Object,
@@ -46,6 +48,7 @@ impl Include {
     pub fn parse(text: &str) -> Result<Self, ApiError> {
         match text {
             "None" => Ok(Include::None),
+            "Name" => Ok(Include::Name),
             "" | "Metadata" => Ok(Include::Metadata),
             "Object" => Ok(Include::Object),
             other => Err(ApiError::bad_request(format!(

@@ -86,6 +86,7 @@ fn table(resource: &Resource, found: &[Measured], include: Include) -> Value {
         let mut row = json!({"cells": [object["metadata"]["name"], usage["cpu"], usage["memory"], object["window"]]});
         match include {
             Include::None => {}
+            Include::Name => row["object"] = respond::name_only(object),
             Include::Metadata => row["object"] = respond::partial(object),
             Include::Object => row["object"] = typed(resource.kind, object.clone()),
         }

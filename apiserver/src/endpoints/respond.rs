@@ -262,12 +262,20 @@ fn rows(rows: Vec<printers::Row>, items: &[Value], include: Include) -> Vec<Valu
         }
         match include {
             Include::None => {}
+            Include::Name => out["object"] = name_only(o),
             Include::Object => out["object"] = o.clone(),
             Include::Metadata => out["object"] = partial(o),
         }
         out
     };
     rows.into_iter().zip(items).map(row).collect()
+}
+
+/// An object as [`Include::Name`] has it.
+pub fn name_only(object: &Value) -> Value {
+    let fields =
+        ["name", "namespace", "creationTimestamp"].map(|name| Some((name, object["metadata"].get(name)?.clone())));
+    Value::from_iter([("metadata", Value::from_iter(fields.into_iter().flatten()))])
 }
 
 /// A Table of the given columns and rows.

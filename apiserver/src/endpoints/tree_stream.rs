@@ -39,7 +39,7 @@ pub async fn respond(
     let (head, key) = list::head(&kind, metadata, wanted);
     let (start, end) = tree_list::around_items(head, key, wanted.encoding == Encoding::Yaml)?;
     let is_usual_table =
-        (wanted.form, wanted.include, wanted.encoding) == (Form::Table, Include::Metadata, Encoding::Json);
+        (wanted.form, wanted.encoding) == (Form::Table, Encoding::Json) && wanted.include != Include::Object;
     let cells = kind
         .served_as_stored()
         .filter(|_| is_usual_table)
@@ -99,7 +99,14 @@ impl Rest {
             let item = list::item(&self.kind, object.tree(&self.kind)?, self.wanted);
             return tree_list::put_item(&item, self.wanted.encoding == Encoding::Yaml, out);
         };
-        let row = respond::row(&self.kind, &object.project(&self.kind, cells)?, Include::None);
+        let mut fields = object.project(&self.kind, cells)?;
+        if self.wanted.include != Include::Metadata {
+            if self.kind.namespaced {
+                keelson_machinery::meta::set(&mut fields, "namespace", &*object.meta.namespace);
+            }
+            return tree_list::put_item(&respond::row(&self.kind, &fields, self.wanted.include), false, out);
+        }
+        let row = respond::row(&self.kind, &fields, Include::None);
         tree_list::put_item(&row, false, out)?;
         // In place of the row's closing brace.
         out.pop();

@@ -1,7 +1,7 @@
 //! Watches and pod logs over WebSocket, which browsers need. A watch sends one message for each event.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use futures::SinkExt;
+use futures::StreamExt;
 use http::header::{self, HeaderMap, HeaderValue};
 use http::{Response, StatusCode};
 use http_body_util::BodyExt;
@@ -11,17 +11,12 @@ use keelson_auth::authenticate::without_token_protocol;
 use keelson_client::Body;
 use keelson_client::transport::empty;
 use keelson_machinery::status::ApiError;
-use keelson_websocket::{CloseCode, close, receive};
 use std::time::Duration;
-use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
-use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Bytes, Message, Utf8Bytes};
 
-/// How long the connection may take to switch, and a message to leave.
-const SEND_TIMEOUT: Duration = Duration::from_secs(10);
-/// The largest message from a client. Its messages are discarded.
-const MESSAGE_BYTES_MAX: Option<usize> = Some(64 << 10);
+/// How long the connection may take to switch.
+const SWITCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes of the length before each event of a protobuf watch: a message has one of its own.
 const LENGTH_BYTES: usize = 4;
 
@@ -116,36 +111,10 @@ pub fn carry(
     Ok(answer)
 }
 
-async fn run(upgrade: OnUpgrade, mut body: Body, content: Content) {
-    let Ok(Ok(connection)) = tokio::time::timeout(SEND_TIMEOUT, upgrade).await else {
+async fn run(upgrade: OnUpgrade, body: Body, content: Content) {
+    let Ok(Ok(connection)) = tokio::time::timeout(SWITCH_TIMEOUT, upgrade).await else {
         return tracing::debug!("a client asked for a WebSocket and did not switch");
     };
-    let config = WebSocketConfig::default()
-        .max_frame_size(MESSAGE_BYTES_MAX)
-        .max_message_size(MESSAGE_BYTES_MAX);
-    let mut socket = WebSocketStream::from_raw_socket(TokioIo::new(connection), Role::Server, Some(config)).await;
-    let code = loop {
-        let data = tokio::select! {
-            frame = body.frame() => match frame {
-                Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
-                Some(Err(_)) => break CloseCode::Error,
-                None => break CloseCode::Normal,
-            },
-            message = receive(&mut socket) => match message {
-                Ok(_) => continue,
-                Err(code) => break code,
-            },
-        };
-        let Some(message) = content.message(data) else {
-            break CloseCode::Error;
-        };
-        if !matches!(
-            tokio::time::timeout(SEND_TIMEOUT, socket.send(message)).await,
-            Ok(Ok(()))
-        ) {
-            return;
-        }
-    };
-    drop(body);
-    close(socket, code).await;
+    let messages = body.into_data_stream().map(move |data| content.message(data.ok()?));
+    keelson_websocket::send_all(TokioIo::new(connection), messages.boxed()).await;
 }

@@ -98,6 +98,8 @@ pub(super) async fn compose(
     if access.bootstrap_tokens {
         authentication = authentication.with_bootstrap_tokens(objects);
     }
+    let authentication = Arc::new(authentication);
+
     let definitions = Definitions::start(&registry, dialer, stop.clone()).await;
     let definitions = definitions.map_err(|e| store_failed("load the definitions of custom resources")(&e))?;
     let aggregation = Aggregation::start(&registry, &options.aggregation, stop.clone()).await;
@@ -107,7 +109,11 @@ pub(super) async fn compose(
         definitions,
         aggregation,
         endpoints::Access {
-            authenticator: Arc::new(authentication),
+            console: options
+                .console
+                .clone()
+                .map(|options| endpoints::Console::new(options, authentication.clone())),
+            authenticator: authentication,
             authorizer,
             tokens,
             administrators: access.administrators.clone(),

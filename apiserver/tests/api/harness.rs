@@ -348,6 +348,7 @@ impl Cluster {
             token_file: None,
             insight: Default::default(),
             tracing: None,
+            console: None,
             audit: Default::default(),
             access: Access::default(),
             limits: Limits::default(),

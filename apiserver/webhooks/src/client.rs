@@ -29,6 +29,7 @@ pub struct Error {
 pub struct WebhookClient {
     transport: NetTransport,
     path: String,
+    headers: Vec<(&'static str, String)>,
 }
 
 impl WebhookClient {
@@ -51,9 +52,16 @@ impl WebhookClient {
             .map_err(|e| format!("URL {:?}: {e}", config.server))?;
         let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
         Ok(WebhookClient {
+            headers: Vec::new(),
             path: format!("/{}{query}", url.path().strip_prefix('/').unwrap_or_default()),
             transport: NetTransport::for_connection(connection).map_err(|e| e.to_string())?,
         })
+    }
+
+    /// Sends these headers too, or in place of the usual ones.
+    #[must_use]
+    pub fn with_headers(self, headers: Vec<(&'static str, String)>) -> Self {
+        WebhookClient { headers, ..self }
     }
 
     /// Posts JSON and returns the body of a successful response. After a transient failure it waits for `first_pause`, half
@@ -92,6 +100,10 @@ impl WebhookClient {
             .header(ACCEPT, "application/json, */*")
             .header(http::header::USER_AGENT, "kube-apiserver")
             .body(body)?;
+        for (name, value) in &self.headers {
+            request.headers_mut().insert(*name, value.parse()?);
+        }
+
         keelson_trace::inject(request.headers_mut());
         let (head, body) = self.transport.call(request).await?.into_parts();
         let limited: keelson_client::Body = Limited::new(body, RESPONSE_BYTES_MAX).boxed();

@@ -7,16 +7,53 @@ mod relay;
 
 pub use relay::relay;
 
-use futures::{Stream, StreamExt};
+use futures::{SinkExt, Stream, StreamExt};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio_tungstenite::WebSocketStream;
-use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 pub use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
 /// How long a client may take for its part of the closing handshake.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a message may take to leave.
+const SEND_TIMEOUT: Duration = Duration::from_secs(10);
+/// The largest message from a client that only listens.
+const MESSAGE_BYTES_MAX: Option<usize> = Some(64 << 10);
+
+/// Sends `messages` to a client whose own messages are discarded, and closes. `None` closes with an error.
+pub async fn send_all(
+    connection: impl AsyncRead + AsyncWrite + Unpin,
+    mut messages: futures::stream::BoxStream<'static, Option<Message>>,
+) {
+    let config = WebSocketConfig::default()
+        .max_frame_size(MESSAGE_BYTES_MAX)
+        .max_message_size(MESSAGE_BYTES_MAX);
+    let mut socket = WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await;
+    let code = loop {
+        let message = tokio::select! {
+            next = messages.next() => match next {
+                Some(Some(message)) => message,
+                Some(None) => break CloseCode::Error,
+                None => break CloseCode::Normal,
+            },
+            message = receive(&mut socket) => match message {
+                Ok(_) => continue,
+                Err(code) => break code,
+            },
+        };
+        if !matches!(
+            tokio::time::timeout(SEND_TIMEOUT, socket.send(message)).await,
+            Ok(Ok(()))
+        ) {
+            return;
+        }
+    };
+    drop(messages);
+    close(socket, code).await;
+}
 
 /// The client's next message. If none will come, the error is the code to pass to [`close`]. It is cancel safe.
 pub async fn receive<S>(client: &mut S) -> Result<Message, CloseCode>
@@ -40,7 +77,7 @@ pub async fn close<C: AsyncRead + AsyncWrite + Unpin>(mut socket: WebSocketStrea
             while receive(&mut socket).await.is_ok() {}
         } else {
             // The reply to the client's Close frame is queued.
-            futures::SinkExt::flush(&mut socket).await?;
+            socket.flush().await?;
         }
         let connection = socket.get_mut();
         connection.shutdown().await?;

@@ -1,6 +1,7 @@
 //! The command line, and a module for each command or family of commands.
 
 pub mod backup;
+mod console;
 pub mod down;
 pub mod explain;
 pub mod insight;
@@ -64,6 +65,9 @@ enum Command {
         #[command(flatten)]
         name: NameArgs,
     },
+    /// Open the console in a browser, as the user of your kubeconfig; it works with any Kubernetes
+    Console(console::ConsoleArgs),
+
     #[command(flatten)]
     Insight(insight::Command),
     /// Print the versions of Keelson and Kubernetes, and the commit
@@ -218,6 +222,8 @@ pub fn run() -> Result<()> {
             crate::host::preflight::root()?;
             crate::host::requests::set_log_level(&Layout::new(&name.name)?, &level)
         }
+        Command::Console(args) => join::api::block_on(console::run(&args)),
+
         Command::Insight(command) => insight::run(command),
         Command::Version { output } => {
             upgrade::version::print(output);

@@ -14,7 +14,8 @@ use keelson_stdx::failure::{Context, Failure, Result};
 use std::path::PathBuf;
 
 /// Flags that `up` does not pass, and that cannot have their effect under it.
-const NOT_APPLICABLE: [&str; 9] = [
+const NOT_APPLICABLE: [&str; 10] = [
+    "console",
     "insight",
     "endpoint-reconciler-type",
     "etcd-servers",
@@ -114,6 +115,8 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
     }
     let mut line: Vec<String> = state.apiserver_args.iter().map(|arg| format!("--{arg}")).collect();
     line.extend(own.iter().map(|(name, value)| format!("--{name}={value}")));
+    line.extend(state.console.then(|| "--console".into()));
+
     let cluster = &state.cluster;
     let is_on = |name: &&str| Part::from_str(name, false).is_ok_and(|part| cluster.is_enabled(part));
     line.extend(

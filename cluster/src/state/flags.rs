@@ -79,6 +79,10 @@ pub struct MachineFlags {
     /// Let containerd label containers and their volumes, on a machine with SELinux
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     pub selinux: Option<bool>,
+    /// On a master: serve the console at /console/ of the API server, for users with OpenID Connect or a token
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub console: Option<bool>,
+
     /// Form of Keelson's own log (default: text)
     #[arg(long, value_enum, value_name = "FORMAT", alias = "log-format")]
     pub logging_format: Option<keelson_process::logs::Format>,
@@ -201,6 +205,10 @@ impl MachineFlags {
                 state.node_name
             )));
         }
+        if self.console == Some(true) && !state.is_master() {
+            return Err(Failure::new("--console: a worker runs no API server"));
+        }
+
         if self.etcd_port != 0 && !state.is_master() {
             return Err(Failure::new("--etcd-port: a worker runs no datastore"));
         }
@@ -213,6 +221,8 @@ impl MachineFlags {
                 *port = wanted;
             }
         }
+        state.console = self.console.unwrap_or(state.console);
+
         state.selinux = self.selinux.unwrap_or(state.selinux);
         state.log_format = self.logging_format.or(state.log_format);
         if let Some(file) = &self.kubelet_config {

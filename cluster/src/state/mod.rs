@@ -77,6 +77,10 @@ pub struct State {
     /// The form of the process's log, if one was chosen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_format: Option<keelson_process::logs::Format>,
+    /// Whether the API server serves the console.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub console: bool,
+
     /// Whether containerd runs with `enable_selinux`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub selinux: bool,

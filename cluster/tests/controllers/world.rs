@@ -98,6 +98,7 @@ impl World {
             token_file: None,
             insight: Default::default(),
             tracing: None,
+            console: None,
             audit: Default::default(),
             access: Default::default(),
             limits: Default::default(),

@@ -60,7 +60,12 @@ impl Kubeconfig {
     }
 
     fn context(&self, name: Option<&str>) -> Result<&Value> {
-        self.find("context", name.unwrap_or(text(&self.tree["current-context"])))
+        self.find("context", name.unwrap_or(self.current_context()))
+    }
+
+    /// Empty if there is none.
+    pub fn current_context(&self) -> &str {
+        text(&self.tree["current-context"])
     }
 
     /// The names of all users.

@@ -3,9 +3,11 @@ mod claims;
 mod config;
 mod flags;
 mod provider;
+mod sign_in;
 
 pub use config::Anonymous;
 pub use flags::Flags;
+pub use sign_in::{Grant, SignIn};
 
 use super::Options;
 use arc_swap::ArcSwap;

@@ -24,6 +24,8 @@ type Fetch = (Instant, Result<(), String>);
 
 pub(super) struct Provider {
     pub issuer: Issuer,
+    /// Its last discovery document, or `null`.
+    pub discovery: ArcSwap<Value>,
     keys: ArcSwap<Vec<jwk::Key>>,
     last_fetch: tokio::sync::Mutex<Option<Fetch>>,
 }
@@ -41,6 +43,7 @@ impl Provider {
     pub fn new(issuer: Issuer) -> Result<Self, String> {
         let provider = Provider {
             issuer,
+            discovery: ArcSwap::default(),
             keys: ArcSwap::default(),
             last_fetch: Default::default(),
         };
@@ -63,7 +66,7 @@ impl Provider {
         }
     }
 
-    fn client(&self, url: &str, auth: Auth) -> Result<WebhookClient, String> {
+    pub fn client(&self, url: &str, auth: Auth) -> Result<WebhookClient, String> {
         if !url.starts_with("https://") {
             return Err(format!("URL {url:?} is not https"));
         }
@@ -105,6 +108,8 @@ impl Provider {
             ));
         }
         let set = self.document(text(&discovery["jwks_uri"])).await?;
+        self.discovery.store(Arc::new(discovery));
+
         let keys = items(set.get("keys").ok_or("the key set has no field `keys`")?);
         self.keys
             .store(Arc::new(keys.iter().filter_map(jwk::Key::from_json).collect()));

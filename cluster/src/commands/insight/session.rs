@@ -16,6 +16,12 @@ pub struct ConnectionArgs {
     /// Form of the answer
     #[arg(short, long, value_enum, default_value_t = Output::Text)]
     output: Output,
+    #[command(flatten)]
+    source: KubeconfigArgs,
+}
+
+#[derive(Args)]
+pub struct KubeconfigArgs {
     /// Kubeconfig of the cluster (default: $KUBECONFIG, else ~/.kube/config)
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
@@ -59,25 +65,54 @@ pub struct Session {
     pub is_json: bool,
 }
 
+impl KubeconfigArgs {
+    /// The name of the context, and its settings.
+    pub fn read(&self) -> Result<(String, keelson_client::Connection)> {
+        let mut paths = Vec::from_iter(
+            std::env::split_paths(&std::env::var_os("KUBECONFIG").unwrap_or_default()).filter(|path| path.exists()),
+        );
+        if paths.is_empty() || self.kubeconfig.is_some() {
+            paths = vec![
+                self.kubeconfig
+                    .clone()
+                    .unwrap_or_else(crate::host::kubeconfig::default_path),
+            ];
+        }
+        let using = |path: &PathBuf| format!("use the kubeconfig {}", path.display());
+        let files: Vec<_> = paths
+            .iter()
+            .map(|path| Kubeconfig::read(path).context(|| using(path)))
+            .collect::<Result<_>>()?;
+        // As in kubectl, the first file that has a setting decides.
+        let current = files
+            .iter()
+            .map(Kubeconfig::current_context)
+            .find(|name| !name.is_empty());
+        let context = self.context.as_deref().or(current).unwrap_or_default();
+        let at = files
+            .iter()
+            .position(|file| file.connection(Some(context)).is_ok())
+            .unwrap_or(0);
+        Ok((
+            context.into(),
+            files[at].connection(Some(context)).context(|| using(&paths[at]))?,
+        ))
+    }
+}
+
 impl ConnectionArgs {
     /// Whether any of its flags has an effect.
     pub fn is_given(&self) -> bool {
-        matches!(self.output, Output::Json) || self.kubeconfig.is_some() || self.context.is_some()
+        matches!(self.output, Output::Json) || self.source.kubeconfig.is_some() || self.source.context.is_some()
     }
 
     /// Without a namespace, it is that of the context.
     pub fn connect(&self, namespace: Option<&str>) -> Result<Session> {
-        let file = self
-            .kubeconfig
-            .clone()
-            .unwrap_or_else(crate::host::kubeconfig::default_path);
-        let using = || format!("use the kubeconfig {}", file.display());
-        let connection = Kubeconfig::read(&file)
-            .and_then(|file| file.connection(self.context.as_deref()))
-            .context(using)?;
+        let (context, connection) = self.source.read()?;
         Ok(Session {
             namespace: namespace.unwrap_or(&connection.config.namespace).into(),
-            client: Client::from_connection(connection, "keelson").context(using)?,
+            client: Client::from_connection(connection, "keelson")
+                .context(|| format!("use the context {context:?}"))?,
             is_json: matches!(self.output, Output::Json),
         })
     }

@@ -78,6 +78,14 @@ fn apply(layout: &Layout, args: &UpArgs, lock: CommandLock) -> Result<()> {
         "cluster {name:?} is up: node Ready after {:.1} s",
         began.elapsed().as_secs_f64()
     );
+    if state.console {
+        println!(
+            "the console is at https://{}{}",
+            std::net::SocketAddr::new(state.node_ip(), state.api_port),
+            keelson_console::PATH
+        );
+    }
+
     if state.is_master() && !is_running {
         print_next(layout);
     }
@@ -156,6 +164,8 @@ fn print_next(layout: &Layout) {
         images::DEMO_IMAGES[0]
     );
     println!("  kubectl{context} expose deployment web --type=NodePort --port=80 --target-port=8080");
+    println!("  keelson console{context}");
+
     if preflight::find("kubectl").is_none() {
         println!();
         println!("kubectl is missing from this machine: https://kubernetes.io/docs/tasks/tools/ (1.32 to 1.36)");

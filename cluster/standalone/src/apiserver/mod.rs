@@ -4,6 +4,7 @@ mod access;
 mod admission;
 mod audit;
 pub mod certificate;
+mod console;
 mod identity;
 mod insight;
 mod ranges;
@@ -142,6 +143,9 @@ pub struct ApiserverArgs {
     pub(super) logging_format: keelson_process::logs::Format,
     #[command(flatten)]
     insight: insight::InsightArgs,
+
+    #[command(flatten)]
+    console: console::ConsoleArgs,
     #[command(flatten)]
     pub unsupported: crate::unsupported_flags::Others<unsupported_flags::Table>,
 }
@@ -228,6 +232,7 @@ impl ApiserverArgs {
             token_file: self.access.token_auth_file,
             tracing: self.insight.tracing()?,
             insight: self.insight.options()?,
+            console: self.console.options()?,
             access,
             audit: self.audit.options().map_err(Failure::new)?,
             limits: Limits {
