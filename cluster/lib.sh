@@ -68,6 +68,11 @@ need_peers() {
   done
 }
 
+need_console_modules() {
+  (cd "$KEELSON_ROOT/console" && npm ci --loglevel error) || die "the console's tests and lints need Node 20.19 or newer, and npm"
+}
+
+
 # The folder of cargo's output.
 target_folder() {
   (cd "$KEELSON_ROOT" && cargo metadata --format-version 1 --no-deps --locked | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')

@@ -16,7 +16,7 @@ export PROPTEST_RNG_SEED=${KEELSON_SEED:-1}
 need_root
 node_packages
 build_packages
-packages curl jq openssl strace e2fsprogs dpkg-dev faketime procps
+packages curl jq openssl strace e2fsprogs dpkg-dev faketime procps chromium
 need_cargo
 say "building the real peers (once)"
 need_peers
@@ -38,6 +38,13 @@ run() {
 run_timed() {
   run --config "target.'cfg(all())'.runner = ['$KEELSON_ROOT/cluster/tests/timed']" "$@" -- "${chosen[@]}"
 }
+
+# Ends with a result line in cargo's form.
+run_console() {
+  console/test.sh 2>&1 | awk '{ print } /^ +[0-9]+ (passed|failed)/ { count[$2] = $1 }
+    END { print "test result: console.", count["passed"] + 0, "passed;", count["failed"] + 0, "failed" }'
+}
+
 
 # Prints "SECONDS NAME" for each test of a log.
 durations() {
@@ -62,7 +69,9 @@ run_all() {
   beside=$!
   run_timed --lib --bins "${others[@]}" | tee "$logs/others" || status=1
   run --doc | tee "$logs/doc" || status=1
-  wait "$beside" || status=1
+  run_console | tee "$logs/console" || status=1
+  
+wait "$beside" || status=1
   cat "$logs/cluster"
   # These run alone: on a busy machine too little happens to be judged.
   say "running the consistency tests"
@@ -82,6 +91,8 @@ if [ ${#chosen[@]} = 0 ] && printf '%s\n' "${long[@]}" | grep -vxFf <(durations 
 fi
 # Why each test failed stands again at the end, where the tail of a log shows it.
 [ "$status" = 0 ] || grep -a -A 14 "^thread '.* panicked at " "$out" | grep -av '^ *\([0-9]*: \|at \)' | cut -c 1-700
+[ "$status" = 0 ] || grep -as -A 14 '^  [0-9]*) tests/' "$logs/console" | cut -c 1-700
+
 passed=$(awk '/^test result:/{p+=$4} END{print p+0}' "$out")
 failed=$(awk '/^test result:/{f+=$6} END{print f+0}' "$out")
 # A build that broke or a run that died has no result line of its own: it counts as a failure.
