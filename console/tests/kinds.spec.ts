@@ -52,3 +52,15 @@ test("every workload shows its own pods and their logs, and those that roll are 
     expect(cluster.get(`${name}/${name}`, ".spec..image")).toContain("1.0");
   }
 });
+
+test("several documents are created in their order, as an editor on Windows saves them", async ({ page, cluster }) => {
+  const spec = { serviceAccountName: "robot", schedulerName: "none", containers: [{ name: "main", image: "none" }] };
+  const documents = [object("v1/ServiceAccount", "robot"), object("v1/Pod", "last", { spec })];
+  await cluster.open("create?ns=NS");
+  await page.getByRole("textbox", { name: "YAML" }).click();
+  await page.keyboard.insertText(`\ufeff${documents.map((it) => JSON.stringify(it)).join("\r\n---\r\n")}`);
+  await button(page, "Review and create").click();
+  await expect(page.getByRole("dialog")).toContainText("cannot be tried before");
+  await confirm(page, "Create");
+  await expect(page.getByRole("link", { name: "ServiceAccount robot" }).first()).toBeVisible();
+});

@@ -1,6 +1,6 @@
 // Every write of a whole object: merged with what is stored, tried as a dry run, and then made.
 import { structuredPatch } from "diff";
-import { hasCode, ignore } from "../api/errors";
+import { hasCode, ignore, messageOf } from "../api/errors";
 import { request, withQuery } from "../api/http";
 import { discover, kindOf, pathOf } from "../api/kinds.svelte";
 import { dig, type KubeObject, LAST_APPLIED, nameOf, namespaceOf } from "../api/types";
@@ -106,15 +106,20 @@ async function write(edit: Edit, yielded: ReadonlySet<string>, seen?: Plan) {
 export async function plan(edits: Edit[], yielded: ReadonlySet<string>): Promise<Plan[]> {
   const plans: Plan[] = [];
   for (const edit of edits) {
-    const isNeeded = ({ edit: { mine: earlier } }: Plan) =>
-      earlier.kind === "Namespace"
-        ? nameOf(earlier) === namespaceOf(edit.mine)
-        : dig(earlier, "spec", "names", "kind") === edit.mine.kind;
-    const tried = plans.some(isNeeded) ? undefined : await write(edit, yielded);
+    const tried = await write(edit, yielded).catch((error: unknown) => {
+      // It may lack only what an earlier document will create: its namespace, its account or its definition.
+      const isNeeded = ({ edit: { mine: earlier } }: Plan) =>
+        dig(earlier, "spec", "names", "kind") === edit.mine.kind ||
+        (hasCode(error, 403, 404) &&
+          /not found|was found/.test(messageOf(error)) &&
+          messageOf(error).split(/[ "]/).includes(nameOf(earlier)));
+      if (!plans.some(isNeeded)) throw error;
+      return undefined;
+    });
     const untried = {
       edit,
       conflicts: [],
-      warnings: ["It cannot be tried before its namespace or definition exists."],
+      warnings: ["It cannot be tried before the objects above exist."],
     };
     plans.push({ ...(tried ?? untried), diff: difference(tried?.stored, tried?.result ?? edit.mine) });
   }

@@ -13,7 +13,7 @@
   import Waiting from "../ui/Waiting.svelte";
   import { href, route } from "./route.svelte";
   const [page = "", ...names] = route.parts;
-  const [name, namespace = ""] = names.toReversed();
+  const [name, namespace = "default"] = names.toReversed();
   const kind = $derived(kindById(page));
 </script>
 
@@ -25,7 +25,7 @@
 {:else if page === "create"}
   <h1>Create</h1>
   <Lazy module={import("../editor/Create.svelte")}>{#snippet loaded(Create)}<Create id={name ?? ""} />{/snippet}</Lazy>
-{:else if kind && name}<ObjectPage {kind} {namespace} {name} />
+{:else if kind && name}<ObjectPage {kind} namespace={kind.isNamespaced ? namespace : ""} {name} />
 {:else if page === "nodes" && !route.get("table")}<Nodes />
 {:else if kind}<ListPage {kind} />
 {:else}
