@@ -199,7 +199,8 @@ fn policy_local_drops_outsiders_and_serves_the_cluster() {
             .ok()?;
         let mut text = String::new();
         stream.read_to_string(&mut text).ok()?;
-        Some((text[9..12].to_owned(), text))
+        // A port that is closing sends nothing.
+        Some((text.split(' ').nth(1)?.to_owned(), text))
     };
     // The only endpoint is on another node.
     serve(&api, "syslog", &[endpoint(2, true)]);
