@@ -7,6 +7,9 @@ use serde_json::{Map, Value};
 pub const DAMAGED_ANNOTATION: &str = "keelson.io/damaged";
 /// The query parameter by which a list or watch asks for those placeholders.
 pub const INCLUDE_DAMAGED_PARAMETER: &str = "includeDamaged";
+/// With this query parameter a resumed watch sends all changes that were acknowledged before it, then the bookmark that
+/// ends initial events, and ends.
+pub const CATCH_UP_PARAMETER: &str = "keelson.io/catchUp";
 
 fn text<'a>(o: &'a Value, field: &str) -> &'a str {
     o.get("metadata")

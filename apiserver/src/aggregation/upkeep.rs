@@ -108,6 +108,7 @@ async fn changes(registry: &Arc<Registry>, remote: &Remote) -> BoxFuture<'static
         include_damaged: false,
         backfill: false,
         only_metadata: false,
+        catch_up: false,
         timeout: INTERVAL * 2,
     };
     let mut watches = FuturesUnordered::new();

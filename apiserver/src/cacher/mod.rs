@@ -108,6 +108,8 @@ pub struct WatchOptions {
     pub backfill: bool,
     /// No event for a change that leaves the metadata as it is, apart from `managedFields`.
     pub only_metadata: bool,
+    /// See [`keelson_machinery::meta::CATCH_UP_PARAMETER`].
+    pub catch_up: bool,
     /// Zero: half an hour to an hour.
     pub timeout: Duration,
 }

@@ -542,3 +542,27 @@ async fn a_watch_of_an_unchanged_object_resumes_without_any_history() {
     let revision = f.put("ns", "same", "y", "").await;
     assert_eq!(next(&mut same).await, format!("MODIFIED same@{revision}"));
 }
+
+#[tokio::test]
+async fn a_watch_that_catches_up_ends_after_every_write_before_it() {
+    let f = fixture();
+    let mut seen = f.put("ns", "a", "x", "").await;
+    f.list(ListOptions::default()).await.unwrap();
+    for app in ["y", "z"] {
+        let written = f.put("ns", "a", app, "").await;
+        let mut watch = f
+            .watch(WatchOptions {
+                catch_up: true,
+                ..after(seen)
+            })
+            .await;
+        for expected in [
+            format!("MODIFIED a@{written}"),
+            format!("END@{written}"),
+            "CLOSED".into(),
+        ] {
+            assert_eq!(next(&mut watch).await, expected);
+        }
+        seen = written;
+    }
+}

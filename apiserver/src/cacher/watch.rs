@@ -61,6 +61,9 @@ impl Cacher {
             let (after, initial) = match start {
                 Start::After(revision) => {
                     self.loaded().await?;
+                    if o.catch_up {
+                        self.at_least(Read::Newest).await?;
+                    }
                     let unchanged = self.unchanged_until(&selection, revision).filter(|_| o.backfill);
                     if o.backfill && unchanged.is_none() {
                         self.backfill(revision).await;
@@ -130,11 +133,16 @@ impl Cacher {
             only_metadata: o.only_metadata,
             queue: Default::default(),
         });
+        let ends_at =
+            (o.catch_up && past.is_some() && matches!(start, Start::After(_))).then(|| state.revision.max(after));
         let after_initial = if let Some(past) = past {
             for change in past.into_iter().skip(usize::from(seeded!(CacheSkipsEvent))) {
                 watcher.offer(change, &mut Forms::default());
             }
-            state.watchers.add(watcher.clone());
+            match ends_at {
+                Some(_) => watcher.queue.lock().is_closed = true,
+                None => state.watchers.add(watcher.clone()),
+            }
             let end = WatchEvent::Bookmark {
                 revision: after,
                 initial_events_end: true,
@@ -156,6 +164,7 @@ impl Cacher {
             initial: initial.into_iter(),
             unpaid_bytes: 0,
             after_initial: after_initial.map(Box::new),
+            ends_at,
             timer: Box::pin(sleep_until(deadline)),
             deadline,
             is_of_node,
@@ -176,6 +185,8 @@ pub struct Watch {
     long_list: Option<Arc<()>>,
     unpaid_bytes: usize,
     after_initial: Option<Box<WatchEvent>>,
+    /// The last bookmark of a watch that only catches up.
+    ends_at: Option<Revision>,
     /// The next bookmark, or the deadline. Each watch has its own, so that they do not all wake at once.
     timer: Pin<Box<Sleep>>,
     deadline: Instant,
@@ -233,7 +244,13 @@ impl Watch {
                 return Poll::Ready(Some(bookmark));
             }
         }
-        self.watcher.queue.lock().poll(cx)
+        let event = ready!(self.watcher.queue.lock().poll(cx));
+        Poll::Ready(event.or_else(|| {
+            Some(WatchEvent::Bookmark {
+                revision: self.ends_at.take()?,
+                initial_events_end: true,
+            })
+        }))
     }
 
     /// Where the cache stands, unless events wait, which say so too.

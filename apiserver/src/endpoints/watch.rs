@@ -63,6 +63,7 @@ pub fn options(r: &Kind, info: &RequestInfo) -> Result<WatchOptions, ApiError> {
         include_damaged: false,
         backfill: false,
         only_metadata: false,
+        catch_up: info.query.flag(keelson_machinery::meta::CATCH_UP_PARAMETER),
         timeout,
     })
 }
@@ -223,6 +224,7 @@ pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
     if let Some((_, fields)) = &fields
         && wanted.form == Form::Object
         && batched_watch::is_accepted(call.headers)
+        && !options.catch_up
         && let Some(member) = cacher.subscribe(&options, fields).await?
     {
         return Ok(batched_watch::respond(

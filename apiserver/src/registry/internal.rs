@@ -247,6 +247,7 @@ impl Registry {
                 include_damaged: false,
                 backfill: false,
                 only_metadata: false,
+                catch_up: false,
                 timeout: FEED_TIMEOUT,
             };
             let Ok(cacher) = self.cacher(resource) else {

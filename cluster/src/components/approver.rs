@@ -2,6 +2,7 @@
 
 use super::{CLUSTER_DOMAIN, Context, Master};
 use crate::commands::join::access::JOINING;
+use crate::masters::election::Standby;
 use keelson_client::Config;
 use keelson_client::config::Source;
 use keelson_controllers::nodeapprover::{self, Options};
@@ -20,7 +21,7 @@ pub fn start(ctx: &Context, master: &Master) {
         joining_group: JOINING.into(),
         trust,
     };
-    ctx.keep_on_one_master("approver", "keelson-approver", move |leading| {
+    ctx.keep_on_one_master("approver", "keelson-approver", Standby::Cold, move |leading| {
         nodeapprover::run(leading.guard(admin.clone()), options.clone(), leading.lost().clone())
     });
 }

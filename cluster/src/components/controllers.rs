@@ -2,6 +2,7 @@
 
 use super::{Context, IN_PROCESS, Master};
 use crate::components::loopback::LoopbackTransport;
+use crate::masters::election::Standby;
 use crate::state::comma_separated;
 use keelson_client::Client;
 use keelson_stdx::failure::Context as _;
@@ -32,32 +33,37 @@ pub fn start(ctx: &Context, master: &Master) {
         ..Default::default()
     };
     let health = ctx.informer_health("controller-manager");
-    ctx.keep_on_one_master("controller-manager", "kube-controller-manager", move |leading| {
-        let stop = leading.lost().clone();
-        let (with_keys, health) = (with_keys.clone(), health.clone());
-        let (current, ca, metrics) = (current.clone(), ca.clone(), metrics.clone());
-        async move {
-            let root_ca_pem = std::fs::read_to_string(&ca).context(|| format!("read {}", ca.display()))?;
-            let options = keelson_controllers::Options {
-                metrics: metrics.clone(),
-                root_ca_pem,
-                ..with_keys
-            };
-            let client_for = move |name: &str| {
-                let transport = if name == "kube-controller-manager" {
-                    LoopbackTransport::transport(&current, "system:kube-controller-manager", &[])
-                } else {
-                    LoopbackTransport::service_account(&current, name)
+    ctx.keep_on_one_master(
+        "controller-manager",
+        "kube-controller-manager",
+        Standby::Warm,
+        move |leading| {
+            let stop = leading.lost().clone();
+            let (with_keys, health) = (with_keys.clone(), health.clone());
+            let (current, ca, metrics) = (current.clone(), ca.clone(), metrics.clone());
+            async move {
+                let root_ca_pem = std::fs::read_to_string(&ca).context(|| format!("read {}", ca.display()))?;
+                let options = keelson_controllers::Options {
+                    metrics: metrics.clone(),
+                    root_ca_pem,
+                    ..with_keys
                 };
-                // Upstream's controllers are one program: tools know the fields that it owns by its name.
-                leading
-                    .guard(Client::new(transport, "kube-controller-manager"))
-                    .with_health(health.clone())
-                    .measured(&metrics, IN_PROCESS)
-            };
-            keelson_controllers::run(options, client_for, stop)
-                .await
-                .context(|| "run the controllers")
-        }
-    });
+                let client_for = move |name: &str| {
+                    let transport = if name == "kube-controller-manager" {
+                        LoopbackTransport::transport(&current, "system:kube-controller-manager", &[])
+                    } else {
+                        LoopbackTransport::service_account(&current, name)
+                    };
+                    // Upstream's controllers are one program: tools know the fields that it owns by its name.
+                    leading
+                        .guard(Client::new(transport, "kube-controller-manager"))
+                        .with_health(health.clone())
+                        .measured(&metrics, IN_PROCESS)
+                };
+                keelson_controllers::run(options, client_for, stop)
+                    .await
+                    .context(|| "run the controllers")
+            }
+        },
+    );
 }

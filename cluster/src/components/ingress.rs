@@ -1,6 +1,7 @@
 //! The built-in ingress: a proxy on every node, and its controller.
 
 use super::{CLUSTER_DOMAIN, Context, Identity, Master};
+use crate::masters::election::Standby;
 use crate::state::Part;
 use keelson_ingress::{Options, run_controller, run_proxy};
 use std::sync::Arc;
@@ -75,7 +76,7 @@ pub fn start(ctx: &Context) {
 pub fn start_controller(ctx: &Context, master: &Master) {
     let Some(options) = options(ctx) else { return };
     let client = ctx.reporting("ingress-controller", master.admin.with_user_agent("keelson-ingress"));
-    ctx.keep_on_one_master("ingress-controller", "keelson-ingress", move |leading| {
+    ctx.keep_on_one_master("ingress-controller", "keelson-ingress", Standby::Cold, move |leading| {
         let (options, client) = (options.clone(), leading.guard(client.clone()));
         async move {
             run_controller(options, client, leading.lost().clone()).await;

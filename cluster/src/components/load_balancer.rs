@@ -2,6 +2,7 @@
 
 use super::{Context, Master};
 use crate::components::loopback::LoopbackTransport;
+use crate::masters::election::Standby;
 use crate::state::Part;
 use k8s_openapi::api::core::v1::Service;
 use keelson_client::{Api, Client, ListParams};
@@ -20,7 +21,7 @@ pub fn start_controller(ctx: &Context, master: &Master) {
     let client = Client::new(LoopbackTransport::service_account(&master.current, ACCOUNT), ACCOUNT);
     let client = ctx.reporting("load-balancer", client);
     let (state, admin) = (ctx.state.clone(), master.admin.clone());
-    ctx.keep_on_one_master("load-balancer", ACCOUNT, move |leading| {
+    ctx.keep_on_one_master("load-balancer", ACCOUNT, Standby::Cold, move |leading| {
         let stop = leading.lost().clone();
         let (state, admin, client) = (state.clone(), admin.clone(), leading.guard(client.clone()));
         async move {

@@ -2,6 +2,7 @@
 
 use super::{Context, IN_PROCESS, Master};
 use crate::components::loopback::LoopbackTransport;
+use crate::masters::election::Standby;
 use keelson_client::Client;
 use keelson_stdx::failure::Context as _;
 
@@ -12,7 +13,7 @@ pub fn start(ctx: &Context, master: &Master) {
         "kube-scheduler",
     );
     let scheduler = ctx.reporting("scheduler", scheduler);
-    ctx.keep_on_one_master("scheduler", "kube-scheduler", move |leading| {
+    ctx.keep_on_one_master("scheduler", "kube-scheduler", Standby::Warm, move |leading| {
         let c = leading.guard(scheduler.clone()).measured(&metrics, IN_PROCESS);
         let options = keelson_scheduler::Options {
             metrics: metrics.clone(),

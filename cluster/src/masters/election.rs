@@ -18,6 +18,15 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 type Task = dyn Fn(Leadership) -> BoxFuture<'static, Result<()>> + Send + Sync;
 
+/// What a master does while another holds a task's Lease.
+#[derive(Clone, Copy)]
+pub enum Standby {
+    /// Nothing.
+    Cold,
+    /// It runs the task, which keeps its caches current: see [`LeaderElection::run_with_standby`].
+    Warm,
+}
+
 /// The holder's name in Leases. A machine runs one process, so after a crash it may take its Leases back at once.
 pub fn identity(node: &str) -> String {
     format!("{node}_keelson")
@@ -66,6 +75,7 @@ impl Elections {
         &self,
         election: &LeaderElection,
         client: &Client,
+        standby: Standby,
         task: &Task,
         stop: CancellationToken,
     ) -> Result<()> {
@@ -75,17 +85,22 @@ impl Elections {
             let unopposed = self.unopposed.read().await;
             let contested = *mode.borrow_and_update();
             let round = stop.child_token();
-            let mut ended_by_itself = None;
-            let ended = &mut ended_by_itself;
-            let lead = |leading: Leadership| async move {
-                let outcome = task(leading.clone()).await;
-                *ended = (outcome.is_err() || leading.holds()).then_some(outcome);
+            let ended_by_itself = &parking_lot::Mutex::new(None);
+            let lead = |leading: Leadership| {
+                async move {
+                    let outcome = task(leading.clone()).await;
+                    *ended_by_itself.lock() = (outcome.is_err() || !leading.lost().is_cancelled()).then_some(outcome);
+                }
+                .boxed()
             };
             let work = async {
                 if contested {
                     drop(unopposed);
                     let _candidate = self.candidates.read().await;
-                    election.run_quickly(client.clone(), round.clone(), lead).await;
+                    match standby {
+                        Standby::Cold => election.run_quickly(client.clone(), round.clone(), lead).await,
+                        Standby::Warm => election.run_with_standby(client.clone(), round.clone(), &lead).await,
+                    }
                 } else {
                     lead(Leadership::unopposed(round.clone())).await;
                 }
@@ -100,7 +115,7 @@ impl Elections {
                 () = interrupt => {}
                 () = stop.cancelled().then(|()| tokio::time::sleep(RELEASE_TIMEOUT)), if contested => {}
             }
-            if let Some(outcome) = ended_by_itself {
+            if let Some(outcome) = ended_by_itself.lock().take() {
                 return outcome;
             }
         }
@@ -115,19 +130,25 @@ impl Context {
         &self,
         name: &'static str,
         lease: &str,
+        standby: Standby,
         task: impl Fn(Leadership) -> Fut + Send + Sync + 'static,
     ) where
         Fut: Future<Output = Result<()>> + Send + 'static,
     {
-        self.keep_elected(name, lease, Arc::new(move |leading| task(leading).boxed()));
+        self.keep_elected(name, lease, standby, Arc::new(move |leading| task(leading).boxed()));
     }
 
-    fn keep_elected(&self, name: &'static str, lease: &str, task: Arc<Task>) {
+    fn keep_elected(&self, name: &'static str, lease: &str, standby: Standby, task: Arc<Task>) {
         let Some(master) = self.master.clone() else { return };
         let election = LeaderElection::new("kube-system", lease, &identity(&self.state.node_name));
         self.supervisor.keep(name, move |stop| {
             let (master, election, task) = (master.clone(), election.clone(), task.clone());
-            async move { master.elections.run(&election, &master.admin, &*task, stop).await }
+            async move {
+                master
+                    .elections
+                    .run(&election, &master.admin, standby, &*task, stop)
+                    .await
+            }
         });
     }
 }
@@ -170,7 +191,7 @@ mod tests {
         let election = LeaderElection::new("kube-system", "t", "t");
         tokio::select! {
             () = script => {}
-            _ = elections.run(&election, &no_server, &task, CancellationToken::new()) => panic!("ended"),
+            _ = elections.run(&election, &no_server, Standby::Cold, &task, CancellationToken::new()) => panic!("ended"),
         }
     }
 }

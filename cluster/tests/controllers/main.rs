@@ -27,6 +27,7 @@ mod replication;
 mod resource_claims;
 mod rest;
 mod scheduling;
+mod standby;
 mod statefulsets;
 mod tokens;
 mod typed;

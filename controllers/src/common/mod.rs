@@ -48,6 +48,8 @@ use std::time::Duration;
 /// in a row doubles it, up to the longest pause of the workqueue.
 const BEHIND_PAUSE_FIRST: Duration = Duration::from_millis(20);
 const BEHIND_PAUSE_MAX: Duration = Duration::from_secs(1000);
+/// A lost leader may have left unfinished what changed so long before the election.
+const UNFINISHED_AGE_MAX: Duration = Duration::from_secs(20);
 
 /// What a controller is started with.
 #[derive(Clone)]
@@ -111,6 +113,15 @@ impl Context {
         Ok(None)
     }
 
+    /// Waits until this manager leads. Meanwhile handlers run and fill `queue`, and another manager acts on the same events.
+    pub async fn stand_by<T: Clone + Eq + Hash + Send + 'static>(&self, queue: &WorkQueue<T>) {
+        if self.client.is_standing_by() {
+            queue.stand_by();
+            self.client.wait_to_lead().await;
+            queue.resume(UNFINISHED_AGE_MAX);
+        }
+    }
+
     /// Works `queue` off until stopped. A conflict is no error: the newer object is on its way, and the reconcile is
     /// made again with it, ever later while the conflicts go on; neither is a namespace that goes away under a controller.
     pub async fn work<T, F, Fut>(&self, queue: &WorkQueue<T>, reconcile: F)
@@ -119,6 +130,7 @@ impl Context {
         F: Fn(T) -> Fut + Send + Sync + Clone + 'static,
         Fut: Future<Output = Outcome> + Send + 'static,
     {
+        self.stand_by(queue).await;
         queue.measure(&self.options.metrics);
         work_off(queue, self.workers, reconcile).await;
     }

@@ -98,7 +98,8 @@ async fn run_nodes(ctx: Context) {
     nodes.wait_synced().await;
     leases.wait_synced().await;
     pods.wait_synced().await;
-    // A master that was busy with its start may have kept the heartbeats waiting.
+    ctx.stand_by(&c.queue).await;
+    // A master that was busy with its start, or was lost, may have kept the heartbeats waiting.
     c.heard.lock().values_mut().for_each(|heard| *heard = Instant::now());
     serve(&ctx, &c.queue, c.clone()).await;
 }

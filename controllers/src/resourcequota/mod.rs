@@ -90,6 +90,9 @@ pub async fn run(ctx: Context) {
         .on_event(move |event| c.on_definition(event.object()));
     quotas.wait_synced().await;
     pods.wait_synced().await;
+    ctx.stand_by(&queue).await;
+    // The leader before may have released these already.
+    controller.events.freed.lock().clear();
     ctx.work(&queue, move |key| {
         let c = controller.clone();
         async move { c.reconcile(key).await }

@@ -26,6 +26,7 @@ pub struct Client {
     pub(crate) user_agent: Arc<str>,
     pub(crate) health: Health,
     pub(crate) node_informers: Option<Arc<crate::node::Informers>>,
+    pub(crate) standby: Option<Arc<crate::leader::Standby>>,
 }
 
 impl std::fmt::Debug for Client {
@@ -44,6 +45,7 @@ impl Client {
             user_agent: user_agent.into(),
             health: Health::default(),
             node_informers: None,
+            standby: None,
         }
     }
     /// Over HTTP/2 and TLS, from a kubeconfig's bytes (current context). Relative file paths in it are

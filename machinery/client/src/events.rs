@@ -97,6 +97,10 @@ fn metadata(about: &ObjectReference, now: Timestamp) -> ObjectMeta {
 async fn write(client: Client, mut waiting: mpsc::Receiver<Event>) {
     let mut correlator = Correlator::default();
     while let Some(event) = waiting.recv().await {
+        // The leader has recorded the same.
+        if client.is_standing_by() {
+            continue;
+        }
         let (event, repeats) = match correlator.correlate(event) {
             Outcome::Drop => continue,
             Outcome::Create(e) => (e, false),

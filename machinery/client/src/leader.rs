@@ -6,6 +6,7 @@
 //! then, in which two lead.
 mod guard;
 mod quick;
+mod standby;
 
 use crate::{Api, Client, Error, Result};
 use futures::future::BoxFuture;
@@ -14,6 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
 use parking_lot::Mutex;
 use rand::Rng;
+pub(crate) use standby::Standby;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -40,6 +42,8 @@ pub struct Leadership {
     until: Option<Arc<Mutex<Instant>>>,
     /// Whether it can be held again after that.
     can_resume: bool,
+    /// Set if the work has started before the election.
+    standby: Option<Arc<Standby>>,
 }
 
 impl Leadership {
@@ -49,6 +53,7 @@ impl Leadership {
             lost: stop,
             until: None,
             can_resume: false,
+            standby: None,
         }
     }
 
@@ -57,6 +62,7 @@ impl Leadership {
             lost,
             until: Some(Arc::new(Mutex::new(at))),
             can_resume: false,
+            standby: None,
         }
     }
 
@@ -68,7 +74,11 @@ impl Leadership {
     /// Whether it is held now. The token is cancelled by a task, which may run late: what must not be done by two is
     /// done only after this said yes.
     pub fn holds(&self) -> bool {
-        !self.lost.is_cancelled() && self.end().is_none_or(|end| Instant::now() < end)
+        !self.lost.is_cancelled()
+            && match &self.standby {
+                Some(standby) => standby.leadership.get().is_some_and(Leadership::holds),
+                None => self.end().is_none_or(|end| Instant::now() < end),
+            }
     }
 
     fn end(&self) -> Option<Instant> {

@@ -19,7 +19,7 @@ use futures::future::BoxFuture;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;
 use keelson_machinery::batch;
 use keelson_machinery::codec::FIELDS_PARAMETER;
-use keelson_machinery::meta::INCLUDE_DAMAGED_PARAMETER;
+use keelson_machinery::meta::{CATCH_UP_PARAMETER, INCLUDE_DAMAGED_PARAMETER};
 use keelson_stdx::Backoff;
 use report::Reporter;
 use serde::Deserialize;
@@ -27,6 +27,7 @@ use serde_json::value::RawValue;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::task::task_tracker::TaskTrackerToken;
 pub use unreadable::Unreadable;
 
 /// client-go's numbers. After two minutes without a failure the pauses start again from the first.
@@ -89,6 +90,12 @@ pub struct Reflector {
     is_listed: bool,
     /// The server refused WatchList: it is not asked again.
     lists_only: bool,
+    /// The sink has had a whole list at some time.
+    has_synced: bool,
+    /// The sink may lack writes from before the election of the client's standby.
+    is_behind: bool,
+    /// Delays that standby's leadership until the sink has them.
+    catching_up: Option<TaskTrackerToken>,
 }
 
 impl Reflector {
@@ -107,6 +114,9 @@ impl Reflector {
             resource_version: String::new(),
             is_listed: false,
             lists_only: false,
+            has_synced: false,
+            is_behind: false,
+            catching_up: None,
         }
     }
 
@@ -141,18 +151,34 @@ impl Reflector {
     #[inline(never)]
     pub fn run(mut self, mut sink: Box<dyn Sink>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let (mut backoff, mut failed_at) = (BACKOFF, Instant::now());
-            loop {
-                let outcome = self.turn(&mut *sink).await;
-                sink.flush().await;
-                if let Err(error) = outcome {
-                    if std::mem::replace(&mut failed_at, Instant::now()).elapsed() > BACKOFF_RESET_AFTER {
-                        backoff.reset();
-                    }
-                    self.recover(&error, &mut *sink, &mut backoff).await;
-                }
+            // Metadata of any kind may come from an aggregated server, which cannot catch up. Batches are late anyway.
+            if let Some(standby) = self.client.standby.clone().filter(|_| self.accept[0] == JSON)
+                && let Some(token) = standby.register()
+            {
+                standby.elected.run_until_cancelled(self.repeat(&mut *sink)).await;
+                (self.is_behind, self.catching_up) = (true, self.has_synced.then_some(token));
             }
+            self.repeat(&mut *sink).await;
         })
+    }
+
+    async fn repeat(&mut self, sink: &mut dyn Sink) {
+        let (mut backoff, mut failed_at) = (BACKOFF, Instant::now());
+        loop {
+            let outcome = self.turn(sink).await;
+            self.flush(sink).await;
+            if let Err(error) = outcome {
+                if std::mem::replace(&mut failed_at, Instant::now()).elapsed() > BACKOFF_RESET_AFTER {
+                    backoff.reset();
+                }
+                self.recover(&error, sink, &mut backoff).await;
+            }
+        }
+    }
+
+    async fn flush(&mut self, sink: &mut dyn Sink) {
+        sink.flush().await;
+        self.catching_up.take_if(|_| !self.is_behind);
     }
 
     /// Lists once, and writes no Event.
@@ -169,6 +195,9 @@ impl Reflector {
 
     /// One watch, or one list.
     async fn turn(&mut self, sink: &mut dyn Sink) -> Result<()> {
+        if self.is_behind && !self.is_listed {
+            self.resource_version.clear();
+        }
         if self.is_listed || !self.lists_only {
             match self.watch(sink).await {
                 // A list would cost a server that is overloaded, or still loading, much more.
@@ -203,7 +232,7 @@ impl Reflector {
             self.begin_list(sink);
             self.end_list(String::new(), sink);
             self.is_listed = false;
-            sink.flush().await;
+            self.flush(sink).await;
             return sleep(ABSENT_PERIOD).await;
         } else {
             tracing::warn!(what = self.path, %error, "list failed; it will be retried");
@@ -255,7 +284,7 @@ impl Reflector {
                 return Ok(());
             };
             (p.continue_token, p.resource_version) = (Some(token), None);
-            sink.flush().await;
+            self.flush(sink).await;
         }
     }
 
@@ -267,6 +296,9 @@ impl Reflector {
             .map_or(duration_factor(&self.params.field_selector), |_| 1);
         let seconds = watch_seconds(&self.params) * factor;
         let mut query = watch_query(&self.params, &self.resource_version, !self.is_listed, seconds);
+        if self.is_behind && self.is_listed {
+            query.add(CATCH_UP_PARAMETER, "true");
+        }
         let url = self.url(query.add(FIELDS_PARAMETER, self.fields));
         if !self.is_listed {
             self.begin_list(sink);
@@ -302,7 +334,7 @@ impl Reflector {
             for line in std::iter::from_fn(|| lines.next().now_or_never()?.transpose()).take(LINES_PER_FLUSH_MAX) {
                 self.take_line(&line?, sink)?;
             }
-            sink.flush().await;
+            self.flush(sink).await;
         }
         Ok(has_events)
     }
@@ -315,7 +347,10 @@ impl Reflector {
                 self.end_list(version, sink);
                 return Ok(());
             }
-            RawEvent::Bookmark(version, _) => version,
+            RawEvent::Bookmark(version, is_last) => {
+                self.is_behind &= !is_last;
+                version
+            }
         };
         // Initial events come in no order of versions.
         if self.is_listed && !version.is_empty() {
@@ -326,6 +361,11 @@ impl Reflector {
 
     /// Hands one object to the sink, and returns its resourceVersion.
     fn deliver(&mut self, json: &str, deleted: bool, sink: &mut dyn Sink) -> String {
+        match &self.client.standby {
+            Some(standby) if deleted => standby.count_deleted(),
+            Some(standby) if !self.has_synced => standby.count_listed(),
+            _ => {}
+        }
         let object = match Unreadable::damaged(json) {
             Some(object) => object,
             None => {
@@ -353,6 +393,7 @@ impl Reflector {
 
     fn end_list(&mut self, version: String, sink: &mut dyn Sink) {
         (self.resource_version, self.is_listed) = (version, true);
+        (self.has_synced, self.is_behind) = (true, false);
         self.reporter.end_list();
         sink.end_list();
     }

@@ -68,6 +68,10 @@ struct State<T> {
     sequence: u64,
     failures: HashMap<T, u32>,
     shut_down: bool,
+    /// Until [`WorkQueue::resume`], `dirty` has the last time that each item came.
+    is_standing_by: bool,
+    /// It has had a backlog.
+    defers: bool,
     metrics: Option<QueueMetrics>,
 }
 
@@ -95,6 +99,11 @@ impl<T: Clone + Eq + Hash> State<T> {
 
     /// True when a worker has to be woken.
     fn add(&mut self, item: T) -> bool {
+        if self.is_standing_by
+            && let Some(added) = self.dirty.get_mut(&item)
+        {
+            *added = Instant::now();
+        }
         if self.backlog.remove(&item) {
             self.queue.push_back(item);
             return true;
@@ -153,6 +162,8 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
                     sequence: 0,
                     failures: HashMap::new(),
                     shut_down: false,
+                    is_standing_by: false,
+                    defers: false,
                     metrics: None,
                 }),
                 wake: Notify::new(),
@@ -239,6 +250,26 @@ impl<T: Clone + Eq + Hash + Send + 'static> WorkQueue<T> {
         (s.queue, deferred) = s.queue.drain(..).partition(is_urgent);
         s.backlog.extend(deferred.iter().cloned());
         s.backlog_order.extend(deferred);
+        s.defers = true;
+    }
+
+    /// For a queue that fills while another process does the work. [`WorkQueue::resume`] ends that time.
+    pub fn stand_by(&self) {
+        self.inner.state.lock().is_standing_by = true;
+    }
+
+    /// Puts the items first that were added last, because the other process may not have finished them. After a
+    /// [`WorkQueue::defer_waiting`], those that are not `recent` are deferred too.
+    pub fn resume(&self, recent: Duration) {
+        let (s, now) = (&mut *self.inner.state.lock(), Instant::now());
+        let age = |item: &T| s.dirty.get(item).map(|added| now.saturating_duration_since(*added));
+        s.queue.make_contiguous().sort_by_cached_key(age);
+        while let Some(item) = s.queue.pop_back_if(|item| s.defers && age(item) > Some(recent)) {
+            s.backlog.insert(item.clone());
+            s.backlog_order.push_front(item);
+        }
+        s.dirty.values_mut().for_each(|added| *added = now);
+        s.is_standing_by = false;
     }
     /// Waits for the next item; `None` after `shut_down`. The caller must call `done`.
     pub async fn get(&self) -> Option<T> {
@@ -492,5 +523,23 @@ mod tests {
             order.extend(queue.get().await);
         }
         assert_eq!(order, [0, 6, 1, 9, 2, 4, 3, 5]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn after_a_standby_the_last_changes_come_first() {
+        let queue = WorkQueue::new("t");
+        queue.add("listed");
+        queue.defer_waiting(|_| false);
+        queue.stand_by();
+        for item in ["rolling", "older", "old", "rolling"] {
+            tokio::time::advance(Duration::from_secs(60)).await;
+            queue.add(item);
+        }
+        queue.resume(Duration::from_secs(30));
+        queue.add("new");
+        // The backlog has every second turn.
+        for expected in ["old", "rolling", "older", "new", "listed"] {
+            assert_eq!(queue.get().await, Some(expected));
+        }
     }
 }

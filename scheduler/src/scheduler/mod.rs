@@ -61,6 +61,8 @@ struct Scheduler {
     delayed: AHashMap<PodId, DropGuard>,
     /// Kinds whose first list is not complete.
     unsynced: usize,
+    /// Only the loop clears it, and then applies the updates that wait: they have the bindings of the leader before.
+    is_standing_by: bool,
 }
 
 /// Schedules until the leadership ends. All tasks end with it.
@@ -93,6 +95,7 @@ pub async fn run(config: &Config, options: &Options, client: Client, leadership:
         parked_max_s: options.unschedulable_timeout.as_secs(),
     };
     let mut scheduler = Scheduler {
+        is_standing_by: client.is_standing_by(),
         profiles,
         cluster: Cluster::default(),
         queue: Queue::new(timing, Instant::now(), &options.metrics),
@@ -137,16 +140,17 @@ impl Scheduler {
                 continue;
             }
             tokio::select! {
-                Some(batch) = updates.recv() => self.apply(batch),
-                Some(outcome) = self.tasks.join_next() => self.conclude(outcome?),
-                () = tokio::time::sleep_until(deadline.unwrap_or_else(Instant::now).into()), if deadline.is_some() => {}
-            }
+                            Some(batch) = updates.recv() => self.apply(batch),
+            () = self.shared.client.wait_to_lead(), if self.is_standing_by => self.is_standing_by = false,
+                            Some(outcome) = self.tasks.join_next() => self.conclude(outcome?),
+                            () = tokio::time::sleep_until(deadline.unwrap_or_else(Instant::now).into()), if deadline.is_some() => {}
+                        }
         }
     }
 
     /// Returns when to go on. `None` means after the next update or outcome.
     async fn decide_some(&mut self) -> Option<Instant> {
-        if self.unsynced > 0 {
+        if self.unsynced > 0 || self.is_standing_by {
             return None;
         }
         let began = Instant::now();

@@ -13,7 +13,8 @@ impl Leadership {
     /// The same client, whose requests fail unless the Lease is held. A process that was paused past its Lease would
     /// otherwise write from its old caches before it notices.
     pub fn guard(&self, mut client: Client) -> Client {
-        if self.until.is_some() {
+        if self.until.is_some() || self.standby.is_some() {
+            client.standby = self.standby.clone().or(client.standby);
             client.transport = Arc::new(Guarded(self.clone(), client.transport));
         }
         client
@@ -23,6 +24,12 @@ impl Leadership {
 #[async_trait]
 impl Transport for Guarded {
     async fn send(&self, req: http::Request<Body>) -> Result<http::Response<Body>, BoxError> {
+        if let Some(standby) = &self.0.standby {
+            if req.method() == http::Method::GET && !standby.leadership.initialized() {
+                return self.1.send(req).await;
+            }
+            self.0.lost.run_until_cancelled(standby.leadership.wait()).await;
+        }
         while self.0.can_resume && !self.0.holds() && !self.0.lost.is_cancelled() {
             tokio::time::sleep(LAPSE_POLL).await;
         }
