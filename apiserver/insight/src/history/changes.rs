@@ -47,7 +47,14 @@ struct Reader<'a> {
 
 pub async fn list(journal: &Journal, view: &View, request: &Request) -> Result<List> {
     let mut reader = Reader::new(journal, view, request)?;
-    journal.flush().await;
+    if !journal.flush().await {
+        const LAG: &str = "the newest changes are not stored yet";
+        // `keelson undo` would take an older edit for the last one.
+        if request.flag("content")? && request.text("to").is_empty() {
+            return Err(ApiError::timeout(format!("{LAG}: try again"), 1));
+        }
+        view.warn(LAG.into());
+    }
     let revision = |name| request.parse::<u64>(name, "use a revision from the history");
     let mut list = match (revision("from")?, revision("to")?) {
         (None, None) => reader.page().await?,

@@ -170,10 +170,12 @@ impl Journal {
         }
     }
 
-    /// Waits, within a bound, until what is queued now is stored.
-    async fn flush(&self) {
+    /// Waits, within a bound, until what is queued now is stored. Returns whether it is.
+    async fn flush(&self) -> bool {
         let count = self.queue.lock().count;
         self.urgent.notify_one();
-        let _ = tokio::time::timeout(FLUSH_WAIT, self.stored.subscribe().wait_for(|stored| *stored >= count)).await;
+        tokio::time::timeout(FLUSH_WAIT, self.stored.subscribe().wait_for(|stored| *stored >= count))
+            .await
+            .is_ok()
     }
 }

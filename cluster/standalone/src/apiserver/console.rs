@@ -26,6 +26,9 @@ impl ConsoleArgs {
         console
             .client_secret()
             .context(|| "--console-oidc-client-secret-file")?;
+        if !self.console && (console.oidc_issuer.is_some() || console.oidc_client_secret_file.is_some()) {
+            tracing::warn!("the flags --console-oidc-* have no effect without --console");
+        }
         Ok(self.console.then_some(console))
     }
 }
