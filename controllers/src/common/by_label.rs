@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 const LABEL_INDEX: &str = "label";
 const SELECTOR_INDEX: &str = "selector";
-/// An object with more labels is a candidate for every selector. Each label in the index costs 200 bytes.
+/// An object with more labels is a candidate for every selector. Each label in the index costs 100 bytes.
 const INDEXED_LABELS_MAX: usize = 64;
 
 type Labels = BTreeMap<String, String>;

@@ -5,6 +5,7 @@
 //! is told as deleted; an object that cannot be read keeps its last readable version. The bound of the store is what the server holds.
 mod compact;
 mod entry;
+mod key_set;
 mod meta;
 mod metadata;
 mod shared;

@@ -3,6 +3,7 @@
 //!
 //! Invariant: `readers` counts, for each object and node, exactly the pods in `pods` that refer to it and run there.
 use super::references::{self, Kind};
+use keelson_kinds::stored::interner::Interner;
 use keelson_machinery::tree::text;
 use serde_json::Value;
 use std::collections::{BTreeSet, HashMap};
@@ -17,7 +18,7 @@ struct Pod {
     node: Arc<str>,
     /// A keyed hash of what decides its references: while it is the same, they are.
     mark: u64,
-    references: Box<[(Kind, String)]>,
+    references: Arc<Vec<(Kind, String)>>,
 }
 
 #[derive(Debug, Default)]
@@ -30,6 +31,7 @@ struct Volume {
 pub struct Graph {
     /// By [`path`].
     pods: HashMap<Box<str>, Pod>,
+    references: Interner<Vec<(Kind, String)>>,
     readers: HashMap<(Kind, Key), HashMap<Arc<str>, usize>>,
     volumes: HashMap<String, Volume>,
     /// The volumes that need a secret.
@@ -75,7 +77,7 @@ impl Graph {
             let object = (*kind, (key.0.clone(), name.clone()));
             *self.readers.entry(object).or_default().entry(node.clone()).or_default() += 1;
         }
-        let references = references.into_iter().collect();
+        let references = self.references.intern(references.into_iter().collect());
         self.pods.insert(path(&key), Pod { node, mark, references });
     }
 
@@ -83,7 +85,7 @@ impl Graph {
         let Some(pod) = self.pods.remove(&path(key)) else {
             return;
         };
-        for (kind, name) in pod.references {
+        for (kind, name) in pod.references.iter().cloned() {
             let object = (kind, (key.0.clone(), name));
             let Some(nodes) = self.readers.get_mut(&object) else {
                 continue;

@@ -2,6 +2,7 @@
 
 pub mod damaged;
 pub mod digest;
+pub mod interner;
 pub mod keys;
 pub mod labels;
 pub mod object;

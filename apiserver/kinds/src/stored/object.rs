@@ -40,6 +40,9 @@ pub struct Object {
     custom: Option<Box<CustomFacts>>,
 }
 
+// With the counts of its `Arc` it must fit a block of 256 bytes: the next size is 320.
+const _: () = assert!(size_of::<Object>() <= 240);
+
 /// What a cache keeps of [`SlimMeta`].
 #[derive(Clone, Debug)]
 pub struct Meta {

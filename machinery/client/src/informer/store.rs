@@ -1,8 +1,9 @@
 //! The local copy that an informer keeps, and its indexes.
 use super::entry::Entry;
+use super::key_set::KeySet;
 use super::meta::HasMeta;
 use crate::reflector::Unreadable;
-use ahash::{AHashMap, AHashSet};
+use ahash::AHashMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
@@ -46,7 +47,7 @@ pub(super) struct Inner<K> {
 struct Index<K> {
     name: &'static str,
     of: IndexFn<K>,
-    keys: AHashMap<String, AHashSet<Arc<str>>>,
+    keys: AHashMap<Box<str>, KeySet>,
 }
 
 impl<K> Clone for Store<K> {
@@ -153,7 +154,7 @@ impl<K: HasMeta> Store<K> {
             tracing::warn!(index, "no such index");
             return Vec::new();
         };
-        let keys = ix.keys.get(value).into_iter().flatten();
+        let keys = ix.keys.get(value).into_iter().flat_map(KeySet::iter);
         let entries = Vec::from_iter(keys.filter_map(|k| inner.objects.get(k).cloned()));
         drop(inner);
         read_all(&entries)
@@ -167,7 +168,7 @@ impl<K: HasMeta> Store<K> {
             .iter()
             .find(|i| i.name == index)
             .and_then(|i| i.keys.get(value));
-        keys.map_or(0, |keys| keys.len())
+        keys.map_or(0, |keys| keys.iter().len())
     }
 
     /// The values that exist in an index.
@@ -175,7 +176,8 @@ impl<K: HasMeta> Store<K> {
     pub fn index_values(&self, index: &str) -> Vec<String> {
         let inner = self.inner.read();
         let ix = inner.indexes.iter().find(|i| i.name == index);
-        ix.map(|i| i.keys.keys().cloned().collect()).unwrap_or_default()
+        ix.map(|i| i.keys.keys().map(ToString::to_string).collect())
+            .unwrap_or_default()
     }
     /// Adds an index over what is here and what comes; a second one of the same name is ignored, so that
     /// users of a shared informer may each ask for it.
@@ -251,16 +253,16 @@ fn read_all<K>(entries: &[Entry<K>]) -> Vec<Arc<K>> {
 impl<K> Index<K> {
     fn insert(&mut self, key: &Arc<str>, values: Vec<String>) {
         for value in values {
-            self.keys.entry(value).or_default().insert(key.clone());
+            self.keys
+                .entry(value.into())
+                .and_modify(|keys| keys.insert(key))
+                .or_insert_with(|| KeySet::One(key.clone()));
         }
     }
     fn remove(&mut self, key: &Arc<str>, values: Vec<String>) {
         for value in values {
-            if let Some(keys) = self.keys.get_mut(&value) {
-                keys.remove(key);
-                if keys.is_empty() {
-                    self.keys.remove(&value);
-                }
+            if self.keys.get_mut(&*value).is_some_and(|keys| keys.remove(key)) {
+                self.keys.remove(&*value);
             }
         }
     }
