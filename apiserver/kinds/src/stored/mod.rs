@@ -1,5 +1,6 @@
 //! Between stored bytes and trees: envelope, version, resourceVersion.
 
+mod beta_definitions;
 pub mod damaged;
 pub mod digest;
 pub mod interner;
@@ -77,7 +78,7 @@ fn parse_json(bytes: &[u8]) -> Result<Value, codec::Error> {
     // A patch or a default can make an object deeper than a request may be.
     let parsed = strict::parse_custom_json(bytes).map(|(tree, _)| tree);
     match parsed.or_else(|_| codec::parse_tree(bytes)) {
-        Ok(tree) if tree["metadata"].is_object() => Ok(tree),
+        Ok(tree) if tree["metadata"].is_object() => Ok(beta_definitions::to_v1(tree)),
         Ok(_) => Err(codec::Error::Decode("it has no metadata".into())),
         Err(e) => Err(codec::Error::Decode(e.to_string())),
     }

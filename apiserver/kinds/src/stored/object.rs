@@ -237,6 +237,7 @@ fn slim(tree: &Value) -> SlimMeta {
 fn from_json(value: &[u8]) -> Result<Bytes, codec::Error> {
     let tree: serde_json::Value =
         serde_json::from_slice(value).map_err(|e| codec::Error::Decode(format!("stored JSON: {e}")))?;
+    let tree = super::beta_definitions::to_v1(tree);
     let text = |k: &str| tree.get(k).and_then(|v| v.as_str()).unwrap_or_default();
     let (api_version, kind) = (text("apiVersion"), text("kind"));
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
