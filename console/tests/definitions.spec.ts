@@ -28,6 +28,6 @@ test("a definition that the stock server has stored is read unchanged", ({ clust
     // Whoever has written the status, the last write is now the stock server's.
     read(`-s ${STOCK} label crd hats.${group} by=stock`);
     expect(read(`get crd --field-selector metadata.name=hats.${group}`).items[0].spec).toEqual(stock);
-    cluster.kubectl(`delete crd hats.${group} --wait=false`);
+    cluster.kubectl(`delete crd hats.${group}`);
   }
 });
