@@ -61,7 +61,7 @@ impl Cacher {
             let (after, initial) = match start {
                 Start::After(revision) => {
                     self.loaded().await?;
-                    if o.catch_up {
+                    if o.catch_up && !seeded!(StaleCatchUp) {
                         self.at_least(Read::Newest).await?;
                     }
                     let unchanged = self.unchanged_until(&selection, revision).filter(|_| o.backfill);

@@ -75,6 +75,8 @@ bugs! {
         "An update with a resourceVersion is written over whatever is there."
     StaleList "stale-list"
         "A list that has to be consistent is answered from the watch cache as it is."
+    StaleCatchUp "stale-catch-up"
+        "The catch-up of a standby ends where the watch cache stands, which may be behind the store."
     BackfillSkipsEvent "backfill-skips-event"
         "A watch from before the API server's start misses the last change before that start."
     BatchDropsDeletion "batch-drops-deletion"

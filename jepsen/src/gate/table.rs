@@ -235,6 +235,14 @@ pub fn rows() -> Vec<Row> {
             ..USUAL
         },
         Row {
+            bug: Bug::StaleCatchUp,
+            program: Program::Keelson,
+            workloads: &["kube-watch"],
+            faults: &["pause", "cut-apiserver"],
+            expect: &[("kube", &["stale-list"])],
+            ..USUAL
+        },
+        Row {
             bug: Bug::BackfillSkipsEvent,
             program: Program::Keelson,
             workloads: &["kube-watch"],

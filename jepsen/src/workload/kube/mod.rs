@@ -88,6 +88,7 @@
 pub(crate) mod api;
 mod batches;
 mod bind;
+mod catch_up;
 mod client;
 pub mod identity;
 mod informer;

@@ -105,7 +105,9 @@ impl Workload for KubeWatch {
                 let client = Client::new(env, &access, self.name, number, &self.values);
                 Box::pin(super::batches::follow(client, access.clone(), color))
             });
-        clients.chain(informers).chain(batched).collect()
+        let standby = Client::new(env, &access, self.name, 4_000, &self.values);
+        let standby: Worker = Box::pin(super::catch_up::run(standby, access.clone()));
+        clients.chain(informers).chain(batched).chain([standby]).collect()
     }
 
     fn finals<'a>(&'a self, env: &'a Env) -> BoxFuture<'a, Result<(), String>> {
