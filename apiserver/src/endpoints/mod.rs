@@ -35,6 +35,7 @@ mod watch;
 pub(crate) mod websocket;
 pub(crate) mod yaml;
 
+use crate::streaming::machines;
 pub use console::Console;
 pub use health::{GIT_VERSION, StoreTrouble};
 use keelson_api_common::RequestInfo;
@@ -168,6 +169,16 @@ impl Api {
             Route::NonResource if info.verb == "put" && info.path == log_level::PATH => {
                 let (code, text) = log_level::put(&body::read(request.into_body()).await?);
                 return Ok(respond::bytes(code, "text/plain", text));
+            }
+            Route::NonResource
+                if self.access.restricts_workers && info.verb == "get" && info.path == machines::TUNNEL_PATH =>
+            {
+                return self.streaming.accept_tunnel(&user, request);
+            }
+            Route::NonResource
+                if self.access.restricts_workers && info.verb == "get" && info.path == machines::PROGRAM_PATH =>
+            {
+                return Box::pin(self.streaming.send_program(&user)).await;
             }
             Route::NonResource => return self.other(info, &request).await,
             Route::Stream(kind) => return Box::pin(connect::serve(self, &kind, info, user, request)).await,

@@ -43,7 +43,10 @@ impl Peer {
             Some(connection) if user.name != ANONYMOUS => {
                 let is_administrator = !connection.is_identified() && is_administrator(access, &user).await;
                 connection.identify(&user.name, is_administrator);
-                let claims_addresses = matches!(&*info.resource, "nodes" | "certificatesigningrequests");
+                let claims_addresses = matches!(
+                    &*info.resource,
+                    "nodes" | "certificatesigningrequests" | "selfsubjectreviews"
+                );
                 if access.restricts_workers && claims_addresses && keelson_auth::node::name_of(&user).is_some() {
                     let source = vec![connection.remote().ip().to_string()];
                     user.extra.insert(SOURCE_ADDRESS.into(), source);

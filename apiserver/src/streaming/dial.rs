@@ -4,7 +4,7 @@ use super::tls::{Tls, Trust};
 use http::{HeaderMap, Request, Response};
 use hyper::body::Incoming;
 use keelson_client::Body;
-use keelson_net::client::{Route, authority};
+use keelson_net::client::{Route, Tunnel, authority};
 use std::io;
 use std::time::Duration;
 
@@ -13,13 +13,15 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const UPGRADE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Where a request goes to.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(super) struct Backend {
     /// An address or a name, without brackets.
     pub host: String,
     pub port: u16,
     /// `None` is plain HTTP.
     pub trust: Option<Trust>,
+    /// That of a node which cannot be dialled.
+    pub tunnel: Option<Tunnel>,
 }
 
 impl Backend {
@@ -32,11 +34,9 @@ impl Backend {
     }
 
     pub fn route(&self, tls: &Tls) -> Upstream {
-        Upstream::new(Route::new(
-            &self.host,
-            self.port,
-            self.trust.map(|trust| tls.config(trust)),
-        ))
+        let mut route = Route::new(&self.host, self.port, self.trust.map(|trust| tls.config(trust)));
+        route.tunnel.clone_from(&self.tunnel);
+        Upstream::new(route)
     }
 
     /// [`Upstream::send`] of its route.

@@ -20,6 +20,7 @@ pub(crate) mod dial;
 pub(crate) mod headers;
 mod links;
 mod logs;
+pub mod machines;
 mod node;
 mod places;
 pub(crate) mod proxy;
@@ -77,6 +78,7 @@ pub struct Streaming {
     address_types: Vec<String>,
     tls: tls::Tls,
     places: Places,
+    tunnels: machines::Tunnels,
     may_dial: fn(IpAddr) -> bool,
 }
 
@@ -87,6 +89,7 @@ impl Streaming {
             objects,
             address_types: options.address_types.clone(),
             tls: tls::Tls::new(options)?,
+            tunnels: machines::Tunnels::new(stop.clone()),
             places: Places::new(stop),
             may_dial: target::is_global_unicast,
         })

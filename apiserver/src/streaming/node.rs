@@ -17,6 +17,16 @@ pub(super) const ADDRESS_TYPES: [&str; 5] = ["InternalIP", "ExternalIP", "Intern
 const ANSWER_BYTES_MAX: usize = 16 << 20;
 
 impl Streaming {
+    fn kubelet(&self, node: &Value) -> Result<Backend, ApiError> {
+        let (mut backend, name) = (locate(node, &self.address_types)?, keelson_machinery::meta::name(node));
+        backend.tunnel = self.tunnels.get(name);
+        // No master can check the address of such a node, so its certificate has only its name.
+        if backend.tunnel.is_some() {
+            backend.host = name.to_owned();
+        }
+        Ok(backend)
+    }
+
     /// Reads a document from a node's kubelet. The caller sets the deadline.
     pub(crate) async fn kubelet_get(&self, node: &str, path: &str) -> Result<Bytes, String> {
         let body = Limited::new(self.kubelet_open(node, path).await?, ANSWER_BYTES_MAX)
@@ -29,10 +39,7 @@ impl Streaming {
     pub(crate) async fn kubelet_open(&self, node: &str, path: &str) -> Result<hyper::body::Incoming, String> {
         let backend = async {
             let found = self.objects.get_known(row("", "v1", "nodes")?, "", node).await?;
-            locate(
-                &found.ok_or_else(|| ApiError::not_found("", "nodes", node))?,
-                &self.address_types,
-            )
+            self.kubelet(&found.ok_or_else(|| ApiError::not_found("", "nodes", node))?)
         };
         let backend = backend.await.map_err(|e| e.message)?;
         let request = http::Request::get(path).header(http::header::HOST, backend.authority());
@@ -46,7 +53,7 @@ impl Streaming {
 }
 
 pub(super) async fn kubelet(call: &Call<'_>, node: &str) -> Result<Backend, ApiError> {
-    locate(&call.core("nodes", "", node).await?, &call.streaming.address_types)
+    call.streaming.kubelet(&call.core("nodes", "", node).await?)
 }
 
 fn locate(node: &Value, types: &[String]) -> Result<Backend, ApiError> {
@@ -71,6 +78,7 @@ fn locate(node: &Value, types: &[String]) -> Result<Backend, ApiError> {
         .filter(|p| *p > 0)
         .unwrap_or(KUBELET_PORT);
     Ok(Backend {
+        tunnel: None,
         host: host.to_owned(),
         port,
         trust: Some(Trust::Kubelet),

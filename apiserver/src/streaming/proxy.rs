@@ -139,6 +139,7 @@ mod tests {
     #[test]
     fn redirects_stay_inside_the_proxy() {
         let backend = Backend {
+            tunnel: None,
             host: "10.0.0.1".into(),
             port: 80,
             trust: None,

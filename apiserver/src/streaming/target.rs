@@ -71,6 +71,7 @@ async fn pod(call: &Call<'_>, id: &Id<'_>) -> Result<Backend, ApiError> {
         .unwrap_or("");
     allowed(call, ip)?;
     Ok(Backend {
+        tunnel: None,
         host: ip.to_owned(),
         port,
         trust: id.trust(),
@@ -94,6 +95,12 @@ fn parse_port(text: &str) -> Result<u16, ApiError> {
 
 async fn of_node(call: &Call<'_>, id: &Id<'_>) -> Result<Backend, ApiError> {
     let kubelet = node::kubelet(call, id.name).await?;
+    if kubelet.tunnel.is_some() {
+        let is_kubelet = id.port.is_empty() || id.port == kubelet.port.to_string();
+        return is_kubelet
+            .then_some(kubelet)
+            .ok_or_else(|| ApiError::bad_request("this node's tunnel leads only to its kubelet"));
+    }
     if kubelet.host.parse::<IpAddr>().is_ok() {
         allowed(call, &kubelet.host)?;
     } else {
@@ -111,6 +118,7 @@ async fn of_node(call: &Call<'_>, id: &Id<'_>) -> Result<Backend, ApiError> {
         return Ok(kubelet);
     }
     Ok(Backend {
+        tunnel: None,
         host: kubelet.host,
         port: parse_port(id.port)?,
         trust: id.trust(),
@@ -153,6 +161,7 @@ async fn service(call: &Call<'_>, id: &Id<'_>) -> Result<Backend, ApiError> {
     {
         if is_of_pod(call, c).await && allowed(call, c.address).is_ok() {
             return Ok(Backend {
+                tunnel: None,
                 host: c.address.to_owned(),
                 port: c.port,
                 trust: id.trust(),

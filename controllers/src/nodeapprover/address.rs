@@ -47,7 +47,7 @@ impl Claim<'_> {
         let Claim { node, endpoint, .. } = *self;
         let unreachable = |why: &str| {
             Some(format!(
-                "master {master} cannot reach the kubelet at {endpoint} ({why}): open this TCP port in the node's firewall, or pass another --node-ip"
+                "master {master} cannot reach the kubelet at {endpoint} ({why}): open this TCP port in the node's firewall, or pass another --node-ip or --tunnel"
             ))
         };
         let stream = match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(endpoint)).await {

@@ -182,6 +182,10 @@ impl Approver {
         if spec["username"] != format!("system:node:{name}") {
             return Ok(Some(format!("only node {name} may ask for its certificate")));
         }
+        // A node that is reached through its tunnel claims nothing but its name.
+        if request.ips.is_empty() && !node.is_null() {
+            return Ok(None);
+        }
         let Some(endpoint) = endpoint(&node["status"], &request.ips) else {
             return Err(Failure::new(format!(
                 "node {name} does not list the requested addresses yet"

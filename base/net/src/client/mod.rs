@@ -9,10 +9,12 @@ mod lenient;
 mod pool;
 mod proxy;
 mod route;
+mod tunnel;
 
 pub use lenient::lenient_http1;
 pub use proxy::Proxies;
 pub use route::{Alpn, Io, Route, Stream, authority, http1, is_not_tls};
+pub use tunnel::Tunnel;
 
 use crate::tls::ClientConfig;
 use bytes::Bytes;

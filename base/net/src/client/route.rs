@@ -46,6 +46,8 @@ pub struct Route {
     pub local: Option<IpAddr>,
     /// For the lookup and the TCP handshake.
     pub connect_timeout: Duration,
+    /// Takes the place of TCP.
+    pub tunnel: Option<super::Tunnel>,
     pub(super) proxy: Option<Proxy>,
 }
 
@@ -72,6 +74,7 @@ impl Route {
             tls: tls.map(|config| (host.to_owned(), config)),
             local: None,
             connect_timeout: Duration::from_secs(30),
+            tunnel: None,
             proxy: None,
         }
     }
@@ -92,6 +95,11 @@ impl Route {
     /// Opens the connection. Also returns whether TLS has agreed on HTTP/2.
     pub fn connect(&self, alpn: Alpn) -> BoxFuture<'_, io::Result<(Stream, bool)>> {
         Box::pin(async move {
+            if let Some(tunnel) = &self.tunnel {
+                return self
+                    .secure(timeout(self.connect_timeout, tunnel.open()).await??, alpn)
+                    .await;
+            }
             match &self.proxy {
                 Some(proxy) => self.secure(proxy.open(self).await?, alpn).await,
                 None => self.secure(Box::new(self.tcp().await?), alpn).await,
