@@ -187,7 +187,12 @@ pub fn is_ours(ingress: &Object, classes: &[Object]) -> bool {
         Some(name) => class.name() == name,
         None => annotation(class, "ingressclass.kubernetes.io/is-default-class") == Some("true"),
     });
-    class.map_or(matches!(name, None | Some(CLASS | "nginx")), |class| {
-        class.spec()["controller"] == CONTROLLER
-    })
+    // Traefik serves the annotation `traefik` whatever its class is called.
+    let lacks_traefik = || {
+        classes
+            .iter()
+            .all(|class| class.spec()["controller"] != "traefik.io/ingress-controller")
+    };
+    let is_unclaimed = matches!(name, None | Some(CLASS | "nginx")) || (name == Some("traefik") && lacks_traefik());
+    class.map_or(is_unclaimed, |class| class.spec()["controller"] == CONTROLLER)
 }
