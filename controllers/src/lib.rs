@@ -53,7 +53,7 @@ pub use nodelifecycle::NodeEviction;
 pub use options::{Options, Signing, SigningFiles};
 pub use podautoscaler::AutoscalerOptions;
 pub use table::{CONTROLLERS, Controller};
-pub use volume::local::{Claims, LOCAL_PROVISIONER, VolumeDirectories, provision_local_volumes};
+pub use volume::local::{Claims, LOCAL_PROVISIONER, VolumeDirectories, local_class, provision_local_volumes};
 
 use futures::future::BoxFuture;
 use keelson_client::Client;

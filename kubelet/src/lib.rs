@@ -62,6 +62,7 @@ mod volumes;
 pub use cgroups::CgroupDriver;
 pub use error::{Error, Result};
 pub use eviction::settings::{Amount, Eviction, EvictionMaps, Signal, Threshold};
+pub use images::preload_image;
 pub use node::{Registration, VERSION};
 pub use options::{ImageGc, Insight, Options, Reserved, SwapBehavior, resolv_conf_for_pods};
 pub use pod_worker::network_gate::NetworkGate;
@@ -86,7 +87,7 @@ pub struct Kubelet;
 #[derive(Clone)]
 pub struct Handle {
     local_addr: SocketAddr,
-    ready: watch::Receiver<bool>,
+    ready: watch::Receiver<Option<bool>>,
     tasks: TaskTracker,
 }
 
@@ -108,11 +109,15 @@ impl Handle {
     }
     /// Returns when the Node was written with condition Ready=True, or when the agent stopped (`false`).
     pub async fn wait_ready(&self) -> bool {
-        self.ready.clone().wait_for(|r| *r).await.is_ok()
+        self.ready.clone().wait_for(|r| *r == Some(true)).await.is_ok()
+    }
+    /// Returns when the Node's status was written, Ready or not, or when the agent stopped (`false`).
+    pub async fn wait_reported(&self) -> bool {
+        self.ready.clone().wait_for(Option::is_some).await.is_ok()
     }
     /// Whether the Node was last written as Ready.
     pub fn is_ready(&self) -> bool {
-        *self.ready.borrow()
+        *self.ready.borrow() == Some(true)
     }
     /// Returns when all of the agent's tasks have ended, after `stop`.
     pub async fn wait_stopped(&self) {

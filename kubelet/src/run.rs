@@ -93,7 +93,7 @@ pub async fn start_in(options: Options, client: Client, cgroups: Cgroups, stop: 
     pods.set_agent(agent.clone());
     crate::volumes::resume(&agent);
 
-    let (ready, is_ready) = watch::channel(false);
+    let (ready, is_ready) = watch::channel(None);
     let tasks = TaskTracker::new();
     tasks.spawn(node::run(agent.clone(), ready));
     tasks.spawn(watch_pods(agent.clone(), pods.clone(), wake));

@@ -38,6 +38,25 @@ pub fn parse(bytes: &[u8]) -> Result<Value, Error> {
     document.duplicate.map_or(Ok(document.value), Err)
 }
 
+/// Reads the documents of a manifest, without the empty ones. As for kubectl, a line `---` separates them.
+pub fn parse_all(bytes: &[u8]) -> Result<Vec<Value>, Error> {
+    let mut documents = vec![String::new()];
+    for line in keelson_stdx::decode_text(bytes).map_err(Error)?.split_inclusive('\n') {
+        let rest = line.strip_prefix("---").map(str::trim);
+        match documents.last_mut() {
+            Some(last) if !rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('#')) => last.push_str(line),
+            _ => documents.push(String::new()),
+        }
+    }
+    let mut values = Vec::new();
+    for text in documents {
+        let located = |error| Error(format!("document {}: {error}", values.len() + 1));
+        let value = tree::build(&text, Scalars::Typed).map_err(located)?.value;
+        values.extend(Some(value).filter(|value| !value.is_null()));
+    }
+    Ok(values)
+}
+
 /// Reads a file of names and secrets, in which `007` and `no` are texts. Every scalar but null is a string.
 pub fn parse_texts(bytes: &[u8]) -> Result<Value, Error> {
     tree::build(&keelson_stdx::decode_text(bytes).map_err(Error)?, Scalars::Texts).map(|document| document.value)

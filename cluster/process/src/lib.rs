@@ -13,10 +13,14 @@ use std::process::Command;
 
 /// Runs a tool of the system; its standard error becomes the failure.
 pub fn tool(program: &str, args: &[&str]) -> Result<String> {
-    let out = Command::new(program)
-        .args(args)
-        .output()
-        .context(|| format!("run {program}"))?;
+    output(Command::new(program).args(args))
+}
+
+/// Like [`tool`], for a command that is prepared.
+pub fn output(command: &mut Command) -> Result<String> {
+    let program = command.get_program().display().to_string();
+    let args = Vec::from_iter(command.get_args().map(|arg| arg.display().to_string()));
+    let out = command.output().context(|| format!("run {program}"))?;
     if out.status.success() {
         return Ok(String::from_utf8_lossy(&out.stdout).into_owned());
     }

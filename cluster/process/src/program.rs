@@ -6,6 +6,11 @@ use std::io;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::Path;
 
+/// Becomes another program, for a process that has started no thread. Returns only if that fails.
+pub fn become_tool(command: &mut std::process::Command) -> io::Error {
+    std::os::unix::process::CommandExt::exec(command)
+}
+
 /// Becomes `program`, with the same arguments and with `variables` set in the environment. Returns only if that fails.
 ///
 /// The standard library's way first makes SIGPIPE fatal again. Any other thread that then writes to a closed connection

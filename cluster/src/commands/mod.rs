@@ -1,22 +1,30 @@
 //! The command line, and a module for each command or family of commands.
 
 pub mod backup;
+mod bundle;
+pub mod config;
 mod console;
 pub mod down;
 pub mod explain;
+mod fleet;
+mod help;
+pub mod import;
 pub mod insight;
 pub mod join;
+mod kubeconfig;
 pub mod logs;
 pub mod pod_network;
 #[cfg(test)]
 mod reference;
+mod rotate;
 pub mod status;
+mod tools;
 pub mod up;
 pub mod upgrade;
 
+use crate::state::config::Given;
 use crate::state::layout::Layout;
-use crate::state::{ClusterFlags, MachineFlags};
-use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use keelson_print::{print, println};
 use keelson_standalone::Component;
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -45,7 +53,29 @@ enum Command {
     /// Create, list and delete the tokens with which machines join
     Token(join::tokens::TokenArgs),
     /// Make this machine a node of a cluster, with the line that `keelson token create` prints, or mend one
+    #[command(mut_args = Given::for_workers)]
     Join(join::JoinArgs),
+    /// Print every setting in force and where it came from, and check the files
+    Config(config::ConfigArgs),
+    /// Take over the datastore and keys of a cluster of k3s or kubeadm; it accepts the settings of `up`
+    #[command(mut_args = Given::hidden)]
+    Import(import::ImportArgs),
+    /// Print a kubeconfig for another machine, or for a colleague
+    Kubeconfig(kubeconfig::KubeconfigArgs),
+    /// List the certificates, or replace the cluster's CA
+    Certificate(rotate::Args<rotate::Certificate>),
+    /// Show the encryption of Secrets, or rotate its key
+    SecretsEncrypt(rotate::Args<rotate::Secrets>),
+    /// Write an archive of logs and state for support, without secrets
+    Bundle(bundle::BundleArgs),
+    /// Run the installed kubectl on this cluster
+    Kubectl(tools::ToolArgs),
+    /// Run the installed crictl on the cluster's containerd
+    Crictl(tools::ToolArgs),
+    /// Run the installed ctr on the cluster's containerd
+    Ctr(tools::ToolArgs),
+    /// Print the packages that this machine lacks, as its distribution names them
+    Packages,
     /// Drain this machine, take it out of its cluster, and delete the cluster's data on it
     Leave(join::leave::LeaveArgs),
     /// Make this master the only one, after a majority of the masters was lost
@@ -81,7 +111,7 @@ enum Command {
     Explain(explain::Subject),
     /// Write the datastore, keys and settings into one encrypted file, or check such a file
     Backup(backup::BackupArgs),
-    /// Make the running machine change to this program, without refusing requests
+    /// Make the running machine, or all, change to this program, without refusing requests
     Upgrade(upgrade::UpgradeArgs),
     /// Images of the cluster's own containerd
     Images(ImagesArgs),
@@ -140,21 +170,8 @@ pub struct UpArgs {
     #[arg(long)]
     pub no_systemd: bool,
     #[command(flatten)]
-    pub cluster: ClusterFlags,
-    #[command(flatten)]
-    pub machine: MachineFlags,
-    /// Kubeconfig to merge the context into (default: $KUBECONFIG, else ~/.kube/config)
-    #[arg(long)]
-    pub kubeconfig: Option<PathBuf>,
-    /// A flag of `keelson kube-apiserver`; may be repeated. Later starts remember it, until NAME- removes it
-    #[arg(long, value_name = "NAME=VALUE", allow_hyphen_values = true, value_parser = crate::components::apiserver_options::parse_arg)]
-    pub kube_apiserver_arg: Vec<String>,
-    #[command(flatten)]
-    pub snapshots: backup::Schedule,
-    /// Size of a master's datastore at which it takes no new data, such as 4Gi; 0 for half of its disk, at most 8Gi
-    #[arg(long, value_name = "SIZE", value_parser = parse_quota)]
-    pub quota_backend_bytes: Option<u64>,
-    /// First restore a backup on an empty or damaged machine, or a local snapshot on a master that is down
+    pub settings: Given,
+    /// First restore a backup (a file, s3:NAME or s3:latest) on an empty or damaged machine, or a local snapshot on a master that is down
     #[arg(long, value_name = "FILE")]
     pub restore: Option<PathBuf>,
     /// File whose first line is the backup's passphrase (default: ask at the terminal)
@@ -163,17 +180,6 @@ pub struct UpArgs {
     /// Log to the file alone (used by `up` on the process it leaves behind)
     #[arg(long, hide = true)]
     pub report: bool,
-}
-
-/// A new cluster has a few megabytes, and the datastore counts its buffers too.
-const QUOTA_BYTES_MIN: u64 = 16 << 20;
-
-fn parse_quota(text: &str) -> Result<u64, String> {
-    let bytes = keelson_machinery::quantity::Quantity::parse(text)
-        .ok()
-        .and_then(|size| u64::try_from(size.value()).ok());
-    let bytes = bytes.filter(|bytes| *bytes == 0 || *bytes >= QUOTA_BYTES_MIN);
-    bytes.ok_or_else(|| format!("use a size of at least {}Mi, such as 4Gi, or 0", QUOTA_BYTES_MIN >> 20))
 }
 
 #[derive(Args)]
@@ -201,7 +207,7 @@ struct ImagesArgs {
 
 #[derive(Subcommand)]
 enum ImagesCommand {
-    /// Import an archive that `docker save` or an OCI builder wrote
+    /// Import an archive that `docker save` or an OCI builder wrote: plain, gzip, zstd, bzip2 or lz4; `-` is standard input
     Import { file: PathBuf },
     /// List names and sizes
     List,
@@ -211,7 +217,11 @@ enum ImagesCommand {
 
 /// Parses the arguments and runs what they ask for.
 pub fn run() -> Result<()> {
-    match Cli::parse_from(keelson_standalone::command_line(std::env::args_os().collect())).command {
+    let mut command = help::grouped(Cli::command());
+    let matches = command.try_get_matches_from_mut(keelson_standalone::command_line(std::env::args_os().collect()));
+    let parsed =
+        matches.and_then(|matches| Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command)));
+    match parsed.unwrap_or_else(|error| error.exit()).command {
         Command::Up(args) if args.foreground => up::process::run(&Layout::new(&args.name.name)?, &args),
         Command::Up(args) => up::run(&Layout::new(&args.name.name)?, &args),
         Command::Down(args) => down::run(&args),
@@ -231,6 +241,21 @@ pub fn run() -> Result<()> {
         }
         Command::Token(args) => join::tokens::run(&args),
         Command::Join(args) => join::run(&args),
+        Command::Config(args) => config::run(&args),
+        Command::Import(args) => import::run(&args),
+        Command::Kubeconfig(args) => kubeconfig::run(&args),
+        Command::Certificate(args) => rotate::certificate(&args),
+        Command::SecretsEncrypt(args) => rotate::secrets(&args),
+        Command::Bundle(args) => bundle::run(&args),
+        Command::Kubectl(args) => tools::run("kubectl", &args),
+        Command::Crictl(args) => tools::run("crictl", &args),
+        Command::Ctr(args) => tools::run("ctr", &args),
+        Command::Packages => {
+            crate::host::packages::missing()
+                .iter()
+                .for_each(|name| println!("{name}"));
+            Ok(())
+        }
         Command::Recover(args) => crate::masters::recover::run(&args),
         Command::Leave(args) => join::leave::run(&args),
         Command::Convert(args) => join::convert::run(&args),

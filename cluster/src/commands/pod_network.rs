@@ -68,9 +68,10 @@ async fn serve(args: PodNetworkArgs, stop: &CancellationToken) -> Result<()> {
     let own = registered(&client, &node_name).await;
     kernel_settings::write(&kernel_settings::forwarding(&args.cluster_cidr)?)?;
     std::fs::create_dir_all(&args.cni_conf_dir).context(|| "create --cni-conf-dir")?;
-    network::write_cni_file(&args.cni_conf_dir, NAME, &own, Path::new(ADDRESS_STORE))?;
+    network::write_cni_file(&args.cni_conf_dir, NAME, &own, Path::new(ADDRESS_STORE), false)?;
 
     let needs = firewall::Needs {
+        udp_port: None,
         ranges: args.cluster_cidr.clone(),
         tcp_ports: Vec::new(),
     };
@@ -80,6 +81,7 @@ async fn serve(args: PodNetworkArgs, stop: &CancellationToken) -> Result<()> {
         tunnel: NAME.into(),
         table: NAME.into(),
         always_tunnel: args.vxlan,
+        prefers_external: false,
         masquerade: true,
     };
     let routes = keelson_pod_network::run(options, client, stop.clone());

@@ -1,5 +1,6 @@
 //! Holds `docs/flags.md` equal to the command line.
 
+use crate::state::config;
 use clap::{Arg, Command, CommandFactory};
 
 fn row(arg: &Arg) -> String {
@@ -51,5 +52,20 @@ fn the_manual_has_every_flag() {
     for command in super::Cli::command().get_subcommands() {
         section(command, &format!("keelson {}", command.get_name()), &mut page);
     }
+    page += "\n## Keys of k3s\n\n`up` and `join` take these too, as flags and in [config.yaml](configuration.md).\n\n| key | here |\n|---|---|\n";
+    for flag in config::flags() {
+        page.extend(
+            flag.get_all_aliases()
+                .into_iter()
+                .flatten()
+                .filter(|alias| *alias != "log-format")
+                .map(|alias| format!("| `{alias}` | The same as `{}` |\n", config::key(flag))),
+        );
+    }
+    page.extend(
+        config::k3s::KEYS
+            .iter()
+            .map(|(names, verdict)| format!("| `{}` | {} |\n", names.replace(' ', "`, `"), verdict.describe())),
+    );
     expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/flags.md")].assert_eq(&page);
 }

@@ -28,7 +28,10 @@ pub fn start(ctx: &Context, master: &Master) {
                 Ok(installed) => installed?,
                 Err(_) => install.await?,
             };
-            dns_objects::install_corefile(&admin).await?;
+            if !ctx.state.cluster.is_enabled(crate::state::Part::Dns) {
+                return std::future::pending().await;
+            }
+            dns_objects::install_corefile(&admin, &ctx.state).await?;
             dns_objects::publish(&admin, &ctx.state).await
         }
     });

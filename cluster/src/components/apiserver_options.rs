@@ -1,11 +1,12 @@
 //! The API server of `keelson up`. Its options come from a command line too: the flags that `up` owns, and those of
 //! `--kube-apiserver-arg`.
 
-use crate::components::CLUSTER_DOMAIN;
+use super::arguments::{self, name_of};
 use crate::state::layout::Layout;
+use crate::state::pki::keyring::{self, Keyring};
 use crate::state::pki::{FRONT_PROXY_CLIENT, Pki};
 use crate::state::{Part, State};
-use clap::{Args, Command, FromArgMatches, ValueEnum, ValueHint};
+use clap::ValueEnum;
 use keelson_admission::workers::Workers;
 use keelson_apiserver::Options;
 use keelson_auth::modes::Mode;
@@ -30,43 +31,6 @@ const NOT_APPLICABLE: [&str; 10] = [
 /// By default the history takes no more than this part of a small quota.
 const HISTORY_QUOTA_DIVISOR: u64 = 16;
 
-fn command() -> Command {
-    ApiserverArgs::augment_args(Command::new("kube-apiserver").no_binary_name(true))
-}
-
-/// The name in `NAME`, `NAME=VALUE` or `NAME-`.
-fn name_of(arg: &str) -> &str {
-    arg.split_once('=')
-        .map_or(arg.strip_suffix('-').unwrap_or(arg), |(name, _)| name)
-}
-
-/// Parses one `--kube-apiserver-arg`. A path becomes absolute, because the next start may be in another folder.
-pub fn parse_arg(text: &str) -> Result<String, String> {
-    let arg = text.trim_start_matches('-');
-    let (command, name) = (command(), name_of(arg));
-    let flag = command.get_arguments().find(|flag| flag.get_long() == Some(name));
-    let flag = flag.ok_or("there is no such flag; `keelson kube-apiserver --help` lists them")?;
-    match arg.split_once('=') {
-        Some((_, path)) if flag.get_value_hint() == ValueHint::AnyPath && path != "-" => Ok(format!(
-            "{name}={}",
-            std::path::absolute(path).map_err(|e| e.to_string())?.display()
-        )),
-        _ => Ok(arg.to_owned()),
-    }
-}
-
-/// A flag that is given replaces the remembered values of its name, and `NAME-` removes them. All others stay: adding
-/// an audit log must not turn encryption off.
-pub fn merge(remembered: &[String], given: &[String]) -> Vec<String> {
-    let kept = remembered
-        .iter()
-        .filter(|old| given.iter().all(|new| name_of(new) != name_of(old)));
-    let added = given.iter().filter(|new| new.contains('=') || !new.ends_with('-'));
-    let mut all: Vec<String> = kept.chain(added).cloned().collect();
-    all.sort_by(|a, b| name_of(a).cmp(name_of(b)));
-    all
-}
-
 fn own_flags(layout: &Layout, state: &State) -> Vec<(&'static str, String)> {
     let keys = Pki::of(layout);
     let [serving, kubelet, proxy] =
@@ -74,9 +38,9 @@ fn own_flags(layout: &Layout, state: &State) -> Vec<(&'static str, String)> {
     let path = |path: PathBuf| path.display().to_string();
     vec![
         ("data-dir", path(layout.store())),
-        ("bind-address", state.any_ip().to_string()),
+        ("bind-address", state.bound_ip().unwrap_or(state.any_ip()).to_string()),
         ("secure-port", state.api_port.to_string()),
-        ("advertise-address", state.node_ip().to_string()),
+        ("advertise-address", state.advertised().ip().to_string()),
         (
             "service-cluster-ip-range",
             crate::state::comma_separated(&state.cluster.service_cidrs),
@@ -101,7 +65,14 @@ fn own_flags(layout: &Layout, state: &State) -> Vec<(&'static str, String)> {
 
 /// The server's options, and warnings about flags without effect.
 pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)> {
-    let own = own_flags(layout, state);
+    let mut own = own_flags(layout, state);
+    own.extend(
+        state
+            .master
+            .service_node_port_range
+            .clone()
+            .map(|range| ("service-node-port-range", range)),
+    );
     let is_owned = |name: &&str| NOT_APPLICABLE.contains(name) || own.iter().any(|(owned, _)| owned == name);
     if let Some(name) = state.apiserver_args.iter().map(|arg| name_of(arg)).find(is_owned) {
         return Err(Failure::new(format!(
@@ -139,12 +110,10 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
     }
     // Last: an issuer of the user's signs, and the tokens that pods hold stay valid.
     line.push(format!(
-        "--service-account-issuer=https://kubernetes.default.svc.{CLUSTER_DOMAIN}"
+        "--service-account-issuer=https://kubernetes.default.svc.{}",
+        cluster.domain()
     ));
-    let args = command()
-        .try_get_matches_from(line)
-        .and_then(|matches| ApiserverArgs::from_arg_matches(&matches));
-    let args = args.map_err(without_usage).context(|| "--kube-apiserver-arg")?;
+    let args: ApiserverArgs = arguments::from_line(line).context(|| "--kube-apiserver-arg")?;
     let warnings = args.unsupported.warnings.clone();
     let (mut options, _) = args.options()?;
     let has = |mode| options.access.authorization.contains(&mode);
@@ -153,23 +122,31 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
             "--authorization-mode: the cluster's components need Node and RBAC",
         ));
     }
-    options.kubelet.serves_resource_metrics = true;
+    options.kubelet.serves_resource_metrics = cluster.is_enabled(Part::MetricsServer);
+    if cluster.options.secrets_encryption && options.encryption.config.is_some() {
+        return Err(Failure::new(
+            "--secrets-encryption: Secrets are under your own encryption-provider-config; use only one of them",
+        ));
+    }
+    if cluster.options.secrets_encryption || !Keyring::load(layout)?.secret_keys.is_empty() {
+        options
+            .encryption
+            .config
+            .get_or_insert(keyring::encryption_file(layout));
+    }
     options.access.administrators = Some(crate::state::pki::ADMINISTRATORS.into());
     options.access.workers = Some(Workers {
         own_node: state.node_name.clone(),
         pod_ranges: cluster.pod_ranges(),
-        service_ranges: [&cluster.service_cidrs[..], &cluster.load_balancer_ranges].concat(),
+        has_foreign_cni: !cluster.has_own_cni(),
+        service_ranges: [
+            &cluster.service_cidrs[..],
+            &cluster.load_balancer_ranges,
+            cluster.options.virtual_ip.map(Into::into).as_slice(),
+        ]
+        .concat(),
     });
     Ok((options, warnings))
-}
-
-fn without_usage(error: clap::Error) -> String {
-    let text = error.to_string();
-    let lines = text
-        .trim_start_matches("error: ")
-        .lines()
-        .take_while(|line| !line.is_empty());
-    lines.map(str::trim).collect::<Vec<_>>().join(" ")
 }
 
 /// Adds the remembered flags to the failure of a start, since the user may not see them on the command line.

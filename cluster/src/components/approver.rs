@@ -1,6 +1,6 @@
 //! The approver of other machines' certificates.
 
-use super::{CLUSTER_DOMAIN, Context, Master};
+use super::{Context, Master};
 use crate::commands::join::access::JOINING;
 use crate::masters::election::Standby;
 use keelson_client::Config;
@@ -13,11 +13,11 @@ pub fn start(ctx: &Context, master: &Master) {
     trust.ca = Some(Source::File(ctx.keys.ca()));
     let options = Options {
         master: state.node_name.clone(),
-        master_ips: state.node_ips.clone(),
+        master_ips: [&state.node_ips[..], &[state.advertised().ip()]].concat(),
         ranges: state.cluster.ranges().copied().collect(),
         load_balancer_ranges: state.cluster.load_balancer_ranges.clone(),
-        api_names: state.cluster.tls_sans.clone(),
-        domain: CLUSTER_DOMAIN.into(),
+        api_names: state.cluster.api_names(),
+        domain: state.cluster.domain().into(),
         joining_group: JOINING.into(),
         trust,
     };

@@ -23,7 +23,7 @@ pub fn start(
             .context(|| format!("listen on port {port}"))?,
     );
     let options = api_balancer::Options {
-        file: layout.data.join("api-servers.json"),
+        file: layout.api_servers(),
         seed: state.joined.clone().unwrap_or_default(),
         credentials: Config::from_kubeconfig_file(&layout.node_kubeconfig())
             .context(|| "read the node's kubeconfig")?,

@@ -40,6 +40,16 @@ pub fn start(ctx: &Context) {
     ctx.supervisor.run_until_stop("settings", move || follow(own.clone()));
 }
 
+/// Masters that join at once each bring the names of their own files.
+fn with_own_sans(mut facts: ClusterSettings, state: &State) -> ClusterSettings {
+    let before = facts.tls_sans.len();
+    facts.add_sans(&state.own_sans());
+    facts.generation = facts
+        .generation
+        .saturating_add(u64::from(facts.tls_sans.len() > before));
+    facts
+}
+
 async fn follow(ctx: Context) -> Result<()> {
     let stop = CancellationToken::new();
     let _informer = stop.clone().drop_guard();
@@ -58,7 +68,8 @@ async fn follow(ctx: Context) -> Result<()> {
     while published.changed().await.is_ok() {
         let parsed = parse(&published.borrow_and_update()).ok();
         // Ranges are only ever added, so others are a mistaken edit.
-        match parsed.filter(|facts| facts.generation >= own.generation && facts.keeps_ranges_of(own)) {
+        let current = parsed.filter(|facts| facts.generation >= own.generation && facts.keeps_ranges_of(own));
+        match current.map(|facts| with_own_sans(facts, &ctx.state)) {
             Some(facts) if facts == *own => {}
             Some(cluster) => {
                 State {

@@ -8,6 +8,7 @@ use crate::state::layout::Layout;
 use crate::state::pki::Pki;
 use keelson_client::{Client, Health, Transport};
 use keelson_metrics::Registry;
+use keelson_stdx::failure::{Context as _, Result};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -67,6 +68,29 @@ pub struct Master {
 }
 
 impl Context {
+    /// Runs work on this machine's files off the runtime's threads.
+    pub async fn unblock<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Layout, &State) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let (layout, state) = (self.layout.clone(), self.state.clone());
+        tokio::task::spawn_blocking(move || work(&layout, &state))
+            .await
+            .context(|| "run a task")?
+    }
+
+    /// Returns when the component has no trouble.
+    pub async fn wait_for(&self, component: &str) {
+        while !self
+            .supervisor
+            .health()
+            .get(component)
+            .is_some_and(|health| health.healthy)
+        {
+            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        }
+    }
+
     /// A client with the rights of `identity`, on a master or a worker. Its requests wait until the role exists.
     ///
     /// Call it in the component's `start`, not in its task: that is how the role gets installed.

@@ -3,22 +3,55 @@
 use super::{Context, IN_PROCESS, Master};
 use crate::components::loopback::LoopbackTransport;
 use crate::masters::election::Standby;
-use crate::state::comma_separated;
+use crate::state::{State, comma_separated};
 use keelson_client::Client;
-use keelson_stdx::failure::Context as _;
+use keelson_controllers::{Options, Signing, SigningFiles};
+use keelson_standalone::ControllerManagerArgs;
+use keelson_stdx::failure::{Context as _, Result};
 
-pub fn start(ctx: &Context, master: &Master) {
+const FLAGS: &str = "cluster-signing-duration concurrent controllers disable-force-detach enable-garbage-collector \
+    horizontal-pod-autoscaler large-cluster legacy-service-account node-eviction node-monitor node-startup pvclaimbinder \
+    secondary-node terminated-pod unhealthy-zone";
+
+/// The options that `--kube-controller-manager-arg` decides.
+pub fn options(state: &State, notes: &mut Vec<String>) -> Result<Options> {
+    let given = &state.master.kube_controller_manager_arg;
+    let args: ControllerManagerArgs = super::arguments::read("kube-controller-manager-arg", given, FLAGS, notes)?;
+    notes.extend(args.warnings());
+    let mut options = args.options().context(|| "--kube-controller-manager-arg")?;
+    options
+        .controllers
+        .extend(["bootstrap-signer-controller", "token-cleaner-controller"].map(String::from));
+    Ok(Options {
+        leader_election: None,
+        ..options
+    })
+}
+
+/// `None` on a master whose CA has no key here. The signers take one certificate, and the CA's file may be a bundle.
+fn signer(ctx: &Context) -> Option<SigningFiles> {
+    let files = ctx.keys.pair("ca");
+    let (pair, mut cert) = (files.read().ok()?, files.cert);
+    if !pair.intermediates.is_empty() {
+        cert = ctx.layout.run.join("signer.crt");
+        let written = keelson_stdx::atomic::write_private(&cert, pair.certificate.to_pem().as_bytes());
+        written
+            .inspect_err(|error| tracing::error!(%error, "no certificate will be signed"))
+            .ok()?;
+    }
+    Some(SigningFiles { cert, key: files.key })
+}
+
+pub fn start(ctx: &Context, master: &Master, tuned: Options) {
     let Context { state, keys, .. } = ctx;
     let (current, ca, metrics) = (master.current.clone(), keys.ca(), master.controller_metrics.clone());
-    // A master whose CA has no key here signs nothing.
-    let signer = Some(keys.pair("ca")).filter(|pair| pair.read().is_ok());
-    let signer = signer.map(|crate::state::pki::Pair { cert, key }| keelson_controllers::SigningFiles { cert, key });
-    let with_keys = keelson_controllers::Options {
-        signing: keelson_controllers::Signing::all(signer),
+    let with_keys = Options {
+        signing: Signing {
+            duration: tuned.signing.duration,
+            ..Signing::all(signer(ctx))
+        },
         service_account_key_file: Some(keys.service_account_key()),
-        controllers: ["*", "bootstrap-signer-controller", "token-cleaner-controller"]
-            .map(String::from)
-            .into(),
+
         cluster_cidr: (!state.owns_pod_network()).then(|| comma_separated(&state.cluster.pod_cidrs)),
         node_ranges: keelson_controllers::NodeRanges {
             reserved: state.cluster.first_node_cidrs(),
@@ -30,7 +63,7 @@ pub fn start(ctx: &Context, master: &Master) {
                 .collect(),
             ..Default::default()
         },
-        ..Default::default()
+        ..tuned
     };
     let health = ctx.informer_health("controller-manager");
     ctx.keep_on_one_master(
@@ -43,7 +76,7 @@ pub fn start(ctx: &Context, master: &Master) {
             let (current, ca, metrics) = (current.clone(), ca.clone(), metrics.clone());
             async move {
                 let root_ca_pem = std::fs::read_to_string(&ca).context(|| format!("read {}", ca.display()))?;
-                let options = keelson_controllers::Options {
+                let options = Options {
                     metrics: metrics.clone(),
                     root_ca_pem,
                     ..with_keys

@@ -87,6 +87,7 @@ pub fn serving(layout: &Layout, state: &State) -> ServingCertificate {
     let names = state
         .node_ips
         .iter()
+        .filter(|_| !state.node.tunnel)
         .map(ToString::to_string)
         .chain([state.node_name.clone()]);
     ServingCertificate::new(&layout.pki(), &state.node_name, names.collect())

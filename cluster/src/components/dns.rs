@@ -1,6 +1,6 @@
 //! The node's DNS server.
 
-use super::{CLUSTER_DOMAIN, Context, Identity};
+use super::{Context, Identity};
 use keelson_stdx::failure::Context as _;
 use std::net::SocketAddr;
 
@@ -15,6 +15,9 @@ pub static IDENTITY: Identity = Identity {
 };
 
 pub fn start(ctx: &Context) {
+    if !ctx.state.cluster.is_enabled(crate::state::Part::Dns) {
+        return;
+    }
     let options = keelson_dns::Options {
         listen: ctx
             .state
@@ -26,8 +29,8 @@ pub fn start(ctx: &Context) {
         bind_tcp: keelson_process::listeners::tcp,
         node_name: ctx.state.node_name.clone(),
         last_good: ctx.layout.data.join("dns.json"),
-        cluster_domain: CLUSTER_DOMAIN.into(),
-        resolv_conf: "/etc/resolv.conf".into(),
+        cluster_domain: ctx.state.cluster.domain().into(),
+        resolv_conf: ctx.state.node.resolv_conf.clone().unwrap_or("/etc/resolv.conf".into()),
         metrics: ctx.node_metrics.dns.clone(),
         metrics_port: ctx
             .state

@@ -3,7 +3,6 @@
 //! Keelson's proxy sends queries to its own node. The endpoints are for other proxies, and list only the masters: a list
 //! of all nodes would tell every node of every join.
 
-use super::CLUSTER_DOMAIN;
 use super::dns::IDENTITY;
 use crate::components::addon_objects::{RBAC, binding, create, set};
 use crate::state::State;
@@ -28,6 +27,9 @@ fn ports() -> Value {
 
 /// Creates the server's Role and its Service. That has no selector: the server runs on the node, not in a pod.
 pub async fn install(admin: &Client, state: &State) -> Result<()> {
+    if !state.cluster.is_enabled(crate::state::Part::Dns) {
+        return withdraw(admin).await;
+    }
     let labels =
         json!({"k8s-app": "kube-dns", "kubernetes.io/cluster-service": "true", "kubernetes.io/name": "CoreDNS"});
     let ips = state.dns_service_ips();
@@ -63,8 +65,8 @@ pub async fn install(admin: &Client, state: &State) -> Result<()> {
 
 /// Creates the ConfigMap that people edit, unless it exists. No component waits for it: a webhook whose pod is not running
 /// yet may refuse it.
-pub async fn install_corefile(admin: &Client) -> Result<()> {
-    let corefile = keelson_dns::default_corefile(CLUSTER_DOMAIN);
+pub async fn install_corefile(admin: &Client, state: &State) -> Result<()> {
+    let corefile = keelson_dns::default_corefile(state.cluster.domain());
     let config = json!({"metadata": {"name": "coredns"}, "data": {"Corefile": corefile}});
     create::<ConfigMap>(Api::namespaced(admin.clone(), NAMESPACE), config).await
 }
@@ -79,13 +81,19 @@ fn slice(state: &State, server: IpAddr) -> Value {
     let conditions = json!({"ready": true, "serving": true, "terminating": false});
     json!({
         "metadata": {
-            "name": format!("{}{version}", prefix(state.node_ip())),
+            "name": format!("{}{version}", prefix(state.advertised().ip())),
             "labels": {SERVICE_NAME: "kube-dns", MANAGED_BY: "keelson"},
         },
         "addressType": format!("IPv{version}"),
         "endpoints": [{"addresses": [server], "nodeName": state.node_name, "conditions": conditions}],
         "ports": ports(),
     })
+}
+
+/// Deletes the slices of all masters, for a cluster whose DNS is another's.
+async fn withdraw(admin: &Client) -> Result<()> {
+    let selected = format!("{SLICES}?labelSelector={SERVICE_NAME}%3Dkube-dns,{MANAGED_BY}%3Dkeelson");
+    crate::commands::join::api::delete(admin, &selected).await.map(drop)
 }
 
 /// Keeps this master's slices, and deletes those of masters that are no longer endpoints of `default/kubernetes`.
@@ -110,7 +118,7 @@ pub async fn publish(admin: &Client, state: &State) -> Result<()> {
         };
         let addresses = servers.endpoints.iter().flat_map(|endpoint| &endpoint.addresses);
         let masters: Vec<IpAddr> = addresses.filter_map(|address| address.parse().ok()).collect();
-        if !masters.contains(&state.node_ip()) {
+        if !masters.contains(&state.advertised().ip()) {
             continue;
         }
         for server in state.link_ips() {

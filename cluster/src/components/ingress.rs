@@ -1,6 +1,6 @@
 //! The built-in ingress: a proxy on every node, and its controller.
 
-use super::{CLUSTER_DOMAIN, Context, Identity, Master};
+use super::{Context, Identity, Master};
 use crate::masters::election::Standby;
 use crate::state::Part;
 use keelson_ingress::{Options, run_controller, run_proxy};
@@ -53,7 +53,7 @@ fn options(ctx: &Context) -> Option<Options> {
         node_name: state.node_name.clone(),
         proxy_user: IDENTITY.user.into(),
         name_servers: state.link_ips().into_iter().map(|ip| (ip, 53).into()).collect(),
-        cluster_domain: CLUSTER_DOMAIN.into(),
+        cluster_domain: state.cluster.domain().into(),
         access_log: ctx.layout.ingress_log(),
         metrics: ctx.node_metrics.ingress.clone(),
     })

@@ -1,6 +1,6 @@
 //! The node agent.
 
-use super::{CLUSTER_DOMAIN, Context};
+use super::Context;
 use crate::components::supervisor::Trouble;
 use crate::host::{containerd, standard_paths};
 use crate::state::{Part, comma_separated};
@@ -45,14 +45,15 @@ pub fn start(
     let pair = super::credentials::serving_pair(ctx);
     let agent = ctx.reporting("kubelet", ctx.node_client("kubelet"));
     standard_paths::configure(layout, &mut options);
-    options.secondary_node_ip = state.node_ips.get(1).copied();
     options.pod_cidr = comma_separated(&state.node_cidrs);
     // `join` creates the Node. Once that is deleted, its pod ranges may be another node's.
     options.registration.create = state.joined.is_none();
-    options.cluster_dns = vec![state.dns_service_ip()];
-    options.cluster_domain = CLUSTER_DOMAIN.into();
+    options.cluster_domain = state.cluster.domain().into();
     options.cgroup_parent = layout.cgroup_parent();
-    options.listen = SocketAddr::from((state.any_ip(), state.kubelet_port));
+    options.listen = SocketAddr::from((
+        state.bound_ip().map_or(state.any_ip(), |_| state.node_ip()),
+        state.kubelet_port,
+    ));
     options.bind = keelson_process::listeners::tcp;
     options.tls_cert = pair.cert;
     options.tls_key = pair.key;
@@ -76,7 +77,6 @@ pub fn start(
         .into(),
     };
     options.pause_image = containerd::PAUSE_IMAGE.into();
-    options.resolv_conf = keelson_kubelet::resolv_conf_for_pods();
     let (post, posted) = watch::channel(false);
     let post = Arc::new(post);
     let own = ctx.clone();
@@ -93,7 +93,10 @@ pub fn start(
                     tracing::warn!(%error, "give the pods their share of the processors");
                 }
                 let run = async {
-                    post.send_replace(handle.wait_ready().await);
+                    post.send_replace(match ctx.state.cluster.has_own_cni() {
+                        true => handle.wait_ready().await,
+                        false => handle.wait_reported().await,
+                    });
                     handle.wait_stopped().await;
                 };
                 tokio::select! {

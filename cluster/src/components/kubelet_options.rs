@@ -4,14 +4,20 @@
 use crate::state::State;
 use crate::state::layout::Layout;
 use keelson_kubelet::{CredentialProvider, Eviction, Options};
-use keelson_standalone::configuration::{Configuration, invalid};
-use keelson_standalone::fields::Overrides;
-use keelson_standalone::kubelet::{Schema, options};
-use keelson_stdx::failure::{Failure, Result};
+use keelson_standalone::configuration::invalid;
+use keelson_standalone::kubelet::{KubeletArgs, label, options, taint};
+use keelson_stdx::failure::{Context, Failure, Result};
 use std::path::Path;
 
-/// The fields that [`options::apply_tuning`] reads, by the start of their path.
-const TUNABLE: [&str; 20] = [
+/// The fields that act here, by the start of their path.
+const TUNABLE: [&str; 27] = [
+    "clusterDNS",
+    "nodeLeaseDurationSeconds",
+    "nodeStatus",
+    "providerID",
+    "registerWithTaints",
+    "resolvConf",
+    "syncFrequency",
     "allowedUnsafeSysctls",
     "containerLogMax",
     "crashLoopBackOff.",
@@ -34,6 +40,11 @@ const TUNABLE: [&str; 20] = [
     "tracing",
 ];
 
+/// The flags of those fields and a few more, likewise.
+const FLAGS: &str = "allowed-unsafe-sysctls cloud-provider cluster-dns config container-log-max eviction fail-swap-on \
+    file-check-frequency image-gc kube-reserved max-pods minimum-image-ttl node-labels node-status pod-max-pids pods-per-core \
+    provider-id register-with-taints resolv-conf seccomp-default sync-frequency system-reserved";
+
 /// The options that the user decides, and warnings about fields without effect.
 pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)> {
     let endpoint = layout.containerd_socket().display().to_string();
@@ -41,15 +52,45 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
     options.eviction = Eviction::for_shared_machine();
     options.serving.tls = state.cluster.tls_policy()?;
     options.credential_providers = credential_providers(state)?;
-    let Some(file) = &state.kubelet_config else {
-        return Ok((options, Vec::new()));
-    };
-    let warnings = tune(file, &mut options).map_err(|failure| {
-        Failure::new(format!(
-            "--kubelet-config {}: {failure} (the flag without a value forgets the file)",
-            file.display()
-        ))
+    options.secondary_node_ip = state.node_ips.get(1).copied();
+    options.cluster_dns = vec![state.dns_service_ip()];
+    options.resolv_conf = state
+        .node
+        .resolv_conf
+        .clone()
+        .unwrap_or_else(keelson_kubelet::resolv_conf_for_pods);
+    state.node.resolv_conf.iter().try_for_each(|file| {
+        std::fs::metadata(file)
+            .map(drop)
+            .context(|| format!("--resolv-conf {}", file.display()))
     })?;
+    let (mut warnings, file) = (Vec::new(), state.kubelet_config.as_deref());
+    if file.is_some() || !state.node.kubelet_arg.is_empty() {
+        let args = super::arguments::read("kubelet-arg", &state.node.kubelet_arg, FLAGS, &mut warnings)?;
+        warnings.extend(tune(file, &args, &mut options).map_err(|failure| match file {
+            Some(file) => format!(
+                "--kubelet-config {}: {failure} (the flag without a value forgets the file)",
+                file.display()
+            ),
+            None => format!("--kubelet-arg: {failure}"),
+        })?);
+    }
+    let registration = &mut options.registration;
+    registration.labels = state
+        .node
+        .node_label
+        .iter()
+        .map(|text| label(text))
+        .collect::<Result<_, _>>()?;
+    for text in &state.node.node_taint {
+        let new = taint(text)?;
+        // The API refuses a Node that has one twice.
+        registration
+            .taints
+            .retain(|old| (&old.key, &old.effect) != (&new.key, &new.effect));
+        registration.taints.push(new);
+    }
+    registration.external_ips.clone_from(&state.node.node_external_ip);
     Ok((options, warnings))
 }
 
@@ -63,8 +104,8 @@ pub fn credential_providers(state: &State) -> Result<Vec<CredentialProvider>> {
     })
 }
 
-fn tune(file: &Path, options: &mut Options) -> Result<Vec<String>> {
-    let mut config = Configuration::load(Some(file), None, &Overrides::<Schema>::none())?;
+fn tune(file: Option<&Path>, args: &KubeletArgs, options: &mut Options) -> Result<Vec<String>> {
+    let mut config = args.tune(file, options)?;
     let is_owned = |path: &&&str| !TUNABLE.iter().any(|start| path.starts_with(start));
     if let Some(path) = config.given.iter().find(is_owned) {
         return Err(invalid(path, "`keelson up` owns this field; remove it"));
@@ -73,6 +114,14 @@ fn tune(file: &Path, options: &mut Options) -> Result<Vec<String>> {
         config.set("failSwapOn", false.into());
     }
     options::apply_tuning(&config, options)?;
+    for path in &config.given {
+        match *path {
+            "clusterDNS" => options.cluster_dns = config.get(path)?,
+            "resolvConf" => options.resolv_conf = config.file(path)?.unwrap_or_default(),
+            "syncFrequency" => options.sync_frequency = config.period(path)?,
+            _ => {}
+        }
+    }
     Ok(config.warnings)
 }
 
@@ -87,7 +136,12 @@ mod tests {
         std::fs::write(&file, format!("\u{feff}{head}{fields}")).unwrap();
         let mut options = Options::new("node", [192, 0, 2, 1].into(), "");
         options.eviction = Eviction::for_shared_machine();
-        tune(file.path(), &mut options).map(|warnings| (options, warnings))
+        tune(
+            Some(file.path()),
+            &crate::components::arguments::from_line(Vec::new())?,
+            &mut options,
+        )
+        .map(|warnings| (options, warnings))
     }
 
     #[test]

@@ -1,9 +1,11 @@
 //! The default StorageClass of `keelson up`, and the directories of its volumes.
 
-use crate::components::addon_objects::{binding, create, rule};
+use crate::commands::join::api;
+use crate::components::addon_objects::{RBAC, binding, create, rule, set};
+use crate::host::quota;
 use crate::state::data::delete;
 use crate::state::layout::Layout;
-use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
+use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
 use keelson_client::{Api, Client};
 use keelson_controllers::{Claims, LOCAL_PROVISIONER, VolumeDirectories, provision_local_volumes};
 use keelson_stdx::failure::{Context, Result};
@@ -57,38 +59,47 @@ pub fn paths(layout: &Layout) -> Result<Vec<PathBuf>> {
 
 /// The role binding comes last and marks the installation as done, so a class that the user deleted stays deleted.
 async fn install(client: &Client) -> Result<()> {
-    let bindings = Api::<ClusterRoleBinding>::all(client.clone());
+    let rules = [
+        rule(
+            "",
+            "persistentvolumes",
+            &["get", "list", "watch", "create", "update", "patch", "delete"],
+        ),
+        rule("", "persistentvolumeclaims", &["list", "watch"]),
+        rule("", "persistentvolumeclaims/status", &["patch"]),
+        rule("", "events", &["create", "patch", "update"]),
+        rule("storage.k8s.io", "storageclasses", &["get", "create"]),
+    ];
+    set(
+        client,
+        &format!("{RBAC}/clusterroles"),
+        json!({"metadata": {"name": ROLE}, "rules": rules}),
+    )
+    .await?;
+    let (bindings, path) = (
+        Api::<ClusterRoleBinding>::all(client.clone()),
+        format!("{CLASSES}/{CLASS}"),
+    );
     if bindings
         .get_opt(ROLE)
         .await
         .context(|| format!("read {ROLE}"))?
         .is_some()
     {
+        // The class of an earlier release.
+        let class = api::get(client, &path).await?;
+        if class["provisioner"] == LOCAL_PROVISIONER && class["allowVolumeExpansion"].is_null() {
+            api::patch(client, &path, &json!({"allowVolumeExpansion": true})).await?;
+        }
         return Ok(());
     }
-    let list: Value = client
-        .json(http::Method::GET, CLASSES, None)
-        .await
-        .context(|| "list StorageClasses")?;
-    if let Some(class) = class_beside(list["items"].as_array().map_or(&[], Vec::as_slice)) {
-        let created = client.json::<Value>(http::Method::POST, CLASSES, Some(class.to_string().into_bytes()));
-        created.await.context(|| format!("create StorageClass {CLASS:?}"))?;
+    if let Some(class) = class_beside(keelson_machinery::tree::items(
+        &api::get(client, CLASSES).await?["items"],
+    )) {
+        api::send(client, http::Method::POST, CLASSES, Some(&class))
+            .await
+            .context(|| format!("create StorageClass {CLASS:?}"))?;
     }
-    let rules = [
-        rule(
-            "",
-            "persistentvolumes",
-            &["get", "list", "watch", "create", "update", "delete"],
-        ),
-        rule("", "persistentvolumeclaims", &["list", "watch"]),
-        rule("", "events", &["create", "patch", "update"]),
-        rule("storage.k8s.io", "storageclasses", &["get"]),
-    ];
-    create::<ClusterRole>(
-        Api::all(client.clone()),
-        json!({"metadata": {"name": ROLE}, "rules": rules}),
-    )
-    .await?;
     let account = json!({"kind": "ServiceAccount", "namespace": "kube-system", "name": ACCOUNT});
     create(bindings, binding(ROLE, ROLE, account)).await
 }
@@ -102,17 +113,28 @@ fn class_beside(existing: &[Value]) -> Option<Value> {
     };
     let default = !existing.iter().any(is_default);
     existing.iter().all(|c| c["metadata"]["name"] != CLASS).then(|| {
-        json!({
-            "apiVersion": "storage.k8s.io/v1",
-            "kind": "StorageClass",
-            "metadata": {"name": CLASS, "annotations": {IS_DEFAULT: default.to_string()}},
-            "provisioner": LOCAL_PROVISIONER,
-            "volumeBindingMode": "WaitForFirstConsumer",
-        })
+        let mut class = keelson_controllers::local_class(CLASS);
+        class["metadata"]["annotations"] = json!({IS_DEFAULT: default.to_string()});
+        class
     })
 }
 
 struct Directories(PathBuf);
+
+impl Directories {
+    fn check_room(&self, bytes: i64) -> io::Result<()> {
+        let disk = rustix::fs::statvfs(&self.0)?;
+        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+        if bytes.unsigned_abs() > free {
+            return Err(io::Error::other(format!(
+                "the claim needs {} MiB, but only {} MiB are free",
+                bytes >> 20,
+                free >> 20
+            )));
+        }
+        Ok(())
+    }
+}
 
 impl VolumeDirectories for Directories {
     fn path(&self, name: &str) -> PathBuf {
@@ -125,21 +147,17 @@ impl VolumeDirectories for Directories {
         }
         let entries = fs::read_dir(&self.0)?.collect::<io::Result<Vec<_>>>()?;
         let names = entries.iter().filter_map(|e| e.file_name().into_string().ok());
-        Ok(names.filter(|name| name.starts_with("pvc-")).collect())
+        // Those of k3s, which may share the directory, go on with `_NAMESPACE_CLAIM`.
+        Ok(names
+            .filter(|name| name.starts_with("pvc-") && !name.contains('_'))
+            .collect())
     }
 
     fn create(&self, name: &str, bytes: i64) -> io::Result<()> {
-        let disk = rustix::fs::statvfs(&self.0)?;
-        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-        if bytes.unsigned_abs() > free {
-            return Err(io::Error::other(format!(
-                "the claim needs {} MiB, but only {} MiB are free",
-                bytes >> 20,
-                free >> 20
-            )));
-        }
+        self.check_room(bytes)?;
         let path = self.path(name);
         fs::create_dir_all(&path)?;
+        quota::limit(&path, bytes.unsigned_abs())?;
         // An image may run as any user. The parent keeps the machine's own users out.
         fs::set_permissions(&path, fs::Permissions::from_mode(0o777))?;
         [&path, &self.0]
@@ -147,7 +165,14 @@ impl VolumeDirectories for Directories {
             .try_for_each(|dir| fs::File::open(dir)?.sync_all())
     }
 
+    fn grow(&self, name: &str, from: i64, to: i64) -> io::Result<()> {
+        self.check_room(to.saturating_sub(from))?;
+        quota::change(&self.path(name), to.unsigned_abs())
+    }
+
     fn remove(&self, name: &str) -> io::Result<()> {
+        // The directory may be gone already, and a limit that stays does no harm.
+        let _ = quota::change(&self.path(name), 0);
         delete::released_volume(&self.path(name))
     }
 

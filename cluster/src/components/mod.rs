@@ -7,6 +7,7 @@ pub mod api_balancer;
 mod apiserver;
 pub mod apiserver_options;
 mod approver;
+pub mod arguments;
 mod balancer;
 mod certificates;
 pub mod cluster_settings;
@@ -19,6 +20,8 @@ pub mod datastore;
 mod dns;
 mod dns_objects;
 pub mod identity;
+mod images;
+mod inbox;
 mod informers;
 mod ingress;
 mod kubelet;
@@ -27,10 +30,13 @@ mod load_balancer;
 pub mod local_volumes;
 pub mod loopback;
 pub mod machine;
+mod manifests;
 mod monitoring;
 mod network_policy;
+pub mod orders;
 mod pod_network;
 mod proxy;
+mod published;
 mod removal;
 mod requests;
 mod running;
@@ -39,12 +45,15 @@ mod snapshots;
 mod space;
 mod storage;
 pub mod supervisor;
+mod tunnel;
 mod upgrade;
+mod virtual_ip;
 
 pub use context::{Context, Master};
 pub use identity::Identity;
 pub use running::{Cluster, Ended, Exit, RESTARTED, has_restarted, signalled};
 
+use crate::host::containerd::Setup;
 use crate::state::State;
 use crate::state::layout::Layout;
 use crate::state::pki::Pki;
@@ -57,15 +66,45 @@ use supervisor::Supervisor;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-pub const CLUSTER_DOMAIN: &str = "cluster.local";
 /// The label `host` of requests that reach the API server by a function call.
 const IN_PROCESS: &str = "in-process";
 
 /// The options that the user's flags and files have a say in. They are checked before anything is started.
 pub struct Settings {
     /// A worker ignores them.
-    pub api: keelson_apiserver::Options,
-    pub kubelet: keelson_kubelet::Options,
+    control_plane: ControlPlane,
+    kubelet: keelson_kubelet::Options,
+    proxy: Option<proxy::Tuning>,
+    containerd: Setup,
+}
+
+struct ControlPlane {
+    api: keelson_apiserver::Options,
+    controllers: keelson_controllers::Options,
+    scheduler: keelson_scheduler::Options,
+}
+
+impl Settings {
+    /// `notes` gets a line for each flag or field that has no effect.
+    pub fn new(layout: &Layout, state: &State, notes: &mut Vec<String>) -> Result<Settings> {
+        let (api, of_api) =
+            apiserver_options::options(layout, state).map_err(|error| apiserver_options::explain(error, state))?;
+        let (mut kubelet, of_kubelet) = kubelet_options::options(layout, state)?;
+        notes.extend(of_api.into_iter().chain(of_kubelet));
+        datastore::options(layout, state)?;
+        let containerd = Setup::load(layout, state)?;
+        kubelet.labels.extend(published::runtimes_label(&containerd));
+        Ok(Settings {
+            control_plane: ControlPlane {
+                api,
+                controllers: controllers::options(state, notes)?,
+                scheduler: scheduler::options(state, notes)?,
+            },
+            kubelet,
+            proxy: proxy::Tuning::new(state, notes)?,
+            containerd,
+        })
+    }
 }
 
 /// Starts everything and returns at once.
@@ -73,9 +112,9 @@ pub fn start(layout: &Layout, state: &State, settings: Settings) -> Result<Clust
     let stop = CancellationToken::new();
     let ctx = context(Supervisor::new(stop.clone()), layout, state)?;
     if let Some(master) = &ctx.master {
-        control_plane(&ctx, master, settings.api);
+        control_plane(&ctx, master, settings.control_plane);
     }
-    let posted = node(&ctx, settings.kubelet);
+    let posted = node(&ctx, settings.containerd, settings.proxy, settings.kubelet);
     let ready = control::start(&ctx);
     upgrade::start(&ctx, &ready);
     requests::start(&ctx);
@@ -93,25 +132,35 @@ pub fn start(layout: &Layout, state: &State, settings: Settings) -> Result<Clust
 }
 
 /// What only masters run.
-fn control_plane(ctx: &Context, master: &Master, api: keelson_apiserver::Options) {
+fn control_plane(ctx: &Context, master: &Master, options: ControlPlane) {
     let store = datastore::start(ctx, master);
     monitoring::start(ctx, master);
-    apiserver::start(ctx, master, api, store);
-    controllers::start(ctx, master);
+    apiserver::start(ctx, master, options.api, store);
+    controllers::start(ctx, master, options.controllers);
     approver::start(ctx, master);
     load_balancer::start_controller(ctx, master);
     ingress::start_controller(ctx, master);
-    scheduler::start(ctx, master);
-    snapshots::start(ctx);
+    scheduler::start(ctx, master, options.scheduler);
+    snapshots::start(ctx, master);
     certificates::start(ctx, master);
+    virtual_ip::start(ctx, master);
+    manifests::start(ctx, master);
+    published::start(ctx, master);
 }
 
 /// What every machine runs.
-fn node(ctx: &Context, kubelet: keelson_kubelet::Options) -> watch::Receiver<bool> {
-    containerd::start(ctx);
+fn node(
+    ctx: &Context,
+    runtime: Setup,
+    proxy: Option<proxy::Tuning>,
+    kubelet: keelson_kubelet::Options,
+) -> watch::Receiver<bool> {
+    containerd::start(ctx, runtime);
+    images::start(ctx);
+    tunnel::start(ctx);
     machine::start(ctx);
     load_balancer::start_on_node(ctx, pod_network::start(ctx));
-    proxy::start(ctx);
+    proxy::start(ctx, proxy);
     dns::start(ctx);
     storage::start(ctx);
     ingress::start(ctx);

@@ -2,7 +2,8 @@
 
 use super::{Context, Identity};
 use crate::host::network;
-use keelson_stdx::failure::Context as _;
+use keelson_pod_network::wireguard;
+use keelson_stdx::failure::{Context as _, Result};
 
 /// The load balancer's announcer uses it too.
 static IDENTITY: Identity = Identity {
@@ -22,19 +23,37 @@ pub fn start(ctx: &Context) -> keelson_client::Client {
         tunnel: network::tunnel(&ctx.layout),
         table: network::table(&ctx.layout),
         always_tunnel: ctx.state.cluster.vxlan,
-        masquerade: false,
+        prefers_external: ctx.state.cluster.options.pod_network_external_ip,
+        masquerade: !ctx.state.cluster.is_enabled(crate::state::Part::Proxy),
     };
     let (owner, needs) = (ctx.layout.nft_table(), network::firewall_needs(&ctx.state));
     let client = ctx.reporting("network", ctx.client(&IDENTITY));
-    let own = client.clone();
+    if !ctx.state.cluster.has_own_cni() {
+        return client;
+    }
+    let shared = (ctx.clone(), options, client.clone());
     ctx.supervisor.keep("network", move |stop| {
-        let routes = keelson_pod_network::run(options.clone(), own.clone(), stop.clone());
-        let firewall = keelson_pod_network::firewall::run(owner.clone(), needs.clone(), stop);
+        let (ctx, options, client) = shared.clone();
+        let firewall = keelson_pod_network::firewall::run(owner.clone(), needs.clone(), stop.clone());
         async move {
+            let routes = match ctx.state.cluster.has_wireguard() {
+                true => wireguard::run(options, private_key(&ctx)?, client, ctx.node_client("keelson"), stop),
+                false => keelson_pod_network::run(options, client, stop),
+            };
             tokio::try_join!(routes, firewall)
                 .map(drop)
                 .context(|| "run the pod network")
         }
     });
     client
+}
+
+/// It lasts as long as the link, until the machine or the cluster stops, and is never on a disk.
+fn private_key(ctx: &Context) -> Result<wireguard::Key> {
+    let path = ctx.layout.run.join("wireguard.key");
+    let key: wireguard::Key = std::fs::read(&path)
+        .ok()
+        .and_then(|key| key.try_into().ok())
+        .unwrap_or_else(rand::random);
+    keelson_stdx::atomic::write_private(&path, &key).map(|()| key)
 }

@@ -84,7 +84,7 @@ impl Cluster {
             loop {
                 let is_ours = *self.posted.borrow() && self.components_started();
                 match nodes.get_opt(&self.ctx.state.node_name).await {
-                    Ok(Some(node)) if is_ours && is_ready(&node) => return,
+                    Ok(Some(node)) if is_ours && (is_ready(&node) || !self.ctx.state.cluster.has_own_cni()) => return,
                     Ok(_) => last = Failure::new(format!("node {:?} is not Ready", self.ctx.state.node_name)),
                     Err(e) => last = Failure::new(format!("ask for the node: {e}")),
                 }

@@ -3,10 +3,32 @@
 use super::{Context, IN_PROCESS, Master};
 use crate::components::loopback::LoopbackTransport;
 use crate::masters::election::Standby;
+use crate::state::State;
 use keelson_client::Client;
-use keelson_stdx::failure::Context as _;
+use keelson_standalone::SchedulerArgs;
+use keelson_stdx::failure::{Context as _, Failure, Result};
 
-pub fn start(ctx: &Context, master: &Master) {
+/// The options that `--kube-scheduler-arg` decides.
+pub fn options(state: &State, notes: &mut Vec<String>) -> Result<keelson_scheduler::Options> {
+    let args: SchedulerArgs = super::arguments::read(
+        "kube-scheduler-arg",
+        &state.master.kube_scheduler_arg,
+        "config feature-gates pod-max",
+        notes,
+    )?;
+    notes.extend_from_slice(args.warnings());
+    let options = args.options();
+    if options.config.is_some()
+        && options.resolve().context(|| "--kube-scheduler-arg")?.document["leaderElection"]["leaderElect"] == true
+    {
+        return Err(Failure::new(
+            "--kube-scheduler-arg: `keelson up` elects the scheduler; remove leaderElection from the file",
+        ));
+    }
+    Ok(options)
+}
+
+pub fn start(ctx: &Context, master: &Master, tuned: keelson_scheduler::Options) {
     let metrics = master.scheduler_metrics.clone();
     let scheduler = Client::new(
         LoopbackTransport::transport(&master.current, "system:kube-scheduler", &[]),
@@ -17,7 +39,7 @@ pub fn start(ctx: &Context, master: &Master) {
         let c = leading.guard(scheduler.clone()).measured(&metrics, IN_PROCESS);
         let options = keelson_scheduler::Options {
             metrics: metrics.clone(),
-            ..Default::default()
+            ..tuned.clone()
         };
         async move {
             keelson_scheduler::run(options, c, leading.lost().clone())

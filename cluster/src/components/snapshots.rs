@@ -1,19 +1,15 @@
 //! A master's scheduled snapshots.
 
-use super::Context;
+use super::{Context, Master};
 
-pub fn start(ctx: &Context) {
+pub fn start(ctx: &Context, master: &Master) {
+    let admin = master.admin.clone();
     let Context { layout, state, .. } = ctx.clone();
     if state.snapshots.interval().is_none() {
         return;
     }
     ctx.supervisor.run_until_stop("snapshots", move || {
-        let (layout, state) = (layout.clone(), state.clone());
-        async move {
-            state
-                .snapshots
-                .run(&layout, &crate::commands::status::etcd_access(&layout, &state))
-                .await
-        }
+        let (layout, state, admin) = (layout.clone(), state.clone(), admin.clone());
+        async move { state.snapshots.run(&layout, &state, &admin).await }
     });
 }

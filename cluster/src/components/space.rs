@@ -36,6 +36,12 @@ pub fn quota_bytes(layout: &Layout, state: &State) -> u64 {
         .filter(|bytes| *bytes > 0);
     state
         .quota_bytes
+        .or_else(|| {
+            super::datastore::Tuning::new(state)
+                .ok()?
+                .quota_backend_bytes
+                .filter(|bytes| *bytes > 0)
+        })
         .unwrap_or(disk.unwrap_or(u64::MAX).min(QUOTA_BYTES_MAX))
 }
 

@@ -6,6 +6,9 @@ use crate::components::loopback::LoopbackTransport;
 use keelson_client::Client;
 
 pub fn start(ctx: &Context) {
+    if !ctx.state.cluster.is_enabled(crate::state::Part::LocalStorage) {
+        return;
+    }
     let Some(master) = ctx.master.clone() else {
         let (ctx, supervisor) = (ctx.clone(), &ctx.supervisor);
         // As the node, which admission limits to its own volumes.

@@ -50,7 +50,12 @@ pub fn start(ctx: &Context, ready: &Arc<AtomicBool>) {
                 }
                 Ok(())
             };
-            tokio::try_join!(serve(&ctx, &client, &listener), keep_announcing).map(drop)
+            tokio::try_join!(
+                serve(&ctx, &client, &listener),
+                keep_announcing,
+                super::orders::follow(&ctx)
+            )
+            .map(drop)
         }
     });
 }

@@ -4,7 +4,7 @@ use crate::host::kernel_settings;
 
 use crate::state::State;
 use crate::state::layout::Layout;
-use keelson_pod_network::{Peer, cni, firewall, links};
+use keelson_pod_network::{Peer, cni, firewall, links, wireguard};
 use keelson_process::{machine, tool};
 use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -71,6 +71,7 @@ pub fn firewall_needs(state: &State) -> firewall::Needs {
     firewall::Needs {
         ranges: state.cluster.pod_ranges(),
         tcp_ports: tcp_ports(state),
+        udp_port: state.cluster.has_wireguard().then_some(wireguard::PORT),
     }
 }
 
@@ -134,12 +135,21 @@ pub fn remove_pod_links(layout: &Layout) {
 
 /// Writes the CNI configuration for the cluster's containerd.
 pub fn write_cni(layout: &Layout, state: &State) -> Result<()> {
+    if !state.cluster.has_own_cni() {
+        return crate::host::packages::provide_cni_plugins();
+    }
     let own = Peer {
         addresses: state.node_ips.clone(),
         ranges: state.node_cidrs.clone(),
         ..Peer::default()
     };
-    write_cni_file(&layout.cni_conf(), &layout.nft_table(), &own, &layout.cni_state())
+    write_cni_file(
+        &layout.cni_conf(),
+        &layout.nft_table(),
+        &own,
+        &layout.cni_state(),
+        state.cluster.has_wireguard(),
+    )
 }
 
 /// Removes the results of CNI plugins that a power cut has left incomplete. containerd caches them without a sync, and can
@@ -160,11 +170,12 @@ pub fn drop_torn_results(layout: &Layout) -> Result<()> {
 }
 
 /// Writes the configuration of the network `name` on the node `own` into `folder`.
-pub fn write_cni_file(folder: &Path, name: &str, own: &Peer, address_store: &Path) -> Result<()> {
+pub fn write_cni_file(folder: &Path, name: &str, own: &Peer, address_store: &Path, has_wireguard: bool) -> Result<()> {
     let ip = own
         .tunnel_end()
         .ok_or_else(|| Failure::new("the node has no address"))?;
-    let mtu = cni::mtu(ip, &own.ranges).context(|| format!("read the MTU of the link with {ip}"))?;
+    let mtu = if has_wireguard { wireguard::mtu } else { cni::mtu };
+    let mtu = mtu(ip, &own.ranges).context(|| format!("read the MTU of the link with {ip}"))?;
     let configuration = cni::configuration(name, &own.ranges, mtu, address_store);
     write_private(&folder.join(CNI_FILE), format!("{configuration:#}").as_bytes())
 }

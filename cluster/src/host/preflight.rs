@@ -6,20 +6,6 @@ use std::path::{Path, PathBuf};
 /// Free space that a first start wants below the data folder, bytes: images, the log's prewritten segments.
 const DISK_FREE_MIN_BYTES: u64 = 1 << 30;
 
-/// Programs from Debian's packages, and the package of each.
-const TOOLS: [(&str, &str); 8] = [
-    ("containerd", "containerd"),
-    ("containerd-shim-runc-v2", "containerd"),
-    ("ctr", "containerd"),
-    ("runc", "runc"),
-    ("nft", "nftables"),
-    ("ip", "iproute2"),
-    ("catatonit", "catatonit"),
-    ("busybox", "busybox-static"),
-];
-const CNI_DIR: &str = "/usr/lib/cni";
-const CNI_PLUGINS: [&str; 3] = ["ptp", "host-local", "loopback"];
-
 /// Adds the system's folders to the PATH, which `su` and cron leave out. Call it before any thread starts.
 pub fn complete_path() {
     let mut folders = Vec::from_iter(std::env::var_os("PATH").iter().flat_map(std::env::split_paths));
@@ -46,23 +32,18 @@ pub fn complete_path() {
 /// Where a program of the PATH is.
 pub fn find(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
-    let folders = std::env::split_paths(&path);
+    // Fedora keeps this one off the PATH.
+    let folders = std::env::split_paths(&path).chain(["/usr/libexec/catatonit".into()]);
     folders.map(|folder| folder.join(program)).find(|path| path.is_file())
 }
 
 /// The programs and the kernel's features that a cluster needs.
 pub fn machine() -> Result<()> {
-    programs().and_then(|()| kernel())
-}
-
-/// Whether a program is there. One that goes into an image has to be static: Debian's package `busybox` has one of the same
-/// name that is not, and only one of the two packages can be installed.
-fn usable(program: &str, package: &str) -> bool {
-    find(program).is_some_and(|path| !package.ends_with("-static") || is_static(&path))
+    super::packages::check().and_then(|()| kernel())
 }
 
 /// Whether a file is a 64-bit ELF program that asks for no interpreter (elf(5)).
-fn is_static(path: &Path) -> bool {
+pub fn is_static(path: &Path) -> bool {
     /// Type of the program header that names the dynamic linker.
     const PT_INTERP: [u8; 4] = 3u32.to_le_bytes();
     let headers = |bytes: &[u8]| -> Option<Vec<[u8; 4]>> {
@@ -84,26 +65,6 @@ pub fn root() -> Result<()> {
     Err(Failure::new(
         "keelson must run as root: it starts containerd, mounts volumes, makes cgroups, network namespaces and nftables rules; run it with sudo",
     ))
-}
-
-fn programs() -> Result<()> {
-    let mut missing: Vec<&str> = TOOLS
-        .iter()
-        .filter(|(program, package)| !usable(program, package))
-        .map(|(_, package)| *package)
-        .collect();
-    if CNI_PLUGINS.iter().any(|p| !Path::new(CNI_DIR).join(p).is_file()) {
-        missing.push("containernetworking-plugins");
-    }
-    missing.sort_unstable();
-    missing.dedup();
-    if missing.is_empty() {
-        return Ok(());
-    }
-    Err(Failure::new(format!(
-        "missing from this machine: apt-get install {}",
-        missing.join(" ")
-    )))
 }
 
 /// Kernel features, tried rather than guessed from a version.

@@ -4,9 +4,8 @@ use crate::components::addon_objects::{self, RBAC};
 use crate::state::State;
 use crate::state::layout::Layout;
 use crate::state::pki::SHARED_FILES as FILES;
-use aes_gcm::aead::consts::U12;
-use aes_gcm::aead::{Aead, KeyInit};
-use base64::prelude::{BASE64_STANDARD, Engine};
+use crate::state::pki::keyring::Keyring;
+use crate::state::pki::sealed;
 use http::Method;
 use keelson_client::Client;
 use keelson_stdx::atomic::write_private;
@@ -16,8 +15,6 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::path::Path;
-
-type Cipher = aes_gcm::AesGcm<aes::Aes256, U12>;
 
 const SECRETS: &str = "/api/v1/namespaces/kube-system/secrets";
 
@@ -31,6 +28,8 @@ pub struct Shared {
     pub apiserver_args: Vec<String>,
     /// The SHA-256 of each file that those flags name, by `FLAG=PATH`.
     digests: BTreeMap<String, String>,
+    #[serde(default)]
+    keyring: Keyring,
 }
 
 /// `None` unless the flag names a file that the API server reads.
@@ -50,6 +49,7 @@ impl Shared {
         let mut shared = Shared {
             api_port: state.api_port,
             apiserver_args: state.apiserver_args.clone(),
+            keyring: Keyring::load(layout)?,
             ..Shared::default()
         };
         for (path, content) in FILES.map(|name| layout.pki().join(name)).iter().zip(&mut shared.keys) {
@@ -68,25 +68,8 @@ impl Shared {
             .await;
         let secret =
             secret.context(|| "read the masters' keys, which needs a token of `keelson token create --master`")?;
-        Shared::open(secret["data"]["sealed"].as_str().unwrap_or_default(), key)
+        sealed::open(secret["data"]["sealed"].as_str().unwrap_or_default(), key)
             .ok_or_else(|| Failure::new("the token's last part does not open the masters' keys: copy the whole line"))
-    }
-
-    fn open(sealed: &str, key: &str) -> Option<Shared> {
-        let sealed = BASE64_STANDARD.decode(sealed).ok()?;
-        let (nonce, message) = sealed.split_first_chunk::<12>()?;
-        let cipher = Cipher::new_from_slice(&hex::decode(key).ok()?).ok()?;
-        serde_json::from_slice(&cipher.decrypt(nonce.into(), message).ok()?).ok()
-    }
-
-    /// Returns the sealed text and its new key.
-    fn seal(&self) -> Result<(String, String)> {
-        let (key, nonce): ([u8; 32], [u8; 12]) = rand::random();
-        let plain = serde_json::to_vec(self).context(|| "encode the masters' keys")?;
-        let sealed = Cipher::new(&key.into())
-            .encrypt(&nonce.into(), &plain[..])
-            .context(|| "seal the masters' keys")?;
-        Ok((BASE64_STANDARD.encode([&nonce[..], &sealed].concat()), hex::encode(key)))
     }
 
     /// Fails unless this machine has the same configuration files. Another encryption key would make Secrets unreadable.
@@ -112,7 +95,7 @@ impl Shared {
             }
             write_private(path, content.as_bytes())?;
         }
-        Ok(())
+        self.keyring.save(layout)
     }
 }
 
@@ -120,10 +103,10 @@ fn name(token_id: &str) -> String {
     format!("keelson-master-keys-{token_id}")
 }
 
-/// Seals this master's keys for the bootstrap token with this id, and returns the key. Only that token may read the
+/// Seals this master's keys for the bootstrap token with this id. Only that token may read the
 /// Secret, which is deleted with it.
-pub async fn share(admin: &Client, layout: &Layout, state: &State, token_id: &str) -> Result<String> {
-    let (sealed, key) = Shared::of(layout, state)?.seal()?;
+pub async fn share(admin: &Client, layout: &Layout, state: &State, token_id: &str, key: &str) -> Result<()> {
+    let sealed = sealed::seal(&Shared::of(layout, state)?, key)?;
     let (name, owner) = (name(token_id), format!("bootstrap-token-{token_id}"));
     let token = admin
         .json::<Value>(Method::GET, &format!("{SECRETS}/{owner}"), None)
@@ -152,8 +135,7 @@ pub async fn share(admin: &Client, layout: &Layout, state: &State, token_id: &st
         SECRETS,
         json!({"metadata": metadata, "data": {"sealed": sealed}}),
     )
-    .await?;
-    Ok(key)
+    .await
 }
 
 #[cfg(test)]
@@ -162,15 +144,16 @@ mod tests {
 
     #[test]
     fn only_its_key_opens_what_is_sealed() {
-        let (sealed, key) = Shared::default().seal().unwrap();
-        assert!(Shared::open(&sealed, &key).is_some());
+        let key = "1".repeat(64);
+        let sealed = sealed::seal(&Shared::default(), &key).unwrap();
+        assert!(sealed::open::<Shared>(&sealed, &key).is_some());
         for (sealed, key) in [
             (&*sealed, &*"0".repeat(64)),
             (&sealed, &key[2..]),
             (&sealed[4..], &key),
             ("", &key),
         ] {
-            assert!(Shared::open(sealed, key).is_none(), "{sealed} {key}");
+            assert!(sealed::open::<Shared>(sealed, key).is_none(), "{sealed} {key}");
         }
     }
 }

@@ -107,7 +107,7 @@ impl Manager<'_> {
         }
         let own = record.entry(state, view.cluster_id, view.member_id);
         if !entries.contains(&own) {
-            roster::label_node(admin, &own.node).await?;
+            roster::label_node(admin, &own.node, &self.ctx.state.cluster).await?;
             roster::set(admin, own.member_id, Some(&own)).await?;
             return Ok(Some(ROUND));
         }

@@ -178,7 +178,7 @@ async fn enrol(ctx: &Context, record: &Record, via: &Entry, cluster_id: u64) -> 
             roster::set(&admin, earlier.member_id, Some(&earlier)).await?;
         }
     }
-    roster::label_node(&admin, &own.node).await?;
+    roster::label_node(&admin, &own.node, &ctx.state.cluster).await?;
     roster::set(&admin, member_id, Some(&own)).await
 }
 

@@ -25,6 +25,7 @@ pub mod tls;
 mod withdraw;
 
 pub use keys::share;
+pub use roster::label_node;
 
 use crate::state::State;
 use crate::state::layout::Layout;
@@ -34,6 +35,9 @@ use keelson_client::{Client, Config};
 use keelson_stdx::failure::Result;
 use record::Record;
 use std::path::PathBuf;
+
+/// The label of masters. A node cannot give it to itself.
+pub const LABEL: &str = "node-role.kubernetes.io/control-plane";
 
 /// Whether this machine is one of several masters.
 pub fn has_others(layout: &Layout, state: &State) -> Result<bool> {
@@ -75,6 +79,6 @@ pub fn credentials(ca: PathBuf, pair: Pair) -> Config {
 }
 
 /// An administrator's client of the API server at `HOST:PORT`.
-fn admin_at(server: &str, keys: &Pki) -> Result<Client> {
+pub fn admin_at(server: &str, keys: &Pki) -> Result<Client> {
     crate::components::api_balancer::client_of(server, &credentials(keys.ca(), keys.pair(SUPER_ADMIN)))
 }

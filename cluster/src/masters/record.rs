@@ -96,7 +96,7 @@ impl Record {
             node: state.node_name.clone(),
             node_uid: self.node_uid.clone(),
             peer: SocketAddr::new(state.node_ip(), self.peer_port),
-            api: SocketAddr::new(state.node_ip(), state.api_port),
+            api: SocketAddr::new(state.bound_ip().unwrap_or(state.node_ip()), state.api_port),
         }
     }
 }

@@ -75,8 +75,9 @@ pub async fn set(client: &Client, member_id: u64, entry: Option<&Entry>) -> Resu
 }
 
 /// Marks a Node, if it exists, so that `kubectl get nodes` shows it as a master.
-pub async fn label_node(client: &Client, name: &str) -> Result<()> {
-    let patch = Patch::Merge(json!({"metadata": {"labels": {"node-role.kubernetes.io/control-plane": ""}}}));
+pub async fn label_node(client: &Client, name: &str, cluster: &crate::state::ClusterSettings) -> Result<()> {
+    let value = cluster.options.role_label_value.as_deref().unwrap_or_default();
+    let patch = Patch::Merge(json!({"metadata": {"labels": {super::LABEL: value}}}));
     match Api::<Node>::all(client.clone())
         .patch(name, &PatchParams::default(), &patch)
         .await

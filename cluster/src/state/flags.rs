@@ -1,5 +1,6 @@
 //! The flags that make or change a [`State`].
 
+use super::config::table::{NodeFlags, SharedFlags};
 use super::settings::ExtraRange;
 use super::{ClusterSettings, Part, Role, State, comma_separated, overlap};
 use crate::state::layout::Layout;
@@ -47,6 +48,8 @@ pub struct ClusterFlags {
     /// Built-in parts to turn off; without a value, none
     #[arg(long, value_name = "PART", value_delimiter = ',', num_args = 0..=1)]
     pub disable: Option<Vec<Part>>,
+    #[command(flatten)]
+    pub options: SharedFlags,
 }
 
 /// Settings of one machine.
@@ -59,7 +62,7 @@ pub struct MachineFlags {
     #[arg(long, value_name = "IP", value_delimiter = ',')]
     pub node_ip: Vec<IpAddr>,
     /// Port of the API server (default: 6443 or the next free one)
-    #[arg(long, default_value_t = 0, hide_default_value = true)]
+    #[arg(long, default_value_t = 0, hide_default_value = true, alias = "https-listen-port")]
     pub api_port: u16,
     /// Port of the datastore, on loopback (default: 2379 or the next free one)
     #[arg(long, default_value_t = 0, hide_default_value = true)]
@@ -86,6 +89,8 @@ pub struct MachineFlags {
     /// Form of Keelson's own log (default: text)
     #[arg(long, value_enum, value_name = "FORMAT", alias = "log-format")]
     pub logging_format: Option<keelson_process::logs::Format>,
+    #[command(flatten)]
+    pub node: NodeFlags,
 }
 
 /// Accepts a DNS subdomain.
@@ -177,7 +182,8 @@ impl ClusterFlags {
             }
         }
         if let Some(names) = &self.tls_san {
-            facts.tls_sans.clone_from(names);
+            facts.tls_sans.retain(|name| names.contains(name));
+            facts.add_sans(names);
         }
         if let Some(version) = &self.tls_min_version {
             facts.tls_min_version.clone_from(version);
@@ -192,11 +198,49 @@ impl ClusterFlags {
         if let Some(parts) = &self.disable {
             facts.disabled = parts.iter().copied().collect();
         }
+        self.options.apply(&mut facts.options);
         facts.validate()
     }
 }
 
 impl MachineFlags {
+    /// The addresses that the user has chosen for the node, themselves or by their link.
+    fn addresses(&self, state: &State) -> Result<Vec<IpAddr>> {
+        let Some(name) = &state.node.node_interface else {
+            return Ok(self.node_ip.clone());
+        };
+        let links = keelson_pod_network::links::all().context(|| "list the links")?;
+        let of_link = links
+            .iter()
+            .filter(|link| link.name == *name)
+            .flat_map(|link| &link.addresses);
+        // Virtual addresses come and go.
+        let is_own = |ip: &IpAddr| {
+            !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
+                && state.cluster.options.virtual_ip != Some(*ip)
+                && !state
+                    .cluster
+                    .load_balancer_ranges
+                    .iter()
+                    .any(|range| range.contains(ip))
+        };
+        let found = Vec::from_iter(of_link.map(IpNet::addr).filter(is_own));
+        if let Some(ip) = self.node_ip.iter().find(|ip| !found.is_empty() && !found.contains(ip)) {
+            return Err(Failure::new(format!(
+                "--node-ip {ip} is not on the link {name}: pod traffic uses the node's address, so set only one of them"
+            )));
+        }
+        let like = |old: &IpAddr| {
+            self.node_ip
+                .iter()
+                .chain(found.iter().find(|ip| *ip == old))
+                .chain(&found)
+                .copied()
+                .find(|ip| ip.is_ipv4() == old.is_ipv4())
+        };
+        Ok(state.node_ips.iter().filter_map(like).collect())
+    }
+
     /// Changes what was given, and refuses what cannot change.
     pub fn apply(&self, state: &mut State) -> Result<()> {
         if self.node_name.as_ref().is_some_and(|name| *name != state.node_name) {
@@ -235,7 +279,21 @@ impl MachineFlags {
         if let Some(dir) = &self.image_credential_provider_bin_dir {
             state.image_credential_provider_bin_dir = Some(dir.clone());
         }
-        for ip in &self.node_ip {
+        let earlier_link = state.node.node_interface.clone();
+        self.node.apply(&mut state.node);
+        // One that is known may not be up yet.
+        if state.node.node_interface != earlier_link
+            && let Some(name) = &state.node.node_interface
+            && self.addresses(state)?.is_empty()
+        {
+            return Err(Failure::new(format!(
+                "--node-interface {name}: use a link that `ip address show scope global` lists"
+            )));
+        }
+        if state.node.tunnel && state.is_master() {
+            return Err(Failure::new("--tunnel: masters must reach each other directly"));
+        }
+        for ip in &self.addresses(state)? {
             // A service names its address at every start, also before the link is up.
             let is_here = state.node_ips.contains(ip) || machine::has_address(*ip);
             if ip.is_loopback() || ip.is_unspecified() || ip.is_multicast() || !is_here {
@@ -282,6 +340,10 @@ impl State {
             }
         }
         machine.apply(&mut state)?;
+        let snapshotter = (state.snapshotter() != self.snapshotter()).then_some("--snapshotter");
+        if let Some(flag) = state.cluster.fixed_change(&self.cluster).or(snapshotter) {
+            return Err(Failure::new(format!("{flag} cannot change after the first start")));
+        }
         if state.cluster != self.cluster {
             if !self.is_master() {
                 return Err(Failure::new(

@@ -88,6 +88,14 @@ impl Layout {
     pub fn manifests(&self) -> PathBuf {
         self.data.join("manifests")
     }
+    /// Manifests that a master applies.
+    pub fn applied_manifests(&self) -> PathBuf {
+        self.data.join("server/manifests")
+    }
+    /// Archives and lists of images that the machine imports.
+    pub fn image_archives(&self) -> PathBuf {
+        self.data.join("agent/images")
+    }
     /// Links to the logs of the containers that exist.
     pub fn container_logs(&self) -> PathBuf {
         self.data.join("container-logs")
@@ -116,6 +124,10 @@ impl Layout {
     /// A worker's credentials.
     pub fn node_kubeconfig(&self) -> PathBuf {
         self.data.join("node.kubeconfig")
+    }
+    /// The masters that a worker knows.
+    pub fn api_servers(&self) -> PathBuf {
+        self.data.join("api-servers.json")
     }
     pub fn lock_file(&self) -> PathBuf {
         self.run.join("up.lock")

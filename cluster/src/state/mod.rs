@@ -1,11 +1,14 @@
 //! What a machine remembers between starts: the cluster's [`ClusterSettings`], and its own role, addresses and ports.
 
+pub mod config;
 pub mod data;
 mod flags;
 pub mod layout;
 pub mod pki;
 mod settings;
 use keelson_process::machine;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 mod ports;
 
 pub use flags::{ClusterFlags, MachineFlags};
@@ -21,13 +24,15 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// What a machine runs.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, PartialEq, Eq, clap::ValueEnum)]
 #[serde(rename_all = "camelCase")]
 pub enum Role {
     /// The control plane and a node.
     #[default]
+    #[value(alias = "server")]
     Master,
     /// A node alone.
+    #[value(alias = "agent")]
     Worker,
 }
 
@@ -86,6 +91,19 @@ pub struct State {
     pub selinux: bool,
     #[serde(default)]
     pub snapshots: crate::commands::backup::Schedule,
+    #[serde(flatten)]
+    pub node: config::table::NodeOptions,
+    #[serde(flatten)]
+    pub master: config::table::MasterOptions,
+    /// The secret with which this master admits machines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<String>,
+    /// The file of settings, unless it is the usual one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub config: Option<std::path::PathBuf>,
+    /// By key.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub origins: BTreeMap<String, config::Origin>,
 }
 
 /// `nth` in the primary range. `State::parse` refuses empty lists.
@@ -180,6 +198,20 @@ impl State {
         self.role == Role::Master
     }
 
+    /// The name of containerd's snapshotter.
+    pub fn snapshotter(&self) -> &str {
+        self.node.snapshotter.as_deref().unwrap_or("overlayfs")
+    }
+
+    /// What the node is when its start has ended.
+    pub fn outcome(&self) -> &'static str {
+        if self.cluster.has_own_cni() {
+            "Ready"
+        } else {
+            "registered (Ready once its CNI runs)"
+        }
+    }
+
     /// Whether no pod range is left for another node.
     pub fn owns_pod_network(&self) -> bool {
         self.node_cidrs.iter().any(|net| self.cluster.pod_cidrs.contains(net))
@@ -188,6 +220,47 @@ impl State {
     /// The node's address in the primary family.
     pub fn node_ip(&self) -> IpAddr {
         self.node_ips.first().copied().unwrap_or(self.link_ip())
+    }
+
+    /// The one address on which the API server listens, if it does not on all.
+    pub fn bound_ip(&self) -> Option<IpAddr> {
+        self.node.bind_address.filter(|ip| !ip.is_unspecified())
+    }
+
+    /// Where pods and other machines reach this master's API server.
+    pub fn advertised(&self) -> SocketAddr {
+        let external = self
+            .node
+            .node_external_ip
+            .iter()
+            .find(|ip| ip.is_ipv4() == self.node_ip().is_ipv4());
+        let bound = self.bound_ip().filter(|ip| !ip.is_loopback());
+        SocketAddr::new(
+            self.master
+                .advertise_address
+                .or(external.copied())
+                .or(bound)
+                .unwrap_or(self.node_ip()),
+            self.api_port,
+        )
+    }
+
+    /// The address to give to users and to new machines.
+    pub fn public_address(&self) -> SocketAddr {
+        self.cluster
+            .options
+            .virtual_ip
+            .map_or(self.advertised(), |ip| SocketAddr::new(ip, self.api_port))
+    }
+
+    /// The names that this master's files add to the certificates of all.
+    pub fn own_sans(&self) -> Vec<String> {
+        let listed = self
+            .origins
+            .get("tls-san")
+            .filter(|origin| origin.source.starts_with('/'));
+        let listed = listed.iter().flat_map(|origin| origin.in_files.iter().flatten());
+        listed.flat_map(|names| names.split(',')).map(str::to_owned).collect()
     }
 
     /// The address to bind for all interfaces. `::` takes IPv4 too.
@@ -235,24 +308,49 @@ impl State {
     }
     /// Address of the cluster's DNS Service.
     pub fn dns_service_ip(&self) -> IpAddr {
-        primary(&self.cluster.service_cidrs, 10)
+        self.dns_service_ips()
+            .first()
+            .copied()
+            .unwrap_or(Ipv4Addr::UNSPECIFIED.into())
     }
     /// Its addresses in all families.
     pub fn dns_service_ips(&self) -> Vec<IpAddr> {
-        self.cluster.service_cidrs.iter().map(|net| nth(net, 10)).collect()
+        let chosen = |net: &IpNet| {
+            self.cluster
+                .options
+                .cluster_dns
+                .iter()
+                .copied()
+                .find(|ip| net.contains(ip))
+        };
+        self.cluster
+            .service_cidrs
+            .iter()
+            .map(|net| chosen(net).unwrap_or(nth(net, 10)))
+            .collect()
     }
     /// The first of [`State::link_ips`].
     pub fn link_ip(&self) -> IpAddr {
-        primary(&self.node_cidrs, 2)
+        self.link_ips().first().copied().unwrap_or(Ipv4Addr::UNSPECIFIED.into())
     }
     /// Addresses on the cluster's own link, where the DNS server listens. In each of the node's ranges, offset 1 is
     /// the pods' gateway, 2 is this, and pods get those from 16 on.
     pub fn link_ips(&self) -> Vec<IpAddr> {
-        self.node_cidrs.iter().map(|net| nth(net, 2)).collect()
+        let address = |net: &IpNet| match net {
+            _ if self.cluster.has_own_cni() => nth(net, 2),
+            // Another CNI gives the whole range to pods. These are set aside for benchmarks, and every node has the same.
+            IpNet::V4(_) => Ipv4Addr::new(198, 18, 0, 53).into(),
+            IpNet::V6(_) => Ipv6Addr::new(0x2001, 2, 0, 0, 0, 0, 0, 0x53).into(),
+        };
+        self.node_cidrs.iter().map(address).collect()
     }
     /// The URL at which this machine reaches the API.
     pub fn server(&self) -> String {
-        format!("https://127.0.0.1:{}", self.api_port)
+        let ip = self
+            .bound_ip()
+            .filter(|_| self.is_master())
+            .unwrap_or(Ipv4Addr::LOCALHOST.into());
+        format!("https://{}", SocketAddr::new(ip, self.api_port))
     }
     /// This machine's kubeconfig: the administrator's on a master, the node's on a worker.
     pub fn own_kubeconfig(&self, layout: &Layout) -> std::path::PathBuf {

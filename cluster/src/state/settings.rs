@@ -1,5 +1,6 @@
 //! What is the same on every machine of a cluster.
 
+use super::config::table::{PodNetwork, SharedOptions};
 use ipnet::IpNet;
 use keelson_stdx::failure::{Failure, Result};
 use serde::{Deserialize, Serialize};
@@ -30,6 +31,8 @@ pub struct ClusterSettings {
     /// The cipher suites of TLS 1.2 on every port. Empty is all.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tls_cipher_suites: Vec<String>,
+    #[serde(flatten)]
+    pub options: SharedOptions,
 }
 
 /// A further pod range, written `CIDR` or `CIDR@PREFIX`.
@@ -70,9 +73,18 @@ impl std::str::FromStr for ExtraRange {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Part {
+    #[value(alias = "traefik")]
     Ingress,
+    #[value(alias = "servicelb")]
     LoadBalancer,
     NetworkPolicy,
+    #[value(alias = "kube-proxy")]
+    Proxy,
+    #[value(alias = "coredns")]
+    Dns,
+    LocalStorage,
+    MetricsServer,
+    Runtimes,
     Problems,
     History,
     Logs,
@@ -107,6 +119,56 @@ fn node_prefix(net: &IpNet) -> u8 {
 }
 
 impl ClusterSettings {
+    /// The DNS domain of Services.
+    pub fn domain(&self) -> &str {
+        self.options.cluster_domain.as_deref().unwrap_or("cluster.local")
+    }
+
+    /// Whether Keelson gives pods their links and addresses.
+    pub fn has_own_cni(&self) -> bool {
+        self.options.pod_network != Some(PodNetwork::None)
+    }
+
+    /// Whether pod traffic between nodes is encrypted.
+    pub fn has_wireguard(&self) -> bool {
+        self.options.pod_network == Some(PodNetwork::Wireguard)
+    }
+
+    /// The names and addresses that all API servers have beside their own.
+    pub fn api_names(&self) -> Vec<String> {
+        self.tls_sans
+            .iter()
+            .cloned()
+            .chain(self.options.virtual_ip.map(|ip| ip.to_string()))
+            .collect()
+    }
+
+    /// Adds those of the names that are missing.
+    pub fn add_sans(&mut self, names: &[String]) {
+        for name in names {
+            if !self.tls_sans.contains(name) {
+                self.tls_sans.push(name.clone());
+            }
+        }
+    }
+
+    /// A setting that differs from that of `earlier`, although running pods depend on it.
+    pub fn fixed_change(&self, earlier: &ClusterSettings) -> Option<&'static str> {
+        let dns = |facts: &ClusterSettings| {
+            super::State {
+                cluster: facts.clone(),
+                ..Default::default()
+            }
+            .dns_service_ips()
+        };
+        let changes = [
+            ("--cluster-domain", self.domain() != earlier.domain()),
+            ("--cluster-dns", dns(self) != dns(earlier)),
+            ("--pod-network none", self.has_own_cni() != earlier.has_own_cni()),
+        ];
+        changes.into_iter().find_map(|(flag, differs)| differs.then_some(flag))
+    }
+
     /// Whether a built-in part runs.
     pub fn is_enabled(&self, part: Part) -> bool {
         !self.disabled.contains(&part)
@@ -139,7 +201,8 @@ impl ClusterSettings {
 
     /// Whether it has the ranges of `earlier`, and at most further ones for pods.
     pub fn keeps_ranges_of(&self, earlier: &ClusterSettings) -> bool {
-        self.pod_cidrs == earlier.pod_cidrs
+        self.fixed_change(earlier).is_none()
+            && self.pod_cidrs == earlier.pod_cidrs
             && self.service_cidrs == earlier.service_cidrs
             && self.extra_pod_cidrs.starts_with(&earlier.extra_pod_cidrs)
     }
@@ -181,6 +244,31 @@ impl ClusterSettings {
             return refuse(format!("--service-cidr {net}: use a range of at least 16 addresses"));
         }
         let all: Vec<&IpNet> = self.ranges().chain(&self.load_balancer_ranges).collect();
+        if !self.has_own_cni() && self.is_enabled(Part::NetworkPolicy) {
+            return refuse(
+                "with another CNI, that one enforces NetworkPolicies: add `disable-network-policy: true`".into(),
+            );
+        }
+        let is_free = |ip: &IpAddr| {
+            self.service_cidrs
+                .iter()
+                .any(|net| *ip > nth(net, 1) && *ip < net.broadcast())
+        };
+        if let Some(ip) = self.options.cluster_dns.iter().find(|ip| !is_free(ip)) {
+            return refuse(format!(
+                "--cluster-dns {ip}: use a free address of --service-cidr {}",
+                comma_separated(&self.service_cidrs)
+            ));
+        }
+        if let Some(ip) = self
+            .options
+            .virtual_ip
+            .filter(|ip| all.iter().any(|net| net.contains(ip)))
+        {
+            return refuse(format!(
+                "--virtual-ip {ip} is in a range of pods, Services or load balancers"
+            ));
+        }
         for (i, net) in all.iter().enumerate() {
             if net.trunc() != **net {
                 return refuse(format!(

@@ -162,7 +162,7 @@ impl Kind {
 }
 
 /// `key[=value]:effect`
-fn taint(text: &str) -> Result<Value, String> {
+pub(crate) fn taint(text: &str) -> Result<Value, String> {
     let (pair, effect) = text
         .split_once(':')
         .ok_or_else(|| format!("invalid taint spec: {text}"))?;

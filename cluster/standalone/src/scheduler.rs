@@ -97,6 +97,22 @@ fn configz(mut document: Value) -> Value {
     json!({"componentconfig": document})
 }
 
+impl SchedulerArgs {
+    /// A sentence for each given flag that has no effect.
+    pub fn warnings(&self) -> &[String] {
+        &self.common.warnings
+    }
+
+    /// What the flags say about scheduling itself.
+    pub fn options(&self) -> Options {
+        Options {
+            config: flags::file(&self.config),
+            unschedulable_timeout: self.pod_max_in_unschedulable_pods_duration,
+            ..Options::default()
+        }
+    }
+}
+
 pub async fn run(args: SchedulerArgs) -> Result<()> {
     for warning in &args.common.warnings {
         tracing::warn!("{warning}");
@@ -104,10 +120,8 @@ pub async fn run(args: SchedulerArgs) -> Result<()> {
     let metrics = component_registry();
     let mut options = Options {
         leader_election: args.election.election(NAME)?,
-        config: flags::file(&args.config),
         metrics: metrics.clone(),
-        unschedulable_timeout: args.pod_max_in_unschedulable_pods_duration,
-        ..Options::default()
+        ..args.options()
     };
     let Resolved {
         connection,

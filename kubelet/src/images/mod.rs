@@ -302,6 +302,18 @@ impl Images {
     }
 }
 
+/// Has the runtime at `endpoint` pull an image, unless it has it. Returns the image's full name.
+pub async fn preload_image(endpoint: &str, image: &str) -> crate::Result<String> {
+    let (cri, name) = (
+        crate::cri::Cri::new(endpoint, Default::default())?,
+        parse(image).map_err(crate::Error::Config)?.tagged,
+    );
+    if cri.image_status(&name).await?.is_none() {
+        cri.pull_image(&name, None, None).await?;
+    }
+    Ok(name)
+}
+
 fn parse(image: &str) -> Result<Reference, String> {
     if image.len() > IMAGE_BYTES_MAX {
         return Err(format!(

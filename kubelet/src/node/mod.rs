@@ -13,8 +13,7 @@ pub use status::VERSION;
 use crate::agent::Agent;
 use crate::cri::RuntimeHealth;
 use crate::{Error, Result};
-use k8s_openapi::api::core::v1::{Node, NodeSpec, NodeStatus};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::api::core::v1::{Node, NodeStatus};
 use keelson_client::{Api, Patch, PatchParams};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -47,7 +46,7 @@ impl Pauses {
 }
 
 /// Runs until the agent stops. `ready` becomes true when the Node was written as Ready, and false when no longer.
-pub async fn run(agent: Arc<Agent>, ready: watch::Sender<bool>) {
+pub async fn run(agent: Arc<Agent>, ready: watch::Sender<Option<bool>>) {
     let stop = agent.stop.clone();
     let overwritten = AtomicBool::new(false);
     tokio::select! {
@@ -57,7 +56,7 @@ pub async fn run(agent: Arc<Agent>, ready: watch::Sender<bool>) {
     }
 }
 
-async fn keep(agent: Arc<Agent>, ready: watch::Sender<bool>, overwritten: &AtomicBool) {
+async fn keep(agent: Arc<Agent>, ready: watch::Sender<Option<bool>>, overwritten: &AtomicBool) {
     let settings = &agent.options.registration;
     let mut version = runtime_version(&agent).await;
     let mut node = register_until_done(&agent, &version).await;
@@ -90,7 +89,7 @@ async fn keep(agent: Arc<Agent>, ready: watch::Sender<bool>, overwritten: &Atomi
                     announce(&agent, &node, &answer);
                     node = answer;
                     written = Some((now, Instant::now()));
-                    ready.send_replace(health.ready());
+                    ready.send_replace(Some(health.ready()));
                 }
                 Err(Error::Api(e)) if e.is_not_found() => {
                     tracing::warn!("the Node is gone: registering it again");
@@ -205,28 +204,19 @@ async fn register(agent: &Agent, version: &str) -> Result<Node> {
             "the Node does not exist, and registerNode is false".into(),
         ));
     }
-    let node = Node {
-        metadata: ObjectMeta {
-            name: Some(options.node_name.clone()),
-            labels: Some(labels(agent)),
-            annotations: Some(annotations),
-            ..Default::default()
-        },
-        spec: Some(NodeSpec {
-            pod_cidr: pod_cidrs.first().cloned(),
-            pod_cidrs: Some(pod_cidrs).filter(|ranges| !ranges.is_empty()),
-            taints: Some(settings.taints.clone()).filter(|taints| !taints.is_empty()),
-            provider_id: settings.provider_id.clone(),
-            ..Default::default()
-        }),
-        status: Some(status::compute(
-            agent,
-            version,
-            &RuntimeHealth::default(),
-            &[],
-            Vec::new(),
-        )),
-    };
+    let mut node = options.new_node();
+    node.metadata.labels.get_or_insert_default().extend(labels(agent));
+    node.metadata.annotations.get_or_insert_default().extend(annotations);
+    let spec = node.spec.get_or_insert_default();
+    spec.pod_cidr = pod_cidrs.first().cloned();
+    spec.pod_cidrs = Some(pod_cidrs).filter(|ranges| !ranges.is_empty());
+    node.status = Some(status::compute(
+        agent,
+        version,
+        &RuntimeHealth::default(),
+        &[],
+        Vec::new(),
+    ));
     Ok(api.create(&node).await?)
 }
 
@@ -234,7 +224,11 @@ async fn write(agent: &Agent, status: &NodeStatus) -> Result<Node> {
     let api = Api::<Node>::all(agent.client.clone());
     let mut status =
         keelson_client::json::to_value(status).map_err(|e| Error::Config(format!("encode the node's status: {e}")))?;
-    if let Some(addresses) = status["addresses"].as_array_mut() {
+    if agent.options.registration.has_cloud_provider
+        && let Some(fields) = status.as_object_mut()
+    {
+        fields.remove("addresses");
+    } else if let Some(addresses) = status["addresses"].as_array_mut() {
         // Addresses merge by type, which would fold the InternalIPs of two families into one.
         addresses.push(json!({"$patch": "replace"}));
     }

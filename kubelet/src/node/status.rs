@@ -46,6 +46,11 @@ pub fn compute(
     };
     let port = options.advertise_port.unwrap_or(agent.server_addr.port());
     let internal = options.node_ips().into_iter().map(|ip| address("InternalIP", ip));
+    let external = options
+        .registration
+        .external_ips
+        .iter()
+        .map(|ip| address("ExternalIP", ip.to_string()));
     let mut status = NodeStatus {
         capacity: Some(resources(
             machine.cpus.to_string(),
@@ -60,7 +65,12 @@ pub fn compute(
             options.pods_max,
         )),
         conditions: Some(conditions(agent, health, have)),
-        addresses: Some(internal.chain([address("Hostname", options.hostname())]).collect()),
+        addresses: Some(
+            internal
+                .chain(external)
+                .chain([address("Hostname", options.hostname())])
+                .collect(),
+        ),
         daemon_endpoints: Some(NodeDaemonEndpoints {
             kubelet_endpoint: Some(DaemonEndpoint { port: i32::from(port) }),
         }),

@@ -9,7 +9,7 @@ use std::path::Path;
 
 const ETHERNET_MTU: u32 = 1500;
 /// The kernel turns IPv6 off on a link with a smaller MTU.
-const IPV6_MTU_MIN: u32 = 1280;
+pub(crate) const IPV6_MTU_MIN: u32 = 1280;
 /// The addresses before this one in a node's range belong to the node.
 const FIRST_POD: u8 = 16;
 

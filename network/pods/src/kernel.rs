@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// Marks our routes: `ip route show proto 107` lists them.
-const PROTOCOL: u8 = 107;
+pub const PROTOCOL: u8 = 107;
 /// The kernel compares a new IPv4 route with all that have the same link and metric: 100,000 would take many minutes.
 const ROUTES_PER_METRIC: usize = 1000;
 

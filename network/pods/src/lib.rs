@@ -1,8 +1,8 @@
 //! The pod network between machines: a route to each other node's pod ranges. The route is direct when both nodes are
-//! on one subnet, and goes through a VXLAN tunnel otherwise.
+//! on one subnet, and goes through a VXLAN tunnel otherwise. [`wireguard`] takes the place of both.
 //!
 //! What it is not: it creates no pod's link (the CNI plugin `ptp` does, configured by [`cni`]), translates no Service
-//! address, encrypts nothing, and writes nothing to the API.
+//! address, and writes nothing to the API but the public key of WireGuard.
 //!
 //! Invariants: a change of one Node touches that Node's entries only; no route leads outside the cluster's pod ranges;
 //! the tunnel exists only while a peer needs it, and accepts packets from peers only; what another program deletes is
@@ -22,6 +22,7 @@ mod routes;
 mod tests;
 mod tool;
 mod tunnel;
+pub mod wireguard;
 
 pub use plan::Peer;
 
@@ -57,6 +58,8 @@ pub struct Options {
     pub table: String,
     /// Use the tunnel on one subnet too, for networks that drop packets with pods' addresses.
     pub always_tunnel: bool,
+    /// The tunnel leads to a node's ExternalIP, if it has one.
+    pub prefers_external: bool,
     /// Masquerade what pods send out of the cluster, where no other component does.
     pub masquerade: bool,
 }
@@ -73,6 +76,9 @@ pub enum Error {
     /// A transaction of nftables failed.
     #[error(transparent)]
     Nftables(#[from] keelson_nftables::Error),
+    /// The node's public key could not be published.
+    #[error("write the Node: {0}")]
+    Api(#[from] keelson_client::Error),
 }
 
 /// A running part of this crate. It is boxed so that it is compiled here and not with each caller.
@@ -92,15 +98,23 @@ pub fn run(options: Options, client: Client, stop: CancellationToken) -> Task {
 /// Removes the routes, the tunnel and the table that [`run`] made. Blocks.
 pub fn remove(cluster_cidrs: &[IpNet], tunnel: &str, table: &str) -> Result<(), Error> {
     tunnel::remove(tunnel)?;
+    wireguard::remove(cluster_cidrs, tunnel)?;
     kernel::remove_routes(cluster_cidrs)?;
     Ok(keelson_nftables::remove_table(table)?)
 }
 
-async fn follow(options: Options, client: Client, stop: CancellationToken) -> Result<(), Error> {
+/// The Nodes, and the names of those whose [`Peer`] has changed.
+struct Nodes {
+    store: keelson_client::Store<Node>,
+    changed: Arc<Mutex<BTreeSet<String>>>,
+    wake: Arc<Notify>,
+}
+
+async fn watch_nodes(client: Client, fields: &'static str, stop: CancellationToken) -> Nodes {
     let changed = Arc::new(Mutex::new(BTreeSet::new()));
     let wake = Arc::new(Notify::new());
     let nodes = Informer::<Node>::new(Api::all(client), ListParams::default())
-        .batched(keelson_client::node::ROUTE_FIELDS)
+        .batched(fields)
         .with_transform(|node| {
             node.status = node.status.take().map(|status| NodeStatus {
                 addresses: status.addresses,
@@ -116,8 +130,20 @@ async fn follow(options: Options, client: Client, stop: CancellationToken) -> Re
     });
     let nodes = nodes.run(stop);
     nodes.wait_synced().await;
+    Nodes {
+        store: nodes.store(),
+        changed,
+        wake,
+    }
+}
 
-    let mut routes = Routes::new(options, nodes.store());
+async fn follow(options: Options, client: Client, stop: CancellationToken) -> Result<(), Error> {
+    let Nodes { store, changed, wake } = watch_nodes(client, keelson_client::node::ROUTE_FIELDS, stop).await;
+    if links::index(&wireguard::link_name(&options.tunnel)).is_some() {
+        let options = options.clone();
+        tool::unblock(move || wireguard::remove(&options.cluster_cidrs, &options.tunnel)).await?;
+    }
+    let mut routes = Routes::new(options, store);
     let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MAX);
     loop {
         let names = std::mem::take(&mut *changed.lock());

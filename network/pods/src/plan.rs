@@ -15,6 +15,10 @@ const TUNNEL_LABEL: &str = "keelson.io/vxlan";
 pub struct Peer {
     /// Internal addresses come first.
     pub addresses: Vec<IpAddr>,
+    /// Those of them that are of type ExternalIP.
+    pub external: Vec<IpAddr>,
+    /// Its public key, if it runs WireGuard.
+    pub key: Option<crate::wireguard::Key>,
     /// Its pod ranges, the primary family first.
     pub ranges: Vec<IpNet>,
     /// Whether its label asks for the tunnel.
@@ -25,14 +29,17 @@ impl Peer {
     /// Leaves out addresses that no other machine could reach.
     pub fn of(node: &Node) -> Peer {
         let listed = || node.status.iter().flat_map(|status| status.addresses.iter().flatten());
-        let addresses = ["InternalIP", "ExternalIP"]
-            .into_iter()
-            .flat_map(|kind| listed().filter(move |address| address.type_ == kind))
-            .filter_map(|address| address.address.parse::<IpAddr>().ok())
-            .filter(|ip| !ip.is_loopback() && !ip.is_unspecified() && !ip.is_multicast());
+        let addresses = |kind: &'static str| {
+            listed()
+                .filter(move |address| address.type_ == kind)
+                .filter_map(|address| address.address.parse::<IpAddr>().ok())
+                .filter(|ip| !ip.is_loopback() && !ip.is_unspecified() && !ip.is_multicast())
+        };
         let ranges = node.spec.iter().flat_map(|spec| spec.pod_cidrs.iter().flatten());
         Peer {
-            addresses: addresses.collect(),
+            addresses: addresses("InternalIP").chain(addresses("ExternalIP")).collect(),
+            external: addresses("ExternalIP").collect(),
+            key: crate::wireguard::published_key(node),
             ranges: ranges
                 .filter_map(|range| Some(range.parse::<IpNet>().ok()?.trunc()))
                 .collect(),
@@ -46,6 +53,19 @@ impl Peer {
             .iter()
             .copied()
             .find(|ip| ip.is_ipv4() == other.is_ipv4())
+    }
+
+    /// Where the node `own` sends what it tunnels to this one. Nodes behind one NAT use their internal addresses.
+    pub(crate) fn destination(&self, own: &Peer, options: &Options) -> Option<IpAddr> {
+        let end = own.tunnel_end()?;
+        let external = self
+            .external
+            .iter()
+            .copied()
+            .find(|ip| ip.is_ipv4() == end.is_ipv4() && !own.external.contains(ip));
+        external
+            .filter(|_| options.prefers_external)
+            .or_else(|| self.address_like(end))
     }
 
     /// The address of the node's end of the tunnel. Every node prefers IPv4, so that both ends agree.
@@ -118,21 +138,12 @@ pub fn entries(options: &Options, own: &Peer, uplinks: &[Link], peer: &Peer) -> 
     }
     let always_tunnel = options.always_tunnel || own.always_tunnel || peer.always_tunnel;
     for &range in &peer.ranges {
-        if !options.cluster_cidrs.iter().any(|cluster| cluster.contains(&range)) {
-            return Err(format!("its pod range {range} is outside the cluster's"));
-        }
-        if own
-            .ranges
-            .iter()
-            .any(|mine| mine.contains(&range) || range.contains(mine))
-        {
-            return Err(format!("its pod range {range} overlaps this node's"));
-        }
+        check_range(options, own, range)?;
         if let Some(route) = direct_route(own, uplinks, peer, range).filter(|_| !always_tunnel) {
             entries.push(route);
             continue;
         }
-        let node = own.tunnel_end().and_then(|end| peer.address_like(end));
+        let node = peer.destination(own, options);
         let node = node.ok_or("it has no address of this node's family")?;
         let via = next_hop(&range);
         entries.extend([
@@ -150,6 +161,21 @@ pub fn entries(options: &Options, own: &Peer, uplinks: &[Link], peer: &Peer) -> 
         ]);
     }
     Ok(entries)
+}
+
+/// Fails unless `range` can be that of another node than `own`.
+pub fn check_range(options: &Options, own: &Peer, range: IpNet) -> Result<(), String> {
+    if !options.cluster_cidrs.iter().any(|cluster| cluster.contains(&range)) {
+        return Err(format!("its pod range {range} is outside the cluster's"));
+    }
+    if own
+        .ranges
+        .iter()
+        .any(|mine| mine.contains(&range) || range.contains(mine))
+    {
+        return Err(format!("its pod range {range} overlaps this node's"));
+    }
+    Ok(())
 }
 
 /// Only the subnet of the node's own address counts, so that the peer decides the same. A link without Ethernet
@@ -175,7 +201,7 @@ mod tests {
         Peer {
             addresses: address.parse().into_iter().collect(),
             ranges: range.parse().into_iter().collect(),
-            always_tunnel: false,
+            ..Peer::default()
         }
     }
 

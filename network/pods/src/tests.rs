@@ -16,6 +16,7 @@ pub fn options(n: usize) -> Options {
         tunnel: "tunnel".into(),
         table: "keelson.network".into(),
         always_tunnel: false,
+        prefers_external: false,
         masquerade: false,
     }
 }
@@ -292,6 +293,7 @@ fn pods_pass_a_foreign_chain_that_drops_and_its_owner_gets_it_back_unchanged() {
     a.host.nft(FOREIGN);
     let before = a.host.nft("list ruleset");
     let needs = || firewall::Needs {
+        udp_port: None,
         ranges: options(1).cluster_cidrs,
         tcp_ports: vec![6443],
     };

@@ -28,6 +28,8 @@ pub struct Workers {
     /// The node of this server's own machine. It has the cluster's keys, so nothing is kept from it.
     pub own_node: String,
     pub pod_ranges: Vec<IpNet>,
+    /// Another CNI assigns pods' addresses, so any node may have any address of those ranges.
+    pub has_foreign_cni: bool,
     /// The ranges of Services and of load balancers.
     pub service_ranges: Vec<IpNet>,
 }

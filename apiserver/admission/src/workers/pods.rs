@@ -64,7 +64,8 @@ impl Restriction {
         let ranges: Vec<IpNet> = ranges.filter_map(|range| text(range).parse().ok()).collect();
         claimed.retain(|ip| !ranges.iter().any(|range| range.contains(ip)) && !addresses::is_of_node(*ip, &node));
         for ip in &claimed {
-            let of_others = self.is_of_pods(*ip).then_some("it is outside the node's pod range");
+            let of_others =
+                (self.is_of_pods(*ip) && !self.cluster.has_foreign_cni).then_some("it is outside the node's pod range");
             if let Some(why) = self.reserved(*ip).or(of_others) {
                 return w.refuse(format!("give a pod the address {ip}: {why}"));
             }

@@ -30,10 +30,13 @@ impl Restriction {
         match operation {
             Operation::Create => self.new_volume(w).await,
             Operation::Update => {
-                let [new, old] = [w.new, w.old].map(|volume| {
+                let [mut new, old] = [w.new, w.old].map(|volume| {
                     let metadata = &volume["metadata"];
                     json!([volume["spec"], metadata["labels"], metadata["annotations"]])
                 });
+                if !same(&new[0]["capacity"], &old[0]["capacity"]) && self.has_requested_size(w.new).await? {
+                    new[0]["capacity"] = old[0]["capacity"].clone();
+                }
                 match same(&new, &old) {
                     true => Ok(()),
                     false => w.refuse("modify anything of a volume but its finalizers"),
@@ -43,13 +46,24 @@ impl Restriction {
         }
     }
 
+    async fn claim(&self, reference: &Value) -> Result<Option<Value>, ApiError> {
+        match [text(&reference["namespace"]), text(&reference["name"])] {
+            ["", _] | [_, ""] => Ok(None),
+            [namespace, name] => core_object(&self.objects, "persistentvolumeclaims", namespace, name).await,
+        }
+    }
+
+    /// A volume may grow to what its claim requests.
+    async fn has_requested_size(&self, volume: &Value) -> Result<bool, ApiError> {
+        let claim = self.claim(&volume["spec"]["claimRef"]).await?.unwrap_or_default();
+        Ok(claim["spec"]["volumeName"] == meta::name(volume)
+            && volume["spec"]["capacity"] == json!({"storage": claim["spec"]["resources"]["requests"]["storage"]}))
+    }
+
     /// The reference has the claim's UID, so the volume never binds to a later claim of that name.
     async fn new_volume(&self, w: &Write<'_>) -> Result<(), ApiError> {
         let reference = &w.new["spec"]["claimRef"];
-        let claim = match [text(&reference["namespace"]), text(&reference["name"])] {
-            ["", _] | [_, ""] => None,
-            [namespace, name] => core_object(&self.objects, "persistentvolumeclaims", namespace, name).await?,
-        };
+        let claim = self.claim(reference).await?;
         let is_for = |claim: &Value| {
             meta::uid(claim) == text(&reference["uid"])
                 && meta::name(w.new) == format!("pvc-{}", meta::uid(claim))

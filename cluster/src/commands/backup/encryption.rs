@@ -18,14 +18,19 @@ fn failure(error: impl ToString) -> io::Error {
     io::Error::other(error.to_string())
 }
 
-fn derive_key(passphrase: &[u8], salt: &[u8]) -> io::Result<LessSafeKey> {
+/// A key from a passphrase, by Argon2id.
+pub fn stretch(passphrase: &[u8], salt: &[u8]) -> io::Result<[u8; 32]> {
     let params = Params::new(64 << 10, 3, 4, None).map_err(failure)?;
     let memory = vec![Block::default(); params.block_count()];
     let mut key = [0; 32];
     Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
         .hash_password_into_with_memory(passphrase, salt, &mut key, memory)
         .map_err(failure)?;
-    UnboundKey::new(&CHACHA20_POLY1305, &key)
+    Ok(key)
+}
+
+fn derive_key(passphrase: &[u8], salt: &[u8]) -> io::Result<LessSafeKey> {
+    UnboundKey::new(&CHACHA20_POLY1305, &stretch(passphrase, salt)?)
         .map(LessSafeKey::new)
         .map_err(failure)
 }

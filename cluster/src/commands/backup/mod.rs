@@ -3,19 +3,24 @@
 //! A backup is a manifest and a snapshot of the datastore, encrypted as one stream. Backups, snapshots and restored
 //! folders get their names only when they are complete.
 
+mod bucket;
 mod encryption;
 mod manifest;
 mod passphrase;
 mod restore;
+pub mod s3;
 mod schedule;
 mod snapshot;
 
+pub use encryption::stretch;
 pub use manifest::input_file;
-pub use restore::restore;
+pub use restore::{create_store, restore};
 pub use schedule::{Schedule, last_failure, newest_snapshot};
 
 use crate::commands::NameArgs;
+use crate::commands::join::api;
 use crate::state::State;
+use crate::state::config::{Config, Given};
 use crate::state::layout::Layout;
 use keelson_print::println;
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -28,8 +33,15 @@ use std::path::{Path, PathBuf};
 pub struct BackupArgs {
     #[command(flatten)]
     name: NameArgs,
-    /// The backup; an earlier backup of this name is replaced
-    file: PathBuf,
+    /// The backup; an earlier backup of this name is replaced. --check also takes s3:NAME and s3:latest
+    #[arg(required_unless_present_any = ["s3", "list"])]
+    file: Option<PathBuf>,
+    /// Send a backup to the S3 bucket of the settings
+    #[arg(long, conflicts_with_all = ["file", "check"])]
+    s3: bool,
+    /// List the backups in that bucket
+    #[arg(long, conflicts_with_all = ["file", "check", "s3", "snapshot"])]
+    list: bool,
     /// Read FILE and verify it, instead of writing it
     #[arg(long)]
     check: bool,
@@ -43,9 +55,110 @@ pub struct BackupArgs {
 
 /// Writes or checks a backup.
 pub fn run(args: &BackupArgs) -> Result<()> {
-    if !args.check {
-        return create(&Layout::new(&args.name.name)?, args);
+    let layout = Layout::new(&args.name.name)?;
+    match &args.file {
+        Some(file) if args.check => check(&layout, file, args),
+        Some(file) if file.to_string_lossy().starts_with("s3:") => {
+            Err(Failure::new("`keelson backup --s3` sends a backup to S3, and names it"))
+        }
+        Some(file) => create(&layout, file, args),
+        None if args.list => api::block_on(list(&layout)),
+        None => {
+            let mut state = master(&layout)?;
+            crate::host::proxies::put_in_force(&state);
+            state.master.backup_passphrase_file = args.passphrase_file.clone().or(state.master.backup_passphrase_file);
+            let snapshot = args
+                .snapshot
+                .as_deref()
+                .map_or_else(|| take_snapshot(&layout, &state), open)?;
+            let url = api::block_on(async {
+                s3::save(
+                    &layout,
+                    &state,
+                    api::local_client(&layout, &state).ok().as_ref(),
+                    snapshot,
+                    false,
+                )
+                .await
+            })?;
+            println!("wrote {url}: keys, settings and a snapshot, but no volumes or images");
+            Ok(())
+        }
     }
+}
+
+/// The settings with which S3 is reached, also on a machine that has only their file. It sets this process's proxies.
+fn remote_settings(layout: &Layout, config: Option<&Config>) -> Result<State> {
+    let known = State::load_or_copy(layout);
+    let keys = match config {
+        Some(config) => config.keys.clone(),
+        None => Config::resolve(layout, known.as_ref(), &Given::default(), Default::default())?.keys,
+    };
+    let mut state = known.unwrap_or_default();
+    keys.master.apply(&mut state.master);
+    keys.machine.node.apply(&mut state.node);
+    state.token = keys.token.unwrap_or(state.token);
+    crate::host::proxies::put_in_force(&state);
+    Ok(state)
+}
+
+async fn list(layout: &Layout) -> Result<()> {
+    let state = remote_settings(layout, None)?;
+    let (bucket, _) = s3::open(&state, api::local_client(layout, &state).ok().as_ref()).await?;
+    for (name, bytes) in s3::list(&bucket).await? {
+        println!("{}  {} KiB", bucket.url(&name), bytes >> 10);
+    }
+    Ok(())
+}
+
+/// A backup or a snapshot to read, on this machine or in S3.
+struct Source<'a> {
+    given: &'a Path,
+    passphrase_file: Option<&'a Path>,
+    downloaded: Option<(tempfile::NamedTempFile, State)>,
+}
+
+impl<'a> Source<'a> {
+    fn open(
+        layout: &Layout,
+        given: &'a Path,
+        passphrase_file: Option<&'a Path>,
+        config: Option<&Config>,
+    ) -> Result<Self> {
+        let downloaded = given.to_str().and_then(|text| text.strip_prefix("s3:")).map(|name| {
+            let state = remote_settings(layout, config)?;
+            s3::download(layout, &state, name).map(|file| (file, state))
+        });
+        Ok(Source {
+            given,
+            passphrase_file,
+            downloaded: downloaded.transpose()?,
+        })
+    }
+
+    fn path(&self) -> &Path {
+        self.downloaded.as_ref().map_or(self.given, |(file, _)| file.path())
+    }
+
+    /// The manifest of a backup, and a reader of its snapshot.
+    fn decrypt(&self) -> Result<(Manifest, impl Read)> {
+        let file = open(self.path())?;
+        let of_settings = self
+            .downloaded
+            .as_ref()
+            .filter(|_| self.passphrase_file.is_none())
+            .and_then(|(_, state)| s3::passphrase(state).ok());
+        let plain = encryption::Decryptor::new(
+            &of_settings.map_or_else(|| passphrase::read(self.passphrase_file, false), Ok)?,
+            file,
+        );
+        let mut plain = BufReader::new(plain.context(|| format!("read {}", self.given.display()))?);
+        Ok((Manifest::read(&mut plain)?, plain))
+    }
+}
+
+fn check(layout: &Layout, file: &Path, args: &BackupArgs) -> Result<()> {
+    let source = Source::open(layout, file, args.passphrase_file.as_deref(), None)?;
     let (
         Manifest {
             version,
@@ -54,25 +167,41 @@ pub fn run(args: &BackupArgs) -> Result<()> {
             ..
         },
         mut rest,
-    ) = decrypt(&args.file, args.passphrase_file.as_deref())?;
+    ) = source.decrypt()?;
     let size = snapshot::verify(&mut rest)?;
     println!(
         "{} is complete: made on {} at {created} by Keelson {version}, with a snapshot of {} KiB",
-        args.file.display(),
+        file.display(),
         state.node_name,
         size >> 10
     );
     Ok(())
 }
 
-fn create(layout: &Layout, args: &BackupArgs) -> Result<()> {
+fn master(layout: &Layout) -> Result<State> {
     crate::host::preflight::root()?;
     let state = State::load(layout)?.ok_or_else(|| Failure::new(format!("there is no cluster {:?}", layout.name)))?;
     if !state.is_master() {
         return Err(Failure::new("a worker has no datastore: run this on a master"));
     }
-    let writing = || format!("write {}", args.file.display());
-    let path = std::path::absolute(&args.file).context(writing)?;
+    Ok(state)
+}
+
+/// Writes the backup of a snapshot, and returns that one's size.
+fn write(layout: &Layout, state: &State, mut snapshot: &File, passphrase: &[u8], output: &mut File) -> Result<u64> {
+    snapshot.rewind().context(|| "read the snapshot")?;
+    let size = snapshot::verify(&mut snapshot)?;
+    let manifest = Manifest::collect(layout, state.clone())?;
+    let written = snapshot
+        .rewind()
+        .and_then(|()| encryption::encrypt(passphrase, &mut manifest.as_slice().chain(snapshot), output));
+    written.map(|()| size).context(|| "write the backup")
+}
+
+fn create(layout: &Layout, file: &Path, args: &BackupArgs) -> Result<()> {
+    let state = master(layout)?;
+    let writing = || format!("write {}", file.display());
+    let path = std::path::absolute(file).context(writing)?;
     if let Ok(old) = path.symlink_metadata()
         && !(old.is_file() && (old.len() == 0 || is_backup(&path)?))
     {
@@ -82,22 +211,18 @@ fn create(layout: &Layout, args: &BackupArgs) -> Result<()> {
         )));
     }
     let passphrase = passphrase::read(args.passphrase_file.as_deref(), true)?;
-    let mut snapshot = match &args.snapshot {
-        Some(path) => open(path)?,
-        None => take_snapshot(layout, &state)?,
-    };
-    snapshot.rewind().context(|| "read the snapshot")?;
-    let size = snapshot::verify(&mut snapshot)?;
-    let manifest = Manifest::collect(layout, state)?;
-    let mut write = || {
-        let mut output = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(&path))?;
-        snapshot.rewind()?;
-        encryption::encrypt(&passphrase, &mut manifest.as_slice().chain(&snapshot), &mut output)?;
-        output.as_file().sync_all()?;
-        output.persist(&path)?;
-        sync_parent(&path)
-    };
-    write().context(writing)?;
+    let snapshot = args
+        .snapshot
+        .as_deref()
+        .map_or_else(|| take_snapshot(layout, &state), open)?;
+    let mut output = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(&path)).context(writing)?;
+    let size = write(layout, &state, &snapshot, &passphrase, output.as_file_mut())?;
+    output
+        .as_file()
+        .sync_all()
+        .and_then(|()| Ok(output.persist(&path)?))
+        .and_then(|_| sync_parent(&path))
+        .context(writing)?;
     println!(
         "wrote {}: keys, settings and a snapshot of {} KiB, but no volumes or images",
         path.display(),
@@ -134,14 +259,6 @@ fn open(path: &Path) -> Result<File> {
 
 fn is_backup(path: &Path) -> Result<bool> {
     encryption::is_encrypted(&mut open(path)?).context(|| format!("read {}", path.display()))
-}
-
-/// The manifest of a backup, and a reader of its snapshot.
-fn decrypt(path: &Path, passphrase_file: Option<&Path>) -> Result<(Manifest, impl Read)> {
-    let file = open(path)?;
-    let plain = encryption::Decryptor::new(&passphrase::read(passphrase_file, false)?, file);
-    let mut plain = BufReader::new(plain.context(|| format!("read {}", path.display()))?);
-    Ok((Manifest::read(&mut plain)?, plain))
 }
 
 fn sync_parent(path: &Path) -> io::Result<()> {

@@ -1,9 +1,10 @@
 //! `keelson up --restore`. It prepares the data folder; the start that follows is an ordinary one.
 
 use super::manifest::Manifest;
+use crate::commands::down;
 use crate::commands::upgrade::version;
-use crate::commands::{UpArgs, down};
 use crate::host::{control, preflight};
+use crate::state::config::{Config, Keys};
 use crate::state::data::delete::{self, Attempt};
 use crate::state::data::{self, store, survey};
 use crate::state::layout::{Layout, private_dir};
@@ -22,12 +23,16 @@ const REVISION_BUMP_MIN: u64 = 1_000_000_000;
 
 /// Restores a backup on a machine without this cluster, or what is damaged on one that has it, or a snapshot on a master
 /// that is down. What it replaces is kept.
-pub fn restore(layout: &Layout, file: &Path, args: &UpArgs) -> Result<()> {
+pub fn restore(layout: &Layout, file: &Path, passphrase_file: Option<&Path>, config: &Config) -> Result<()> {
     preflight::machine()?;
+    let (source, args) = (
+        super::Source::open(layout, file, passphrase_file, Some(config))?,
+        &config.keys,
+    );
     let name = &layout.name;
     let is_ready = control::ask(layout).ok().flatten().is_some_and(|report| report.ready);
     let known = State::load_or_copy(layout);
-    if !super::is_backup(file)? {
+    if !super::is_backup(source.path())? {
         let state = known.ok_or_else(|| {
             Failure::new(format!(
                 "{} is not a file of `keelson backup`; a snapshot alone lacks the cluster's keys",
@@ -39,7 +44,7 @@ pub fn restore(layout: &Layout, file: &Path, args: &UpArgs) -> Result<()> {
                 "cluster {name:?} is up: run `keelson down` before a restore"
             )));
         }
-        return from_snapshot(layout, file, &state);
+        return from_snapshot(layout, source.path(), &state);
     }
     let keys = Pki::of(layout);
     let has_cluster = known.is_some() || survey::has_run(layout) || !data::entries(&layout.store()).is_empty();
@@ -62,7 +67,7 @@ pub fn restore(layout: &Layout, file: &Path, args: &UpArgs) -> Result<()> {
     if !has_cluster {
         survey::check_new(layout)?;
     }
-    let (manifest, mut snapshot) = super::decrypt(file, args.passphrase_file.as_deref())?;
+    let (manifest, mut snapshot) = source.decrypt()?;
     version::check_data(manifest.version.parse()?, version::own()?)?;
     if !has_cluster {
         return on_empty_machine(layout, &manifest, &mut snapshot, args);
@@ -85,7 +90,10 @@ pub fn restore(layout: &Layout, file: &Path, args: &UpArgs) -> Result<()> {
         check_is_alone(layout, &state)?;
         replace_store(layout, &state, &mut snapshot)?;
     }
-    let is_damaged = |name: &str| SHARED_FILES.contains(&name) && !intact.contains(&name);
+    let is_damaged = |name: &str| {
+        (SHARED_FILES.contains(&name) && !intact.contains(&name))
+            || (name == "keyring.json" && crate::state::pki::keyring::Keyring::load(layout).is_err())
+    };
     manifest.write_files(&layout.data, |name| name.strip_prefix("pki/").is_some_and(is_damaged))?;
     if State::load(layout).is_err() {
         data::keep_damaged(&layout.state_file())?;
@@ -109,7 +117,7 @@ fn lost_state(layout: &Layout, manifest: &Manifest) -> Result<State> {
 }
 
 /// The state file comes last. Without it nothing starts, and a restore that was interrupted can be repeated.
-fn on_empty_machine(layout: &Layout, manifest: &Manifest, snapshot: &mut dyn Read, args: &UpArgs) -> Result<()> {
+fn on_empty_machine(layout: &Layout, manifest: &Manifest, snapshot: &mut dyn Read, args: &Keys) -> Result<()> {
     let (state, attempt) = (new_state(layout, manifest, args)?, Attempt::begin(layout));
     let restored = private_dir(Path::new(crate::state::layout::DATA_ROOT))
         .and_then(|()| private_dir(&layout.data))
@@ -128,7 +136,7 @@ fn on_empty_machine(layout: &Layout, manifest: &Manifest, snapshot: &mut dyn Rea
 }
 
 /// The machine takes the place of the master that made the backup: its Node, pod ranges and API port.
-fn new_state(layout: &Layout, manifest: &Manifest, args: &UpArgs) -> Result<State> {
+fn new_state(layout: &Layout, manifest: &Manifest, args: &Keys) -> Result<State> {
     let (saved, mut flags) = (&manifest.state, args.machine.clone());
     flags.node_name = Some(saved.node_name.clone());
     if flags.api_port == 0 {
@@ -145,6 +153,12 @@ fn new_state(layout: &Layout, manifest: &Manifest, args: &UpArgs) -> Result<Stat
     state.node_cidrs.clone_from(&saved.node_cidrs);
     (state.snapshots, state.quota_bytes) = (saved.snapshots, saved.quota_bytes);
     state.apiserver_args = manifest.apiserver_args(&layout.data);
+    // Its other settings name addresses and files of the old machine, and a drill must not write into its bucket.
+    (state.token, state.master.agent_token) = (saved.token.clone(), saved.master.agent_token.clone());
+    state
+        .master
+        .service_node_port_range
+        .clone_from(&saved.master.service_node_port_range);
     state.with_flags(&args.cluster, &args.machine)
 }
 
@@ -173,6 +187,11 @@ fn aside(layout: &Layout) -> PathBuf {
 fn replace_store(layout: &Layout, state: &State, snapshot: &mut dyn Read) -> Result<()> {
     let aside = aside(layout);
     store::replace(&layout.store(), &stage_store(layout, state, snapshot)?, &aside)?;
+    // Its Secrets may be under an older key, or under none.
+    let marker = crate::components::orders::keys::rewritten_marker(layout);
+    if marker.exists() {
+        keelson_stdx::atomic::write_private(&marker, b"")?;
+    }
     println!("  restored the datastore");
     if aside.exists() {
         println!("  the previous one is in {}", aside.display());
@@ -190,17 +209,19 @@ fn stage_store(layout: &Layout, state: &State, snapshot: &mut dyn Read) -> Resul
     let unpacked = File::create(&file).and_then(|mut to| io::copy(snapshot, &mut to));
     let created = unpacked
         .context(|| "unpack the snapshot")
-        .and_then(|_| create_store(&file, &new, state));
+        .and_then(|_| create_store(&file, true, &new, state));
     delete::scratch(&file)?;
     created
         .or_else(|error| delete::scratch(&new).and(Err(error)))
         .map(|()| new)
 }
 
-fn create_store(snapshot: &Path, folder: &Path, state: &State) -> Result<()> {
+/// Makes the datastore of a single master in `folder`.
+pub fn create_store(snapshot: &Path, has_checksum: bool, folder: &Path, state: &State) -> Result<()> {
     let now = jiff::Timestamp::now();
     let wanted = archive::Restore {
         file: snapshot.to_owned(),
+        skip_hash_check: !has_checksum,
         name: state.node_name.clone(),
         data_dir: folder.to_owned(),
         initial_cluster: [(state.node_name.clone(), Vec::new())].into(),

@@ -1,9 +1,10 @@
-//! Snapshots that a master takes by itself, on its own disk.
+//! Snapshots that a master takes by itself, on its own disk and in S3.
 
 use super::snapshot;
-use crate::host::control::EtcdAccess;
+use crate::state::State;
 use crate::state::data::{self, Disk, delete};
 use crate::state::layout::{Layout, private_dir};
+use keelson_client::Client;
 use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde::{Deserialize, Serialize};
@@ -27,7 +28,7 @@ pub struct Schedule {
     #[arg(long = "snapshot-interval", value_name = "DURATION", value_parser = parse_seconds)]
     interval_seconds: Option<u32>,
     /// How many local snapshots are kept (default: 5)
-    #[arg(long = "snapshot-retention", value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long = "snapshot-retention", alias = "etcd-snapshot-retention", value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
     retention: Option<u16>,
 }
 
@@ -50,6 +51,11 @@ impl Schedule {
         }
     }
 
+    /// How many are kept.
+    pub fn retention(self) -> u16 {
+        self.retention.unwrap_or(RETENTION)
+    }
+
     /// `None` if snapshots are turned off.
     pub fn interval(self) -> Option<Duration> {
         let interval = self
@@ -59,8 +65,8 @@ impl Schedule {
     }
 
     /// Takes the snapshots. One that fails keeps no machine from serving: it is noted for [`last_failure`], and tried again.
-    pub async fn run(self, layout: &Layout, access: &EtcdAccess) -> Result<()> {
-        while let Err(error) = self.take_until_failure(layout, access).await {
+    pub async fn run(self, layout: &Layout, state: &State, admin: &Client) -> Result<()> {
+        while let Err(error) = self.take_until_failure(layout, state, admin).await {
             tracing::warn!(%error, "take a snapshot of the datastore");
             write_private(&failure_file(layout), error.to_string().as_bytes())?;
             tokio::time::sleep(DELAY.min(self.interval().unwrap_or(DELAY))).await;
@@ -68,9 +74,18 @@ impl Schedule {
         Ok(())
     }
 
-    async fn take_until_failure(self, layout: &Layout, access: &EtcdAccess) -> Result<()> {
+    async fn take_until_failure(self, layout: &Layout, state: &State, admin: &Client) -> Result<()> {
         let folder = layout.data.join("snapshots");
         let writing = || format!("write a snapshot to {}", folder.display());
+        let access = &crate::commands::status::etcd_access(layout, state);
+        let cron = state
+            .master
+            .etcd_snapshot_schedule_cron
+            .as_deref()
+            .map(crate::state::config::table::parse_cron)
+            .transpose()?;
+        // After a failure of S3, the snapshot that is there is sent again, and local ones go on.
+        let mut unsent = newest_snapshot(layout).filter(|_| state.master.etcd_s3 && last_failure(layout).is_some());
         while let Some(interval) = self.interval() {
             // The time comes from files, so a machine that restarts often still gets its snapshots.
             let newest = list(&folder)
@@ -81,13 +96,22 @@ impl Schedule {
                 .and_then(|file| file.modified())
                 .context(writing)?
                 .elapsed();
-            tokio::time::sleep(
-                interval
+            let now = jiff::Timestamp::now();
+            let pause = match cron.as_ref().and_then(|cron| cron.next(now)) {
+                Some(next) => next.duration_since(now).unsigned_abs(),
+                None => interval
                     .saturating_sub(age.unwrap_or_default())
                     .max(DELAY.min(interval)),
-            )
-            .await;
-
+            };
+            let due = tokio::time::Instant::now() + pause;
+            while let Some(path) = &unsent {
+                if send(layout, state, admin, path).await? || tokio::time::Instant::now() + DELAY >= due {
+                    unsent = None;
+                } else {
+                    tokio::time::sleep(DELAY).await;
+                }
+            }
+            tokio::time::sleep_until(due).await;
             check_room(layout, &folder)?;
             private_dir(&folder)?;
             let path = folder.join(format!("{PREFIX}{}.db", data::timestamp()));
@@ -99,11 +123,29 @@ impl Schedule {
             fs::rename(&partial, &path)
                 .and_then(|()| super::sync_parent(&path))
                 .context(writing)?;
-            prune(&folder, &path, self.retention.unwrap_or(RETENTION)).context(|| "remove old snapshots")?;
-            delete::scratch(&failure_file(layout))?;
+            prune(&folder, &path, self.retention()).context(|| "remove old snapshots")?;
             tracing::info!(path = %path.display(), "saved a snapshot of the datastore");
+            if state.master.etcd_s3 {
+                unsent = Some(path);
+            } else {
+                delete::scratch(&failure_file(layout))?;
+            }
         }
         Ok(())
+    }
+}
+
+/// Returns whether S3 has the backup.
+async fn send(layout: &Layout, state: &State, admin: &Client, snapshot: &Path) -> Result<bool> {
+    match super::s3::save(layout, state, Some(admin), super::open(snapshot)?, true).await {
+        Ok(url) => {
+            tracing::info!(url, "sent a backup");
+            delete::scratch(&failure_file(layout)).map(|()| true)
+        }
+        Err(error) => {
+            tracing::warn!(%error, "send a backup");
+            write_private(&failure_file(layout), error.to_string().as_bytes()).map(|()| false)
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::components::addon_objects::{RBAC, binding, rule, set};
 use crate::components::cluster_settings;
 use crate::components::identity::NODE_COMPONENTS;
+use keelson_apiserver::streaming::machines::{PROGRAM_PATH, TUNNEL_PATH};
 use keelson_client::Client;
 use keelson_stdx::failure::Result;
 use serde_json::{Value, json};
@@ -13,6 +14,15 @@ const NODES: &str = "system:nodes";
 
 fn read_one(group: &str, resource: &str, name: &str, verbs: &[&str]) -> Value {
     json!([{"apiGroups": [group], "resources": [resource], "resourceNames": [name], "verbs": verbs}])
+}
+
+/// Gives the workers of an earlier release's cluster the rights that have been added since.
+pub async fn update(admin: &Client) -> Result<()> {
+    let role = super::api::get(admin, &format!("{RBAC}/clusterroles/keelson:worker")).await?;
+    if role.is_null() || role["rules"].to_string().contains(TUNNEL_PATH) {
+        return Ok(());
+    }
+    install(admin).await
 }
 
 /// Creates or updates them.
@@ -29,10 +39,17 @@ pub async fn install(admin: &Client) -> Result<()> {
         ),
         rule("", "persistentvolumeclaims", &["list", "watch"]),
         rule("storage.k8s.io", "storageclasses", &["get"]),
+        {"nonResourceURLs": [TUNNEL_PATH, PROGRAM_PATH], "verbs": ["get"]},
     ]);
     // Namespace, role, its rules unless it exists already, and groups. Tokens do not get upstream's role `nodeclient`,
     // which would give them the certificate of any node: `keelson_controllers::nodeapprover` decides on their requests.
-    let grants: [(&str, &str, Value, &[&str]); 9] = [
+    let grants: [(&str, &str, Value, &[&str]); 10] = [
+        (
+            "kube-system",
+            "keelson:cluster-ca",
+            read_one("", "configmaps", crate::state::pki::keyring::NAME, &["get"]),
+            &[NODES],
+        ),
         ("", "system:node-bootstrapper", Value::Null, &[JOINING]),
         (
             "",

@@ -69,6 +69,40 @@ pub async fn get(client: &Client, path: &str) -> Result<Value> {
     send_opt(client, Method::GET, path, None).await
 }
 
+/// A text as one segment of a path.
+pub fn escape(text: &str) -> impl std::fmt::Display {
+    percent_encoding::utf8_percent_encode(text, percent_encoding::NON_ALPHANUMERIC)
+}
+
+/// Reads a collection, a page at a time.
+pub struct Pages<'a> {
+    client: &'a Client,
+    path: &'a str,
+    next: Option<String>,
+}
+
+impl<'a> Pages<'a> {
+    /// `path` has no query.
+    pub fn new(client: &'a Client, path: &'a str) -> Self {
+        Pages {
+            client,
+            path,
+            next: Some(String::new()),
+        }
+    }
+
+    /// The objects of the next page, unless all are read.
+    pub async fn next(&mut self) -> Result<Option<Vec<Value>>> {
+        let Some(token) = self.next.take() else { return Ok(None) };
+        let mut page = get(self.client, &format!("{}?limit=100&continue={token}", self.path)).await?;
+        self.next = page["metadata"]["continue"]
+            .as_str()
+            .filter(|token| !token.is_empty())
+            .map(str::to_owned);
+        Ok(page["items"].as_array_mut().map(std::mem::take))
+    }
+}
+
 /// Patches the object, if it exists.
 pub async fn patch(client: &Client, path: &str, patch: &Value) -> Result<()> {
     send_opt(client, Method::PATCH, path, Some(patch)).await.map(drop)

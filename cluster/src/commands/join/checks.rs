@@ -1,7 +1,7 @@
 //! Reasons not to join, each with its remedy.
 
 use super::api::{self, NODES};
-use crate::state::{Role, State};
+use crate::state::{ClusterFlags, ClusterSettings, Role, State};
 use keelson_client::Client;
 use keelson_machinery::tree;
 use keelson_stdx::failure::{Failure, Result};
@@ -41,6 +41,28 @@ pub fn version(own: &str, cluster: &str, role: Role) -> Result<()> {
     }
 }
 
+/// Fails if a new master's files or flags say something else of the cluster than the other masters do.
+pub fn settings(flags: &ClusterFlags, facts: &ClusterSettings) -> Result<()> {
+    let mut wanted = facts.clone();
+    ClusterFlags {
+        tls_san: None,
+        ..flags.clone()
+    }
+    .apply(&mut wanted)?;
+    let [theirs, ours] = [facts.clone(), wanted].map(|cluster| {
+        crate::commands::config::values(&State {
+            cluster,
+            ..State::default()
+        })
+    });
+    match theirs.iter().find(|(key, value)| ours.get(*key) != Some(value)) {
+        Some((key, value)) => Err(Failure::new(format!(
+            "{key} is {value} in the cluster: use that here, or change it on a master first"
+        ))),
+        None => Ok(()),
+    }
+}
+
 /// The refusal for a Node that is another machine's.
 pub fn name_is_taken(name: &str) -> Failure {
     Failure::new(format!(
@@ -61,14 +83,15 @@ pub fn has_address(node: &serde_json::Value, state: &State) -> bool {
 /// `has_run` at its address may take over.
 pub async fn node(client: &Client, state: &State, has_run: bool) -> Result<bool> {
     let name = &state.node_name;
-    if keelson_controllers::nodeapprover::is_reserved(name, crate::components::CLUSTER_DOMAIN, &state.cluster.tls_sans)
-    {
+    if keelson_controllers::nodeapprover::is_reserved(name, state.cluster.domain(), &state.cluster.tls_sans) {
         return Err(Failure::new(format!(
             "the node name {name:?} is reserved for the API server or a Service: pass another with --node-name"
         )));
     }
     let node = api::get(client, &format!("{NODES}/{name}")).await?;
-    let is_free = node.is_null() || (has_run && has_address(&node, state));
+    // An imported cluster has the Nodes of another kubelet.
+    let is_imported = node["metadata"]["annotations"][crate::commands::import::IMPORTED].is_string();
+    let is_free = node.is_null() || ((has_run || is_imported) && has_address(&node, state));
     if !is_free {
         return Err(name_is_taken(name));
     }

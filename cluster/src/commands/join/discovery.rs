@@ -41,8 +41,7 @@ pub async fn discover(address: &str, token: &Token) -> Result<Found> {
     let peers = tokio::net::lookup_host(address)
         .await
         .context(|| format!("resolve {address:?} as HOST:PORT"))?;
-    let answer = tokio::time::timeout(TIMEOUT, cluster_info(address)).await;
-    let (info, now) = answer.unwrap_or_else(|_| Err(unreachable(address, &"no answer")))?;
+    let (info, now) = cluster_info(address).await?;
     let ca = verify(&info["data"], token)?;
     // Before TLS is verified, which a wrong clock would fail with a less helpful message.
     if let Some(now) = now {
@@ -81,7 +80,13 @@ fn expired(token: &Token) -> Failure {
 }
 
 /// The ConfigMap, and the server's time.
-async fn cluster_info(address: &str) -> Result<(Value, Option<jiff::Timestamp>)> {
+pub async fn cluster_info(address: &str) -> Result<(Value, Option<jiff::Timestamp>)> {
+    tokio::time::timeout(TIMEOUT, request_info(address))
+        .await
+        .unwrap_or_else(|_| Err(unreachable(address, &"no answer")))
+}
+
+async fn request_info(address: &str) -> Result<(Value, Option<jiff::Timestamp>)> {
     let mut config = Config::new("");
     config.insecure_skip_tls_verify = true;
     let request = http::Request::get(CLUSTER_INFO).body(keelson_client::transport::empty());
@@ -102,12 +107,16 @@ async fn cluster_info(address: &str) -> Result<(Value, Option<jiff::Timestamp>)>
     Ok((info.context(|| format!("{address} is no API server"))?, now))
 }
 
+/// The CA in cluster-info, not yet verified.
+pub fn offered_ca(data: &Value) -> Result<Vec<u8>> {
+    let parsed = keelson_yaml::parse(text(&data["kubeconfig"]).as_bytes()).context(|| "parse cluster-info")?;
+    let ca = BASE64_STANDARD.decode(text(&parsed["clusters"][0]["cluster"]["certificate-authority-data"]));
+    ca.context(|| "decode the CA in cluster-info")
+}
+
 /// The CA in cluster-info, if the token pins and signs it.
 fn verify(data: &Value, token: &Token) -> Result<Vec<u8>> {
-    let kubeconfig = text(&data["kubeconfig"]);
-    let parsed = keelson_yaml::parse(kubeconfig.as_bytes()).context(|| "parse cluster-info")?;
-    let ca = BASE64_STANDARD.decode(text(&parsed["clusters"][0]["cluster"]["certificate-authority-data"]));
-    let ca = ca.context(|| "decode the CA in cluster-info")?;
+    let (kubeconfig, ca) = (text(&data["kubeconfig"]), offered_ca(data)?);
     if token::pin(&ca)? != token.pin {
         return Err(Failure::new(
             "the server's CA does not match the token's pin: check that the address and the token are of the same cluster",

@@ -8,7 +8,9 @@ use crate::state::layout::Layout;
 use crate::state::pki::Pki;
 use keelson_client::Client;
 use keelson_kubelet::credentials::{ClientCredentials, ClientSettings};
+use keelson_machinery::well_known::SOURCE_ADDRESS;
 use keelson_net::Connections;
+use keelson_print::println;
 use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Failure, Result};
 use parking_lot::Mutex;
@@ -73,20 +75,48 @@ pub async fn authenticate(layout: &Layout, state: &State, address: &str, ca: &[u
 }
 
 /// Creates the Node. Of two machines that join under one name, this fails for the second.
-pub async fn create_node(node: &Client, state: &State) -> Result<()> {
+pub async fn create_node(node: &Client, layout: &Layout, state: &State) -> Result<()> {
     let addresses: Value = state
         .node_ips
         .iter()
         .map(|ip| json!({"type": "InternalIP", "address": ip}))
         .collect();
-    let object = json!({
-        "metadata": {"name": state.node_name},
-        "status": {"addresses": addresses, "daemonEndpoints": {"kubeletEndpoint": {"Port": state.kubelet_port}}},
-    });
+    let mut object = json!(crate::components::kubelet_options::options(layout, state)?.0.new_node());
+    object["status"] =
+        json!({"addresses": addresses, "daemonEndpoints": {"kubeletEndpoint": {"Port": state.kubelet_port}}});
     api::send(node, http::Method::POST, NODES, Some(&object))
         .await
         .map(drop)
         .context(|| "create the Node")
+}
+
+/// Like [`serving_certificate`]. A worker that a NAT hides from the masters gets a tunnel.
+pub async fn open_kubelet(node: &Client, layout: &Layout, state: &mut State) -> Result<()> {
+    let Err(error) = serving_certificate(node, layout, state).await else {
+        return Ok(());
+    };
+    let review = api::send(
+        node,
+        http::Method::POST,
+        "/apis/authentication.k8s.io/v1/selfsubjectreviews",
+        Some(&json!({})),
+    )
+    .await
+    .unwrap_or_default();
+    let source = review["status"]["userInfo"]["extra"][SOURCE_ADDRESS][0]
+        .as_str()
+        .and_then(|ip| ip.parse().ok());
+    let is_translated = |ip: &std::net::IpAddr| !keelson_process::machine::has_address(ip.to_canonical());
+    let source = source
+        .filter(|ip| is_translated(ip) && !state.is_master() && !state.node.tunnel)
+        .ok_or(error)?;
+    println!("  this machine is behind the NAT at {source}: logs and exec will use its own connections");
+    if state.cluster.has_own_cni() && !state.cluster.has_wireguard() {
+        println!("  warning: pod traffic crosses a NAT only with `pod-network: wireguard`, which a master sets");
+    }
+    state.node.tunnel = true;
+    state.origins.entry("tunnel".into()).or_default().source = "the join".into();
+    serving_certificate(node, layout, state).await
 }
 
 /// Gets the certificate of the kubelet's port. A master approves it only after it has connected to that port.

@@ -4,7 +4,7 @@
 use super::api::{self, NODES};
 use super::discovery::Found;
 use super::token::{self, Token};
-use super::{JoinArgs, checks, enroll};
+use super::{Target, checks, enroll};
 use crate::commands::{down, up};
 use crate::components::credentials;
 use crate::host::control;
@@ -40,7 +40,7 @@ pub fn check_cluster(layout: &Layout, state: Option<&State>, token: &Token) -> R
 }
 
 /// Returns when the node is Ready.
-pub fn run(layout: &Layout, known: &State, args: &JoinArgs, token: &Token) -> Result<State> {
+pub(super) fn run(layout: &Layout, known: &State, args: &Target, token: &Token) -> Result<State> {
     check_cluster(layout, Some(known), token)?;
     let is_ready = control::ask(layout).ok().flatten().is_some_and(|report| report.ready);
     let is_whole = State::load(layout).is_ok_and(|state| state.is_some()) && survey::check_files(layout, known).is_ok();
@@ -121,7 +121,7 @@ fn is_own(node: &Value, known: &State, state: &State) -> bool {
 
 struct Mending<'a> {
     layout: &'a Layout,
-    args: &'a JoinArgs,
+    args: &'a Target,
     token: &'a Token,
     found: &'a Found,
 }
@@ -146,7 +146,7 @@ impl Mending<'_> {
         }
         if lacks_node {
             println!("  registering node {:?} at {}", state.node_name, state.node_ip());
-            enroll::create_node(&node, state).await?;
+            enroll::create_node(&node, layout, state).await?;
         }
         state.node_cidrs = enroll::pod_ranges(&node, state).await?;
         match &shared {

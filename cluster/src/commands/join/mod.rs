@@ -12,12 +12,14 @@ mod drain;
 mod enroll;
 pub mod leave;
 mod mend;
+pub mod preset;
 mod token;
 pub mod tokens;
 
 use crate::commands::{NameArgs, down, up};
 use crate::host::{lock, preflight};
 use crate::masters::join::Shared;
+use crate::state::config::{Config, Given};
 use crate::state::data::{self, delete, survey};
 use crate::state::layout::Layout;
 use crate::state::{MachineFlags, Role, State};
@@ -26,38 +28,132 @@ use discovery::Found;
 use keelson_client::Client;
 use keelson_print::{eprintln, println};
 use keelson_stdx::failure::{Context, Failure, Result};
-use token::Token;
+use std::time::Duration;
+pub use token::Token;
+
+/// A master may restart while many machines join.
+const ATTEMPTS: usize = 3;
+const RETRY: Duration = Duration::from_secs(2);
 
 #[derive(clap::Args)]
 pub struct JoinArgs {
-    /// The API server of a master
+    /// The API server of a master (default: --server)
     #[arg(value_name = "HOST:PORT")]
-    address: String,
-    /// From `keelson token create`
-    token: String,
+    address: Option<String>,
+    /// From `keelson token create` (default: --token)
+    #[arg(value_name = "TOKEN")]
+    secret: Option<String>,
     #[command(flatten)]
     name: NameArgs,
     #[command(flatten)]
+    settings: Given,
+}
+
+/// What follows when the machine has its credentials.
+#[derive(Clone, Copy)]
+pub enum Then {
+    Start {
+        without_systemd: bool,
+    },
+    /// The caller is the cluster's process.
+    Return,
+}
+
+/// The master to join, and this machine's flags.
+struct Target {
+    address: String,
     machine: MachineFlags,
+}
+
+impl Target {
+    /// Also returns the token's text.
+    fn new(config: &Config) -> Result<(Target, String)> {
+        let keys = config.keys.clone();
+        let (address, text) = keys
+            .server
+            .zip(keys.token.flatten())
+            .ok_or_else(|| Failure::new("a join needs `server` and `token`, or the line of `keelson token create`"))?;
+        Ok((
+            Target {
+                address,
+                machine: keys.machine,
+            },
+            text,
+        ))
+    }
 }
 
 /// Returns when this machine is a Ready node.
 pub fn run(args: &JoinArgs) -> Result<()> {
-    let began = std::time::Instant::now();
-    let (layout, token) = (Layout::new(&args.name.name)?, Token::parse(&args.token)?);
+    let (began, layout, mut given) = (
+        std::time::Instant::now(),
+        Layout::new(&args.name.name)?,
+        args.settings.clone(),
+    );
+    args.address.iter().for_each(|address| given.set("server", address));
+    args.secret.iter().for_each(|secret| given.set("token", secret));
+    let (config, then) = (
+        Config::load(&layout, &given, false)?,
+        Then::Start { without_systemd: false },
+    );
+    if config.joins.is_some() {
+        config.notes.iter().for_each(|line| println!("  {line}"));
+        if args.address.is_none() {
+            return when_ready(&layout, &config, then);
+        }
+    }
+    let (target, text) = Target::new(&config)?;
+    let token = api::block_on(preset::resolve(&target.address, &text, config.role))?;
     let _lock = lock::command(&layout, "join")?;
     let state = match State::load_or_copy(&layout) {
-        Some(state) => mend::run(&layout, &state, args, &token)?,
-        None => api::block_on(join(&layout, args, &token))?,
+        Some(state) => mend::run(&layout, &state, &target, &token)?,
+        None => api::block_on(async { prepare(&layout, &target, &token, &config, then).await?.finish().await })?,
     };
+    report(&layout, &state, began);
+    Ok(())
+}
+
+/// Joins a new machine as soon as its master serves, however long that takes.
+pub fn when_ready(layout: &Layout, config: &Config, then: Then) -> Result<()> {
+    preflight::machine()?;
+    survey::state(layout)?;
+    let (began, (target, text)) = (std::time::Instant::now(), Target::new(config)?);
+    api::block_on(async {
+        for attempt in 1.. {
+            let token = tokio::select! {
+            token = preset::wait_for_master(&target.address, &text, config.role) => token?,
+            signal = components::signalled() => return signal.and(Err(Failure::new("interrupted"))),
+            };
+            let _lock = lock::command(layout, "join")?;
+            if layout.state_file().exists() {
+                println!("another command has joined this machine meanwhile");
+                break;
+            }
+            match prepare(layout, &target, &token, config, then).await?.finish().await {
+                Ok(state) if matches!(then, Then::Start { .. }) => report(layout, &state, began),
+                Ok(_) => {}
+                Err(error) if attempt == ATTEMPTS || error.is_permanent() => return Err(error),
+                Err(error) => {
+                    println!("  {error}; trying again");
+                    tokio::time::sleep(RETRY).await;
+                    continue;
+                }
+            }
+            break;
+        }
+        Ok(())
+    })
+}
+
+fn report(layout: &Layout, state: &State, began: std::time::Instant) {
     println!(
-        "node {:?} has joined: Ready after {:.1} s",
+        "node {:?} has joined: {} after {:.1} s",
         state.node_name,
+        state.outcome(),
         began.elapsed().as_secs_f64()
     );
-    let warnings = crate::host::kubeconfig::targets::merge(&layout, &state, true);
+    let warnings = crate::host::kubeconfig::targets::merge(layout, state, true);
     warnings.iter().for_each(|warning| println!("  {warning}"));
-    Ok(())
 }
 
 /// Fails unless the folder, which has no state file, may become that of a new node. Volumes and other files stay.
@@ -82,7 +178,14 @@ fn check_folder(layout: &Layout, token: &Token) -> Result<()> {
     survey::check_new(layout)
 }
 
-async fn join(layout: &Layout, args: &JoinArgs, token: &Token) -> Result<State> {
+/// Checks all that can be checked without a write.
+async fn prepare<'a>(
+    layout: &'a Layout,
+    args: &'a Target,
+    token: &'a Token,
+    config: &Config,
+    then: Then,
+) -> Result<Attempt<'a>> {
     preflight::machine()?;
     check_folder(layout, token)?;
     let found = discovery::discover(&args.address, token).await?;
@@ -97,35 +200,31 @@ async fn join(layout: &Layout, args: &JoinArgs, token: &Token) -> Result<State> 
         None => State::for_machine(found.facts.clone(), role, &args.machine, &found.peers)?,
     };
     state.joined = Some(args.address.clone());
-    crate::components::kubelet_options::options(layout, &state)?;
-    if state.is_master() {
-        crate::host::kubeconfig::targets::choose(&mut state, None, false)?;
-    }
+    checks::settings(&config.keys.cluster, &found.facts)?;
+    let state = up::plan::complete(state, config, false)?;
+    up::plan::settings(layout, &state)?;
     let has_node = checks::node(&found.client, &state, survey::has_run(layout)).await?;
 
-    let created = delete::Attempt::begin(layout);
-    let mut attempt = Attempt {
+    Ok(Attempt {
         layout,
+        address: &args.address,
+        token,
+        found,
+        then,
         state,
         shared,
         has_node,
         registered: None,
-    };
-    let outcome = tokio::select! {
-        outcome = attempt.run(&args.address, &found, token) => outcome,
-        signal = components::signalled() => signal.and(Err(Failure::new("interrupted"))),
-    };
-    if outcome.is_err()
-        && let Err(error) = attempt.undo(created).await
-    {
-        eprintln!("keelson: undo the join: {error}");
-    }
-    outcome.map(|()| attempt.state)
+    })
 }
 
 /// The part of a join that writes.
 struct Attempt<'a> {
     layout: &'a Layout,
+    address: &'a str,
+    token: &'a Token,
+    found: Found,
+    then: Then,
     state: State,
     /// `None` for a worker.
     shared: Option<Shared>,
@@ -136,16 +235,31 @@ struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    async fn run(&mut self, address: &str, found: &Found, token: &Token) -> Result<()> {
+    async fn finish(mut self) -> Result<State> {
+        let created = delete::Attempt::begin(self.layout);
+        let outcome = tokio::select! {
+            outcome = self.run() => outcome,
+            signal = components::signalled() => signal.and(Err(Failure::new("interrupted").permanent())),
+        };
+        if outcome.is_err()
+            && let Err(error) = self.undo(created).await
+        {
+            eprintln!("keelson: undo the join: {error}");
+        }
+        outcome.map(|()| self.state)
+    }
+
+    async fn run(&mut self) -> Result<()> {
+        let (address, found, token) = (self.address, &self.found, self.token);
         let (layout, state) = (self.layout, &mut self.state);
         layout.create()?;
         println!("  registering node {:?} at {}", state.node_name, state.node_ip());
         let node = enroll::authenticate(layout, state, address, &found.ca, token).await?;
         if !self.has_node {
-            enroll::create_node(&node, state).await?;
+            enroll::create_node(&node, layout, state).await?;
             self.registered = Some(node.clone());
         }
-        enroll::serving_certificate(&node, layout, state).await?;
+        enroll::open_kubelet(&node, layout, state).await?;
         state.node_cidrs = enroll::pod_ranges(&node, state).await?;
         if let Some(shared) = &self.shared {
             println!("  joining the masters");
@@ -153,18 +267,32 @@ impl Attempt<'_> {
         }
         data::keep_damaged(&layout.state_file())?;
         state.save(layout)?;
+        let Then::Start { without_systemd } = self.then else {
+            return Ok(());
+        };
         let (layout, state) = (layout.clone(), state.clone());
-        tokio::task::spawn_blocking(move || up::resume(&layout, &state))
-            .await
-            .context(|| "start the node")?
+        tokio::task::spawn_blocking(move || {
+            up::start(
+                &layout,
+                &state,
+                up::Launch {
+                    without_systemd,
+                    release: None,
+                },
+            )
+        })
+        .await
+        .context(|| "start the node")?
     }
 
     async fn undo(&self, created: delete::Attempt) -> Result<()> {
-        let (layout, state) = (self.layout.clone(), self.state.clone());
+        let (layout, state, then) = (self.layout.clone(), self.state.clone(), self.then);
         // Stopping the pods starts a runtime of its own.
         let removal = tokio::task::spawn_blocking(move || {
-            down::stop(&layout, Some(&state), down::Pace::Now)?;
-            crate::host::systemd::remove(&layout.name)?;
+            if matches!(then, Then::Start { .. }) {
+                down::stop(&layout, Some(&state), down::Pace::Now)?;
+                crate::host::systemd::remove(&layout.name)?;
+            }
             created.undo()
         });
         let removed = removal.await.context(|| "remove the node")?;

@@ -1,5 +1,6 @@
 //! The token on the command line: upstream's bootstrap token, and the hash of the cluster's CA.
 
+use crate::state::Role;
 use keelson_stdx::failure::{Context, Failure, Result};
 use rand::seq::IndexedRandom;
 use sha2::{Digest, Sha256};
@@ -30,18 +31,19 @@ pub fn id_of(text: &str) -> Result<&str> {
     id.ok_or_else(|| Failure::new("a token's id is six letters or digits: `keelson token list` shows them"))
 }
 
-/// The SHA-256 of the CA's public key in hex, as kubeadm's `--discovery-token-ca-cert-hash` has it.
+/// The SHA-256 of the CA's public key in hex, as kubeadm's `--discovery-token-ca-cert-hash` has it. Of a bundle, it is
+/// that of all keys.
 pub fn pin(ca_pem: &[u8]) -> Result<String> {
     let all = keelson_pki::Certificate::all_from_pem(ca_pem).context(|| "read the cluster's CA")?;
-    match &all[..] {
-        // A second certificate would be trusted without being pinned.
-        [
-            keelson_pki::Certificate {
-                public_key: Some(key), ..
-            },
-        ] if keelson_pki::pem::blocks(ca_pem).len() == 1 => Ok(hex::encode(Sha256::digest(key.to_der()))),
-        _ => Err(Failure::new("the cluster's CA must be exactly one certificate")),
+    let keys = Vec::from_iter(
+        all.iter()
+            .filter_map(|certificate| Some(certificate.public_key.as_ref()?.to_der())),
+    );
+    // Any other block could be trusted without being pinned.
+    if keys.is_empty() || keys.len() != keelson_pki::pem::blocks(ca_pem).len() {
+        return Err(Failure::new("the cluster's CA must consist of certificates only"));
     }
+    Ok(hex::encode(Sha256::digest(keys.concat())))
 }
 
 impl Token {
@@ -59,6 +61,27 @@ impl Token {
             pin: pin(ca_pem)?,
             key: None,
         })
+    }
+
+    /// The token for a secret that the user has chosen. Its signature is public, so each guess is made expensive.
+    pub fn derive(id: &str, chosen: &str, ca_pem: &[u8]) -> Result<Token> {
+        let pin = pin(ca_pem)?;
+        let seed =
+            crate::commands::backup::stretch(chosen.as_bytes(), pin.as_bytes()).context(|| "derive the token")?;
+        let [secret, key] =
+            ["secret", "key"].map(|purpose| Sha256::new_with_prefix(seed).chain_update(purpose).finalize());
+        let letter = |byte: &u8| char::from(ALPHABET[usize::from(*byte) % ALPHABET.len()]);
+        Ok(Token {
+            id: id.into(),
+            secret: secret.iter().take(SECRET_LEN).map(letter).collect(),
+            pin,
+            key: Some(hex::encode(key)),
+        })
+    }
+
+    /// What a machine joins as with it.
+    pub fn role(&self) -> Role {
+        if self.key.is_some() { Role::Master } else { Role::Worker }
     }
 
     /// The error never repeats the text, which is a secret.
@@ -115,7 +138,8 @@ mod tests {
         for bad in [token.bearer(), token.bearer() + ".", format!("{token}0"), String::new()] {
             assert!(Token::parse(&bad).is_err(), "{bad}");
         }
-        assert!(pin((ca() + &ca()).as_bytes()).is_err());
+        let first = ca();
+        assert_ne!(pin(first.as_bytes()).unwrap(), pin((first + &ca()).as_bytes()).unwrap());
     }
 
     #[test]

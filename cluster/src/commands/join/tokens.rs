@@ -17,10 +17,10 @@ use keelson_print::println;
 use keelson_stdx::duration;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::{Value, json};
-use std::net::SocketAddr;
+
 use std::time::Duration;
 
-const SECRETS: &str = "/api/v1/namespaces/kube-system/secrets";
+pub(super) const SECRETS: &str = "/api/v1/namespaces/kube-system/secrets";
 const TYPE: &str = "bootstrap.kubernetes.io/token";
 
 #[derive(Args)]
@@ -93,24 +93,27 @@ fn check_joinable(layout: &Layout, state: &State) -> Result<()> {
     }))
 }
 
-async fn create(admin: &Client, layout: &Layout, state: &State, args: &CreateArgs) -> Result<()> {
+/// Creates all that a join needs but the token and cluster-info. Returns the CA.
+pub(super) async fn open_cluster(admin: &Client, layout: &Layout, state: &State) -> Result<Vec<u8>> {
     check_joinable(layout, state)?;
-    let ca = std::fs::read(Pki::of(layout).ca()).context(|| "read the cluster's CA")?;
-    let address = SocketAddr::new(state.node_ip(), state.api_port);
-    let cluster = api::cluster_entry(&format!("https://{address}"), &ca);
     access::install(admin).await?;
-    let label = json!({"metadata": {"labels": {"node-role.kubernetes.io/control-plane": ""}}});
-    api::patch(admin, &format!("{}/{}", api::NODES, state.node_name), &label).await?;
+    crate::masters::label_node(admin, &state.node_name, &state.cluster).await?;
     cluster_settings::publish(admin, &state.cluster).await?;
-    publish_cluster_info(admin, &cluster).await?;
+    std::fs::read(Pki::of(layout).ca()).context(|| "read the cluster's CA")
+}
 
+async fn create(admin: &Client, layout: &Layout, state: &State, args: &CreateArgs) -> Result<()> {
+    let (ca, address) = (open_cluster(admin, layout, state).await?, state.public_address());
+    let cluster = api::cluster_entry(&format!("https://{address}"), &ca);
+    publish_cluster_info(admin, &cluster).await?;
     let mut token = Token::generate(&ca)?;
-    let secret = secret(&token, args)?;
+    token.key = args.master.then(|| hex::encode(rand::random::<[u8; 32]>()));
+    let secret = secret(&token, &args.description, args.ttl)?;
     api::send(admin, Method::POST, SECRETS, Some(&secret))
         .await
         .context(|| "create the token")?;
-    if args.master {
-        token.key = Some(crate::masters::share(admin, layout, state, &token.id).await?);
+    if let Some(key) = &token.key {
+        crate::masters::share(admin, layout, state, &token.id, key).await?;
     }
     let signature = format!("/data/{}", token.signature_key());
     if api::wait_for(admin, CLUSTER_INFO, &signature).await?.is_none() {
@@ -129,21 +132,21 @@ async fn create(admin: &Client, layout: &Layout, state: &State, args: &CreateArg
     Ok(())
 }
 
-fn secret(token: &Token, args: &CreateArgs) -> Result<Value> {
+pub(super) fn secret(token: &Token, description: &str, ttl: Duration) -> Result<Value> {
     let mut data = json!({
-        "token-id": token.id, "token-secret": token.secret, "description": args.description,
+        "token-id": token.id, "token-secret": token.secret, "description": description,
         "usage-bootstrap-authentication": "true", "usage-bootstrap-signing": "true",
         "auth-extra-groups": access::JOINING,
     });
-    if !args.ttl.is_zero() {
-        let end = jiff::Timestamp::now().checked_add(args.ttl).context(|| "--ttl")?;
+    if !ttl.is_zero() {
+        let end = jiff::Timestamp::now().checked_add(ttl).context(|| "--ttl")?;
         data["expiration"] = format!("{end:.0}").into();
     }
     Ok(json!({"metadata": {"name": format!("bootstrap-token-{}", token.id)}, "type": TYPE, "stringData": data}))
 }
 
 /// Leaves the signatures alone, unless the address has changed.
-async fn publish_cluster_info(admin: &Client, cluster: &Value) -> Result<()> {
+pub(super) async fn publish_cluster_info(admin: &Client, cluster: &Value) -> Result<()> {
     let kubeconfig =
         json!({"apiVersion": "v1", "kind": "Config", "clusters": [{"name": "", "cluster": cluster}]}).to_string();
     if api::get(admin, CLUSTER_INFO).await?["data"]["kubeconfig"] == kubeconfig {
@@ -169,7 +172,7 @@ async fn list(admin: &Client) -> Result<()> {
     Ok(())
 }
 
-fn path_of(id: &str) -> String {
+pub(super) fn path_of(id: &str) -> String {
     format!("{SECRETS}/bootstrap-token-{id}")
 }
 

@@ -69,6 +69,10 @@ fn spawn(layout: &Layout, errors: std::fs::File) -> Result<Child> {
     command.args(["up", "--name", &layout.name, "--foreground", "--report"]);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors);
     command.env_remove(systemd::NOTIFY_SOCKET);
+    // The request has them, and a later one may take them back.
+    for name in crate::host::proxies::VARIABLES {
+        command.env_remove(name).env_remove(name.to_lowercase());
+    }
     // SAFETY: setsid is async-signal-safe and touches no memory of this process.
     unsafe { command.pre_exec(|| Ok(rustix::process::setsid().map(drop)?)) };
     command.spawn().context(|| "start the cluster's process")

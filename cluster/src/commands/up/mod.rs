@@ -4,17 +4,19 @@
 //! replaced. Neither touches a running container.
 
 mod launch;
-mod plan;
+pub mod plan;
 pub mod process;
 pub mod progress;
 pub mod request;
 
-pub use launch::Launch;
+pub use launch::{Launch, start};
 
+use crate::commands::join;
 use crate::commands::{UpArgs, down};
 use crate::host::lock::{self, CommandLock};
 use crate::host::{control, images, kubeconfig, preflight, requests};
 use crate::state::State;
+use crate::state::config::{Config, Given};
 use crate::state::data::survey;
 use crate::state::layout::Layout;
 use keelson_print::println;
@@ -27,14 +29,25 @@ pub const READY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// `keelson up`, unless it is to be the cluster's process itself.
 pub fn run(layout: &Layout, args: &UpArgs) -> Result<()> {
+    let config = Config::load(layout, &args.settings, false)?;
+    config.notes.iter().for_each(|line| println!("  {line}"));
+    if config.joins.is_some() && args.restore.is_none() {
+        return join::when_ready(
+            layout,
+            &config,
+            join::Then::Start {
+                without_systemd: args.no_systemd,
+            },
+        );
+    }
     let lock = lock::command(layout, "up")?;
     if let Some(file) = &args.restore {
-        crate::commands::backup::restore(layout, file, args)?;
+        crate::commands::backup::restore(layout, file, args.passphrase_file.as_deref(), &config)?;
     }
-    apply(layout, args, lock)
+    apply(layout, args, &config, lock)
 }
 
-fn apply(layout: &Layout, args: &UpArgs, lock: CommandLock) -> Result<()> {
+fn apply(layout: &Layout, args: &UpArgs, config: &Config, lock: CommandLock) -> Result<()> {
     let (began, name) = (Instant::now(), &layout.name);
     let known = survey::state(layout)?;
     let is_running = lock::holder(layout)?.is_some();
@@ -48,7 +61,14 @@ fn apply(layout: &Layout, args: &UpArgs, lock: CommandLock) -> Result<()> {
         preflight::machine()?;
         survey::check_new(layout)?;
     }
-    let state = plan::state(known.as_ref(), args)?;
+    let state = plan::state(known.as_ref(), config, args.foreground)?;
+    if known.as_ref().is_some_and(|known| {
+        (&known.node.node_label, &known.node.node_taint) != (&state.node.node_label, &state.node.node_taint)
+    }) {
+        println!(
+            "  node-label and node-taint act only when a Node is created: use `kubectl label` and `kubectl taint` now"
+        );
+    }
     let mut lines = Follower::open(layout);
     let stage = lines.as_mut().and_then(Follower::last);
     let running = known.filter(|_| is_running);
@@ -75,7 +95,8 @@ fn apply(layout: &Layout, args: &UpArgs, lock: CommandLock) -> Result<()> {
         .iter()
         .for_each(|line| println!("  {line}"));
     println!(
-        "cluster {name:?} is up: node Ready after {:.1} s",
+        "cluster {name:?} is up: node {} after {:.1} s",
+        state.outcome(),
         began.elapsed().as_secs_f64()
     );
     if state.console {
@@ -109,9 +130,15 @@ fn report_running(layout: &Layout, state: &State) -> Result<()> {
 /// `keelson restart`.
 pub fn restart(layout: &Layout) -> Result<()> {
     let (lock, began) = (lock::command(layout, "restart")?, Instant::now());
-    let state = survey::existing(layout)?;
+    let known = survey::existing(layout)?;
+    let state = plan::state(Some(&known), &Config::load(layout, &Given::default(), false)?, true)?;
+    let state = State {
+        kubeconfig: known.kubeconfig.clone(),
+        user_kubeconfig: known.user_kubeconfig.clone(),
+        ..state
+    };
     down::kill_if_hung(layout)?;
-    let running = lock::holder(layout)?.map(|_| &state);
+    let running = lock::holder(layout)?.map(|_| &known);
     let how = Launch {
         release: Some(lock),
         ..Launch::default()
@@ -137,7 +164,17 @@ fn put_in_force(layout: &Layout, running: Option<&State>, state: &State, how: La
     let (_, notes) = plan::settings(layout, state)?;
     state.check_ports(running)?;
     let has_been_ready = Follower::open(layout).and_then(|mut lines| lines.last()) == Some(Stage::Ready);
-    let Some(known) = running.filter(|_| has_been_ready) else {
+    let is_rebound = running.is_some_and(|known| known.bound_ip() != state.bound_ip());
+    if let Some(ip) = state
+        .bound_ip()
+        .filter(|ip| is_rebound && !keelson_process::machine::has_address(*ip))
+    {
+        return Err(Failure::new(format!(
+            "--bind-address {ip}: use an address of this machine"
+        )));
+    }
+    // A socket that is handed over would keep the port from being bound to another address.
+    let Some(known) = running.filter(|_| has_been_ready && !is_rebound) else {
         down::stop_process(layout)?;
         return launch::start(layout, state, how);
     };

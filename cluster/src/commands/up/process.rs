@@ -5,11 +5,14 @@
 
 use super::progress::{self, Progress};
 use super::{READY_TIMEOUT, launch, plan, request};
+use crate::commands::join;
 use crate::commands::upgrade::handover;
 use crate::commands::{UpArgs, down};
 use crate::components::{self, Cluster, Ended, Settings, credentials};
 use crate::host::{kubeconfig, lock, preflight, systemd};
+use crate::state::config::Config;
 use crate::state::data::delete::{self, Attempt};
+use crate::state::data::place;
 use crate::state::data::{store, survey};
 use crate::state::layout::Layout;
 use crate::state::{State, pki};
@@ -38,13 +41,19 @@ pub fn run(layout: &Layout, args: &UpArgs) -> Result<()> {
     let requested = request::take(layout)?;
     // Then a command holds the lock for this start, or the process has run before.
     let is_expected = requested.is_some() || components::has_restarted();
+    let config = (!is_expected)
+        .then(|| Config::load(layout, &args.settings, true))
+        .transpose()?;
+    if let Some(config) = config.as_ref().filter(|config| config.joins.is_some()) {
+        join::when_ready(layout, config, join::Then::Return)?;
+    }
     let command = (!is_expected).then(|| lock::command(layout, "up")).transpose()?;
-    let command = match command {
-        Some(command) if lock::holder(layout)?.is_some() && !systemd::is_service() => {
-            return super::apply(layout, args, command);
+    let command = match command.zip(config.as_ref()) {
+        Some((command, config)) if lock::holder(layout)?.is_some() && !systemd::is_service() => {
+            return super::apply(layout, args, config, command);
         }
         // A service takes the place of a process that was started by hand.
-        Some(command) => down::end_process(layout).map(|()| Some(command))?,
+        Some((command, _)) => down::end_process(layout).map(|()| Some(command))?,
         None => None,
     };
     let _lock = handover::lock(|| lock::hold(layout))?;
@@ -55,7 +64,7 @@ pub fn run(layout: &Layout, args: &UpArgs) -> Result<()> {
         progress: Progress::new(progress::open(layout, !is_expected)?),
         has_been_ready: Cell::new(false),
     };
-    let outcome = process.start(args, requested).map_err(handover::roll_back);
+    let outcome = process.start(config.as_ref(), requested).map_err(handover::roll_back);
     outcome.inspect_err(|error| process.progress.failed(&error.to_string()))
 }
 
@@ -66,12 +75,20 @@ struct Process<'a> {
 }
 
 impl Process<'_> {
-    fn start(&self, args: &UpArgs, requested: Option<State>) -> Result<()> {
+    fn start(&self, config: Option<&Config>, requested: Option<State>) -> Result<()> {
+        config
+            .iter()
+            .flat_map(|config| &config.notes)
+            .for_each(|line| self.progress.step(line));
         let (layout, was_requested) = (self.layout, requested.is_some());
         let Some(known) = survey::state(layout)? else {
             let attempt = Attempt::begin(layout);
             let checked = preflight::machine().and_then(|()| survey::check_new(layout));
-            let state = checked.and_then(|()| requested.map_or_else(|| plan::state(None, args), Ok));
+            let state = checked.and_then(|()| match (requested, config) {
+                (Some(state), _) => Ok(state),
+                (None, Some(config)) => plan::state(None, config, true),
+                (None, None) => survey::existing(layout),
+            });
             return match state.and_then(|state| self.run_with(state, true)) {
                 Err(error) if !self.has_been_ready.get() => {
                     if let Err(error) = down::teardown(layout).and_then(|()| attempt.undo()) {
@@ -89,11 +106,11 @@ impl Process<'_> {
             Err(error) if !handover::can_roll_back() => self.progress.step(&error.to_string()),
             checked => checked?,
         }
-        let state = match requested {
-            Some(state) => state,
+        let state = match (requested, config) {
+            (Some(state), _) => state,
+            (None, Some(config)) if config.joins.is_none() => plan::state(Some(&known), config, true)?,
             // The flags are older than the state file.
-            None if components::has_restarted() => known,
-            None => plan::state(Some(&known), args)?,
+            (None, _) => known,
         };
         self.run_with(state, false)
     }
@@ -111,12 +128,14 @@ impl Process<'_> {
             state.check_ports(None)?;
         }
         state.follow_addresses();
+        crate::host::proxies::put_in_force(&state);
         let (settings, notes) = plan::settings(layout, &state)?;
         notes.iter().for_each(|line| progress.step(line));
         // The working directory could keep a file system from being unmounted.
         std::env::set_current_dir("/").context(|| "change to /")?;
         rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
         layout.create()?;
+        place::link_folders(layout, &state)?;
         keelson_process::logs::use_file(&layout.log_file());
         plan::record(layout, &state)?;
         // Settings that may be taken back are saved when they have worked.
@@ -216,6 +235,16 @@ impl Process<'_> {
             crate::state::data::sync_disk(&self.layout.data)?;
         }
         self.has_been_ready.set(true);
+        let inboxes = [
+            Some(self.layout.image_archives()),
+            state.is_master().then(|| self.layout.applied_manifests()),
+        ];
+        let created = inboxes
+            .iter()
+            .flatten()
+            .try_for_each(std::fs::create_dir_all)
+            .context(|| "create the directories for images and manifests");
+        self.tolerate(true, created.and(place::mark(self.layout, state)))?;
         let problems = kubeconfig::targets::merge(self.layout, state, is_first);
         problems.iter().for_each(|problem| tracing::warn!("{problem}"));
         self.tolerate(true, delete::scratch(&self.layout.removed_marker()))?;

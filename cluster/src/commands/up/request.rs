@@ -9,16 +9,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// The variables with which containerd pulls through a proxy.
-pub const PROXY_VARIABLES: [&str; 6] = [
-    "HTTP_PROXY",
-    "HTTPS_PROXY",
-    "NO_PROXY",
-    "http_proxy",
-    "https_proxy",
-    "no_proxy",
-];
-
 #[derive(Serialize, Deserialize)]
 struct Request {
     state: State,
@@ -29,9 +19,9 @@ fn path(layout: &Layout) -> PathBuf {
     layout.run.join("request.json")
 }
 
-/// Asks the next process to run with `state`, and with this one's proxies and level of logging.
+/// Asks the next process to run with `state`, and with this one's level of logging.
 pub fn write(layout: &Layout, state: &State) -> Result<()> {
-    let names = PROXY_VARIABLES.into_iter().chain(["KEELSON_LOG"]);
+    let names = ["KEELSON_LOG"].into_iter();
     let request = Request {
         state: state.clone(),
         environment: names

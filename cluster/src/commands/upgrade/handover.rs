@@ -153,6 +153,14 @@ pub fn can_roll_back() -> bool {
     RECEIVED.lock().as_ref().is_some_and(Handover::can_roll_back)
 }
 
+/// Whether that program is another one.
+pub fn may_change_program() -> bool {
+    RECEIVED
+        .lock()
+        .as_ref()
+        .is_some_and(|handover| handover.can_roll_back() && !handover.is_restart)
+}
+
 /// The cluster's lock: the inherited one, or else the one that `acquire` returns.
 pub fn lock(acquire: impl FnOnce() -> Result<File>) -> Result<OwnedFd> {
     let duplicate = |fd: &OwnedFd| fd.try_clone().context(|| "duplicate the cluster's lock");

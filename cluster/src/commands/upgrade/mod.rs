@@ -8,8 +8,11 @@ pub mod handover;
 pub mod order;
 pub mod version;
 
+use crate::commands::fleet::Fleet;
+use crate::commands::join::api::block_on;
 use crate::commands::{NameArgs, up};
-use crate::components::apiserver_options;
+use crate::components::orders::Action;
+use crate::components::orders::program::Build;
 use crate::host::{control, lock, preflight};
 use crate::state::State;
 use crate::state::layout::Layout;
@@ -32,6 +35,9 @@ pub struct UpgradeArgs {
     /// Only tell whether the upgrade would be allowed
     #[arg(long)]
     check: bool,
+    /// On a master: install this program on all machines, masters first, and stop at the first failure
+    #[arg(long)]
+    all: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -57,8 +63,36 @@ pub fn socket(layout: &Layout) -> PathBuf {
     layout.run.join("upgrade.sock")
 }
 
-/// Upgrades this machine, and returns when its node is Ready again.
+/// Upgrades this machine or all, and returns when their nodes are Ready again.
 pub fn run(args: &UpgradeArgs) -> Result<()> {
+    if !args.all {
+        return this_machine(args);
+    }
+    let fleet = Fleet::open(&args.name.name)?;
+    let (machines, state) = (block_on(fleet.machines(true))?, &fleet.state);
+    machines
+        .foreign
+        .iter()
+        .for_each(|name| println!("node {name:?} runs another kubelet, and is left alone"));
+    let build = Build::own(state.advertised().to_string())?;
+    if args.check || !lock::holder(&fleet.layout)?.is_some_and(|pid| build.is_in(format!("/proc/{pid}/exe").as_ref())) {
+        this_machine(args)?;
+    }
+    let names = [&machines.masters[..], &machines.workers].concat();
+    if args.check {
+        println!("the order would be: {}", names.join(", "));
+        return Ok(());
+    }
+    block_on(fleet.order(&machines, &Action::Upgrade(build), 1)).map_err(|error| {
+        Failure::new(format!(
+            "{error}. The machines after it are unchanged; the same command goes on from here"
+        ))
+    })?;
+    println!("all {} machines run Keelson {}", names.len(), version::own()?);
+    Ok(())
+}
+
+fn this_machine(args: &UpgradeArgs) -> Result<()> {
     let (layout, name, version) = (Layout::new(&args.name.name)?, &args.name.name, version::own()?);
     let _lock = lock::command(&layout, "upgrade")?;
     version::check_start(&layout)?;
@@ -69,7 +103,7 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
     };
     preflight::machine()?;
     crate::state::data::survey::check_files(&layout, &state)?;
-    apiserver_options::options(&layout, &state)?;
+    crate::components::apiserver_options::options(&layout, &state)?;
     let restart = format!("restart its service, or run `kill {pid}` and `keelson up`; containers keep running");
     if !control::ask(&layout)?.is_some_and(|report| report.ready) {
         return Err(Failure::new(format!(

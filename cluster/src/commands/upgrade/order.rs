@@ -1,6 +1,8 @@
 //! The order of upgrades in a cluster: masters one at a time and only while all are ready, then workers.
 
 use super::version::{self, Version};
+use crate::commands::join::api::{NODES, Pages};
+use crate::masters::LABEL as MASTER_LABEL;
 use crate::state::{Role, State};
 use http::Method;
 use jiff::Timestamp;
@@ -11,16 +13,20 @@ use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::{Value, json};
 
 /// Annotations of the Nodes that Keelson runs.
-const VERSION: &str = "keelson.io/version";
+pub const VERSION: &str = "keelson.io/version";
 const ROLE: &str = "keelson.io/role";
-const MASTER_LABEL: &str = "node-role.kubernetes.io/control-plane";
+/// Written by the versions that take [orders](crate::components::orders).
+pub const COMMIT: &str = "keelson.io/commit";
 /// Held by the master that is being upgraded.
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/keelson-upgrade";
 const LEASE_SECONDS: i64 = 600;
 
 /// Writes this machine's version and role on its Node.
 pub async fn announce(client: &Client, state: &State) -> Result<()> {
-    let patch = json!({"metadata": {"annotations": {VERSION: version::own()?.to_string(), ROLE: state.role}}});
+    let patch = json!({"metadata": {"annotations": {
+        VERSION: version::own()?.to_string(), ROLE: state.role, COMMIT: env!("KEELSON_BUILT_FROM"),
+        (crate::commands::import::IMPORTED): null,
+    }}});
     let (path, body) = (
         format!("/api/v1/nodes/{}", state.node_name),
         Some(patch.to_string().into()),
@@ -37,21 +43,28 @@ pub async fn announce(client: &Client, state: &State) -> Result<()> {
 
 /// Fails unless the other nodes allow this machine to change to `new`.
 pub async fn check_nodes(client: &Client, state: &State, new: Version) -> Result<()> {
-    let mut token = String::new();
-    loop {
-        let path = format!("/api/v1/nodes?limit=200&continue={token}");
-        let page: Value = client
-            .json(Method::GET, &path, None)
-            .await
-            .context(|| "list the Nodes")?;
-        items(&page["items"])
-            .iter()
-            .try_for_each(|node| check_node(node, state, new))?;
-        token = page["metadata"]["continue"].as_str().unwrap_or_default().into();
-        if token.is_empty() {
-            return Ok(());
-        }
+    let mut pages = Pages::new(client, NODES);
+    while let Some(nodes) = pages.next().await? {
+        nodes.iter().try_for_each(|node| check_node(node, state, new))?;
     }
+    Ok(())
+}
+
+/// The role of a Node of Keelson's. A node writes its own annotations, but not the masters' label.
+pub fn role(node: &Value) -> Role {
+    let metadata = &node["metadata"];
+    if metadata["annotations"][ROLE] == json!(Role::Master) && metadata["labels"][MASTER_LABEL].is_string() {
+        Role::Master
+    } else {
+        Role::Worker
+    }
+}
+
+/// Whether a Node is Ready.
+pub fn is_ready(node: &Value) -> bool {
+    items(&node["status"]["conditions"])
+        .iter()
+        .any(|c| c["type"] == "Ready" && c["status"] == "True")
 }
 
 fn check_node(node: &Value, state: &State, new: Version) -> Result<()> {
@@ -59,14 +72,8 @@ fn check_node(node: &Value, state: &State, new: Version) -> Result<()> {
     let Some(other) = annotations[VERSION].as_str().filter(|_| name != state.node_name) else {
         return Ok(());
     };
-    // A node writes its own annotations, but not this label.
-    let role = if annotations[ROLE] == json!(Role::Master) && node["metadata"]["labels"][MASTER_LABEL].is_string() {
-        Role::Master
-    } else {
-        Role::Worker
-    };
-    let mut conditions = items(&node["status"]["conditions"]).iter();
-    if state.is_master() && role == Role::Master && !conditions.any(|c| c["type"] == "Ready" && c["status"] == "True") {
+    let role = role(node);
+    if state.is_master() && role == Role::Master && !is_ready(node) {
         return Err(not_ready(name));
     }
     match other.parse::<Version>() {

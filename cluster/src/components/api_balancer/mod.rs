@@ -42,6 +42,11 @@ pub struct Options {
     pub credentials: Config,
 }
 
+/// The servers that are listed now, by the balancer's file.
+pub fn listed(file: &std::path::Path) -> Vec<String> {
+    Servers::load(file, "").listed
+}
+
 /// A client of the API server at `HOST:PORT`.
 pub fn client_of(server: &str, credentials: &Config) -> Result<Client> {
     client_named(server, SERVER_NAME, credentials)

@@ -9,20 +9,30 @@ use serde_json::{Value, json};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
-const SNAPSHOTTER: &str = "io.containerd.snapshotter.v1.overlayfs";
 const SET_ASIDE: &str = "damaged-";
 
-fn files(layout: &Layout) -> [PathBuf; 2] {
-    let root = layout.containerd_root();
-    [
-        root.join("io.containerd.metadata.v1.bolt/meta.db"),
-        root.join(SNAPSHOTTER).join("metadata.db"),
-    ]
+/// The directory of the snapshotter, if it is one whose files are known.
+pub fn snapshotter(layout: &Layout) -> Option<PathBuf> {
+    let state = crate::state::State::load_or_copy(layout).unwrap_or_default();
+    let name = Some(state.snapshotter()).filter(|name| ["overlayfs", "native"].contains(name))?;
+    Some(
+        layout
+            .containerd_root()
+            .join(format!("io.containerd.snapshotter.v1.{name}")),
+    )
+}
+
+fn files(layout: &Layout) -> Vec<PathBuf> {
+    let own = layout.containerd_root().join("io.containerd.metadata.v1.bolt/meta.db");
+    [own]
+        .into_iter()
+        .chain(snapshotter(layout).map(|dir| dir.join("metadata.db")))
+        .collect()
 }
 
 /// What is wrong with them, if anything. With `thorough` every page is read, which needs a containerd that is stopped.
 pub fn damage(layout: &Layout, thorough: bool) -> Option<String> {
-    let snapshots = layout.containerd_root().join(SNAPSHOTTER).join("snapshots");
+    let snapshots = snapshotter(layout).map(|dir| dir.join("snapshots")).unwrap_or_default();
     let is_used = || !entries(&snapshots).is_empty() || !super::shims(layout).is_empty();
     files(layout).into_iter().find_map(|file| {
         if file.metadata().ok().is_none_or(|found| found.len() == 0) {

@@ -2,6 +2,10 @@
 //! go on running while `keelson` is away.
 
 pub mod database;
+pub mod registries;
+mod setup;
+
+pub use setup::{RUNTIMES, Setup};
 
 use crate::state::State;
 use crate::state::data::delete;
@@ -24,58 +28,6 @@ const POLL: Duration = Duration::from_millis(10);
 
 /// The pause image, made by [`crate::host::images`].
 pub const PAUSE_IMAGE: &str = "localhost/keelson/pause:1";
-
-/// Version 0.1 ends all containers when this text differs from its own, and an upgrade may return to it.
-fn config(layout: &Layout, selinux: bool) -> String {
-    // Lowering oom_score_adj needs CAP_SYS_RESOURCE, which containers of machines lack at times: runc would
-    // then fail every container with a message that names nothing.
-    format!(
-        r#"version = 2
-root = "{root}"
-state = "{state}"
-oom_score = 0
-disabled_plugins = ["io.containerd.snapshotter.v1.btrfs", "io.containerd.snapshotter.v1.zfs", "io.containerd.snapshotter.v1.devmapper", "io.containerd.snapshotter.v1.aufs", "io.containerd.internal.v1.opt"]
-
-[grpc]
-  address = "{socket}"
-
-[plugins."io.containerd.grpc.v1.cri"]
-  sandbox_image = "{pause}"
-  restrict_oom_score_adj = true
-  # So that `keelson down` finds the namespaces of sandboxes that were still being created.
-  netns_mounts_under_state_dir = true
-  enable_unprivileged_ports = true
-  enable_unprivileged_icmp = true
-  stream_server_address = "127.0.0.1"
-  stream_server_port = "0"{selinux}
-
-[plugins."io.containerd.grpc.v1.cri".cni]
-  bin_dir = "/usr/lib/cni"
-  conf_dir = "{cni}"
-
-[plugins."io.containerd.grpc.v1.cri".containerd]
-  snapshotter = "overlayfs"
-  default_runtime_name = "runc"
-
-[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
-  runtime_type = "io.containerd.runc.v2"
-
-[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
-  SystemdCgroup = false
-  Root = "{runc}"
-
-[plugins."io.containerd.grpc.v1.cri".registry]
-  config_path = "/etc/containerd/certs.d"
-"#,
-        root = layout.containerd_root().display(),
-        state = layout.containerd_state().display(),
-        socket = layout.containerd_socket().display(),
-        pause = PAUSE_IMAGE,
-        selinux = if selinux { "\n  enable_selinux = true" } else { "" },
-        cni = layout.cni_conf().display(),
-        runc = layout.run.join("runc").display(),
-    )
-}
 
 /// Pid of our containerd, when it lives: a pid that was given to another program does not count.
 pub fn running(layout: &Layout) -> Option<i32> {
@@ -114,18 +66,17 @@ fn is_zombie(pid: i32) -> bool {
 }
 
 /// What a containerd is started with. When that changes, it is started again.
-fn fingerprint(layout: &Layout, selinux: bool) -> Result<(std::path::PathBuf, String)> {
+fn fingerprint(layout: &Layout, setup: &Setup) -> Result<(std::path::PathBuf, String)> {
     let program = crate::host::preflight::find("containerd");
-    let program = program.ok_or_else(|| Failure::new("missing from this machine: apt-get install containerd"))?;
+    let program = program.ok_or_else(|| crate::host::packages::lack("containerd"))?;
     let file = |path: &Path| {
         path.metadata()
             .ok()
             .map(|file| (file.dev(), file.ino(), file.mtime(), file.len()))
     };
-    let proxies = crate::commands::up::request::PROXY_VARIABLES.map(std::env::var_os);
     // It writes to its log through a descriptor, so a log that was deleted needs another containerd.
     let log = file(&layout.containerd_log()).map(|(device, inode, ..)| (device, inode));
-    let text = format!("{:?}", (file(&program), proxies, log, config(layout, selinux)));
+    let text = format!("{:?}", (file(&program), &setup.variables, log, &setup.config));
     Ok((program, text))
 }
 
@@ -138,17 +89,21 @@ pub fn ensure_running(layout: &Layout) -> Result<()> {
     if find(layout)?.is_some() {
         wait_ready(layout)
     } else {
-        start(layout, State::load_or_copy(layout).is_some_and(|state| state.selinux))
+        let state = State::load_or_copy(layout).unwrap_or_default();
+        start(
+            layout,
+            &Setup::load(layout, &state).unwrap_or_else(|_| Setup::plain(layout, &state)),
+        )
     }
 }
 
 /// Like [`ensure_running`], and replaces one whose program or settings have changed. Containers keep running. Returns
 /// whether it has started one.
-pub fn ensure_current(layout: &Layout, selinux: bool) -> Result<bool> {
+pub fn ensure_current(layout: &Layout, setup: &Setup) -> Result<bool> {
     if let Some(pid) = find(layout)? {
         let noted = fs::read_to_string(fingerprint_file(layout)).unwrap_or_default();
         // One that runs is better than one that could not start.
-        if fingerprint(layout, selinux).ok().is_none_or(|(_, now)| now == noted)
+        if fingerprint(layout, setup).ok().is_none_or(|(_, now)| now == noted)
             || database::damage(layout, false).is_some()
         {
             return Ok(false);
@@ -156,10 +111,10 @@ pub fn ensure_current(layout: &Layout, selinux: bool) -> Result<bool> {
         tracing::info!("containerd's program or settings have changed; starting it again");
         end(pid, STOP_TIMEOUT)?;
     }
-    start(layout, selinux).map(|()| true)
+    start(layout, setup).map(|()| true)
 }
 
-fn start(layout: &Layout, selinux: bool) -> Result<()> {
+fn start(layout: &Layout, setup: &Setup) -> Result<()> {
     if let Err(error) = crate::host::network::drop_torn_results(layout) {
         tracing::warn!(%error, "remove incomplete results of CNI plugins");
     }
@@ -167,7 +122,7 @@ fn start(layout: &Layout, selinux: bool) -> Result<()> {
         database::replace(layout, &damage)?;
     }
     database::mend_container_states(layout)?;
-    let Err(error) = spawn(layout, selinux).and_then(|()| wait_ready(layout)) else {
+    let Err(error) = spawn(layout, setup).and_then(|()| wait_ready(layout)) else {
         return Ok(());
     };
     if let Some(pid) = running(layout) {
@@ -175,12 +130,12 @@ fn start(layout: &Layout, selinux: bool) -> Result<()> {
     }
     let damage = database::damage(layout, true).ok_or(error)?;
     database::replace(layout, &damage)?;
-    spawn(layout, selinux).and_then(|()| wait_ready(layout))
+    spawn(layout, setup).and_then(|()| wait_ready(layout))
 }
 
-fn spawn(layout: &Layout, selinux: bool) -> Result<()> {
+fn spawn(layout: &Layout, setup: &Setup) -> Result<()> {
     let (path, log_path) = (layout.containerd_config(), layout.containerd_log());
-    write_private(&path, config(layout, selinux).as_bytes())?;
+    write_private(&path, setup.config.as_bytes())?;
     let log = crate::state::layout::private_dir(log_path.parent().unwrap_or(&log_path)).ok();
     let log = log.and_then(|()| keelson_stdx::LogFile::append_to(&log_path).ok());
     let output = || {
@@ -188,7 +143,7 @@ fn spawn(layout: &Layout, selinux: bool) -> Result<()> {
             .and_then(|log| log.try_clone().ok())
             .map_or_else(Stdio::null, Stdio::from)
     };
-    let (program, started_with) = fingerprint(layout, selinux)?;
+    let (program, started_with) = fingerprint(layout, setup)?;
     write_private(&fingerprint_file(layout), started_with.as_bytes())?;
     let mut command = Command::new(program);
     command
@@ -197,6 +152,12 @@ fn spawn(layout: &Layout, selinux: bool) -> Result<()> {
         .stdin(Stdio::null())
         .stdout(output())
         .stderr(output());
+    for (name, value) in &setup.variables {
+        match value {
+            Some(value) => command.env(name, value),
+            None => command.env_remove(name),
+        };
+    }
     // containerd would report the service as ready, and runc would wait for containers to do so.
     command
         .env_remove(crate::host::systemd::NOTIFY_SOCKET)
@@ -305,7 +266,9 @@ pub fn shims(layout: &Layout) -> Vec<i32> {
             continue;
         };
         let mut args = command.split(|b| *b == 0);
-        let is_shim = args.next().is_some_and(|a| a.ends_with(b"containerd-shim-runc-v2"));
+        let is_shim = args
+            .next()
+            .is_some_and(|a| String::from_utf8_lossy(a).contains("containerd-shim-"));
         // A machine inside this one may have a cluster of the same name.
         if is_shim && args.any(|a| a == socket) && fs::read_link(e.path().join("ns/pid")).ok() == own {
             found.push(pid);
@@ -336,17 +299,20 @@ pub fn end(pid: i32, patience: Duration) -> Result<()> {
     Err(Failure::new(format!("process {pid} does not end")))
 }
 
-/// Runs `ctr` against this containerd, in the namespace that the kubelet uses.
+/// `ctr` for this containerd, in the namespace that the kubelet uses.
+pub fn ctr_command(layout: &Layout) -> Command {
+    let config = fs::read_to_string(layout.containerd_config()).unwrap_or_default();
+    let mut command = Command::new("ctr");
+    command
+        .env("CONTAINERD_ADDRESS", layout.containerd_socket())
+        .env("CONTAINERD_NAMESPACE", "k8s.io");
+    command.envs(setup::snapshotter(&config).map(|name| ("CONTAINERD_SNAPSHOTTER", name)));
+    command
+}
+
+/// Runs it.
 pub fn ctr(layout: &Layout, args: &[&str]) -> Result<String> {
-    let socket = layout.containerd_socket();
-    let mut all = vec![
-        "--address",
-        socket.to_str().unwrap_or_default(),
-        "--namespace",
-        "k8s.io",
-    ];
-    all.extend(args);
-    keelson_process::tool("ctr", &all)
+    keelson_process::output(ctr_command(layout).args(args))
 }
 
 /// Kills every container and removes the sandboxes' network namespaces and mounts. Used by `down`, with no

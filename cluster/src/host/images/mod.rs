@@ -1,17 +1,18 @@
 //! Images without a registry: pause and a small demo image, built from static programs that Debian ships,
 //! and the `keelson images` commands.
 
+mod import;
 mod repair;
 
 pub use repair::Mismatch;
 
 use crate::host::containerd::{PAUSE_IMAGE, ctr};
-use crate::state::data::{self, delete};
+use crate::state::data;
 use crate::state::layout::Layout;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::json;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 pub const DEMO_IMAGES: [&str; 2] = ["localhost/keelson/demo:1.0", "localhost/keelson/demo:2.0"];
 
@@ -29,7 +30,6 @@ wait $!
 struct Image {
     tag: &'static str,
     program: &'static str,
-    package: &'static str,
     demo: Option<&'static str>,
 }
 
@@ -37,19 +37,16 @@ const IMAGES: [Image; 3] = [
     Image {
         tag: PAUSE_IMAGE,
         program: "catatonit",
-        package: "catatonit",
         demo: None,
     },
     Image {
         tag: DEMO_IMAGES[0],
         program: "busybox",
-        package: "busybox-static",
         demo: Some("1.0"),
     },
     Image {
         tag: DEMO_IMAGES[1],
         program: "busybox",
-        package: "busybox-static",
         demo: Some("2.0"),
     },
 ];
@@ -143,8 +140,8 @@ fn applets(busybox: &Path) -> Result<Vec<String>> {
 }
 
 fn build(image: &Image) -> Result<Built> {
-    let program = crate::host::preflight::find(image.program)
-        .ok_or_else(|| Failure::new(format!("missing from this machine: apt-get install {}", image.package)))?;
+    let program =
+        crate::host::preflight::find(image.program).ok_or_else(|| crate::host::packages::lack(image.program))?;
     let bytes = fs::read(&program).context(|| format!("read {}", program.display()))?;
     let mut layer = Layer::new();
     let Some(version) = image.demo else {
@@ -200,9 +197,7 @@ fn ensure_these(layout: &Layout, images: &[Image]) -> Result<()> {
             has_changed |= repaired;
             continue;
         }
-        let file = layout.run.join("image.tar");
-        fs::write(&file, archive(&image)?).context(|| format!("write {}", file.display()))?;
-        unpack(layout, &file).and(delete::scratch(&file))?;
+        import::unpack(layout, &mut &archive(&image)?[..])?;
         // A layer that containerd knows from before is not unpacked again.
         if held.lines().count() > 1 {
             repair::restore_files(layout, &image)?;
@@ -218,21 +213,14 @@ fn ensure_these(layout: &Layout, images: &[Image]) -> Result<()> {
 
 /// `keelson images import`: returns the names it brought, when they are on disk.
 pub fn import(layout: &Layout, file: &Path) -> Result<Vec<String>> {
-    let names = unpack(layout, file)?;
+    let names = match file.to_str() {
+        Some("-" | "/dev/stdin") => import::unpack(layout, &mut std::io::stdin())?,
+        _ => import::unpack(
+            layout,
+            &mut fs::File::open(file).context(|| format!("open {}", file.display()))?,
+        )?,
+    };
     data::sync_disk(&layout.containerd_root()).map(|()| names)
-}
-
-fn unpack(layout: &Layout, file: &Path) -> Result<Vec<String>> {
-    let file: PathBuf = fs::canonicalize(file).context(|| format!("open {}", file.display()))?;
-    let path = file
-        .to_str()
-        .ok_or_else(|| Failure::new("the file's path is not UTF-8"))?;
-    let out = ctr(layout, &["images", "import", path])?;
-    Ok(out
-        .lines()
-        .filter_map(|l| l.strip_prefix("unpacking "))
-        .map(|l| l.split(" (").next().unwrap_or(l).to_owned())
-        .collect())
 }
 
 /// `keelson images list`: name and size of each.

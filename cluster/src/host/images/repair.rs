@@ -55,6 +55,10 @@ fn unpacked(layout: &Layout, image: &Built) -> Result<PathBuf> {
 
 /// Writes the files of the unpacked layer again that differ. Returns whether there were any.
 pub(super) fn restore_files(layout: &Layout, image: &Built) -> Result<bool> {
+    // The layers of other snapshotters are no plain directories.
+    if crate::host::containerd::database::snapshotter(layout).is_none() {
+        return Ok(false);
+    }
     let folder = unpacked(layout, image)?;
     let restore = || -> std::io::Result<bool> {
         if is_same(&image.layer, &folder)? {

@@ -134,9 +134,14 @@ fn edit(path: &Path, change: impl FnOnce(&mut Value)) -> Result<()> {
 
 /// A file of its own, for one cluster.
 pub fn write(path: &Path, e: &Entry<'_>) -> Result<()> {
+    save_kubeconfig(path, &document(e))
+}
+
+/// The content of such a file.
+pub fn document(e: &Entry<'_>) -> Value {
     let mut config = json!({});
     apply(&mut config, e);
-    save_kubeconfig(path, &config)
+    config
 }
 
 /// Takes the entry out again; the current context is cleared when it was this one.

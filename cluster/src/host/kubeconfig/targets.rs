@@ -4,6 +4,7 @@
 
 use super::Entry;
 use crate::state::State;
+use crate::state::config;
 use crate::state::layout::Layout;
 use crate::state::pki::{Pki, SUPER_ADMIN};
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -94,6 +95,54 @@ pub fn write_own(layout: &Layout, state: &State) -> Result<()> {
         .try_for_each(|(pair, path)| with_entry(layout, state, pair, |entry| super::write(path, entry))?)
 }
 
+/// The group of `write-kubeconfig-group`.
+pub fn group(state: &State) -> Result<Option<u32>> {
+    let find = |name: &String| {
+        name.parse()
+            .ok()
+            .or_else(|| Some(nix::unistd::Group::from_name(name).ok()??.gid.as_raw()))
+            .ok_or_else(|| Failure::new(format!("--write-kubeconfig-group: there is no group {name:?}")))
+    };
+    state.master.write_kubeconfig_group.as_ref().map(find).transpose()
+}
+
+/// Where the copy for other users is, unless `write-kubeconfig` names a file.
+pub fn usual_copy(layout: &Layout) -> PathBuf {
+    Path::new(config::FOLDER).join(format!("{}.yaml", layout.name))
+}
+
+fn copy(layout: &Layout, state: &State) -> Option<PathBuf> {
+    let has_readers = state.master.write_kubeconfig_mode.is_some() || state.master.write_kubeconfig_group.is_some();
+    state
+        .master
+        .write_kubeconfig
+        .clone()
+        .or_else(|| has_readers.then(|| usual_copy(layout)))
+}
+
+fn write_copy(layout: &Layout, state: &State, entry: &Entry<'_>) -> Result<()> {
+    // One that is no longer wanted must not stay readable.
+    let is_ours = |path: &PathBuf| super::parse(path).is_ok_and(|old| old["users"][0]["name"] == layout.name);
+    let Some(path) = copy(layout, state).or(Some(usual_copy(layout)).filter(is_ours)) else {
+        return Ok(());
+    };
+    let (mode, group) = (
+        state
+            .master
+            .write_kubeconfig_mode
+            .as_deref()
+            .and_then(|mode| config::table::parse_mode(mode).ok()),
+        group(state)?,
+    );
+    let writing = || format!("write {}", path.display());
+    path.parent().map_or(Ok(()), std::fs::create_dir_all).context(writing)?;
+    super::merge(&path, entry, false)?;
+    let mode = std::os::unix::fs::PermissionsExt::from_mode(mode.unwrap_or(keelson_stdx::atomic::PRIVATE));
+    std::os::unix::fs::chown(&path, None, group)
+        .and_then(|()| std::fs::set_permissions(&path, mode))
+        .context(writing)
+}
+
 /// Adds or renews the context. It becomes the current one with `select`, or where there is none. Returns warnings.
 pub fn merge(layout: &Layout, state: &State, select: bool) -> Vec<String> {
     update(layout, state, &|path, entry| super::merge(path, entry, select))
@@ -109,7 +158,9 @@ fn update(layout: &Layout, state: &State, edit: &(dyn Fn(&Path, &Entry<'_>) -> R
         return Vec::new();
     }
     let failures = with_entry(layout, state, "admin", |entry| {
-        edit_all(state, &|path| edit(path, entry))
+        let mut failures = edit_all(state, &|path| edit(path, entry));
+        failures.extend(write_copy(layout, state, entry).err());
+        failures
     });
     let own = layout.admin_kubeconfig();
     let warn = |error: Failure| {
@@ -127,5 +178,7 @@ fn update(layout: &Layout, state: &State, edit: &(dyn Fn(&Path, &Entry<'_>) -> R
 
 /// Takes the context out again. Returns what went wrong.
 pub fn remove(layout: &Layout, state: &State) -> Vec<Failure> {
-    edit_all(state, &|path| super::remove(path, &layout.name))
+    let mut failures = edit_all(state, &|path| super::remove(path, &layout.name));
+    failures.extend(copy(layout, state).and_then(|path| super::remove(&path, &layout.name).err()));
+    failures
 }

@@ -126,8 +126,18 @@ pub fn cluster(layout: &Layout, _: Asked) -> Result<()> {
     if let Some(left) = layout.data.ancestors().find(|folder| folder.exists()) {
         super::sync_disk(left)?;
     }
+    if fs::remove_file(super::place::marker(layout)).is_ok() {
+        data_link(layout);
+    }
     if_empty(Path::new(DATA_ROOT));
     Ok(())
+}
+
+/// Removes the link to a data directory, and nothing behind it.
+pub fn data_link(layout: &Layout) {
+    if layout.data.is_symlink() && fs::remove_file(&layout.data).is_ok() {
+        if_empty(Path::new(DATA_ROOT));
+    }
 }
 
 /// Proof that files are the work of one first start or join: it knows what was there before.
@@ -160,6 +170,9 @@ impl Attempt {
         }
         let shared = SHARED.map(|(folder, _)| self.data.join(folder));
         for folder in shared.into_iter().chain([self.data.clone()]).filter(is_new) {
+            if folder.is_symlink() {
+                remove(&folder)?;
+            }
             if_empty(&folder);
         }
         if_empty(Path::new(DATA_ROOT));

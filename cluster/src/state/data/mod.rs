@@ -8,6 +8,7 @@
 
 pub mod delete;
 pub mod mounts;
+pub mod place;
 pub mod store;
 pub mod survey;
 

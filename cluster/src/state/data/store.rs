@@ -83,7 +83,8 @@ pub fn neighbour(store: &Path, name: &str) -> PathBuf {
     }
 }
 
-fn rename(from: &Path, to: &Path) -> Result<()> {
+/// Moves a file or directory, durably.
+pub fn rename(from: &Path, to: &Path) -> Result<()> {
     let sync = |path: &Path| std::fs::File::open(path.parent().unwrap_or(path))?.sync_all();
     let renamed = std::fs::rename(from, to)
         .and_then(|()| sync(to))

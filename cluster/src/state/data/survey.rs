@@ -61,7 +61,7 @@ pub fn state(layout: &Layout) -> Result<Option<State>> {
             file.display()
         )));
     }
-    Ok(None)
+    super::place::check_is_mounted(layout).map(|()| None)
 }
 
 /// The state of a cluster that must exist.
@@ -77,6 +77,7 @@ pub fn existing(layout: &Layout) -> Result<State> {
 
 /// Fails unless a first start or a join may write into the folder.
 pub fn check_new(layout: &Layout) -> Result<()> {
+    super::place::check_is_mounted(layout)?;
     match super::mounts::missing(layout).first() {
         Some(point) => Err(Failure::new(format!(
             "/etc/fstab names a disk for {0}, which is not mounted: run `mount {0}`, or remove that line",

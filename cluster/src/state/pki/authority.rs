@@ -16,7 +16,7 @@ pub const ALL: [(&str, &str); 3] = [
 /// Every certificate is valid from 2020 on, so that a clock which is wrong, or was, does not matter.
 pub const FIRST_DAY: Timestamp = Timestamp::constant(1_577_836_800, 0);
 /// A hundred years later.
-const LAST_DAY: Timestamp = Timestamp::constant(4_733_510_400, 0);
+pub const LAST_DAY: Timestamp = Timestamp::constant(4_733_510_400, 0);
 
 pub struct Authority {
     pub certificate: Certificate,

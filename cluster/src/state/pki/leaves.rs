@@ -30,19 +30,32 @@ pub struct Leaf {
     organization: Option<&'static str>,
     /// Host names and addresses.
     names: BTreeSet<String>,
+    /// Certificates that follow it in its file.
+    chain: String,
 }
 
 /// Those that the authority with this file signs.
-pub fn under(authority: &str, state: &State) -> Vec<Leaf> {
+pub fn under(authority: &str, state: &State, bridges: &str) -> Vec<Leaf> {
     let loopback = ["localhost", "127.0.0.1", "::1"].map(String::from);
     let addresses = state.node_ips.iter().map(ToString::to_string);
     let of_node = Vec::from_iter(addresses.chain(loopback.clone()).chain([state.node_name.clone()]));
-    let services = ["", ".default", ".default.svc", ".default.svc.cluster.local"].map(|end| format!("kubernetes{end}"));
+    let services = [
+        "",
+        ".default",
+        ".default.svc",
+        &format!(".default.svc.{}", state.cluster.domain()),
+    ]
+    .map(|end| format!("kubernetes{end}"));
+    let further = state.node.node_external_ip.iter().copied().chain(state.bound_ip());
     let of_api = [
         &of_node,
         &services[..],
-        &state.cluster.tls_sans,
-        &[state.api_service_ip().to_string()],
+        &state.cluster.api_names(),
+        &Vec::from_iter(
+            further
+                .chain([state.api_service_ip(), state.advertised().ip()])
+                .map(|ip| ip.to_string()),
+        ),
     ]
     .concat();
     let spelled = |name: &String| name.parse::<IpAddr>().map_or(name.clone(), |ip| ip.to_string());
@@ -51,6 +64,7 @@ pub fn under(authority: &str, state: &State) -> Vec<Leaf> {
         common_name: common_name.into(),
         organization,
         names: names.iter().map(spelled).collect(),
+        chain: String::new(),
     };
     let [
         api,
@@ -64,7 +78,10 @@ pub fn under(authority: &str, state: &State) -> Vec<Leaf> {
     ] = FILES;
     match authority {
         "ca" => vec![
-            leaf(api, "kube-apiserver", None, &of_api),
+            Leaf {
+                chain: bridges.into(),
+                ..leaf(api, "kube-apiserver", None, &of_api)
+            },
             leaf(
                 kubelet_client,
                 "kube-apiserver-kubelet-client",
@@ -143,6 +160,6 @@ impl Leaf {
             .sign(key.public(), issuer)
             .context(doing)?;
         write_private(&files.key, key.to_pem().as_bytes())?;
-        write_private(&files.cert, certificate.to_pem().as_bytes())
+        write_private(&files.cert, (certificate.to_pem() + &self.chain).as_bytes())
     }
 }

@@ -1,11 +1,14 @@
 //! The cluster's keys: one CA for the API, one for the datastore, one for who may speak for users, and the certificates
 //! under them. Keys are 0600 in a folder of 0700.
 //!
-//! The [`authority`] files and the ServiceAccount key are made at the first start and never again. The [`leaves`] are made
+//! The [`authority`] files and the ServiceAccount key are made at the first start. Only the [`keyring`] replaces a CA.
+//! The [`leaves`] are made
 //! again whenever they are damaged, lack a name or an extension, or have less than half of their time left.
 
 mod authority;
+pub mod keyring;
 mod leaves;
+pub mod sealed;
 
 use crate::state::layout::Layout;
 use crate::state::{Role, State};
@@ -133,6 +136,7 @@ fn is_new_to(pki: &Pki, authority: &str) -> bool {
 
 /// Fails if a master that has run lacks a file that it cannot run without. The keys of the CAs are not among them.
 pub fn check(layout: &Layout) -> Result<()> {
+    keyring::Keyring::load(layout)?;
     let pki = Pki::of(layout);
     let certificates = authority::ALL.iter().filter(|(name, _)| !is_new_to(&pki, name));
     let mut needed = certificates
@@ -159,6 +163,8 @@ pub fn prepare(layout: &Layout, state: &State) -> Result<Prepared> {
     let (pki, mut prepared) = (Pki::of(layout), Prepared::default());
     let is_new =
         !crate::state::data::survey::has_run(layout) && crate::state::data::entries(&layout.store()).is_empty();
+    let keyring = keyring::Keyring::load(layout)?;
+    keyring.write_ca(&pki)?;
     for (name, common_name) in authority::ALL {
         if is_new || is_new_to(&pki, name) {
             authority::create(&pki.pair(name), common_name)?;
@@ -168,7 +174,7 @@ pub fn prepare(layout: &Layout, state: &State) -> Result<Prepared> {
             let error = format!("{error}, so this master signs and renews no certificate of that CA");
             prepared.warnings.push(lost(layout, error).to_string());
         }
-        for leaf in leaves::under(name, state) {
+        for leaf in leaves::under(name, state, &keyring.bridges) {
             match leaf.renew(&pki, &authority) {
                 Ok(renewed) => prepared.renewed |= renewed,
                 Err(error) if authority.issuer.is_err() => return Err(lost(layout, error)),
@@ -180,7 +186,7 @@ pub fn prepare(layout: &Layout, state: &State) -> Result<Prepared> {
     if is_new && fs::symlink_metadata(&accounts).is_err() {
         write_private(&accounts, PrivateKey::generate_pkcs8()?.as_bytes())?;
     }
-    Ok(prepared)
+    keyring.write_encryption(layout, state).map(|()| prepared)
 }
 
 #[cfg(test)]

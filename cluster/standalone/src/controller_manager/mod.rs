@@ -51,7 +51,13 @@ pub struct ControllerManagerArgs {
 }
 
 impl ControllerManagerArgs {
-    fn options(&self) -> Result<Options> {
+    /// A sentence for each given flag that has no effect.
+    pub fn warnings(&self) -> Vec<String> {
+        [&self.unsupported.warnings[..], &self.common.warnings].concat()
+    }
+
+    /// What the flags say, checked.
+    pub fn options(&self) -> Result<Options> {
         let mut options = Options {
             leader_election: self.election.election(MANAGER)?,
             metrics: component_registry(),
@@ -67,7 +73,7 @@ impl ControllerManagerArgs {
 }
 
 pub async fn run(args: ControllerManagerArgs) -> Result<()> {
-    for warning in args.unsupported.warnings.iter().chain(&args.common.warnings) {
+    for warning in args.warnings() {
         tracing::warn!("{warning}");
     }
     let mut options = args.options()?;

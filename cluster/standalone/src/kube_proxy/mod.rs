@@ -64,6 +64,12 @@ impl Flags for Schema {
 }
 
 impl KubeProxyArgs {
+    /// For `keelson up`: the configuration, and the options that the proxy would have if it ran alone.
+    pub fn resolve(mut self) -> Result<(Configuration, keelson_proxy::Options)> {
+        let config = self.configuration()?;
+        options::from(&config).map(|options| (config, options))
+    }
+
     fn configuration(&mut self) -> Result<Configuration> {
         let file = flags::file(&self.config);
         let ignored = self
@@ -96,6 +102,10 @@ pub fn run(mut args: KubeProxyArgs) -> Result<()> {
             .context(|| "remove the rules");
     }
     let options = options::from(&config)?;
+    let mode: String = config.get("mode")?;
+    if mode != "nftables" {
+        tracing::warn!("mode {mode:?} is served by nftables");
+    }
     let settings = kernel::Settings::new(&config, options.localhost_node_ports, kernel::cores())?;
     if let Some(path) = &args.write_config_to {
         let text = format!("{:#}\n", config.document()[Schema::CONFIGZ]);

@@ -11,10 +11,7 @@ pub fn from(c: &Configuration) -> Result<Options> {
     // The mode still selects upstream's defaults, and the section that is read.
     let section = match mode.as_str() {
         "nftables" => "nftables",
-        "" | "iptables" | "ipvs" => {
-            tracing::warn!("mode {mode:?} is served by nftables");
-            "iptables"
-        }
+        "" | "iptables" | "ipvs" => "iptables",
         _ => return Err(invalid("mode", "must be iptables, ipvs, nftables or blank")),
     };
     let bit = format!("{section}.masqueradeBit");

@@ -7,6 +7,8 @@ pub mod options;
 mod tests;
 mod unsupported_flags;
 
+pub use node::{label, taint};
+
 use super::apiserver::certificate::SelfSigned;
 use super::configuration::{Configuration, absolute, invalid};
 use super::fields;
@@ -76,6 +78,19 @@ impl fields::Schema for Schema {
 }
 
 impl KubeletArgs {
+    /// For `keelson up`: the configuration, with `file` unless --config is given. Sets what only flags decide.
+    pub fn tune(&self, file: Option<&Path>, options: &mut Options) -> Result<Configuration> {
+        let (given, dir) = (absolute(&self.config)?, absolute(&self.config_dir)?);
+        if given.is_some() && file.is_some() {
+            return Err(Failure::new(
+                "give either --kubelet-config or --kubelet-arg config=FILE",
+            ));
+        }
+        let mut config = Configuration::load(given.as_deref().or(file), dir.as_deref(), &self.overrides)?;
+        config.warnings.extend(self.unsupported.warnings.clone());
+        self.node.apply(&config, options).map(|()| config)
+    }
+
     fn configuration(&self) -> Result<Configuration> {
         let (file, dir) = (absolute(&self.config)?, absolute(&self.config_dir)?);
         Configuration::load(file.as_deref(), dir.as_deref(), &self.overrides)

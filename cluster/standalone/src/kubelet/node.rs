@@ -34,6 +34,9 @@ pub struct NodeArgs {
     /// Labels of the Node
     #[arg(long, value_name = "KEY=VALUE,...", value_delimiter = ',')]
     node_labels: Vec<String>,
+    /// With `external`, a cloud controller initializes the Node and sets its addresses
+    #[arg(long, value_name = "NAME", value_parser = ["", "external"], hide_possible_values = true)]
+    cloud_provider: Option<String>,
 }
 
 impl NodeArgs {
@@ -46,13 +49,19 @@ impl NodeArgs {
         let (primary, secondary) = addresses(self.node_ip.as_deref().unwrap_or_default())?;
         let mut options = Options::new(name, primary, "");
         options.secondary_node_ip = secondary;
+        self.apply(config, &mut options).map(|()| options)
+    }
+
+    /// Sets how the node registers.
+    pub fn apply(&self, config: &Configuration, options: &mut Options) -> Result<()> {
         let labels = self.node_labels.iter().filter(|text| !text.is_empty());
         options.labels = labels
             .map(|text| label(text))
             .collect::<Result<_, _>>()
             .context(|| "--node-labels")?;
         options.registration = registration(config)?;
-        Ok(options)
+        options.registration.has_cloud_provider = self.cloud_provider.as_deref() == Some("external");
+        Ok(())
     }
 }
 
@@ -80,8 +89,8 @@ fn check_syntax(key: &str, value: &str) -> Result<(), String> {
     Requirement::new(key, Operator::In, vec![value.to_owned()]).map(drop)
 }
 
-/// NodeRestriction would refuse the Node for a forbidden label, again and again.
-fn label(text: &str) -> Result<(String, String), String> {
+/// Parses `KEY=VALUE`. NodeRestriction would refuse the Node for a forbidden label, again and again.
+pub fn label(text: &str) -> Result<(String, String), String> {
     let (key, value) = text
         .trim()
         .split_once('=')
@@ -95,6 +104,12 @@ fn label(text: &str) -> Result<(String, String), String> {
         ));
     }
     Ok((key.to_owned(), value.to_owned()))
+}
+
+/// Parses `KEY[=VALUE]:EFFECT`.
+pub fn taint(text: &str) -> Result<Taint, String> {
+    let taint = serde_json::from_value(crate::fields::taint(text)?).map_err(|error| error.to_string())?;
+    check_taint(&taint).map(|()| taint)
 }
 
 fn check_taint(taint: &Taint) -> Result<(), String> {
@@ -120,6 +135,7 @@ fn registration(c: &Configuration) -> Result<Registration> {
         update_period: c.period("nodeStatusUpdateFrequency")?,
         report_period: c.period("nodeStatusReportFrequency")?,
         lease_seconds: c.get("nodeLeaseDurationSeconds")?,
+        ..Registration::default()
     })
 }
 

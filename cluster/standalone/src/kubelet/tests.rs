@@ -98,7 +98,7 @@ fn wrong_values_stop_the_start() {
         ("", "--node-labels=node-role.kubernetes.io/a=", "may not"),
         ("", "--register-with-taints=a:Never", "taint effect"),
         ("", "--cgroups-per-qos=false", "only the default"),
-        ("", "--cloud-provider=external", "not built"),
+        ("", "--cloud-provider=aws", "external"),
         ("", "--image-credential-provider-bin-dir=/bin", "give both"),
     ] {
         let error = load(&[file], flags).err().expect(message).to_string();

@@ -12,7 +12,6 @@ pub struct Kubelet;
 
 impl Flags for Kubelet {
     const ROWS: &[Row] = &[
-        ("cloud-provider", false, Only(&[""], "cloud providers are not built")),
         ("lock-file", false, LOCK),
         ("exit-on-lock-contention", true, LOCK),
         ("experimental-mounter-path", false, Idle("no mount helper is run")),

@@ -2,9 +2,10 @@
 //!
 //! A directory is created before its PersistentVolume and removed before it, and a finalizer holds the object until
 //! then. So a crash leaves at most an empty directory, which the next run removes.
+mod grow;
 mod plan;
 
-pub use plan::{Claims, LOCAL_PROVISIONER};
+pub use plan::{Claims, LOCAL_PROVISIONER, local_class};
 
 use crate::common::keyed::done;
 use crate::common::{Context, Error, Outcome};
@@ -20,6 +21,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 const BY_VOLUME: &str = "local-volume";
+const CLASSES: &str = "/apis/storage.k8s.io/v1/storageclasses";
 const WORKERS: usize = 4;
 const NOT_IN_NAMES: &percent_encoding::AsciiSet = &percent_encoding::NON_ALPHANUMERIC.remove(b'-').remove(b'.');
 /// Between attempts after a failure that an event reports. Free space, for one, changes without notice.
@@ -33,6 +35,8 @@ pub trait VolumeDirectories: Send + Sync {
     fn list(&self) -> io::Result<Vec<String>>;
     /// Fails if fewer than `bytes` are free.
     fn create(&self, name: &str, bytes: i64) -> io::Result<()>;
+    /// Raises the size, in bytes. Fails if less than the difference is free.
+    fn grow(&self, name: &str, from: i64, to: i64) -> io::Result<()>;
     /// Removes the directory with its data.
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Removes the directory unless it holds data.
@@ -76,7 +80,8 @@ pub fn provision_local_volumes(
         directories.list()?.into_iter().for_each(|name| queue.add(name));
         let (of_claims, of_volumes, here) = (queue.clone(), queue.clone(), node.clone());
         claims.on_event(move |event| {
-            if plan::waits_for(event.object(), &here, served) {
+            let claim = event.object();
+            if plan::waits_for(claim, &here, served) || plan::needs_alias(claim, served) || grow::is_wanted(claim) {
                 of_claims.add(plan::volume_name(event.object()));
             }
         });
@@ -120,7 +125,7 @@ impl Provisioner {
             .get(&name)
             .is_some_and(|v| plan::reclaim(&v, &self.node) == Reclaim::Keep)
         {
-            return Ok(None);
+            return self.grow(&name).await;
         }
         // Data is never deleted on the word of a cache.
         if let Some(volume) = self.api().get_opt(&name).await? {
@@ -132,6 +137,9 @@ impl Provisioner {
                 .await
                 .map(|()| None);
         };
+        if plan::needs_alias(&claim, self.served) {
+            return self.create_alias().await;
+        }
         if !plan::waits_for(&claim, &self.node, self.served) || claim.is_deleting() {
             return Ok(None);
         }
@@ -147,9 +155,22 @@ impl Provisioner {
         }
     }
 
+    async fn create_alias(&self) -> Outcome {
+        let class = plan::local_class(plan::ALIAS).to_string().into_bytes();
+        match self
+            .ctx
+            .client
+            .json::<serde_json::Value>(http::Method::POST, CLASSES, Some(class))
+            .await
+        {
+            Err(error) if !error.is_already_exists() => Err(error.into()),
+            _ => Ok(None),
+        }
+    }
+
     async fn provision(&self, claim: &Claim, name: &str) -> Result<(), Error> {
         let class = percent_encoding::utf8_percent_encode(claim.class().unwrap_or_default(), NOT_IN_NAMES);
-        let path = format!("/apis/storage.k8s.io/v1/storageclasses/{class}");
+        let path = format!("{CLASSES}/{class}");
         let class: keelson_volumes::StorageClass = self.ctx.client.json(http::Method::GET, &path, None).await?;
         let volume = plan::volume(claim, &class, &self.node, &self.directories.path(name));
         let Some(volume) = volume.map_err(Error::Other)? else {

@@ -22,6 +22,25 @@ pub enum Claims {
     AlsoUnplaced,
 }
 
+/// The default class of k3s. It is created only for a claim, since its own provisioner could not be installed over it.
+pub const ALIAS: &str = "local-path";
+
+/// A StorageClass of local volumes.
+pub fn local_class(name: &str) -> serde_json::Value {
+    json!({
+        "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": name},
+        "provisioner": LOCAL_PROVISIONER, "volumeBindingMode": "WaitForFirstConsumer", "allowVolumeExpansion": true,
+    })
+}
+
+/// Whether the claim may be waiting for the class [`ALIAS`], which a master creates.
+pub fn needs_alias(claim: &Claim, claims: Claims) -> bool {
+    claims == Claims::AlsoUnplaced
+        && claim.class() == Some(ALIAS)
+        && claim.volume_name().is_none()
+        && claim.annotation(STORAGE_PROVISIONER).is_none()
+}
+
 pub fn volume_name(claim: &Claim) -> String {
     format!("pvc-{}", claim.uid())
 }

@@ -34,6 +34,12 @@ pub fn run(node_name: String, ranges: Vec<IpNet>, client: Client, stop: Cancella
     })
 }
 
+/// Competes for one address on its link, and holds it after a win, until the future is dropped.
+#[inline(never)]
+pub fn compete_for(ip: IpAddr) -> Task {
+    Box::pin(candidate::run(ip))
+}
+
 async fn follow(node_name: &str, ranges: &[IpNet], client: Client, stop: CancellationToken, tasks: &mut JoinSet<()>) {
     let queue = WorkQueue::<String>::new("announcer");
     let balancers = ListParams::fields("spec.type=LoadBalancer");

@@ -50,7 +50,7 @@ fn message(firewall: &Firewall, needs: &Needs) -> String {
         .tcp_ports
         .iter()
         .map(|port| (*port, "tcp"))
-        .chain([(VXLAN_PORT, "udp")]);
+        .chain([(needs.udp_port.unwrap_or(VXLAN_PORT), "udp")]);
     let ranges = needs.ranges.iter();
     let mut commands = Vec::new();
     let name = match firewall {

@@ -26,6 +26,8 @@ pub struct Needs {
     pub ranges: Vec<IpNet>,
     /// The cluster's TCP ports on this machine.
     pub tcp_ports: Vec<u16>,
+    /// The port of the tunnel between nodes, if it is not VXLAN's.
+    pub udp_port: Option<u16>,
 }
 
 pub(crate) fn is_foreign(table: &[u8]) -> bool {
@@ -149,6 +151,7 @@ pub fn remove(owner: &str) -> Result<(), Error> {
     sync(
         owner,
         &Needs {
+            udp_port: None,
             ranges: Vec::new(),
             tcp_ports: Vec::new(),
         },

@@ -1,0 +1,210 @@
+//! `keelson config`: every setting in force, and where it came from.
+
+use super::up::plan;
+use super::{NameArgs, Output};
+use crate::state::State;
+use crate::state::config::{self, Config, Given};
+use crate::state::layout::Layout;
+use keelson_print::println;
+use keelson_stdx::failure::Result;
+use serde::Serialize;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+#[derive(clap::Args)]
+pub struct ConfigArgs {
+    #[command(flatten)]
+    name: NameArgs,
+    /// Check this file in place of the machine's own
+    #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text))]
+    config: Option<PathBuf>,
+    /// Form of the output
+    #[arg(short, long, value_enum, default_value_t = Output::Text)]
+    output: Output,
+}
+
+#[derive(Serialize)]
+struct Row {
+    value: Value,
+    source: String,
+    /// What the files would make of it at the next start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pending: Option<Value>,
+}
+
+/// The value of each key but `data-dir`, secrets too.
+pub fn values(state: &State) -> BTreeMap<String, Value> {
+    let cluster = &state.cluster;
+    let others = [
+        (
+            "server",
+            json!(state.joined.as_ref().map(|address| format!("https://{address}"))),
+        ),
+        ("role", json!(state.role)),
+        ("token", json!(state.token)),
+        ("node-name", json!(state.node_name)),
+        ("node-ip", json!(state.node_ips)),
+        ("api-port", json!(state.api_port)),
+        ("etcd-port", json!(state.etcd_port)),
+        ("kubelet-port", json!(state.kubelet_port)),
+        ("kubelet-config", json!(state.kubelet_config)),
+        (
+            "image-credential-provider-config",
+            json!(state.image_credential_provider_config),
+        ),
+        (
+            "image-credential-provider-bin-dir",
+            json!(state.image_credential_provider_bin_dir),
+        ),
+        ("selinux", json!(state.selinux)),
+        ("console", json!(state.console)),
+        ("logging-format", json!(state.log_format.unwrap_or_default())),
+        ("snapshotter", json!(state.snapshotter())),
+        ("cluster-cidr", json!(cluster.pod_cidrs)),
+        (
+            "add-cluster-cidr",
+            cluster
+                .extra_pod_cidrs
+                .iter()
+                .map(|extra| format!("{}@{}", extra.cidr, extra.node_prefix))
+                .collect(),
+        ),
+        ("service-cidr", json!(cluster.service_cidrs)),
+        ("cluster-dns", json!(state.dns_service_ips())),
+        ("cluster-domain", json!(cluster.domain())),
+        ("pod-network", json!(cluster.options.pod_network.unwrap_or_default())),
+        ("tls-san", json!(cluster.tls_sans)),
+        ("tls-min-version", json!(cluster.tls_min_version)),
+        ("tls-cipher-suites", json!(cluster.tls_cipher_suites)),
+        ("load-balancer-range", json!(cluster.load_balancer_ranges)),
+        ("vxlan", json!(cluster.vxlan)),
+        ("disable", json!(cluster.disabled)),
+        (
+            "snapshot-interval",
+            keelson_stdx::duration::format(state.snapshots.interval().unwrap_or_default()).into(),
+        ),
+        ("snapshot-retention", json!(state.snapshots.retention())),
+        ("kubeconfig", json!(state.kubeconfig)),
+        ("quota-backend-bytes", json!(state.quota_bytes)),
+        ("kube-apiserver-arg", json!(state.apiserver_args)),
+    ];
+    let all = [
+        cluster.options.values(),
+        state.node.values(),
+        state.master.values(),
+        others.into(),
+    ]
+    .concat();
+    all.into_iter()
+        .map(|(name, value)| (name.replace('_', "-"), value))
+        .collect()
+}
+
+/// The part of a setting that is secret: all of it, or the login in a URL.
+pub fn secret_part<'a>(flag: &clap::Arg, value: &'a Value) -> Option<&'a str> {
+    match config::value_name(flag) {
+        "SECRET" => value.as_str(),
+        "URL" => value.as_str()?.rsplit_once('@')?.0.rsplit("://").next(),
+        _ => None,
+    }
+}
+
+/// The state after the next start. A machine that has yet to join does not know its cluster's settings.
+fn next_state(layout: &Layout, known: Option<&State>, config: &Config) -> Result<State> {
+    let mut state = plan::state(known, config, true)?;
+    plan::settings(layout, &state)?;
+    (state.role, state.joined) = (config.role, config.joins.clone().or(state.joined));
+    state.kubeconfig = known
+        .filter(|_| config.keys.kubeconfig.is_none())
+        .map_or(state.kubeconfig, |known| known.kubeconfig.clone());
+    Ok(state)
+}
+
+fn format(value: &Value) -> String {
+    let text = match value {
+        Value::Array(items) => Vec::from_iter(items.iter().map(format)).join(", "),
+        Value::String(text) => text.clone(),
+        Value::Null => String::new(),
+        other => other.to_string(),
+    };
+    if text.is_empty() { "-".into() } else { text }
+}
+
+/// It changes nothing, and fails if the next start would refuse the files.
+pub fn run(args: &ConfigArgs) -> Result<()> {
+    crate::host::preflight::root()?;
+    let layout = Layout::new(&args.name.name)?;
+    let known = State::load_or_copy(&layout);
+    let config = Config::resolve(
+        &layout,
+        known.as_ref(),
+        &Given::for_file(args.config.clone()),
+        Default::default(),
+    );
+    let next = config.and_then(|config| Ok((next_state(&layout, known.as_ref(), &config)?, config)));
+    let Some(state) = known.as_ref().or(next.as_ref().ok().map(|(state, _)| state)) else {
+        return next.map(drop);
+    };
+    let (mut now, later) = (
+        values(state),
+        next.as_ref().map(|(state, _)| values(state)).unwrap_or_default(),
+    );
+    let wanted = next.as_ref().ok().and_then(|(_, config)| config.keys.data_dir.clone());
+    now.insert(
+        "data-dir".into(),
+        layout
+            .data
+            .canonicalize()
+            .ok()
+            .or(wanted)
+            .unwrap_or(layout.data.clone())
+            .to_string_lossy()
+            .into(),
+    );
+    let (defaults, mut rows) = (values(&State::default()), BTreeMap::new());
+    for flag in config::flags() {
+        let (key, is_shared) = (
+            config::key(flag),
+            flag.get_help_heading() == Some(config::table::OF_CLUSTER),
+        );
+        let Some(value) = now
+            .get(key)
+            .filter(|_| state.is_master() || is_shared || !config::is_for_masters(flag))
+        else {
+            continue;
+        };
+        let shown = |value: &Value| {
+            secret_part(flag, value).map_or(value.clone(), |secret| format(value).replace(secret, "(hidden)").into())
+        };
+        let source = match state.origins.get(key) {
+            Some(origin) => &*origin.source,
+            None if defaults.get(key).is_none_or(|default| default == value) || known.is_none() => "default",
+            None if is_shared => "the cluster",
+            None => "remembered",
+        };
+        rows.insert(
+            key,
+            Row {
+                value: shown(value),
+                source: source.into(),
+                pending: later.get(key).filter(|later| *later != value).map(shown),
+            },
+        );
+    }
+    if let Output::Json = args.output {
+        println!("{:#}", json!(rows));
+        return next.map(drop);
+    }
+    println!("{:<35}{:<32} SOURCE", "KEY", "VALUE");
+    for (key, Row { value, source, pending }) in rows {
+        let pending = pending
+            .map(|value| format!(" (after `keelson restart`: {})", format(&value)))
+            .unwrap_or_default();
+        println!("{key:<35}{:<32} {source}{pending}", format(&value));
+    }
+    if known.is_none() {
+        println!("There is no cluster here yet: this is what `keelson up` would use.");
+    }
+    next.map(|(_, config)| config.notes.iter().for_each(|line| println!("{line}")))
+}

@@ -1,0 +1,52 @@
+//! `keelson --help`, grouped by task.
+
+use clap::Command;
+
+const GROUPS: [(&str, &str); 8] = [
+    ("Run a cluster", "up down restart config images upgrade"),
+    ("Use it", "kubectl kubeconfig console crictl ctr"),
+    ("Add and remove machines", "token join leave convert"),
+    (
+        "See inside",
+        "status problems history undo search summary namespaces usage logs explain log-level bundle version",
+    ),
+    ("Keep it safe", "backup certificate secrets-encrypt recover reconnect"),
+    ("Move in", "import"),
+    (
+        "Run one component alone",
+        "kvstore kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy pod-network",
+    ),
+    ("Install", "packages systemd-unit completions manual"),
+];
+
+/// Replaces the list of commands in the help.
+pub fn grouped(command: Command) -> Command {
+    let (mut list, bold) = (String::new(), *command.get_styles().get_header());
+    for (task, names) in GROUPS {
+        list += &format!("{bold}{task}:{bold:#}\n");
+        for inner in names.split(' ').filter_map(|name| command.find_subcommand(name)) {
+            list += &format!(
+                "  {:<25}{}\n",
+                inner.get_name(),
+                inner.get_about().cloned().unwrap_or_default()
+            );
+        }
+        list += "\n";
+    }
+    command.help_template(format!(
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{list}{bold}Options:{bold:#}\n{{options}}\n"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn each_command_is_in_one_group() {
+        let command = <crate::commands::Cli as clap::CommandFactory>::command();
+        let mut listed = Vec::from_iter(super::GROUPS.iter().flat_map(|(_, names)| names.split(' ')));
+        let mut all = Vec::from_iter(command.get_subcommands().map(clap::Command::get_name));
+        listed.sort_unstable();
+        all.sort_unstable();
+        assert_eq!(listed, all);
+    }
+}

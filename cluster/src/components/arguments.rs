@@ -1,0 +1,96 @@
+//! The flags of single components under `keelson up`: lists of `NAME=VALUE`, read by each component's own command line.
+
+use clap::{Args, Command, ValueHint};
+use keelson_stdx::failure::{Context, Failure, Result};
+
+const ONE_LOG: &str = "all components share one log; see `keelson log-level` and --logging-format";
+const IN_PROCESS: &str = "the component runs inside the cluster's process";
+/// Flags that are common in other distributions' files, and ask for nothing that is missing.
+const IDLE: [(&str, &str); 6] = [
+    ("v", ONE_LOG),
+    ("logging-format", ONE_LOG),
+    ("kube-api-qps", IN_PROCESS),
+    ("kube-api-burst", IN_PROCESS),
+    ("bind-address", "the ports of metrics follow `disable: [metrics-ports]`"),
+    ("proxy-mode", "Services always use nftables"),
+];
+
+fn command<A: Args>() -> Command {
+    A::augment_args(Command::new("component").no_binary_name(true))
+}
+
+/// The name in `NAME`, `NAME=VALUE` or `NAME-`.
+pub fn name_of(arg: &str) -> &str {
+    let arg = arg.trim_start_matches('-');
+    arg.split_once('=')
+        .map_or(arg.strip_suffix('-').unwrap_or(arg), |(name, _)| name)
+}
+
+/// Parses one flag. A path becomes absolute, because the next start may be in another directory.
+pub fn parse<A: Args>(text: &str) -> Result<String, String> {
+    let arg = text.trim_start_matches('-');
+    let (command, name) = (command::<A>(), name_of(arg));
+    let flag = command.get_arguments().find(|flag| flag.get_long() == Some(name));
+    let flag = flag.ok_or("there is no such flag; the component's --help lists them")?;
+    let is_path =
+        flag.get_value_hint() == ValueHint::AnyPath || ["config", "config-dir", "resolv-conf"].contains(&name);
+    match arg.split_once('=') {
+        Some((_, path)) if is_path && path != "-" => Ok(format!(
+            "{name}={}",
+            std::path::absolute(path).map_err(|e| e.to_string())?.display()
+        )),
+        _ => Ok(arg.to_owned()),
+    }
+}
+
+/// A flag that is given replaces the remembered values of its name, and `NAME-` removes them. All others stay: adding
+/// an audit log must not turn encryption off.
+pub fn merge(remembered: &[String], given: &[String]) -> Vec<String> {
+    let kept = remembered
+        .iter()
+        .filter(|old| given.iter().all(|new| name_of(new) != name_of(old)));
+    let added = given.iter().filter(|new| new.contains('=') || !new.ends_with('-'));
+    let mut all: Vec<String> = kept.chain(added).cloned().collect();
+    all.sort_by(|a, b| name_of(a).cmp(name_of(b)));
+    all
+}
+
+/// Parses a whole command line.
+pub fn from_line<A: Args>(line: Vec<String>) -> Result<A, String> {
+    let matches = command::<A>().try_get_matches_from(line);
+    matches
+        .and_then(|matches| A::from_arg_matches(&matches))
+        .map_err(without_usage)
+}
+
+/// Parses the flags of the setting `key`. One that acts in the component alone is refused, unless its name begins like one
+/// of `free`, which are separated by spaces.
+pub fn read<A: Args>(key: &str, args: &[String], free: &str, notes: &mut Vec<String>) -> Result<A> {
+    let mut line = Vec::new();
+    for (name, arg) in args.iter().map(|arg| (name_of(arg), arg)) {
+        // The component says itself why a hidden flag has no effect.
+        let is_hidden = command::<A>()
+            .get_arguments()
+            .any(|flag| flag.get_long() == Some(name) && flag.is_hide_set());
+        if let Some((_, why)) = IDLE.iter().find(|(idle, _)| *idle == name) {
+            notes.push(format!("--{key} {name} has no effect: {why}"));
+        } else if is_hidden || free.split(' ').any(|start| name.starts_with(start)) {
+            line.push(format!("--{arg}"));
+        } else {
+            return Err(Failure::new(format!(
+                "--{key}: `keelson up` owns --{name}; `keelson up --help` lists its settings"
+            )));
+        }
+    }
+    from_line(line).context(|| format!("--{key}"))
+}
+
+/// The message of a command line's error, as one line.
+pub fn without_usage(error: clap::Error) -> String {
+    let text = error.to_string();
+    let lines = text
+        .trim_start_matches("error: ")
+        .lines()
+        .take_while(|line| !line.is_empty());
+    lines.map(str::trim).collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,118 @@
+//! A directory whose files are acted on when they appear or change, and again after a failure.
+
+use crate::state::data::{entries, name};
+use k8s_openapi::api::core::v1::ObjectReference;
+use keelson_client::{Client, EventRecorder};
+use keelson_stdx::Backoff;
+use keelson_stdx::failure::Result;
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// How often the directory is listed.
+pub const CHECK: Duration = Duration::from_secs(3);
+/// Also ends a loop of links.
+const DEPTH_MAX: usize = 4;
+
+struct Seen {
+    version: String,
+    retry: Option<Instant>,
+    backoff: Backoff,
+}
+
+/// Tells the contents of a file apart without reading it.
+pub fn version(path: &Path) -> String {
+    let stamp =
+        |file: std::fs::Metadata| format!("{}-{}-{}-{}", file.ino(), file.len(), file.ctime(), file.ctime_nsec());
+    path.metadata().map(stamp).unwrap_or_default()
+}
+
+pub struct Inbox {
+    folder: PathBuf,
+    endings: &'static [&'static str],
+    retry_max: Duration,
+    seen: BTreeMap<PathBuf, Seen>,
+    events: EventRecorder,
+}
+
+impl Inbox {
+    pub fn new(
+        folder: PathBuf,
+        endings: &'static [&'static str],
+        retry_max: Duration,
+        client: Client,
+        node: &str,
+    ) -> Inbox {
+        Inbox {
+            folder,
+            endings,
+            retry_max,
+            seen: BTreeMap::new(),
+            events: EventRecorder::new(client, "keelson", node),
+        }
+    }
+
+    /// `NAME.skip` hides `NAME`.
+    fn list(&self, folder: &Path, depth: usize, found: &mut Vec<PathBuf>) {
+        let is_hidden = |path: &Path| name(path).starts_with('.') || path.with_added_extension("skip").exists();
+        for path in entries(folder).into_iter().filter(|path| !is_hidden(path)) {
+            if path.is_dir() && depth < DEPTH_MAX {
+                self.list(&path, depth + 1, found);
+            } else if path.is_file() && self.endings.iter().any(|end| name(&path).to_lowercase().ends_with(end)) {
+                found.push(path);
+            }
+        }
+    }
+
+    /// The files to act on now, in the order of their paths. [`Inbox::report`] is to be called for each.
+    pub fn due(&mut self) -> Vec<PathBuf> {
+        let (mut files, mut before, now) = (Vec::new(), std::mem::take(&mut self.seen), Instant::now());
+        self.list(&self.folder, 0, &mut files);
+        files.retain(|path| {
+            let new = Seen {
+                version: version(path),
+                retry: Some(now),
+                backoff: Backoff::new(CHECK / 2, self.retry_max),
+            };
+            let seen = before
+                .remove(path)
+                .filter(|old| old.version == new.version)
+                .unwrap_or(new);
+            self.seen
+                .entry(path.clone())
+                .or_insert(seen)
+                .retry
+                .is_some_and(|at| at <= now)
+        });
+        files
+    }
+
+    /// Notes the outcome, in the log and as an Event in `kube-system` with the first reason or, after a failure, the second.
+    pub fn report(&mut self, path: &Path, reasons: [&str; 2], outcome: Result<String>) {
+        if let Some(seen) = self.seen.get_mut(path) {
+            seen.retry = outcome.is_err().then(|| Instant::now() + seen.backoff.next_pause());
+        }
+        let file = name(path)
+            .to_lowercase()
+            .replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+        let about = ObjectReference {
+            kind: Some("File".into()),
+            namespace: Some("kube-system".into()),
+            name: Some(file[file.len().saturating_sub(63)..].trim_matches('-').into()),
+            ..Default::default()
+        };
+        let path = path.display();
+        match outcome {
+            Ok(done) if done.is_empty() => {}
+            Ok(done) => self
+                .events
+                .event(&about, "Normal", reasons[0], format!("{path}: {done}")),
+            Err(error) => {
+                tracing::warn!(%path, %error, "{}", reasons[1]);
+                self.events
+                    .event(&about, "Warning", reasons[1], format!("{path}: {error}"));
+            }
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Applies the manifests in a master's `server/manifests`, on the server's side. Removing a file or an object deletes nothing.
+
+use super::inbox::{CHECK, Inbox};
+use super::{Context, Master};
+use crate::commands::join::api;
+use keelson_client::Client;
+use keelson_machinery::tree::{items, text};
+use keelson_stdx::failure::{Context as _, Failure, Result};
+use serde_json::Value;
+use std::path::PathBuf;
+use std::time::Duration;
+
+const FILE_BYTES_MAX: u64 = 64 << 20;
+/// A file may wait for a definition or a webhook that another one brings.
+const RETRY_MAX: Duration = Duration::from_secs(30);
+
+pub fn start(ctx: &Context, master: &Master) {
+    let shared = (ctx.clone(), master.admin.clone());
+    ctx.supervisor.run_until_stop("manifests", move || {
+        let (ctx, admin) = shared.clone();
+        async move {
+            drop(ctx.granted.subscribe().wait_for(|granted| *granted).await);
+            let mut inbox = Inbox::new(
+                ctx.layout.applied_manifests(),
+                &[".yaml", ".yml", ".json"],
+                RETRY_MAX,
+                admin.clone(),
+                &ctx.state.node_name,
+            );
+            loop {
+                for path in inbox.due() {
+                    inbox.report(
+                        &path,
+                        ["AppliedManifest", "ApplyManifestFailed"],
+                        apply_file(&ctx, &admin, path.clone()).await,
+                    );
+                }
+                tokio::time::sleep(CHECK).await;
+            }
+        }
+    });
+}
+
+/// One object that fails does not keep the others from being applied.
+async fn apply_file(ctx: &Context, admin: &Client, path: PathBuf) -> Result<String> {
+    let documents = ctx
+        .unblock(move |_, _| {
+            keelson_yaml::parse_all(&keelson_stdx::read_limited(&path, FILE_BYTES_MAX)?).context(|| "parse it")
+        })
+        .await?;
+    let mut objects = Vec::new();
+    for document in &documents {
+        let is_list = text(&document["kind"]).ends_with("List") && document["items"].is_array();
+        objects.extend(if is_list {
+            items(&document["items"])
+        } else {
+            std::slice::from_ref(document)
+        });
+    }
+    objects.sort_by_key(|object| !matches!(text(&object["kind"]), "Namespace" | "CustomResourceDefinition"));
+    let mut failures = Vec::new();
+    for object in &objects {
+        let named = || format!("{} {:?}", text(&object["kind"]), text(&object["metadata"]["name"]));
+        failures.extend(apply(admin, object).await.context(named).err());
+    }
+    match failures.first() {
+        None => Ok(format!("applied {} objects", objects.len())),
+        Some(first) => Err(Failure::new(format!(
+            "{} of {} objects failed: {first}",
+            failures.len(),
+            objects.len()
+        ))),
+    }
+}
+
+async fn apply(admin: &Client, object: &Value) -> Result<()> {
+    let [version, kind, name] = [&object["apiVersion"], &object["kind"], &object["metadata"]["name"]].map(text);
+    if [version, kind, name].contains(&"") {
+        return Err(Failure::new("an object needs apiVersion, kind and metadata.name"));
+    }
+    let root = format!("/{}/{version}", if version.contains('/') { "apis" } else { "api" });
+    let served = api::get(admin, &root).await?;
+    let found = items(&served["resources"])
+        .iter()
+        .find(|resource| resource["kind"] == kind && !text(&resource["name"]).contains('/'));
+    let resource = found.ok_or_else(|| {
+        let remedy = if version.starts_with("helm.cattle.io/") {
+            "install the chart with Helm, or deploy helm-controller"
+        } else {
+            "ensure CRDs are installed first"
+        };
+        Failure::new(format!("no matches for kind {kind:?} in version {version:?}: {remedy}"))
+    })?;
+    let namespace = match text(&object["metadata"]["namespace"]) {
+        _ if resource["namespaced"] != true => String::new(),
+        "" => "/namespaces/default".into(),
+        namespace => format!("/namespaces/{}", api::escape(namespace)),
+    };
+    let path = format!(
+        "{root}{namespace}/{}/{}?fieldManager=keelson-manifests&force=true&fieldValidation=Strict",
+        text(&resource["name"]),
+        api::escape(name)
+    );
+    let sent = admin.exchange(
+        http::Method::PATCH,
+        &path,
+        "application/apply-patch+yaml",
+        "application/json",
+        Some(object.to_string().into()),
+    );
+    sent.await.map(drop).map_err(|error| Failure::new(error.to_string()))
+}

@@ -1,0 +1,85 @@
+//! The programs that a machine needs, where distributions put them, and what they call their packages.
+
+use super::preflight::{find, is_static};
+use crate::state::data;
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::path::Path;
+
+const CNI: &str = "containernetworking-plugins";
+/// Each program, with its package under apt and under dnf.
+const PROGRAMS: [(&str, [&str; 2]); 8] = [
+    ("containerd", ["containerd"; 2]),
+    ("containerd-shim-runc-v2", ["containerd"; 2]),
+    ("ctr", ["containerd"; 2]),
+    ("runc", ["runc"; 2]),
+    ("nft", ["nftables"; 2]),
+    ("ip", ["iproute2", "iproute"]),
+    ("catatonit", ["catatonit"; 2]),
+    ("busybox", ["busybox-static", "busybox"]),
+];
+const MANAGERS: [&str; 2] = ["apt-get", "dnf"];
+const CNI_PLUGINS: [&str; 3] = ["ptp", "host-local", "loopback"];
+/// Where other CNIs install their plugins.
+pub const FOREIGN_CNI_DIR: &str = "/opt/cni/bin";
+
+fn manager() -> Option<usize> {
+    MANAGERS.iter().position(|program| find(program).is_some())
+}
+
+/// The directory of the standard CNI plugins.
+pub fn cni_dir() -> Option<&'static str> {
+    let has_plugins = |dir: &&str| CNI_PLUGINS.iter().all(|plugin| Path::new(dir).join(plugin).is_file());
+    ["/usr/lib/cni", "/usr/libexec/cni", FOREIGN_CNI_DIR]
+        .into_iter()
+        .find(has_plugins)
+}
+
+/// Copies the standard plugins that other CNIs call, and do not bring, to theirs.
+pub fn provide_cni_plugins() -> Result<()> {
+    let is_needed = |name| CNI_PLUGINS.contains(&name) || ["bridge", "portmap", "bandwidth"].contains(&name);
+    let all = cni_dir().map(|dir| data::entries(dir.as_ref())).unwrap_or_default();
+    for from in all.iter().filter(|path| is_needed(data::name(path))) {
+        let to = Path::new(FOREIGN_CNI_DIR).join(data::name(from));
+        if to.symlink_metadata().is_err() {
+            let content = std::fs::create_dir_all(FOREIGN_CNI_DIR).and_then(|()| std::fs::read(from));
+            content
+                .and_then(|content| keelson_stdx::atomic::write(&to, &content, 0o755))
+                .context(|| format!("write {}", to.display()))?;
+        }
+    }
+    Ok(())
+}
+
+fn packages(is_wanted: impl Fn(&str) -> bool) -> Vec<&'static str> {
+    let wanted = PROGRAMS.iter().filter(|(program, _)| is_wanted(program));
+    wanted.map(|(_, names)| names[manager().unwrap_or(0)]).collect()
+}
+
+/// The packages that this machine lacks.
+pub fn missing() -> Vec<&'static str> {
+    // It goes into an image, and Debian's package `busybox` has one of the same name that is not static.
+    let mut missing = packages(|program| !find(program).is_some_and(|path| program != "busybox" || is_static(&path)));
+    missing.extend(cni_dir().is_none().then_some(CNI));
+    missing.sort_unstable();
+    missing.dedup();
+    missing
+}
+
+fn advice(packages: &[&str]) -> Failure {
+    let command = manager().map_or("install what Debian calls".into(), |index| {
+        format!("{} install", MANAGERS[index])
+    });
+    Failure::new(format!("missing from this machine: {command} {}", packages.join(" ")))
+}
+
+/// The failure for one program that is not there.
+pub fn lack(program: &str) -> Failure {
+    advice(&packages(|known| known == program))
+}
+
+/// Fails with the command that installs what is missing.
+pub fn check() -> Result<()> {
+    Some(missing())
+        .filter(|missing| !missing.is_empty())
+        .map_or(Ok(()), |missing| Err(advice(&missing)))
+}

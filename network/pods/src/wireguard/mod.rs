@@ -1,0 +1,244 @@
+//! Pod traffic between nodes through the kernel's WireGuard. Each Node is a peer, with its public key in an annotation.
+//!
+//! Invariant: no packet for a pod of another node leaves unencrypted. The cluster's whole ranges are routed into the link,
+//! and are unreachable while it is gone.
+
+mod device;
+
+use crate::kernel::{self, PROTOCOL};
+use crate::monitor::{Change, Monitor};
+use crate::plan::{Peer, check_range, host_address};
+use crate::{Error, Nodes, Options, RETRY_FIRST, RETRY_MAX, Task, cni, links, tool, tunnel};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use device::Device;
+use ipnet::IpNet;
+use k8s_openapi::api::core::v1::Node;
+use keelson_client::{Api, Client, ObjectExt, Patch, PatchParams};
+use keelson_nftables::Table;
+use keelson_stdx::Backoff;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use tokio_util::sync::CancellationToken;
+
+/// The UDP port.
+pub const PORT: u16 = 51820;
+const KEY_ANNOTATION: &str = "keelson.io/wireguard-key";
+const NODE_FIELDS: &str = "metadata(annotations),spec(podCIDRs),status(addresses)";
+/// What WireGuard's headers need beyond VXLAN's.
+const EXTRA_HEADER_BYTES: u32 = 10;
+/// That of the routes which reject: it is above the default of both families.
+const LAST_METRIC: u32 = 4096;
+
+/// A private or public key. Any 32 random bytes are a private one.
+pub type Key = [u8; 32];
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Remote {
+    endpoint: Option<IpAddr>,
+    ranges: BTreeSet<IpNet>,
+}
+
+pub(crate) fn published_key(node: &Node) -> Option<Key> {
+    BASE64_STANDARD
+        .decode(node.annotation(KEY_ANNOTATION)?)
+        .ok()?
+        .try_into()
+        .ok()
+}
+
+/// The name of the link that takes the place of the VXLAN link `tunnel`.
+pub(crate) fn link_name(tunnel: &str) -> String {
+    tunnel
+        .strip_prefix("klv-")
+        .map_or("keelson-wg".into(), |name| format!("klw-{name}"))
+}
+
+/// Like [`cni::mtu`].
+pub fn mtu(node_ip: IpAddr, ranges: &[IpNet]) -> std::io::Result<u32> {
+    let least = if ranges.iter().any(|range| range.addr().is_ipv6()) {
+        cni::IPV6_MTU_MIN
+    } else {
+        0
+    };
+    Ok(cni::mtu(node_ip, ranges)?.saturating_sub(EXTRA_HEADER_BYTES).max(least))
+}
+
+/// Whether the kernel has WireGuard. The question loads its module.
+pub fn is_supported() -> bool {
+    Device::open("").is_ok()
+}
+
+pub(crate) fn remove(cluster_cidrs: &[IpNet], tunnel: &str) -> Result<(), Error> {
+    for range in cluster_cidrs {
+        // It fails where WireGuard never ran.
+        let _ = tool::run(
+            "ip",
+            &format!("route delete unreachable {range} metric {LAST_METRIC} proto {PROTOCOL}"),
+            "",
+        );
+    }
+    tunnel::remove(&link_name(tunnel))
+}
+
+/// Like [`crate::run`]. `own_client` may write this machine's Node.
+#[inline(never)]
+pub fn run(options: Options, private_key: Key, client: Client, own_client: Client, stop: CancellationToken) -> Task {
+    Box::pin(async move {
+        let informers = stop.child_token();
+        let _stop_informers = informers.clone().drop_guard();
+        let work = async {
+            let nodes = crate::watch_nodes(client, NODE_FIELDS, informers).await;
+            let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MAX);
+            loop {
+                match keep(&options, private_key, &nodes, &own_client).await {
+                    Ok(()) => backoff.reset(),
+                    Err(error) => tracing::warn!(%error, "set up WireGuard; retrying"),
+                }
+                tokio::time::sleep(backoff.next_pause()).await;
+            }
+        };
+        stop.run_until_cancelled(work).await.unwrap_or(Ok(()))
+    })
+}
+
+fn create_link(options: &Options, own: &Peer, private_key: &Key) -> Result<(), Error> {
+    let name = link_name(&options.tunnel);
+    let reject = |range| format!("route replace unreachable {range} metric {LAST_METRIC} proto {PROTOCOL}");
+    tool::batch("ip", &Vec::from_iter(options.cluster_cidrs.iter().map(reject)))?;
+    tunnel::remove(&options.tunnel)?;
+    kernel::remove_routes(&options.cluster_cidrs)?;
+    if links::index(&name).is_none() {
+        tool::run("ip", &format!("link add name {name} type wireguard"), "")?;
+    }
+    Device::open(&name)?.configure(private_key)?;
+    let mtu = own.tunnel_end().map(|ip| mtu(ip, &own.ranges)).transpose()?;
+    let mut commands = Vec::from_iter(mtu.map(|mtu| format!("link set dev {name} mtu {mtu}")));
+    commands.push(format!("link set dev {name} up"));
+    commands.extend(
+        own.ranges
+            .iter()
+            .map(|range| format!("address replace {} dev {name}", host_address(range))),
+    );
+    commands.extend(
+        options
+            .cluster_cidrs
+            .iter()
+            .map(|range| format!("route replace {range} dev {name} proto {PROTOCOL}")),
+    );
+    tool::batch("ip", &commands)
+}
+
+/// Two Nodes with one key are one peer, so a node that publishes another's key takes no range from it.
+fn plan(options: &Options, own: &Peer, peers: impl Iterator<Item = Peer>) -> BTreeMap<Key, Remote> {
+    let mut wanted = BTreeMap::<Key, Remote>::new();
+    for peer in peers {
+        let ranges = Vec::from_iter(
+            peer.ranges
+                .iter()
+                .filter(|range| check_range(options, own, **range).is_ok()),
+        );
+        if let Some(key) = peer.key.filter(|_| !ranges.is_empty()) {
+            let remote = wanted.entry(key).or_default();
+            remote.endpoint = remote.endpoint.max(peer.destination(own, options));
+            remote.ranges.extend(ranges);
+        }
+    }
+    wanted
+}
+
+/// Sets everything up, and follows the other Nodes. Returns when this node has changed, or something was undone.
+async fn keep(options: &Options, private_key: Key, nodes: &Nodes, client: &Client) -> Result<(), Error> {
+    let read_own = || {
+        nodes
+            .store
+            .get(&options.node_name)
+            .map(|node| Peer::of(&node))
+            .unwrap_or_default()
+    };
+    let (own, name, table) = (read_own(), link_name(&options.tunnel), Table::new(&options.table));
+    let copies = (options.clone(), own.clone());
+    tool::unblock(move || create_link(&copies.0, &copies.1, &private_key)).await?;
+    let (monitor, table_watch) = (Monitor::of_routes()?, table.watch()?);
+    table.apply(&(table.replace_script() + &tunnel::table(options))).await?;
+    let (device, index) = (Device::open(&name)?, links::index(&name));
+    let (public_key, mut connected) = device.keys()?;
+    if own.key != Some(public_key) && !own.ranges.is_empty() {
+        let patch =
+            serde_json::json!({"metadata": {"annotations": {KEY_ANNOTATION: BASE64_STANDARD.encode(public_key)}}});
+        Api::<Node>::all(client.clone())
+            .patch(&options.node_name, &PatchParams::default(), &Patch::Merge(patch))
+            .await?;
+    }
+    let is_damage = |change| match change {
+        Change::Link(link) | Change::AddressDeleted(link, _) => Some(link) == index,
+        Change::RouteDeleted(range) => options.cluster_cidrs.contains(&range),
+        Change::AddressAdded(_) | Change::NeighbourDeleted(..) => false,
+        Change::Unknown => true,
+    };
+    let mut written = BTreeMap::from_iter(connected.keys().map(|key| (*key, Remote::default())));
+    while read_own() == own {
+        nodes.changed.lock().clear();
+        let wanted = plan(options, &own, nodes.store.list().iter().map(|node| Peer::of(node)));
+        written
+            .keys()
+            .filter(|key| !wanted.contains_key(*key))
+            .try_for_each(|key| device.set_peer(key, None))?;
+        for (key, remote) in wanted.iter().filter(|(key, remote)| written.get(*key) != Some(remote)) {
+            // The kernel has learnt where a peer behind a NAT is, which its Node does not say.
+            let is_connected = connected.remove(key) == Some(true);
+            let endpoint = remote.endpoint.filter(|_| !is_connected);
+            device.set_peer(
+                key,
+                Some(&Remote {
+                    endpoint,
+                    ..remote.clone()
+                }),
+            )?;
+            tokio::task::yield_now().await;
+        }
+        written = wanted;
+        connected.clear();
+        tokio::select! {
+            () = nodes.wake.notified() => tokio::time::sleep(RETRY_FIRST).await,
+            seen = monitor.wait_for(&is_damage) => return Ok(seen?),
+            seen = table_watch.changed_by_others() => return Ok(seen?),
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_peer_gets_only_ranges_that_can_be_its_own() {
+        let peer = |n: u8, key: u8, range: &str| Peer {
+            addresses: vec![[192, 0, 2, n].into()],
+            external: vec![[203, 0, 113, n].into()],
+            key: Some([key; 32]),
+            ranges: vec![range.parse().unwrap()],
+            always_tunnel: false,
+        };
+        let options = Options {
+            node_name: String::new(),
+            cluster_cidrs: vec!["10.244.0.0/16".parse().unwrap()],
+            tunnel: String::new(),
+            table: String::new(),
+            always_tunnel: false,
+            prefers_external: true,
+            masquerade: false,
+        };
+        let own = peer(1, 1, "10.244.0.0/24");
+        let peers = [
+            own.clone(),
+            peer(3, 2, "10.244.1.0/24"),
+            peer(2, 2, "10.244.2.0/24"),
+            peer(4, 4, "0.0.0.0/0"),
+        ];
+        let wanted = plan(&options, &own, peers.into_iter());
+        assert_eq!(Vec::from_iter(wanted.keys()), [&[2; 32]]);
+        assert_eq!(wanted[&[2; 32]].ranges.len(), 2);
+        assert_eq!(wanted[&[2; 32]].endpoint, Some([203, 0, 113, 3].into()));
+    }
+}
