@@ -34,6 +34,7 @@ completion fish usr/share/fish/vendor_completions.d/keelson.fish
 "$KEELSON_BINARY" manual "$tree/usr/share/man/man1"
 install -m 0644 "$KEELSON_ROOT/LICENSE" "$tree/usr/share/doc/keelson/copyright"
 install -m 0644 "$KEELSON_ROOT/CHANGELOG.md" "$tree/usr/share/doc/keelson/changelog"
+[ -z "${KEELSON_LICENSES:-}" ] || install -m 0644 "$KEELSON_LICENSES" "$tree/usr/share/doc/keelson/licenses.txt"
 gzip -9n "$tree"/usr/share/man/man1/*.1 "$tree/usr/share/doc/keelson/changelog"
 
 # The C library and its friends, as this machine's versions of them ask for.

@@ -8,17 +8,32 @@ pub fn cases() -> Vec<Case> {
     vec![
         alone("pods: they fare as under the stock kubelet", || {
             let is_full = std::env::var_os("KEELSON_TEST_ALL").is_some();
-            run("pods", if is_full { &[] } else { &["--quick"] });
+            run("pods/run", if is_full { &[] } else { &["--quick"] });
         }),
         alone("programs: PostgreSQL, Redis, nginx and Prometheus", || {
-            run("programs", &[])
+            run("programs/run", &[])
         }),
-        alone("vm: the life of a machine with systemd", || run("vm", &[])),
+        alone("vm: the life of a machine with systemd", || run("vm/run", &[])),
+        alone("vm: WireGuard and project quotas", || run("vm/kernel", &[])),
+        alone("operator: the guide from k3s works as it stands", || {
+            run("operator/run", &["guide"])
+        }),
+        alone("operator: a machine's settings act", || run("operator/run", &["node"])),
+        alone("operator: a stock cluster moves in and out", || {
+            run("operator/run", &["import"])
+        }),
+        alone("operator: new keys and a new program for all machines", || {
+            run("operator/run", &["fleet"])
+        }),
+        alone("operator: another CNI and another proxy", || {
+            run("operator/run", &["cni"])
+        }),
+        alone("operator: backups in S3", || run("operator/run", &["s3"])),
     ]
 }
 
-fn run(suite: &str, args: &[&str]) {
-    let status = Command::new(format!("{}/tests/{suite}/run", env!("CARGO_MANIFEST_DIR")))
+fn run(script: &str, args: &[&str]) {
+    let status = Command::new(format!("{}/tests/{script}", env!("CARGO_MANIFEST_DIR")))
         .args(args)
         .env("KEELSON_BIN", env!("CARGO_BIN_EXE_keelson"))
         .env("KUBECTL", tool("KUBECTL", "kubectl"))

@@ -1,0 +1,61 @@
+#!/usr/bin/env bash
+# Builds a release for this machine's architecture, and prints its directory: the Debian package, a tarball, the
+# dependencies with their licences, install.sh and SHA256SUMS.
+# Usage: cluster/release.sh [DIR]
+# KEELSON_BINARY and KEELSON_TARGET are as for package.sh. KEELSON_GZIP_LEVEL is 9 unless it is set.
+set -euo pipefail
+# shellcheck source=/dev/null
+. "$(dirname "$0")/lib.sh"
+exec 3>&1 >&2
+need_root
+packages jq
+need_cargo
+if [ -z "${KEELSON_BINARY:-}" ]; then
+  build_packages
+  need_binary
+fi
+export KEELSON_BINARY KEELSON_TARGET=${KEELSON_TARGET:-$(target_folder)}
+export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$KEELSON_ROOT" log -1 --format=%ct 2>/dev/null || date +%s)}
+version=$("$KEELSON_BINARY" --version | awk '{print $2}')
+arch=$(dpkg --print-architecture)
+out=$(realpath -m "${1:-$KEELSON_TARGET/keelson-$version}")
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+mkdir -p "$out"
+
+# Prints name, version, licence and directory of each crate of others that the program links, with tabs between.
+crates() (
+  cd "$KEELSON_ROOT"
+  cargo tree --locked -p keelson --edges normal,no-proc-macro --prefix none --format '{p}' | cut -d ' ' -f 1,2 >"$work/linked"
+  # Our librocksdb-sys compiles the source in the published one, and k8s-pb is read for the API's schema.
+  cargo metadata --locked --format-version 1 | jq -r --rawfile linked "$work/linked" '
+    .packages[] | select(.source and (IN(.name; "librocksdb-sys", "k8s-pb") or IN("\(.name) v\(.version)"; $linked | split("\n")[])))
+    | [.name, .version, .license // error("\(.name) names no licence"), (.manifest_path | rtrimstr("/Cargo.toml"))] | @tsv'
+)
+
+licences() {
+  crates >"$work/crates"
+  echo "Keelson $version for $arch contains these crates. Their licence texts follow, and last those of the console's libraries."
+  echo "Where a choice is offered, as by RocksDB and Zstandard, the permissive licence is taken. SQLite is in the public domain."
+  echo
+  cut -f 1-3 "$work/crates"
+  local name number dir file
+  while IFS=$'\t' read -r name number _ dir; do
+    while read -r file; do
+      printf '\n===== %s %s: %s\n\n%s\n' "$name" "$number" "$file" "$(<"$dir/$file")"
+    done < <(find "$dir" -maxdepth 4 -type f \( -iname 'licen[cs]e*' -o -iname 'notice*' \) -printf '%P\n' | LC_ALL=C sort)
+  done <"$work/crates"
+  printf '\n===== The console\n\n'
+  cat "$KEELSON_ROOT/console/dist/licenses.txt"
+}
+
+licences >"$out/licenses-$arch.txt"
+package=$(KEELSON_LICENSES=$out/licenses-$arch.txt "$KEELSON_ROOT/cluster/package.sh")
+mv "$package" "$out/keelson_${version}_$arch.deb"
+# The package's /usr, for /usr/local. `keelson up` writes the unit.
+dpkg-deb --extract "$out/keelson_${version}_$arch.deb" "$work/tree"
+tar -C "$work/tree/usr" --sort=name --mtime="@$SOURCE_DATE_EPOCH" -c bin share |
+  gzip -n "-${KEELSON_GZIP_LEVEL:-9}" >"$out/keelson_${version}_$arch.tar.gz"
+install -m 0755 "$KEELSON_ROOT/cluster/install.sh" "$out"
+(cd "$out" && sha256sum "keelson_${version}_"* licenses-* install.sh >SHA256SUMS)
+echo "$out" >&3
