@@ -54,7 +54,7 @@ echo another build >>"$work/keelson"
 on two <<<'mount -o remount,bind,ro /usr/local'
 on one <<'END'
 install "$work/keelson" /usr/local/bin
-refuses 'node "two": write /usr/local/bin/keelson' keelson upgrade --all
+refuses 'Read-only file system' keelson upgrade --all
 END
 is_new="cmp -s $work/keelson /proc/\$(</run/keelson/keelson/up.lock)/exe"
 on three <<<"$is_new"

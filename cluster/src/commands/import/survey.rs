@@ -9,6 +9,7 @@ use keelson_stdx::failure::{Context, Result};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
+const LOCAL_DATA: &str = "the data of these volumes is not copied: keep it at its path, which the uninstaller of k3s may delete";
 const OTHER_CNI: &str =
     "a CNI: to keep it, import with `--pod-network none --disable-network-policy`; otherwise delete it at once";
 /// Workloads that do what is built in, by the start of their names.
@@ -36,6 +37,8 @@ const ADD_ONS: [(&str, &str); 10] = [
     ("canal", OTHER_CNI),
     ("weave-net", OTHER_CNI),
 ];
+/// The bookkeeping of k3s, kine and the compactor.
+const OF_KINE: [&str; 4] = ["gap-", "/bootstrap/", "compact_rev_key", "k3s/"];
 /// What the old masters have kept about themselves, also if they were Keelson's.
 const LEFT_OUT: [&str; 7] = [
     "masterleases",
@@ -93,13 +96,8 @@ impl Survey {
     pub fn take(&mut self, mut record: KeyValue) -> Result<Option<KeyValue>> {
         let whole = String::from_utf8_lossy(&record.key).into_owned();
         let Some(key) = whole.strip_prefix("/registry/") else {
-            if !(whole.is_empty()
-                || whole.starts_with("gap-")
-                || whole.starts_with("/bootstrap/")
-                || whole.starts_with("compact_rev_key")
-                || whole.starts_with("k3s/"))
-            {
-                self.advise("these keys are no objects of Kubernetes, and are left out", whole);
+            if !whole.is_empty() && !OF_KINE.iter().any(|start| whole.starts_with(start)) {
+self.advise("these keys are no objects of Kubernetes, and are left out", whole);
             }
             return Ok(None);
         };
@@ -232,7 +230,7 @@ impl Survey {
             }
             ("persistentvolumes", ..) => {
                 if let Some(path) = spec["hostPath"]["path"].as_str().or(spec["local"]["path"].as_str()) {
-                    self.advise("the data of these volumes is not copied: keep it at its path, which the uninstaller of k3s may delete", format!("{subject} ({path})"));
+                    self.advise(LOCAL_DATA, format!("{subject} ({path})"));
                 }
             }
             ("validatingwebhookconfigurations" | "mutatingwebhookconfigurations", ..)

@@ -141,13 +141,8 @@ pub async fn wait_for_master(address: &str, given: &str, role: Role) -> Result<T
     let attempt = || async {
         discovery::cluster_info(address).await?;
         let token = resolve(address, given, role).await?;
-        if token.role() != role {
-            return Err(Failure::new(
-                "`role` does not fit the token: only that of `keelson token create --master` joins a master",
-            )
-            .permanent());
-        }
-        discovery::discover(address, &token)
+        
+discovery::discover(address, &token)
             .await
             .map(|_| token)
             .map_err(Failure::permanent)

@@ -102,7 +102,10 @@ fn remove_around_mounts(path: &Path) -> Result<()> {
 /// mounted. Any other disk is left as it is.
 pub fn cluster(layout: &Layout, _: Asked) -> Result<()> {
     for volume in crate::components::local_volumes::paths(layout).unwrap_or_default() {
-        println!("deleting volume {}", volume.display());
+        match volume.canonicalize() {
+Ok(elsewhere) if layout.volumes().is_symlink() => println!("keeping volume {}", elsewhere.display()),
+_ => println!("deleting volume {}", volume.display()),
+}
     }
     let mut all = entries(&layout.data);
     // While these two are there, an interrupted purge can be told from an empty folder.

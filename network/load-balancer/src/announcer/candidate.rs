@@ -16,7 +16,7 @@ const RETRY: Duration = Duration::from_secs(2);
 pub async fn run(ip: IpAddr) {
     let mut reported = String::new();
     loop {
-        let Err(error) = compete(ip).await;
+        let Err(error) = compete(ip, false).await;
         if reported != error.to_string() {
             reported = error.to_string();
             tracing::warn!(%ip, %error, "this node cannot announce a load balancer's address");
@@ -25,10 +25,11 @@ pub async fn run(ip: IpAddr) {
     }
 }
 
-async fn compete(ip: IpAddr) -> io::Result<Infallible> {
+/// With `is_inherited`, the machine holds the address already, and goes on announcing it.
+pub async fn compete(ip: IpAddr, is_inherited: bool) -> io::Result<Infallible> {
     let links = links::all()?;
     // The administrator's address must not get our lifetime. One left by a killed process expires before a retry.
-    if links.iter().any(|link| link.has(ip)) {
+    if !is_inherited && links.iter().any(|link| link.has(ip)) {
         return Err(io::Error::other("the machine has this address already"));
     }
     let (link, mac) = links
@@ -39,6 +40,9 @@ async fn compete(ip: IpAddr) -> io::Result<Infallible> {
     let announcements = Announcements::open(link, mac, ip)?;
     let mut election = Election::new(mac, ip, Instant::now());
     let mut held = None;
+    if is_inherited {
+        election.due = Instant::now();
+    }
     loop {
         tokio::select! {
             // After a pause of this process, what was heard meanwhile counts first.

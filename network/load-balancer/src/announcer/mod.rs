@@ -34,10 +34,17 @@ pub fn run(node_name: String, ranges: Vec<IpNet>, client: Client, stop: Cancella
     })
 }
 
-/// Competes for one address on its link, and holds it after a win, until the future is dropped.
+/// Competes for one address on its link, and holds it after a win, until the future is dropped. `is_inherited` says that
+/// the program before this one has left it on the link.
 #[inline(never)]
-pub fn compete_for(ip: IpAddr) -> Task {
-    Box::pin(candidate::run(ip))
+pub fn compete_for(ip: IpAddr, is_inherited: bool) -> Task {
+    Box::pin(async move {
+        if is_inherited {
+            let Err(error) = candidate::compete(ip, true).await;
+            tracing::warn!(%ip, %error, "go on announcing the address");
+        }
+        candidate::run(ip).await
+    })
 }
 
 async fn follow(node_name: &str, ranges: &[IpNet], client: Client, stop: CancellationToken, tasks: &mut JoinSet<()>) {
