@@ -111,9 +111,9 @@ pub fn secret_part<'a>(flag: &clap::Arg, value: &'a Value) -> Option<&'a str> {
 }
 
 /// The state after the next start. A machine that has yet to join does not know its cluster's settings.
-fn next_state(layout: &Layout, known: Option<&State>, config: &Config) -> Result<State> {
+fn next_state(layout: &Layout, known: Option<&State>, config: &mut Config) -> Result<State> {
     let mut state = plan::state(known, config, true)?;
-    plan::settings(layout, &state)?;
+    config.notes.extend(plan::settings(layout, &state)?.1);
     (state.role, state.joined) = (config.role, config.joins.clone().or(state.joined));
     state.kubeconfig = known
         .filter(|_| config.keys.kubeconfig.is_none())
@@ -142,7 +142,7 @@ pub fn run(args: &ConfigArgs) -> Result<()> {
         &Given::for_file(args.config.clone()),
         Default::default(),
     );
-    let next = config.and_then(|config| Ok((next_state(&layout, known.as_ref(), &config)?, config)));
+    let next = config.and_then(|mut config| Ok((next_state(&layout, known.as_ref(), &mut config)?, config)));
     let Some(state) = known.as_ref().or(next.as_ref().ok().map(|(state, _)| state)) else {
         return next.map(drop);
     };

@@ -1,5 +1,6 @@
 //! The flags of single components under `keelson up`: lists of `NAME=VALUE`, read by each component's own command line.
 
+use crate::state::config;
 use clap::{Args, Command, ValueHint};
 use keelson_stdx::failure::{Context, Failure, Result};
 
@@ -14,6 +15,27 @@ const IDLE: [(&str, &str); 6] = [
     ("bind-address", "the ports of metrics follow `disable: [metrics-ports]`"),
     ("proxy-mode", "Services always use nftables"),
 ];
+
+/// The settings that take the place of flags, by the start of the flags' names. Most others have their flag's name.
+const REPLACEMENTS: [(&str, &str); 6] = [
+    ("node-cidr-mask-size", "add-cluster-cidr: CIDR@PREFIX"),
+    ("hostname-override", "node-name"),
+    ("port", "kubelet-port"),
+    ("address", "bind-address"),
+    ("root-dir", "data-dir"),
+    ("service-cluster-ip-range", "service-cidr"),
+];
+
+/// What to do in place of a component's flag that `up` owns.
+fn remedy(name: &str) -> String {
+    let same = config::flags().map(config::key).find(|key| *key == name);
+    let other = REPLACEMENTS
+        .iter()
+        .find(|(start, _)| name.starts_with(start))
+        .map(|(_, key)| *key);
+    same.or(other)
+        .map_or("remove it".into(), |key| format!("use the setting `{key}`"))
+}
 
 fn command<A: Args>() -> Command {
     A::augment_args(Command::new("component").no_binary_name(true))
@@ -31,7 +53,7 @@ pub fn parse<A: Args>(text: &str) -> Result<String, String> {
     let arg = text.trim_start_matches('-');
     let (command, name) = (command::<A>(), name_of(arg));
     let flag = command.get_arguments().find(|flag| flag.get_long() == Some(name));
-    let flag = flag.ok_or("there is no such flag; the component's --help lists them")?;
+    let flag = flag.ok_or("there is no such flag; `keelson up --help` says which there are")?;
     let is_path =
         flag.get_value_hint() == ValueHint::AnyPath || ["config", "config-dir", "resolv-conf"].contains(&name);
     match arg.split_once('=') {
@@ -78,7 +100,8 @@ pub fn read<A: Args>(key: &str, args: &[String], free: &str, notes: &mut Vec<Str
             line.push(format!("--{arg}"));
         } else {
             return Err(Failure::new(format!(
-                "--{key}: `keelson up` owns --{name}; `keelson up --help` lists its settings"
+                "--{key}: `keelson up` owns --{name}; {}",
+                remedy(name)
             )));
         }
     }

@@ -30,17 +30,26 @@ pub fn start(ctx: &Context, master: &Master) {
         let (ctx, admin) = shared.clone();
         async move {
             drop(ctx.granted.subscribe().wait_for(|granted| *granted).await);
-            let classes = async { if ctx.state.cluster.is_enabled(Part::Runtimes) { retry("the RuntimeClasses", || runtime_classes(&admin)).await; } };
-tokio::join!(retry("this master's tokens and label", || publish(&ctx, &admin)), classes);
-std::future::pending().await
-} }); }
+            let classes = async {
+                if ctx.state.cluster.is_enabled(Part::Runtimes) {
+                    retry("the RuntimeClasses", || runtime_classes(&admin)).await;
+                }
+            };
+            tokio::join!(
+                retry("this master's tokens and label", || publish(&ctx, &admin)),
+                classes
+            );
+            std::future::pending().await
+        }
+    });
+}
 
 async fn retry<F: Future<Output = Result<()>>>(what: &str, work: impl Fn() -> F) {
-let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(30));
-while let Err(error) = work().await {
-tracing::warn!(%error, "publish {what}; retrying");
-tokio::time::sleep(backoff.next_pause()).await;
-}
+    let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(30));
+    while let Err(error) = work().await {
+        tracing::warn!(%error, "publish {what}; retrying");
+        tokio::time::sleep(backoff.next_pause()).await;
+    }
 }
 
 async fn publish(ctx: &Context, admin: &Client) -> Result<()> {

@@ -46,8 +46,21 @@ FILE
   eventually old apply -f chart.yaml
   old -n kube-system create deployment coredns --image $demo --replicas 0
   old -n kube-system create configmap kube-root-ca.crt --from-file ca.crt="$ca"
+  old -n kube-system create service clusterip kube-dns --clusterip 10.43.0.10 --tcp 53
+  old -n kube-system patch service kube-dns -p '{"spec": {"ports": [{"name": "dns", "port": 53, "protocol": "UDP"}]}}' --type merge
+  old -n kube-system create configmap coredns --from-literal NodeHosts='192.0.2.77 old.example' --from-literal Corefile='.:53 {
+    kubernetes cluster.local
+    hosts /etc/coredns/NodeHosts {
+      fallthrough
+    }
+  }'
   old create token default >token
-  for file in ${MANIFESTS:+"$MANIFESTS"/*.yaml}; do old apply --validate=false -f "$file" &>>applied || true; done
+  for file in ${MANIFESTS:+"$MANIFESTS"/*.yaml}; do
+    # A namespace each, since they have quotas and policies. Some need a webhook or a definition that is not there.
+    space=of-$(basename "$file" .yaml)
+    echo "{current-context: c, contexts: [{name: c, context: {namespace: $space}}]}" >context
+    { old create namespace "$space" && old --kubeconfig context apply --validate=false -f "$file"; } &>>applied || true
+  done
   objects >before
   grep -q dmFsdWU= before
 }
@@ -103,6 +116,7 @@ END
 on two <"$work/join"
 on one <<'END'
 eventually prints 'hello from web' kubectl exec web -- timeout 3 wget -qO- http://web.default.svc.cluster.local:8080
+prints 192.0.2.77 kubectl exec web -- nslookup -type=a old.example.
 store snapshot save k3s/back.db
 cp -r $data/pki k3s
 keelson down --purge --now

@@ -72,8 +72,12 @@ pub fn run(args: &ImportArgs) -> Result<()> {
         true => Config::load(&layout, &args.settings, false)?,
         false => Config::resolve(&layout, None, &args.settings, Default::default())?,
     };
-    if config.joins.is_some() { return Err(Failure::new("`server` names another master: import there, or remove that setting")); }
-let flags = cluster_flags(&config.keys.cluster, &survey, &keys)?;
+    if config.joins.is_some() {
+        return Err(Failure::new(
+            "`server` names another master: import there, or remove that setting",
+        ));
+    }
+    let flags = cluster_flags(&config.keys.cluster, &survey, &keys)?;
     let node = config
         .keys
         .machine

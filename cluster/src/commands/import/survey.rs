@@ -9,7 +9,8 @@ use keelson_stdx::failure::{Context, Result};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-const LOCAL_DATA: &str = "the data of these volumes is not copied: keep it at its path, which the uninstaller of k3s may delete";
+const LOCAL_DATA: &str =
+    "the data of these volumes is not copied: keep it at its path, which the uninstaller of k3s may delete";
 const OTHER_CNI: &str =
     "a CNI: to keep it, import with `--pod-network none --disable-network-policy`; otherwise delete it at once";
 /// Workloads that do what is built in, by the start of their names.
@@ -97,7 +98,7 @@ impl Survey {
         let whole = String::from_utf8_lossy(&record.key).into_owned();
         let Some(key) = whole.strip_prefix("/registry/") else {
             if !whole.is_empty() && !OF_KINE.iter().any(|start| whole.starts_with(start)) {
-self.advise("these keys are no objects of Kubernetes, and are left out", whole);
+                self.advise("these keys are no objects of Kubernetes, and are left out", whole);
             }
             return Ok(None);
         };

@@ -188,9 +188,11 @@ async fn prepare<'a>(
 ) -> Result<Attempt<'a>> {
     preflight::machine()?;
     if config.keys.role.is_some_and(|role| role != token.role()) {
-return Err(Failure::new("`role` does not fit the token: that of `keelson token create --master` is for masters, and no other"));
-}
-check_folder(layout, token)?;
+        return Err(Failure::new(
+            "`role` does not fit the token: that of `keelson token create --master` is for masters, and no other",
+        ));
+    }
+    check_folder(layout, token)?;
     let found = discovery::discover(&args.address, token).await?;
     let shared = match &token.key {
         Some(key) => Some(Shared::fetch(&found.client, &token.id, key).await?),

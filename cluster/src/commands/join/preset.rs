@@ -141,8 +141,8 @@ pub async fn wait_for_master(address: &str, given: &str, role: Role) -> Result<T
     let attempt = || async {
         discovery::cluster_info(address).await?;
         let token = resolve(address, given, role).await?;
-        
-discovery::discover(address, &token)
+
+        discovery::discover(address, &token)
             .await
             .map(|_| token)
             .map_err(Failure::permanent)

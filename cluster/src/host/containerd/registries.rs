@@ -1,7 +1,7 @@
 //! From `registries.yaml`, in the format of k3s, to containerd's `hosts.toml` files and logins.
 
 use crate::state::State;
-use crate::state::config::{FOLDER, read_text};
+use crate::state::config::{FOLDER, parse_yaml, read_text};
 use crate::state::data::{self, delete};
 use crate::state::layout::{Layout, private_dir};
 use http::Uri;
@@ -181,7 +181,7 @@ impl Registries {
     }
 
     fn parse(text: &str, path: &Path, only_mirrors: bool) -> Result<Registries, String> {
-        let tree = keelson_yaml::parse_texts(text.as_bytes()).map_err(|error| error.to_string())?;
+        let tree = parse_yaml(text)?;
         let file: Option<File> = serde_path_to_error::deserialize(tree).map_err(|error| error.to_string())?;
         let (File { mirrors, configs }, mut all) = (file.unwrap_or_default(), Registries::default());
         // containerd matches logins by host, so that of `*` reaches only the hosts that the file names.

@@ -9,7 +9,7 @@ pub enum Verdict {
     Disables(&'static str),
     /// It names a file with the value of this key.
     FileOf(&'static str),
-    /// Rows of a value, and a key and value of ours that it stands for. Other values but `false` are refused.
+    /// Rows of a value, and a key and value of ours that it stands for. Other values are refused.
     Sets(&'static [[&'static str; 3]]),
     /// There is nothing to do, for this reason.
     Idle(&'static str),

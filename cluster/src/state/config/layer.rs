@@ -35,6 +35,20 @@ pub fn read_text(path: &Path) -> Result<String> {
         .context(|| format!("read {}", path.display()))
 }
 
+/// Parses settings, in which every scalar is a text. No line is dropped without a word.
+pub fn parse_yaml(text: &str) -> Result<Value, String> {
+    if let Some(repeated) = keelson_yaml::parse_document(text.as_bytes())
+        .ok()
+        .and_then(|document| document.duplicate)
+    {
+        return Err(repeated.to_string());
+    }
+    if keelson_yaml::parse_all(text.as_bytes()).is_ok_and(|documents| documents.len() > 1) {
+        return Err("remove the line `---` between the settings".into());
+    }
+    keelson_yaml::parse_texts(text.as_bytes()).map_err(|error| error.to_string())
+}
+
 /// Reads `file`, and the drop-ins beside it. Only one that `is_named` must exist.
 pub fn from_files(file: &Path, is_named: bool) -> Result<Layer> {
     let (mut layer, mut files) = (
@@ -46,7 +60,7 @@ pub fn from_files(file: &Path, is_named: bool) -> Result<Layer> {
     }
     for file in files {
         let source = file.display().to_string();
-        let document = keelson_yaml::parse_texts(read_text(&file)?.as_bytes()).context(|| &source)?;
+        let document = parse_yaml(&read_text(&file)?).context(|| &source)?;
         if !document.is_object() && !document.is_null() {
             return Err(Failure::new(format!("{source}: write one `KEY: VALUE` a line")));
         }
@@ -76,6 +90,8 @@ fn add(layer: &mut Layer, written: &str, value: &Value, file: &Path) -> Result<(
             _ if matches!(kind, Some("FILE" | "DIR" | "PATH" | "KUBECONFIG")) || key.ends_with("token-file") => {
                 file.with_file_name(text).display().to_string()
             }
+            _ if ["tls-san", "node-name"].contains(&key) => text.to_lowercase().replace(", ", ","),
+            _ if flag.is_some_and(|flag| flag.get_value_delimiter().is_some()) => text.replace(", ", ","),
             _ => text.to_owned(),
         })
     };
@@ -130,7 +146,7 @@ pub fn translate(layer: &mut Layer, disabled: &[String], notes: &mut Vec<String>
                     .ok_or_else(|| refusal("the file is empty"))?;
                 layer.insert(key.into(), entry(&[text.into()]));
             }
-            _ if value == "false" => {}
+            Verdict::Sets([["true", ..]]) | Verdict::Idle(_) | Verdict::Refused(_) if value == "false" => {}
             Verdict::Sets(rows) if rows.iter().all(|[given, ..]| *given != value) => {
                 let mut known = Vec::from_iter(rows.iter().map(|[given, ..]| *given));
                 known.dedup();

@@ -11,7 +11,7 @@ pub mod table;
 mod tests;
 
 pub use given::Given;
-pub use layer::{drop_ins, read_text};
+pub use layer::{drop_ins, parse_yaml, read_text};
 pub use table::Keys;
 
 use super::data::place::{self, NewLink};
@@ -219,6 +219,9 @@ impl Config {
             role == Role::Worker && flag(key).is_some_and(is_for_masters)
         }) {
             notes.push(format!("{key} has no effect on a worker"));
+        }
+        if joins.is_some() && role == Role::Worker && line.remove("etcd-port").is_some() {
+            notes.push("etcd-port has no effect on a worker".into());
         }
         let (mut origins, mut all) = (known.map(|known| known.origins.clone()).unwrap_or_default(), Vec::new());
         for flag in flags() {

@@ -172,6 +172,8 @@ fn mistakes_are_named() {
         ("node-taint: a=b:Never", "node-taint: invalid value"),
         ("token: [a, b]", "token: use one value"),
         ("restore: x", "no such key"),
+        ("token: a\ntoken: b", "\"token\""),
+        ("token: a\n---\nvxlan: true", "`---`"),
         (
             "flannel-backend: ipsec",
             "use one of vxlan, host-gw, wireguard-native, none",

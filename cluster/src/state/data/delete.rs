@@ -103,9 +103,9 @@ fn remove_around_mounts(path: &Path) -> Result<()> {
 pub fn cluster(layout: &Layout, _: Asked) -> Result<()> {
     for volume in crate::components::local_volumes::paths(layout).unwrap_or_default() {
         match volume.canonicalize() {
-Ok(elsewhere) if layout.volumes().is_symlink() => println!("keeping volume {}", elsewhere.display()),
-_ => println!("deleting volume {}", volume.display()),
-}
+            Ok(elsewhere) if layout.volumes().is_symlink() => println!("keeping volume {}", elsewhere.display()),
+            _ => println!("deleting volume {}", volume.display()),
+        }
     }
     let mut all = entries(&layout.data);
     // While these two are there, an interrupted purge can be told from an empty folder.

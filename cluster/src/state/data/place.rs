@@ -1,10 +1,10 @@
 //! Data on another disk. The usual path becomes a symbolic link, so every command finds the data without a flag.
 
-use std::os::unix::fs::MetadataExt;
 use super::{delete, entries, name};
 use crate::state::State;
 use crate::state::layout::{DATA_ROOT, Layout, private_dir};
 use keelson_stdx::failure::{Context, Failure, Result};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// What people put into a data directory before the first start.
@@ -110,12 +110,15 @@ fn folders<'a>(
 /// Fails unless volumes and snapshots can go where the settings say.
 pub fn check_folders(layout: &Layout, state: &State) -> Result<()> {
     for (key, usual, target) in folders(layout, state).filter(|(_, usual, target)| !leads_to(usual, target)) {
-check_is_free(key, &usual, target)?;
-if target.metadata().is_ok_and(|dir| dir.mode() & 0o077 != 0) && !entries(target).is_empty() {
-return Err(Failure::new(format!("{key}: {0} holds files, and would be closed to other users: name another directory, or run `chmod 700 {0}`", target.display())));
-}
-}
-Ok(())
+        check_is_free(key, &usual, target)?;
+        if target.metadata().is_ok_and(|dir| dir.mode() & 0o077 != 0) && !entries(target).is_empty() {
+            return Err(Failure::new(format!(
+                "{key}: {0} holds files, and would be closed to other users: name another directory, or run `chmod 700 {0}`",
+                target.display()
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Puts them there.
