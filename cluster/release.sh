@@ -28,9 +28,11 @@ crates() (
   cd "$KEELSON_ROOT"
   cargo tree --locked -p keelson --edges normal,no-proc-macro --prefix none --format '{p}' | cut -d ' ' -f 1,2 >"$work/linked"
   # Our librocksdb-sys compiles the source in the published one, and k8s-pb is read for the API's schema.
-  cargo metadata --locked --format-version 1 | jq -r --rawfile linked "$work/linked" '
+  for manifest in {.,kvstore/mvcc/librocksdb-sys/source}/Cargo.toml; do
+    cargo metadata --locked --format-version 1 --manifest-path "$manifest"
+  done | jq -r --rawfile linked "$work/linked" '
     .packages[] | select(.source and (IN(.name; "librocksdb-sys", "k8s-pb") or IN("\(.name) v\(.version)"; $linked | split("\n")[])))
-    | [.name, .version, .license // error("\(.name) names no licence"), (.manifest_path | rtrimstr("/Cargo.toml"))] | @tsv'
+    | [.name, .version, .license // error("\(.name) names no licence"), (.manifest_path | rtrimstr("/Cargo.toml"))] | @tsv' | sort -u
 )
 
 licences() {

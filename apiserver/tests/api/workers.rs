@@ -193,6 +193,7 @@ async fn a_worker_provisions_only_the_claims_that_were_placed_on_it() {
             "but its finalizers",
         ),
         (json!({"spec": {"storageClassName": "fast"}}), "but its finalizers"),
+        (json!({"spec": {"capacity": {"storage": "9Ti"}}}), "but its finalizers"),
         (json!({"metadata": {"labels": {"a": "b"}}}), "but its finalizers"),
         (json!({"metadata": {"finalizers": null}}), ""),
     ] {

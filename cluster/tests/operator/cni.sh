@@ -12,7 +12,7 @@ fails kubectl get --raw /apis/metrics.k8s.io/v1beta1
 fails nft list table inet keelson
 keelson kubeconfig >"$work/admin"
 END
-on two <<<'keelson up --server 192.0.2.11 --token shared; ip route add 10.244.11.0/24 via 192.0.2.11'
+on two <<<'keelson up --server 192.0.2.11 --token shared --role worker --etcd-port 2400; ip route add 10.244.11.0/24 via 192.0.2.11'
 at_once "setsid -f ${KUBE_PROXY:-keelson kube-proxy} --kubeconfig ${work:?}/admin --proxy-mode nftables --cluster-cidr 10.244.0.0/16 --conntrack-max-per-core 0 &>proxy.log" one two
 on one <<'END'
 ip route add 10.244.12.0/24 via 192.0.2.12

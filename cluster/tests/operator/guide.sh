@@ -4,7 +4,7 @@ packages tinyproxy-bin curl openssl
 registry=$(unpacked docker-registry)/docker-registry
 RELEASE=$(KEELSON_BINARY=$KEELSON_BIN KEELSON_TARGET=${work:?} KEELSON_GZIP_LEVEL=1 DPKG_DEB_COMPRESSOR_TYPE=none "$KEELSON_ROOT/cluster/release.sh")
 export RELEASE registry
-grep -qP '^openraft\t.*Apache' "$RELEASE"/licenses-*.txt
+grep -q '^===== librocksdb-sys .*rocksdb/LICENSE.Apache' "$RELEASE"/licenses-*.txt
 KEELSON_BIN='' machines one two edge:2 outside:3
 hide_subnet
 

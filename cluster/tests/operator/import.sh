@@ -131,7 +131,7 @@ ca=server/tls/server-ca.crt
 "$ETCDUTL" snapshot restore back.db --data-dir restored 2>/dev/null
 etcd restored
 openssl pkey -in server/tls/service.key -pubout -out pki/sa.pub
-stock pki/ca.crt pki/apiserver pki/service-account.key --encryption-provider-config pki/encryption.json --service-account-key-file pki/sa.pub
+stock pki/ca.crt pki/apiserver pki/service-account.key --encryption-provider-config pki/keyring-providers.json --service-account-key-file pki/sa.pub
 is_as_before
 old create configmap gone && old delete configmap gone
 end $server
@@ -144,6 +144,6 @@ certificate other/ca /CN=other
 refuses 'not that of this datastore' keelson import snapshot.db --pki other --yes
 head -c 50000 snapshot.db >cut.db
 refuses cut.db keelson import cut.db --yes
-keelson import snapshot.db --yes --kube-apiserver-arg encryption-provider-config=pki/encryption.json
+keelson import snapshot.db --yes --kube-apiserver-arg encryption-provider-config=pki/keyring-providers.json
 is_as_before
 END

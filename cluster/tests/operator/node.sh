@@ -32,7 +32,7 @@ refuses 'name an empty directory' keelson up
 rm /opt/data/mine
 refuses 'owns --root-dir' keelson up --kubelet-arg root-dir=/x
 [ ! -e /var/lib/keelson ]
-HTTPS_PROXY=http://me:hush@127.0.0.1:1 keelson up
+XDG_RUNTIME_DIR=/run/logged-out HTTPS_PROXY=http://me:hush@127.0.0.1:1 keelson up
 ls /opt/data/store/identity.json
 for fact in '"pods": "42"' test://one 203.0.113.99 cloudprovider.kubernetes.io/uninitialized; do prints "$fact" kubectl get node one -o json; done
 prints 'of 256 MiB' keelson status
@@ -103,6 +103,10 @@ on laptop <<'END'
 KUBECONFIG=$work/ann refuses 'User "ann" cannot list' keelson kubectl get pods
 kubectl --kubeconfig "$work/admin" create rolebinding dev --clusterrole view --group dev
 eventually kubectl --kubeconfig "$work/ann" get pods
+for path in tunnel program; do refuses Forbidden kubectl --kubeconfig "$work/ann" get --raw /keelson/v1/$path; done
+refuses 'only a node' kubectl --kubeconfig "$work/admin" get --raw /keelson/v1/tunnel
+printf '#!/bin/sh\necho "$CONTAINER_RUNTIME_ENDPOINT $*"' | install /dev/stdin /usr/local/bin/crictl
+prints 'unix:///run/keelson/keelson/containerd.sock ps --name web --help' keelson crictl ps --name web --help
 END
 
 step "a disk that is away makes no new cluster"

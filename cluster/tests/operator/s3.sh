@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # Scheduled backups to SeaweedFS, which checks signatures, and a restore on an empty machine. $WEED is its program.
-export WEED=${WEED:-$(command -v weed)}
+export WEED=${WEED:-$(command -v weed || echo "$KEELSON_CACHE/seaweedfs/bin/weed")}
+[ -x "$WEED" ] || ! command -v micromamba || micromamba create -y -q -p "$KEELSON_CACHE/seaweedfs" -c conda-forge seaweedfs
 [ -x "$WEED" ] || die "this test needs SeaweedFS: put its program weed on the PATH, or name it in WEED"
 packages curl openssl
 machines one empty storage

@@ -11,6 +11,7 @@ mod restore;
 pub mod s3;
 mod schedule;
 mod snapshot;
+mod source;
 
 pub use encryption::stretch;
 pub use manifest::input_file;
@@ -20,13 +21,13 @@ pub use schedule::{Schedule, last_failure, newest_snapshot};
 use crate::commands::NameArgs;
 use crate::commands::join::api;
 use crate::state::State;
-use crate::state::config::{Config, Given};
 use crate::state::layout::Layout;
 use keelson_print::println;
 use keelson_stdx::failure::{Context, Failure, Result};
 use manifest::Manifest;
+use source::{Source, remote_settings};
 use std::fs::File;
-use std::io::{self, BufReader, Read, Seek};
+use std::io::{self, Read, Seek};
 use std::path::{Path, PathBuf};
 
 #[derive(clap::Args)]
@@ -87,21 +88,6 @@ pub fn run(args: &BackupArgs) -> Result<()> {
     }
 }
 
-/// The settings with which S3 is reached, also on a machine that has only their file. It sets this process's proxies.
-fn remote_settings(layout: &Layout, config: Option<&Config>) -> Result<State> {
-    let known = State::load_or_copy(layout);
-    let keys = match config {
-        Some(config) => config.keys.clone(),
-        None => Config::resolve(layout, known.as_ref(), &Given::default(), Default::default())?.keys,
-    };
-    let mut state = known.unwrap_or_default();
-    keys.master.apply(&mut state.master);
-    keys.machine.node.apply(&mut state.node);
-    state.token = keys.token.unwrap_or(state.token);
-    crate::host::proxies::put_in_force(&state);
-    Ok(state)
-}
-
 async fn list(layout: &Layout) -> Result<()> {
     let state = remote_settings(layout, None)?;
     let (bucket, _) = s3::open(&state, api::local_client(layout, &state).ok().as_ref()).await?;
@@ -109,52 +95,6 @@ async fn list(layout: &Layout) -> Result<()> {
         println!("{}  {} KiB", bucket.url(&name), bytes >> 10);
     }
     Ok(())
-}
-
-/// A backup or a snapshot to read, on this machine or in S3.
-struct Source<'a> {
-    given: &'a Path,
-    passphrase_file: Option<&'a Path>,
-    downloaded: Option<(tempfile::NamedTempFile, State)>,
-}
-
-impl<'a> Source<'a> {
-    fn open(
-        layout: &Layout,
-        given: &'a Path,
-        passphrase_file: Option<&'a Path>,
-        config: Option<&Config>,
-    ) -> Result<Self> {
-        let downloaded = given.to_str().and_then(|text| text.strip_prefix("s3:")).map(|name| {
-            let state = remote_settings(layout, config)?;
-            s3::download(layout, &state, name).map(|file| (file, state))
-        });
-        Ok(Source {
-            given,
-            passphrase_file,
-            downloaded: downloaded.transpose()?,
-        })
-    }
-
-    fn path(&self) -> &Path {
-        self.downloaded.as_ref().map_or(self.given, |(file, _)| file.path())
-    }
-
-    /// The manifest of a backup, and a reader of its snapshot.
-    fn decrypt(&self) -> Result<(Manifest, impl Read)> {
-        let file = open(self.path())?;
-        let of_settings = self
-            .downloaded
-            .as_ref()
-            .filter(|_| self.passphrase_file.is_none())
-            .and_then(|(_, state)| s3::passphrase(state).ok());
-        let plain = encryption::Decryptor::new(
-            &of_settings.map_or_else(|| passphrase::read(self.passphrase_file, false), Ok)?,
-            file,
-        );
-        let mut plain = BufReader::new(plain.context(|| format!("read {}", self.given.display()))?);
-        Ok((Manifest::read(&mut plain)?, plain))
-    }
 }
 
 fn check(layout: &Layout, file: &Path, args: &BackupArgs) -> Result<()> {

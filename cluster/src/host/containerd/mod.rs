@@ -158,6 +158,8 @@ fn spawn(layout: &Layout, setup: &Setup) -> Result<()> {
             None => command.env_remove(name),
         };
     }
+    // runc would put the files of each exec there, and it is gone when the user logs out.
+    command.env_remove("XDG_RUNTIME_DIR");
     // containerd would report the service as ready, and runc would wait for containers to do so.
     command
         .env_remove(crate::host::systemd::NOTIFY_SOCKET)

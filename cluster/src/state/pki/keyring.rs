@@ -77,7 +77,7 @@ fn file(layout: &Layout) -> PathBuf {
 
 /// The EncryptionConfiguration that is written from the keyring.
 pub fn encryption_file(layout: &Layout) -> PathBuf {
-    layout.pki().join("encryption.json")
+    layout.pki().join("keyring-providers.json")
 }
 
 /// A key that all masters have without an exchange.

@@ -50,6 +50,11 @@ async fn hosts_and_paths_choose_the_backend() {
 async fn only_our_classes_open_ports() {
     let f = Fixture::new().await;
     let foreign = object("IngressClass", "nginx", json!({"controller": "k8s.io/ingress-nginx"}));
+    let traefik = object(
+        "IngressClass",
+        "edge",
+        json!({"controller": "traefik.io/ingress-controller"}),
+    );
     let mut default = foreign.clone();
     default["metadata"]["annotations"] = json!({"ingressclass.kubernetes.io/is-default-class": "true"});
     for (name, class, ours) in [
@@ -58,6 +63,8 @@ async fn only_our_classes_open_ports() {
         (Some("keelson"), &default, true),
         (Some("nginx"), &json!({}), true),
         (Some("nginx"), &foreign, false),
+        (Some("traefik"), &foreign, true),
+        (Some("traefik"), &traefik, false),
         (Some("other"), &json!({}), false),
     ] {
         let plan = f.apply(&[object("Ingress", "i", json!({"ingressClassName": name})), class.clone()]);

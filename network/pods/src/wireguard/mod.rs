@@ -84,6 +84,9 @@ pub(crate) fn remove(cluster_cidrs: &[IpNet], tunnel: &str) -> Result<(), Error>
 #[inline(never)]
 pub fn run(options: Options, private_key: Key, client: Client, own_client: Client, stop: CancellationToken) -> Task {
     Box::pin(async move {
+        // Static pods start before the API is reached.
+        let ranges = options.cluster_cidrs.clone();
+        tool::unblock(move || reject(&ranges)).await?;
         let informers = stop.child_token();
         let _stop_informers = informers.clone().drop_guard();
         let work = async {
@@ -101,10 +104,15 @@ pub fn run(options: Options, private_key: Key, client: Client, own_client: Clien
     })
 }
 
+/// Keeps packets for pods from the default route while the link is not there.
+fn reject(ranges: &[IpNet]) -> Result<(), Error> {
+    let command = |range| format!("route replace unreachable {range} metric {LAST_METRIC} proto {PROTOCOL}");
+    tool::batch("ip", &Vec::from_iter(ranges.iter().map(command)))
+}
+
 fn create_link(options: &Options, own: &Peer, private_key: &Key) -> Result<(), Error> {
     let name = link_name(&options.tunnel);
-    let reject = |range| format!("route replace unreachable {range} metric {LAST_METRIC} proto {PROTOCOL}");
-    tool::batch("ip", &Vec::from_iter(options.cluster_cidrs.iter().map(reject)))?;
+    reject(&options.cluster_cidrs)?;
     tunnel::remove(&options.tunnel)?;
     kernel::remove_routes(&options.cluster_cidrs)?;
     if links::index(&name).is_none() {
