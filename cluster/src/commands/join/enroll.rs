@@ -111,7 +111,8 @@ pub async fn open_kubelet(node: &Client, layout: &Layout, state: &mut State) -> 
         .filter(|ip| is_translated(ip) && !state.is_master() && !state.node.tunnel)
         .ok_or(error)?;
     println!("  this machine is behind the NAT at {source}: logs and exec will use its own connections");
-    if state.cluster.has_own_cni() && !state.cluster.has_wireguard() {
+    let is_forwarded = state.cluster.options.pod_network_external_ip && !state.node.node_external_ip.is_empty();
+    if state.cluster.has_own_cni() && !state.cluster.has_wireguard() && !is_forwarded {
         println!("  warning: pod traffic crosses a NAT only with `pod-network: wireguard`, which a master sets");
     }
     state.node.tunnel = true;
