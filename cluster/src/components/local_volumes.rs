@@ -157,7 +157,8 @@ impl VolumeDirectories for Directories {
         self.check_room(bytes)?;
         let path = self.path(name);
         fs::create_dir_all(&path)?;
-        quota::limit(&path, bytes.unsigned_abs())?;
+        let limited = quota::limit(&path, bytes.unsigned_abs())?;
+        tracing::info!(volume = name, bytes, limited, "created a local volume");
         // An image may run as any user. The parent keeps the machine's own users out.
         fs::set_permissions(&path, fs::Permissions::from_mode(0o777))?;
         [&path, &self.0]

@@ -44,11 +44,27 @@ fn quota(dir: &File, project: u32, bytes: Option<u64>) -> io::Result<dqblk> {
     Ok(value)
 }
 
-/// Holds an empty directory to `bytes`. Where the file system has no project quotas, it does nothing.
-pub fn limit(path: &Path, bytes: u64) -> io::Result<()> {
+/// `None` where the kernel or the file system has no project quotas, or keeps this process from them.
+fn project_of(dir: &File) -> io::Result<Option<Attributes>> {
+    use libc::{EINVAL, ENOENT, ENOSYS, ENOTTY, EOPNOTSUPP, EPERM, ESRCH};
+    match quota(dir, 0, None).and_then(|_| attributes(dir, GET_ATTRIBUTES, Attributes::default())) {
+        Err(e)
+            if matches!(
+                e.raw_os_error(),
+                Some(EINVAL | ENOENT | ENOSYS | ENOTTY | EOPNOTSUPP | EPERM | ESRCH)
+            ) =>
+        {
+            Ok(None)
+        }
+        found => found.map(Some),
+    }
+}
+
+/// Holds an empty directory to `bytes`. False: the file system has no project quotas.
+pub fn limit(path: &Path, bytes: u64) -> io::Result<bool> {
     let (dir, _choosing) = (File::open(path)?, CHOOSING.lock());
-    let Ok(mut own) = quota(&dir, 0, None).and_then(|_| attributes(&dir, GET_ATTRIBUTES, Attributes::default())) else {
-        return Ok(());
+    let Some(mut own) = project_of(&dir)? else {
+        return Ok(false);
     };
     while !PROJECTS.contains(&own.project) {
         let project = rand::random_range(PROJECTS);
@@ -65,14 +81,14 @@ pub fn limit(path: &Path, bytes: u64) -> io::Result<()> {
             )?;
         }
     }
-    quota(&dir, own.project, Some(bytes)).map(drop)
+    quota(&dir, own.project, Some(bytes)).map(|_| true)
 }
 
 /// Changes the limit of a directory that has one. 0 removes it.
 pub fn change(path: &Path, bytes: u64) -> io::Result<()> {
     let dir = File::open(path)?;
-    match quota(&dir, 0, None).and_then(|_| attributes(&dir, GET_ATTRIBUTES, Attributes::default())) {
-        Ok(own) if PROJECTS.contains(&own.project) => {
+    match project_of(&dir)? {
+        Some(own) if PROJECTS.contains(&own.project) => {
             quota(&dir, own.project, Some(bytes)).and_then(|_| Ok(rustix::fs::syncfs(&dir)?))
         }
         _ => Ok(()),

@@ -45,6 +45,13 @@ fn worker() {
         database.assert_untouched();
     }
 
+    for (flag, why) in [
+        ("--cluster-domain other.test", "in the cluster"),
+        ("--quota-backend-bytes 9000000000", "a worker runs no"),
+    ] {
+        worker.refuses(&format!("{} {flag}", line.trim_end()), why);
+    }
+
     master.cut();
     worker.refuses("keelson status", "run `keelson status` on the masters");
     master.heal();

@@ -10,6 +10,7 @@ use crate::components::credentials;
 use crate::host::control;
 use crate::masters::{self, join::Shared};
 use crate::state::State;
+use crate::state::config::Config;
 use crate::state::data::{self, survey};
 use crate::state::layout::Layout;
 use crate::state::pki::Pki;
@@ -40,7 +41,7 @@ pub fn check_cluster(layout: &Layout, state: Option<&State>, token: &Token) -> R
 }
 
 /// Returns when the node is Ready.
-pub(super) fn run(layout: &Layout, known: &State, args: &Target, token: &Token) -> Result<State> {
+pub(super) fn run(layout: &Layout, known: &State, args: &Target, token: &Token, config: &Config) -> Result<State> {
     check_cluster(layout, Some(known), token)?;
     let is_ready = control::ask(layout).ok().flatten().is_some_and(|report| report.ready);
     let is_whole = State::load(layout).is_ok_and(|state| state.is_some()) && survey::check_files(layout, known).is_ok();
@@ -61,7 +62,8 @@ pub(super) fn run(layout: &Layout, known: &State, args: &Target, token: &Token) 
             "this machine is a master of that cluster: run the line on another machine",
         ));
     }
-    let mut state = known.clone();
+    checks::settings(&config.keys.cluster, &found.facts)?;
+    let mut state = with_master_flags(layout, known, config)?;
     args.machine.apply(&mut state)?;
     state.follow_addresses();
     crate::components::kubelet_options::options(layout, &state)?;
@@ -112,6 +114,26 @@ pub(super) fn run(layout: &Layout, known: &State, args: &Target, token: &Token) 
     crate::commands::upgrade::version::replace_if_damaged(layout)?;
     state.save(layout)?;
     up::resume(layout, &state).map(|()| state)
+}
+
+/// The token stays as it is: the one that was given serves only the repair.
+fn with_master_flags(layout: &Layout, known: &State, config: &Config) -> Result<State> {
+    let wanted = up::plan::complete(known.clone(), config, false)?;
+    let mut state = State {
+        snapshots: wanted.snapshots,
+        quota_bytes: wanted.quota_bytes,
+        apiserver_args: wanted.apiserver_args,
+        master: wanted.master,
+        ..known.clone()
+    };
+    if config.keys.kubeconfig.is_some() {
+        state.kubeconfig = wanted.kubeconfig;
+    }
+    if state != *known {
+        state.origins = wanted.origins;
+        up::plan::settings(layout, &state)?;
+    }
+    Ok(state)
 }
 
 /// A Node with other pod ranges and another address is another machine that has taken the name.

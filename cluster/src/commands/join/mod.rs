@@ -106,7 +106,7 @@ pub fn run(args: &JoinArgs) -> Result<()> {
     let token = api::block_on(preset::resolve(&target.address, &text, config.role))?;
     let _lock = lock::command(&layout, "join")?;
     let state = match State::load_or_copy(&layout) {
-        Some(state) => mend::run(&layout, &state, &target, &token)?,
+        Some(state) => mend::run(&layout, &state, &target, &token, &config)?,
         None => api::block_on(async { prepare(&layout, &target, &token, &config, then).await?.finish().await })?,
     };
     report(&layout, &state, began);
