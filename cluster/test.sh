@@ -52,7 +52,7 @@ durations() {
 }
 
 run_all() {
-  local built cluster consistency others beside status=0
+  local built cluster consistency others other_form beside status=0
   mapfile -t cluster < <(suites '.name == "keelson"')
   mapfile -t consistency < <(suites '.name == "keelson-jepsen"')
   mapfile -t others < <(suites '.name != "keelson" and .name != "keelson-jepsen"')
@@ -68,10 +68,14 @@ run_all() {
   run_timed "${cluster[@]}" >"$logs/cluster" &
   beside=$!
   run_timed --lib --bins "${others[@]}" | tee "$logs/others" || status=1
+  # The datastore once more, in the form that this machine's cores do not give it.
+  other_form=(--test=server --test=ports)
+  [ -z "${KEELSON_TEST_ALL:-}" ] || mapfile -t other_form < <(suites '.name | startswith("keelson-kvstore")')
+  KEELSON_DATASTORE_THREADS=$(($(nproc) > 2 ? 1 : 3)) run_timed "${other_form[@]}" | tee -a "$logs/others" || status=1
   run --doc | tee "$logs/doc" || status=1
   run_console | tee "$logs/console" || status=1
-  
-wait "$beside" || status=1
+
+  wait "$beside" || status=1
   cat "$logs/cluster"
   # These run alone: on a busy machine too little happens to be judged.
   say "running the consistency tests"

@@ -65,6 +65,12 @@ impl Row {
     }
 }
 
+const SPLIT: &[&str] = &["--serving-threads=3"];
+const STALE_READ: &[(&str, &[&str])] = &[
+    ("register-replay", &["stale-read"]),
+    ("register-linearizable", &["non-linearizable"]),
+];
+
 /// What most rows have.
 const USUAL: Row = Row {
     bug: Bug::AckBeforeFsync,
@@ -153,6 +159,36 @@ pub fn rows() -> Vec<Row> {
             faults: &["kill"],
             time: Duration::from_secs(12),
             expect: &[("watch", &["duplicate-event", "before-start-event"])],
+            ..USUAL
+        },
+        Row {
+            bug: Bug::AnswersOutOfOrder,
+            workloads: &["register"],
+            faults: &["pause"],
+            nodes: 1,
+            flags: SPLIT,
+            expect: STALE_READ,
+            ..USUAL
+        },
+        Row {
+            bug: Bug::AppliedAtHandOver,
+            workloads: &["register"],
+            flags: SPLIT,
+            expect: STALE_READ,
+            ..USUAL
+        },
+        Row {
+            bug: Bug::ReadSeesUnpublished,
+            workloads: &["register"],
+            flags: SPLIT,
+            expect: &[("register-replay", &["future-read", "wrong-mod-revision"])],
+            ..USUAL
+        },
+        Row {
+            bug: Bug::RenewalOvertakesRevocation,
+            workloads: &["lease"],
+            flags: SPLIT,
+            expect: &[("lease", &["resurrected-lease"])],
             ..USUAL
         },
         Row {

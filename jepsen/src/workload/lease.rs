@@ -88,7 +88,9 @@ impl Client {
         if let Some(at) = self.leases.iter().position(|held| held.until <= now) {
             let held = self.leases.swap_remove(at);
             return if held.revoked {
-                self.revoke(held.id).await
+                self.revoke(held.id).await?;
+                // The leader may not have applied what this member has answered.
+                self.renew(held.id).await.map(drop)
             } else {
                 Ok(())
             };
@@ -208,15 +210,19 @@ impl Client {
     async fn keep_alive(&mut self, at: usize) -> Result<(), Error> {
         let id = self.leases[at].id;
         self.leases[at].due = Instant::now() + self.leases[at].every;
+        if self.renew(id).await? == 0 {
+            self.leases.swap_remove(at);
+        }
+        Ok(())
+    }
+
+    async fn renew(&mut self, id: i64) -> Result<i64, Error> {
         let call = Call::write("keepalive", json!({"id": id.to_string()}));
         let ttl = self.session.run(call, async |client| {
             let got = client.lease_keep_alive(id).await?;
             Ok(answer(json!({"ttl": got.ttl}), got.header.as_ref(), got.ttl))
         });
-        if ttl.await? == 0 {
-            self.leases.swap_remove(at);
-        }
-        Ok(())
+        ttl.await
     }
 
     async fn revoke(&mut self, id: i64) -> Result<(), Error> {

@@ -13,6 +13,7 @@ const KNOBS: &[(&str, &[&str])] = &[
     ("snapshot-catchup-entries", &["10", "50", "200"]),
     ("watch-progress-notify-interval", &["200ms", "1s"]),
     ("compaction-batch-limit", &["10", "100", "1000"]),
+    ("serving-threads", &["1", "3"]),
 ];
 
 /// The flags of all members for this seed, with these, which win over what is drawn.

@@ -247,9 +247,20 @@ impl World {
         }
         member.kill();
         member.disk.mount()?;
+        // etcd and released versions refuse this flag, and pass over the variable.
+        const THREADS: &str = "--serving-threads=";
+        let (threads, flags): (Vec<_>, Vec<_>) = self
+            .spec
+            .flags
+            .iter()
+            .cloned()
+            .partition(|flag| flag.starts_with(THREADS));
         let mut launch = Launch::new(self.spec.target.program(), &self.log(node))
             .args(self.spec.target.verb())
-            .args(member.flags(&self.spec.flags));
+            .args(member.flags(&flags));
+        for flag in threads {
+            launch = launch.env("KEELSON_DATASTORE_THREADS", flag.trim_start_matches(THREADS));
+        }
         launch.network = Some(member.namespace.file());
         if let Some(bug) = &self.spec.bug {
             launch = launch.env("KEELSON_BUG", bug);

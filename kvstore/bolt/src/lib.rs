@@ -33,7 +33,7 @@ pub use error::Error;
 pub use reader::{Bucket, Reader};
 pub use tree::{Root, Tree};
 pub use walk::{Element, Iter, Value};
-pub use writer::Writer;
+pub use writer::{Layout, Writer};
 
 /// Page size of the files that we write, bytes: what bbolt takes on every machine that etcd is run on.
 pub const PAGE_BYTES: usize = 4096;

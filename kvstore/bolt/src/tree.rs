@@ -13,14 +13,17 @@ const INLINE_BYTES_MAX: usize = PAGE_BYTES / 4;
 /// bbolt, when it takes the next to last child away, expects a parent to have had two.
 const CHILDREN_MIN: usize = 2;
 
+/// A leaf takes further pages while more than this part of it would stay empty. Rows of 1 KiB leave a fifth of one page.
+const WASTE_DIVISOR: usize = 24;
+
 /// A finished bucket: the value of its row.
 #[derive(Clone, Debug)]
 pub struct Root(Vec<u8>);
 
 struct Row {
     flags: u32,
-    key: Vec<u8>,
-    value: Vec<u8>,
+    key_bytes: usize,
+    value_bytes: usize,
 }
 
 struct Child {
@@ -39,35 +42,34 @@ struct Level {
 #[derive(Default)]
 pub struct Tree {
     rows: Vec<Row>,
+    /// Their keys and values.
+    data: Vec<u8>,
     bytes: usize,
     last_key: Vec<u8>,
     levels: Vec<Level>,
 }
 
 fn page_count(len: usize) -> Result<u16, Error> {
-    // Elements have 16 bytes, so that a page of 4 KiB has a few hundred at most.
+    // Elements have 16 bytes, so that a leaf has a few thousand at most.
     u16::try_from(len).map_err(|_| Error::Misuse(format!("a page of {len} rows")))
 }
 
-fn encode_leaf(id: u64, rows: &[Row]) -> Result<Vec<u8>, Error> {
-    let data: usize = rows.iter().map(|r| r.key.len() + r.value.len()).sum();
-    let bytes = HEADER_BYTES + rows.len() * LEAF_ELEMENT_BYTES + data;
+/// What comes before `data` in a leaf.
+fn leaf_head(id: u64, rows: &[Row], data: &[u8]) -> Result<Vec<u8>, Error> {
+    let bytes = HEADER_BYTES + rows.len() * LEAF_ELEMENT_BYTES + data.len();
     let overflow = bytes.div_ceil(PAGE_BYTES).saturating_sub(1) as u32;
-    let mut out = Vec::with_capacity(bytes.next_multiple_of(PAGE_BYTES));
+    let mut out = Vec::with_capacity(bytes - data.len());
     put_header(&mut out, id, KIND_LEAF, page_count(rows.len())?, overflow);
     // Positions count from the element that they are in.
     let mut position = rows.len() * LEAF_ELEMENT_BYTES;
     for row in rows {
         out.put_u32_le(row.flags);
         out.put_u32_le(position as u32);
-        out.put_u32_le(row.key.len() as u32);
-        out.put_u32_le(row.value.len() as u32);
-        position = position + row.key.len() + row.value.len() - LEAF_ELEMENT_BYTES;
+        out.put_u32_le(row.key_bytes as u32);
+        out.put_u32_le(row.value_bytes as u32);
+        position = position + row.key_bytes + row.value_bytes - LEAF_ELEMENT_BYTES;
     }
-    for row in rows {
-        out.extend_from_slice(&row.key);
-        out.extend_from_slice(&row.value);
-    }
+
     Ok(out)
 }
 
@@ -91,10 +93,9 @@ fn encode_branch(id: u64, children: &[Child]) -> Result<Vec<u8>, Error> {
 }
 
 /// Writes a page, padded, and names it as its parent will.
-fn write_page(writer: &mut Writer, key: Vec<u8>, mut page: Vec<u8>) -> Result<Child, Error> {
+fn write_page(writer: &mut Writer, key: Vec<u8>, parts: &[&[u8]]) -> Result<Child, Error> {
     let id = writer.next_page();
-    page.resize(page.len().next_multiple_of(PAGE_BYTES), 0);
-    writer.write_run(&page)?;
+    writer.write_run(parts)?;
     Ok(Child { key, page: id })
 }
 
@@ -105,7 +106,7 @@ fn element_bytes(child: &Child) -> usize {
 fn write_branch(writer: &mut Writer, children: &[Child]) -> Result<Child, Error> {
     let key = children.first().map(|c| c.key.clone()).unwrap_or_default();
     let page = encode_branch(writer.next_page(), children)?;
-    write_page(writer, key, page)
+    write_page(writer, key, &[&page])
 }
 
 /// How many children of the front fill a page.
@@ -147,7 +148,8 @@ impl Tree {
             return Err(Error::Misuse(format!("key {} comes out of order", key.escape_ascii())));
         }
         let bytes = LEAF_ELEMENT_BYTES + key.len() + value.len();
-        if self.bytes + bytes > PAGE_BYTES && !self.rows.is_empty() {
+        let room = self.bytes.next_multiple_of(PAGE_BYTES) - self.bytes;
+        if bytes > room && !self.rows.is_empty() && (room <= self.bytes / WASTE_DIVISOR || bytes > 4 * PAGE_BYTES) {
             self.flush_leaf(writer)?;
         }
         self.bytes += bytes;
@@ -155,18 +157,27 @@ impl Tree {
         self.last_key.extend_from_slice(key);
         self.rows.push(Row {
             flags,
-            key: key.to_vec(),
-            value: value.to_vec(),
+            key_bytes: key.len(),
+            value_bytes: value.len(),
         });
+        self.data.extend_from_slice(key);
+        self.data.extend_from_slice(value);
         Ok(())
     }
 
     fn flush_leaf(&mut self, writer: &mut Writer) -> Result<(), Error> {
-        let rows = std::mem::take(&mut self.rows);
+        let head = leaf_head(writer.next_page(), &self.rows, &self.data)?;
+        let key = self
+            .rows
+            .first()
+            .and_then(|row| self.data.get(..row.key_bytes))
+            .unwrap_or_default()
+            .to_vec();
+        let child = write_page(writer, key, &[&head, &self.data])?;
         self.bytes = HEADER_BYTES;
-        let page = encode_leaf(writer.next_page(), &rows)?;
-        let key = rows.into_iter().next().map(|r| r.key).unwrap_or_default();
-        let child = write_page(writer, key, page)?;
+        self.rows.clear();
+        self.data.clear();
+
         self.add_child(writer, 0, child)
     }
 
@@ -179,9 +190,12 @@ impl Tree {
         };
         here.bytes += element_bytes(&child);
         here.children.push(child);
+        if HEADER_BYTES + here.bytes <= PAGE_BYTES {
+            return Ok(());
+        }
         let full = fitting(&here.children);
         // A page goes out only when enough stays for the next one to be legal.
-        if HEADER_BYTES + here.bytes <= PAGE_BYTES || here.children.len() < full + CHILDREN_MIN {
+        if here.children.len() < full + CHILDREN_MIN {
             return Ok(());
         }
         let branch: Vec<_> = here.children.drain(..full).collect();
@@ -230,7 +244,8 @@ impl Tree {
         if inline {
             row.put_u64_le(0);
             row.put_u64_le(0);
-            row.extend_from_slice(&encode_leaf(0, &self.rows)?);
+            row.extend_from_slice(&leaf_head(0, &self.rows, &self.data)?);
+            row.extend_from_slice(&self.data);
         } else {
             row.put_u64_le(self.finish_on_page(writer)?);
             row.put_u64_le(0);

@@ -241,7 +241,11 @@ fn clients(s: &Settings, data_dir: &Path) -> Result<Vec<ClientListener>, String>
     ] {
         for url in urls {
             let addr = listen_addr(url)?;
-            let taken = listeners.iter().find(|l| l.addr == addr && addr != any_port(&addr));
+            // One port may serve both TLS and plain text.
+            let is_twin = |l: &ClientListener| l.serves == serves && l.tls.is_some() != url.is_secure();
+            let taken = listeners
+                .iter()
+                .find(|l| !is_twin(l) && l.addr == addr && addr != any_port(&addr));
             match taken {
                 Some(other) if serves == Serves::Http && other.serves == grpc => {
                     return Err(format!(

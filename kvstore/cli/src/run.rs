@@ -99,7 +99,7 @@ fn run(settings: &Settings) -> Result<End, String> {
     let data_dir = PathBuf::from(&settings.data_dir);
     check_descriptors()?;
     warn_of_permissions(&data_dir);
-    // One thread serves: work that takes the disk's time has threads of its own.
+    // The server starts what further threads it needs.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -172,7 +172,7 @@ async fn serve(settings: &Settings, data_dir: &Path) -> Result<End, String> {
     };
     banner(settings, &options.bootstrap, initialised, data_dir);
     let server = tokio::select! {
-        started = Server::start(options) => match started {
+        started = Server::start_with_threads(options, usize::try_from(settings.serving_threads).unwrap_or(usize::MAX)) => match started {
             Ok(server) => server,
             Err(keelson_kvstore::Error::Removed(why)) => {
                 logs::warn("server error").with("error", why).log();

@@ -210,6 +210,7 @@ pub struct Settings {
     pub max_learners: i64,
     pub force_new_cluster: bool,
     pub unsafe_no_fsync: bool,
+    pub serving_threads: u64,
     pub config_file: String,
     pub print_version: bool,
 }
@@ -298,6 +299,7 @@ impl Default for Settings {
             max_learners: 1,
             force_new_cluster: false,
             unsafe_no_fsync: false,
+            serving_threads: 0,
             config_file: String::new(),
             print_version: false,
         }

@@ -78,6 +78,49 @@ fn wrap(kind: Kind, request: &impl Message, asker: &Asker) -> Bytes {
 }
 
 impl Command {
+    /// Its kind as etcd's metrics name it.
+    pub(crate) fn op(&self) -> &'static str {
+        match self {
+            Command::Put(_) => "Put",
+            Command::DeleteRange(_) => "DeleteRange",
+            Command::Txn(_) => "Txn",
+            Command::LeaseGrant(_) => "LeaseGrant",
+            Command::LeaseRevoke(_) => "LeaseRevoke",
+            Command::LeaseCheckpoint(_) => "LeaseCheckpoint",
+            Command::Alarm(_) => "Alarm",
+            Command::AuthEnable(_) => "AuthEnable",
+            Command::AuthDisable(_) => "AuthDisable",
+            Command::AuthUserAdd(_) => "AuthUserAdd",
+            Command::AuthUserDelete(_) => "AuthUserDelete",
+            Command::AuthUserChangePassword(_) => "AuthUserChangePassword",
+            Command::AuthUserGrantRole(_) => "AuthUserGrantRole",
+            Command::AuthUserRevokeRole(_) => "AuthUserRevokeRole",
+            Command::AuthRoleAdd(_) => "AuthRoleAdd",
+            Command::AuthRoleDelete(_) => "AuthRoleDelete",
+            Command::AuthRoleGrantPermission(_) => "AuthRoleGrantPermission",
+            Command::AuthRoleRevokePermission(_) => "AuthRoleRevokePermission",
+            Command::MemberRemoved(_) => "MemberRemoved",
+            Command::Compact(_) => "Compaction",
+            Command::MemberAttributes(_) => "ClusterMemberAttrSet",
+            Command::ClusterVersion(_) => "ClusterVersionSet",
+            Command::Downgrade(_) => "DowngradeInfoSet",
+            Command::AuthAuthenticate(_) => "Authenticate",
+        }
+    }
+
+    /// The leases that an encoded command grants, revokes or checkpoints. Other commands are not decoded.
+    pub fn leases_of(entry: Bytes) -> Vec<i64> {
+        let kind = Envelope::decode(entry.clone()).map(|envelope| envelope.kind());
+        match matches!(kind, Ok(Kind::LeaseGrant | Kind::LeaseRevoke | Kind::LeaseCheckpoint))
+            .then(|| Command::decode(entry))
+        {
+            Some(Ok(Command::LeaseGrant(r))) => vec![r.id],
+            Some(Ok(Command::LeaseRevoke(r))) => vec![r.id],
+            Some(Ok(Command::LeaseCheckpoint(r))) => r.checkpoints.iter().map(|c| c.id).collect(),
+            _ => Vec::new(),
+        }
+    }
+
     /// As a member asks for it of its own accord. What a client asks for is encoded by [`Command::encode_for`].
     pub fn encode(&self) -> Bytes {
         self.encode_for(&Asker::Member)

@@ -2,28 +2,31 @@
 
 use crate::keyrange::KeyRange;
 use crate::read::ReadError;
-use crate::view::View;
+
 use keelson_proto::etcdserverpb as pb;
 use keelson_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use keelson_proto::mvccpb::KeyValue;
 use std::cmp::Ordering;
 
+/// Gives the keys of a range as they are before the transaction; with `true`, without values and leases.
+pub type Current<'a> = &'a dyn Fn(&KeyRange, bool) -> Result<Vec<KeyValue>, ReadError>;
+
 /// Whether all guards of one level hold.
-pub fn all_hold(view: &View<'_>, compares: &[pb::Compare]) -> Result<bool, ReadError> {
+pub fn all_hold(current: Current<'_>, compares: &[pb::Compare]) -> Result<bool, ReadError> {
     for compare in compares {
-        if !holds(view, compare)? {
+        if !holds(current, compare)? {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-fn holds(view: &View<'_>, compare: &pb::Compare) -> Result<bool, ReadError> {
+fn holds(current: Current<'_>, compare: &pb::Compare) -> Result<bool, ReadError> {
     let range = KeyRange::new(compare.key.clone(), compare.range_end.clone());
     let target = CompareTarget::try_from(compare.target);
     // Only values and leases need the records; everything else is in the index.
     let keys_only = !matches!(target, Ok(CompareTarget::Value | CompareTarget::Lease));
-    let found = view.current(&range, keys_only)?;
+    let found = current(&range, keys_only)?;
     if found.is_empty() {
         // A missing key compares as zeros, except that it has no value to compare.
         return Ok(target != Ok(CompareTarget::Value) && matches(compare, &KeyValue::default()));

@@ -7,8 +7,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Moments of a batch that whoever has a clock may time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Commit {
+    /// The first command of a batch is next.
+    Opens,
+    /// A command has been executed. `op` is etcd's name for its kind.
+    Executed {
+        op: &'static str,
+        success: bool,
+    },
+    /// The write to RocksDB.
     Begins,
     Ends,
+    /// A received snapshot is made durable.
+    InstallBegins,
+    InstallEnds,
 }
 
 /// Since the store was opened.
@@ -81,6 +92,12 @@ impl Store {
             ranges: read(&c.ranges),
             put_bytes: read(&c.put_bytes),
             trimmed_versions: read(&c.trimmed_versions),
+        }
+    }
+
+    pub(crate) fn tell(&self, moment: Commit) {
+        if let Some(observer) = self.commit_observer.get() {
+            observer(moment);
         }
     }
 

@@ -6,7 +6,9 @@
 use crate::auth::StoredAuth;
 use crate::cluster::ClusterMeta;
 use crate::history::{History, Rule, Step};
-use crate::revision::Version;
+use crate::index::Recorded;
+use crate::record::bytes_field;
+use crate::revision::{Rev, Version};
 use crate::state_machine::{AppliedState, StorageError};
 use crate::store::Store;
 use bytes::Bytes;
@@ -38,14 +40,9 @@ pub struct Dump {
 }
 
 impl Store {
-    /// An empty file on the store's own disk that has no name, and so leaves nothing behind.
-    pub fn scratch_file(&self) -> Result<std::fs::File, StorageError> {
-        self.home.scratch()
-    }
-
-    /// The contents as of now.
+    /// The contents as of now. It waits for apply, so it is not for an async thread.
     pub fn dump(self: &Arc<Self>) -> Dump {
-        let state = self.state.read();
+        let state = self.state.upgradable_read();
         let rule = Rule {
             upto: state.revision,
             compacted: state.compacted,
@@ -79,6 +76,46 @@ impl Store {
 }
 
 impl Dump {
+    /// What [`Dump::next_version`] will give, with lengths in place of records. It takes 16 bytes for each version.
+    pub fn lengths(&self) -> impl Iterator<Item = (Version, usize)> + use<> {
+        let (
+            Holdings {
+                revision, compacted, ..
+            },
+            mut all,
+        ) = (&self.holdings, Vec::new());
+        self.store.any_key(|key, entry| {
+            let seen = entry
+                .at(*compacted)
+                .filter(|v| !v.tombstone || v.rev.main == *compacted);
+            for Recorded { version, bytes } in entry.history() {
+                if (compacted + 1..=*revision).contains(&version.rev.main) || seen == Some(version) {
+                    let bytes = if version.tombstone {
+                        bytes_field(key.len()) as u32
+                    } else {
+                        bytes
+                    };
+                    all.push((
+                        version.rev.main,
+                        version.rev.sub << 1 | u32::from(version.tombstone),
+                        bytes,
+                    ));
+                }
+            }
+            false
+        });
+        all.sort_unstable();
+        all.into_iter().map(|(main, sub, bytes)| {
+            (
+                Version {
+                    rev: Rev::new(main, sub >> 1),
+                    tombstone: sub & 1 == 1,
+                },
+                bytes as usize,
+            )
+        })
+    }
+
     /// Where the store is by now.
     pub fn current_revision(&self) -> i64 {
         self.store.revision()

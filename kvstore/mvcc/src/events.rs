@@ -79,10 +79,17 @@ pub struct RevisionEvents {
 }
 
 impl RevisionEvents {
+    pub(crate) fn weighed(self) -> Weighed {
+        (self.bytes(), Arc::new(self))
+    }
+
     pub fn bytes(&self) -> usize {
         self.events.iter().map(Event::bytes).sum()
     }
 }
+
+/// A revision with its [`RevisionEvents::bytes`].
+pub(crate) type Weighed = (usize, Arc<RevisionEvents>);
 
 /// The newest revisions' events, and a bell that rings when there are more.
 pub struct Ring {
@@ -91,7 +98,7 @@ pub struct Ring {
 }
 
 struct RingInner {
-    entries: VecDeque<Arc<RevisionEvents>>,
+    entries: VecDeque<Weighed>,
     bytes: usize,
     /// The newest revision; the store's own.
     newest: i64,
@@ -118,18 +125,23 @@ impl Ring {
         let _ = self.bell.set(Box::new(bell));
     }
 
-    pub fn publish(&self, batch: impl Iterator<Item = RevisionEvents>) {
+    /// Returns the revisions that have made room.
+    pub(crate) fn publish(&self, batch: Vec<Weighed>) -> Vec<Arc<RevisionEvents>> {
+        let mut evicted = Vec::with_capacity(batch.len());
         let mut inner = self.inner.lock();
         let before = inner.newest;
-        for entry in batch {
+        for (bytes, entry) in batch {
             debug_assert!(entry.revision > inner.newest);
             inner.newest = entry.revision;
-            inner.bytes += entry.bytes();
-            inner.entries.push_back(Arc::new(entry));
+            inner.bytes += bytes;
+            inner.entries.push_back((bytes, entry));
             while inner.entries.len() > RING_REVISIONS_MAX || inner.bytes > RING_BYTES_MAX {
-                let Some(oldest) = inner.entries.pop_front() else { break };
-                inner.bytes -= oldest.bytes();
+                let Some((bytes, oldest)) = inner.entries.pop_front() else {
+                    break;
+                };
+                inner.bytes -= bytes;
                 inner.complete_above = oldest.revision;
+                evicted.push(oldest);
             }
         }
         let moved = inner.newest != before;
@@ -137,6 +149,7 @@ impl Ring {
         if moved && let Some(bell) = self.bell.get() {
             bell();
         }
+        evicted
     }
 
     /// Another state is there, of a later revision: what lies between is not here, and whoever wants it has to read
@@ -163,7 +176,7 @@ impl Ring {
         if revision < inner.complete_above {
             return None;
         }
-        let from = inner.entries.partition_point(|e| e.revision <= revision);
-        Some(inner.entries.range(from..).take(max).cloned().collect())
+        let from = inner.entries.partition_point(|(_, e)| e.revision <= revision);
+        Some(inner.entries.range(from..).take(max).map(|(_, e)| e.clone()).collect())
     }
 }

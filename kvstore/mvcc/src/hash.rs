@@ -124,7 +124,7 @@ impl Store {
         let pin = self.pin(state.compacted.max(0));
         let mut history = History::new(self, &state, rule(of));
         drop(state);
-        if !self.any_key(|entry| entry.at(of.revision).is_some_and(|v| !v.tombstone)) {
+        if !self.any_key(|_, entry| entry.at(of.revision).is_some_and(|v| !v.tombstone)) {
             history.see_at(of.compacted);
         }
         let hashed = self.hash_all(history);
@@ -153,7 +153,7 @@ impl Store {
         };
         let mut history = History::new(self, &self.state.read(), rule(of));
         // A compaction keeps a deletion at its own revision, so that counts as something kept.
-        let kept = |entry: &Entry| {
+        let kept = |_: &[u8], entry: &Entry| {
             let seen = entry.at(revision);
             seen.is_some_and(|v| !v.tombstone || v.rev.main == revision)
         };
@@ -168,7 +168,7 @@ impl Store {
     }
 
     /// Whether there is such an entry in the index.
-    fn any_key(&self, mut test: impl FnMut(&Entry) -> bool) -> bool {
+    pub(crate) fn any_key(&self, mut test: impl FnMut(&[u8], &Entry) -> bool) -> bool {
         let all = KeyRange {
             start: Bytes::new(),
             end: End::Unbounded,
@@ -182,7 +182,7 @@ impl Store {
                     return ControlFlow::Break(());
                 }
                 seen += 1;
-                found = test(entry);
+                found = test(key, entry);
                 if found {
                     ControlFlow::Break(())
                 } else {

@@ -18,7 +18,7 @@ const SLICE_RECORDS_MAX: usize = 256;
 /// Versions looked up while the state is locked once: apply waits for that lock.
 const LOOK_UP_MAX: usize = 64;
 /// Bytes of records after which a slice ends.
-const SLICE_BYTES_MAX: usize = 128 << 10;
+const SLICE_BYTES_MAX: usize = 256 << 10;
 
 /// Which versions count.
 #[derive(Clone, Copy, Debug)]
@@ -82,25 +82,31 @@ impl History {
         let Some(from) = self.from.take() else {
             return Ok(Step::Done);
         };
-        let (mut slice, mut bytes) = (Vec::new(), 0);
+        let (mut places, mut records) = (Vec::new(), Vec::with_capacity(SLICE_BYTES_MAX * 9 / 8));
         let upto = self.rule.upto;
         let mut next = None;
         self.db.scan_data(from, |version, record| {
             if version.rev.main > upto {
                 return Ok(false);
             }
-            if slice.len() >= SLICE_RECORDS_MAX || bytes >= SLICE_BYTES_MAX {
+            if places.len() >= SLICE_RECORDS_MAX || records.len() >= SLICE_BYTES_MAX {
                 next = Some(version.rev);
                 return Ok(false);
             }
-            bytes += record.len();
-            slice.push((version, Bytes::copy_from_slice(record)));
+            places.push((version, records.len()..records.len() + record.len()));
+            records.extend_from_slice(record);
             Ok(true)
         })?;
         self.from = next;
-        let mut counted = Vec::with_capacity(slice.len());
-        let mut slice = slice.into_iter().peekable();
-        while slice.peek().is_some() {
+        let (mut counted, records) = (Vec::with_capacity(places.len()), Bytes::from(records));
+        let mut slice = places
+            .into_iter()
+            .map(|(version, place)| (version, records.slice(place)))
+            .peekable();
+        while slice
+            .peek()
+            .is_some_and(|(version, _)| version.rev.main <= self.rule.compacted)
+        {
             let state = store.state.read();
             if state.generation != self.generation {
                 return Ok(Step::Replaced);
@@ -111,6 +117,7 @@ impl History {
                 }
             }
         }
+        counted.extend(slice);
         if store.state.read().generation != self.generation {
             return Ok(Step::Replaced);
         }

@@ -13,6 +13,8 @@
 //! - Nobody reads below the compacted revision, and a revision that is being read is pinned: no answer depends on
 //!   how far a compaction has come physically.
 //! - Apply never waits for a watcher.
+//! - Nobody keeps readers out for longer than a few keys take. Apply adds versions above the published revision, where
+//!   no read looks, and publishes it when their records are written.
 //!
 //! Entry points: [`Store::open`], [`StateMachine::apply`], [`Store::range`] and [`Store::cursor`],
 //! [`Store::catch_up`], [`Ring`], [`Matcher`], [`Store::trim_slice`], [`StateMachine::snapshot`] and
@@ -27,11 +29,13 @@ mod seeded;
 
 mod apply;
 pub mod auth;
+mod bookkeeping;
 mod catchup;
 mod cluster;
 mod command;
 mod compact;
 mod compare;
+mod cost;
 mod counts;
 mod db;
 mod dump;
@@ -74,7 +78,7 @@ pub use events::{Event, RevisionEvents, Ring};
 pub use hash::{COMPACTION_HASHES_MAX, Hashed};
 pub use keyrange::{End, KeyRange};
 pub use leases::{LeaseChange, TTL_MAX_SECONDS, TTL_MIN_SECONDS};
-pub use listing::{Listing, Reading};
+pub use listing::{Listing, Piece, Reading};
 pub use load::Load;
 pub use matcher::Matcher;
 pub use read::{Cursor, ReadError, SLICE_KEYS_MAX};

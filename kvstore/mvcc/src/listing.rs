@@ -27,6 +27,22 @@ pub struct Listing {
     given: u64,
 }
 
+/// Records that were looked up, for any thread to read while their [`Listing`] lives.
+#[derive(Default)]
+pub struct Piece {
+    db: Option<Arc<Db>>,
+    wanted: Vec<Recorded>,
+}
+
+impl Piece {
+    /// Appends the records as `kvs` of an answer.
+    pub fn read(&self, out: &mut Vec<u8>) -> Result<(), StorageError> {
+        self.db
+            .as_ref()
+            .map_or(Ok(()), |db| db.append_listed(&self.wanted, out))
+    }
+}
+
 /// How a request is answered.
 pub enum Reading {
     /// Its answer is large, and its order is the index's own.
@@ -131,10 +147,11 @@ impl Listing {
         self.more
     }
 
-    /// Appends the next piece, of about so many bytes, longer only where one record is; nothing when all was given.
-    pub fn next(&mut self, bytes_max: u64, out: &mut Vec<u8>) -> Result<(), ReadError> {
+    /// Looks up the next piece, of about so many bytes, longer only where one record is. Among many deleted keys it may be
+    /// empty although [`Listing::keys_left`] is not 0.
+    pub fn next(&mut self, bytes_max: u64) -> Result<Piece, ReadError> {
         if self.left == 0 {
-            return Ok(());
+            return Ok(Piece::default());
         }
         if self.found.is_empty() {
             let from = self.cursor.from.take().unwrap_or_default();
@@ -150,12 +167,9 @@ impl Listing {
             bytes += listed_bytes(recorded.bytes);
             wanted.push(recorded);
         }
-        let before = out.len();
-        if let Some(db) = &self.db {
-            db.append_listed(&wanted, out)?;
-        }
+        let db = self.db.clone();
         self.left = self.left.saturating_sub(wanted.len() as u64);
-        self.given += (out.len() - before) as u64;
+        self.given += bytes;
         let ended = self.left == 0 || (self.found.is_empty() && self.cursor.is_done());
         if self.found.is_empty() {
             self.db = None;
@@ -167,6 +181,6 @@ impl Listing {
             );
             return Err(StorageError(what).into());
         }
-        Ok(())
+        Ok(Piece { db, wanted })
     }
 }

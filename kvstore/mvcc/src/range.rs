@@ -1,7 +1,6 @@
 //! What a Range request asks for, apart from where it is read: revision, limits, filters, sorting.
 
 use crate::error::Error;
-use crate::events::RevisionEvents;
 use crate::index::{Entry, KeyIndex, Recorded, Weight, listed_bytes};
 use crate::keyrange::KeyRange;
 use crate::revision::Version;
@@ -10,7 +9,9 @@ use keelson_proto::etcdserverpb as pb;
 use keelson_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use keelson_proto::mvccpb::KeyValue;
 use std::ops::ControlFlow;
-use std::sync::Arc;
+
+/// Entries that one walk visits, deleted ones included: readers hold the lock for a walk.
+const VISITS_MAX: usize = 4096;
 
 /// The range a request names.
 pub fn range_of(request: &pb::RangeRequest) -> KeyRange {
@@ -24,6 +25,16 @@ pub fn resolve_revision(asked: i64, current: i64, compacted: i64) -> Result<i64,
     }
     let at = if asked <= 0 { current } else { asked };
     if at < compacted { Err(Error::Compacted) } else { Ok(at) }
+}
+
+/// A range inside a transaction is checked before anything is applied; here negative revisions count as they are.
+pub(crate) fn check_in_txn(asked: i64, current: i64, compacted: i64) -> Result<(), Error> {
+    match asked {
+        0 => Ok(()),
+        _ if asked > current => Err(Error::FutureRevision),
+        _ if asked < compacted => Err(Error::Compacted),
+        _ => Ok(()),
+    }
 }
 
 fn order(request: &pb::RangeRequest) -> SortOrder {
@@ -73,40 +84,57 @@ pub struct FoundSlice {
     pub next: Option<Bytes>,
 }
 
-fn live_at(entry: &Entry, at: i64) -> Option<Version> {
-    entry.at(at).filter(|v| !v.tombstone)
+/// The latest version of a key, without its value and lease.
+pub(crate) fn bare(key: Bytes, entry: &Entry) -> KeyValue {
+    KeyValue {
+        key,
+        create_revision: entry.create,
+        mod_revision: entry.latest().rev.main,
+        version: entry.version,
+        ..KeyValue::default()
+    }
 }
 
-/// Up to `max` keys of the range that exist at revision `at`, from `from` on.
-pub fn find(index: &KeyIndex, range: &KeyRange, from: &[u8], at: i64, keys_only: bool, max: usize) -> FoundSlice {
-    let mut found = Vec::new();
-    let mut next = None;
+/// Offers the keys that exist at revision `at` until `take` refuses one. Returns where to go on, unless the range has ended.
+fn walk_live(
+    index: &KeyIndex,
+    range: &KeyRange,
+    from: &[u8],
+    at: i64,
+    mut take: impl FnMut(&[u8], &Entry, Recorded) -> bool,
+) -> Option<Bytes> {
+    let (mut visits, mut next) = (0, None);
     index.walk(range, from, |key, entry| {
-        let Some(version) = live_at(entry, at) else {
-            return ControlFlow::Continue(());
-        };
-        if found.len() == max {
+        visits += 1;
+        let live = entry.recorded_at(at).filter(|r| !r.version.tombstone);
+        if visits > VISITS_MAX || live.is_some_and(|recorded| !take(key, entry, recorded)) {
             next = Some(Bytes::copy_from_slice(key));
             return ControlFlow::Break(());
         }
+        ControlFlow::Continue(())
+    });
+    next
+}
+
+/// Up to `max` keys of the range that exist at revision `at`, from `from` on. Among many deleted keys it may find none.
+pub fn find(index: &KeyIndex, range: &KeyRange, from: &[u8], at: i64, keys_only: bool, max: usize) -> FoundSlice {
+    let mut found = Vec::new();
+    let next = walk_live(index, range, from, at, |key, entry, Recorded { version, .. }| {
+        if found.len() == max {
+            return false;
+        }
         found.push(if keys_only && version == entry.latest() {
-            Found::Key(KeyValue {
-                key: Bytes::copy_from_slice(key),
-                create_revision: entry.create,
-                mod_revision: version.rev.main,
-                version: entry.version,
-                ..KeyValue::default()
-            })
+            Found::Key(bare(Bytes::copy_from_slice(key), entry))
         } else {
             Found::Record(version)
         });
-        ControlFlow::Continue(())
+        true
     });
     FoundSlice { found, next }
 }
 
 /// Up to `max_keys` keys of the range that exist at revision `at`, from `from` on: where their records are. It ends early
-/// when these take `max_bytes` in an answer; one key it takes in any case.
+/// when these take `max_bytes` in an answer.
 pub fn find_records(
     index: &KeyIndex,
     range: &KeyRange,
@@ -116,17 +144,13 @@ pub fn find_records(
     max_bytes: u64,
 ) -> Records {
     let mut records = Records::default();
-    index.walk(range, from, |key, entry| {
-        let Some(recorded) = entry.recorded_at(at).filter(|r| !r.version.tombstone) else {
-            return ControlFlow::Continue(());
-        };
-        if records.found.len() == max_keys || records.bytes >= max_bytes {
-            records.next = Some(Bytes::copy_from_slice(key));
-            return ControlFlow::Break(());
+    records.next = walk_live(index, range, from, at, |_, _, recorded| {
+        let fits = records.found.len() < max_keys && records.bytes < max_bytes;
+        if fits {
+            records.bytes += listed_bytes(recorded.bytes);
+            records.found.push(recorded);
         }
-        records.bytes += listed_bytes(recorded.bytes);
-        records.found.push(recorded);
-        ControlFlow::Continue(())
+        fits
     });
     records
 }
@@ -141,36 +165,24 @@ pub struct Records {
     pub next: Option<Bytes>,
 }
 
-/// Keys of the range that exist at revision `at`, and what they take in an answer: O(log n) when that is the newest
-/// the index knows.
-pub fn weight(index: &KeyIndex, range: &KeyRange, at: i64, newest: i64) -> Weight {
-    if at >= newest {
-        return index.weight(range);
-    }
-    let mut weight = Weight::default();
-    if range.is_empty() {
-        return weight;
-    }
-    index.walk(range, b"", |_, entry| {
-        if let Some(recorded) = entry.recorded_at(at).filter(|r| !r.version.tombstone) {
-            weight += Weight::of_record(recorded.bytes);
-        }
-        ControlFlow::Continue(())
-    });
-    weight
+/// Adds a slice of the keys that exist at revision `at` to `weight`. Returns where the next slice starts.
+pub(crate) fn weigh(index: &KeyIndex, range: &KeyRange, from: &[u8], at: i64, weight: &mut Weight) -> Option<Bytes> {
+    walk_live(index, range, from, at, |_, _, recorded| {
+        *weight += Weight::of_record(recorded.bytes);
+        true
+    })
 }
 
-/// The same from what it is now and from everything that was changed since: pages of a list go on at the revision of
-/// the first one, which is soon not the newest.
-pub fn weight_before(
+/// The weight at revision `at`, from what it is now and from the keys that were changed since: pages of a list go on at
+/// the revision of the first one, which is soon not the newest.
+pub(crate) fn weight_before<'a>(
     index: &KeyIndex,
     range: &KeyRange,
     at: i64,
     now: Weight,
-    changes: &[Arc<RevisionEvents>],
+    changed: impl Iterator<Item = &'a Bytes>,
 ) -> Weight {
-    let events = changes.iter().flat_map(|revision| &revision.events);
-    let mut keys: Vec<&Bytes> = events.map(|e| &e.kv.key).filter(|key| range.contains(key)).collect();
+    let mut keys: Vec<&Bytes> = changed.filter(|key| range.contains(key)).collect();
     keys.sort_unstable();
     keys.dedup();
     let mut weight = now;
@@ -185,7 +197,14 @@ pub fn weight_before(
 
 /// Keys of the range that exist at revision `at`.
 pub fn count(index: &KeyIndex, range: &KeyRange, at: i64, newest: i64) -> i64 {
-    weight(index, range, at, newest).keys as i64
+    if at >= newest || range.is_empty() {
+        return index.weight(range).keys as i64;
+    }
+    let (mut weight, mut next) = (Weight::default(), Some(Bytes::new()));
+    while let Some(from) = next {
+        next = weigh(index, range, &from, at, &mut weight);
+    }
+    weight.keys as i64
 }
 
 /// Applies filters, order and limit to what was read, in etcd's order of doing so.

@@ -1,20 +1,41 @@
 //! Reads from outside apply: they lock the state for a slice at a time, and pin the revision they are at.
 
+use crate::apply::header;
+use crate::compare;
 use crate::db::Db;
 use crate::error::Error;
 use crate::index::{KeyIndex, Weight};
-use crate::keyrange::KeyRange;
+use crate::keyrange::{End, KeyRange};
 use crate::range::{self, Found};
 use crate::revision::Version;
 use crate::state_machine::StorageError;
 use crate::store::{State, Store, decode_record};
 use bytes::Bytes;
 use keelson_proto::etcdserverpb as pb;
+use keelson_proto::etcdserverpb::{request_op::Request, response_op::Response};
 use keelson_proto::mvccpb::KeyValue;
 use std::sync::Arc;
 
 /// Keys looked up while the state is locked once, and records read at once.
 pub const SLICE_KEYS_MAX: usize = 1024;
+
+/// The published state in which a read began.
+#[derive(Clone, Copy)]
+struct Moment {
+    revision: i64,
+    compacted: i64,
+    generation: u64,
+}
+
+impl State {
+    fn moment(&self) -> Moment {
+        Moment {
+            revision: self.revision,
+            compacted: self.compacted,
+            generation: self.generation,
+        }
+    }
+}
 
 /// A read in progress at one revision. While it lives, no compaction takes what it has yet to see.
 pub struct Cursor {
@@ -24,10 +45,11 @@ pub struct Cursor {
     /// Of the state that the read began in.
     generation: u64,
     keys_only: bool,
+    given: i64,
     /// `None` when all is read.
     pub(crate) from: Option<Bytes>,
     /// What the records of the whole range take in an answer.
-    pub(crate) bytes: u64,
+    pub bytes: u64,
     /// The store's revision when the read began.
     pub revision: i64,
     /// Keys in the whole range at the revision read.
@@ -64,6 +86,32 @@ impl Cursor {
     /// Up to `max` further results, ascending. If another state was installed since, it reads on in that one, which
     /// gives the same answers at the same revision, unless that is compacted there.
     pub fn next(&mut self, max: usize) -> Result<Vec<KeyValue>, ReadError> {
+        loop {
+            let slice = self.slice(max)?;
+            self.given += slice.len() as i64;
+            // Only deleted keys may follow.
+            self.from.take_if(|_| self.given >= self.count);
+            if !slice.is_empty() || self.is_done() || max == 0 {
+                return Ok(slice);
+            }
+        }
+    }
+
+    fn take(&mut self, max: usize) -> Result<Vec<KeyValue>, ReadError> {
+        let mut kvs = self.next(max)?;
+        while !self.is_done() && kvs.len() < max {
+            kvs.extend(self.next(max - kvs.len())?);
+        }
+        Ok(kvs)
+    }
+
+    /// The whole answer to the request that it was made for.
+    pub fn answer(mut self, request: &pb::RangeRequest) -> Result<pb::RangeResponse, ReadError> {
+        let kvs = self.take(range::keys_to_read(request))?;
+        Ok(range::assemble(request, kvs, self.count, self.revision))
+    }
+
+    fn slice(&mut self, max: usize) -> Result<Vec<KeyValue>, ReadError> {
         let Some(from) = self.from.take() else {
             return Ok(Vec::new());
         };
@@ -117,65 +165,147 @@ pub enum ReadError {
 impl Store {
     /// Begins a read of the range that the request names, at the revision that it names.
     pub fn cursor(self: &Arc<Self>, request: &pb::RangeRequest) -> Result<Cursor, Error> {
-        let range = range::range_of(request);
-        let state = self.state.read();
-        let at = range::resolve_revision(request.revision, state.revision, state.compacted)?;
-        let weight = self.weight(&state, &range, at);
-        self.pins.add(at);
         self.counters.count_range();
-        Ok(Cursor {
-            from: (!request.count_only && !range.is_empty()).then(Bytes::new),
-            store: self.clone(),
-            at,
-            generation: state.generation,
-            keys_only: range::is_keys_from_index(request),
-            revision: state.revision,
-            count: weight.keys as i64,
-            bytes: weight.bytes,
-            range,
-        })
+        self.cursor_in(None, request)
     }
 
-    /// Keys of a range at a revision, and what they take in an answer.
-    fn weight(&self, state: &State, range: &KeyRange, at: i64) -> Weight {
-        if at < state.revision && !range.is_empty() {
-            let now = state.index.weight(range);
-            // Only as long as it is less than looking at every key.
-            let changes_max = usize::try_from(now.keys).unwrap_or(usize::MAX).max(SLICE_KEYS_MAX);
-            let changes = self.ring.since(at, changes_max.saturating_add(1));
-            if let Some(changes) = changes.filter(|c| c.len() <= changes_max) {
-                return range::weight_before(&state.index, range, at, now, &changes);
-            }
+    fn cursor_in(self: &Arc<Self>, moment: Option<Moment>, request: &pb::RangeRequest) -> Result<Cursor, Error> {
+        let mut cursor = self.open_cursor(
+            moment,
+            range::range_of(request),
+            request.revision,
+            range::is_keys_from_index(request),
+        )?;
+        cursor.from.take_if(|_| request.count_only);
+        Ok(cursor)
+    }
+
+    /// The caller has pinned the compacted revision of a `moment` that it gives.
+    fn open_cursor(
+        self: &Arc<Self>,
+        moment: Option<Moment>,
+        range: KeyRange,
+        asked: i64,
+        keys_only: bool,
+    ) -> Result<Cursor, Error> {
+        let state = self.state.read();
+        let Moment {
+            revision,
+            compacted,
+            generation,
+        } = moment.unwrap_or_else(|| state.moment());
+        let at = range::resolve_revision(asked, revision, compacted)?;
+        let known = self.known_weight(&state, &range, at);
+        self.pins.add(at);
+        drop(state);
+        let mut cursor = Cursor {
+            from: None,
+            store: self.clone(),
+            at,
+            generation,
+            keys_only,
+            given: 0,
+            revision,
+            count: 0,
+            bytes: 0,
+            range,
+        };
+        let (mut weight, mut next) = (known.unwrap_or_default(), known.is_none().then(Bytes::new));
+        while let Some(from) = next {
+            (_, next) = cursor.look(|index| range::weigh(index, &cursor.range, &from, at, &mut weight))?;
         }
-        range::weight(&state.index, range, at, state.revision)
+        (cursor.count, cursor.bytes, cursor.from) =
+            (weight.keys as i64, weight.bytes, (weight.keys > 0).then(Bytes::new));
+        Ok(cursor)
+    }
+
+    /// Keys of a range at a revision, and what they take in an answer; `None` where a walk over them is needed or cheaper.
+    fn known_weight(&self, state: &State, range: &KeyRange, at: i64) -> Option<Weight> {
+        let now = state.index.weight(range);
+        if now.entries == 0 && at >= state.compacted {
+            return Some(now);
+        }
+        let unpublished = state.unpublished.as_ref()?;
+        if at == state.revision && unpublished.is_empty() {
+            return Some(now);
+        }
+        if range.end == End::Single || (state.revision - at) as u64 > now.entries.max(SLICE_KEYS_MAX as u64) {
+            return None;
+        }
+        let published = self.ring.since(at, usize::MAX)?;
+        let changed = published
+            .iter()
+            .flat_map(|revision| &revision.events)
+            .map(|e| &e.kv.key);
+        Some(range::weight_before(
+            &state.index,
+            range,
+            at,
+            now,
+            changed.chain(unpublished),
+        ))
+    }
+
+    /// The revision, and the encoded record of the key if it exists. This pins nothing, so readers share no lock that
+    /// excludes. `None`: the request asks for more, or a compaction has come between; take a [`Cursor`].
+    pub fn point(&self, request: &pb::RangeRequest) -> Result<Option<(i64, Option<Bytes>)>, ReadError> {
+        if !request.range_end.is_empty()
+            || request.keys_only
+            || request.count_only
+            || range::has_revision_filters(request)
+        {
+            return Ok(None);
+        }
+        let state = self.state.read();
+        let at = range::resolve_revision(request.revision, state.revision, state.compacted)?;
+        let at = if seeded!(ReadSeesUnpublished) && request.revision == 0 {
+            i64::MAX
+        } else {
+            at
+        };
+        let version = state
+            .index
+            .get(&request.key)
+            .and_then(|entry| entry.at(at))
+            .filter(|v| !v.tombstone);
+        let (revision, db) = (state.revision, self.db.load());
+        drop(state);
+        self.counters.count_range();
+        Ok(match version {
+            None => Some((revision, None)),
+            Some(version) => db.cached_data(version)?.map(|record| (revision, Some(record))),
+        })
     }
 
     /// A whole read at once. For large ranges, take a [`Cursor`] and give way between its slices.
     pub fn range(self: &Arc<Self>, request: &pb::RangeRequest) -> Result<pb::RangeResponse, ReadError> {
-        let mut cursor = self.cursor(request)?;
-        let mut left = range::keys_to_read(request);
-        let mut kvs = Vec::new();
-        while !cursor.is_done() && left > 0 {
-            let slice = cursor.next(left)?;
-            left -= slice.len();
-            kvs.extend(slice);
-        }
-        Ok(range::assemble(request, kvs, cursor.count, cursor.revision))
+        self.cursor(request)?.answer(request)
     }
 
-    /// A transaction with its guards judged on the state as it is here and now: the branch that it takes, without
-    /// guards, and whether they held. For a seeded bug: what is proposed so may be applied to another state.
-    #[cfg(feature = "seeded-bugs")]
-    pub fn decided(self: &Arc<Self>, request: &pb::TxnRequest) -> Result<(pb::TxnRequest, bool), ReadError> {
-        let state = self.state.read();
-        crate::txn::decided(&self.db.load(), &state, request)
-    }
-
-    /// A transaction that only reads, at the current revision.
+    /// A transaction for which [`crate::txn::is_readonly`] holds, at the current revision. Apply goes on meanwhile.
     pub fn txn_read(self: &Arc<Self>, request: &pb::TxnRequest) -> Result<pb::TxnResponse, ReadError> {
-        // Under the read lock nothing is applied and nothing trimmed: the transaction sees one state.
         let state = self.state.read();
+        let (moment, _pin) = (state.moment(), self.pin(state.compacted.max(0)));
+        drop(state);
         self.counters.count_read_txn();
-        crate::txn::run_readonly(&self.db.load(), &state, request)
+        let current = |range: &KeyRange, keys_only| {
+            self.open_cursor(Some(moment), range.clone(), 0, keys_only)?
+                .take(usize::MAX)
+        };
+        let succeeded = compare::all_hold(&current, &request.compare)?;
+        let mut responses = Vec::new();
+        for op in if succeeded { &request.success } else { &request.failure } {
+            let Some(Request::RequestRange(r)) = &op.request else {
+                return Err(Error::Malformed.into());
+            };
+            range::check_in_txn(r.revision, moment.revision, moment.compacted)?;
+            let response = Some(Response::ResponseRange(self.cursor_in(Some(moment), r)?.answer(r)?));
+            responses.push(pb::ResponseOp { response });
+        }
+        Ok(pb::TxnResponse {
+            header: header(moment.revision),
+            succeeded,
+            responses,
+        })
     }
 }

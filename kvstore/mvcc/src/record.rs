@@ -14,7 +14,7 @@ pub struct Shape {
     pub lease: i64,
 }
 
-fn bytes_field(len: usize) -> usize {
+pub fn bytes_field(len: usize) -> usize {
     if len == 0 {
         0
     } else {

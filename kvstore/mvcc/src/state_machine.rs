@@ -34,6 +34,11 @@ pub trait StateMachine: Send + Sync + 'static {
     /// Applies entries in order; one response each (a default for entries without a command). An error is
     /// damage of the store, never a refusal of a command: refusals are responses.
     fn apply(&self, entries: &[LogEntry]) -> Result<Vec<Self::Response>, StorageError>;
+    /// Applies as many of the first entries as take a few milliseconds. None: the first one takes long.
+    fn apply_briefly(&self, entries: &[LogEntry]) -> Result<Vec<Self::Response>, StorageError> {
+        self.apply(entries)
+    }
+
     /// Highest index whose effects are on disk: the log may be purged up to it and no further.
     fn durable_index(&self) -> Result<u64, StorageError>;
     /// Makes everything applied so far durable, atomically.

@@ -32,14 +32,18 @@ pub const CACHE_BYTES_DEFAULT: usize = 8 << 20;
 #[derive(Clone, Debug)]
 pub struct Options {
     pub path: PathBuf,
-    /// RocksDB's block cache, bytes.
+    /// RocksDB's block cache, bytes. Single records take up to half as much again.
     pub cache_bytes: usize,
 }
 
-/// What apply changes and reads look at; guarded by one lock.
+/// What apply changes and reads look at. Apply holds its lock as upgradable for a batch, and upgrades it for one key at a
+/// time. So a plain reader may find unpublished changes in `index` and in the keys of `leases`, and an upgradable one none.
 pub struct State {
     pub index: KeyIndex,
     pub leases: Leases,
+    /// The keys with versions above `revision`; `None` when they are too many to list.
+    pub unpublished: Option<Vec<Bytes>>,
+    /// The published one.
     pub revision: i64,
     /// -1 before the first compaction.
     pub compacted: i64,
@@ -61,6 +65,7 @@ impl State {
         let mut state = State {
             index: KeyIndex::default(),
             leases: Leases::default(),
+            unpublished: Some(Vec::new()),
             revision: FIRST_REVISION,
             compacted: -1,
             applied: AppliedState::default(),
@@ -134,6 +139,7 @@ pub struct Store {
     pub(crate) installing: AtomicU64,
     pub(crate) lease_observer: OnceLock<Box<dyn Fn(LeaseChange) + Send + Sync>>,
     pub(crate) counters: Counters,
+    pub(crate) applies_long: AtomicBool,
     pub(crate) commit_observer: OnceLock<Box<dyn Fn(Commit) + Send + Sync>>,
     pub(crate) auth_observer: OnceLock<Box<dyn Fn(AuthChange) + Send + Sync>>,
     revision: AtomicI64,
@@ -169,6 +175,7 @@ impl Store {
             hashes: Mutex::default(),
             lease_observer: OnceLock::new(),
             counters: Counters::default(),
+            applies_long: AtomicBool::new(false),
             commit_observer: OnceLock::new(),
             auth_observer: OnceLock::new(),
             revision: AtomicI64::new(state.revision),
@@ -266,10 +273,15 @@ impl Store {
         self.state.read().leases.get(id).map(|l| (l.ttl, l.remaining_ttl))
     }
 
-    /// The keys on a lease, sorted.
+    /// Whether an entry is being applied that takes long.
+    pub fn applies_long(&self) -> bool {
+        self.applies_long.load(Ordering::Acquire)
+    }
+
+    /// The keys on a lease, sorted. It waits for apply, so it is not for an async thread.
     pub fn lease_keys(&self, id: i64) -> Vec<Bytes> {
         self.state
-            .read()
+            .upgradable_read()
             .leases
             .get(id)
             .map(|l| l.keys.iter().map(|key| bytes::Bytes::copy_from_slice(key)).collect())
@@ -284,6 +296,7 @@ impl Store {
             .iter()
             .map(|(id, l)| (id, l.ttl, l.remaining_ttl))
             .collect();
+        drop(state);
         all.sort_unstable();
         all
     }

@@ -1,11 +1,10 @@
 //! Requests executed: transactions and the operations they are made of.
 
+use crate::apply::header;
 use crate::compare;
-use crate::db::Db;
 use crate::error::Error;
 use crate::keyrange::KeyRange;
 use crate::read::ReadError;
-use crate::store::State;
 use crate::view::View;
 use crate::writer::Writer;
 use keelson_proto::etcdserverpb as pb;
@@ -14,13 +13,6 @@ use pb::response_op::Response;
 
 /// Nesting of transactions beyond which a log entry is refused; prost itself stops at 100 messages.
 const DEPTH_MAX: usize = 64;
-
-fn header(revision: i64) -> Option<pb::ResponseHeader> {
-    Some(pb::ResponseHeader {
-        revision,
-        ..Default::default()
-    })
-}
 
 /// The branches taken: one for this level, then one for each nested transaction of the branch, in order.
 struct Path {
@@ -38,7 +30,10 @@ fn decide(view: &View<'_>, request: &pb::TxnRequest, depth: usize) -> Result<Pat
         return Err(Error::Malformed.into());
     }
     let mut path = Path {
-        taken: compare::all_hold(view, &request.compare)?,
+        taken: compare::all_hold(
+            &|range, keys_only| Ok(view.current(range, keys_only)?),
+            &request.compare,
+        )?,
         nested: Vec::new(),
     };
     for op in branch(request, &path) {
@@ -54,7 +49,9 @@ fn check(view: &View<'_>, request: &pb::TxnRequest, path: &Path) -> Result<(), R
     let mut nested = path.nested.iter();
     for op in branch(request, path) {
         match &op.request {
-            Some(Request::RequestRange(r)) => view.check_range(r)?,
+            Some(Request::RequestRange(r)) => {
+                crate::range::check_in_txn(r.revision, view.revision, view.state.compacted)?
+            }
             Some(Request::RequestPut(r)) => check_put(view, r)?,
             Some(Request::RequestTxn(r)) => {
                 if let Some(path) = nested.next() {
@@ -121,7 +118,7 @@ pub fn delete_range(
 
 fn execute(writer: &mut Writer<'_>, request: &pb::TxnRequest, path: &Path) -> Result<pb::TxnResponse, ReadError> {
     let mut nested = path.nested.iter();
-    let mut responses = Vec::new();
+    let mut responses = Vec::with_capacity(branch(request, path).len());
     for op in branch(request, path) {
         let response = match &op.request {
             Some(Request::RequestRange(r)) => Some(Response::ResponseRange(writer.view().range(r)?)),
@@ -176,45 +173,4 @@ pub fn has_put(request: &pb::TxnRequest) -> bool {
             Some(Request::RequestTxn(nested)) => has_put(nested),
             _ => false,
         })
-}
-
-fn view_of<'a>(db: &'a Db, state: &'a State) -> View<'a> {
-    View {
-        db,
-        state,
-        pending: &[],
-        revision: state.revision,
-    }
-}
-
-/// See [`crate::Store::decided`]. Nested transactions keep their guards.
-#[cfg(feature = "seeded-bugs")]
-pub fn decided(db: &Db, state: &State, request: &pb::TxnRequest) -> Result<(pb::TxnRequest, bool), ReadError> {
-    let path = decide(&view_of(db, state), request, 0)?;
-    let taken = pb::TxnRequest {
-        success: branch(request, &path).to_vec(),
-        ..Default::default()
-    };
-    Ok((taken, path.taken))
-}
-
-/// A transaction for which [`is_readonly`] holds.
-pub fn run_readonly(db: &Db, state: &State, request: &pb::TxnRequest) -> Result<pb::TxnResponse, ReadError> {
-    let view = view_of(db, state);
-    let path = decide(&view, request, 0)?;
-    check(&view, request, &path)?;
-    let responses = branch(request, &path)
-        .iter()
-        .map(|op| match &op.request {
-            Some(Request::RequestRange(r)) => Ok(pb::ResponseOp {
-                response: Some(Response::ResponseRange(view.range(r)?)),
-            }),
-            _ => Err(Error::Malformed.into()),
-        })
-        .collect::<Result<_, ReadError>>()?;
-    Ok(pb::TxnResponse {
-        header: header(state.revision),
-        succeeded: path.taken,
-        responses,
-    })
 }

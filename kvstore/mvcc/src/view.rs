@@ -1,36 +1,54 @@
 //! The state as one command sees it: what is stored, and what the batch under way has written so far.
 
 use crate::db::Db;
-use crate::error::Error;
+use crate::events::{Event, RevisionEvents};
+
 use crate::keyrange::KeyRange;
 use crate::range::{self, Found};
 use crate::read::{ReadError, missing};
-use crate::revision::{Rev, Version};
+use crate::revision::Version;
 use crate::state_machine::StorageError;
 use crate::store::{State, decode_record};
 use bytes::Bytes;
 use keelson_proto::etcdserverpb as pb;
 use keelson_proto::mvccpb::KeyValue;
 
-/// Records of a batch that is not written yet, ascending.
-pub type Pending = [(Rev, Bytes)];
-
 #[derive(Clone, Copy)]
 pub struct View<'a> {
     pub db: &'a Db,
     pub state: &'a State,
-    pub pending: &'a Pending,
+    /// The unpublished revisions, and the changes of the command under way.
+    pub finished: &'a [RevisionEvents],
+    pub changes: &'a [Event],
     /// What reads see as the current revision: one more than the store's after a write of the same transaction.
     pub revision: i64,
 }
 
 impl View<'_> {
     pub fn record(&self, version: Version) -> Result<KeyValue, StorageError> {
-        let record = match self.pending.binary_search_by_key(&version.rev, |(rev, _)| *rev) {
-            Ok(at) => self.pending.get(at).map(|(_, record)| record.clone()),
-            Err(_) => self.db.data(version)?,
+        let Ok(earlier) = usize::try_from(version.rev.main - self.state.revision - 1) else {
+            return decode_record(self.db.data(version)?.ok_or_else(|| missing(version))?);
         };
-        decode_record(record.ok_or_else(|| missing(version))?)
+        let events = self
+            .finished
+            .get(earlier)
+            .map_or(self.changes, |revision| &revision.events);
+        events
+            .get(version.rev.sub as usize)
+            .map(|event| event.kv.clone())
+            .ok_or_else(|| missing(version))
+    }
+
+    fn find(&self, range: &KeyRange, at: i64, keys_only: bool, max: usize) -> Result<Vec<KeyValue>, StorageError> {
+        let mut all = range::find(&self.state.index, range, b"", at, keys_only, max);
+        while all.found.len() < max
+            && let Some(from) = &all.next
+        {
+            let slice = range::find(&self.state.index, range, from, at, keys_only, max - all.found.len());
+            all.found.extend(slice.found);
+            all.next = slice.next;
+        }
+        self.load(all.found, keys_only)
     }
 
     fn load(&self, found: Vec<Found>, keys_only: bool) -> Result<Vec<KeyValue>, StorageError> {
@@ -55,8 +73,14 @@ impl View<'_> {
         if range.is_empty() {
             return Ok(Vec::new());
         }
-        let slice = range::find(&self.state.index, range, b"", self.revision, keys_only, usize::MAX);
-        self.load(slice.found, keys_only)
+        if keys_only && range.end == crate::keyrange::End::Single {
+            // The guard of every write of an API server.
+            let entry = self.state.index.get(&range.start).filter(|entry| entry.is_live());
+            return Ok(Vec::from_iter(
+                entry.map(|entry| range::bare(range.start.clone(), entry)),
+            ));
+        }
+        self.find(range, self.revision, keys_only, usize::MAX)
     }
 
     /// One key as it is now.
@@ -75,21 +99,8 @@ impl View<'_> {
         if !request.count_only && !range.is_empty() {
             let keys_only = range::is_keys_from_index(request);
             let max = range::keys_to_read(request);
-            kvs = self.load(
-                range::find(&self.state.index, &range, b"", at, keys_only, max).found,
-                keys_only,
-            )?;
+            kvs = self.find(&range, at, keys_only, max)?;
         }
         Ok(range::assemble(request, kvs, count, self.revision))
-    }
-
-    /// A range inside a transaction is checked before anything is applied; here negative revisions count as they are.
-    pub fn check_range(&self, request: &pb::RangeRequest) -> Result<(), Error> {
-        match request.revision {
-            0 => Ok(()),
-            asked if asked > self.revision => Err(Error::FutureRevision),
-            asked if asked < self.state.compacted => Err(Error::Compacted),
-            _ => Ok(()),
-        }
     }
 }

@@ -1,61 +1,96 @@
 //! Executes changes: one batch of log entries, written to RocksDB in one piece.
 
-use crate::auth::AuthChange;
+use crate::counts::Commit;
 use crate::db::{Batch, Db, KeyMeta};
 use crate::events::{Event, RevisionEvents};
 use crate::index::NewVersion;
 use crate::keyrange::{End, KeyRange};
 use crate::leases::LeaseChange;
+use crate::meta;
 use crate::revision::{Rev, Version};
-use crate::state_machine::StorageError;
-use crate::store::State;
+use crate::state_machine::{AppliedState, LogEntry, StorageError};
+use crate::store::{State, Store};
 use crate::view::View;
 use bytes::Bytes;
 use keelson_proto::mvccpb::KeyValue;
+use parking_lot::RwLockUpgradableReadGuard;
 use prost::Message;
 use std::ops::ControlFlow;
 
+/// Unpublished keys that readers correct a count by. With more they walk the range.
+const UNPUBLISHED_MAX: usize = 2048;
+
+/// Keeps other writers out, and lets readers in.
+pub type Applying<'a> = RwLockUpgradableReadGuard<'a, State>;
+
 pub struct Writer<'a> {
     pub db: &'a Db,
-    pub state: &'a mut State,
+    pub state: Applying<'a>,
     pub batch: Batch<'a>,
-    /// Records of `batch`, for reads by later commands of it.
-    pending: Vec<(Rev, Bytes)>,
+    /// Where each record is encoded.
+    record: Vec<u8>,
     /// Finished revisions of the batch.
     finished: Vec<RevisionEvents>,
     /// Changes of the command under way.
     changes: Vec<Event>,
-    /// For whoever keeps the leases' time.
-    pub lease_changes: Vec<LeaseChange>,
-    /// For whoever keeps tokens.
-    pub auth_changes: Vec<AuthChange>,
+    pub applied: AppliedState,
+    /// The lease that goes together with its keys. Its revocation ends the batch.
+    pub revoked: Option<i64>,
+}
+
+impl State {
+    fn note_unpublished(&mut self, key: &Bytes) {
+        match &mut self.unpublished {
+            Some(keys) if keys.len() < UNPUBLISHED_MAX => keys.push(key.clone()),
+            too_many => *too_many = None,
+        }
+    }
 }
 
 impl<'a> Writer<'a> {
-    pub fn new(db: &'a Db, state: &'a mut State) -> Result<Self, StorageError> {
-        let batch = db.batch()?;
+    pub fn new(db: &'a Db, state: Applying<'a>) -> Result<Self, StorageError> {
         Ok(Writer {
             db,
+            applied: state.applied.clone(),
             state,
-            batch,
-            pending: Vec::new(),
+            batch: db.batch()?,
+            record: Vec::new(),
             finished: Vec::new(),
             changes: Vec::new(),
-            lease_changes: Vec::new(),
-            auth_changes: Vec::new(),
+            revoked: None,
         })
+    }
+
+    pub fn begin_entry(&mut self, entry: &LogEntry) -> Result<(), StorageError> {
+        let applied = &mut self.applied;
+        if entry.index <= applied.index {
+            return Err(StorageError(format!(
+                "entry {} comes after {} was applied",
+                entry.index, applied.index
+            )));
+        }
+        (applied.index, applied.term, applied.leader) = (entry.index, entry.term, entry.leader);
+        if let Some(membership) = &entry.membership {
+            applied.membership = membership.clone();
+        }
+        Ok(())
+    }
+
+    fn finished_revision(&self) -> i64 {
+        self.state.revision + self.finished.len() as i64
     }
 
     /// The current revision, as the command under way sees it.
     pub fn revision(&self) -> i64 {
-        self.state.revision + i64::from(!self.changes.is_empty())
+        self.finished_revision() + i64::from(!self.changes.is_empty())
     }
 
     pub fn view(&self) -> View<'_> {
         View {
             db: self.db,
-            state: self.state,
-            pending: &self.pending,
+            state: &self.state,
+            finished: &self.finished,
+            changes: &self.changes,
             revision: self.revision(),
         }
     }
@@ -64,7 +99,7 @@ impl<'a> Writer<'a> {
         // A command has at most a few hundred thousand changes: the request size bounds it, and a range deletion
         // cannot delete more keys than memory holds.
         Rev {
-            main: self.state.revision + 1,
+            main: self.finished_revision() + 1,
             sub: u32::try_from(self.changes.len()).unwrap_or(u32::MAX),
         }
     }
@@ -83,7 +118,13 @@ impl<'a> Writer<'a> {
             value_bytes: value.len(),
             lease,
         };
-        let changed = self.state.index.put(&key, new);
+        let changed = self.state.with_upgraded(|state| {
+            state.note_unpublished(&key);
+            if lease != 0 || !seeded!(LeaseKeepsKey) {
+                state.leases.attach(&key, lease);
+            }
+            state.index.put(&key, new)
+        });
         let previous = earlier.unwrap_or(changed.previous);
         let kv = KeyValue {
             key,
@@ -93,20 +134,23 @@ impl<'a> Writer<'a> {
             value,
             lease,
         };
-        if lease != 0 || !seeded!(LeaseKeepsKey) {
-            self.state.leases.attach(&kv.key, lease);
-        }
+
         self.record(Version { rev, tombstone: false }, kv, previous);
     }
 
     /// True: there was such a key.
     fn delete(&mut self, key: Bytes) -> bool {
         let rev = self.next_rev();
-        let previous = self.before(&key, rev.main);
-        if self.state.index.tombstone(&key, rev).is_none() {
-            return false;
-        }
-        self.state.leases.detach(&key);
+        let deleted = self.state.with_upgraded(|state| {
+            state.note_unpublished(&key);
+            state.leases.detach(&key);
+            state.index.tombstone(&key, rev)
+        });
+        let previous = match deleted {
+            None => return false,
+            Some(latest) if latest.rev.main == rev.main => self.before(&key, rev.main),
+            earlier => earlier,
+        };
         let kv = KeyValue {
             key,
             mod_revision: rev.main,
@@ -135,7 +179,9 @@ impl<'a> Writer<'a> {
     }
 
     fn record(&mut self, version: Version, kv: KeyValue, previous: Option<Version>) {
-        let record = Bytes::from(kv.encode_to_vec());
+        let record = &mut self.record;
+        record.clear();
+        kv.encode_raw(record);
         let meta = KeyMeta {
             create: kv.create_revision,
             version: kv.version,
@@ -143,8 +189,9 @@ impl<'a> Writer<'a> {
             // A request is far smaller.
             bytes: u32::try_from(record.len()).unwrap_or(u32::MAX),
         };
-        self.batch.add(&kv.key, version, &record, &meta);
-        self.pending.push((version.rev, record));
+        self.batch.add(&kv.key, version, record, &meta);
+        // Most revisions have one change, and the ring keeps this vector.
+        self.changes.reserve_exact(usize::from(self.changes.is_empty()));
         self.changes.push(Event::new(version.tombstone, kv, previous));
     }
 
@@ -153,20 +200,48 @@ impl<'a> Writer<'a> {
         if self.changes.is_empty() {
             return;
         }
-        self.state.revision += 1;
+
         let events = std::mem::take(&mut self.changes);
         self.finished.push(RevisionEvents {
-            revision: self.state.revision,
+            revision: self.finished_revision() + 1,
             events,
         });
     }
 
-    /// Size of what waits to be written, bytes.
-    pub fn bytes(&self) -> usize {
-        self.batch.bytes()
-    }
+    /// Writes the batch while readers go on, and then shows it to them.
+    pub fn commit(mut self, store: &Store) -> Result<(), StorageError> {
+        let revision = self.finished_revision();
+        self.batch.set_meta(meta::APPLIED, &meta::encode_applied(&self.applied));
+        if revision != self.state.revision {
+            let stored = if seeded!(RevisionRewindsAfterCrash) {
+                self.state.revision
+            } else {
+                revision
+            };
+            self.batch.set_meta(meta::REVISION, &stored.to_le_bytes());
+        }
+        store.tell(Commit::Begins);
+        self.db.write(self.batch)?;
+        store.tell(Commit::Ends);
+        store.counters.count_applied(&self.finished);
+        let events = self.finished.into_iter().map(RevisionEvents::weighed).collect();
+        if seeded!(ReadSeesUnpublished) {
+            std::thread::sleep(std::time::Duration::from_millis(1));
+        }
 
-    pub fn into_parts(self) -> (Batch<'a>, &'a mut State, Vec<RevisionEvents>, Vec<LeaseChange>) {
-        (self.batch, self.state, self.finished, self.lease_changes)
+        let mut state = Applying::upgrade(self.state);
+        (state.revision, state.applied) = (revision, self.applied);
+        state.unpublished.get_or_insert_default().clear();
+        store.expose(&state);
+        // Still under the lock: whoever sees the revision finds its events.
+        let evicted = store.ring.publish(events);
+        if let Some(id) = self.revoked {
+            state.leases.remove(id);
+            store.tell_lease(LeaseChange::Revoked { id });
+        }
+        // Freeing a million events takes too long for the lock.
+        drop(state);
+        drop(evicted);
+        Ok(())
     }
 }

@@ -28,6 +28,8 @@ pub(crate) struct Barrier {
     context: Arc<Context>,
     raft: RaftHandle,
     waiting: Mutex<Waiting>,
+    /// Rounds run on Raft's thread: that of the first reader may be busy for long. A simulation has none.
+    home: Option<tokio::runtime::Handle>,
 }
 
 impl Barrier {
@@ -36,6 +38,7 @@ impl Barrier {
             context,
             raft,
             waiting: Mutex::default(),
+            home: tokio::runtime::Handle::try_current().ok(),
         })
     }
 
@@ -51,6 +54,7 @@ impl Barrier {
             !std::mem::replace(&mut waiting.running, true)
         };
         if start {
+            let _home = self.home.as_ref().map(tokio::runtime::Handle::enter);
             runtime::spawn(self.clone().rounds());
         }
         rx.await.unwrap_or(Err(Error::Shutdown))
@@ -68,6 +72,7 @@ impl Barrier {
                 std::mem::take(&mut waiting.next)
             };
             let result = self.ask().await;
+
             if result.is_err() {
                 let failed = &self.context.counters.read_indexes_failed;
                 failed.fetch_add(round.len() as u64, Ordering::Relaxed);

@@ -4,28 +4,26 @@
 //! one does with the crate that names its types. openraft is to be compiled once.
 use crate::{
     Error, Member, Options, Start, Transport,
+    applier::command_of,
     barrier::Barrier,
     changes::{Caretaker, Changes},
     context::Context,
     forward::Forwarder,
+    log_store::READ_BYTES_MAX,
     machine::{AnyMachine, MachineAdapter, Parts, Progress},
     marker::Marker,
+    proposer,
     runtime::{self, Instant},
     scribe::Demand,
     snapshot, start,
-    types::{Command, Reply, Types, entry_id},
+    types::{Reply, Types, entry_from_wal, entry_id},
     waiters::Waiters,
     watcher::{Published, Watcher, flush_when_wanted, from_fatal, stopped, watch_members},
 };
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use keelson_wal::Wal;
-use openraft::{
-    Raft,
-    async_runtime::watch::WatchReceiver,
-    errors::{ClientWriteError, RaftError},
-    type_config::alias::WatchReceiverOf,
-};
+use openraft::{Raft, async_runtime::watch::WatchReceiver, type_config::alias::WatchReceiverOf};
 use std::sync::{
     Arc,
     atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -54,7 +52,7 @@ pub struct LeaderState {
 
 pub(crate) struct Inner {
     pub(crate) options: Options,
-    pub(crate) raft: RaftHandle,
+    pub(crate) raft: Arc<RaftHandle>,
     pub(crate) wal: Wal,
     machine: Arc<dyn AnyMachine>,
     pub(crate) progress: Arc<Progress>,
@@ -104,7 +102,11 @@ impl Inner {
 
 impl Inner {
     fn spawn_tasks(&self) {
-        let (raft, context, progress) = (self.raft.clone(), self.context.clone(), self.progress.clone());
+        let (raft, context, progress) = (
+            RaftHandle::clone(&self.raft),
+            self.context.clone(),
+            self.progress.clone(),
+        );
         let stop = || self.stop.subscribe();
         let watcher = Watcher {
             raft: raft.clone(),
@@ -195,6 +197,8 @@ impl Inner {
             marker,
             flush_log_bytes: options.flush_log_bytes,
             flush_entries: options.flush_entries,
+            published: published.clone(),
+            applies_apart: options.applies_apart,
         };
         let demand = Arc::<Demand>::default();
         let raft = start::build(&options, &wal, context.clone(), parts, demand.clone()).await?;
@@ -210,7 +214,7 @@ impl Inner {
             closed: AtomicBool::new(false),
             machine,
             options,
-            raft,
+            raft: Arc::new(raft),
             wal,
             progress,
             context,
@@ -292,7 +296,7 @@ impl Inner {
                 }
             }
             self.check_open()?;
-            let wait = self.wait_for_news(seen);
+            let wait = Box::pin(self.wait_for_news(seen));
             if runtime::timeout_at(deadline, wait).await.is_err() {
                 return Err(match published.leader.borrow().leader {
                     None if first_leader.is_some() => Error::LeaderLost,
@@ -312,19 +316,19 @@ impl Inner {
 
     /// As leader.
     async fn propose_here(&self, command: Bytes) -> Result<(u64, Reply), Error> {
-        let answer = match self.raft.client_write(Command::local(command)).await {
+        match proposer::propose(&self.raft, command).await {
             Ok(answer) => answer,
-            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(f))) => {
-                return Err(Error::NotLeader { leader: f.leader_id });
-            }
-            Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => return Err(Error::LeaderChanged),
-            Err(RaftError::APIError(e)) => return Err(Error::Fatal(format!("the log refused a command: {e}"))),
-            Err(RaftError::Fatal(f)) => {
-                self.check_open()?;
-                return Err(from_fatal(&f));
-            }
-        };
-        Ok((entry_id(&answer.log_id).index, answer.data))
+            Err(_) => Err(Box::pin(self.why_ended()).await),
+        }
+    }
+
+    /// A core that fails drops its proposals a moment before the watcher tells why.
+    async fn why_ended(&self) -> Error {
+        let mut failed = self.context.published.failed.subscribe();
+        if self.is_open() {
+            drop(runtime::timeout(self.context.timers.election, failed.wait_for(Option::is_some)).await);
+        }
+        self.check_open().err().unwrap_or(Error::Shutdown)
     }
 
     /// By way of the leader, answered by this member's own apply.
@@ -346,10 +350,31 @@ impl Inner {
 
     /// [`crate::Node::read_index`], of a member that has to ask.
     pub(crate) fn read_index(&self) -> BoxFuture<'_, Result<u64, Error>> {
-        Box::pin(self.read())
+        Box::pin(self.read(true))
     }
 
-    async fn read(&self) -> Result<u64, Error> {
+    /// [`crate::Node::confirm`], of a member that has to ask.
+    pub(crate) fn confirm(&self) -> BoxFuture<'_, Result<u64, Error>> {
+        Box::pin(self.read(false))
+    }
+
+    /// [`crate::Node::unapplied`].
+    pub(crate) fn unapplied(&self, upto: u64, visit: &mut dyn FnMut(Bytes)) -> std::io::Result<()> {
+        let mut from = self.progress.applied() + 1;
+        while from <= upto {
+            let part = self
+                .wal
+                .read(from, upto + 1, READ_BYTES_MAX)
+                .map_err(std::io::Error::other)?;
+            from = part.last().map_or(upto, |last| last.id.index) + 1;
+            for entry in part {
+                visit(command_of(entry_from_wal(entry)?)?);
+            }
+        }
+        Ok(())
+    }
+
+    async fn read(&self, waits_for_apply: bool) -> Result<u64, Error> {
         self.check_open()?;
         let published = &self.context.published;
         let deadline = Instant::now() + self.context.timers.request();
@@ -358,6 +383,9 @@ impl Inner {
             let seen = *published.leader.borrow();
             let attempt = async {
                 let index = self.barrier.index().await?;
+                if !waits_for_apply {
+                    return Ok(index);
+                }
                 tokio::select! {
                     biased;
                     () = self.progress.wait_applied(index) => Ok(index),

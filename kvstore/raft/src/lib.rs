@@ -31,6 +31,7 @@
 #[macro_use]
 mod seeded;
 
+mod applier;
 mod barrier;
 mod changes;
 mod context;
@@ -45,6 +46,7 @@ mod network;
 mod node;
 mod options;
 mod peer;
+mod proposer;
 pub mod runtime;
 mod scribe;
 mod snapshot;

@@ -21,7 +21,7 @@ use std::{
 use tokio::sync::oneshot;
 
 /// Payload bytes that a replication message or a step of replay reads at most (but for one larger entry).
-const READ_BYTES_MAX: usize = 1 << 20;
+pub(crate) const READ_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Clone)]
 pub(crate) struct LogStore {
@@ -172,11 +172,14 @@ impl RaftLogStorage<Types> for LogStore {
     /// anybody, so that a member that comes back without a quorum holds what it had answered from. A member that votes alone
     /// applies all of its log as soon as it starts: it has nothing to remember.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        if let Some(committed) = committed
-            && !self.published.reads_are_local.load(Ordering::Acquire)
-        {
-            self.wal.note_committed(entry_id(&committed));
+        let Some(committed) = committed.as_ref().map(entry_id) else {
+            return Ok(());
+        };
+        if !self.published.reads_are_local.load(Ordering::Acquire) {
+            self.wal.note_committed(committed);
         }
+        self.published.committed.store(committed.index, Ordering::Release);
+        self.published.more_committed.notify_one();
         Ok(())
     }
 

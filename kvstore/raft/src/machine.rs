@@ -1,16 +1,15 @@
 //! openraft's state machine over ours.
 use crate::{
     Members,
+    applier::{Applier, Batch},
     log_store::durable,
     marker::Marker,
     runtime,
-    types::{
-        Command, Entry, LogId, Origin, Reply, StoredMembership, Types, decode_membership, encode_membership, entry_id,
-        from_entry_id,
-    },
+    types::{LogId, Reply, StoredMembership, Types, decode_membership, entry_id, from_entry_id},
     waiters::Waiters,
+    watcher::Published,
 };
-use bytes::Bytes;
+
 use futures::{Stream, StreamExt};
 use keelson_mvcc::{
     AppliedState, LogEntry, StateMachine,
@@ -18,7 +17,7 @@ use keelson_mvcc::{
 };
 use keelson_wal::{EntryId, Wal};
 use openraft::{
-    EntryPayload, OptionalSend, RaftSnapshotBuilder,
+    OptionalSend, RaftSnapshotBuilder,
     storage::{EntryResponder, RaftStateMachine},
     type_config::alias::{SnapshotMetaOf, SnapshotOf},
 };
@@ -38,7 +37,7 @@ const APPLY_ENTRIES_MAX: usize = 256;
 /// A state machine whose answers have lost their type, so that openraft is compiled for one machine only.
 pub(crate) trait AnyMachine: Send + Sync + 'static {
     fn applied_state(&self) -> AppliedState;
-    fn apply(&self, entries: &[LogEntry]) -> Result<Vec<Reply>, StorageError>;
+    fn apply(&self, entries: &[LogEntry], brief: bool) -> Result<Vec<Reply>, StorageError>;
     fn durable_index(&self) -> Result<u64, StorageError>;
     fn flush(&self) -> Result<(), StorageError>;
     fn snapshot(&self) -> Result<Box<dyn SnapshotReader>, StorageError>;
@@ -51,9 +50,13 @@ impl<M: StateMachine> AnyMachine for Erased<M> {
     fn applied_state(&self) -> AppliedState {
         self.0.applied_state()
     }
-    fn apply(&self, entries: &[LogEntry]) -> Result<Vec<Reply>, StorageError> {
-        let replies = self.0.apply(entries)?;
-        if replies.len() != entries.len() {
+    fn apply(&self, entries: &[LogEntry], brief: bool) -> Result<Vec<Reply>, StorageError> {
+        let replies = if brief {
+            self.0.apply_briefly(entries)?
+        } else {
+            self.0.apply(entries)?
+        };
+        if replies.len() > entries.len() || (!brief && replies.len() < entries.len()) {
             return Err(StorageError(format!(
                 "{} answers to {} entries",
                 replies.len(),
@@ -139,15 +142,32 @@ pub(crate) struct Parts {
     pub marker: Arc<Marker>,
     pub flush_log_bytes: u64,
     pub flush_entries: u64,
+    pub published: Arc<Published>,
+    pub applies_apart: bool,
+}
+
+impl Parts {
+    pub(crate) fn note_applied(&self, index: u64, bytes: u64, entries: u64) {
+        let progress = &self.progress;
+        progress.set_applied(index);
+        let bytes = progress.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let entries = progress.unflushed_entries.fetch_add(entries, Ordering::Relaxed) + entries;
+        if bytes > self.flush_log_bytes || entries > self.flush_entries {
+            progress.unflushed_bytes.store(0, Ordering::Relaxed);
+            progress.unflushed_entries.store(0, Ordering::Relaxed);
+            progress.flush_wanted.notify_one();
+        }
+    }
 }
 
 pub(crate) struct MachineAdapter {
-    parts: Parts,
+    parts: Arc<Parts>,
+    applier: Applier,
     /// The newest state known to be on disk.
     snapshot: Arc<Mutex<Option<SnapshotMetaOf<Types>>>>,
 }
 
-fn other(e: impl ToString) -> io::Error {
+pub(crate) fn other(e: impl ToString) -> io::Error {
     io::Error::other(e.to_string())
 }
 
@@ -186,7 +206,9 @@ impl MachineAdapter {
     /// The machine was just opened: what it holds is what its disk holds.
     pub(crate) fn new(parts: Parts) -> io::Result<Self> {
         let state = parts.machine.applied_state();
+        let parts = Arc::new(parts);
         let adapter = MachineAdapter {
+            applier: Applier::new(parts.clone()),
             snapshot: Arc::new(Mutex::new(snapshot_meta(&state)?)),
             parts,
         };
@@ -203,21 +225,13 @@ impl MachineAdapter {
         Ok(())
     }
 
-    fn note_applied(&self, index: u64, bytes: u64, entries: u64) {
-        let progress = &self.parts.progress;
-        progress.set_applied(index);
-        let bytes = progress.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let entries = progress.unflushed_entries.fetch_add(entries, Ordering::Relaxed) + entries;
-        if bytes > self.parts.flush_log_bytes || entries > self.parts.flush_entries {
-            progress.unflushed_bytes.store(0, Ordering::Relaxed);
-            progress.unflushed_entries.store(0, Ordering::Relaxed);
-            progress.flush_wanted.notify_one();
-        }
-    }
-
     /// Opens the state as it is now, for a follower that the log does not reach.
-    fn open_snapshot(&self) -> io::Result<(SnapshotMetaOf<Types>, Content)> {
-        let reader = match self.parts.machine.snapshot() {
+    async fn open_snapshot(&self) -> io::Result<(SnapshotMetaOf<Types>, Content)> {
+        let machine = self.parts.machine.clone();
+        let reader = match runtime::spawn_blocking(move || machine.snapshot())
+            .await
+            .map_err(other)?
+        {
             Ok(reader) => reader,
             Err(e) => {
                 let meta = self.snapshot.lock().clone().unwrap_or_default();
@@ -227,48 +241,6 @@ impl MachineAdapter {
         let meta = snapshot_meta(reader.state())?;
         Ok((meta.unwrap_or_default(), Content::Reader(reader)))
     }
-}
-
-/// What an entry weighs in the log beyond its payload.
-const ENTRY_OVERHEAD_BYTES: u64 = 32;
-
-/// An entry on its way into the machine, and who hears of it.
-struct Applying {
-    entry: LogEntry,
-    origin: Option<Origin>,
-    members: Option<Members>,
-}
-
-fn to_machine(entry: Entry) -> io::Result<Applying> {
-    let (mut origin, mut members, mut membership) = (None, None, None);
-    let command = match entry.payload {
-        EntryPayload::Blank => Bytes::new(),
-        EntryPayload::Normal(Command {
-            bytes,
-            forwarded: false,
-        }) => bytes,
-        EntryPayload::Normal(Command { bytes, forwarded: true }) => {
-            let (from, command) = Origin::split(bytes).ok_or_else(|| other("a forwarded command without origin"))?;
-            origin = Some(from);
-            command
-        }
-        EntryPayload::Membership(m) => {
-            let stored = StoredMembership::new(Some(entry.log_id), m);
-            members = Some(Members::of(&stored));
-            membership = Some(encode_membership(&stored)?);
-            Bytes::new()
-        }
-    };
-    let id = entry_id(&entry.log_id);
-    // One leader a term: the term names it, and the log does not.
-    let entry = LogEntry {
-        index: id.index,
-        term: id.term,
-        leader: 0,
-        command,
-        membership,
-    };
-    Ok(Applying { entry, origin, members })
 }
 
 impl RaftStateMachine<Types> for MachineAdapter {
@@ -289,49 +261,21 @@ impl RaftStateMachine<Types> for MachineAdapter {
     {
         let mut chunks = entries.ready_chunks(APPLY_ENTRIES_MAX);
         while let Some(chunk) = chunks.next().await {
-            let mut batch = Vec::with_capacity(chunk.len());
-            let mut tellings = Vec::with_capacity(chunk.len());
-            let (mut bytes, mut members) = (0, None);
-            for item in chunk {
-                let (entry, responder) = item?;
-                let applying = to_machine(entry)?;
-                bytes += applying.entry.command.len() as u64 + ENTRY_OVERHEAD_BYTES;
-                members = applying.members.or(members);
-                let origin = applying.origin.filter(|o| self.parts.waiters.is_ours(o));
-                tellings.push((applying.entry.index, origin, responder));
-                batch.push(applying.entry);
-            }
-            let Some(last) = batch.last().map(|e| e.index) else {
-                continue;
-            };
+            let batch = Batch::of(chunk)?;
+            let Some(last) = batch.last() else { continue };
             // openraft applies what a quorum has, though this member's own disk may not have it yet. The machine flushes
             // when it likes, and after a crash its state would be ahead of the log.
             if !self.parts.wal.is_durable(last) {
                 durable(|done| self.parts.wal.barrier(done)).await?;
             }
-            let replies = self.parts.machine.apply(&batch).map_err(other)?;
-            if let Some(members) = members {
-                self.parts.progress.members.send_replace(Arc::new(members));
-            }
-            self.note_applied(last, bytes, batch.len() as u64);
-            for ((index, origin, responder), reply) in tellings.into_iter().zip(replies) {
-                match (origin, responder) {
-                    (Some(origin), responder) => {
-                        // Ours, and logged by us: this member led by the time its own stream arrived.
-                        self.parts.waiters.answer(origin.sequence, Ok((index, reply)));
-                        if let Some(responder) = responder {
-                            responder.send(Reply(None));
-                        }
-                    }
-                    (None, Some(responder)) => responder.send(reply),
-                    (None, None) => {}
-                }
-            }
+            self.applier.take(batch).await?;
         }
-        Ok(())
+        self.applier.drain_unless_more_comes().await
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        // The next apply reports a failure.
+        drop(self.applier.drain().await);
         SnapshotBuilder {
             machine: self.parts.machine.clone(),
             state: self.parts.machine.applied_state(),
@@ -340,6 +284,7 @@ impl RaftStateMachine<Types> for MachineAdapter {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, data: SnapshotData) -> Result<(), io::Error> {
+        self.applier.drain().await?;
         let Content::Received(writer) = data.0 else {
             return Err(other("a snapshot without content"));
         };
@@ -366,7 +311,8 @@ impl RaftStateMachine<Types> for MachineAdapter {
         if !self.parts.progress.running.load(Ordering::Acquire) {
             return Ok(self.snapshot.lock().clone().map(named));
         }
-        let (meta, content) = self.open_snapshot()?;
+        self.applier.drain().await?;
+        let (meta, content) = self.open_snapshot().await?;
         Ok(Some(with(meta, content)))
     }
 }

@@ -79,6 +79,25 @@ impl<M: StateMachine> Node<M> {
         }
     }
 
+    /// The index that [`Node::read_index`] waits for, without that wait.
+    pub async fn confirm(&self) -> Result<u64, Error> {
+        self.inner.demand.reads.fetch_add(1, Ordering::Relaxed);
+        match self.inner.local_index() {
+            Some(index) => Ok(index),
+            None => self.inner.confirm().await,
+        }
+    }
+
+    /// Whether this member leads and is the only voter.
+    pub fn decides_alone(&self) -> bool {
+        self.inner.local_index().is_some()
+    }
+
+    /// On the leader: visits the commands up to a committed index that are not applied here. It may read files.
+    pub fn unapplied(&self, upto: u64, visit: &mut dyn FnMut(Bytes)) -> std::io::Result<()> {
+        self.inner.unapplied(upto, visit)
+    }
+
     /// The members, as far as this one has applied.
     pub fn members(&self) -> Arc<Members> {
         self.inner.progress.members.borrow().clone()

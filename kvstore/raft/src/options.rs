@@ -98,6 +98,8 @@ pub struct Options {
     pub was_removed: Option<WasRemoved>,
     /// The log's disk, if not the machine's own.
     pub disk: Option<Arc<dyn Disk>>,
+    /// A thread of its own applies all entries, and not only those that take long.
+    pub applies_apart: bool,
 }
 
 impl Options {
@@ -114,6 +116,7 @@ impl Options {
             member: Member::default(),
             was_removed: None,
             disk: None,
+            applies_apart: false,
         }
     }
 }

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -26,6 +26,9 @@ pub(crate) struct Published {
     /// This member leads and is the only voter: nobody else can have acknowledged anything, so a read needs no
     /// confirmation.
     pub reads_are_local: AtomicBool,
+    /// Up to where openraft has asked for entries to be applied, and a bell for its changes.
+    pub committed: AtomicU64,
+    pub more_committed: Notify,
     /// Changes under way that may add a voter. While there is one, reads are not local, whatever the watcher sees.
     growing: AtomicUsize,
     heard: Mutex<Option<Instant>>,
@@ -49,6 +52,8 @@ impl Published {
             leader: watch::Sender::new(LeaderState::default()),
             failed: watch::Sender::new(None),
             reads_are_local: AtomicBool::new(false),
+            committed: AtomicU64::new(0),
+            more_committed: Notify::new(),
             growing: AtomicUsize::new(0),
             heard: Mutex::new(None),
             found: Notify::new(),

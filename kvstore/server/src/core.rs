@@ -5,13 +5,13 @@ use crate::cluster::Cluster;
 use crate::lease::{Forwarder, Lessor};
 use crate::log::Log;
 use crate::metrics::Metrics;
-use crate::pieces::{IN_PIECES_BYTES_MIN, RangeAnswer, RangePieces};
 use crate::quota::Quota;
 use crate::slow::SlowApplies;
+use crate::threads::{Threads, aside_if};
 use crate::watch::Hub;
 use crate::{Ended, Limits, check, status};
 use bytes::Bytes;
-use keelson_mvcc::{Asker, Command, Cursor, ReadError, Reading, Reply, Store, range, txn};
+use keelson_mvcc::{Command, ReadError, Reply, Store, txn};
 use keelson_proto::etcdserverpb as pb;
 use keelson_raft::{LeaderState, runtime};
 use std::sync::Arc;
@@ -22,8 +22,6 @@ use tonic::Status;
 /// What this server says it is: the API it speaks.
 pub const VERSION: &str = "3.7.3";
 const PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
-/// Keys read before other tasks get a turn.
-const READ_SLICE_KEYS: usize = 512;
 
 pub struct Core {
     pub auth: Authenticator,
@@ -33,6 +31,7 @@ pub struct Core {
     pub lessor: Arc<Lessor>,
     pub hub: Arc<Hub>,
     pub quota: Quota,
+    pub threads: Threads,
     pub metrics: Arc<Metrics>,
     /// `client-cert-auth`: a client without a token is who its certificate names.
     pub certificates_are_users: bool,
@@ -82,7 +81,7 @@ impl Core {
     }
 
     /// The status for a read that failed. Clients learn no cause of a storage error, so it is kept for the embedder.
-    fn read_failed(&self, error: ReadError) -> Status {
+    pub(crate) fn read_failed(&self, error: ReadError) -> Status {
         if let ReadError::Storage(cause) = &error {
             self.damage.get_or_init(|| cause.to_string());
         }
@@ -176,68 +175,6 @@ impl Core {
         done.map_err(|_| status::stopped())?.map_err(status::read)
     }
 
-    /// What comes before every read of a range; who reads it.
-    async fn may_range(&self, caller: &Caller, r: &pb::RangeRequest) -> Result<Asker, Status> {
-        check::range(r)?;
-        if !r.serializable {
-            // etcd refuses its clients here. The barrier is as good on a learner, so an embedder may read.
-            if self.log.is_learner() && !matches!(caller, Caller::Member) {
-                return Err(status::not_for_learners());
-            }
-            self.barrier().await?;
-        }
-        self.require_range(caller, &r.key, &r.range_end).await
-    }
-
-    pub async fn range(&self, caller: &Caller, r: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
-        let asker = self.may_range(caller, &r).await?;
-        let begun = Instant::now();
-        let cursor = self.store.cursor(&r).map_err(status::refused)?;
-        self.range_whole(&asker, begun, r, cursor).await
-    }
-
-    /// The same, for whoever can send a large answer without having it whole.
-    pub async fn range_in_pieces(
-        self: &Arc<Self>,
-        caller: &Caller,
-        r: pb::RangeRequest,
-    ) -> Result<RangeAnswer, Status> {
-        let asker = self.may_range(caller, &r).await?;
-        let begun = Instant::now();
-        match self.store.read(&r, IN_PIECES_BYTES_MIN).map_err(status::refused)? {
-            Reading::Cursor(cursor) => self.range_whole(&asker, begun, r, cursor).await.map(RangeAnswer::Whole),
-            Reading::Pieces(listing) => {
-                RangePieces::new(self.clone(), asker, r, listing).map(|pieces| RangeAnswer::Pieces(Box::new(pieces)))
-            }
-        }
-    }
-
-    async fn range_whole(
-        &self,
-        asker: &Asker,
-        begun: Instant,
-        r: pb::RangeRequest,
-        mut cursor: Cursor,
-    ) -> Result<pb::RangeResponse, Status> {
-        let mut left = range::keys_to_read(&r);
-        let mut kvs = Vec::new();
-        while !cursor.is_done() && left > 0 {
-            if !kvs.is_empty() {
-                tokio::task::yield_now().await;
-            }
-            let slice = cursor
-                .next(left.min(READ_SLICE_KEYS))
-                .map_err(|e| self.read_failed(e))?;
-            left -= slice.len();
-            kvs.extend(slice);
-        }
-        self.still_allowed(asker)?;
-        let mut response = range::assemble(&r, kvs, cursor.count, cursor.revision);
-        self.slow.tell_range(begun, &r, &response);
-        response.header = self.complete(response.header);
-        Ok(response)
-    }
-
     pub async fn put(&self, caller: &Caller, r: pb::PutRequest) -> Result<pb::PutResponse, Status> {
         check::put(&r)?;
         match self.propose(caller, Command::Put(r)).await? {
@@ -273,8 +210,13 @@ impl Core {
             let asker = self.identify(caller).await?;
             self.store.permit_txn(&asker, &r).map_err(status::auth)?;
             let begun = Instant::now();
-            let response = self.store.txn_read(&r).map_err(|e| self.read_failed(e))?;
-            self.slow.tell_txn(begun, &r, &response);
+            let (store, slow, is_long) = (self.store.clone(), self.slow.clone(), self.store.is_long_txn(&r));
+            let read = move || {
+                store
+                    .txn_read(&r)
+                    .inspect(|response| slow.tell_txn(begun, &r, response))
+            };
+            let response = aside_if(is_long, read).await?.map_err(|e| self.read_failed(e))?;
             self.still_allowed(&asker)?;
             response
         } else {
@@ -285,9 +227,16 @@ impl Core {
     }
 
     async fn propose_txn(&self, caller: &Caller, r: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
-        #[cfg(feature = "seeded-bugs")]
         if seeded!(GuardBeforeApply) {
-            let (decided, succeeded) = self.store.decided(&r).map_err(status::read)?;
+            let guards = pb::TxnRequest {
+                compare: r.compare,
+                ..Default::default()
+            };
+            let succeeded = self.store.txn_read(&guards).map_err(status::read)?.succeeded;
+            let decided = pb::TxnRequest {
+                success: if succeeded { r.success } else { r.failure },
+                ..Default::default()
+            };
             return match self.propose(caller, Command::Txn(decided)).await? {
                 Reply::Txn(response) => Ok(pb::TxnResponse { succeeded, ..response }),
                 _ => Err(status::unexpected_reply()),

@@ -71,6 +71,7 @@ impl DirectLog {
             messenger: Arc::new(Nobody),
             metrics,
             compacted: Arc::default(),
+            threads: Default::default(),
         }
     }
 }
@@ -99,6 +100,15 @@ impl Log for DirectLog {
     }
     async fn read_index(&self) -> Result<u64, RaftError> {
         Ok(self.applied_index())
+    }
+    async fn confirm(&self) -> Result<u64, RaftError> {
+        self.read_index().await
+    }
+    fn decides_alone(&self) -> bool {
+        true
+    }
+    fn unapplied(&self, _: u64, _: &mut dyn FnMut(Bytes)) -> std::io::Result<()> {
+        Ok(())
     }
     fn leader(&self) -> Option<u64> {
         self.leader.borrow().leader

@@ -46,6 +46,7 @@ mod options;
 mod peer;
 mod pieces;
 mod quota;
+mod range;
 #[cfg(test)]
 #[allow(dead_code, reason = "the test programs use the rest")]
 #[path = "../tests/common/requests.rs"]
@@ -53,6 +54,7 @@ mod requests;
 mod server;
 mod slow;
 mod status;
+mod threads;
 mod trace;
 mod trim;
 mod watch;

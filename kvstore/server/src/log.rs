@@ -16,6 +16,12 @@ pub trait Log: Send + Sync + 'static {
     async fn propose(&self, command: Bytes) -> Result<(u64, Response), RaftError>;
     /// When it returns, everything that was acknowledged before the call has been applied here.
     async fn read_index(&self) -> Result<u64, RaftError>;
+    /// The index that `read_index` waits for, without that wait.
+    async fn confirm(&self) -> Result<u64, RaftError>;
+    /// Whether these two ask nobody.
+    fn decides_alone(&self) -> bool;
+    /// On the leader: visits the commands up to a committed index that are not applied here. It may read files.
+    fn unapplied(&self, upto: u64, visit: &mut dyn FnMut(Bytes)) -> std::io::Result<()>;
     fn leader(&self) -> Option<u64>;
     fn is_leader(&self) -> bool;
     fn term(&self) -> u64;
@@ -52,6 +58,15 @@ impl Log for Node<WatchedStore> {
     }
     async fn read_index(&self) -> Result<u64, RaftError> {
         Node::read_index(self).await
+    }
+    async fn confirm(&self) -> Result<u64, RaftError> {
+        Node::confirm(self).await
+    }
+    fn decides_alone(&self) -> bool {
+        Node::decides_alone(self)
+    }
+    fn unapplied(&self, upto: u64, visit: &mut dyn FnMut(Bytes)) -> std::io::Result<()> {
+        Node::unapplied(self, upto, visit)
     }
     fn leader(&self) -> Option<u64> {
         Node::leader(self)

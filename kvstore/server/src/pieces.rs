@@ -3,31 +3,32 @@
 
 use crate::core::Core;
 use crate::status;
-use bytes::{BufMut, Bytes};
+use crate::threads::{SHORT_BYTES_MAX, aside};
+use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use keelson_mvcc::{Asker, Listing};
+use keelson_mvcc::{Asker, Listing, Piece, ReadError};
 use keelson_proto::etcdserverpb as pb;
+use keelson_raft::runtime::{self, JoinHandle};
 use prost::Message;
-use smallvec::{SmallVec, smallvec};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::task::JoinHandle;
 use tonic::Status;
 
 /// Answers with at least so many bytes of keys and values are made in pieces.
 pub const IN_PIECES_BYTES_MIN: u64 = 16 << 10;
 /// About how long a piece is, bytes.
-const PIECE_BYTES: u64 = 256 << 10;
-/// Pieces that are read at once where a thread is woken for them: waking it costs as much as reading one.
-const PIECES_AT_ONCE: usize = 4;
-/// Answers up to this size are read on the thread that sends them, bytes.
-const SHORT_BYTES_MAX: u64 = 1 << 20;
+const PIECE_BYTES: u64 = 1 << 20;
+/// Pieces of a long answer that other threads read at once. None of them waits for a client.
+const PIECES_AHEAD: usize = 8;
 /// grpc-go sends no longer message, and no client takes one.
 const MESSAGE_BYTES_MAX: u64 = i32::MAX as u64;
 
 /// What a Range is answered with.
 pub enum RangeAnswer {
+    /// Of one key: its encoded record, if it exists.
+    Point(pb::ResponseHeader, Option<Bytes>),
     Whole(pb::RangeResponse),
     Pieces(Box<RangePieces>),
 }
@@ -45,7 +46,7 @@ pub struct RangePieces {
     keys: u64,
     /// Time that reading has taken, without what the client takes.
     took: Duration,
-    begun: bool,
+    ahead: VecDeque<JoinHandle<Result<Read, Status>>>,
 }
 
 impl RangePieces {
@@ -73,7 +74,7 @@ impl RangePieces {
             keys: listing.keys_left(),
             listing,
             took: Duration::ZERO,
-            begun: false,
+            ahead: VecDeque::new(),
         };
         let bytes = pieces.bytes();
         if bytes > MESSAGE_BYTES_MAX {
@@ -95,74 +96,69 @@ impl RangePieces {
     }
 
     /// The pieces in order. A failure ends them: then the message stays incomplete, and no client takes it for an answer.
-    pub fn into_stream(self: Box<Self>) -> BoxStream<'static, Piece> {
-        if self.bytes() <= SHORT_BYTES_MAX {
-            return stream::unfold(Some(self), |pieces| async move {
-                let pieces = pieces?;
-                if pieces.begun {
-                    // What is read already goes out meanwhile.
-                    tokio::task::yield_now().await;
-                }
-                Some(pieces.read())
-            })
-            .boxed();
-        }
-        stream::unfold(Some(Ahead::new(self)), |ahead| async move { Some(ahead?.next().await) })
-            .flat_map(stream::iter)
-            .boxed()
+    pub fn into_stream(self: Box<Self>) -> BoxStream<'static, Result<Bytes, Status>> {
+        let head = stream::iter([Ok(self.head.clone())]);
+        let rest = stream::try_unfold(Some(self), |pieces| async move {
+            let Some(mut pieces) = pieces else { return Ok(None) };
+            Ok(Some(match pieces.next().await? {
+                Some(piece) => (piece, Some(pieces)),
+                None => (pieces.finish()?, None),
+            }))
+        });
+        head.chain(rest).boxed()
     }
 
-    /// The next piece, and the rest if there is one.
-    fn read(mut self: Box<Self>) -> (Piece, Option<Box<Self>>) {
-        let mut out = Vec::new();
-        let read = self.append(&mut out);
-        let goes_on = read.is_ok() && self.listing.keys_left() > 0;
-        (read.map(|()| out.into()), goes_on.then_some(self))
+    async fn next(&mut self) -> Result<Option<Bytes>, Status> {
+        let read = if self.bytes() > SHORT_BYTES_MAX as u64 {
+            while self.ahead.len() < PIECES_AHEAD
+                && let Some(piece) = self.look_up().await?
+            {
+                self.ahead.push_back(runtime::spawn(aside(move || read(&piece))));
+            }
+            let Some(oldest) = self.ahead.pop_front() else {
+                return Ok(None);
+            };
+            oldest.await.map_err(|_| status::stopped())??
+        } else {
+            if (1..self.keys).contains(&self.listing.keys_left()) {
+                runtime::idle().await;
+            }
+            let Some(piece) = self.look_up().await? else {
+                return Ok(None);
+            };
+            read(&piece)
+        };
+        let (piece, took) = read.map_err(|e| self.core.read_failed(e))?;
+        self.took += took;
+        Ok(Some(piece))
     }
 
-    fn append(&mut self, out: &mut Vec<u8>) -> Result<(), Status> {
-        let begun = Instant::now();
-        if !std::mem::replace(&mut self.begun, true) {
-            out.put_slice(&self.head);
+    /// The next piece that has records.
+    async fn look_up(&mut self) -> Result<Option<Piece>, Status> {
+        while let left @ 1.. = self.listing.keys_left() {
+            let piece = self.listing.next(PIECE_BYTES).map_err(status::read)?;
+            if self.listing.keys_left() < left {
+                return Ok(Some(piece));
+            }
+            runtime::idle().await;
         }
-        self.listing.next(PIECE_BYTES, out).map_err(status::read)?;
-        self.took += begun.elapsed();
-        if self.listing.keys_left() == 0 {
-            self.core.still_allowed(&self.asker)?;
-            let (keys, bytes) = (self.keys, self.bytes());
-            self.core.slow.tell_pieces(self.took, &self.request, keys, bytes);
-            out.put_slice(&self.tail);
-        }
-        Ok(())
+        Ok(None)
+    }
+
+    fn finish(self) -> Result<Bytes, Status> {
+        self.core.still_allowed(&self.asker)?;
+        self.core
+            .slow
+            .tell_range(self.took, &self.request, self.keys as usize, || self.bytes() as usize);
+        Ok(self.tail)
     }
 }
 
-type Piece = Result<Bytes, Status>;
-type Pieces = SmallVec<[Piece; PIECES_AT_ONCE]>;
+/// A piece, and how long it took to read.
+type Read = Result<(Bytes, Duration), ReadError>;
 
-/// A long answer is read by other threads, some pieces ahead of what its client has taken. No thread waits for a client.
-struct Ahead(JoinHandle<(Pieces, Option<Box<RangePieces>>)>);
-
-impl Ahead {
-    fn new(pieces: Box<RangePieces>) -> Ahead {
-        Ahead(tokio::task::spawn_blocking(move || {
-            let (mut read, mut rest) = (Pieces::new(), Some(pieces));
-            while read.len() < PIECES_AT_ONCE
-                && let Some(pieces) = rest.take()
-            {
-                let (piece, left) = pieces.read();
-                read.push(piece);
-                rest = left;
-            }
-            (read, rest)
-        }))
-    }
-
-    /// What was read, and what is being read from now on.
-    async fn next(self) -> (Pieces, Option<Ahead>) {
-        match self.0.await {
-            Ok((pieces, rest)) => (pieces, rest.map(Ahead::new)),
-            Err(_) => (smallvec![Err(status::stopped())], None),
-        }
-    }
+fn read(piece: &Piece) -> Read {
+    let (begun, mut out) = (Instant::now(), Vec::new());
+    piece.read(&mut out)?;
+    Ok((out.into(), begun.elapsed()))
 }

@@ -17,6 +17,7 @@ use crate::metrics::{self, MeteredLog, Metrics};
 use crate::options::SNAPSHOT_COUNT_DEFAULT;
 use crate::quota::Quota;
 use crate::slow::{SlowApplies, WatchedStore};
+use crate::threads::Threads;
 use crate::watch::Hub;
 use crate::{
     AutoCompaction, Error, Options, Peers, Serves, auto_compact, bootstrap, corrupt, http, listener, peer, trim,
@@ -31,6 +32,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tokio_util::task::TaskTracker;
 
 /// How long calls under way may keep the store open after the log was closed.
@@ -79,6 +81,7 @@ pub(crate) struct Parts {
     pub messenger: Arc<dyn Messenger>,
     pub metrics: Arc<Metrics>,
     pub compacted: Arc<Notify>,
+    pub threads: Threads,
 }
 
 impl Server {
@@ -89,17 +92,29 @@ impl Server {
     /// each program and test that starts one.
     #[inline(never)]
     pub fn start(options: Options) -> BoxFuture<'static, Result<Server, Error>> {
-        Box::pin(Self::open(options))
+        Self::start_with_threads(options, 0)
     }
 
-    async fn open(options: Options) -> Result<Server, Error> {
+    /// As [`Server::start`], with so many threads that serve clients.
+    ///
+    /// With 1, everything brief runs on the caller's runtime. With more, Raft and apply have a thread each as well. 0 takes
+    /// the number from `KEELSON_DATASTORE_THREADS`; without that it is 1 on up to two cores, and one for each core above.
+    #[inline(never)]
+    pub fn start_with_threads(options: Options, serving: usize) -> BoxFuture<'static, Result<Server, Error>> {
+        Box::pin(async move {
+            let threads = Threads::new(serving)?;
+            let unless_started = threads.end.clone().drop_guard();
+            Self::open(options, threads)
+                .await
+                .inspect(|_| drop(unless_started.disarm()))
+        })
+    }
+
+    async fn open(options: Options, threads: Threads) -> Result<Server, Error> {
         make_private_dir(&options.data_dir)?;
         let (identity, is_new) = bootstrap::identity(&options).await?;
         // Taken first, so that a port in use is told before anything is opened.
-        let mut listeners = Vec::new();
-        for wanted in &options.clients {
-            listeners.push(Bound::open(wanted.clone()).await?);
-        }
+        let listeners = Bound::open_all(&options.clients).await?;
         let peer_ports = peer::open(&options.peers).await?;
         if is_new {
             // Only now: a start that fails on a port in use may be tried again with other flags.
@@ -121,6 +136,7 @@ impl Server {
         );
         let mut raft = raft_options(&options, &identity, &store);
         raft.disk = Some(metrics.log_disk(options.unsafe_no_fsync));
+        raft.applies_apart = threads.is_split();
         let start = if options.force_new_cluster {
             Start::ForceNew
         } else {
@@ -138,8 +154,12 @@ impl Server {
             compacted: compacted.clone(),
             slow: slow_applies(&options, &metrics),
         });
-        let node = Node::start(raft, start, machine, members.clone())
+        let starting = threads
+            .raft
+            .spawn(Node::start(raft, start, machine, members.clone()).boxed());
+        let node = AbortOnDropHandle::new(starting)
             .await
+            .map_err(|e| start_error("start the log", e))?
             .map_err(|e| start_error("start the log", e))?;
         let handler = node.peer_handler();
         let node = Arc::new(node);
@@ -152,6 +172,7 @@ impl Server {
             messenger: members.clone(),
             metrics,
             compacted,
+            threads,
         };
         let mut server = Self::assemble(&options, parts)?;
         (server.node, server.peers) = (weak_node, Arc::downgrade(&members));
@@ -177,6 +198,7 @@ impl Server {
             messenger,
             metrics,
             compacted,
+            threads,
         } = parts;
         let log: Arc<dyn Log> = Arc::new(MeteredLog {
             log,
@@ -221,6 +243,7 @@ impl Server {
             compacted,
             failure: watch::Sender::new(None),
             damage: OnceLock::new(),
+            threads,
         });
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
         // Boxed, all of them: the runtime's own code for a task is compiled for each type of future.
@@ -277,7 +300,8 @@ impl Server {
         };
         let direct = grpc::Direct::new(&services, &around)?;
         let grpc = grpc::router(services, &around);
-        let routers = http::routers(grpc, direct, &self.core, &options.http, &options.limits);
+        let routers =
+            http::routers(grpc, direct, &self.core, &options.http, &options.limits).with_bulk(&self.core.threads.bulk);
         let limits = ConnectionLimits::new(&options.limits);
         tracing::info!("ready to serve client requests");
         for bound in listeners {
@@ -289,6 +313,7 @@ impl Server {
                 service,
                 limits,
                 Audience::Clients,
+                self.core.threads.clients.clone(),
                 self.stop.clone(),
             ));
         }
@@ -423,10 +448,12 @@ impl Server {
         if let Err(error) = self.core.log.shutdown().await {
             tracing::warn!(%error, "close the log");
         }
-        let store = Arc::downgrade(&self.core.store);
+        self.core.threads.end.cancel();
+        // The last owner closes the files, and that must not be another thread.
+        let store = self.core.store.clone();
         drop(self);
         let closed = tokio::time::timeout(CLOSE_TIMEOUT, async {
-            while store.strong_count() > 0 {
+            while Arc::strong_count(&store) > 1 {
                 tokio::time::sleep(CLOSE_LOOK).await;
             }
         });
@@ -541,7 +568,8 @@ fn announce(bound: &Bound) {
     };
     if bound.wanted.tls.is_some() {
         tracing::info!(traffic, address, "serving client traffic securely");
-    } else {
+    }
+    if bound.wanted.tls.is_none() || bound.also_plain {
         tracing::info!(
             traffic,
             address,

@@ -62,28 +62,15 @@ impl SlowApplies {
         );
     }
 
-    pub fn tell_range(&self, begun: Instant, request: &pb::RangeRequest, response: &pb::RangeResponse) {
-        if self.is_slow(begun) {
-            let text = format!(
-                "range_response_count:{} size:{}",
-                response.kvs.len(),
-                response.encoded_len()
-            );
-            self.tell(
-                begun.elapsed(),
-                "read-only range ",
-                &range_text(request),
-                &text,
-                None,
-                1,
-            );
-        }
+    pub fn tell_whole(&self, begun: Instant, request: &pb::RangeRequest, response: &pb::RangeResponse) {
+        self.tell_range(begun.elapsed(), request, response.kvs.len(), || response.encoded_len());
     }
 
-    /// A range that was read in pieces, which took so long together.
-    pub fn tell_pieces(&self, took: Duration, request: &pb::RangeRequest, count: u64, bytes: u64) {
+    /// Counts a range that was read, and logs a slow one.
+    pub fn tell_range(&self, took: Duration, request: &pb::RangeRequest, count: usize, bytes: impl FnOnce() -> usize) {
+        self.metrics.requests.ranged(true, took);
         if !self.limit.is_zero() && took > self.limit {
-            let text = format!("range_response_count:{count} size:{bytes}");
+            let text = format!("range_response_count:{count} size:{}", bytes());
             self.tell(took, "read-only range ", &range_text(request), &text, None, 1);
         }
     }
@@ -110,6 +97,20 @@ impl SlowApplies {
     }
 }
 
+type Applied = Result<Vec<Response>, StorageError>;
+
+impl WatchedStore {
+    fn watched(&self, entries: &[LogEntry], apply: fn(&Store, &[LogEntry]) -> Applied) -> Applied {
+        let begun = Instant::now();
+        let responses = apply(&self.store, entries)?;
+        self.slow.tell_batch(begun, entries, &responses);
+        if self.store.trim_pending() {
+            self.compacted.notify_one();
+        }
+        Ok(responses)
+    }
+}
+
 impl StateMachine for WatchedStore {
     type Response = Response;
 
@@ -117,14 +118,13 @@ impl StateMachine for WatchedStore {
         self.store.applied_state()
     }
     fn apply(&self, entries: &[LogEntry]) -> Result<Vec<Response>, StorageError> {
-        let begun = Instant::now();
-        let responses = self.store.apply(entries)?;
-        self.slow.tell_batch(begun, entries, &responses);
-        if self.store.trim_pending() {
-            self.compacted.notify_one();
-        }
-        Ok(responses)
+        self.watched(entries, Store::apply)
     }
+
+    fn apply_briefly(&self, entries: &[LogEntry]) -> Applied {
+        self.watched(entries, Store::apply_briefly)
+    }
+
     fn durable_index(&self) -> Result<u64, StorageError> {
         self.store.durable_index()
     }

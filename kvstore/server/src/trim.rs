@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio_util::sync::CancellationToken;
 
 /// While others write, rests between slices take so many times as long as the slices.
-const RESTS: u32 = 19;
+const RESTS: u32 = 3;
 /// How long to wait for readers at revisions that the compaction would take.
 const READER_WAIT: Duration = Duration::from_millis(100);
 
@@ -25,14 +25,14 @@ fn unix_seconds() -> i64 {
 fn pass(core: &Core, stop: &CancellationToken) -> Result<(u64, Slice), StorageError> {
     let (mut slices, mut pace) = (0, runtime::Pace::resting(RESTS));
     loop {
-        let (begun, revision) = (Instant::now(), core.store.revision());
+        let begun = Instant::now();
         let slice = core.store.trim_slice()?;
         core.metrics.store.compaction_pause_ms.observe(ms(begun));
         slices += 1;
         if slice != Slice::More || stop.is_cancelled() {
             return Ok((slices, slice));
         }
-        pace.rest(core.store.revision() == revision);
+        pace.rest(core.store.revision().unsigned_abs());
     }
 }
 

@@ -246,6 +246,7 @@ impl Cluster {
         options.flush_entries = FLUSH_ENTRIES;
         options.catchup_entries = CATCHUP_ENTRIES;
         options.disk = Some(disk.clone());
+        options.applies_apart = self.options.applies_apart;
         options.member = member(id);
         let start = place.start.clone();
         place.life = Some(Life {

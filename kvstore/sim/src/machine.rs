@@ -128,6 +128,14 @@ impl StateMachine for Machine {
         Ok(responses)
     }
 
+    /// Some entries count as long, so that both threads apply in turns.
+    fn apply_briefly(&self, entries: &[LogEntry]) -> Result<Vec<Response>, StorageError> {
+        let brief = entries
+            .split(|entry| (entry.index + self.member).is_multiple_of(16))
+            .next();
+        self.apply(brief.unwrap_or_default())
+    }
+
     fn durable_index(&self) -> Result<u64, StorageError> {
         self.store.durable_index()
     }

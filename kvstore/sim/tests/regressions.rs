@@ -4,12 +4,15 @@
 use keelson_sim::{Options, run};
 
 fn good(seed: u64, steps: u64) {
-    let report = run(&Options {
-        steps,
-        ..Options::new(seed)
-    })
-    .unwrap();
-    assert_eq!(report.violation, None, "seed {seed}\n{}", report.lines.join("\n"));
+    for applies_apart in [false, true] {
+        let report = run(&Options {
+            steps,
+            applies_apart,
+            ..Options::new(seed)
+        })
+        .unwrap();
+        assert_eq!(report.violation, None, "seed {seed}\n{}", report.lines.join("\n"));
+    }
 }
 
 /// A follower applied what a quorum had and its own disk had not yet. Its state was flushed, the power went, and the log

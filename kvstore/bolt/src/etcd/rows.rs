@@ -5,10 +5,11 @@ use super::contents::{Contents, Lease};
 use super::keys::{RevKey, Versions};
 use super::meta::MemberRow;
 use crate::tree::{Root, Tree};
-use crate::{Error, Writer};
+use crate::{Error, Layout, Writer};
 use crc::{CRC_32_ISCSI, Crc, Digest, Table};
 use prost::Message;
 use std::fs::File;
+use std::io::{BufWriter, Write};
 
 /// Where rows go. Buckets come in ascending order, and so do the rows of each.
 pub trait Sink {
@@ -17,8 +18,8 @@ pub trait Sink {
 }
 
 /// A bbolt file.
-pub struct FileSink {
-    writer: Writer,
+pub struct FileSink<W = BufWriter<File>> {
+    writer: Writer<W>,
     under_way: Option<(&'static [u8], Tree)>,
     done: Vec<(Vec<u8>, Root)>,
 }
@@ -32,13 +33,6 @@ impl FileSink {
         })
     }
 
-    fn close(&mut self) -> Result<(), Error> {
-        if let Some((name, tree)) = self.under_way.take() {
-            self.done.push((name.to_vec(), tree.finish(&mut self.writer)?));
-        }
-        Ok(())
-    }
-
     /// Makes the file whole; it is not synced.
     pub fn finish(mut self) -> Result<File, Error> {
         self.close()?;
@@ -46,7 +40,32 @@ impl FileSink {
     }
 }
 
-impl Sink for FileSink {
+impl<W: Write + 'static> FileSink<W> {
+    /// Writes from the first byte to the last. The file is valid if `layout` is what [`FileSink::end`] returns, which a
+    /// first pass without one finds out.
+    pub fn stream(out: W, layout: Option<&Layout>) -> Result<Self, Error> {
+        Ok(FileSink {
+            writer: Writer::stream(out, layout)?,
+            under_way: None,
+            done: Vec::new(),
+        })
+    }
+
+    /// Writes the last pages.
+    pub fn end(mut self) -> Result<Layout, Error> {
+        self.close()?;
+        Ok(self.writer.end(self.done)?.1)
+    }
+
+    fn close(&mut self) -> Result<(), Error> {
+        if let Some((name, tree)) = self.under_way.take() {
+            self.done.push((name.to_vec(), tree.finish(&mut self.writer)?));
+        }
+        Ok(())
+    }
+}
+
+impl<W: Write + 'static> Sink for FileSink<W> {
     fn bucket(&mut self, name: &'static [u8]) -> Result<(), Error> {
         self.close()?;
         self.under_way = Some((name, Tree::new()));

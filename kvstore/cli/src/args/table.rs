@@ -101,6 +101,7 @@ pub static FLAGS: &[Flag] = &[
     flag(Member, "wal-dir", Text(|s| &mut s.wal_dir), "", "Folder of the log, when it has a disk of its own."),
     flag(Member, "snapshot-count", Uint(|s| &mut s.snapshot_count), "10000", "Entries applied after which the state is flushed and the log cut; below the default to the letter, from there on bytes count too."),
     flag(Member, "snapshot-catchup-entries", Uint(|s| &mut s.snapshot_catchup_entries), "5000", "Entries kept in the log for members that lag."),
+    flag(Member, "serving-threads", Uint(|s| &mut s.serving_threads), "0", "Threads that serve clients; from 2 on, Raft and apply have their own too. 0: one for each core, or 1 on up to two cores. Not in etcd."),
     flag(Member, "heartbeat-interval", Uint(|s| &mut s.heartbeat_ms), "100", "Milliseconds between heartbeats of the leader."),
     flag(Member, "election-timeout", Uint(|s| &mut s.election_ms), "1000", "Milliseconds without a heartbeat after which a member stands for election."),
     flag(Member, "initial-election-tick-advance", Bool(|s| &mut s.initial_election_tick_advance), "true", "Stand for election sooner right after the start.").without_effect("a member that starts waits a full election timeout unless it is alone"),

@@ -192,6 +192,9 @@ impl Cluster {
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ETCD_")) {
             command.env_remove(name);
         }
+        if matches!(kind, Kind::Ours) && number == 2 {
+            command.arg("--serving-threads=2");
+        }
         member.process = Some(
             net.inside(|| command.spawn())
                 .unwrap_or_else(|e| panic!("start {kind:?}: {e}")),

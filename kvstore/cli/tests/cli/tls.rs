@@ -202,3 +202,27 @@ fn members_that_make_their_own_certificates_work_together() {
     let members = three(&["--peer-auto-tls"]);
     work_together(&members);
 }
+
+#[test]
+fn one_port_serves_tls_and_plain_text() {
+    let place = Place::new();
+    let ca = place.authority("ca");
+    place.put("trusted.pem", ca.pem());
+    place.issue(&ca, "server", "server", 1, &["127.0.0.1"]);
+    place.issue(&ca, "alice", "alice", 2, &[]);
+    let port = crate::program::free_port();
+    let [plain, secure] = ["http", "https"].map(|scheme| format!("{scheme}://127.0.0.1:{port}"));
+    let mut member = start(
+        &place,
+        &[
+            "--listen-client-urls",
+            &format!("{plain},{secure}"),
+            "--serving-threads=2",
+        ],
+    );
+    member.client = secure;
+    member.ctl(&strs(&place.as_user("ca", "alice", &["put", "a", "b"])));
+    member.ctl_fails(&["--cacert", &place.text("trusted.pem"), "get", "a"]);
+    member.client = plain;
+    assert_eq!(member.ctl(&["get", "a", "--print-value-only"]).trim(), "b");
+}

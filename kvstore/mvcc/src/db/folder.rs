@@ -117,12 +117,6 @@ impl Folder {
         }
     }
 
-    /// A file without a name, on the disk that the store is on.
-    pub fn scratch(&self) -> Result<File, StorageError> {
-        let disk = parent(&self.path);
-        tempfile::tempfile_in(disk).map_err(|e| failed("create a file without a name in", disk, &e))
-    }
-
     pub fn open(&self) -> Result<Rocks, StorageError> {
         let mut found = siblings(&self.path)?;
         if let Some((_, newest)) = found.installed.pop() {
@@ -222,15 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scratch_file_lies_beside_the_state() {
-        use std::os::fd::AsRawFd;
-        let root = tempfile::tempdir().unwrap();
-        let file = Folder::new(&root.path().join("state"), 1 << 20).scratch().unwrap();
-        let place = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).unwrap();
-        assert_eq!(place.parent().unwrap(), root.path().canonicalize().unwrap());
-    }
 
-    #[test]
     fn a_crash_in_any_step_leaves_the_old_or_the_new() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("state");

@@ -7,6 +7,7 @@
 //! A [`Home`] is the place; a [`Db`] is what is open in it. [`Home::stage`] makes a second, empty one beside the live
 //! one, which [`Staged::commit`] puts in its place: after a crash the place holds the one or the other, never a mixture.
 
+mod cache;
 mod folder;
 mod listed;
 mod memory;
@@ -63,6 +64,14 @@ impl Db {
     /// The record at a version; `None` if a compaction took it.
     pub fn data(&self, version: Version) -> Result<Option<Bytes>, StorageError> {
         self.get(Cf::Data, &version.data_key())
+    }
+
+    /// The same, for a record that is likely to be asked for again.
+    pub fn cached_data(&self, version: Version) -> Result<Option<Bytes>, StorageError> {
+        match self {
+            Db::Rocks(db) => db.records.get(version, || self.data(version)),
+            Db::Memory(_) => self.data(version),
+        }
     }
 
     fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
@@ -172,6 +181,11 @@ impl Db {
             }
             _ => Err(StorageError("a batch of the other engine".to_owned())),
         }
+    }
+
+    /// Whether a write may have to wait for flushes or compactions.
+    pub fn may_stall(&self) -> bool {
+        matches!(self, Db::Rocks(db) if db.may_stall())
     }
 
     /// Makes everything written so far durable, in all column families at one point.
@@ -303,14 +317,6 @@ impl Home {
         match self {
             Home::Folder(folder) => folder.open_to_read().map(Db::Rocks),
             Home::Memory(disk) => Ok(Db::Memory(disk.open())),
-        }
-    }
-
-    /// A file without a name, for what is made of the store and sent away: it goes when it is closed, or in a crash.
-    pub fn scratch(&self) -> Result<std::fs::File, StorageError> {
-        match self {
-            Home::Folder(folder) => folder.scratch(),
-            Home::Memory(_) => Err(StorageError("a store in memory has no place for files".to_owned())),
         }
     }
 

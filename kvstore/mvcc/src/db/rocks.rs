@@ -1,5 +1,6 @@
 //! RocksDB as this crate uses it: three column families, no write-ahead log, all of them flushed together.
 
+use super::cache::Records;
 use super::{Cf, folder, split_version_key};
 use crate::revision::Version;
 use crate::state_machine::StorageError;
@@ -23,8 +24,9 @@ const META_WRITE_BUFFER_BYTES: usize = 1 << 20;
 /// Memtables of one column family that may wait for the disk: a burst, as of a compaction's deletions, must not stop
 /// apply. They are there only while they wait.
 const WRITE_BUFFERS_MAX: i32 = 6;
-/// One flushes, and two compact: a long compaction, as of a defragmentation, keeps none of the short ones waiting.
-const BACKGROUND_JOBS: i32 = 3;
+/// So many flush, and as many compact. One flush goes on while another syncs, and a long compaction, as of a
+/// defragmentation, keeps none of the short ones waiting.
+const BACKGROUND_JOBS: i32 = 2;
 /// Files are written out as they grow, bytes: what is left for the sync at their end would hold up the log's own.
 const BYTES_PER_SYNC: u64 = 1 << 20;
 /// Files of tables that are open at once: half of what the process may open, between these.
@@ -40,6 +42,8 @@ const KEY_FILE_BYTES: u64 = 2 << 20;
 const L0_SLOWDOWN_FILES: i32 = 40;
 const L0_STOP_FILES: i32 = 80;
 
+/// Bytes written between two looks at how far flushes are behind.
+const LOOK_EVERY_BYTES: usize = 1 << 20;
 /// Block cache of a frozen copy, which is read once from its start to its end, bytes.
 const FROZEN_CACHE_BYTES: usize = 1 << 20;
 
@@ -72,7 +76,10 @@ pub struct Rocks {
     files: RemoveOnDrop,
     /// The store's plain name, which everything beside it is named after.
     base: PathBuf,
+    pub(super) records: Records,
     data_write_buffer_bytes: AtomicUsize,
+    /// Bytes written since flushes were last seen to keep up.
+    unchecked_bytes: AtomicUsize,
 }
 
 fn open_files() -> i32 {
@@ -93,8 +100,13 @@ fn options() -> Options {
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_atomic_flush(true);
+    options.set_allow_concurrent_memtable_write(false);
     options.set_paranoid_checks(true);
-    options.set_max_background_jobs(BACKGROUND_JOBS);
+    #[allow(deprecated, reason = "its successor gives flushes only a quarter of the jobs")]
+    {
+        options.set_max_background_flushes(BACKGROUND_JOBS);
+        options.set_max_background_compactions(BACKGROUND_JOBS);
+    }
     options.set_max_open_files(open_files());
     options.set_max_file_opening_threads(1);
     options.set_skip_stats_update_on_db_open(true);
@@ -132,6 +144,8 @@ fn descriptors(cache_bytes: usize) -> impl Iterator<Item = ColumnFamilyDescripto
         cf.set_block_based_table_factory(&table);
         if family == Cf::Key {
             cf.set_target_file_size_base(KEY_FILE_BYTES);
+            // No request reads it, so its rows are appended, and sorted by the flush.
+            cf.set_memtable_factory(rocksdb::MemtableFactory::Vector);
         }
         cf.set_compression_type(DBCompressionType::Lz4);
         cf.set_level_compaction_dynamic_level_bytes(true);
@@ -151,7 +165,10 @@ fn descriptors(cache_bytes: usize) -> impl Iterator<Item = ColumnFamilyDescripto
 impl Rocks {
     pub fn open(path: &Path, base: &Path, cache_bytes: usize) -> Result<Rocks, StorageError> {
         let db = DB::open_cf_descriptors(&options(), path, descriptors(cache_bytes))?;
-        let rocks = Rocks::over(db, path, base, false);
+        let rocks = Rocks {
+            records: Records::new(cache_bytes / 2),
+            ..Rocks::over(db, path, base, false)
+        };
         rocks.fit_memtable()?;
         Ok(rocks)
     }
@@ -170,7 +187,9 @@ impl Rocks {
                 armed: AtomicBool::new(remove),
             },
             base: base.to_owned(),
+            records: Records::new(0),
             data_write_buffer_bytes: AtomicUsize::new(WRITE_BUFFER_BYTES),
+            unchecked_bytes: AtomicUsize::new(LOOK_EVERY_BYTES),
         }
     }
 
@@ -277,7 +296,30 @@ impl Rocks {
     }
 
     pub fn write(&self, batch: RocksBatch<'_>) -> Result<(), StorageError> {
+        self.unchecked_bytes.fetch_add(batch.bytes(), Ordering::Relaxed);
         Ok(self.db.write_without_wal(batch.rows)?)
+    }
+
+    /// RocksDB delays the very write that crosses a limit, so this turns true somewhat before.
+    pub fn may_stall(&self) -> bool {
+        if self.unchecked_bytes.load(Ordering::Relaxed) < LOOK_EVERY_BYTES {
+            return false;
+        }
+        let limits = [
+            ("rocksdb.num-immutable-mem-table", WRITE_BUFFERS_MAX / 2),
+            ("rocksdb.num-files-at-level0", L0_SLOWDOWN_FILES - WRITE_BUFFERS_MAX),
+        ];
+        let is_behind = Cf::ALL.into_iter().flat_map(|cf| self.cf(cf)).any(|cf| {
+            limits.iter().any(|(name, limit)| {
+                self.db
+                    .property_int_value_cf(cf, *name)
+                    .is_ok_and(|n| n >= Some(*limit as u64))
+            })
+        });
+        if !is_behind {
+            self.unchecked_bytes.store(0, Ordering::Relaxed);
+        }
+        is_behind
     }
 
     pub fn flush(&self) -> Result<(), StorageError> {

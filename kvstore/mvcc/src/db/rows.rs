@@ -4,8 +4,8 @@ use crate::revision::Version;
 use prost::encoding::decode_varint;
 use smallvec::SmallVec;
 
-pub fn version_key(key: &[u8], version: Version) -> Vec<u8> {
-    let mut out = Vec::with_capacity(key.len() + crate::revision::DATA_KEY_BYTES);
+pub fn version_key(key: &[u8], version: Version) -> SmallVec<[u8; 128]> {
+    let mut out = SmallVec::with_capacity(key.len() + crate::revision::DATA_KEY_BYTES);
     out.extend_from_slice(key);
     out.extend_from_slice(&version.data_key());
     out

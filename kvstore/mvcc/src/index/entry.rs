@@ -103,7 +103,7 @@ impl Entry {
         if self.is_live() {
             Weight::of_record(self.latest.bytes)
         } else {
-            Weight::default()
+            Weight::DELETED
         }
     }
 
@@ -121,6 +121,15 @@ impl Entry {
         let n = older.partition_point(|v| v.main <= main);
         n.checked_sub(1)
             .and_then(|i| older.get(i))
+            .map(|packed| packed.recorded())
+    }
+
+    /// All changes that it knows, ascending.
+    pub fn history(&self) -> impl Iterator<Item = Recorded> {
+        self.older
+            .iter()
+            .flat_map(|older| older.iter())
+            .chain([&self.latest])
             .map(|packed| packed.recorded())
     }
 

@@ -199,7 +199,7 @@ impl Leaf {
             bytes: 0,
         };
         entry.push(recorded, entry.create, 0);
-        Some((previous, Weight::default() - before))
+        Some((previous, Weight::DELETED - before))
     }
 
     /// Adds a change read back from disk; for one key they come in ascending order.

@@ -135,6 +135,7 @@ proptest! {
                 let bytes = record_bytes(key, entry.create, versions.last().unwrap().rev.main, entry.version);
                 expected += Weight::of_record(bytes);
             }
+            expected.entries = model.range(key(a)..key(b)).count() as u64;
         }
         prop_assert_eq!(index.weight(&range), expected);
         prop_assert_eq!(built(&model, &index).weight(&range), expected);

@@ -2,19 +2,30 @@
 
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 
-/// Of live keys alone. Sums and differences wrap, so that a difference may be one of either sign.
+/// Sums and differences wrap, so that a difference may be one of either sign.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Weight {
+    /// Live keys.
     pub keys: u64,
+    /// These and the deleted ones that no compaction has dropped: what a walk visits.
+    pub entries: u64,
     /// Bytes of the `kvs` of an answer that lists the newest records of these keys.
     pub bytes: u64,
 }
 
 impl Weight {
+    /// Of one deleted key.
+    pub const DELETED: Weight = Weight {
+        keys: 0,
+        entries: 1,
+        bytes: 0,
+    };
+
     /// Of one key whose newest record has so many bytes.
     pub fn of_record(bytes: u32) -> Weight {
         Weight {
             keys: 1,
+            entries: 1,
             bytes: listed_bytes(bytes),
         }
     }
@@ -31,6 +42,7 @@ impl Add for Weight {
     fn add(self, other: Weight) -> Weight {
         Weight {
             keys: self.keys.wrapping_add(other.keys),
+            entries: self.entries.wrapping_add(other.entries),
             bytes: self.bytes.wrapping_add(other.bytes),
         }
     }
@@ -41,6 +53,7 @@ impl Sub for Weight {
     fn sub(self, other: Weight) -> Weight {
         Weight {
             keys: self.keys.wrapping_sub(other.keys),
+            entries: self.entries.wrapping_sub(other.entries),
             bytes: self.bytes.wrapping_sub(other.bytes),
         }
     }

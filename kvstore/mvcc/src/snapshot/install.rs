@@ -2,11 +2,13 @@
 
 use super::chunk::{Parts, Position};
 use crate::auth::AuthChange;
+use crate::counts::Commit;
 use crate::db::Staged;
 use crate::leases::{LeaseChange, Leases};
 use crate::state_machine::{AppliedState, SnapshotWriter, StorageError};
 use crate::store::{State, Store};
 use bytes::Bytes;
+use parking_lot::RwLockUpgradableReadGuard;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -71,7 +73,7 @@ impl Install {
         let applied = new.applied.clone();
         let mut progress = store.trimming.lock();
         self.check_turn()?;
-        let mut state = store.state.write();
+        let state = store.state.upgradable_read();
         if applied.index < state.applied.index || new.revision < state.revision {
             return Err(StorageError(format!(
                 "a snapshot of entry {} and revision {} comes where {} and {} are applied",
@@ -80,7 +82,10 @@ impl Install {
         }
         // Should this fail half way, the folder may already hold the new state while memory has the old one: the
         // error ends the process, as every error of the storage does.
+        store.tell(Commit::InstallBegins);
         let db = self.staged.commit(&store.home)?;
+        store.tell(Commit::InstallEnds);
+        let mut state = RwLockUpgradableReadGuard::upgrade(state);
         let before = store.db.swap(db);
         before.retire();
         new.generation = state.generation + 1;

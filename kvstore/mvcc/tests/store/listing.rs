@@ -71,11 +71,11 @@ fn check(store: &Arc<Store>, request: &pb::RangeRequest, piece: u64, mut meanwhi
     let mut given = Vec::new();
     while listing.keys_left() > 0 {
         let before = given.len();
-        listing.next(piece, &mut given).unwrap();
+        listing.next(piece).unwrap().read(&mut given).unwrap();
         assert!(given.len() > before);
         meanwhile();
     }
-    listing.next(piece, &mut given).unwrap();
+    listing.next(piece).unwrap().read(&mut given).unwrap();
     assert!(given == expected, "the same bytes");
 }
 

@@ -8,5 +8,6 @@ mod cluster;
 mod common;
 mod dump;
 mod listing;
+mod long;
 mod model;
 mod snapshot;

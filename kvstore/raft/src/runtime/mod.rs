@@ -9,12 +9,14 @@ mod pace;
 mod simulated;
 mod task;
 mod time;
+mod worker;
 
 pub use openraft_side::Runtime;
 pub use pace::Pace;
 pub use simulated::{Simulator, TakenOver, take_over};
 pub use task::{JoinError, JoinHandle, spawn, spawn_aside, spawn_blocking};
 pub use time::{Elapsed, Instant, Sleep, Timeout, sleep, sleep_until, timeout, timeout_at};
+pub(crate) use worker::Worker;
 
 use rand::RngCore;
 

@@ -1,6 +1,6 @@
 //! Upkeep in small bits with rests between them, so that what is served finds the processor and the disk free.
 
-use super::{Instant, sleep};
+use super::Instant;
 use std::time::Duration;
 
 /// Rests shorter than this are put off: a sleeping thread is late by about as much.
@@ -8,12 +8,18 @@ const REST_MIN: Duration = Duration::from_millis(1);
 /// However long a bit took (its thread may not have had the processor), the next one begins after this.
 const REST_MAX: Duration = Duration::from_millis(50);
 
+/// Without a write for this long, nobody is in the way. One bit of work proves nothing: it may have kept the writers off the core.
+const QUIET: Duration = Duration::from_millis(10);
+
 /// Keeps work to a share of the time.
 pub struct Pace {
     /// Rest for each unit of work.
     rests: u32,
     since: Instant,
     owed: Duration,
+    /// The last count of writes, and when it changed.
+    writes: Option<u64>,
+    written: Option<Instant>,
 }
 
 impl Pace {
@@ -23,6 +29,8 @@ impl Pace {
             rests,
             since: Instant::now(),
             owed: Duration::ZERO,
+            writes: None,
+            written: None,
         }
     }
 
@@ -38,22 +46,31 @@ impl Pace {
         std::mem::take(&mut self.owed).min(REST_MAX)
     }
 
-    /// For a thread of its own.
-    pub fn rest(&mut self, idle: bool) {
-        let rest = self.owes(idle);
-        if !rest.is_zero() {
-            std::thread::sleep(rest);
+    fn is_quiet(&mut self, writes: u64) -> bool {
+        if self.writes.replace(writes).is_some_and(|before| before != writes) {
+            self.written = Some(Instant::now());
         }
+        self.written.is_none_or(|at| at.elapsed() > QUIET)
+    }
+
+    /// A bit of work begins now: the time since the last rest was spent waiting.
+    pub fn begin(&mut self) {
         self.since = Instant::now();
     }
 
-    /// For a task.
-    pub async fn rest_async(&mut self) {
-        let rest = self.owes(false);
+    /// Ends a bit of work, and tells how long to rest. `writes` is a count that changes with each write of others.
+    pub fn end(&mut self, writes: u64) -> Duration {
+        let idle = self.is_quiet(writes);
+        self.owes(idle)
+    }
+
+    /// Rests between two bits of work, on a thread of its own.
+    pub fn rest(&mut self, writes: u64) {
+        let rest = self.end(writes);
         if !rest.is_zero() {
-            sleep(rest).await;
+            std::thread::sleep(rest);
         }
-        self.since = Instant::now();
+        self.begin();
     }
 }
 
@@ -81,15 +98,14 @@ mod tests {
         assert_eq!(worked(&mut pace, Duration::from_secs(1), false), REST_MAX);
     }
 
-    #[tokio::test]
-    async fn a_rest_is_taken() {
+    #[test]
+    fn a_rest_is_taken_from_a_write_until_it_is_quiet() {
         let mut pace = Pace::resting(1);
+        assert!(pace.is_quiet(7) && pace.is_quiet(7));
         let began = Instant::now();
         pace.since = began - REST_MAX;
-        pace.rest(false);
+        pace.rest(8);
         assert!(began.elapsed() >= REST_MAX);
-        pace.since = began;
-        pace.rest_async().await;
-        assert!(began.elapsed() >= REST_MAX * 2);
+        assert!(pace.is_quiet(8));
     }
 }

@@ -28,6 +28,8 @@ struct Session {
     next: Bytes,
     /// Gone when all pieces are there.
     writer: Option<Box<dyn SnapshotWriter>>,
+    /// Has the writer while it takes a piece in, so that the next one travels meanwhile.
+    writing: Option<runtime::JoinHandle<Result<Box<dyn SnapshotWriter>, keelson_mvcc::StorageError>>>,
     installing: Option<watch::Receiver<Option<Outcome>>>,
     touched: Instant,
 }
@@ -151,6 +153,7 @@ impl Receiver {
             pieces: 0,
             next: Bytes::new(),
             writer: Some(writer),
+            writing: None,
             installing: None,
             touched: Instant::now(),
         })
@@ -221,14 +224,24 @@ impl Session {
         if crc32fast::hash(&piece.data) != piece.checksum {
             return Err(failed("a piece of a snapshot was damaged on its way"));
         }
+        self.written().await?;
         let mut writer = self.writer.take().ok_or_else(|| failed("the snapshot is complete"))?;
         let data = piece.data;
-        let written = runtime::spawn_blocking(move || writer.add(data).map(|()| writer)).await;
-        self.writer = Some(written.map_err(failed)?.map_err(failed)?);
+        self.writing = Some(runtime::spawn_blocking(move || writer.add(data).map(|()| writer)));
         self.pieces += 1;
         let last = piece.next.is_none();
         self.next = piece.next.unwrap_or_default();
+        if last {
+            self.written().await?;
+        }
         Ok(last)
+    }
+
+    async fn written(&mut self) -> Result<(), TransportError> {
+        if let Some(writing) = self.writing.take() {
+            self.writer = Some(writing.await.map_err(failed)?.map_err(failed)?);
+        }
+        Ok(())
     }
 }
 

@@ -18,8 +18,8 @@ use std::sync::{Arc, atomic::Ordering};
 /// One answer is waited for this long at least; a disk that takes a piece in may be slow.
 const ANSWER_MIN: std::time::Duration = std::time::Duration::from_secs(10);
 
-/// This member serves meanwhile: rests between pieces take so many times as long as the pieces.
-const RESTS: u32 = 2;
+/// While others write, rests take so many times as long as the reading of the pieces.
+const RESTS: u32 = 4;
 
 /// The place where the next piece begins.
 #[derive(Clone, Default)]
@@ -174,7 +174,12 @@ async fn run(
         // The next piece is read while this one is on its way.
         let ahead = async {
             match next {
-                Some(token) => sending.read(token).await.map(Some),
+                Some(token) => {
+                    pace.begin();
+                    let read = sending.read(token).await;
+                    runtime::sleep(pace.end(context.published.committed.load(Ordering::Relaxed))).await;
+                    read.map(Some)
+                }
                 None => Ok(None),
             }
         };
@@ -183,6 +188,5 @@ async fn run(
             ready = Some((at.sequence.saturating_add(1), chunk));
         }
         answer = answered?;
-        pace.rest_async().await;
     }
 }

@@ -357,6 +357,7 @@ impl Cluster {
         o.flush_log_bytes = self.flush_log_bytes;
         o.catchup_entries = self.catchup_entries;
         o.member = member(id);
+        o.applies_apart = id.is_multiple_of(2);
         // As short as a busy machine bears.
         o.timers = Timers {
             heartbeat: Duration::from_millis(40),

@@ -37,6 +37,8 @@ impl StoreBuilder<Types, LogStore, MachineAdapter, tempfile::TempDir> for Builde
             marker: marker.clone(),
             flush_log_bytes: u64::MAX,
             flush_entries: u64::MAX,
+            published: Published::new(),
+            applies_apart: true,
         };
         let adapter = MachineAdapter::new(parts).unwrap();
         Ok((

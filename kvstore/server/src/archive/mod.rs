@@ -92,65 +92,48 @@ fn contents(holdings: &Holdings, members: &[pb::Member]) -> Contents {
     }
 }
 
-/// Rows between two looks at whether anybody still wants them, and whether others should have their turn.
+/// Rows between two looks at whether others should have their turn.
 const LOOK_EVERY_ROWS: u64 = 64;
 /// While others write, rests take so many times as long as the work.
-const RESTS: u32 = 3;
+const RESTS: u32 = 2;
 
 /// The store's versions as etcd's rows.
-struct Rows<F> {
+struct Rows {
     dump: Dump,
-    unwanted: F,
     rows: u64,
     pace: Pace,
-    /// The store's revision at the last look.
-    revision: i64,
 }
 
-impl Rows<fn() -> bool> {
+impl Rows {
     fn new(dump: Dump) -> Self {
         Rows {
-            revision: dump.holdings.revision,
             dump,
-            unwanted: || false,
             rows: 0,
             pace: Pace::resting(RESTS),
         }
     }
+}
 
-    /// Fails when nobody wants them any more.
-    fn until<F: Fn() -> bool>(self, unwanted: F) -> Rows<F> {
-        Rows {
-            dump: self.dump,
-            unwanted,
-            rows: 0,
-            pace: self.pace,
-            revision: self.revision,
-        }
+fn row_key(version: keelson_mvcc::Version) -> RevKey {
+    RevKey {
+        main: version.rev.main,
+        sub: i64::from(version.rev.sub),
+        tombstone: version.tombstone,
     }
 }
 
-impl<F: Fn() -> bool> Versions for Rows<F> {
+impl Versions for Rows {
     type Error = ArchiveError;
 
     fn next(&mut self) -> Result<Option<(RevKey, bytes::Bytes)>, ArchiveError> {
         self.rows += 1;
         if self.rows.is_multiple_of(LOOK_EVERY_ROWS) {
-            if (self.unwanted)() {
-                return Err(ArchiveError::Refused("nobody takes the snapshot any more".to_owned()));
-            }
-            let before = std::mem::replace(&mut self.revision, self.dump.current_revision());
-            self.pace.rest(self.revision == before);
+            self.pace.rest(self.dump.current_revision().unsigned_abs());
         }
-        let next = self.dump.next_version()?;
-        Ok(next.map(|(version, record)| {
-            let rev = RevKey {
-                main: version.rev.main,
-                sub: i64::from(version.rev.sub),
-                tombstone: version.tombstone,
-            };
-            (rev, record)
-        }))
+        Ok(self
+            .dump
+            .next_version()?
+            .map(|(version, record)| (row_key(version), record)))
     }
 }
 

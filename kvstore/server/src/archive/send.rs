@@ -1,19 +1,19 @@
 //! Maintenance.Snapshot: a bbolt file in pieces, and its SHA-256 behind it.
 //!
-//! The file is built first, on the store's disk, because its length is told with the first piece and its meta pages
-//! are written last. It has no name: whatever happens, nothing is left of it.
+//! The file is never stored. Its length and its meta pages come first, so it is laid out once from the lengths that the
+//! index knows. Then one thread builds it and another hashes it, as fast as the client takes it.
 
-use super::{ArchiveError, Rows, contents};
+use super::{ArchiveError, Rows, contents, row_key};
 use crate::status;
+use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use keelson_bolt::etcd::{FileSink, STORAGE_VERSION, write};
-use keelson_mvcc::Store;
+use keelson_bolt::etcd::{FileSink, RevKey, STORAGE_VERSION, Versions, write};
+use keelson_mvcc::{Store, Version};
 use keelson_proto::etcdserverpb as pb;
-use keelson_raft::runtime::{self, Pace};
+use keelson_raft::runtime;
 use sha2::{Digest, Sha256};
-use std::fs::File;
-use std::os::unix::fs::FileExt;
+use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -24,13 +24,12 @@ pub type SnapshotStream = BoxStream<'static, Result<pb::SnapshotResponse, Status
 
 /// Bytes of one message: etcd's `snapshotSendBufferSize`.
 const PIECE_BYTES: usize = 32 << 10;
-/// Bytes read at once.
-const READ_BYTES: usize = 16 * PIECE_BYTES;
-/// Others are served meanwhile: rests between reads take so many times as long as the pieces before.
-const RESTS: u32 = 1;
+/// Bytes that pass from one thread to the next at once, and how many such runs may wait.
+const RUN_BYTES: usize = 8 * PIECE_BYTES;
+const RUNS_WAITING_MAX: usize = 8;
 /// Messages that wait for the client.
 const PIECES_WAITING_MAX: usize = 16;
-/// Snapshots under way at once: each is a copy of the store on its disk.
+/// Snapshots under way at once: each holds compactions back.
 pub const SNAPSHOTS_MAX: usize = 2;
 /// A client that takes no piece for this long is given up, and so makes room for others.
 const STALL_MAX: Duration = Duration::from_secs(60);
@@ -40,13 +39,93 @@ pub fn room() -> Arc<Semaphore> {
     Arc::new(Semaphore::new(SNAPSHOTS_MAX))
 }
 
-fn build(store: &Arc<Store>, members: &[pb::Member], pieces: &Pieces) -> Result<File, ArchiveError> {
+/// Bytes of the file, and how many follow them.
+type Run = (Bytes, u64);
+
+/// Rows of the right lengths, full of zeros.
+struct Blanks<I> {
+    lengths: I,
+    zeros: Bytes,
+}
+
+impl<I: Iterator<Item = (Version, usize)>> Versions for Blanks<I> {
+    type Error = ArchiveError;
+
+    fn next(&mut self) -> Result<Option<(RevKey, Bytes)>, ArchiveError> {
+        Ok(self.lengths.next().map(|(version, bytes)| {
+            if self.zeros.len() < bytes {
+                self.zeros = vec![0; bytes.next_power_of_two()].into();
+            }
+            (row_key(version), self.zeros.slice(..bytes))
+        }))
+    }
+}
+
+/// Cuts the file into runs.
+struct Runs {
+    to: mpsc::Sender<Run>,
+    run: Vec<u8>,
+    left: u64,
+}
+
+impl io::Write for Runs {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.run.len() == RUN_BYTES {
+            self.flush()?;
+        }
+        self.run.write(bytes.get(..RUN_BYTES - self.run.len()).unwrap_or(bytes))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        let run = std::mem::replace(&mut self.run, Vec::with_capacity(RUN_BYTES));
+        self.left = self.left.saturating_sub(run.len() as u64);
+        self.to
+            .blocking_send((run.into(), self.left))
+            .map_err(|_| io::ErrorKind::BrokenPipe.into())
+    }
+}
+
+/// Returns the file's length.
+fn build(store: &Arc<Store>, members: &[pb::Member], to: mpsc::Sender<Run>) -> Result<u64, ArchiveError> {
     let dump = store.dump();
     let contents = contents(&dump.holdings, members);
-    let mut sink = FileSink::create(store.scratch_file()?)?;
-    let mut rows = Rows::new(dump).until(|| pieces.is_closed());
-    write(&mut sink, &contents, &mut rows)?;
-    Ok(sink.finish()?)
+    let mut plan = FileSink::stream(io::sink(), None)?;
+    write(
+        &mut plan,
+        &contents,
+        &mut Blanks {
+            lengths: dump.lengths(),
+            zeros: Bytes::new(),
+        },
+    )?;
+    let layout = plan.end()?;
+    tracing::info!(total_bytes = layout.bytes, "sending database snapshot to client");
+    let mut file = FileSink::stream(
+        Runs {
+            to,
+            run: Vec::new(),
+            left: layout.bytes,
+        },
+        Some(&layout),
+    )?;
+    write(&mut file, &contents, &mut Rows::new(dump))?;
+    match file.end()? == layout {
+        true => Ok(layout.bytes),
+        false => Err(ArchiveError::Refused(
+            "the store's records are not those that its index names".into(),
+        )),
+    }
+}
+
+fn hash(mut from: mpsc::Receiver<Run>, to: &mpsc::Sender<Run>) -> Bytes {
+    let mut sum = Sha256::new();
+    while let Some(run) = from.blocking_recv() {
+        sum.update(&run.0);
+        if to.blocking_send(run).is_err() {
+            break;
+        }
+    }
+    Bytes::copy_from_slice(&sum.finalize())
 }
 
 fn failed(error: &dyn std::fmt::Display) -> Status {
@@ -54,7 +133,7 @@ fn failed(error: &dyn std::fmt::Display) -> Status {
     Status::internal(format!("etcdserver: snapshot: {error}"))
 }
 
-/// A snapshot of the state as of now. The stream begins when the file is built; giving it up stops the work.
+/// A snapshot of the state as of now. Giving the stream up stops the work.
 pub fn open(store: Arc<Store>, members: Vec<pb::Member>, room: &Arc<Semaphore>) -> Result<SnapshotStream, Status> {
     let permit = room
         .clone()
@@ -83,34 +162,29 @@ async fn give(pieces: &Pieces, piece: Result<pb::SnapshotResponse, Status>) -> b
 
 async fn run(store: Arc<Store>, members: Vec<pb::Member>, pieces: Pieces, permit: OwnedSemaphorePermit) {
     let began = Instant::now();
-    let listener = pieces.clone();
-    let built = runtime::spawn_aside("snapshot", move || build(&store, &members, &listener)).await;
-    let file = match built {
-        Ok(Ok(file)) => Arc::new(file),
-        Ok(Err(error)) => {
-            give(&pieces, Err(failed(&error))).await;
-            return;
+    let ((built, to_hash), (hashed, to_send)) = (mpsc::channel(RUNS_WAITING_MAX), mpsc::channel(RUNS_WAITING_MAX));
+    let building = runtime::spawn_aside("snapshot", move || build(&store, &members, built));
+    let hashing = runtime::spawn_aside("snapshot-hash", move || hash(to_hash, &hashed));
+    let is_taken = send(to_send, &pieces).await;
+    // Without the checksum, no client takes what it has for a snapshot.
+    let last = match (building.await, hashing.await) {
+        _ if !is_taken => return,
+        (Ok(Ok(total_bytes)), Ok(sum)) => {
+            tracing::info!(
+                total_bytes,
+                took_ms = began.elapsed().as_millis() as u64,
+                "successfully sent database snapshot to client"
+            );
+            Ok(message(0, sum))
         }
-        Err(_) => {
-            give(&pieces, Err(status::stopped())).await;
-            return;
-        }
+        (Ok(Err(error)), _) => Err(failed(&error)),
+        _ => Err(status::stopped()),
     };
-    match send(&file, &pieces).await {
-        Ok(Some(total_bytes)) => tracing::info!(
-            total_bytes,
-            took_ms = began.elapsed().as_millis() as u64,
-            "successfully sent database snapshot to client"
-        ),
-        Ok(None) => {}
-        Err(error) => {
-            give(&pieces, Err(failed(&error))).await;
-        }
-    }
+    give(&pieces, last).await;
     drop(permit);
 }
 
-fn message(remaining_bytes: u64, blob: bytes::Bytes) -> pb::SnapshotResponse {
+fn message(remaining_bytes: u64, blob: Bytes) -> pb::SnapshotResponse {
     // Without a header, as etcd's.
     pb::SnapshotResponse {
         header: None,
@@ -120,41 +194,15 @@ fn message(remaining_bytes: u64, blob: bytes::Bytes) -> pb::SnapshotResponse {
     }
 }
 
-/// Bytes of the file when all was sent; `None` when nobody takes it any more.
-async fn send(file: &Arc<File>, pieces: &Pieces) -> Result<Option<u64>, ArchiveError> {
-    let io = |what: &str| {
-        let what = what.to_owned();
-        move |e| ArchiveError::Io(what, e)
-    };
-    let total = file.metadata().map_err(io("read the snapshot's size"))?.len();
-    tracing::info!(total_bytes = total, "sending database snapshot to client");
-    let mut sum = Sha256::new();
-    let (mut at, mut pace) = (0, Pace::resting(RESTS));
-    while at < total {
-        let want = (total - at).min(READ_BYTES as u64) as usize;
-        let (source, mut summed) = (file.clone(), sum);
-        // Hashed there too: it takes longer than reading.
-        let read = runtime::spawn_aside("snapshot", move || {
-            let mut bytes = vec![0; want];
-            source.read_exact_at(&mut bytes, at)?;
-            summed.update(&bytes);
-            Ok((bytes, summed))
-        });
-        let (bytes, summed) = match read.await {
-            Ok(read) => read.map_err(io("read the snapshot"))?,
-            Err(_) => return Ok(None),
-        };
-        sum = summed;
-        let mut rest = bytes::Bytes::from(bytes);
-        while !rest.is_empty() {
-            let piece = rest.split_to(rest.len().min(PIECE_BYTES));
-            at += piece.len() as u64;
-            if !give(pieces, Ok(message(total - at, piece))).await {
-                return Ok(None);
+/// False: nobody takes it any more.
+async fn send(mut runs: mpsc::Receiver<Run>, pieces: &Pieces) -> bool {
+    while let Some((mut run, after)) = runs.recv().await {
+        while !run.is_empty() {
+            let piece = run.split_to(run.len().min(PIECE_BYTES));
+            if !give(pieces, Ok(message(after + run.len() as u64, piece))).await {
+                return false;
             }
         }
-        pace.rest_async().await;
     }
-    let sum = bytes::Bytes::copy_from_slice(&sum.finalize());
-    Ok(give(pieces, Ok(message(0, sum))).await.then_some(total))
+    true
 }

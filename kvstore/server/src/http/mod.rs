@@ -5,6 +5,7 @@
 
 mod access;
 mod answer;
+mod bulk;
 mod checks;
 mod health;
 mod query;

@@ -35,6 +35,16 @@ pub struct Routers {
 }
 
 impl Routers {
+    /// Has `pool` answer the calls of [`super::bulk`].
+    pub fn with_bulk(self, pool: &crate::threads::Pool) -> Routers {
+        let layer = axum::middleware::from_fn_with_state(pool.clone(), super::bulk::serve);
+        Routers {
+            grpc: self.grpc.layer(layer.clone()),
+            http: self.http.layer(layer),
+            ..self
+        }
+    }
+
     pub fn on(&self, serves: Serves) -> Split {
         let http = match serves {
             Serves::Metrics => &self.metrics,

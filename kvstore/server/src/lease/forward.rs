@@ -1,4 +1,4 @@
-//! Renewals of a follower's clients on their way to the leader: whatever waits goes together, so that a thousand
+//! Renewals on their way to a leader that has to ask a quorum: whatever waits goes together, so that a thousand
 //! clients cost a few messages.
 
 use crate::core::Core;
@@ -13,7 +13,10 @@ const WAITING_MAX: usize = 4096;
 /// Renewals in one message.
 const BATCH_MAX: usize = 1024;
 /// Messages under way at once: while one is confirmed, the next is collected.
-const BATCHES_MAX: usize = 4;
+const BATCHES_MAX: usize = 1;
+
+/// In place of a TTL: this renewal has to wait, and so is to be asked for by itself.
+pub const DEFERRED: i64 = -1;
 
 type Waiter = (i64, oneshot::Sender<Result<i64, Status>>);
 
@@ -48,16 +51,18 @@ pub async fn run(core: Weak<Core>, mut waiting: mpsc::Receiver<Waiter>, stop: Ca
         let Some(core) = core.upgrade().filter(|_| received > 0) else {
             return;
         };
-        let Ok(slot) = slots.clone().acquire_owned().await else {
-            return;
-        };
+        // A message to a leader that is lost must not hold back those to the next one.
+        let slot = tokio::time::timeout(core.cluster.timers.heartbeat / 4, slots.clone().acquire_owned()).await;
+        // Those that have come meanwhile, or are in a socket, go along.
+        tokio::task::yield_now().await;
+        batch.extend(std::iter::from_fn(|| waiting.try_recv().ok()).take(BATCH_MAX - received));
         let stop = stop.clone();
         tokio::spawn(async move {
             let _slot = slot;
             let ids = batch.iter().map(|(id, _)| *id).collect();
             let outcome = tokio::select! {
                 () = stop.cancelled() => Err(status::stopped()),
-                outcome = core.renew(ids) => outcome,
+                outcome = core.renew(ids, true) => outcome,
             };
             answer(batch, outcome);
         });

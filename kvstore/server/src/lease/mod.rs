@@ -109,7 +109,7 @@ impl Lessor {
     fn lead(&self, term: u64, store: &Store) {
         {
             let mut inner = self.inner.lock();
-            if inner.term == Some(term) {
+            if inner.term >= Some(term) {
                 return;
             }
             // From here on grants come in by themselves.

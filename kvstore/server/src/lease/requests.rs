@@ -1,10 +1,13 @@
 //! What clients ask of leases: grants and revocations through the log, the rest of the leader's book.
 
 use super::Renewal;
+use super::forward::DEFERRED;
 use crate::ask::{self, Unanswered};
 use crate::auth::Caller;
 use crate::core::Core;
 use crate::status;
+use crate::threads::aside;
+use ahash::AHashSet;
 use keelson_mvcc::{Access, Command, Reply};
 use keelson_proto::{ask as askpb, etcdserverpb as pb};
 use std::time::Duration;
@@ -15,6 +18,9 @@ use tonic::Status;
 const LEADER_RETRY: Duration = Duration::from_millis(50);
 /// How long a renewal waits for an expired lease to be gone.
 const REVOCATION_LOOK: Duration = Duration::from_millis(500);
+
+/// How long a renewal waits for apply before it goes on without.
+const APPLY_PATIENCE: Duration = Duration::from_millis(5);
 
 impl Core {
     /// The shortest TTL granted, seconds: one and a half election timeouts, rounded up.
@@ -65,12 +71,16 @@ impl Core {
         let header = self.current_header();
         let asker = self.require_anybody(caller).await?;
         if self.store.auth_enabled() {
-            // Whose keys hang on the lease has to be of now.
-            self.barrier().await?;
-            self.require_lease(&asker, Access::Write, id)?;
+            Box::pin(self.may_renew(&asker, id)).await?;
         }
-        if self.log.is_leader() {
-            match self.renew_here(askpb::KeepAliveRequest { ids: vec![id] }).await {
+        if self.log.decides_alone() {
+            match self
+                .renew_here(askpb::KeepAliveRequest {
+                    ids: vec![id],
+                    may_defer: false,
+                })
+                .await
+            {
                 Ok(answer) => {
                     let ttl = answer.ttls.first().copied().unwrap_or(0);
                     return Ok(pb::LeaseKeepAliveResponse { header, id, ttl });
@@ -79,13 +89,34 @@ impl Core {
                 Err(Unanswered::NotLeader | Unanswered::Unreachable(_)) => {}
             }
         }
-        let ttl = self.forwarder.renew(id).await?;
+        let ttl = match self.forwarder.renew(id).await? {
+            DEFERRED => Box::pin(self.renew(vec![id], false))
+                .await?
+                .pop()
+                .ok_or_else(status::unexpected_reply)?,
+            ttl => ttl,
+        };
         Ok(pb::LeaseKeepAliveResponse { header, id, ttl })
     }
 
+    /// Whose keys hang on the lease has to be of now. Only while a long entry is applied, the state before it may allow a
+    /// renewal: the lease would expire meanwhile.
+    async fn may_renew(&self, asker: &keelson_mvcc::Asker, id: i64) -> Result<(), Status> {
+        let mut barrier = std::pin::pin!(self.barrier());
+        loop {
+            match tokio::time::timeout(APPLY_PATIENCE, &mut barrier).await {
+                Ok(passed) => return passed.and_then(|()| self.require_lease(asker, Access::Write, id)),
+                Err(_) if self.store.applies_long() && self.require_lease(asker, Access::Write, id).is_ok() => {
+                    return Ok(());
+                }
+                Err(_) => {}
+            }
+        }
+    }
+
     /// Renews on the leader, wherever that is. Trying again does no harm, so it goes on until the leader answers.
-    pub async fn renew(&self, ids: Vec<i64>) -> Result<Vec<i64>, Status> {
-        let question = askpb::KeepAliveRequest { ids };
+    pub async fn renew(&self, ids: Vec<i64>, may_defer: bool) -> Result<Vec<i64>, Status> {
+        let question = askpb::KeepAliveRequest { ids, may_defer };
         let deadline = self.cluster.deadline();
         while Instant::now() < deadline {
             let leader = self.cluster.leader_by(deadline).await?;
@@ -110,20 +141,61 @@ impl Core {
 
     /// Confirms once that this member leads, and renews all of them.
     pub async fn renew_here(&self, question: askpb::KeepAliveRequest) -> Result<askpb::KeepAliveResponse, Unanswered> {
-        self.lead_leases().await?;
-        if self.lease_checkpoint {
-            self.forget_remainders(&question.ids).await?;
+        let askpb::KeepAliveRequest { ids, may_defer } = question;
+        let index = self.log.confirm().await?;
+        self.lead_leases()?;
+        let mut waiting = AHashSet::new();
+        if self.log.applied_index() < index && !seeded!(RenewalOvertakesRevocation) {
+            waiting = Box::pin(self.leases_before_apply(index))
+                .await
+                .map_err(Unanswered::Refused)?;
         }
-        let mut ttls = Vec::with_capacity(question.ids.len());
-        for id in question.ids {
-            ttls.push(self.renew_one(id).await?);
+        if !may_defer && ids.iter().any(|id| waiting.contains(id)) {
+            self.log.read_index().await?;
+            waiting.clear();
+        }
+        if self.lease_checkpoint && may_defer {
+            waiting.extend(ids.iter().filter(|id| self.has_remainder(**id)));
+        } else if self.lease_checkpoint {
+            self.forget_remainders(&ids).await?;
+        }
+        let mut ttls = Vec::with_capacity(ids.len());
+        for id in ids {
+            ttls.push(if waiting.contains(&id) {
+                DEFERRED
+            } else {
+                self.renew_one(id, may_defer).await?
+            });
         }
         Ok(askpb::KeepAliveResponse { ttls })
     }
 
-    /// After this the book is the one of a term that this member leads right now.
-    async fn lead_leases(&self) -> Result<(), Unanswered> {
-        self.log.read_index().await?;
+    /// The leases that are changed by committed entries up to `index` which wait for apply. Another member may have answered
+    /// those. All other leases can be renewed now.
+    async fn leases_before_apply(&self, index: u64) -> Result<AHashSet<i64>, Status> {
+        let (log, mut leases) = (self.log.clone(), AHashSet::new());
+        if tokio::time::timeout(APPLY_PATIENCE, log.wait_applied(index))
+            .await
+            .is_ok()
+        {
+            return Ok(leases);
+        }
+        // Not `aside`, where long requests may have all turns.
+        let read = keelson_raft::runtime::spawn_blocking(move || {
+            log.unapplied(index, &mut |entry| leases.extend(Command::leases_of(entry)))
+                .map(|()| leases)
+        });
+        read.await
+            .map_err(|_| status::stopped())?
+            .map_err(|e| status::storage(&keelson_mvcc::StorageError(e.to_string())))
+    }
+
+    fn has_remainder(&self, id: i64) -> bool {
+        self.store.lease_ttl(id).is_some_and(|(_, remaining)| remaining > 0)
+    }
+
+    /// After a confirmation by the log and this, the book is the one of a term that this member leads right now.
+    fn lead_leases(&self) -> Result<(), Unanswered> {
         let state = *self.log.watch_leader().borrow();
         if !state.is_leader {
             return Err(Unanswered::NotLeader);
@@ -132,7 +204,7 @@ impl Core {
         Ok(())
     }
 
-    async fn renew_one(&self, id: i64) -> Result<i64, Unanswered> {
+    async fn renew_one(&self, id: i64, may_defer: bool) -> Result<i64, Unanswered> {
         loop {
             let revoked = self.lessor.revoked.notified();
             let known = self.store.lease_ttl(id).is_some();
@@ -140,8 +212,12 @@ impl Core {
                 Renewal::Renewed(ttl) if known => return Ok(ttl),
                 // Granted or revoked an instant ago: the store is right.
                 Renewal::Renewed(_) => return Ok(0),
+                // Another thread has closed the book, or is filling it.
+                Renewal::Unknown if known && may_defer => return Ok(DEFERRED),
+                Renewal::Unknown if known => return Err(Unanswered::NotLeader),
                 Renewal::Unknown => return Ok(0),
                 Renewal::Expired if !known => return Ok(0),
+                Renewal::Expired if may_defer => return Ok(DEFERRED),
                 Renewal::Expired => {
                     // It is gone only when the log says so: another leader might still let it live.
                     let _ = tokio::time::timeout(REVOCATION_LOOK, revoked).await;
@@ -155,10 +231,9 @@ impl Core {
 
     /// A renewed lease has its whole TTL again, also for the next leader.
     async fn forget_remainders(&self, ids: &[i64]) -> Result<(), Unanswered> {
-        let shortened = |id: &&i64| self.store.lease_ttl(**id).is_some_and(|(_, remaining)| remaining > 0);
         let checkpoints: Vec<_> = ids
             .iter()
-            .filter(shortened)
+            .filter(|id| self.has_remainder(**id))
             .map(|id| pb::LeaseCheckpoint {
                 id: *id,
                 remaining_ttl: 0,
@@ -190,7 +265,8 @@ impl Core {
             ..Default::default()
         };
         if r.keys && found.remaining >= 0 {
-            response.keys = self.store.lease_keys(r.id);
+            let store = self.store.clone();
+            response.keys = aside(move || store.lease_keys(r.id)).await?;
         }
         if r.keys {
             self.still_allowed(&asker)?;
@@ -227,12 +303,14 @@ impl Core {
         &self,
         question: askpb::TimeToLiveRequest,
     ) -> Result<askpb::TimeToLiveResponse, Unanswered> {
-        self.lead_leases().await?;
+        self.log.read_index().await?;
+        self.lead_leases()?;
         let id = question.id;
-        let found = self.store.lease_ttl(id).zip(self.lessor.remaining_seconds(id));
-        Ok(match found {
-            Some(((granted, _), remaining)) => askpb::TimeToLiveResponse { remaining, granted },
-            None => askpb::TimeToLiveResponse {
+        Ok(match (self.store.lease_ttl(id), self.lessor.remaining_seconds(id)) {
+            (Some((granted, _)), Some(remaining)) => askpb::TimeToLiveResponse { remaining, granted },
+            // As in `renew_one`.
+            (Some(_), None) => return Err(Unanswered::NotLeader),
+            (None, _) => askpb::TimeToLiveResponse {
                 remaining: -1,
                 granted: 0,
             },

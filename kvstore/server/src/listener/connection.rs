@@ -1,6 +1,6 @@
 //! One connection of a client, from its handshake to its end.
 
-use super::sniff::{Rewound, Spoken, sniff};
+use super::sniff::{Rewound, Spoken, TLS_HANDSHAKE, sniff};
 use super::socket::{Socket, Stream};
 use super::{Audience, PeerCertificate};
 use crate::front::{self, Client, Terms};
@@ -79,6 +79,7 @@ pub struct Secure;
 
 pub struct Connection {
     pub tls: Option<Arc<ServerConfig>>,
+    pub also_plain: bool,
     pub serves: Serves,
     pub service: Split,
     pub limits: ConnectionLimits,
@@ -89,7 +90,7 @@ pub struct Connection {
 
 impl Connection {
     /// Ends with the connection. Why one was refused is logged here, in etcd's words.
-    pub async fn serve(self, socket: Socket) {
+    pub async fn serve(mut self, socket: Socket) {
         let stop = self.stop.clone();
         let opened = tokio::select! {
             opened = self.open(socket) => opened,
@@ -112,7 +113,16 @@ impl Connection {
         self.reject("", &refused);
     }
 
-    async fn open(&self, socket: Socket) -> Option<(Stream, Option<PeerCertificate>)> {
+    async fn open(&mut self, socket: Socket) -> Option<(Stream, Option<PeerCertificate>)> {
+        let socket = socket.adopt().inspect_err(|error| self.lost(error)).ok()?;
+        if self.also_plain {
+            let first = tokio::time::timeout(self.limits.patience.first_bytes, socket.peek()).await;
+            let first = first
+                .unwrap_or_else(|late| Err(late.into()))
+                .inspect_err(|error| self.lost(error))
+                .ok()?;
+            self.tls.take_if(|_| first != TLS_HANDSHAKE);
+        }
         let Some(config) = &self.tls else {
             return Some((Stream::Plain(socket), None));
         };

@@ -18,6 +18,7 @@ pub use socket::Bound;
 
 use crate::CallerCheck;
 use crate::http::Split;
+use crate::threads::Pool;
 use std::sync::{Arc, LazyLock};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -73,7 +74,14 @@ impl Audience {
 }
 
 /// Serves until `stop`; then waits a moment for calls under way.
-pub async fn run(bound: Bound, service: Split, limits: ConnectionLimits, audience: Audience, stop: CancellationToken) {
+pub async fn run(
+    bound: Bound,
+    service: Split,
+    limits: ConnectionLimits,
+    audience: Audience,
+    threads: Pool,
+    stop: CancellationToken,
+) {
     let tls = bound.wanted.tls.clone().map(offer_http2);
     let slots = match audience {
         Audience::Clients => &OF_CLIENTS,
@@ -91,6 +99,7 @@ pub async fn run(bound: Bound, service: Split, limits: ConnectionLimits, audienc
         };
         let connection = connection::Connection {
             tls: tls.clone(),
+            also_plain: bound.also_plain,
             serves: bound.wanted.serves,
             service: service.clone(),
             limits,
@@ -98,10 +107,10 @@ pub async fn run(bound: Bound, service: Split, limits: ConnectionLimits, audienc
             stop: stop.clone(),
             remote: Remote(remote.into()),
         };
-        connections.spawn(async move {
+        threads.spawn(Box::pin(connections.track_future(async move {
             let _slot = slot;
             connection.serve(socket).await;
-        });
+        })));
     }
     // The name of a unix socket goes before the last calls end, so that the next process can take its place.
     drop(bound);

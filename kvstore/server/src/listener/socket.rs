@@ -33,6 +33,8 @@ pub fn listen_tcp(addr: SocketAddr, reuse_port: bool) -> io::Result<TcpListener>
 pub struct Bound {
     listener: Listener,
     pub wanted: ClientListener,
+    /// It has TLS, and was asked for without as well.
+    pub also_plain: bool,
 }
 
 enum Listener {
@@ -56,6 +58,25 @@ impl Drop for SocketFile {
 }
 
 impl Bound {
+    /// An address that is wanted both with TLS and without is opened once.
+    pub async fn open_all(wanted: &[ClientListener]) -> Result<Vec<Bound>, Error> {
+        let mut all: Vec<Bound> = Vec::new();
+        for next in wanted {
+            let is_fixed = !matches!(next.addr, ListenAddr::Tcp(addr) if addr.port() == 0);
+            let is_twin = |other: &ClientListener| {
+                (&other.addr, other.serves, other.tls.is_some()) == (&next.addr, next.serves, next.tls.is_none())
+            };
+            match all.iter_mut().find(|bound| is_fixed && is_twin(&bound.wanted)) {
+                Some(twin) => {
+                    twin.wanted.tls = twin.wanted.tls.take().or(next.tls.clone());
+                    twin.also_plain = true;
+                }
+                None => all.push(Bound::open(next.clone()).await?),
+            }
+        }
+        Ok(all)
+    }
+
     /// Opens the port, so that one in use is told before anything else starts.
     pub async fn open(wanted: ClientListener) -> Result<Bound, Error> {
         let failed = |place: String, e: io::Error| Error::Start(format!("listen on {place}: {e}"));
@@ -69,7 +90,11 @@ impl Bound {
                 .await
                 .map_err(|e| failed(path.display().to_string(), e))?,
         };
-        Ok(Bound { listener, wanted })
+        Ok(Bound {
+            listener,
+            wanted,
+            also_plain: false,
+        })
     }
 
     pub fn tcp_addr(&self) -> Option<SocketAddr> {
@@ -148,6 +173,27 @@ pub enum Socket {
 }
 
 impl Socket {
+    /// Has the current thread's runtime wait for it, in place of the one that accepted it.
+    pub fn adopt(self) -> io::Result<Socket> {
+        match self {
+            Socket::Tcp(socket) => TcpStream::from_std(socket.into_std()?).map(Socket::Tcp),
+            Socket::Unix(socket) => UnixStream::from_std(socket.into_std()?).map(Socket::Unix),
+        }
+    }
+
+    /// The first byte, which stays unread; 0 if the client has hung up.
+    pub async fn peek(&self) -> io::Result<u8> {
+        let mut first = [0];
+        match self {
+            Socket::Tcp(socket) => socket.peek(&mut first).await?,
+            Socket::Unix(socket) => {
+                let peek = || Ok(rustix::net::recv(socket, &mut first, rustix::net::RecvFlags::PEEK)?.0);
+                socket.async_io(tokio::io::Interest::READABLE, peek).await?
+            }
+        };
+        Ok(first[0])
+    }
+
     /// Where the other end is; a unix socket has no address.
     pub fn peer_ip(&self) -> Option<IpAddr> {
         match self {

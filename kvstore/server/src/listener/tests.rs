@@ -42,7 +42,14 @@ async fn port(tls: Option<Arc<rustls::ServerConfig>>) -> Port {
         header: HEADER,
     };
     let stop = CancellationToken::new();
-    let serving = tokio::spawn(run(bound, service, limits, Audience::Clients, stop.clone()));
+    let serving = tokio::spawn(run(
+        bound,
+        service,
+        limits,
+        Audience::Clients,
+        Default::default(),
+        stop.clone(),
+    ));
     Port { addr, stop, serving }
 }
 

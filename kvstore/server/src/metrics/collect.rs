@@ -22,7 +22,7 @@ pub async fn serve(State(core): State<Arc<Core>>) -> Response {
 
 /// `None` while the runtime stops.
 pub async fn render(core: Arc<Core>) -> Option<String> {
-    let metrics = core.metrics.clone();
+    let (metrics, tasks) = (core.metrics.clone(), core.threads.tasks());
     let _in_flight = InFlight::enter(&metrics.scrapes);
     // It asks the kernel and RocksDB: not on a thread that serves.
     let page = tokio::task::spawn_blocking(move || {
@@ -34,7 +34,7 @@ pub async fn render(core: Arc<Core>) -> Option<String> {
         peers::write(&core, &mut page);
         page
     });
-    let tasks = tokio::runtime::Handle::current().metrics().num_alive_tasks();
+
     let mut page = page.await.ok()?;
     page.gauge("keelson_tasks", float(tasks as u64));
     page.gauge(
@@ -131,6 +131,8 @@ fn watches(core: &Core, page: &mut Page) {
 fn counted(metrics: &Metrics, page: &mut Page) {
     metrics.calls.write(page);
     metrics.health.write(page);
+    metrics.requests.write(page);
+    page.histogram("etcd_snap_db_fsync_duration_seconds", &metrics.store.install_seconds);
     page.histogram("etcd_disk_wal_fsync_duration_seconds", &metrics.log.sync_seconds);
     page.histogram("etcd_disk_wal_write_duration_seconds", &metrics.log.write_seconds);
     page.gauge(

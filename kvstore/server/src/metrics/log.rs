@@ -59,6 +59,15 @@ impl Log for MeteredLog {
         outcome
     }
 
+    async fn confirm(&self) -> Result<u64, RaftError> {
+        self.log.confirm().await
+    }
+    fn decides_alone(&self) -> bool {
+        self.log.decides_alone()
+    }
+    fn unapplied(&self, upto: u64, visit: &mut dyn FnMut(Bytes)) -> std::io::Result<()> {
+        self.log.unapplied(upto, visit)
+    }
     fn leader(&self) -> Option<u64> {
         self.log.leader()
     }

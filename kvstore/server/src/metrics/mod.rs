@@ -11,6 +11,7 @@ mod disk;
 mod health;
 mod log;
 mod peers;
+mod requests;
 
 pub use calls::{Call, Calls};
 pub use collect::{render, serve};
@@ -51,6 +52,7 @@ pub struct Metrics {
     pub watch: WatchTimes,
     pub leases: LeaseCounts,
     pub store: StoreTimes,
+    pub requests: requests::RequestTimes,
     scrapes: Gauge,
     scraped: Counter,
 }
@@ -100,6 +102,7 @@ impl LeaseCounts {
 /// Work on the store that takes a while.
 pub struct StoreTimes {
     pub commit_seconds: Histogram,
+    pub install_seconds: Histogram,
     pub defragment_seconds: Histogram,
     pub defragmenting: Gauge,
     pub snapshot_seconds: Histogram,
@@ -120,15 +123,17 @@ impl Metrics {
         })
     }
 
-    /// Times the batches that apply writes. They come one at a time.
+    /// Times commands, batches and installations. They come one at a time.
     pub fn time_commits(self: &Arc<Self>, store: &Store) {
-        let (metrics, begun) = (self.clone(), Mutex::new(None));
-        store.on_commit(move |moment| match moment {
-            Commit::Begins => *begun.lock() = Some(Instant::now()),
-            Commit::Ends => {
-                if let Some(begun) = begun.lock().take() {
-                    metrics.store.commit_seconds.observe_seconds(begun.elapsed());
-                }
+        let (metrics, last) = (self.clone(), Mutex::new(Instant::now()));
+        store.on_commit(move |moment| {
+            let now = Instant::now();
+            let took = now - std::mem::replace(&mut *last.lock(), now);
+            match moment {
+                Commit::Executed { op, success } => metrics.requests.applied(op, success, took),
+                Commit::Ends => metrics.store.commit_seconds.observe_seconds(took),
+                Commit::InstallEnds => metrics.store.install_seconds.observe_seconds(took),
+                Commit::Opens | Commit::Begins | Commit::InstallBegins => {}
             }
         });
     }
@@ -141,6 +146,7 @@ impl Metrics {
             health: HealthCounts::default(),
             log: LogTimes::new(),
             raft: RaftCounts::default(),
+            requests: Default::default(),
             watch: WatchTimes {
                 events_sent: Counter::default(),
                 control_seconds: seconds(),
@@ -157,6 +163,7 @@ impl Metrics {
             },
             store: StoreTimes {
                 commit_seconds: seconds(),
+                install_seconds: seconds(),
                 defragment_seconds: Histogram::exponential(LONG_SECONDS),
                 defragmenting: Gauge::default(),
                 snapshot_seconds: Histogram::exponential(SNAPSHOT_SECONDS),

@@ -99,6 +99,8 @@ struct Addresses {
     recorded: BTreeMap<u64, Vec<String>>,
     /// By the embedder. These are tried first.
     hints: BTreeMap<u64, String>,
+    /// Raft's. Connections run on it, whoever changes an address.
+    runtime: Option<tokio::runtime::Handle>,
 }
 
 /// Every other member of the group.
@@ -157,6 +159,7 @@ impl Members {
 
     /// Keeps the connections of members whose URLs are as before.
     fn connect(&self, addresses: &Addresses) {
+        let _runtime = addresses.runtime.as_ref().map(tokio::runtime::Handle::enter);
         let mut wanted = addresses.recorded.clone();
         for (id, hint) in &addresses.hints {
             if let Some(urls) = wanted.get_mut(id).filter(|urls| !urls.contains(hint)) {
@@ -366,6 +369,7 @@ impl Transport for Members {
     fn set_members(&self, told: &BTreeMap<u64, Vec<String>>) {
         let mut addresses = self.addresses.lock();
         addresses.recorded.clone_from(told);
+        addresses.runtime.get_or_insert_with(tokio::runtime::Handle::current);
         self.connect(&addresses);
     }
 

@@ -84,12 +84,23 @@ pub fn serve(
         ..Limits::default()
     });
     if let Some(offers) = members.offers() {
-        tasks.spawn(lend::run(offers, split.clone(), tasks.clone(), stop.clone()).boxed());
+        let lending = lend::run(offers, split.clone(), tasks.clone(), stop.clone());
+        core.threads.raft.spawn(tasks.track_future(lending).boxed());
     }
     for port in ports {
         tracing::info!(address = port.place(), "serving peer traffic");
         let audience = Audience::Members(peers.caller_check.clone());
-        tasks.spawn(listener::run(port, split.clone(), limits, audience, stop.clone()).boxed());
+        tasks.spawn(
+            listener::run(
+                port,
+                split.clone(),
+                limits,
+                audience,
+                core.threads.raft.clone(),
+                stop.clone(),
+            )
+            .boxed(),
+        );
     }
 }
 

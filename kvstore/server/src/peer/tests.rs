@@ -336,3 +336,65 @@ fn causes_survive_the_way() {
     let gone = to_status(TransportError::Unreachable("gone".into()));
     assert!(matches!(from_status(&gone), TransportError::Unreachable(_)));
 }
+
+/// All members share this test's thread, so a deletion that ran on it would let no renewal through.
+#[tokio::test]
+async fn leases_are_renewed_while_a_long_deletion_is_applied() {
+    use crate::requests::{delete, txn};
+    use keelson_proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, request_op::Request};
+    for threads in [1, 2] {
+        let dir = tempfile::tempdir().unwrap();
+        let place = |name: &str| {
+            let path = dir.path().join(format!("{name}:1"));
+            (
+                name.to_owned(),
+                Place {
+                    url: format!("unix://{}", path.display()),
+                    listener: ListenAddr::Unix(path),
+                },
+            )
+        };
+        let places = BTreeMap::from(["m0", "m1"].map(place));
+        let starting = places.keys().map(|name| {
+            let mut options = options(dir.path(), name, &places, None);
+            (options.limits.txn_ops, options.raft.election) = (1000, Duration::from_secs(5));
+            Server::start_with_threads(options, threads)
+        });
+        let servers = try_join_all(starting).await.unwrap();
+        wait("a leader", || leader(&servers).is_some()).await;
+        let leader = &servers[leader(&servers).unwrap()];
+        for thousand in 0..60 {
+            let puts = (0..1000).map(|n| Request::RequestPut(put(&format!("k{thousand}-{n}"), "")));
+            leader.kv().txn(txn(vec![], puts.collect(), vec![])).await.unwrap();
+        }
+        for id in [7, 8] {
+            leader
+                .kv()
+                .lease_grant(LeaseGrantRequest { id, ttl: 60 })
+                .await
+                .unwrap();
+        }
+
+        let (kv, store) = (leader.kv(), &leader.core.store);
+        let (log, before) = (&leader.core.log, leader.core.log.applied_index());
+        let revoking = async {
+            wait("the deletion begins", || store.applies_long()).await;
+            kv.lease_revoke(LeaseRevokeRequest { id: 8 }).await.unwrap();
+        };
+        let renew = async |server: &Server| {
+            wait("the revocation is committed", || log.committed_index() >= before + 2).await;
+            let kv = server.kv();
+            let other = async { (kv.lease_keep_alive(7).await.unwrap().ttl, store.applies_long()) };
+            let (revoked, other) = tokio::join!(kv.lease_keep_alive(8), other);
+            assert_eq!(
+                (revoked.unwrap().ttl, other),
+                (0, (60, true)),
+                "only the revoked lease waits for apply"
+            );
+        };
+        let deleting = kv.delete_range(delete("k", "l", false));
+        let (deleted, ..) = tokio::join!(deleting, revoking, renew(&servers[0]), renew(&servers[1]));
+        assert_eq!(deleted.unwrap().deleted, 60_000);
+        futures::future::join_all(servers.into_iter().map(Server::shutdown)).await;
+    }
+}

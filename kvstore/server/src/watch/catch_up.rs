@@ -5,7 +5,9 @@ use super::queue::Item;
 use super::respond::{Responder, Style, matching};
 use super::stream::{Ended, Responses, WatchStream};
 use super::watchers::{Interest, Sync};
+use crate::core::Core;
 use crate::status;
+use crate::threads::aside;
 use keelson_mvcc::{Caught, Error as Refusal, ReadError};
 use keelson_proto::etcdserverpb as pb;
 
@@ -19,6 +21,39 @@ struct Behind {
     style: Style,
     /// It has seen everything below.
     from: i64,
+}
+
+/// One answer in the making. A single revision may have millions of events, so its slices are read aside.
+struct Reading {
+    behind: Behind,
+    responder: Responder,
+    /// Pieces of one answer stand together on the stream, and are as of one moment.
+    header: Option<pb::ResponseHeader>,
+    revisions: usize,
+}
+
+impl Reading {
+    /// Returns whether the answer is whole.
+    fn slice(&mut self, core: &Core) -> Result<bool, ReadError> {
+        let behind = &mut self.behind;
+        let Caught {
+            revisions,
+            next,
+            current,
+        } = core.store.catch_up(&behind.interest.range, behind.from)?;
+        let header = self.header.get_or_insert_with(|| core.header(current));
+        for revision in revisions
+            .iter()
+            .take_while(|revision| revision.revision <= header.revision)
+        {
+            self.responder.add(matching(revision, &behind.interest), header)?;
+        }
+        self.revisions += revisions.len();
+        behind.from = next.min(header.revision + 1).max(behind.from);
+        Ok(behind.style.piece_bytes.is_none()
+            || behind.from > header.revision
+            || self.revisions >= PIECED_REVISIONS_MAX)
+    }
 }
 
 impl<R: Responses> WatchStream<R> {
@@ -39,62 +74,49 @@ impl<R: Responses> WatchStream<R> {
 
     /// One answer for one watcher that is behind; false when none is.
     pub(super) async fn catch_up_once(&mut self) -> Result<bool, Ended> {
-        let Some(mut behind) = self.next_behind() else {
+        let Some(behind) = self.next_behind() else {
             return Ok(false);
         };
         self.last_lagging = behind.id;
-        let store = self.hub.store.clone();
-        let mut responder = Responder::new(&store, behind.style);
-        // Pieces of one answer stand together on the stream, and are as of one moment.
-        let mut first: Option<(pb::ResponseHeader, i64)> = None;
-        let mut revisions = 0;
+        let responder = Responder::new(self.hub.store.clone(), behind.style);
+        let mut reading = Box::new(Reading {
+            behind,
+            responder,
+            header: None,
+            revisions: 0,
+        });
         loop {
-            let caught = match store.catch_up(&behind.interest.range, behind.from) {
-                Ok(caught) => caught,
-                Err(ReadError::Refused(Refusal::Compacted)) => {
-                    if let Some((header, _)) = &first {
-                        responder.finish(header);
-                        self.send_events(std::mem::take(&mut responder.responses)).await?;
-                    }
-                    self.cancel_compacted(behind.id);
-                    return Ok(true);
-                }
+            let core = self.core.clone();
+            let (read, back) = aside(move || (reading.slice(&core), reading))
+                .await
+                .map_err(Ended::Failed)?;
+            reading = back;
+            let (is_whole, is_compacted) = match read {
+                Ok(is_whole) => (is_whole, false),
+                Err(ReadError::Refused(Refusal::Compacted)) => (true, true),
                 Err(error) => return Err(Ended::Failed(status::read(error))),
             };
-            let (header, until) = *first.get_or_insert_with(|| (self.core.header(caught.current), caught.current));
-            let Caught {
-                revisions: found, next, ..
-            } = caught;
-            for revision in found.iter().take_while(|revision| revision.revision <= until) {
-                let events = matching(revision, &behind.interest);
-                responder
-                    .add(events, &header)
-                    .map_err(|e| Ended::Failed(status::storage(&e)))?;
-            }
-            revisions += found.len();
-            behind.from = next.min(until + 1).max(behind.from);
-            let is_over = behind.from > until || revisions >= PIECED_REVISIONS_MAX;
-            let is_whole = behind.style.piece_bytes.is_none() || is_over;
+            let (Behind { id, from, .. }, header) = (&reading.behind, reading.header.unwrap_or_default());
             if is_whole {
-                responder.finish(&header);
+                reading.responder.finish(&header);
             }
-            let responses = std::mem::take(&mut responder.responses);
+            let responses = std::mem::take(&mut reading.responder.responses);
             {
                 let watchers = &mut self.shared.queue.lock().watchers;
-                if let Some(watcher) = watchers.get_mut(behind.id) {
+                if let Some(watcher) = watchers.get_mut(*id) {
                     watcher.quiet &= responses.is_empty();
                 }
-                watchers.set_sync(behind.id, Sync::Lagging { from: behind.from });
+                watchers.set_sync(*id, Sync::Lagging { from: *from });
             }
-            self.send_events(responses).await?;
+            self.send_events(responses, &[]).await?;
+            if is_compacted {
+                self.cancel_compacted(*id);
+            } else if *from > header.revision && self.hub.rejoin(self.id, *id, *from) == Joined::Synced {
+                tracing::trace!(stream = self.id, watcher = id, from, "caught up");
+            }
             if is_whole {
-                if behind.from > until && self.hub.rejoin(self.id, behind.id, behind.from) == Joined::Synced {
-                    tracing::trace!(stream = self.id, watcher = behind.id, from = behind.from, "caught up");
-                }
-                tokio::task::yield_now().await;
                 return Ok(true);
             }
-            tokio::task::yield_now().await;
         }
     }
 

@@ -4,7 +4,7 @@
 //! needs to be sure) dispatches them under one lock to the queues of the streams. A watcher whose queue is full, or
 //! all of them when the ring has turned over, is marked as lagging; its stream reads on from the store.
 
-use super::queue::{Item, Positions, Shared};
+use super::queue::{Item, Positions, Queue, Shared};
 use super::watchers::{Sync, Watcher};
 use ahash::AHashMap;
 use keelson_mvcc::{Matcher, RevisionEvents, Store};
@@ -15,6 +15,11 @@ use tokio_util::sync::CancellationToken;
 
 /// Revisions taken from the ring at once.
 const DISPATCH_SLICE_REVISIONS: usize = 256;
+
+/// A watcher that is no further behind is served from the ring again.
+const REJOIN_REVISIONS_MAX: usize = 512;
+/// Pairs of watcher and event after which the rest of a revision takes too long here: its streams read it themselves.
+const TARGETS_MAX: usize = 100_000;
 
 /// A watcher: its stream and its id there.
 type Key = (u64, i64);
@@ -189,7 +194,14 @@ impl Hub {
     pub fn rejoin(&self, stream: u64, id: i64, from: i64) -> Joined {
         let mut inner = self.inner.lock();
         inner.dispatch(&self.store);
-        let synced = from > inner.dispatched;
+        // Writers go on while a stream reads, so the last few revisions are queued here.
+        let missing = usize::try_from(inner.dispatched + 1 - from).unwrap_or(0);
+        let is_near = missing <= REJOIN_REVISIONS_MAX && from >= self.store.compacted();
+        let missed = if missing == 0 {
+            Some(Vec::new())
+        } else {
+            is_near.then(|| self.store.ring().since(from - 1, missing)).flatten()
+        };
         let Some(shared) = inner.streams.get(&stream).cloned() else {
             return Joined::Synced;
         };
@@ -197,19 +209,31 @@ impl Hub {
         let Some(watcher) = queue.watchers.get(id) else {
             return Joined::Synced;
         };
-        if !synced {
+        let Some(missed) = missed else {
             queue.watchers.set_sync(id, Sync::Lagging { from });
             return Joined::Behind;
-        }
-        inner.matcher.add(&watcher.interest.range, (stream, id));
+        };
+        let range = watcher.interest.range.clone();
+        inner.matcher.add(&range, (stream, id));
         queue.watchers.set_sync(id, Sync::Synced { from });
+        for revision in &missed {
+            let within = (0u32..)
+                .zip(&revision.events)
+                .filter(|(_, event)| range.contains(&event.kv.key));
+            inner.deliver_to(&mut queue, (stream, id), revision, within.map(|(at, _)| at));
+        }
         Joined::Synced
     }
 }
 
 impl Inner {
+    /// Up to the revision of now: apply may publish on another thread as fast as this delivers.
     fn dispatch(&mut self, store: &Store) {
-        loop {
+        let now = store.ring().newest();
+        if self.matcher.is_empty() {
+            self.dispatched = now;
+        }
+        while self.dispatched < now {
             match store.ring().since(self.dispatched, DISPATCH_SLICE_REVISIONS) {
                 Some(revisions) => {
                     if revisions.is_empty() {
@@ -237,22 +261,39 @@ impl Inner {
         }
         let mut targets: Vec<(Key, u32)> = Vec::new();
         for (at, event) in (0u32..).zip(&revision.events) {
+            if targets.len() > TARGETS_MAX {
+                return self.mark_all_lagging();
+            }
             self.matcher.matching(&event.kv.key, |key| targets.push((*key, at)));
         }
         // Grouped by watcher, the positions of each in order.
         targets.sort_unstable();
-        for group in targets.chunk_by(|a, b| a.0 == b.0) {
-            if let Some(((stream, id), _)) = group.first() {
-                self.deliver_to(*stream, *id, revision, group.iter().map(|(_, at)| *at));
+        for of_stream in targets.chunk_by(|a, b| a.0.0 == b.0.0) {
+            let Some(shared) = of_stream
+                .first()
+                .and_then(|((stream, _), _)| self.streams.get(stream))
+                .cloned()
+            else {
+                continue;
+            };
+            let mut queue = shared.queue.lock();
+            for group in of_stream.chunk_by(|a, b| a.0 == b.0) {
+                if let Some((key, _)) = group.first() {
+                    self.deliver_to(&mut queue, *key, revision, group.iter().map(|(_, at)| *at));
+                }
             }
+            drop(queue);
+            shared.wake.notify_one();
         }
     }
 
-    fn deliver_to(&mut self, stream: u64, id: i64, revision: &Arc<RevisionEvents>, at: impl Iterator<Item = u32>) {
-        let Some(shared) = self.streams.get(&stream) else {
-            return;
-        };
-        let mut queue = shared.queue.lock();
+    fn deliver_to(
+        &mut self,
+        queue: &mut Queue,
+        (stream, id): Key,
+        revision: &Arc<RevisionEvents>,
+        at: impl Iterator<Item = u32>,
+    ) {
         let Some(watcher) = queue.watchers.get(id) else { return };
         if !matches!(watcher.sync(), Sync::Synced { from } if from <= revision.revision) {
             return;
@@ -279,11 +320,9 @@ impl Inner {
             let from = revision.revision;
             queue.watchers.set_sync(id, Sync::Lagging { from });
         }
-        drop(queue);
-        shared.wake.notify_one();
     }
 
-    /// The ring has turned over before its events were dispatched.
+    /// The events after `dispatched` are not queued.
     fn mark_all_lagging(&mut self) {
         let next = self.dispatched + 1;
         for (stream, shared) in &self.streams {

@@ -1,5 +1,6 @@
 //! What waits to be sent on one stream, and the watchers of that stream. Apply and the hub never wait for it.
 
+use super::respond::Style;
 use super::watchers::Watchers;
 use keelson_mvcc::RevisionEvents;
 use keelson_proto::etcdserverpb as pb;
@@ -81,6 +82,38 @@ impl Queue {
         let item = self.items.pop_front()?;
         self.account_for_removal(&item);
         Some(item)
+    }
+
+    /// Takes the next items as long as they tell other watchers what `first` tells one of this style. Returns their ids.
+    pub fn pop_alike(&mut self, first: &Item, style: Style) -> Vec<i64> {
+        let mut ids = Vec::new();
+        // The fragments of one answer stand together on the stream.
+        let (
+            Item::Events {
+                revision: wanted,
+                positions: told,
+                ..
+            },
+            None,
+        ) = (first, style.piece_bytes)
+        else {
+            return ids;
+        };
+        while let Some(Item::Events {
+            watch_id,
+            revision,
+            positions,
+        }) = self.items.front()
+            && Arc::ptr_eq(revision, wanted)
+            && positions == told
+            && let Some(watcher) = self.watchers.get_mut(*watch_id)
+            && watcher.style(style.watch_id, 0) == style
+        {
+            watcher.quiet = false;
+            ids.push(*watch_id);
+            self.pop();
+        }
+        ids
     }
 
     fn account_for_removal(&mut self, item: &Item) {

@@ -13,7 +13,7 @@ const ANSWER_OVERHEAD_BYTES: usize = 64;
 const EVENT_OVERHEAD_BYTES: usize = 6;
 
 /// How the events of one watcher are told.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Style {
     pub watch_id: i64,
     pub prev_kv: bool,
@@ -22,16 +22,16 @@ pub struct Style {
 }
 
 /// Collects events of a watcher into answers.
-pub struct Responder<'a> {
-    store: &'a Store,
+pub struct Responder {
+    store: Arc<Store>,
     style: Style,
     events: Vec<mvccpb::Event>,
     bytes: usize,
     pub responses: Vec<pb::WatchResponse>,
 }
 
-impl<'a> Responder<'a> {
-    pub fn new(store: &'a Store, style: Style) -> Self {
+impl Responder {
+    pub fn new(store: Arc<Store>, style: Style) -> Self {
         Responder {
             store,
             style,
@@ -53,7 +53,7 @@ impl<'a> Responder<'a> {
         for event in events {
             let mut told = event.to_proto();
             if self.style.prev_kv {
-                told.prev_kv = event.previous_kv(self.store)?;
+                told.prev_kv = event.previous_kv(&self.store)?;
             }
             let bytes = told.encoded_len() + EVENT_OVERHEAD_BYTES;
             let is_full = |max| ANSWER_OVERHEAD_BYTES + self.bytes + bytes >= max;

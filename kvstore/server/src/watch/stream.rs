@@ -7,6 +7,7 @@ use super::watchers::{Interest, Watcher};
 use crate::auth::{self, Caller};
 use crate::core::Core;
 use crate::status;
+use crate::threads::aside_if;
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
 use keelson_mvcc::KeyRange;
@@ -26,8 +27,11 @@ pub struct Gone;
 
 /// Where a stream's answers go.
 pub trait Responses: Send {
-    /// Waits until there is room.
-    fn send(&mut self, response: pb::WatchResponse) -> impl Future<Output = Result<(), Gone>> + Send;
+    /// Sends an answer to its own watcher and to `others`. It waits until there is room, and may hold it until a flush.
+    fn send(&mut self, response: pb::WatchResponse, others: &[i64]) -> impl Future<Output = Result<(), Gone>> + Send;
+    fn flush(&mut self) -> impl Future<Output = Result<(), Gone>> + Send {
+        async { Ok(()) }
+    }
     /// Resolves when nobody listens any more.
     fn gone(&mut self) -> impl Future<Output = ()> + Send;
     /// Ends the answers.
@@ -36,9 +40,20 @@ pub trait Responses: Send {
     fn fail_now(&mut self, status: Status);
 }
 
+/// The answer, and the same for each of `others`.
+pub fn copies(response: pb::WatchResponse, others: &[i64]) -> impl Iterator<Item = pb::WatchResponse> + Send {
+    let ids = std::iter::once(response.watch_id).chain(others.iter().copied());
+    std::iter::repeat_n(response, others.len() + 1)
+        .zip(ids)
+        .map(|(copy, watch_id)| pb::WatchResponse { watch_id, ..copy })
+}
+
 impl Responses for mpsc::Sender<Result<pb::WatchResponse, Status>> {
-    async fn send(&mut self, response: pb::WatchResponse) -> Result<(), Gone> {
-        mpsc::Sender::send(self, Ok(response)).await.map_err(|_| Gone)
+    async fn send(&mut self, response: pb::WatchResponse, others: &[i64]) -> Result<(), Gone> {
+        for response in copies(response, others) {
+            mpsc::Sender::send(self, Ok(response)).await.map_err(|_| Gone)?;
+        }
+        Ok(())
     }
 
     async fn gone(&mut self) {
@@ -57,6 +72,8 @@ impl Responses for mpsc::Sender<Result<pb::WatchResponse, Status>> {
 
 /// Items sent before a request gets its turn.
 const ITEMS_BETWEEN_REQUESTS: usize = 64;
+/// Previous values of one revision that are read on the thread that serves.
+const PREVIOUS_VALUES_HERE_MAX: usize = 16;
 /// What answers carry instead of an id where no watcher came to be.
 const NO_WATCH_ID: i64 = -1;
 
@@ -121,6 +138,8 @@ impl<R: Responses> WatchStream<R> {
         let mut tick = Instant::now() + self.period;
         loop {
             self.send_queued().await?;
+            self.responses.flush().await.map_err(|Gone| Ended::Gone)?;
+            tokio::task::consume_budget().await;
             if open && let Some(Some(request)) = requests.next().now_or_never() {
                 self.handle(request).await;
                 continue;
@@ -149,15 +168,17 @@ impl<R: Responses> WatchStream<R> {
     }
 
     async fn send(&mut self, response: pb::WatchResponse) -> Result<(), Ended> {
-        self.responses.send(response).await.map_err(|Gone| Ended::Gone)
+        self.responses.send(response, &[]).await.map_err(|Gone| Ended::Gone)
     }
 
-    pub(super) async fn send_events(&mut self, responses: Vec<pb::WatchResponse>) -> Result<(), Ended> {
-        let metrics = self.core.metrics.clone();
-        let times = &metrics.watch;
+    pub(super) async fn send_events(&mut self, responses: Vec<pb::WatchResponse>, others: &[i64]) -> Result<(), Ended> {
+        let times = &self.core.metrics.watch;
         for response in responses {
-            let (begun, events) = (Instant::now(), response.events.len());
-            self.send(response).await?;
+            let (begun, events) = (Instant::now(), response.events.len() * (others.len() + 1));
+            self.responses
+                .send(response, others)
+                .await
+                .map_err(|Gone| Ended::Gone)?;
             let took = begun.elapsed();
             times.events_seconds.observe_seconds(took);
             times
@@ -171,7 +192,7 @@ impl<R: Responses> WatchStream<R> {
     async fn send_queued(&mut self) -> Result<(), Ended> {
         let metrics = self.core.metrics.clone();
         for _ in 0..ITEMS_BETWEEN_REQUESTS {
-            let (item, style) = {
+            let (item, style, others) = {
                 let mut queue = self.shared.queue.lock();
                 let Some(item) = queue.pop() else { return Ok(()) };
                 let style = match &item {
@@ -181,7 +202,8 @@ impl<R: Responses> WatchStream<R> {
                     }),
                     _ => None,
                 };
-                (item, style)
+                let others = style.map(|style| queue.pop_alike(&item, style)).unwrap_or_default();
+                (item, style, others)
             };
             match item {
                 Item::Control(response) => {
@@ -203,15 +225,19 @@ impl<R: Responses> WatchStream<R> {
                 } => {
                     let Some(style) = style else { continue };
                     let header = self.core.header(revision.revision);
-                    let store = self.hub.store.clone();
-                    let mut responder = Responder::new(&store, style);
-                    let events = positions.iter().filter_map(|at| revision.events.get(*at as usize));
-                    responder
-                        .add(events, &header)
-                        .map_err(|e| Ended::Failed(status::storage(&e)))?;
-                    responder.finish(&header);
-                    let responses = responder.responses;
-                    self.send_events(responses).await?;
+                    let mut responder = Responder::new(self.hub.store.clone(), style);
+                    let responses = aside_if(style.prev_kv && positions.len() > PREVIOUS_VALUES_HERE_MAX, move || {
+                        responder
+                            .add(
+                                positions.iter().filter_map(|at| revision.events.get(*at as usize)),
+                                &header,
+                            )
+                            .map_err(|e| status::storage(&e))?;
+                        responder.finish(&header);
+                        Ok(responder.responses)
+                    });
+                    self.send_events(responses.await.flatten().map_err(Ended::Failed)?, &others)
+                        .await?;
                 }
             }
         }

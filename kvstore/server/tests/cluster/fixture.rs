@@ -176,7 +176,12 @@ impl Cluster {
         };
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         let runtime = runtime.worker_threads(1).enable_all().build().unwrap();
-        let started = runtime.spawn(Server::start(options)).await.unwrap();
+        // Every second member has its work split over threads. The others follow the environment.
+        let threads = name.bytes().last().map_or(0, |digit| usize::from(digit % 2) * 2);
+        let started = runtime
+            .spawn(Server::start_with_threads(options, threads))
+            .await
+            .unwrap();
         let server = match started {
             Ok(server) => server,
             Err(error) => {

@@ -25,20 +25,13 @@ const ABSENT: &[(&str, &str)] = &[
         "etcd_debugging_snap_save_",
         "there is no snapshot beside the store: the store is the snapshot",
     ),
+    ("etcd_snap_fsync_", "there are no .snap files"),
     (
-        "etcd_snap_",
+        "etcd_snap_db_save_",
         "a snapshot that comes is installed as rows, not saved as a file",
     ),
     (
-        "etcd_server_apply_duration_seconds",
-        "entries are applied in batches, not one by one; backend_commit times a batch",
-    ),
-    (
         "etcd_server_request_duration_seconds",
-        "calls are timed whole: grpc_server_handling_seconds with metrics=extensive",
-    ),
-    (
-        "etcd_server_range_duration_seconds",
         "calls are timed whole: grpc_server_handling_seconds with metrics=extensive",
     ),
     (
@@ -114,9 +107,17 @@ async fn names_and_types_are_those_of_a_real_etcd() {
             wrong.push(format!("{name} is not etcd's"));
         }
     }
+    for op in ["Put", "DeleteRange"] {
+        let name = format!(
+            r#"etcd_server_apply_duration_seconds_bucket{{op="{op}",success="true",version="v3",le="52.4288"}}"#
+        );
+        assert_eq!(value(&ours, &name), value(&theirs, &name), "{name}");
+    }
     // Where labels and buckets are fixed, they are the same too.
     for name in [
         "etcd_disk_wal_fsync_duration_seconds",
+        "etcd_server_range_duration_seconds",
+        "etcd_snap_db_fsync_duration_seconds",
         "etcd_disk_backend_commit_duration_seconds",
         "etcd_disk_backend_defrag_duration_seconds",
         "etcd_disk_backend_snapshot_duration_seconds",

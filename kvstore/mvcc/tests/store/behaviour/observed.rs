@@ -164,6 +164,10 @@ fn metrics_tell_what_was_done() {
         trimmed_versions: 3,
     };
     assert_eq!(f.store.counts(), expected);
+    moments
+        .lock()
+        .unwrap()
+        .retain(|m| !matches!(m, Commit::Opens | Commit::Executed { .. }));
     assert_eq!(*moments.lock().unwrap(), [Commit::Begins, Commit::Ends].repeat(5));
 }
 

@@ -1,5 +1,6 @@
 //! A unary call's one message, out of its frames and into them.
 
+use crate::threads::{SHORT_BYTES_MAX, aside};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use h2::RecvStream;
 use prost::Message;
@@ -95,15 +96,20 @@ pub fn prefix(bytes: usize) -> Result<[u8; PREFIX_BYTES], Status> {
     Ok([0, a, b, c, d])
 }
 
-/// A message as it is sent.
-pub fn framed(message: &impl Message) -> Result<Bytes, Status> {
+/// A message as it is sent. A large one is encoded, and freed, on another thread.
+pub async fn framed(message: impl Message + 'static) -> Result<Bytes, Status> {
     let length = message.encoded_len();
-    let mut out = BytesMut::with_capacity(PREFIX_BYTES + length);
+    if length <= SHORT_BYTES_MAX {
+        return frame(&message, length);
+    }
+    Box::pin(aside(move || frame(&message, length))).await?
+}
+
+fn frame(message: &impl Message, length: usize) -> Result<Bytes, Status> {
+    let mut out = Vec::with_capacity(PREFIX_BYTES + length);
     out.put_slice(&prefix(length)?);
-    message
-        .encode(&mut out)
-        .map_err(|e| Status::internal(format!("encode the answer: {e}")))?;
-    Ok(out.freeze())
+    message.encode_raw(&mut out);
+    Ok(out.into())
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ mod large;
 mod message;
 mod streams;
 
+use crate::threads::{SHORT_BYTES_MAX, aside_if};
 use answer::Answer;
 
 use super::leader::LeaderLost;
@@ -154,10 +155,16 @@ impl Direct {
 
     async fn answer(&self, method: Method, caller: &Caller, message: Bytes) -> Result<Answer, Status> {
         match method {
-            Method::Range => large::answer(self.core.range_in_pieces(caller, decode(message)?).await?),
-            Method::Put => framed(&self.core.put(caller, decode(message)?).await?).map(Answer::Whole),
-            Method::DeleteRange => framed(&self.core.delete_range(caller, decode(message)?).await?).map(Answer::Whole),
-            Method::Txn => framed(&self.core.txn(caller, decode(message)?).await?).map(Answer::Whole),
+            Method::Range => large::answer(self.core.range_in_pieces(caller, decode(message)?).await?).await,
+            Method::Put => framed(self.core.put(caller, decode(message)?).await?)
+                .await
+                .map(Answer::Whole),
+            Method::DeleteRange => framed(self.core.delete_range(caller, decode(message)?).await?)
+                .await
+                .map(Answer::Whole),
+            Method::Txn => framed(self.core.txn(caller, decode(message)?).await?)
+                .await
+                .map(Answer::Whole),
             Method::Watch | Method::LeaseKeepAlive => Err(status::unknown_method()),
         }
     }
@@ -168,18 +175,24 @@ fn decode<M: Message + Default>(message: Bytes) -> Result<M, Status> {
 }
 
 /// What a call was about, for the log.
-fn stats(method: Method, request: &Bytes, answer: &Answer) -> Option<CallStats> {
+fn stats(method: Method, request: Bytes, answer: &Answer) -> Box<dyn FnOnce() -> Option<CallStats> + Send> {
+    match *answer {
+        Answer::Whole(ref answer) => {
+            let answer = answer.clone();
+            Box::new(move || stats_of_whole(method, &request, &answer))
+        }
+        Answer::Pieces(answer::Pieces { count, bytes, .. }) => {
+            Box::new(move || Some(CallStats::range_of(&decode(request).ok()?, count, bytes)))
+        }
+    }
+}
+
+fn stats_of_whole(method: Method, request: &Bytes, answer: &Bytes) -> Option<CallStats> {
     fn both<Q: Message + Default, A: Message + Default>(request: &Bytes, answer: &Bytes) -> Option<(Q, A)> {
         let answer = answer.slice(message::PREFIX_BYTES.min(answer.len())..);
         Some((Q::decode(request.clone()).ok()?, A::decode(answer).ok()?))
     }
-    let answer = match answer {
-        Answer::Whole(answer) => answer,
-        Answer::Pieces(answer) => {
-            let request = pb::RangeRequest::decode(request.clone()).ok()?;
-            return Some(CallStats::range_of(&request, answer.count, answer.bytes));
-        }
-    };
+
     match method {
         Method::Range => {
             both::<pb::RangeRequest, pb::RangeResponse>(request, answer).map(|(q, a)| CallStats::range(&q, &a))
@@ -241,8 +254,13 @@ impl Call {
             let answer = direct.answer(*method, caller, request.clone()).await;
             let limit = direct.warning_unary;
             if !limit.is_zero() && begun.elapsed() > limit {
-                let stats = answer.as_ref().ok().and_then(|a| stats(*method, &request, a));
-                tell_slow(method.path(), Some(&client.remote), begun, stats.as_ref());
+                let (path, remote) = (method.path(), client.remote.clone());
+                let is_long = matches!(&answer, Ok(Answer::Whole(whole)) if whole.len() > SHORT_BYTES_MAX);
+                let stats = answer.as_ref().ok().map(|answer| stats(*method, request, answer));
+                Box::pin(aside_if(is_long, move || {
+                    tell_slow(path, Some(&remote), begun, stats.and_then(|of| of()).as_ref())
+                }))
+                .await?;
             }
             answer
         });

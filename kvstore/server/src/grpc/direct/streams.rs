@@ -12,11 +12,17 @@ use futures::{Stream, StreamExt};
 use h2::{Reason, RecvStream, SendStream};
 use keelson_proto::etcdserverpb as pb;
 use prost::Message;
+use prost::encoding::int64;
 use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tonic::{Code, Status};
+
+/// Bytes of messages that are collected before they are sent.
+const COLLECTED_BYTES_MAX: usize = 64 << 10;
+/// The number of `watch_id` in a WatchResponse.
+const WATCH_ID: u32 = 2;
 
 /// The messages of a request.
 struct Requests<M> {
@@ -79,26 +85,59 @@ struct Answers {
     stream: SendStream<Bytes>,
     tally: Tally,
     failed: Option<Status>,
+    /// Messages that leave in one frame.
+    collected: Vec<u8>,
 }
 
 impl Answers {
-    async fn send(&mut self, message: &impl Message) -> Result<(), Gone> {
-        let framed = match message::framed(message) {
-            Ok(framed) => framed,
-            Err(refused) => {
-                self.failed = Some(refused);
-                return Err(Gone);
-            }
-        };
-        room(&mut self.stream).await.map_err(|_| Gone)?;
+    async fn send(&mut self, message: impl Message + 'static) -> Result<(), Gone> {
+        let framed = message::framed(message).await.map_err(|refused| {
+            self.failed = Some(refused);
+            Gone
+        })?;
         self.tally.sent(framed.len() - PREFIX_BYTES);
-        self.stream.send_data(framed, false).map_err(|_| Gone)
+        self.send_bytes(framed).await
+    }
+
+    async fn send_bytes(&mut self, bytes: Bytes) -> Result<(), Gone> {
+        room(&mut self.stream).await.map_err(|_| Gone)?;
+        self.stream.send_data(bytes, false).map_err(|_| Gone)
     }
 }
 
 impl Responses for &mut Answers {
-    async fn send(&mut self, response: pb::WatchResponse) -> Result<(), Gone> {
-        Answers::send(self, &response).await
+    async fn send(&mut self, mut response: pb::WatchResponse, others: &[i64]) -> Result<(), Gone> {
+        if response.encoded_len() > COLLECTED_BYTES_MAX {
+            self.flush().await?;
+            for response in stream::copies(response, others) {
+                Answers::send(self, response).await?;
+                tokio::task::yield_now().await;
+            }
+            return Ok(());
+        }
+        // The fields of a message may come in any order, so each watcher's id follows what all share.
+        let first = std::mem::take(&mut response.watch_id);
+        let shared = response.encode_to_vec();
+        self.collected
+            .reserve((shared.len() * (others.len() + 1) * 9 / 8).min(COLLECTED_BYTES_MAX * 9 / 8));
+        for id in [&first].into_iter().chain(others) {
+            let length = shared.len() + int64::encoded_len(WATCH_ID, id);
+            self.collected.extend(message::prefix(length).map_err(|_| Gone)?);
+            self.collected.extend_from_slice(&shared);
+            int64::encode(WATCH_ID, id, &mut self.collected);
+            self.tally.sent(length);
+            if self.collected.len() >= COLLECTED_BYTES_MAX {
+                self.flush().await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn flush(&mut self) -> Result<(), Gone> {
+        match std::mem::take(&mut self.collected) {
+            nothing if nothing.is_empty() => Ok(()),
+            collected => self.send_bytes(collected.into()).await,
+        }
     }
 
     async fn gone(&mut self) {
@@ -124,6 +163,7 @@ impl Call {
             stream,
             tally: self.counted.tally(),
             failed: None,
+            collected: Vec::new(),
         };
         let over = async {
             match over {
@@ -170,7 +210,7 @@ impl Call {
             // The first error ends the stream, as etcd's.
             while let Some(request) = requests.next().await {
                 let answer = self.direct.core.lease_keep_alive(&self.caller, request?.id).await?;
-                if answers.send(&answer).await.is_err() {
+                if Answers::send(answers, answer).await.is_err() {
                     return Err(Status::cancelled("the client is gone"));
                 }
             }
