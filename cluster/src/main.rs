@@ -19,6 +19,7 @@ use keelson_print::eprintln;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    keelson_allocator::begin_with_small_pages();
     #[cfg(feature = "seeded-bugs")]
     keelson_bugs::planted();
     keelson_net::raise_open_files();

@@ -20,6 +20,24 @@ const CLASSES: usize = 64;
 const FREED_BYTES_MAX: usize = 1 << 20;
 const BUFFER_BYTES: RangeInclusive<usize> = 4096..=512 << 10;
 
+const HUGE_PAGE_BYTES: usize = 2 << 20;
+/// The heap of a small cluster fits in this much, and touches half of it.
+const SMALL_HEAP_BYTES: usize = 32 << 20;
+
+/// Keeps huge pages out of the beginning of mimalloc's heap. Call it first in `main`.
+///
+/// What grows beyond still gets them. mimalloc's own switch would also take them from the process's containers.
+pub fn begin_with_small_pages() {
+    // SAFETY: the block goes back with its layout, and this advice changes no content, wherever it points.
+    unsafe {
+        let block = MiMalloc.alloc(layout_of(0));
+        let start = block.map_addr(|address| address & !(HUGE_PAGE_BYTES - 1));
+        // A kernel without huge pages refuses it.
+        let _ = rustix::mm::madvise(start.cast(), SMALL_HEAP_BYTES, rustix::mm::Advice::LinuxNoHugepage);
+        MiMalloc.dealloc(block, layout_of(0));
+    }
+}
+
 /// For `#[global_allocator]`.
 pub struct Allocator;
 
