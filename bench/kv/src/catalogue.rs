@@ -1,12 +1,18 @@
 //! The rows of the table. A name such as `put-3x256` is three members and 256 calls outstanding.
 
-use crate::upkeep;
+use crate::upkeep::{self, Upkeep};
 use crate::watching::FanOut;
-use crate::workload::{Data, Work, Workload};
+use crate::workload::{Data, Wire, Work, Workload};
 
 /// All workloads, in the order of the table.
 pub fn all() -> impl Iterator<Item = &'static Workload> {
-    SMALL.iter().chain(LARGE).chain(STREAMS).chain(upkeep::ALL)
+    SMALL
+        .iter()
+        .chain(LARGE)
+        .chain(STREAMS)
+        .chain(TLS)
+        .chain(TLS_APART)
+        .chain(upkeep::ALL)
 }
 
 const fn row(name: &'static str, members: usize, outstanding: usize, work: Work) -> Workload {
@@ -113,9 +119,18 @@ const LARGE: &[Workload] = &[
     large("size-1000000", 1_000_000, 1, Work::Size),
     large("page-500-of-1000000", 1_000_000, 1, PAGE),
     large("count-1000000", 1_000_000, 1, Work::Count),
+    large("get-uncached-1000000", 1_000_000, 256, LINEARIZABLE),
+    large("snapshot-1GiB", 1_000_000, 1, Work::Idle(Upkeep::Snapshot)),
+    large("join-1GiB", 1_000_000, 1, Work::Idle(Upkeep::Join)),
     large("restart-1000000", 1_000_000, 1, WARM),
     large("restart-cold-1000000", 1_000_000, 1, COLD),
     large("update-1000000", 1_000_000, 256, UPDATE),
+    large(
+        "update-watched-1000000",
+        1_000_000,
+        256,
+        Work::WatchedUpdate { value: 1024 },
+    ),
     large("create-1000000", 1_000_000, 256, CREATE),
 ];
 
@@ -129,7 +144,43 @@ const STREAMS: &[Workload] = &[
     watch("watch-100x100-on-100-keys-prev", 100, 100, 100, true),
     large("lease-grant-1x256", 0, 256, Work::LeaseGrant),
     quick(large("lease-keepalive-1x256", 0, 256, KEEP_ALIVE)),
+    row("lease-keepalive-3x256", 3, 256, KEEP_ALIVE),
 ];
+
+const fn over<const N: usize>(wire: Wire, mut all: [Workload; N]) -> [Workload; N] {
+    let mut at = 0;
+    while at < N {
+        all[at].data.wire = wire;
+        at += 1;
+    }
+    all
+}
+
+/// The rows that are also measured with TLS for clients and members.
+macro_rules! secure {
+    ($prefix:literal) => {
+        [
+            row(concat!($prefix, "put-1x1"), 1, 1, PUT),
+            row(concat!($prefix, "put-3x1"), 3, 1, PUT),
+            row(concat!($prefix, "put-1x1000"), 1, 1000, PUT),
+            row(concat!($prefix, "put-3x1000"), 3, 1000, PUT),
+            row(concat!($prefix, "get-1x256"), 1, 256, LINEARIZABLE),
+            row(concat!($prefix, "get-3x256"), 3, 256, LINEARIZABLE),
+            row(
+                concat!($prefix, "keepalive-3x256"),
+                3,
+                256,
+                Work::LeaseKeepAlive { leases: 10_000 },
+            ),
+            large(concat!($prefix, "page-500"), 100_000, 1, PAGE),
+            large(concat!($prefix, "list-100000"), 100_000, 1, Work::List),
+            large(concat!($prefix, "update-100000"), 100_000, 256, UPDATE),
+        ]
+    };
+}
+
+const TLS: &[Workload] = &over(Wire::Tls, secure!("tls-"));
+const TLS_APART: &[Workload] = &over(Wire::TlsApart, secure!("tls-apart-"));
 
 #[cfg(test)]
 mod tests {

@@ -45,12 +45,12 @@ impl Scale {
     }
 }
 
-/// The chart of the rows that both sides have: all of them, or those that a goal speaks of when they are many.
+/// The chart of the rows that both sides have: all of them, or, when they are many, those with a goal or with etcd's faster TLS.
 pub fn svg(machine: &Machine, rows: &[Row]) -> String {
     let drawn: Vec<_> = rows
         .iter()
         .filter(|r| !r.ours.is_empty() && !r.etcd.is_empty())
-        .filter(|r| rows.len() <= ROWS_MAX || goals::of(r).next().is_some())
+        .filter(|r| rows.len() <= ROWS_MAX || r.workload.starts_with("tls-apart") || goals::of(r).next().is_some())
         .collect();
     let usable = |pair: Pair| Some(pair.ratio()).filter(|r| r.is_finite() && *r > 0.0);
     let ratios: Vec<_> = drawn

@@ -1,6 +1,7 @@
 //! gRPC over one HTTP/2 connection, as far as a load needs it: an answer with a message is a success, one with trailers
 //! only is a failure. Header blocks are written by HPACK (RFC 7541).
 
+use crate::socket::{SECURE, Socket};
 use keelson_bench_load::h2;
 pub use keelson_bench_load::h2::Event;
 use std::io;
@@ -10,7 +11,7 @@ use std::net::TcpStream;
 pub const MESSAGE_HEADER_BYTES: usize = 5;
 
 pub struct Connection {
-    frames: h2::Connection<TcpStream>,
+    frames: h2::Connection<Socket>,
     address: String,
     /// The header block of the first request, which fills the peer's table, and of the later ones, which point into it.
     first: Vec<u8>,
@@ -61,9 +62,7 @@ pub fn messages(buffer: &mut Vec<u8>, bytes: &[u8], mut on: impl FnMut(&[u8])) {
 impl Connection {
     /// Connects and says hello. Requests go to one gRPC method unless they name another.
     pub fn open(address: &str, path: &str) -> io::Result<Connection> {
-        let socket = TcpStream::connect(address)?;
-        socket.set_nodelay(true)?;
-        socket.set_nonblocking(true)?;
+        let (socket, address) = (Socket::open(address)?, address.trim_start_matches(SECURE));
         Ok(Connection {
             frames: h2::Connection::open(socket),
             address: address.to_owned(),
@@ -74,7 +73,7 @@ impl Connection {
     }
 
     pub fn socket(&self) -> &TcpStream {
-        self.frames.socket()
+        &self.frames.socket().tcp
     }
 
     /// Whether the server's window has room for another message of this size.
@@ -114,7 +113,7 @@ impl Connection {
 
     /// Whether something waits for the socket.
     pub fn is_pending(&self) -> bool {
-        self.frames.is_pending()
+        self.frames.is_pending() || self.frames.socket().is_pending()
     }
 
     /// Writes what the socket takes.

@@ -3,12 +3,15 @@
 //! What it is not: a test. It asserts nothing; it prints what it measured.
 
 mod answers;
+mod bound;
 mod caller;
 mod calls;
 mod catalogue;
 mod chart;
 mod cross;
 mod fill;
+mod floor;
+mod giants;
 mod goals;
 mod grpc;
 mod large;
@@ -20,6 +23,7 @@ mod report;
 mod requests;
 mod restart;
 mod rounds;
+mod socket;
 mod target;
 mod txns;
 mod unary;
@@ -67,6 +71,9 @@ struct Args {
     /// Where data goes; it should be on the disk that matters
     #[arg(long)]
     dir: Option<PathBuf>,
+    /// Our --serving-threads; 2 forces the split that more than two cores get, and so shows the bound
+    #[arg(long, default_value_t = 0)]
+    threads: usize,
     /// Only one side: ours or etcd
     #[arg(long, value_parser = ["ours", "etcd"])]
     side: Option<String>,
@@ -140,6 +147,7 @@ fn run(args: &Args) -> io::Result<()> {
     let kind = |name, program: &PathBuf| Kind {
         name,
         program: program.clone(),
+        threads: args.threads,
     };
     let mut sides = vec![kind("ours", &args.ours), kind("etcd", &args.etcd)];
     sides.retain(|s| args.side.as_ref().is_none_or(|only| only == s.name));
@@ -151,7 +159,7 @@ fn run(args: &Args) -> io::Result<()> {
     let options = Options {
         sides,
         rounds,
-        own_rounds: if args.only.is_empty() { 1 } else { rounds },
+
         time: Duration::from_secs_f64(seconds),
         dir: args.dir.clone(),
     };

@@ -8,7 +8,7 @@ use crate::target::{Cluster, Kind};
 use crate::txns::{Creates, Updates};
 use crate::watching::{FanOut, Watchers};
 use crate::workload::{Figure, Sample, Site, Work, Workload};
-use crate::{leases, lists, restart};
+use crate::{bound, floor, leases, lists, restart, upkeep, watching};
 use keelson_bench_load::process::Usage;
 use std::io;
 use std::path::Path;
@@ -54,7 +54,16 @@ pub fn drive(
 ) -> io::Result<(Outcome, Vec<Figure>)> {
     let mut random = Random::new(11);
     let outstanding = workload.outstanding;
-    let plan = |path| Plan::on(cluster, path, connections(outstanding), outstanding, until);
+    // A follower would add a round trip, and who leads is chance.
+    let addresses = if outstanding == 1 {
+        vec![cluster.leader()?]
+    } else {
+        cluster.addresses()
+    };
+    let plan = |path| Plan {
+        addresses: addresses.clone(),
+        ..Plan::on(cluster, path, connections(outstanding), outstanding, until)
+    };
     let (keys, prefix) = (workload.data.keys, b"/registry/pods/");
     let mut figures = Vec::new();
     let outcome = match workload.work {
@@ -67,6 +76,9 @@ pub fn drive(
             figures.push(calls.figure());
             outcome
         }
+        Work::WatchedUpdate { value } => watching::meanwhile(&cluster.address(), || {
+            run_calls(&plan(ask::TXN), &mut Updates::new(filled, random, value))
+        }),
         Work::Create { value } => {
             let mut calls = Creates {
                 filled,
@@ -102,7 +114,7 @@ pub fn drive(
             outcome
         }
         // These have loops of their own.
-        Work::Watch(_) | Work::Size | Work::Restart { .. } | Work::Own(_) => Ok(Outcome::default()),
+        Work::Watch(_) | Work::Idle(_) | Work::Size | Work::Restart { .. } | Work::Own(_) => Ok(Outcome::default()),
     };
     Ok((outcome?, figures))
 }
@@ -115,6 +127,7 @@ pub fn sample(outcome: &Outcome, used: Usage) -> Sample {
         p50_us: outcome.us(0.5),
         p99_us: outcome.us(0.99),
         cpu_us: each(used.cpu_seconds * 1e6),
+        threads: bound::threads(&used, outcome.calls),
         generator_us: each(outcome.generator.as_secs_f64() * 1e6),
         operations: outcome.calls,
         resident_bytes: used.resident_bytes,
@@ -129,11 +142,15 @@ fn watched(cluster: &mut Cluster, plan: FanOut, time: Duration) -> io::Result<Sa
     // Memory that the filling left free would hide what watchers take.
     cluster.stop()?;
     cluster.run()?;
+    // The first watchers also bring pages of the program and of the allocator. What counts is the slope.
+    let first = Watchers::open(cluster, plan)?;
     let alone = cluster.usage()?.resident_bytes;
     let mut watchers = Watchers::open(cluster, plan)?;
+    let grown = cluster.usage()?.resident_bytes.saturating_sub(alone);
+    drop(first);
+    watchers.drive(cluster, time / 5)?;
     let before = cluster.usage()?;
     let outcome = watchers.drive(cluster, time)?;
-    let grown = before.resident_bytes.saturating_sub(alone);
     let a_watch = grown as f64 / (plan.streams * plan.watchers_per_stream).max(1) as f64;
     Ok(Sample {
         figures: vec![Figure::cost("resident memory a watch", "B", a_watch)],
@@ -157,7 +174,7 @@ fn size(cluster: &Cluster, workload: &Workload, filled: &Filled) -> io::Result<S
         disk_bytes: filled.disk_bytes,
         resident_bytes: now.resident_bytes,
         figures,
-        ..sample(&filled.outcome, filled.used)
+        ..sample(&filled.outcome, filled.used.clone())
     })
 }
 
@@ -166,6 +183,7 @@ pub fn on(cluster: &mut Cluster, workload: &Workload, filled: &mut Filled, time:
     match workload.work {
         Work::Restart { cold } => return restart::measure(cluster, cold, time),
         Work::Watch(plan) => return watched(cluster, plan, time),
+        Work::Idle(upkeep) => return upkeep::alone(cluster, upkeep),
         Work::Size => return size(cluster, workload, filled),
         Work::LeaseKeepAlive { leases } => {
             let granted = leases::grant(&Plan::on(cluster, ask::LEASE_GRANT, 16, 512, Until::Calls(leases)), 1)?;
@@ -210,10 +228,17 @@ pub fn fresh(kind: &Kind, workload: &Workload, dir: &Path, time: Duration) -> io
             time,
         });
     }
-    let mut cluster = Cluster::start(kind, workload.data.members, dir)?;
+    let mut cluster = Cluster::start_for(kind, &workload.data, dir)?;
     let mut filled = fill(&cluster, &workload.data)?;
-    let sample = on(&mut cluster, workload, &mut filled, time)?;
+    let mut sample = on(&mut cluster, workload, &mut filled, time)?;
     cluster.stop()?;
+    if let (Work::Put { .. }, 1) = (workload.work, workload.outstanding) {
+        let bare = floor::put_us(workload.data.members, dir)?;
+        sample.figures.extend([
+            Figure::cost("bare syncs and round trips", "us", bare),
+            Figure::cost("median beyond those", "us", sample.p50_us - bare),
+        ]);
+    }
     Ok(Sample {
         disk_bytes: cluster.disk_bytes()?,
         ..sample

@@ -1,7 +1,7 @@
 //! The table: medians of the rounds with their spread, and ours over theirs.
 
-use crate::goals;
 use crate::workload::{Figure, Sample};
+use crate::{bound, goals};
 use keelson_bench_load::figures::{median, short};
 use serde::Serialize;
 use std::io;
@@ -161,7 +161,28 @@ pub fn below(row: &Row) -> Vec<String> {
             lines.push(format!("    {:<27} | {}  {}", figure.name, three(pair), figure.unit));
         }
     }
+    lines.extend(by_thread(row));
     lines.extend(goals::of(row).map(|verdict| format!("    {verdict}")));
     lines.extend(row.errors.iter().map(|e| format!("    {e}")));
     lines
+}
+
+/// Our threads that take a hundredth or more, and both sides' bounds.
+fn by_thread(row: &Row) -> Option<String> {
+    let of = |samples: &[Sample], figure: &dyn Fn(&bound::Threads) -> f64| {
+        short(median(samples.iter().map(|s| figure(&s.threads))))
+    };
+    let first = &row.ours.first()?.threads;
+    let busy = first.iter().filter(|(_, us)| **us > bound::total(first) / 100.0);
+    let threads: Vec<_> = busy
+        .map(|(name, _)| format!("{name} {}", of(&row.ours, &|t| t.get(name).copied().unwrap_or(0.0))))
+        .collect();
+    Some(format!(
+        "    us by thread: {}; {}% parallel; bound on {} cores {}/s, etcd's {}/s",
+        threads.join(", "),
+        of(&row.ours, &bound::parallel_percent),
+        bound::CORES,
+        of(&row.ours, &bound::by_stages),
+        of(&row.etcd, &bound::by_cores)
+    ))
 }

@@ -4,7 +4,7 @@ use crate::fill::{Filled, fill};
 use crate::measure;
 use crate::report::Row;
 use crate::target::{Cluster, Kind};
-use crate::workload::{Data, Ground, Sample, Work, Workload};
+use crate::workload::{Data, Ground, Sample, Workload};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -16,8 +16,7 @@ const SETTLE: Duration = Duration::from_secs(1);
 pub struct Options {
     pub sides: Vec<Kind>,
     pub rounds: usize,
-    /// Of workloads that fill a cluster of their own with much.
-    pub own_rounds: usize,
+
     pub time: Duration,
     pub dir: Option<PathBuf>,
 }
@@ -100,8 +99,8 @@ pub fn run(
 fn fresh(workload: &'static Workload, options: &Options) -> io::Result<Row> {
     let mut row = Row::new(workload.name);
     let begin = Instant::now();
-    let own = matches!(workload.work, Work::Own(_));
-    for round in 0..if own { options.own_rounds } else { options.rounds } {
+
+    for round in 0..options.rounds {
         for kind in options.order(round).into_iter().filter_map(|at| options.sides.get(at)) {
             let dir = options.folder()?;
             row.add(kind.name, measure::fresh(kind, workload, dir.path(), options.time));
@@ -142,7 +141,7 @@ impl Side {
 }
 
 fn filled(kind: &Kind, data: &Data, dir: &Path) -> io::Result<(Cluster, Filled)> {
-    let mut cluster = Cluster::start(kind, data.members, dir)?;
+    let mut cluster = Cluster::start_for(kind, data, dir)?;
     let before = cluster.usage()?;
     let mut filled = fill(&cluster, data)?;
     std::thread::sleep(SETTLE);

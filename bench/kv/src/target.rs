@@ -1,7 +1,9 @@
 //! A cluster of one kind, started for one round with the same settings as the other kind, and what the kernel says its
 //! processes used.
 
+use crate::socket::SECURE;
 use crate::unary;
+use crate::workload::{Data, Wire};
 use keelson_bench_load::process::{self, Usage, free_ports};
 use keelson_proto::etcdserverpb as pb;
 use std::fs::File;
@@ -18,11 +20,15 @@ const LOOK: Duration = Duration::from_millis(2);
 pub struct Kind {
     pub name: &'static str,
     pub program: PathBuf,
+    /// Ours alone looks at it.
+    pub threads: usize,
 }
 
 struct Process {
     child: Child,
     client: u16,
+    /// Where `/health` is served without TLS.
+    health: u16,
 }
 
 /// Running members with their data in one folder.
@@ -30,18 +36,22 @@ pub struct Cluster {
     kind: Kind,
     members: Vec<Process>,
     dir: PathBuf,
-    ports: Vec<(u16, u16)>,
+    /// For clients, members, metrics and HTTP.
+    ports: Vec<[u16; 4]>,
+    wire: Wire,
 }
 
 impl Cluster {
     /// Starts so many members on an empty folder and waits until each is healthy.
     pub fn start(kind: &Kind, members: usize, dir: &Path) -> io::Result<Cluster> {
-        let ports = free_ports(members * 2)?;
-        let ports = ports
-            .chunks(2)
-            .filter_map(|c| Some((*c.first()?, *c.get(1)?)))
-            .collect();
+        Cluster::start_for(kind, &Data::new(members, 0, 0), dir)
+    }
+
+    /// The same, with the members and the wire of `data`.
+    pub fn start_for(kind: &Kind, data: &Data, dir: &Path) -> io::Result<Cluster> {
+        let ports = free_ports(data.members * 4)?.as_chunks().0.to_vec();
         let mut cluster = Cluster {
+            wire: data.wire,
             kind: kind.clone(),
             members: Vec::new(),
             dir: dir.to_owned(),
@@ -65,14 +75,30 @@ impl Cluster {
     }
 
     fn spawn(&self, n: usize, state: &str) -> io::Result<Process> {
-        let (client, peer) = self.ports.get(n).copied().unwrap_or_default();
+        let [client, peer, metrics, http] = self.ports.get(n).copied().unwrap_or_default();
+        let (scheme, health) = if self.wire == Wire::Plain {
+            ("http", client)
+        } else {
+            ("https", metrics)
+        };
+        let mut secure = Vec::new();
+        if self.wire != Wire::Plain {
+            secure = vec![
+                "--auto-tls".into(),
+                "--peer-auto-tls".into(),
+                format!("--listen-metrics-urls=http://127.0.0.1:{metrics}"),
+            ];
+        }
+        if self.wire == Wire::TlsApart {
+            secure.push(format!("--listen-client-http-urls=https://127.0.0.1:{http}"));
+        }
         let peers: Vec<_> = self
             .ports
             .iter()
             .enumerate()
-            .map(|(n, (_, peer))| format!("m{n}=http://127.0.0.1:{peer}"))
+            .map(|(n, [_, peer, ..])| format!("m{n}={scheme}://127.0.0.1:{peer}"))
             .collect();
-        let [clients_at, peers_at] = [client, peer].map(|port| format!("http://127.0.0.1:{port}"));
+        let [clients_at, peers_at] = [client, peer].map(|port| format!("{scheme}://127.0.0.1:{port}"));
         let log = File::create(self.dir.join(format!("m{n}.log")))?;
         let child = Command::new(&self.kind.program)
             .args(["--name", &format!("m{n}")])
@@ -84,12 +110,14 @@ impl Cluster {
             .args(["--initial-advertise-peer-urls", &peers_at])
             .args(["--initial-cluster", &peers.join(",")])
             .args(["--initial-cluster-state", state, "--quota-backend-bytes", "68719476736"])
+            .args(secure)
+            .env("KEELSON_DATASTORE_THREADS", self.kind.threads.to_string())
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)
             .spawn()
             .map_err(|e| io::Error::new(e.kind(), format!("start {}: {e}", self.kind.program.display())))?;
-        Ok(Process { child, client })
+        Ok(Process { child, client, health })
     }
 
     /// Adds a learner on an empty folder and starts it; its client address. It has nothing yet.
@@ -103,7 +131,7 @@ impl Cluster {
         };
         let path = "/etcdserverpb.Cluster/MemberAdd";
         unary::ask::<pb::MemberAddResponse>(&self.address(), path, &request, START_MAX)?;
-        self.ports.push((client, peer));
+        self.ports.push([client, peer, 0, 0]);
         let process = self.spawn(self.members.len(), "existing")?;
         self.members.push(process);
         Ok(format!("127.0.0.1:{client}"))
@@ -120,7 +148,37 @@ impl Cluster {
 
     /// Client addresses of all members.
     pub fn addresses(&self) -> Vec<String> {
-        self.members.iter().map(|m| format!("127.0.0.1:{}", m.client)).collect()
+        let scheme = if self.wire == Wire::Plain { "" } else { SECURE };
+        self.members
+            .iter()
+            .map(|m| format!("{scheme}127.0.0.1:{}", m.client))
+            .collect()
+    }
+
+    /// The client address of the leader.
+    pub fn leader(&self) -> io::Result<String> {
+        let leads =
+            |address: &String| unary::status(address).is_ok_and(|s| s.header.is_some_and(|h| h.member_id == s.leader));
+        self.addresses()
+            .into_iter()
+            .find(leads)
+            .ok_or_else(|| io::Error::other("no member leads"))
+    }
+
+    /// Takes back [`Cluster::add_learner`].
+    pub fn remove_learner(&mut self, address: &str) -> io::Result<()> {
+        let request = pb::MemberRemoveRequest {
+            id: unary::status(address)?.header.map_or(0, |h| h.member_id),
+        };
+        process::stop(self.members.pop().map(|m| m.child).into_iter().collect())?;
+        self.ports.pop();
+        unary::ask::<pb::MemberRemoveResponse>(
+            &self.address(),
+            "/etcdserverpb.Cluster/MemberRemove",
+            &request,
+            START_MAX,
+        )?;
+        std::fs::remove_dir_all(self.dir.join(format!("m{}", self.members.len())))
     }
 
     pub fn usage(&self) -> io::Result<Usage> {
@@ -180,7 +238,7 @@ fn wait_healthy(member: &mut Process, begin: Instant) -> io::Result<()> {
         if let Some(status) = member.child.try_wait()? {
             return Err(io::Error::other(format!("a member ended at its start: {status}")));
         }
-        if let Ok(mut socket) = std::net::TcpStream::connect(("127.0.0.1", member.client)) {
+        if let Ok(mut socket) = std::net::TcpStream::connect(("127.0.0.1", member.health)) {
             socket.set_read_timeout(Some(Duration::from_secs(5)))?;
             let asked = socket.write_all(b"GET /health HTTP/1.1\r\nhost: bench\r\nconnection: close\r\n\r\n");
             let mut answer = Vec::new();

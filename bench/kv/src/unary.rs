@@ -2,6 +2,7 @@
 
 use crate::caller;
 use crate::grpc::Connection;
+use keelson_proto::etcdserverpb as pb;
 use prost::Message;
 use std::io;
 use std::time::{Duration, Instant};
@@ -40,4 +41,17 @@ pub fn drain(address: &str, path: &str, request: &impl Message, patience: Durati
         return Err(io::Error::other(format!("{path} was refused")));
     }
     Ok(received)
+}
+
+pub fn status(address: &str) -> io::Result<pb::StatusResponse> {
+    ask(
+        address,
+        "/etcdserverpb.Maintenance/Status",
+        &pb::StatusRequest::default(),
+        crate::load::SILENCE_MAX,
+    )
+}
+
+pub fn revision(address: &str) -> io::Result<i64> {
+    Ok(status(address)?.header.map_or(0, |h| h.revision))
 }

@@ -7,6 +7,7 @@
 use crate::load::{Outcome, Plan, Until, run};
 use crate::requests::{self as ask, Random};
 use crate::target::Cluster;
+use crate::unary::revision;
 use crate::workload::{Data, Figure, Sample, Site, Work, Workload};
 use crate::{fill, measure, unary, watching};
 use keelson_proto::etcdserverpb as pb;
@@ -24,7 +25,7 @@ const UPKEEP_MAX: Duration = Duration::from_secs(600);
 const LOOK: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Copy)]
-enum Upkeep {
+pub enum Upkeep {
     /// All revisions there are; answered when the last one is gone.
     Compact,
     /// After such a compaction.
@@ -76,6 +77,12 @@ pub const ALL: &[Workload] = &[
         1_000_000,
         256,
     ),
+    Workload::new(
+        "renewals-during-giants-3",
+        Data::new(3, 1_000_000, 256),
+        3,
+        Work::Own(crate::giants::measure),
+    ),
     row("watch-resumed-1000000", resumed, 100_000, 256),
 ];
 
@@ -99,12 +106,6 @@ fn load(cluster: &Cluster, until: Until<'_>) -> io::Result<Outcome> {
     run(&plan, move |n, out| {
         ask::put((1 << 32) + random.below(10_000), ask::value(n, LOAD_VALUE_BYTES), out);
     })
-}
-
-fn revision(address: &str) -> io::Result<i64> {
-    let path = "/etcdserverpb.Maintenance/Status";
-    let status: pb::StatusResponse = unary::ask(address, path, &pb::StatusRequest::default(), UPKEEP_MAX)?;
-    Ok(status.header.map_or(0, |h| h.revision))
 }
 
 fn compact(address: &str) -> io::Result<()> {
@@ -152,6 +153,38 @@ fn carry_out(upkeep: Upkeep, address: &str, joining: Option<&str>) -> io::Result
             Ok(0)
         }
     }
+}
+
+/// A snapshot or a join as one operation, which leaves the cluster as it was.
+pub fn alone(cluster: &mut Cluster, upkeep: Upkeep) -> io::Result<Sample> {
+    let (before, begin) = (cluster.usage()?, Instant::now());
+    let joining = matches!(upkeep, Upkeep::Join)
+        .then(|| cluster.add_learner())
+        .transpose()?;
+    let address = cluster.address();
+    let elapsed = std::thread::scope(|scope| {
+        let work = scope.spawn(|| carry_out(upkeep, &address, joining.as_deref()).map(|_| begin.elapsed()));
+        // A new member of etcd does not serve until an entry follows its snapshot.
+        let nothing = pb::DeleteRangeRequest {
+            key: "none".into(),
+            ..Default::default()
+        };
+        while joining.is_some() && !work.is_finished() {
+            std::thread::sleep(Duration::from_millis(250));
+            unary::drain(&address, "/etcdserverpb.KV/DeleteRange", &nothing, UPKEEP_MAX)?;
+        }
+        work.join().map_err(|_| io::Error::other("the upkeep's thread ended"))?
+    })?;
+    let mut outcome = Outcome {
+        calls: 1,
+        elapsed,
+        ..Outcome::default()
+    };
+    outcome.latency.add(outcome.elapsed);
+    let sample = measure::sample(&outcome, cluster.usage()?.since(before));
+    joining
+        .map_or(Ok(()), |address| cluster.remove_learner(&address))
+        .map(|()| sample)
 }
 
 /// One round: a fresh member, filled, undisturbed, disturbed, and then a moment more.
@@ -216,7 +249,7 @@ fn resumed(site: &Site<'_>) -> io::Result<Sample> {
     fill(&cluster, site.workload)?;
     let before = cluster.usage()?;
     let begin = Instant::now();
-    let events = watching::resume(&cluster, REVISIONS)?;
+    let events = watching::follow(&cluster.address(), 1, false, &REVISIONS.into())?;
     let outcome = Outcome {
         calls: events,
         elapsed: begin.elapsed(),

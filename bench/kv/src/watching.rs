@@ -6,11 +6,13 @@ use crate::grpc::{Connection, Event, messages};
 use crate::load::{Outcome, SILENCE_MAX};
 use crate::requests as ask;
 use crate::target::Cluster;
+use crate::unary;
 use keelson_bench_load::histogram::Histogram;
 use keelson_bench_load::process::own_cpu;
 use keelson_proto::etcdserverpb as pb;
 use std::collections::HashMap;
 use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// Puts that are under way at a time.
@@ -162,18 +164,44 @@ impl Watchers {
     }
 }
 
-/// Watches everything from the first revision on, until so many events have come; their number.
-pub fn resume(cluster: &Cluster, wanted: u64) -> io::Result<u64> {
-    let mut connection = Connection::open(&cluster.address(), ask::WATCH)?;
+/// Runs a load of single changes under a watcher. Its time ends when the watcher has heard of all.
+pub fn meanwhile(address: &str, load: impl FnOnce() -> io::Result<Outcome>) -> io::Result<Outcome> {
+    let (from, wanted) = (unary::revision(address)? + 1, AtomicU64::new(u64::MAX));
+    std::thread::scope(|scope| {
+        let watcher = scope.spawn(|| follow(address, from, true, &wanted));
+        let (mut outcome, ended) = (load()?, Instant::now());
+        // One more change wakes a watcher that has everything.
+        wanted.store((unary::revision(address)? + 2 - from).unsigned_abs(), Ordering::Release);
+        unary::drain(
+            address,
+            ask::PUT,
+            &pb::PutRequest {
+                key: "end".into(),
+                ..Default::default()
+            },
+            SILENCE_MAX,
+        )?;
+        watcher
+            .join()
+            .map_err(|_| io::Error::other("the watcher's thread ended"))??;
+        outcome.elapsed += ended.elapsed();
+        Ok(outcome)
+    })
+}
+
+/// Watches everything from a revision on, until so many events have come; their number.
+pub fn follow(address: &str, start_revision: i64, prev_kv: bool, wanted: &AtomicU64) -> io::Result<u64> {
+    let mut connection = Connection::open(address, ask::WATCH)?;
     let create = pb::WatchCreateRequest {
         key: vec![0].into(),
         range_end: vec![0].into(),
-        start_revision: 1,
+        start_revision,
+        prev_kv,
         ..Default::default()
     };
     connection.request(&ask::watch(create), true);
     let (mut buffer, mut events, mut heard) = (Vec::new(), 0, Instant::now());
-    while events < wanted {
+    while events < wanted.load(Ordering::Acquire) {
         connection.flush()?;
         wait(std::iter::once(&connection))?;
         let (before, mut problem) = (events, None);

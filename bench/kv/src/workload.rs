@@ -15,6 +15,7 @@ pub struct Sample {
     pub p99_us: f64,
     /// Processor time of all members an operation.
     pub cpu_us: f64,
+    pub threads: crate::bound::Threads,
     /// Processor time of the load generator a call.
     pub generator_us: f64,
     pub operations: u64,
@@ -79,6 +80,10 @@ pub enum Work {
     Update {
         value: usize,
     },
+    /// The same under one watcher of all keys that asks for previous values, until it has heard of all.
+    WatchedUpdate {
+        value: usize,
+    },
     /// kube-apiserver's create: a guard that there is no such key.
     Create {
         value: usize,
@@ -105,6 +110,8 @@ pub enum Work {
     LeaseKeepAlive {
         leases: u64,
     },
+    /// While nobody writes.
+    Idle(crate::upkeep::Upkeep),
     /// How it was filled, and what it takes then and after a start.
     Size,
     /// Stopped and started again on its data; cold: with nothing of it in the page cache.
@@ -113,6 +120,16 @@ pub enum Work {
     },
     /// Starts, fills and measures by its own means.
     Own(fn(&Site<'_>) -> io::Result<Sample>),
+}
+
+/// How clients and members talk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wire {
+    Plain,
+    /// gRPC and HTTP share a port, as by default.
+    Tls,
+    /// With `--listen-client-http-urls`, which makes etcd faster.
+    TlsApart,
 }
 
 /// What is there before a workload begins.
@@ -124,6 +141,7 @@ pub struct Data {
     pub value: usize,
     /// Whether keys were written in an order that has nothing to do with theirs.
     pub scattered: bool,
+    pub wire: Wire,
 }
 
 impl Data {
@@ -134,6 +152,7 @@ impl Data {
             keys,
             value,
             scattered: false,
+            wire: Wire::Plain,
         }
     }
 }
@@ -174,8 +193,8 @@ impl Workload {
     pub fn ground(&self) -> Ground {
         match self.work {
             Work::Get { .. } | Work::List | Work::ListStream | Work::ListPaged { .. } => Ground::Shared,
-            Work::Page { .. } | Work::Count | Work::Size | Work::Restart { .. } => Ground::Shared,
-            Work::Update { .. } | Work::Create { .. } => Ground::SharedLast,
+            Work::Page { .. } | Work::Count | Work::Idle(_) | Work::Size | Work::Restart { .. } => Ground::Shared,
+            Work::Update { .. } | Work::WatchedUpdate { .. } | Work::Create { .. } => Ground::SharedLast,
             Work::Put { .. } | Work::Mixed { .. } | Work::Watch(_) => Ground::Fresh,
             Work::LeaseGrant | Work::LeaseKeepAlive { .. } | Work::Own(_) => Ground::Fresh,
         }

@@ -1,5 +1,6 @@
 //! What the kernel says of processes, and how they are ended.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::TcpListener;
 use std::path::Path;
@@ -12,9 +13,11 @@ const LOOK: Duration = Duration::from_millis(2);
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// What processes have used since they started.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Usage {
     pub cpu_seconds: f64,
+    /// The same of the threads that live, by process, name and thread. The first thread is named `main`.
+    pub threads: BTreeMap<(u32, String, u32), f64>,
     pub resident_bytes: u64,
     /// Resident memory that is no file's: what the processes hold themselves.
     pub anonymous_bytes: u64,
@@ -23,8 +26,12 @@ pub struct Usage {
 }
 
 impl Usage {
-    pub fn since(self, earlier: Usage) -> Usage {
+    pub fn since(mut self, earlier: Usage) -> Usage {
+        for (thread, seconds) in &mut self.threads {
+            *seconds -= earlier.threads.get(thread).unwrap_or(&0.0);
+        }
         Usage {
+            threads: self.threads,
             cpu_seconds: self.cpu_seconds - earlier.cpu_seconds,
             resident_bytes: self.resident_bytes,
             anonymous_bytes: self.anonymous_bytes,
@@ -47,11 +54,29 @@ pub fn usage(pids: impl Iterator<Item = u32>, dir: &Path) -> io::Result<Usage> {
     let mut all = Usage::default();
     for pid in pids {
         all.cpu_seconds += cpu_seconds(pid)?;
+        let tasks = std::fs::read_dir(format!("/proc/{pid}/task"))?;
+        all.threads
+            .extend(tasks.filter_map(|task| thread_seconds(pid, &task.ok()?.path())));
         all.resident_bytes += line_of(&format!("/proc/{pid}/status"), "VmRSS:")? * 1024;
         all.anonymous_bytes += line_of(&format!("/proc/{pid}/status"), "RssAnon:")? * 1024;
     }
     all.written_bytes = device_written_bytes(dir)?;
     Ok(all)
+}
+
+/// `None` for a thread that has just ended.
+fn thread_seconds(pid: u32, task: &Path) -> Option<((u32, String, u32), f64)> {
+    let read = |name| std::fs::read_to_string(task.join(name)).ok();
+    let id = task.file_name()?.to_str()?.parse().ok()?;
+    let name = if id == pid {
+        "main".into()
+    } else {
+        read("comm")?.trim().into()
+    };
+    Some((
+        (pid, name, id),
+        read("schedstat")?.split(' ').next()?.parse::<f64>().ok()? / 1e9,
+    ))
 }
 
 fn cpu_seconds(pid: u32) -> io::Result<f64> {
