@@ -40,6 +40,7 @@ type figures struct {
 	MemoryBy      map[string]float64 `json:"idleMemoryMiBByProcess"`
 	CPUBy         map[string]float64 `json:"idleCPUPercentByProcess"`
 	BinaryMB      float64            `json:"strippedBinariesMB"`
+	OverRuntime   float64            `json:"deploymentToRunningOverRuntimeCalls,omitempty"`
 }
 
 type report struct {
@@ -66,6 +67,7 @@ func (r report) print(to io.Writer, form string) error {
 	}
 	spread(fmt.Sprintf("start on existing data to Ready, s (median of %d)", r.Plan.Starts), func(f *figures) *sample { return f.StartSeconds })
 	spread(fmt.Sprintf("Deployment created to Pod Running, s (median of %d)", r.Plan.Pods), func(f *figures) *sample { return f.PodSeconds })
+	single("the same over the runtime's own calls", func(f *figures) float64 { return f.OverRuntime })
 	single(fmt.Sprintf("idle memory, %d pods, MiB", idlePods), func(f *figures) float64 { return f.MemoryMiB })
 	single(fmt.Sprintf("idle CPU over %s, %% of a core", r.Plan.IdleText), func(f *figures) float64 { return f.CPUPercent })
 	spread("changed ConfigMap in its volume, s", func(f *figures) *sample { return f.ConfigSeconds })

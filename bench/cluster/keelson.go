@@ -130,6 +130,14 @@ func measureKeelson(ctx context.Context, k *keelson, p plan, images string) (f *
 		return nil, err
 	}
 	f.PodSeconds = sampleOf(pods)
+	// These are the first pods since the process began.
+	calls, err := runtimeSeconds(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	for _, seconds := range pods {
+		f.OverRuntime += seconds / calls
+	}
 	say("keelson: %d ConfigMap changes", p.Configs)
 	configs, err := configChanges(ctx, c, filepath.Join("/var/lib/keelson", k.name, "kubelet"), p.Configs)
 	if err != nil {

@@ -63,16 +63,18 @@ func percentile(times []time.Duration, p int) time.Duration {
 	return times[len(times)*p/100]
 }
 
-func onNode(args ...string) *exec.Cmd {
-	return exec.Command("ip", append([]string{"netns", "exec", "node"}, args...)...)
+// routeThrough sends all of the client's traffic to one of the two nodes.
+func routeThrough(node string) {
+	check(exec.Command("ip", "route", "replace", "default", "via", nodeIP, "dev", node, "onlink").Run())
 }
 
 // start runs a proxy. If that ends before stop is called, the benchmark fails with its log.
-func start(command []string, a api) (pid int, stop func()) {
+func start(node string, command []string, a api) (pid int, stop func()) {
 	listener := must(net.Listen("tcp4", "192.0.2.2:0"))
 	go http.Serve(listener, a)
 	check(os.WriteFile("/run/proxy.yaml", []byte(config), 0o600))
-	proxy := onNode(append(command, "--config=/run/proxy.yaml", "--master=http://"+listener.Addr().String())...)
+	flags := []string{"--config=/run/proxy.yaml", "--master=http://" + listener.Addr().String()}
+	proxy := exec.Command("ip", slices.Concat([]string{"netns", "exec", node}, command, flags)...)
 	var output bytes.Buffer
 	proxy.Stderr = &output
 	check(proxy.Start())
@@ -90,17 +92,6 @@ func start(command []string, a api) (pid int, stop func()) {
 	}
 }
 
-func (f *figures) requests(name, to string, phase time.Duration) {
-	var times []time.Duration
-	cpu := machineCPU()
-	for began := time.Now(); time.Since(began) < phase; {
-		times = append(times, timed(func() { must(request(to, 5*time.Second)) }))
-	}
-	f.add(name+" request, CPU", (machineCPU()-cpu)/time.Duration(len(times)))
-	f.add(name+" request, median", percentile(times, 50))
-	f.add(name+" request, 99th percentile", percentile(times, 99))
-}
-
 func (f *figures) changes(name string, pid int, phase time.Duration, change func(n int)) {
 	var times []time.Duration
 	cpu, began := processCPU(pid), time.Now()
@@ -116,11 +107,11 @@ func (f *figures) changes(name string, pid int, phase time.Duration, change func
 	f.add(name+", 90th percentile", percentile(times, 90))
 }
 
-func measure(services int, phase time.Duration, command ...string) (f figures) {
+func measure(node string, services int, phase time.Duration, command ...string) (f figures) {
 	log.Print("measuring ", command[0])
-	check(onNode("nft", "flush", "ruleset").Run())
+	routeThrough(node)
 	a := newAPI(services)
-	pid, stop := start(command, a)
+	pid, stop := start(node, command, a)
 	defer stop()
 	f.add("start", timed(func() { await(services, "10.") }))
 	// Once a first change has arrived, the CPU of the start has been accounted for.
@@ -135,10 +126,7 @@ func measure(services int, phase time.Duration, command ...string) (f figures) {
 		a["services"].send("ADDED", service(services+n))
 		await(services+n, "10.20")
 	})
-	// Not a Service that was awaited: conntrack remembers the attempts from before its rules, and a connection that
-	// reuses the port of one hangs.
-	f.requests("ClusterIP", clusterIP(services-1)+":80", phase)
-	f.requests("NodePort", fmt.Sprint(nodeIP, ":", nodePort), phase)
+
 	return append(f, figure{"resident memory, MB", float64(residentBytes(pid)) / 1e6})
 }
 
@@ -160,10 +148,11 @@ func main() {
 	if *quick {
 		phase = 2 * time.Second
 	}
-	ours, theirs := measure(*services, phase, *keelson, "kube-proxy"), measure(*services, phase, *stock)
+	ours, theirs := measure("ours", *services, phase, *keelson, "kube-proxy"), measure("stock", *services, phase, *stock)
 	fmt.Printf("%s\n", must(exec.Command("nft", "--version").Output()))
 	fmt.Printf("| %d Services | Keelson | kube-proxy | ratio |\n|---|---|---|---|\n", *services)
 	for i, f := range ours {
 		fmt.Printf("| %s | %.3f | %.3f | %.2f |\n", f.name, f.value, theirs[i].value, theirs[i].value/f.value)
 	}
+	compareRequests(*services, phase/10)
 }

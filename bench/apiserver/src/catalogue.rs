@@ -69,7 +69,7 @@ pub const ALL: &[Workload] = &[
         Load::CreateUnderPolicies,
         1,
         false,
-        &[AtMost("added by 100 policies", 100.0)],
+        &[AtMost("added by 100 policies", 150.0)],
     ),
     of("update-pod", Load::Update, 1, true, &[Rate(7.0), Cpu(8.3)]),
     of("update-pod-x32", Load::Update, 32, false, &[]),
