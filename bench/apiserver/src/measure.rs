@@ -163,10 +163,11 @@ fn timed(side: &mut Side, workload: &Workload, time: Duration) -> io::Result<Sam
     side.forget_peak()?;
     let (all, server) = (side.usage()?, side.server_usage()?);
     let outcome = drive(&side.target, workload, time)?.succeeded()?;
+    let resident_before = server.resident_bytes;
     let used = |now: Usage, before| now.since(before);
     let mut sample = Sample::new(&outcome, used(side.usage()?, all), used(side.server_usage()?, server));
     if matches!(workload.load, Load::List(_)) {
-        let grown = side.peak_bytes()?.saturating_sub(server.resident_bytes) as f64 / MB;
+        let grown = side.peak_bytes()?.saturating_sub(resident_before) as f64 / MB;
         sample.figures.push(Figure::new("memory growth", "MB", grown));
     }
     if workload.load == Load::Heartbeat {

@@ -143,11 +143,14 @@ fn watched(cluster: &mut Cluster, plan: FanOut, time: Duration) -> io::Result<Sa
     cluster.stop()?;
     cluster.run()?;
     // The first watchers also bring pages of the program and of the allocator. What counts is the slope.
-    let first = Watchers::open(cluster, plan)?;
-    let alone = cluster.usage()?.resident_bytes;
+    const COPIES: u64 = 10;
     let mut watchers = Watchers::open(cluster, plan)?;
-    let grown = cluster.usage()?.resident_bytes.saturating_sub(alone);
-    drop(first);
+    let alone = cluster.usage()?.resident_bytes;
+    let copies = (0..COPIES)
+        .map(|_| Watchers::open(cluster, plan))
+        .collect::<io::Result<Vec<_>>>()?;
+    let grown = cluster.usage()?.resident_bytes.saturating_sub(alone) / COPIES;
+    drop(copies);
     watchers.drive(cluster, time / 5)?;
     let before = cluster.usage()?;
     let outcome = watchers.drive(cluster, time)?;

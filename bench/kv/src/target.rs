@@ -195,9 +195,13 @@ impl Cluster {
         self.members.iter().map(|m| process::peak_bytes(m.child.id())).sum()
     }
 
-    /// Ends the members by SIGTERM and waits until they have gone.
+    /// Ends a single member by SIGTERM, kills several, and waits until they have gone.
     pub fn stop(&mut self) -> io::Result<()> {
-        let members = std::mem::take(&mut self.members);
+        let mut members = std::mem::take(&mut self.members);
+        // etcd's leader would try for seven seconds to hand over to members that are stopping too.
+        if members.len() > 1 {
+            members.iter_mut().try_for_each(|m| m.child.kill())?;
+        }
         process::stop(members.into_iter().map(|m| m.child).collect())
             .map_err(|e| io::Error::new(e.kind(), format!("{}: {e}", self.kind.name)))
     }

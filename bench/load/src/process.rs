@@ -26,12 +26,13 @@ pub struct Usage {
 }
 
 impl Usage {
-    pub fn since(mut self, earlier: Usage) -> Usage {
-        for (thread, seconds) in &mut self.threads {
+    pub fn since(&self, earlier: Usage) -> Usage {
+        let mut threads = self.threads.clone();
+        for (thread, seconds) in &mut threads {
             *seconds -= earlier.threads.get(thread).unwrap_or(&0.0);
         }
         Usage {
-            threads: self.threads,
+            threads,
             cpu_seconds: self.cpu_seconds - earlier.cpu_seconds,
             resident_bytes: self.resident_bytes,
             anonymous_bytes: self.anonymous_bytes,
