@@ -13,6 +13,7 @@ const WAITING_MAX: usize = 4096;
 /// Renewals in one message.
 const BATCH_MAX: usize = 1024;
 /// Messages under way at once: while one is confirmed, the next is collected.
+/// One that is late stops counting.
 const BATCHES_MAX: usize = 1;
 
 /// In place of a TTL: this renewal has to wait, and so is to be asked for by itself.

@@ -29,6 +29,7 @@ pub struct Gone;
 pub trait Responses: Send {
     /// Sends an answer to its own watcher and to `others`. It waits until there is room, and may hold it until a flush.
     fn send(&mut self, response: pb::WatchResponse, others: &[i64]) -> impl Future<Output = Result<(), Gone>> + Send;
+    /// Sends what is held.
     fn flush(&mut self) -> impl Future<Output = Result<(), Gone>> + Send {
         async { Ok(()) }
     }
