@@ -7,6 +7,7 @@ mod backoff;
 pub mod duration;
 mod errors;
 pub mod failure;
+mod interner;
 mod log_file;
 pub mod log_level;
 mod text;
@@ -14,6 +15,7 @@ mod watched;
 
 pub use backoff::Backoff;
 pub use errors::{error_chain, io_text};
+pub use interner::Interner;
 pub use log_file::{LogFile, Retention, Rotation};
 pub use text::{decode_text, read_limited, read_text};
 pub use watched::Watched;

@@ -5,7 +5,10 @@ use keelson_kinds::Kind;
 use keelson_machinery::labels::Selector;
 use keelson_machinery::status::aggregate;
 use keelson_machinery::tree::{items, strings, text};
+use keelson_stdx::Interner;
+use parking_lot::Mutex;
 use serde_json::Value;
+use std::sync::{Arc, LazyLock};
 
 /// The cost budget of all match conditions of one webhook or binding.
 pub const CONDITIONS_BUDGET: u64 = 2_500_000;
@@ -22,6 +25,7 @@ fn fits(pattern: &str, value: &str) -> bool {
     pattern == "*" || pattern == value
 }
 
+#[derive(PartialEq, Eq, Hash)]
 struct Rule {
     operations: Vec<String>,
     groups: Vec<String>,
@@ -67,6 +71,7 @@ impl Rule {
 }
 
 /// Rules and label selectors.
+#[derive(PartialEq, Eq, Hash)]
 pub struct Matcher {
     /// `None` matches every resource.
     rules: Option<Vec<Rule>>,
@@ -81,8 +86,15 @@ fn rules(list: &Value) -> Vec<Rule> {
 }
 
 impl Matcher {
-    /// Reads `matchConstraints` or `matchResources`.
-    pub fn of_policy(spec: &Value) -> Self {
+    /// Reads `matchConstraints` or `matchResources`. Most policies have the same ones, and share them: a copy for each
+    /// would have left the processor's cache by the next request.
+    pub fn of_policy(spec: &Value) -> Arc<Self> {
+        static RECENT: LazyLock<Mutex<Interner<Matcher>>> = LazyLock::new(Mutex::default);
+        let matcher = Self::new(spec);
+        RECENT.lock().intern(matcher)
+    }
+
+    fn new(spec: &Value) -> Self {
         Matcher {
             rules: Some(rules(&spec["resourceRules"])).filter(|rules| !rules.is_empty()),
             excluded: rules(&spec["excludeResourceRules"]),
@@ -96,7 +108,7 @@ impl Matcher {
     pub fn of_webhook(spec: &Value) -> Self {
         Matcher {
             rules: Some(rules(&spec["rules"])),
-            ..Self::of_policy(spec)
+            ..Self::new(spec)
         }
     }
 

@@ -71,7 +71,7 @@ impl Dynamic {
     pub fn may_match(&self, request: &Request<'_>) -> bool {
         self.store.rules().is_some_and(|rules| {
             [&rules.mutating, &rules.validating].into_iter().any(|phase| {
-                let policies = phase.policies(request).iter().map(|bound| &bound.policy.matcher);
+                let policies = phase.policies(request).iter().map(|bound| &*bound.policy.matcher);
                 let mut all = policies.chain(phase.webhooks(request).iter().map(|webhook| &webhook.matcher));
                 all.any(|matcher| matcher.version(request, &[]).is_some())
             })

@@ -23,7 +23,7 @@ pub struct Validation {
 /// A ValidatingAdmissionPolicy or a MutatingAdmissionPolicy.
 pub struct Policy {
     pub name: String,
-    pub matcher: Matcher,
+    pub matcher: Arc<Matcher>,
     param_kind: Option<ParamKind>,
     pub fails_open: bool,
     pub reads_namespace: bool,
@@ -39,7 +39,7 @@ pub struct Policy {
 pub struct Binding {
     pub name: String,
     pub policy: String,
-    matcher: Matcher,
+    matcher: Arc<Matcher>,
     param_ref: Option<ParamRef>,
     /// `Deny`, `Warn` and `Audit`.
     pub actions: Vec<String>,
@@ -48,7 +48,7 @@ pub struct Binding {
 /// A policy with its bindings, of which there is at least one.
 pub struct Bound {
     pub policy: Arc<Policy>,
-    pub bindings: Vec<Arc<Binding>>,
+    pub bindings: SmallVec<[Arc<Binding>; 1]>,
 }
 
 /// A policy that matches a request.

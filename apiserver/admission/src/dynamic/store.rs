@@ -160,7 +160,7 @@ impl Store {
         }
         let bind = |policy: Arc<Policy>| {
             Some(Bound {
-                bindings: bindings.remove(policy.name.as_str())?,
+                bindings: bindings.remove(policy.name.as_str())?.into_iter().collect(),
                 policy,
             })
         };

@@ -3,8 +3,8 @@
 //!
 //! Invariant: `readers` counts, for each object and node, exactly the pods in `pods` that refer to it and run there.
 use super::references::{self, Kind};
-use keelson_kinds::stored::interner::Interner;
 use keelson_machinery::tree::text;
+use keelson_stdx::Interner;
 use serde_json::Value;
 use std::collections::{BTreeSet, HashMap};
 use std::hash::BuildHasher;

@@ -1,6 +1,6 @@
 //! The labels of a cached object, shared with others that have the same.
 
-use super::interner::Interner;
+use keelson_stdx::Interner;
 use parking_lot::Mutex;
 use std::sync::{Arc, LazyLock};
 

@@ -3,7 +3,6 @@
 mod beta_definitions;
 pub mod damaged;
 pub mod digest;
-pub mod interner;
 pub mod keys;
 pub mod labels;
 pub mod object;

@@ -1,6 +1,7 @@
 //! Evaluates the expressions of one policy for one request.
 use super::{Check, Compiled, Decision, Variable};
 use crate::program::Host;
+use crate::value::Map;
 use crate::{Error, Evaluated, Native, Program, Value, from_json};
 use serde_json::Value as Json;
 use std::cell::{Cell, RefCell};
@@ -19,9 +20,13 @@ impl<'a> Inputs<'a> {
     /// `data` is `object`, `oldObject`, `request`, `namespaceObject` and `params`. `resource` is `authorizer.requestResource`.
     pub fn new(data: [&'a Json; 5], resource: &Arc<Check>) -> Self {
         // Without a declaration, all JSON is a value.
-        let [object, old, request, namespace, params] = data.map(|json| from_json(json, None).unwrap_or_default());
+        let value = |index: usize| match data[index] {
+            Json::Null => Value::Null,
+            Json::Object(members) => Value::Map(Map::Json(members, None)),
+            other => from_json(other, None).unwrap_or_default(),
+        };
         let authorizer = Value::Check(Native::Authorizer, resource.clone());
-        Inputs([object, old, request, namespace, params, authorizer])
+        Inputs([value(0), value(1), value(2), value(3), value(4), authorizer])
     }
 }
 

@@ -101,60 +101,76 @@ fn entries(map: &Map) -> u64 {
         .fold(0, u64::saturating_add)
 }
 
-/// What only depends on the arguments is known before the call, for which they may be taken away.
-pub fn call_cost(function: &str, id: &str, args: &[Value]) -> Option<u64> {
-    let of = |i: usize| args.get(i).map_or(1, size);
+/// The cost of a call by its arguments, which the call may take away. `None` if it depends on the result.
+pub type Price = Option<fn(&[Value]) -> u64>;
+
+/// The price of a function. `id` names the one signature that fits, and is empty if that is known only at the run.
+pub fn price(function: &str, id: &str) -> Price {
+    fn of(args: &[Value], index: usize) -> u64 {
+        args.get(index).map_or(1, size)
+    }
+    fn comparison(args: &[Value]) -> u64 {
+        text(of(args, 0).min(of(args, 1)))
+    }
+    fn contains_ip(args: &[Value]) -> u64 {
+        text(2 * of(args, 0))
+    }
+    fn contains_cidr(args: &[Value]) -> u64 {
+        contains_ip(args) + text(of(args, 0)) + 1
+    }
+    let of_text: fn(&[Value]) -> u64 = |args| text(of(args, 0));
     Some(match (id, function) {
         ("list_slice" | "list_reverse", _) | (_, "join") => return None,
-        ("lists_range", _) => match args {
+        ("lists_range", _) => |args| match args {
             [Value::Int(count)] => (*count).max(0) as u64 + 1 + NEW_LIST,
             _ => 1,
         },
-        ("list_flatten", _) => {
+        ("list_flatten", _) => |args| {
             let depth = match args.get(1) {
                 Some(Value::Int(depth)) => *depth as f64,
                 _ => 1.0,
             };
-            (of(0) as f64 * depth) as u64 + 1 + NEW_LIST
+            ((of(args, 0) as f64 * depth) as u64).saturating_add(1 + NEW_LIST)
+        },
+        ("list_distinct" | "list_sort" | "list_sort_text", _) => |args| args.first().map_or(1, squared),
+        ("list_sort_by" | "list_sort_by_text", _) => |args| args.get(1).map_or(1, squared),
+        ("list_sets_contains_list" | "list_sets_intersects_list", _) => {
+            |args| 1 + of(args, 0).saturating_mul(of(args, 1))
         }
-        ("list_distinct" | "list_sort" | "list_sort_text", _) => args.first().map_or(1, squared),
-        ("list_sort_by" | "list_sort_by_text", _) => args.get(1).map_or(1, squared),
-        ("list_sets_contains_list" | "list_sets_intersects_list", _) => 1 + of(0).saturating_mul(of(1)),
-        ("list_sets_equivalent_list", _) => 1 + of(0).saturating_mul(of(1)).saturating_mul(2),
-        (_, "isSorted" | "sum" | "max" | "min" | "indexOf" | "lastIndexOf") => args.first().map_or(0, traversal),
-        (_, "url" | "lowerAscii" | "upperAscii" | "substring" | "trim" | "jsonpatch.escapeKey") => text(of(0)),
-        (_, "replace" | "split" | "ip.isCanonical") => scaled(of(0), 2.0 * TEXT),
-        (_, "find" | "findAll") => regex(of(0), of(1)),
+        ("list_sets_equivalent_list", _) => |args| 1 + of(args, 0).saturating_mul(of(args, 1)).saturating_mul(2),
+        (_, "isSorted" | "sum" | "max" | "min" | "indexOf" | "lastIndexOf") => |args| args.first().map_or(0, traversal),
+        (_, "url" | "lowerAscii" | "upperAscii" | "substring" | "trim" | "jsonpatch.escapeKey") => of_text,
+        (_, "replace" | "split" | "ip.isCanonical") => |args| scaled(of(args, 0), 2.0 * TEXT),
+        ("matches_string", _) | (_, "find" | "findAll") => |args| regex(of(args, 0), of(args, 1)),
         // An expression can afford two access checks.
-        (_, "check") => 350_000,
+        (_, "check") => |_| 350_000,
         (_, "fieldSelector" | "labelSelector") => {
-            NEW_LIST + text(of(1)) + of(1).div_ceil(2) * (NEW_LIST + super::NEW_OBJECT)
+            |args| NEW_LIST + text(of(args, 1)) + of(args, 1).div_ceil(2) * (NEW_LIST + super::NEW_OBJECT)
         }
-        ("cidr_ip", _) => 1,
-        (_, "cidr" | "isIP" | "isCIDR" | "ip" | "quantity" | "isQuantity" | "semver" | "isSemver") => text(of(0)),
-        (_, "containsIP" | "containsCIDR") => {
-            let mut cost = text(2 * of(0));
-            if function == "containsCIDR" {
-                cost += text(of(0)) + 1;
-            }
-            if id.ends_with("_string") {
-                cost += text(of(1));
-            }
-            cost
-        }
-        (_, "validate") => match args.first() {
-            Some(Value::Format(format)) => regex(of(1), format.regex_chars),
+        ("cidr_ip", _) => |_| 1,
+        (_, "cidr" | "isIP" | "isCIDR" | "ip" | "quantity" | "isQuantity" | "semver" | "isSemver") => of_text,
+        (_, "containsIP") if id.ends_with("_string") => |args| contains_ip(args) + text(of(args, 1)),
+        (_, "containsIP") => contains_ip,
+        (_, "containsCIDR") if id.ends_with("_string") => |args| contains_cidr(args) + text(of(args, 1)),
+        (_, "containsCIDR") => contains_cidr,
+        (_, "validate") => |args| match args.first() {
+            Some(Value::Format(format)) => regex(of(args, 1), format.regex_chars),
             _ => 1,
         },
-        (_, "_==_") if args.first().is_some_and(is_native) => 1,
-        ("starts_with_string" | "ends_with_string" | "string_to_bytes" | "bytes_to_string", _) => text(of(0)),
-        ("strings_quote" | "string_format", _) => text(of(0)),
-        ("in_list", _) => of(1),
-        (id, _) if is_comparison(id) => text(of(0).min(of(1))),
-        ("add_string" | "add_bytes", _) => text(of(0) + of(1)),
-        ("matches_string", _) => regex(of(0), of(1)),
-        ("contains_string", _) => text(of(0)).saturating_mul(text(of(1))),
-        _ => 1,
+        (_, "_==_") => |args| {
+            if args.first().is_some_and(is_native) {
+                1
+            } else {
+                comparison(args)
+            }
+        },
+        ("starts_with_string" | "ends_with_string" | "string_to_bytes" | "bytes_to_string", _) => of_text,
+        ("strings_quote" | "string_format", _) => of_text,
+        ("in_list", _) => |args| of(args, 1),
+        (id, _) if is_comparison(id) => comparison,
+        ("add_string" | "add_bytes", _) => |args| text(of(args, 0) + of(args, 1)),
+        ("contains_string", _) => |args| text(of(args, 0)).saturating_mul(text(of(args, 1))),
+        _ => |_| 1,
     })
 }
 

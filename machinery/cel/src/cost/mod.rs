@@ -8,7 +8,7 @@ mod estimate;
 mod range;
 mod sizes;
 
-pub use actual::{call_cost, result_cost};
+pub use actual::{Price, price, result_cost};
 pub use estimate::estimate;
 pub use range::Range;
 

@@ -5,12 +5,14 @@ use crate::cost::ACCESS;
 use crate::library::authorizer::REQUEST_RESOURCE;
 use crate::types::Native;
 use crate::value::{Error, Evaluated, Text, Value, show};
-use std::sync::Arc;
+use keelson_stdx::Interner;
+use parking_lot::Mutex;
+use std::sync::{Arc, LazyLock};
 
 #[derive(Debug)]
 pub(super) struct Attribute {
     pub base: Base,
-    pub steps: Vec<Arc<Step>>,
+    pub steps: Vec<Step>,
 }
 
 #[derive(Debug)]
@@ -24,22 +26,30 @@ pub(super) enum Base {
 }
 
 /// `.name`, `[key]`, `.?name` or `[?key]`.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Step {
     pub key: Key,
     pub optional: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Key {
-    Constant(Value<'static>),
+    Name(Arc<String>),
     /// An attribute as a key is not paid for itself, only what is reached in it.
-    Attribute(Attribute),
-    Computed(Node),
+    Attribute(Arc<Attribute>),
+    Computed(Arc<Node>),
+}
+
+impl Key {
+    /// All programs share their names. Each runs once for a request, so what it has to itself comes from main memory.
+    pub fn name(name: &str) -> Key {
+        static RECENT: LazyLock<Mutex<Interner<String>>> = LazyLock::new(Mutex::default);
+        Key::Name(RECENT.lock().intern(name.to_owned()))
+    }
 }
 
 impl Attribute {
-    pub fn push(&mut self, step: Arc<Step>) {
+    pub fn push(&mut self, step: Step) {
         if let Base::Choice(choice) = &mut self.base {
             choice.1.push(step.clone());
             choice.2.push(step);
@@ -104,7 +114,7 @@ impl<'a> Machine<'a, '_> {
         self.walk(value, &attribute.steps)
     }
 
-    fn walk(&mut self, value: Value<'a>, steps: &'a [Arc<Step>]) -> Evaluated<'a> {
+    fn walk(&mut self, value: Value<'a>, steps: &'a [Step]) -> Evaluated<'a> {
         let (mut value, mut is_optional) = match value {
             Value::Optional(None) => return Ok(Value::NONE),
             Value::Optional(Some(inner)) => ((*inner).clone(), true),
@@ -159,8 +169,7 @@ impl<'a> Machine<'a, '_> {
     fn key(&mut self, key: &'a Key) -> Evaluated<'a> {
         match key {
             // Borrowed, so that no count of users is written to by all threads.
-            Key::Constant(Value::String(text)) => Ok(Value::String(Text::Borrowed(text))),
-            Key::Constant(value) => Ok(value.clone()),
+            Key::Name(text) => Ok(Value::String(Text::Borrowed(text))),
             Key::Attribute(attribute) => self.resolve(attribute),
             Key::Computed(node) => self.eval(node),
         }

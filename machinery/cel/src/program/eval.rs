@@ -1,10 +1,10 @@
 //! Runs a program, and counts what it costs (upstream: cel-go, interpreter/interpretable.go).
 use super::{Call, Host, Loop, Node, Program};
-use crate::cost::{ACCESS, NEW_LIST, NEW_MAP, call_cost, result_cost};
+use crate::cost::{ACCESS, NEW_LIST, NEW_MAP, result_cost};
 use crate::library::{all_found, found};
 use crate::stack::level;
 use crate::types::{Native, Type};
-use crate::value::{Error, Evaluated, Key, Map, Value, show};
+use crate::value::{Error, Evaluated, Key, Map, Text, Value, show};
 use crate::work;
 
 /// Arguments that a function can have, with its receiver.
@@ -101,6 +101,8 @@ impl<'a> Machine<'a, '_> {
 
     pub fn eval(&mut self, node: &'a Node) -> Evaluated<'a> {
         match node {
+            // Borrowed, so that no count of users is written to by all threads.
+            Node::Constant(Value::String(text)) => Ok(Value::String(Text::Borrowed(text))),
             Node::Constant(value) => Ok(value.clone()),
             node => level(|| self.eval_one(node)),
         }
@@ -186,7 +188,7 @@ impl<'a> Machine<'a, '_> {
             self.charge(1)?;
             return Err(error);
         }
-        let known = call_cost(call.function, call.id, args);
+        let known = call.price.map(|price| price(args));
         // Before the work is done, so that the limit holds for it too.
         self.charge(known.unwrap_or(0))?;
         let result = match (&call.regex, &*args) {

@@ -16,6 +16,7 @@ use crate::syntax::parse;
 use crate::types::Type;
 use crate::value::{Error, Evaluated, Value};
 use attribute::Attribute;
+use smallvec::SmallVec;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -120,12 +121,11 @@ enum Node {
 #[derive(Debug)]
 struct Call {
     function: &'static str,
-    /// Of the one signature that fits; empty where that is known only now.
-    id: &'static str,
-    overloads: Vec<&'static crate::library::Overload>,
-    args: Vec<Node>,
+    price: cost::Price,
+    overloads: SmallVec<[&'static crate::library::Overload; 1]>,
+    args: SmallVec<[Node; 2]>,
     /// Of a constant expression.
-    regex: Option<regex::Regex>,
+    regex: Option<Box<regex::Regex>>,
 }
 
 #[derive(Debug)]

@@ -2,11 +2,13 @@
 use super::attribute::{Attribute, Base, Key, Step};
 use super::{Call, Loop, Node, Program};
 use crate::check::{Checked, named_type};
+use crate::cost::price;
 use crate::library::{self, is_conversion};
 use crate::stack::level;
 use crate::syntax::ast::{Expr, Fold, Kind, Literal, RESULT, operators as op};
 use crate::value::{Error, Text, Value};
 use keelson_machinery::regexp;
+use smallvec::SmallVec;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -68,8 +70,8 @@ impl<'a> Planner<'a> {
                     }));
                 }
                 let mut attribute = self.attribute(operand)?;
-                let key = Key::Constant(Value::text(field.as_str()));
-                attribute.push(Arc::new(Step { key, optional: false }));
+                let key = Key::name(field);
+                attribute.push(Step { key, optional: false });
                 if *test {
                     Node::Has(attribute)
                 } else {
@@ -175,12 +177,12 @@ impl<'a> Planner<'a> {
             (op::INDEX | op::OPTIONAL_INDEX | op::OPTIONAL_SELECT, [of, key]) => {
                 let mut attribute = self.attribute(of)?;
                 let key = match self.node(key)? {
-                    Node::Constant(value) => Key::Constant(value),
-                    Node::Attribute(attribute) => Key::Attribute(attribute),
-                    other => Key::Computed(other),
+                    Node::Constant(Value::String(name)) => Key::name(&name),
+                    Node::Attribute(attribute) => Key::Attribute(Arc::new(attribute)),
+                    other => Key::Computed(Arc::new(other)),
                 };
                 let optional = name != op::INDEX;
-                attribute.push(Arc::new(Step { key, optional }));
+                attribute.push(Step { key, optional });
                 return Ok(Node::Attribute(attribute));
             }
             _ => {}
@@ -230,10 +232,10 @@ impl<'a> Planner<'a> {
         };
         Ok(Node::Call(Box::new(Call {
             function: function.name,
-            id,
-            overloads,
-            args: nodes,
-            regex,
+            price: price(function.name, id),
+            overloads: SmallVec::from_slice(&overloads),
+            args: nodes.into_iter().collect(),
+            regex: regex.map(Box::new),
         })))
     }
 

@@ -7,10 +7,19 @@ use std::sync::{Arc, Weak};
 const SLOTS: usize = 2048;
 
 /// Knows the values that it has seen lately, and keeps none of them alive.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Interner<T> {
     slots: Vec<Weak<T>>,
     hasher: RandomState,
+}
+
+impl<T> Default for Interner<T> {
+    fn default() -> Self {
+        Interner {
+            slots: Vec::new(),
+            hasher: RandomState::new(),
+        }
+    }
 }
 
 impl<T: Eq + Hash> Interner<T> {
