@@ -1,6 +1,7 @@
 //! Sockets, for all servers and clients.
 //!
 //! - [`accept`] is the one accept loop. [`Connections`] builds on it, and makes room for each new connection.
+//! - [`ThreadPool`] spreads connections over threads.
 //! - [`tls`] has the settings of TLS.
 //! - [`http`] serves HTTP with limits on heads and on silence. [`client`] sends it.
 //! - [`EverySecond`] keeps the verdict on a client certificate current.
@@ -15,6 +16,7 @@ mod every_second;
 mod gather;
 pub mod http;
 mod open_files;
+mod thread_pool;
 pub mod tls;
 
 pub use accept::{accept, serve_bounded};
@@ -22,3 +24,4 @@ pub use connections::{Connection, Connections};
 pub use every_second::{EverySecond, log_unauthenticated};
 pub use gather::{Gather, Gathered, gather};
 pub use open_files::raise_open_files;
+pub use thread_pool::ThreadPool;

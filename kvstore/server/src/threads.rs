@@ -4,14 +4,11 @@
 //! library does it, to [`Threads::bulk`].
 
 use crate::{Error, status};
-use futures::future::BoxFuture;
+use keelson_net::ThreadPool;
 use keelson_raft::runtime::spawn_blocking;
-use parking_lot::Mutex;
-use std::sync::{Arc, LazyLock};
-use std::time::Duration;
-use tokio::runtime::{Builder, Handle};
+use std::sync::LazyLock;
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
-use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
@@ -20,8 +17,6 @@ const VARIABLE: &str = "KEELSON_DATASTORE_THREADS";
 const SERVING_MAX: usize = 256;
 /// Up to so many cores, hand-overs between threads cost more than they gain.
 const UNSPLIT_CORES_MAX: usize = 2;
-/// How long an ending thread waits for the blocking work that it has started.
-const END_TIMEOUT: Duration = Duration::from_secs(1);
 /// Answers above this size are read and encoded [`aside`], bytes.
 pub const SHORT_BYTES_MAX: usize = 1 << 20;
 
@@ -55,11 +50,11 @@ pub async fn aside_if<T: Send + 'static>(
 #[derive(Clone, Default)]
 pub struct Threads {
     /// Connections of clients.
-    pub clients: Pool,
+    pub clients: ThreadPool,
     /// Raft and the connections of members.
-    pub raft: Pool,
+    pub raft: ThreadPool,
     /// Calls whose answers, of any size, tonic or the gateway encode.
-    pub bulk: Pool,
+    pub bulk: ThreadPool,
     /// Ends them all.
     pub end: CancellationToken,
     /// The runtime that started the member.
@@ -90,12 +85,7 @@ impl Threads {
             serving(asked, std::env::var(VARIABLE).ok(), cores())?,
             CancellationToken::new(),
         );
-        let pool = |name, size| Pool {
-            name,
-            size,
-            end: end.clone(),
-            lanes: Arc::default(),
-        };
+        let pool = |name, size| ThreadPool::new(name, size, end.clone());
         let split = usize::from(count > 1);
         let threads = Threads {
             clients: pool("kv-client", count * split),
@@ -114,19 +104,16 @@ impl Threads {
 
     /// Tasks that live on all threads.
     pub fn tasks(&self) -> usize {
-        let on = |runtime: &Handle| runtime.metrics().num_alive_tasks();
-        let in_pools = self
-            .pools()
-            .map(|pool| pool.lanes.lock().iter().map(|lane| on(&lane.runtime)).sum());
-        self.home.iter().map(on).chain(in_pools).sum()
+        let at_home = self.home.iter().map(|runtime| runtime.metrics().num_alive_tasks());
+        at_home.chain(self.pools().map(ThreadPool::tasks)).sum()
     }
 
-    fn pools(&self) -> [&Pool; 3] {
+    fn pools(&self) -> [&ThreadPool; 3] {
         [&self.clients, &self.bulk, &self.raft]
     }
 
     pub fn is_split(&self) -> bool {
-        self.raft.size > 0
+        self.raft.size() > 0
     }
 }
 
@@ -135,68 +122,7 @@ struct EndOnDrop(Threads);
 impl Drop for EndOnDrop {
     fn drop(&mut self) {
         self.0.end.cancel();
-        for pool in self.0.pools() {
-            let lanes = std::mem::take(&mut *pool.lanes.lock());
-            lanes.into_iter().for_each(|lane| drop(lane.thread.join()));
-        }
-    }
-}
-
-/// A thread with a runtime of its own. Its tasks stay on it, so a connection and its calls share no lock across cores.
-struct Lane {
-    runtime: Handle,
-    thread: std::thread::JoinHandle<()>,
-    /// Each task of [`Pool::spawn`] holds a clone.
-    load: Arc<()>,
-}
-
-impl Lane {
-    fn start(name: &str, end: CancellationToken) -> std::io::Result<Lane> {
-        let (started, runtime) = std::sync::mpsc::channel();
-        let run = move || match Builder::new_current_thread().enable_all().build() {
-            Ok(runtime) => {
-                drop(started.send(Ok(runtime.handle().clone())));
-                runtime.block_on(end.cancelled());
-                runtime.shutdown_timeout(END_TIMEOUT);
-            }
-            Err(error) => drop(started.send(Err(error))),
-        };
-        let thread = std::thread::Builder::new().name(name.into()).spawn(run)?;
-        Ok(Lane {
-            runtime: runtime.recv().map_err(std::io::Error::other)??,
-            thread,
-            load: Arc::default(),
-        })
-    }
-}
-
-/// Up to `size` threads, each started when the others are in use.
-#[derive(Clone, Default)]
-pub struct Pool {
-    name: &'static str,
-    size: usize,
-    lanes: Arc<Mutex<Vec<Lane>>>,
-    end: CancellationToken,
-}
-
-impl Pool {
-    /// Runs a task on the thread that has the fewest; without any, on the current runtime.
-    pub fn spawn<T: Send + 'static>(&self, task: BoxFuture<'static, T>) -> JoinHandle<T> {
-        let tasks = |lane: &Lane| Arc::strong_count(&lane.load) - 1;
-        let mut lanes = self.lanes.lock();
-        if lanes.len() < self.size && lanes.iter().all(|lane| tasks(lane) > 0) && !self.end.is_cancelled() {
-            match Lane::start(self.name, self.end.clone()) {
-                Ok(lane) => lanes.push(lane),
-                Err(error) => tracing::warn!(%error, name = self.name, "start a thread; the others take its work"),
-            }
-        }
-        let least = lanes.iter().min_by_key(|lane| tasks(lane));
-        let (runtime, load) = least.map(|lane| (lane.runtime.clone(), lane.load.clone())).unzip();
-        drop(lanes);
-        runtime.unwrap_or_else(Handle::current).spawn(async move {
-            let _load = load;
-            task.await
-        })
+        self.0.pools().into_iter().for_each(ThreadPool::join);
     }
 }
 
@@ -213,24 +139,5 @@ mod tests {
         );
         assert_eq!([of(1, "4", 64), of(0, "4", 2), of(0, "0", 8)], [1, 4, 8].map(Some));
         assert_eq!([of(257, "", 2), of(0, "many", 2)], [None, None]);
-    }
-
-    #[tokio::test]
-    async fn tasks_spread_evenly_and_end_with_their_threads() {
-        let threads = Threads::new(3).unwrap();
-        let (sender, mut places) = tokio::sync::mpsc::unbounded_channel();
-        for sender in vec![sender; 6] {
-            threads.clients.spawn(Box::pin(async move {
-                sender.send(std::thread::current().id()).unwrap();
-                std::future::pending::<()>().await;
-            }));
-        }
-        let mut counts = std::collections::HashMap::new();
-        for _ in 0..6 {
-            *counts.entry(places.recv().await.unwrap()).or_insert(0) += 1;
-        }
-        assert_eq!(Vec::from_iter(counts.into_values()), [2, 2, 2]);
-        threads.end.cancel();
-        assert_eq!(places.recv().await, None);
     }
 }

@@ -35,6 +35,7 @@ pub async fn run_proxy(options: Options, client: Client, listen: Listen, stop: C
         &options,
         Egress::new(&options, is_routable),
     );
+    let _end = proxy.end.token().drop_guard_ref();
     stop.run_until_cancelled(follow(&mut sources, &proxy, ports)).await;
     proxy.tasks.close();
     if tokio::time::timeout(DRAIN_TIMEOUT, proxy.tasks.wait()).await.is_err() {
@@ -67,14 +68,14 @@ async fn follow(sources: &mut Sources, proxy: &Arc<Proxy>, mut ports: Ports) {
         loop {
             ports.update(proxy, &plan);
             tokio::select! {
-                            () = &mut changed => break,
-                            _ = upkeep.tick(), if plan.in_use => {
-                                // Not at once, because requests that the old table has routed still need their backends.
-                                proxy.backends.retain(&plan.services);
-                                proxy.backends.close_idle();
-            proxy.egress.close_idle();
-                            }
-                        }
+                () = &mut changed => break,
+                _ = upkeep.tick(), if plan.in_use => {
+                    // Not at once, because requests that the old table has routed still need their backends.
+                    proxy.backends.retain(&plan.services);
+                    proxy.backends.close_idle();
+                    proxy.egress.close_idle();
+                }
+            }
         }
     }
 }

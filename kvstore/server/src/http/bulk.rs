@@ -1,12 +1,12 @@
 //! Moves the calls whose answers may be of any size to threads where nothing urgent waits behind them.
 
-use crate::threads::Pool;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http_body::Body as _;
 use http_body_util::{BodyExt, StreamBody};
+use keelson_net::ThreadPool;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -22,7 +22,7 @@ const PATHS: [&str; 8] = [
     "lease/timetolive",
 ];
 
-pub async fn serve(State(pool): State<Pool>, request: Request, next: Next) -> Response {
+pub async fn serve(State(pool): State<ThreadPool>, request: Request, next: Next) -> Response {
     let path = ["/etcdserverpb.", "/v3/", "/v3beta/"]
         .iter()
         .find_map(|prefix| request.uri().path().strip_prefix(prefix));

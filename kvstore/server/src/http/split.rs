@@ -36,7 +36,7 @@ pub struct Routers {
 
 impl Routers {
     /// Has `pool` answer the calls of [`super::bulk`].
-    pub fn with_bulk(self, pool: &crate::threads::Pool) -> Routers {
+    pub fn with_bulk(self, pool: &keelson_net::ThreadPool) -> Routers {
         let layer = axum::middleware::from_fn_with_state(pool.clone(), super::bulk::serve);
         Routers {
             grpc: self.grpc.layer(layer.clone()),

@@ -32,8 +32,8 @@ use futures::future::Either;
 use futures::stream::{FuturesUnordered, StreamExt};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
-use keelson_net::Connections;
 use keelson_net::tls::HANDSHAKE_TIMEOUT;
+use keelson_net::{Connections, ThreadPool};
 use rustix::net::sockopt;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -45,7 +45,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tokio_util::task::TaskTracker;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 const CONNECTIONS_MAX: usize = 16_384;
 const STREAMS_MAX: u32 = 128;
@@ -73,6 +73,10 @@ pub struct Proxy {
     pub secrets: Arc<Secrets>,
     /// The listeners and connections.
     pub tasks: TaskTracker,
+    /// Ends the connections and their threads, as dropping the proxy does.
+    pub end: DropGuard,
+    /// A request stays on one thread from its client to its backend and back, and never waits behind the control plane.
+    threads: ThreadPool,
     pub egress: egress::Egress,
     pub observer: observe::Observer,
     limiter: Arc<limiter::Limiter>,
@@ -100,11 +104,17 @@ impl Proxy {
     pub fn new(secrets: Arc<Secrets>, options: &Options, egress: egress::Egress) -> Arc<Proxy> {
         let connections = Connections::new(CONNECTIONS_MAX);
         let limit = connections.capacity();
+        let (cores, end) = (
+            std::thread::available_parallelism().map_or(1, usize::from),
+            CancellationToken::new(),
+        );
         Arc::new(Proxy {
             table: ArcSwap::default(),
             backends: Backends::default(),
             secrets,
             tasks: TaskTracker::new(),
+            threads: ThreadPool::new("ingress", cores, end.clone()),
+            end: end.drop_guard(),
             egress,
             observer: observe::Observer::new(options.access_log.clone(), options.metrics.clone()),
             limiter: Arc::default(),
@@ -137,19 +147,24 @@ impl Proxy {
 
     async fn accept(self: Arc<Self>, listener: TcpListener, port: u16, stop: CancellationToken) {
         let handle = |stream, connection: Arc<keelson_net::Connection>| {
-            self.clone()
-                .connection(stream, connection.remote(), port, stop.child_token())
+            let served = self
+                .clone()
+                .connection(stream, connection.remote(), port, stop.child_token());
+            let served = AbortOnDropHandle::new(self.threads.spawn(Box::pin(served)));
+            async { served.await? }
         };
         self.connections.serve_in(&listener, &self.tasks, handle).await;
     }
 
     async fn connection(
         self: Arc<Self>,
-        mut stream: TcpStream,
+        stream: TcpStream,
         remote: SocketAddr,
         port: u16,
         stop: CancellationToken,
     ) -> Result<(), BoxError> {
+        // This thread waits for the socket from now on.
+        let mut stream = TcpStream::from_std(stream.into_std()?)?;
         let local = SocketAddr::new(stream.local_addr()?.ip().to_canonical(), port);
         let traits = self
             .table

@@ -9,6 +9,7 @@ use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::thread::ThreadId;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -32,12 +33,12 @@ pub(super) struct Link<'a> {
 }
 
 /// What requests must agree on to share a connection: one that is unverified, or has shown another route's
-/// certificate, is not as good as any.
-type Key = (Protocol, Option<u64>);
+/// certificate, is not as good as any. One of another thread would wake that thread for each request.
+type Key = (Protocol, Option<u64>, ThreadId);
 
 impl Link<'_> {
     fn key(self) -> Key {
-        (self.protocol, self.tls.map(|tls| tls.id))
+        (self.protocol, self.tls.map(|tls| tls.id), std::thread::current().id())
     }
 }
 

@@ -52,9 +52,31 @@ async fn the_proxy_writes_forwarding_headers_and_drops_hop_by_hop_ones() {
 #[tokio::test]
 async fn a_connection_to_an_endpoint_outlives_changes() {
     let f = one_route().await;
-    let first = f.ask("GET h/").await;
+    let mut client = f.connect(80).await;
+    exchange(&mut client, "GET / HTTP/1.1\r\nHost: h\r\n\r\n", "<a />").await;
     f.apply(&[ingress("other/ Prefix a", &[])]);
-    assert_eq!(first.rsplit(' ').next(), f.ask("GET other/").await.rsplit(' ').next());
+    // The rest of the first response, and the second. Each ends with the proxy's address.
+    let rest = ask_on(client, "GET other/").await;
+    let (first, second) = rest.split_once("HTTP/1.1 200").unwrap();
+    assert_eq!(first.rsplit(' ').next(), second.rsplit(' ').next());
+}
+
+#[tokio::test]
+async fn a_connection_is_served_while_the_starting_runtime_is_busy_and_ends_with_the_proxy() {
+    use std::io::{Read, Write};
+    let (f, request) = (one_route().await, "GET / HTTP/1.1\r\nHost: unknown\r\n\r\n");
+    let mut client = f.connect(80).await;
+    exchange(&mut client, request, "404 Not Found\n").await;
+
+    // From here on the test blocks its runtime.
+    let (mut client, mut status) = (client.into_std().unwrap(), [0; 12]);
+    client.set_nonblocking(false).unwrap();
+    client.set_read_timeout(Some(WAIT)).unwrap();
+    client.write_all(request.as_bytes()).unwrap();
+    client.read_exact(&mut status).unwrap();
+    assert_eq!(&status, b"HTTP/1.1 404");
+    f.proxy.end.token().cancel();
+    client.read_to_end(&mut Vec::new()).unwrap();
 }
 
 #[tokio::test]

@@ -1,0 +1,125 @@
+//! Threads that each serve their own connections.
+
+use parking_lot::Mutex;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::{Builder, Handle};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+/// How long an ending thread waits for the blocking work that it has started.
+const END_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A thread with a runtime of its own. Its tasks stay on it, so a connection and its calls share no lock across cores.
+struct Lane {
+    runtime: Handle,
+    thread: std::thread::JoinHandle<()>,
+    /// Each task of [`ThreadPool::spawn`] holds a clone.
+    load: Arc<()>,
+}
+
+impl Lane {
+    fn start(name: &str, end: CancellationToken) -> std::io::Result<Lane> {
+        let (started, runtime) = std::sync::mpsc::channel();
+        let run = move || match Builder::new_current_thread().enable_all().build() {
+            Ok(runtime) => {
+                drop(started.send(Ok(runtime.handle().clone())));
+                runtime.block_on(end.cancelled());
+                runtime.shutdown_timeout(END_TIMEOUT);
+            }
+            Err(error) => drop(started.send(Err(error))),
+        };
+        let thread = std::thread::Builder::new().name(name.into()).spawn(run)?;
+        Ok(Lane {
+            runtime: runtime.recv().map_err(std::io::Error::other)??,
+            thread,
+            load: Arc::default(),
+        })
+    }
+}
+
+/// Up to `size` threads, each started when the others are in use.
+#[derive(Clone, Default)]
+pub struct ThreadPool {
+    name: &'static str,
+    size: usize,
+    lanes: Arc<Mutex<Vec<Lane>>>,
+    end: CancellationToken,
+}
+
+impl ThreadPool {
+    /// Starts no thread yet. `end` ends the threads with their tasks.
+    pub fn new(name: &'static str, size: usize, end: CancellationToken) -> ThreadPool {
+        ThreadPool {
+            name,
+            size,
+            end,
+            lanes: Arc::default(),
+        }
+    }
+
+    /// How many threads it may have.
+    pub fn size(&self) -> usize {
+        self.size
+    }
+
+    /// Tasks that live on its threads, with those that they have spawned.
+    pub fn tasks(&self) -> usize {
+        self.lanes
+            .lock()
+            .iter()
+            .map(|lane| lane.runtime.metrics().num_alive_tasks())
+            .sum()
+    }
+
+    /// Blocks until the threads have ended.
+    pub fn join(&self) {
+        let lanes = std::mem::take(&mut *self.lanes.lock());
+        lanes.into_iter().for_each(|lane| drop(lane.thread.join()));
+    }
+
+    /// Runs a task on the thread that has the fewest; without any, on the current runtime.
+    pub fn spawn<T: Send + 'static>(&self, task: Pin<Box<dyn Future<Output = T> + Send>>) -> JoinHandle<T> {
+        let tasks = |lane: &Lane| Arc::strong_count(&lane.load) - 1;
+        let mut lanes = self.lanes.lock();
+        if lanes.len() < self.size && lanes.iter().all(|lane| tasks(lane) > 0) && !self.end.is_cancelled() {
+            match Lane::start(self.name, self.end.clone()) {
+                Ok(lane) => lanes.push(lane),
+                Err(error) => tracing::warn!(%error, name = self.name, "start a thread; the others take its work"),
+            }
+        }
+        let least = lanes.iter().min_by_key(|lane| tasks(lane));
+        let (runtime, load) = least.map(|lane| (lane.runtime.clone(), lane.load.clone())).unzip();
+        drop(lanes);
+        runtime.unwrap_or_else(Handle::current).spawn(async move {
+            let _load = load;
+            task.await
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn tasks_spread_evenly_and_end_with_their_threads() {
+        let end = CancellationToken::new();
+        let threads = ThreadPool::new("test", 3, end.clone());
+        let (sender, mut places) = tokio::sync::mpsc::unbounded_channel();
+        for sender in vec![sender; 6] {
+            threads.spawn(Box::pin(async move {
+                sender.send(std::thread::current().id()).unwrap();
+                std::future::pending::<()>().await;
+            }));
+        }
+        let mut counts = std::collections::HashMap::new();
+        for _ in 0..6 {
+            *counts.entry(places.recv().await.unwrap()).or_insert(0) += 1;
+        }
+        assert_eq!(Vec::from_iter(counts.into_values()), [2, 2, 2]);
+        end.cancel();
+        assert_eq!(places.recv().await, None);
+    }
+}
