@@ -38,7 +38,8 @@ fn run() -> Result<(), String> {
         };
         link(Path::new(&folder), kind);
     } else {
-        link(&archive::folder(source, &out_dir)?, "static");
+        // Whole, so that the linker reads the pieces in their order. It still drops the functions that nobody calls.
+        link(&archive::folder(source, &out_dir)?, "static:+whole-archive");
     }
     Ok(())
 }

@@ -2,13 +2,24 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Beginnings of the names of files that no store of ours needs, a tenth of all. The C API names what they hold, in
+/// Beginnings of the names of files that no store of ours needs. The C API names what they hold, in
 /// functions that nobody calls: the linker drops those, since each has a section of its own and rustc asks for it. A call
 /// of one says at link time what is missing.
-pub const LEFT_OUT: [&str; 21] = [
+pub const LEFT_OUT: [&str; 32] = [
+    "cache/compressed_secondary_cache",
+    "cache/tiered_secondary_cache",
+    "db/db_impl/db_impl_follower",
+    "db/experimental",
+    "db/repair",
+    "env/fs_on_demand",
+    "table/adaptive/",
     "table/external_table",
+    "table/sst_file_dumper",
+    "table/sst_file_reader",
     "test_util/transaction_test_util",
     "tools/",
+    "util/auto_tune_compressor",
+    "util/simple_mixed_compressor",
     "utilities/agg_merge/",
     "utilities/backup/",
     "utilities/blob_db/",
@@ -79,14 +90,14 @@ pub struct Piece {
     text: String,
 }
 
-/// Each piece reads the common headers again, which costs some four CPU-seconds, and takes up to 2 GiB of memory to
-/// compile: so there are as few as keep all cores busy to the end.
+/// The pieces of each sort. Each parses the common headers and compiles their templates again, which costs some 20
+/// CPU-seconds. So there is one for every second core; cargo has work for the others. A sort in one piece takes 3 GB.
 fn count() -> u64 {
     let cores = std::env::var("NUM_JOBS")
         .ok()
         .and_then(|n| n.parse().ok())
         .unwrap_or(2u64);
-    (3 * cores).clamp(12, 48)
+    (cores / 2).clamp(1, 24)
 }
 
 /// Writes the pieces below `out_dir` and returns them, those that take longest first.
@@ -107,9 +118,9 @@ pub fn write(source: &Path, out_dir: &Path) -> Result<Vec<Piece>, String> {
             .len();
         files.push((path, size, begins(name, &HOT)));
     }
-    let total: u64 = files.iter().map(|(_, size, _)| size).sum();
     let mut pieces = Vec::new();
     for hot in [true, false] {
+        let total: u64 = files.iter().filter(|file| file.2 == hot).map(|(_, size, _)| size).sum();
         gather(&files, hot, total.div_ceil(count()).max(1), &mut pieces);
     }
     pieces.sort_by_key(|p| std::cmp::Reverse((p.hot, p.bytes)));
