@@ -67,6 +67,20 @@ async fn a_follower_reads_what_was_acknowledged_elsewhere() {
 }
 
 #[tokio::test]
+async fn a_read_does_not_take_the_answer_to_an_earlier_one() {
+    let (cluster, leader) = Cluster::of_three().await;
+    put(cluster.node(leader), "before").await.unwrap();
+    let (follower, held) = (cluster.node(cluster.follower(leader)), cluster.links.hold_read_index());
+    let later = async {
+        let release = held.await.unwrap();
+        let (written, _) = cluster.node(leader).propose("between".into()).await.unwrap();
+        let (index, ()) = futures::join!(follower.confirm(), async { drop(release) });
+        assert!(index.unwrap() >= written);
+    };
+    futures::join!(follower.confirm(), later).0.unwrap();
+}
+
+#[tokio::test]
 async fn a_dead_leader_is_replaced() {
     let (mut cluster, leader) = Cluster::of_three().await;
     let mut acked = BTreeSet::new();

@@ -17,7 +17,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -35,6 +35,7 @@ struct State {
     pub break_after_pieces: Option<u64>,
     /// While only the log's beginning passes: whether it has.
     beginning_has_passed: Option<bool>,
+    holds_read_index: Option<oneshot::Sender<oneshot::Sender<()>>>,
 }
 
 /// The links between all members of a test.
@@ -105,6 +106,13 @@ impl Links {
             Some(has) => !std::mem::replace(has, *has || begins),
             None => true,
         }
+    }
+
+    /// Holds up the next answer to a follower's read. It arrives when the sender that this yields is dropped.
+    pub fn hold_read_index(&self) -> oneshot::Receiver<oneshot::Sender<()>> {
+        let (sender, held) = oneshot::channel();
+        self.state.lock().holds_read_index = Some(sender);
+        held
     }
 
     pub fn slow(&self, delay: Duration) {
@@ -288,7 +296,14 @@ impl Transport for Wire {
         to: u64,
         request: pb::ReadIndexRequest,
     ) -> Result<pb::ReadIndexResponse, TransportError> {
-        self.call(to, |h| async move { h.read_index(request).await }).await
+        let answer = self.call(to, |h| async move { h.read_index(request).await }).await;
+        let holder = self.links.state.lock().holds_read_index.take();
+        if let Some(holder) = holder {
+            let (release, released) = oneshot::channel();
+            holder.send(release).unwrap();
+            released.await.unwrap_err();
+        }
+        answer
     }
 }
 
