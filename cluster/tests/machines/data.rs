@@ -1,6 +1,6 @@
 //! Nothing that a user had is destroyed or replaced unless they asked for it by name.
 
-use crate::database::{DATA, Database, STOP_PROCESS};
+use crate::database::{DATA, Database, NO_WARNING, STOP_PROCESS};
 use crate::harness::{Case, Lab, alone};
 
 pub fn cases() -> Vec<Case> {
@@ -85,9 +85,7 @@ fn lost_keys() {
     ));
     master.refuses("keelson up", "keelson up --restore BACKUP");
     // The ConfigMap is newer than the backup.
-    sh(&format!(
-        "{restore}; kubectl get configmap kept; keelson status --strict"
-    ));
+    sh(&format!("{restore}; kubectl get configmap kept; {NO_WARNING}"));
     assert_eq!(sh("cat $D/pki/*ca.??? $D/pki/service-account.key"), keys);
     database.assert_untouched();
 

@@ -1,7 +1,7 @@
 //! Three masters and a worker of the release `da804d7`: their folders open, and running ones upgrade under load.
 
 use crate::commands::Printed;
-use crate::database::{DATA, Database};
+use crate::database::{DATA, Database, NO_WARNING};
 use crate::harness::{Case, Lab, Machine, alone};
 use crate::masters::{THREE, wait_for_roles};
 use std::collections::BTreeSet;
@@ -97,7 +97,7 @@ fn upgrade() {
     for (machine, database) in machines.iter().zip(&databases) {
         let version = machine.sh(&format!("cat {DATA}/version"));
         assert_eq!(version.trim(), env!("CARGO_PKG_VERSION"));
-        machine.sh_eventually("keelson status --strict");
+        machine.sh_eventually(NO_WARNING);
         database.assert_untouched();
     }
     // A container that the old release has started gets its time too.

@@ -1,6 +1,6 @@
 //! A machine that has run starts whatever it can and keeps trying, and `keelson status` says what it cannot.
 
-use crate::database::{DATA, Database, STOP_PROCESS};
+use crate::database::{DATA, Database, NO_WARNING, STOP_PROCESS};
 use crate::harness::{Case, IMAGE, Lab, Machine, alone};
 use serde_json::json;
 
@@ -207,7 +207,7 @@ fn damaged_table() {
         "touch {DATA}/snapshots; keelson up --snapshot-interval 1s; keelson status"
     ));
     master.refuses("keelson status --strict", "the last snapshot has failed");
-    master.sh_eventually(&format!("rm {DATA}/snapshots || true; keelson status --strict"));
+    master.sh_eventually(&format!("rm {DATA}/snapshots || true; {NO_WARNING}"));
     master.sh(&format!(
         "until ls {DATA}/snapshots/*.db; do sleep 0.2; done; keelson up --snapshot-interval 0
          {STOP_PROCESS}; table=$(ls -S {DATA}/store/state/*.sst | head -n 1)

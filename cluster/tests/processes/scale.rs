@@ -12,7 +12,11 @@ fn a_pod_costs_few_writes_and_each_node_few_bytes() {
     let master = Master::apart(&Programs::Ours(keelson.into()), manager, scheduler, dir.path()).unwrap();
     let options = Options {
         nodes: 20,
-        pods: 260,
+        pods: if std::env::var_os("KEELSON_TEST_ALL").is_some() {
+            260
+        } else {
+            80
+        },
         nodes_per_connection: 1,
         copies: 1,
         hold: 0,

@@ -44,7 +44,12 @@ fn the_first_seeds_violate_nothing() {
 
 #[test]
 fn a_seed_replays_exactly() {
-    for seed in 1..=6 {
+    let last = if std::env::var_os("KEELSON_TEST_ALL").is_some() {
+        6
+    } else {
+        2
+    };
+    for seed in 1..=last {
         let runs = [1, 2].map(|_| run(&Options::new(seed)).unwrap());
         let [first, second] = &runs;
         assert_eq!(first.hash, second.hash, "seed {seed}");
