@@ -73,7 +73,10 @@ async fn a_read_does_not_take_the_answer_to_an_earlier_one() {
     let (follower, held) = (cluster.node(cluster.follower(leader)), cluster.links.hold_read_index());
     let later = async {
         let release = held.await.unwrap();
+        // A follower that has applied the write would hide a stale answer.
+        cluster.links.cut(leader, cluster.follower(leader));
         let (written, _) = cluster.node(leader).propose("between".into()).await.unwrap();
+        cluster.links.heal();
         let (index, ()) = futures::join!(follower.confirm(), async { drop(release) });
         assert!(index.unwrap() >= written);
     };
