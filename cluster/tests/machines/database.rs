@@ -5,8 +5,8 @@ use serde_json::json;
 
 pub const DATA: &str = "/var/lib/keelson/keelson";
 /// Fails if `keelson status` warns of anything but free space, which the lab's machines have from their host.
-pub const NO_WARNING: &str = r#"keelson status --strict ||
-    keelson status -o json | jq -e '[.checks[] | select(.level != "ok") | [.name, .level]] == [["disk", "warning"]]'"#;
+pub const NO_WARNING: &str = r#"keelson status --strict || { keelson status &&
+    keelson status -o json | jq -e '[.checks[] | select(.level != "ok") | [.name, .level]] == [["disk", "warning"]]'; }"#;
 /// Ends the cluster's process in good order, and leaves the containers.
 pub const STOP_PROCESS: &str = "lock=/run/keelson/keelson/up.lock
     if [ -e $lock ] && ! flock -n $lock true; then kill $(cat $lock); flock $lock true; fi";
