@@ -1,7 +1,6 @@
 //! What one object may make the controllers write. How many ordinary objects a namespace has is for its quota to say;
 //! these limits bound what is copied into each of them.
 use serde::Serialize;
-use std::io;
 
 /// The size of a pod, with the claims that are made for it, that counts as ordinary, in bytes of JSON.
 pub const POD_FREE_BYTES: usize = 64 << 10;
@@ -33,20 +32,8 @@ impl Exceeded {
 
 /// The length of `value` as JSON.
 pub fn json_bytes(value: &impl Serialize) -> usize {
-    struct Counter(usize);
-    impl io::Write for Counter {
-        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            self.0 += bytes.len();
-            Ok(bytes.len())
-        }
-        fn flush(&mut self) -> io::Result<()> {
-            Ok(())
-        }
-    }
-    let mut counter = Counter(0);
-    // The API's types always serialize, and the counter takes everything.
-    let _ = serde_json::to_writer(&mut counter, value);
-    counter.0
+    // The API's types always serialize.
+    keelson_client::json::to_vec(value).map_or(0, |json| json.len())
 }
 
 /// Checks the length of a list.

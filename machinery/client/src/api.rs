@@ -1,8 +1,9 @@
 //! Typed access to the built-in kinds.
 use crate::endpoint::Endpoint;
 use crate::informer::Slim;
+use crate::informer::erased;
 use crate::informer::sink::Decoder;
-use crate::{Client, Result, json};
+use crate::{Client, Result};
 use futures::stream::BoxStream;
 use k8s_openapi::Metadata;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ListMeta, ObjectMeta};
@@ -173,10 +174,10 @@ impl<K: Object> Api<K> {
     }
     /// All pages of a list, ordered by key. An object that cannot be read is logged, counted and left out.
     pub async fn list_readable(&self, params: &ListParams) -> Result<Vec<K>> {
-        let objects = Arc::new(parking_lot::Mutex::new(Vec::<K>::new()));
-        let mut sink = Decoder::new(json::from_slice::<K>, objects.clone());
+        let objects = Arc::new(parking_lot::Mutex::new(Vec::new()));
+        let mut sink = Decoder::new(erased::decode::<K>, objects.clone());
         self.endpoint().reflector(params.clone()).list_once(&mut sink).await?;
-        Ok(std::mem::take(&mut *objects.lock()))
+        Ok(objects.lock().drain(..).filter_map(erased::unbox).collect())
     }
     pub async fn create(&self, object: &K) -> Result<K> {
         self.endpoint_of(object).create(None, None, object).await

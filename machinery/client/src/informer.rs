@@ -5,6 +5,8 @@
 //! is told as deleted; an object that cannot be read keeps its last readable version. The bound of the store is what the server holds.
 mod compact;
 mod entry;
+pub(crate) mod erased;
+mod indexer;
 mod key_set;
 mod meta;
 mod metadata;
@@ -15,6 +17,8 @@ mod store;
 use crate::api::Object;
 use crate::reflector::Reflector;
 use crate::{Api, Client, DynamicApi, DynamicObject, ListParams, json};
+use erased::{AnyObject, Decode};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use keelson_machinery::codec::WITHOUT_MANAGED_FIELDS;
 pub use meta::HasMeta;
 pub(crate) use metadata::Slim;
@@ -24,6 +28,7 @@ use shared::Shared;
 use sink::Decoder;
 use std::any::{Any, TypeId};
 use std::collections::HashMap;
+use std::marker::PhantomData;
 use std::sync::Arc;
 pub(crate) use store::key_of_metadata;
 pub use store::{Store, key_of, split_key};
@@ -55,117 +60,144 @@ impl<K> Event<K> {
 
 /// One list-and-watch. Build it, add indexes and handlers, then [`Informer::run`].
 pub struct Informer<K> {
+    plan: Plan,
+    kind: PhantomData<fn() -> K>,
+}
+
+/// An informer before its start, without its type.
+struct Plan {
     reflector: Reflector,
-    decode: fn(&[u8]) -> serde_json::Result<K>,
-    decode_briefly: fn(&[u8]) -> serde_json::Result<K>,
-    shared: Arc<Shared<K>>,
-    /// Set if it is compact.
-    recent: Option<Arc<entry::Recent<K>>>,
+    decode: Decode,
+    decode_briefly: Decode,
+    shared: Arc<Shared>,
+    /// If it is compact, how many objects stay decoded.
+    decoded: Option<usize>,
+}
+
+impl Plan {
+    fn new(reflector: Reflector, decode: Decode, decode_briefly: Decode) -> Self {
+        Plan {
+            reflector: reflector.with_fields(WITHOUT_MANAGED_FIELDS),
+            decode,
+            decode_briefly,
+            shared: Arc::new(Shared::new()),
+            decoded: None,
+        }
+    }
+
+    fn run(self, stop: CancellationToken) -> Arc<Shared> {
+        let run = self.reflector.run(match self.decoded {
+            Some(decoded) => Box::new(compact::CompactSink {
+                shared: self.shared.clone(),
+                recent: entry::Recent::new(self.decode, decoded),
+                decode_briefly: self.decode_briefly,
+                unlisted: Default::default(),
+            }),
+            None => Box::new(Decoder::new(self.decode, self.shared.clone())),
+        });
+        tokio::spawn(stop.run_until_cancelled_owned(run));
+        self.shared
+    }
 }
 
 impl<K: Object> Informer<K> {
     #[inline(never)]
     pub fn new(api: Api<K>, params: ListParams) -> Self {
         Informer {
-            decode_briefly: json::from_slice,
-            ..Informer::from_reflector(api.endpoint().reflector(params), decode_to_keep)
+            plan: Plan::new(
+                api.endpoint().reflector(params),
+                decode_to_keep::<K>,
+                erased::decode::<K>,
+            ),
+            kind: PhantomData,
         }
     }
 }
 
 /// A decoded list has room for four items, and a container or a volume takes kilobytes. A clone has no spare room.
-fn decode_to_keep<K: Object>(json: &[u8]) -> serde_json::Result<K> {
+fn decode_to_keep<K: Object>(json: &[u8]) -> serde_json::Result<Box<dyn AnyObject>> {
     let mut object: K = json::from_slice(json)?;
     object.meta_mut().managed_fields = None;
-    Ok(object.clone())
+    Ok(Box::new(object.clone()))
 }
 
 impl Informer<DynamicObject> {
     /// Of a kind known only at run time.
     pub fn dynamic(api: DynamicApi, params: ListParams) -> Self {
-        Informer::from_reflector(api.endpoint().reflector(params), json::from_slice)
+        let decode = erased::decode::<DynamicObject>;
+        Informer {
+            plan: Plan::new(api.endpoint().reflector(params), decode, decode),
+            kind: PhantomData,
+        }
     }
 }
 
 impl<K: HasMeta> Informer<K> {
-    fn from_reflector(reflector: Reflector, decode: fn(&[u8]) -> serde_json::Result<K>) -> Self {
-        Informer {
-            reflector: reflector.with_fields(WITHOUT_MANAGED_FIELDS),
-            decode,
-            decode_briefly: decode,
-            shared: Arc::new(Shared::new()),
-            recent: None,
-        }
-    }
     /// Names the fields that are read (see [`Reflector::with_fields`]). Such objects must not be written back.
     #[must_use]
     pub fn with_fields(mut self, fields: &'static str) -> Self {
-        self.reflector = self.reflector.with_fields(fields);
+        self.plan.reflector = self.plan.reflector.with_fields(fields);
         self
     }
 
     /// As [`Informer::with_fields`], for a watch that every node makes (see [`Reflector::batched`]).
     #[must_use]
     pub fn batched(mut self, fields: &'static str) -> Self {
-        self.reflector = self.reflector.with_fields(fields).batched();
+        self.plan.reflector = self.plan.reflector.with_fields(fields).batched();
         self
     }
 
     /// See [`InformerFactory::compact`]. It takes no transform.
     pub(crate) fn compact(mut self, decoded: usize) -> Self {
-        self.recent = Some(entry::Recent::new(self.decode, decoded));
+        self.plan.decoded = Some(decoded);
         self
     }
 
     /// Adds an index: `f` gives the values under which an object is found.
     #[must_use]
     pub fn with_index(self, name: &'static str, f: impl Fn(&K) -> Vec<String> + Send + Sync + 'static) -> Self {
-        self.shared.store.add_index(name, f);
+        self.store().add_index(name, f);
         self
     }
     /// Changes each object before it is stored: drop what is never read, and memory with it.
     #[must_use]
     pub fn with_transform(self, f: impl Fn(&mut K) + Send + Sync + 'static) -> Self {
-        *self.shared.transform.lock() = Some(Arc::new(f));
+        *self.plan.shared.transform.lock() = Some(Arc::new(move |object| {
+            if let Some(object) = (object as &mut dyn Any).downcast_mut() {
+                f(object);
+            }
+        }));
         self
     }
     /// Calls `f` for each change, in order, on the informer's task: it must not block (put a key on a queue),
     /// nor add handlers itself.
     pub fn on_event(&self, f: impl Fn(&Event<K>) + Send + Sync + 'static) {
-        self.shared.add_handler(Arc::new(f), shared::Since::Start, None);
+        self.plan
+            .shared
+            .add_handler(erased::handler(f), shared::Since::Start, None);
     }
     /// Calls `f` with the key of an object that has become unreadable, or has ceased to be (see [`Store::unreadable`]).
     /// It replaces the `f` of an earlier call, and must not block.
     pub fn on_unreadable(&self, f: impl Fn(&str) + Send + Sync + 'static) {
-        *self.shared.on_unreadable.lock() = Some(Box::new(f));
+        *self.plan.shared.on_unreadable.lock() = Some(Box::new(f));
     }
     pub fn store(&self) -> Store<K> {
-        self.shared.store.clone()
+        Store::new(self.plan.shared.store.clone())
     }
     /// Spawns the list-and-watch (WatchList first, list as fallback, backoff, relist on 410) until `stop`.
-    #[inline(never)]
     pub fn run(self, stop: CancellationToken) -> InformerHandle<K> {
-        let handle = InformerHandle {
-            shared: self.shared.clone(),
+        InformerHandle {
+            shared: self.plan.run(stop),
             scope: None,
-        };
-        let run = self.reflector.run(match self.recent {
-            Some(recent) => Box::new(compact::CompactSink {
-                shared: self.shared,
-                recent,
-                decode_briefly: self.decode_briefly,
-                unlisted: Default::default(),
-            }),
-            None => Box::new(Decoder::new(self.decode, self.shared)),
-        });
-        tokio::spawn(stop.run_until_cancelled_owned(run));
-        handle
+            kind: PhantomData,
+        }
     }
 }
 
 /// A running informer; cheap to clone.
 pub struct InformerHandle<K> {
-    shared: Arc<Shared<K>>,
+    shared: Arc<Shared>,
+    kind: PhantomData<fn() -> K>,
     /// Ends the handlers that are added through this handle.
     scope: Option<CancellationToken>,
 }
@@ -174,18 +206,20 @@ impl<K> Clone for InformerHandle<K> {
         InformerHandle {
             shared: self.shared.clone(),
             scope: self.scope.clone(),
+            kind: PhantomData,
         }
     }
 }
 impl<K: HasMeta> InformerHandle<K> {
     pub fn store(&self) -> Store<K> {
-        self.shared.store.clone()
+        Store::new(self.shared.store.clone())
     }
     /// A handle whose handlers are removed when `scope` is cancelled.
     pub(crate) fn scoped(&self, scope: &CancellationToken) -> Self {
         InformerHandle {
             shared: self.shared.clone(),
             scope: Some(scope.clone()),
+            kind: PhantomData,
         }
     }
 
@@ -200,13 +234,13 @@ impl<K: HasMeta> InformerHandle<K> {
     /// A handler added late is first told of what the store holds, as Added.
     pub fn on_event(&self, f: impl Fn(&Event<K>) + Send + Sync + 'static) {
         self.shared
-            .add_handler(Arc::new(f), shared::Since::Start, self.scope.as_ref());
+            .add_handler(erased::handler(f), shared::Since::Start, self.scope.as_ref());
     }
     /// Like [`Self::on_event`], without events for what the store holds already. In a large cluster those hold the informer
     /// up for seconds.
     pub fn on_later_event(&self, f: impl Fn(&Event<K>) + Send + Sync + 'static) {
         self.shared
-            .add_handler(Arc::new(f), shared::Since::Now, self.scope.as_ref());
+            .add_handler(erased::handler(f), shared::Since::Now, self.scope.as_ref());
     }
 }
 
@@ -227,7 +261,7 @@ pub struct InformerFactory {
 
 #[derive(Default)]
 struct Running {
-    by_type: HashMap<TypeId, Box<dyn Any + Send + Sync>>,
+    by_type: HashMap<TypeId, Arc<Shared>>,
     synced: Vec<watch::Receiver<bool>>,
     fields: HashMap<TypeId, &'static str>,
     compact: HashMap<TypeId, usize>,
@@ -284,33 +318,37 @@ impl InformerFactory {
     /// [`Store::add_index`].
     #[inline(never)]
     pub fn informer<K: Object>(&self) -> InformerHandle<K> {
-        let scope = self.root.as_ref().map(|_| self.stop.clone());
-        let mut running = self.running.lock();
-        let known = running.by_type.get(&TypeId::of::<K>());
-        if let Some(h) = known.and_then(|h| h.downcast_ref::<InformerHandle<K>>()) {
-            return InformerHandle { scope, ..h.clone() };
+        let plan = |client| {
+            Informer::new(Api::<K>::all(client), ListParams::default())
+                .with_index(OWNER_INDEX, |o| controller_uid(o.meta()).into_iter().collect())
+                .plan
+        };
+        InformerHandle {
+            shared: self.start_once(TypeId::of::<K>(), plan),
+            scope: self.root.as_ref().map(|_| self.stop.clone()),
+            kind: PhantomData,
         }
-        let mut informer = Informer::new(Api::<K>::all(self.client.clone()), ListParams::default());
-        if running.is_batched {
-            informer.reflector = informer.reflector.batched();
-        }
-        informer.recent = running
-            .compact
-            .get(&TypeId::of::<K>())
-            .map(|decoded| entry::Recent::new(informer.decode, *decoded));
-        let handle = informer
-            .with_fields(
-                running
-                    .fields
-                    .get(&TypeId::of::<K>())
-                    .unwrap_or(&WITHOUT_MANAGED_FIELDS),
-            )
-            .with_index(OWNER_INDEX, |o| controller_uid(o).into_iter().collect())
-            .run(self.root().clone());
-        running.synced.push(handle.shared.synced.subscribe());
-        running.by_type.insert(TypeId::of::<K>(), Box::new(handle.clone()));
-        InformerHandle { scope, ..handle }
     }
+
+    fn start_once(&self, kind: TypeId, plan: fn(Client) -> Plan) -> Arc<Shared> {
+        let mut running = self.running.lock();
+        if let Some(shared) = running.by_type.get(&kind) {
+            return shared.clone();
+        }
+        let mut plan = plan(self.client.clone());
+        if running.is_batched {
+            plan.reflector = plan.reflector.batched();
+        }
+        if let Some(fields) = running.fields.get(&kind) {
+            plan.reflector = plan.reflector.with_fields(fields);
+        }
+        plan.decoded = running.compact.get(&kind).copied();
+        let shared = plan.run(self.root().clone());
+        running.synced.push(shared.synced.subscribe());
+        running.by_type.insert(kind, shared.clone());
+        shared
+    }
+
     /// Returns when every informer handed out so far has synced, or the factory is stopped.
     pub async fn wait_synced(&self) {
         let all = self.running.lock().synced.clone();
@@ -320,8 +358,8 @@ impl InformerFactory {
     }
 }
 
-fn controller_uid<K: HasMeta>(o: &K) -> Option<String> {
-    let owners = o.meta().owner_references.as_deref().unwrap_or_default();
+fn controller_uid(metadata: &ObjectMeta) -> Option<String> {
+    let owners = metadata.owner_references.as_deref().unwrap_or_default();
     owners
         .iter()
         .find(|r| r.controller == Some(true))

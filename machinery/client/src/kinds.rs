@@ -5,10 +5,11 @@
 //! `#[inline(never)]`, and [`KINDS`] names the kinds that Keelson's components use. Any other kind works as well; its code
 //! is compiled where it is used.
 use crate::api::Object;
-use crate::informer::{HasMeta, OWNER_INDEX};
+use crate::informer::{HasMeta, InformerHandle, OWNER_INDEX};
 use crate::{Api, Informer, InformerFactory, ListParams, Result, json};
 use futures::future::BoxFuture;
 use k8s_openapi::api::{apps, batch, coordination, core, discovery, policy};
+use keelson_pods::slim::SlimPod;
 use serde::{Serialize, de::DeserializeOwned};
 use std::marker::PhantomData;
 
@@ -77,19 +78,27 @@ compiled! { KINDS: Kind =
     core::v1::Event,
     core::v1::Namespace,
     core::v1::Node,
+    core::v1::PersistentVolumeClaim,
     core::v1::Pod,
     core::v1::ReplicationController,
     core::v1::Secret,
     core::v1::Service,
     core::v1::ServiceAccount,
+    apps::v1::ControllerRevision,
+    apps::v1::DaemonSet,
     apps::v1::Deployment,
     apps::v1::ReplicaSet,
     apps::v1::StatefulSet,
+    batch::v1::CronJob,
     batch::v1::Job,
     coordination::v1::Lease,
     discovery::v1::EndpointSlice,
     policy::v1::PodDisruptionBudget,
 }
+
+/// It is read and never written, and shares most of its decoder with the whole pod.
+#[used]
+static SLIM_PODS: fn(&InformerFactory) -> InformerHandle<SlimPod> = InformerFactory::informer;
 
 #[cfg(test)]
 mod tests {

@@ -1,36 +1,40 @@
 //! The sink of a compact informer. It stores the objects of a list as they come, so they are never all decoded at once.
 
 use super::entry::Recent;
-use super::meta::HasMeta;
+use super::erased::{Decode, Stored};
 use super::shared::Shared;
 use super::sink::Consumer;
-use super::store::key_of;
+use super::store::key_of_metadata;
 use crate::reflector::{Sink, Unreadable};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-pub(super) struct CompactSink<K> {
-    pub shared: Arc<Shared<K>>,
-    pub recent: Arc<Recent<K>>,
+pub(super) struct CompactSink {
+    pub shared: Arc<Shared>,
+    pub recent: Arc<Recent>,
     /// For objects that do not stay decoded.
-    pub decode_briefly: fn(&[u8]) -> serde_json::Result<K>,
+    pub decode_briefly: Decode,
     /// The keys from before the list in progress that it has not had yet.
     pub unlisted: BTreeSet<Arc<str>>,
 }
 
-impl<K: HasMeta> CompactSink<K> {
+impl CompactSink {
     /// An object of another uid under the same name is a delete and an add.
     fn note_listed(&mut self, key: &str, uid: &Option<String>) {
         if self.unlisted.remove(key)
             && uid.is_some()
-            && self.shared.store.get(key).is_some_and(|old| old.meta().uid != *uid)
+            && self
+                .shared
+                .store
+                .get(key)
+                .is_some_and(|old| old.object_meta().uid != *uid)
         {
             self.shared.remove(key, None);
         }
     }
 }
 
-impl<K: HasMeta> Sink for CompactSink<K> {
+impl Sink for CompactSink {
     fn begin_list(&mut self) {
         let unreadable = self
             .shared
@@ -48,9 +52,12 @@ impl<K: HasMeta> Sink for CompactSink<K> {
         } else {
             self.recent.decode
         };
-        let object = Arc::new(decode(json.as_bytes())?);
-        let (key, version) = (key_of(&*object), object.meta().resource_version.clone());
-        self.note_listed(&key, &object.meta().uid);
+        let object = Stored::from(decode(json.as_bytes())?);
+        let (key, version) = (
+            key_of_metadata(object.object_meta()),
+            object.object_meta().resource_version.clone(),
+        );
+        self.note_listed(&key, &object.object_meta().uid);
         match deleted {
             true => self.shared.remove(&key, Some(object)),
             false if is_brief => self
@@ -80,17 +87,18 @@ impl<K: HasMeta> Sink for CompactSink<K> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::informer::{Store, erased};
     use crate::{Event, ObjectExt};
     use k8s_openapi::api::core::v1::ConfigMap;
     use parking_lot::Mutex;
 
     #[test]
     fn a_second_list_reports_its_differences_from_objects_that_are_no_longer_decoded() {
-        let (shared, seen) = (Arc::new(Shared::<ConfigMap>::new()), Arc::new(Mutex::new(Vec::new())));
+        let (shared, seen) = (Arc::new(Shared::new()), Arc::new(Mutex::new(Vec::new())));
         let mut sink = CompactSink {
             shared: shared.clone(),
-            decode_briefly: crate::json::from_slice,
-            recent: Recent::new(crate::json::from_slice, 1),
+            decode_briefly: erased::decode::<ConfigMap>,
+            recent: Recent::new(erased::decode::<ConfigMap>, 1),
             unlisted: BTreeSet::new(),
         };
         let mut list = |objects: &[[&str; 3]]| {
@@ -102,7 +110,8 @@ mod tests {
             sink.end_list();
         };
         list(&[["a", "A", "1"], ["b", "B", "1"], ["c", "C", "1"], ["d", "D", "1"]]);
-        shared.store.add_index("version", |map| {
+        let store = Store::<ConfigMap>::new(shared.store.clone());
+        store.add_index("version", |map| {
             map.metadata.resource_version.clone().into_iter().collect()
         });
         let log = seen.clone();
@@ -114,11 +123,11 @@ mod tests {
             };
             log.lock().push(format!("{sign}{}", event.object().uid()));
         };
-        shared.add_handler(Arc::new(note), crate::informer::shared::Since::Start, None);
+        shared.add_handler(erased::handler(note), crate::informer::shared::Since::Start, None);
         list(&[["a", "A", "1"], ["b", "B", "2"], ["c", "E", "2"]]);
         assert_eq!(seen.lock().join(" "), "+A +B +C +D ~B -C +E -D");
         assert_eq!(
-            ["1", "2"].map(|version| shared.store.by_index("version", version).len()),
+            ["1", "2"].map(|version| store.by_index("version", version).len()),
             [1, 2]
         );
     }

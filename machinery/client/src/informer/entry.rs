@@ -1,37 +1,39 @@
 //! An object in a store: decoded for good, or kept as compressed JSON and decoded while it is in use.
 
+use super::erased::{Decode, Stored};
 use bytes::Bytes;
 use keelson_machinery::packed::{Packed, Packer};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
-pub(super) enum Entry<K> {
-    Decoded(Arc<K>),
-    Compact(Arc<Compact<K>>),
+#[derive(Clone)]
+pub(super) enum Entry {
+    Decoded(Stored),
+    Compact(Arc<Compact>),
 }
 
-pub(super) struct Compact<K> {
-    recent: Arc<Recent<K>>,
+pub(super) struct Compact {
+    recent: Arc<Recent>,
     /// The text is packed when the object is first dropped: most versions are replaced before that.
-    forms: Mutex<(Packed, Option<Arc<K>>)>,
+    forms: Mutex<(Packed, Option<Stored>)>,
 }
 
 /// The compact entries of one store that hold their decoded objects.
-pub(super) struct Recent<K> {
-    pub decode: fn(&[u8]) -> serde_json::Result<K>,
-    queue: Mutex<Queue<K>>,
+pub(super) struct Recent {
+    pub decode: Decode,
+    queue: Mutex<Queue>,
 }
 
-struct Queue<K> {
+struct Queue {
     /// The oldest first.
-    entries: VecDeque<Weak<Compact<K>>>,
+    entries: VecDeque<Weak<Compact>>,
     capacity: usize,
     packer: Packer,
 }
 
-impl<K> Recent<K> {
-    pub fn new(decode: fn(&[u8]) -> serde_json::Result<K>, capacity: usize) -> Arc<Recent<K>> {
+impl Recent {
+    pub fn new(decode: Decode, capacity: usize) -> Arc<Recent> {
         let queue = Mutex::new(Queue {
             entries: VecDeque::new(),
             capacity,
@@ -41,7 +43,7 @@ impl<K> Recent<K> {
     }
 
     /// The entry of an object that `decode` has made of `json`.
-    pub fn entry(self: &Arc<Self>, object: Arc<K>, json: &str) -> Entry<K> {
+    pub fn entry(self: &Arc<Self>, object: Stored, json: &str) -> Entry {
         let forms = Mutex::new((Bytes::copy_from_slice(json.as_bytes()).into(), Some(object)));
         let compact = Arc::new(Compact {
             recent: self.clone(),
@@ -57,7 +59,7 @@ impl<K> Recent<K> {
     }
 
     /// Lends an entry whose object is decoded only meanwhile.
-    pub fn with_brief_entry(self: &Arc<Self>, object: Arc<K>, json: &str, insert: impl FnOnce(Entry<K>)) {
+    pub fn with_brief_entry(self: &Arc<Self>, object: Stored, json: &str, insert: impl FnOnce(Entry)) {
         let mut text = Bytes::copy_from_slice(json.as_bytes()).into();
         self.queue.lock().packer.pack(&mut text);
         let compact = Arc::new(Compact {
@@ -68,7 +70,7 @@ impl<K> Recent<K> {
         compact.forms.lock().1 = None;
     }
 
-    fn push(&self, entry: &Arc<Compact<K>>, read_together: usize) {
+    fn push(&self, entry: &Arc<Compact>, read_together: usize) {
         let queue = &mut *self.queue.lock();
         // Otherwise each reconcile of a very large owner would decode all its pods.
         queue.capacity = queue.capacity.max(read_together + read_together / 2);
@@ -83,31 +85,22 @@ impl<K> Recent<K> {
     }
 }
 
-impl<K> Clone for Entry<K> {
-    fn clone(&self) -> Self {
-        match self {
-            Entry::Decoded(object) => Entry::Decoded(object.clone()),
-            Entry::Compact(compact) => Entry::Compact(compact.clone()),
-        }
-    }
-}
-
-impl<K> Entry<K> {
+impl Entry {
     /// The object, for a reader that will not come back to it. Its text was decoded before, so it is always `Some`.
-    pub fn peek(&self) -> Option<Arc<K>> {
+    pub fn peek(&self) -> Option<Stored> {
         match self {
             Entry::Decoded(object) => Some(object.clone()),
             Entry::Compact(compact) => {
                 let (text, object) = &*compact.forms.lock();
                 object
                     .clone()
-                    .or_else(|| (compact.recent.decode)(&text.unpack()).ok().map(Arc::new))
+                    .or_else(|| (compact.recent.decode)(&text.unpack()).ok().map(Arc::from))
             }
         }
     }
 
     /// As [`Entry::peek`], and it stays decoded for a while, as do the others that are read with it.
-    pub fn read(&self, together: usize) -> Option<Arc<K>> {
+    pub fn read(&self, together: usize) -> Option<Stored> {
         let object = self.peek()?;
         if let Entry::Compact(compact) = self {
             let is_new = compact.forms.lock().1.replace(object.clone()).is_none();
@@ -122,24 +115,28 @@ impl<K> Entry<K> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::informer::{Slim, erased::decode};
 
     #[test]
     fn only_recent_objects_stay_decoded() {
-        let recent = Recent::<u32>::new(|json| serde_json::from_slice(json), 2);
-        let entries = Vec::from_iter((0..10).map(|n| recent.entry(Arc::new(n), &n.to_string())));
+        let recent = Recent::new(decode::<Slim>, 2);
+        let texts = (0..10).map(|n| format!(r#"{{"metadata": {{"name": "{n}"}}}}"#));
+        let entries =
+            Vec::from_iter(texts.map(|json| recent.entry(decode::<Slim>(json.as_bytes()).unwrap().into(), &json)));
+        let number = |object: Stored| object.object_meta().name.as_ref().unwrap().parse::<u32>().unwrap();
         let held = || {
             Vec::from_iter(
                 entries
                     .iter()
                     .filter_map(Entry::peek)
                     .filter(|n| Arc::strong_count(n) > 1)
-                    .map(|n| *n),
+                    .map(number),
             )
         };
         assert_eq!(held(), [8, 9]);
-        assert_eq!(entries[3].read(1), Some(3.into()));
+        assert_eq!(entries[3].read(1).map(number), Some(3));
         assert_eq!(held(), [3, 9]);
-        assert!(entries.iter().filter_map(|entry| entry.read(10)).map(|n| *n).eq(0..10));
+        assert!(entries.iter().filter_map(|entry| entry.read(10)).map(number).eq(0..10));
         assert_eq!(held().len(), 10);
     }
 }

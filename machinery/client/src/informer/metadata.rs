@@ -1,7 +1,8 @@
 //! An informer without a store, for a user that keeps what it needs in a structure of its own.
+use super::erased;
 use super::meta::HasMeta;
 use super::sink::{Consumer, Decoded, Decoder};
-use crate::{DynamicApi, ListParams, Result, json};
+use crate::{DynamicApi, ListParams, Result};
 use futures::future::BoxFuture;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference, Time};
 use serde::{Deserialize, Deserializer};
@@ -57,7 +58,7 @@ pub fn stream_metadata(
 #[inline(never)]
 fn follow(api: DynamicApi, params: ListParams, handler: Handler) -> BoxFuture<'static, ()> {
     let is_streamed = handler.on_listed.is_some();
-    let mut sink = Decoder::new(json::from_slice::<Slim>, Arc::new(handler));
+    let mut sink = Decoder::new(erased::decode::<Slim>, Arc::new(handler));
     sink.streams_next_list = is_streamed;
     api.metadata_only()
         .endpoint()
@@ -116,25 +117,25 @@ struct Handler {
 }
 
 impl Handler {
-    fn report(&self, change: fn(ObjectMeta) -> Change, object: Decoded<Slim>) {
+    fn report(&self, change: fn(ObjectMeta) -> Change, object: Decoded) {
         if let Some(metadata) = metadata_of(object) {
             (self.on_change)(change(metadata));
         }
     }
 }
 
-fn metadata_of(object: Decoded<Slim>) -> Option<ObjectMeta> {
+fn metadata_of(object: Decoded) -> Option<ObjectMeta> {
     match object {
-        Ok(slim) => Some(slim.metadata),
+        Ok(mut slim) => Some(std::mem::take(slim.object_meta_mut())),
         Err(unreadable) => Some(unreadable.metadata.clone()).filter(|metadata| metadata.uid.is_some()),
     }
 }
 
-impl Consumer<Slim> for Handler {
-    fn put(&self, _: String, object: Decoded<Slim>) {
+impl Consumer for Handler {
+    fn put(&self, _: String, object: Decoded) {
         self.report(Change::Put, object);
     }
-    fn delete(&self, _: &str, object: Decoded<Slim>) {
+    fn delete(&self, _: &str, object: Decoded) {
         self.report(Change::Deleted, object);
     }
     fn end_streamed_list(&self) {
@@ -143,7 +144,7 @@ impl Consumer<Slim> for Handler {
         }
     }
 
-    fn replace(&self, objects: BTreeMap<String, Decoded<Slim>>) {
+    fn replace(&self, objects: BTreeMap<String, Decoded>) {
         (self.on_change)(Change::Listed(objects.into_values().filter_map(metadata_of).collect()));
     }
 }

@@ -1,9 +1,8 @@
 //! The store and the handlers of one informer, changed together.
-use super::Event;
 use super::entry::Entry;
-use super::meta::HasMeta;
+use super::erased::{AnyObject, Handler, Stored};
+use super::indexer::Indexer;
 use super::sink::{Consumer, Decoded};
-use super::store::Store;
 use crate::reflector::Unreadable;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -12,8 +11,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-pub(super) type Handler<K> = Arc<dyn Fn(&Event<K>) + Send + Sync>;
-type Transform<K> = Arc<dyn Fn(&mut K) + Send + Sync>;
+type Transform = Arc<dyn Fn(&mut dyn AnyObject) + Send + Sync>;
 type KeyHandler = Box<dyn Fn(&str) + Send + Sync>;
 
 /// Which events a new handler gets.
@@ -23,20 +21,20 @@ pub(super) enum Since {
     Now,
 }
 
-pub(super) struct Shared<K> {
-    pub store: Store<K>,
+pub(super) struct Shared {
+    pub store: Indexer,
     /// Held while a change is put into the store and told: a handler that comes late sees a store that
     /// no change is half-way through.
-    handlers: Mutex<Vec<Handler<K>>>,
-    pub transform: Mutex<Option<Transform<K>>>,
+    handlers: Mutex<Vec<Handler>>,
+    pub transform: Mutex<Option<Transform>>,
     pub on_unreadable: Mutex<Option<KeyHandler>>,
     pub synced: watch::Sender<bool>,
 }
 
-impl<K: HasMeta> Shared<K> {
+impl Shared {
     pub fn new() -> Self {
         Shared {
-            store: Store::default(),
+            store: Indexer::default(),
             handlers: Mutex::default(),
             transform: Mutex::default(),
             on_unreadable: Mutex::default(),
@@ -45,20 +43,19 @@ impl<K: HasMeta> Shared<K> {
     }
 
     /// Adds a handler, which is removed when `scope` is cancelled.
-    #[inline(never)]
-    pub fn add_handler(self: &Arc<Self>, f: Handler<K>, since: Since, scope: Option<&CancellationToken>) {
+    pub fn add_handler(self: &Arc<Self>, f: Handler, since: Since, scope: Option<&CancellationToken>) {
         let mut handlers = self.handlers.lock();
         if let Since::Start = since {
             for o in self.store.revisit().iter().filter_map(Entry::peek) {
-                call(&f, &Event::Added(o));
+                call(&f, None, Some(&o));
             }
         }
         if let Some(scope) = scope {
-            let (shared, f) = (self.clone(), f.clone());
-            after(
-                scope.clone(),
-                Box::new(move || shared.handlers.lock().retain(|h| !Arc::ptr_eq(h, &f))),
-            );
+            let (shared, f, scope) = (self.clone(), f.clone(), scope.clone());
+            tokio::spawn(async move {
+                scope.cancelled().await;
+                shared.handlers.lock().retain(|h| !Arc::ptr_eq(h, &f));
+            });
         }
         handlers.push(f);
     }
@@ -71,73 +68,70 @@ impl<K: HasMeta> Shared<K> {
         }
     }
 
-    fn put_and_tell(&self, handlers: &[Handler<K>], key: &str, object: Decoded<K>) {
+    fn put_and_tell(&self, handlers: &[Handler], key: &str, object: Decoded) {
         match object {
             Ok(object) => self.insert_and_tell(handlers, key, Entry::Decoded(object.into())),
             Err(unreadable) => self.mark(key, Some(unreadable)),
         }
     }
 
-    pub fn insert(&self, key: &str, entry: Entry<K>) {
+    pub fn insert(&self, key: &str, entry: Entry) {
         self.insert_and_tell(&self.handlers.lock(), key, entry);
     }
 
     /// The event carries the `last` state as the server sent it, or else the last readable one.
-    pub fn remove(&self, key: &str, last: Option<Arc<K>>) {
+    pub fn remove(&self, key: &str, last: Option<Stored>) {
         let handlers = self.handlers.lock();
         let old = self.store.remove(key);
         self.mark(key, None);
         if let Some(old) = old {
-            tell(&handlers, &Event::Deleted(last.unwrap_or(old)));
+            tell(&handlers, Some(&last.unwrap_or(old)), None);
         }
     }
 
-    fn insert_and_tell(&self, handlers: &[Handler<K>], key: &str, entry: Entry<K>) {
+    fn insert_and_tell(&self, handlers: &[Handler], key: &str, entry: Entry) {
         let Some(o) = entry.peek() else { return };
         // In this order, so that a reader never finds neither the object nor its mark.
         let old = self.store.put(key, entry);
         self.mark(key, None);
-        let event = match old {
-            None => Event::Added(o),
-            // Seen before: a relist or a resumed watch repeats it.
-            Some(old) if same_version(&*old, &*o) => return,
-            Some(old) => Event::Updated(old, o),
-        };
-        tell(handlers, &event);
+        // A relist or a resumed watch repeats what was seen before.
+        if !old.as_ref().is_some_and(|old| same_version(old, &o)) {
+            tell(handlers, old.as_ref(), Some(&o));
+        }
     }
 }
 
-impl<K: HasMeta> Consumer<K> for Shared<K> {
-    fn prepare(&self, o: &mut K) {
+impl Consumer for Shared {
+    fn prepare(&self, o: &mut dyn AnyObject) {
         // Nobody reads these from a cache, and they are often half of an object. A write of an object without
         // them leaves them as they are.
-        o.meta_mut().managed_fields = None;
+        o.object_meta_mut().managed_fields = None;
         if let Some(t) = &*self.transform.lock() {
             t(o);
         }
     }
 
-    fn put(&self, key: String, object: Decoded<K>) {
+    fn put(&self, key: String, object: Decoded) {
         self.put_and_tell(&self.handlers.lock(), &key, object);
     }
 
-    fn delete(&self, key: &str, object: Decoded<K>) {
+    fn delete(&self, key: &str, object: Decoded) {
         self.remove(key, object.ok().map(Arc::from));
     }
 
     /// Makes the store hold exactly `objects`: what it held and they lack was deleted unseen. An object of
     /// another uid under the same name is a delete and an add.
-    fn replace(&self, objects: BTreeMap<String, Decoded<K>>) {
+    fn replace(&self, objects: BTreeMap<String, Decoded>) {
         let handlers = self.handlers.lock();
         for key in self.store.keys() {
             let gone = match (objects.get(&*key), self.store.get(&key)) {
                 (None, _) => true,
-                (Some(Ok(new)), Some(old)) => new.meta().uid != old.meta().uid,
-                (Some(Err(new)), Some(old)) => new.metadata.uid.is_some() && new.metadata.uid != old.meta().uid,
+                (Some(Ok(new)), Some(old)) => new.object_meta().uid != old.object_meta().uid,
+                (Some(Err(new)), Some(old)) => new.metadata.uid.is_some() && new.metadata.uid != old.object_meta().uid,
                 (Some(_), None) => false,
             };
             if gone && let Some(old) = self.store.remove(&key) {
-                tell(&handlers, &Event::Deleted(old));
+                tell(&handlers, Some(&old), None);
             }
         }
         for key in self.store.unreadable().iter().map(|object| object.key()) {
@@ -153,28 +147,20 @@ impl<K: HasMeta> Consumer<K> for Shared<K> {
     }
 }
 
-/// Not generic, so that the task is compiled once for all kinds.
-fn after(scope: CancellationToken, clean_up: Box<dyn FnOnce() + Send>) {
-    tokio::spawn(async move {
-        scope.cancelled().await;
-        clean_up();
-    });
-}
-
-fn same_version<K: HasMeta>(a: &K, b: &K) -> bool {
-    let (a, b) = (&a.meta().resource_version, &b.meta().resource_version);
+fn same_version(a: &Stored, b: &Stored) -> bool {
+    let (a, b) = (&a.object_meta().resource_version, &b.object_meta().resource_version);
     a.is_some() && a == b
 }
 
-fn tell<K>(handlers: &[Handler<K>], event: &Event<K>) {
+fn tell(handlers: &[Handler], old: Option<&Stored>, new: Option<&Stored>) {
     for h in handlers {
-        call(h, event);
+        call(h, old, new);
     }
 }
 
 /// One handler's panic must not stop the watch that others share.
-fn call<K>(handler: &Handler<K>, event: &Event<K>) {
-    if std::panic::catch_unwind(AssertUnwindSafe(|| handler(event))).is_err() {
+fn call(handler: &Handler, old: Option<&Stored>, new: Option<&Stored>) {
+    if std::panic::catch_unwind(AssertUnwindSafe(|| handler(old, new))).is_err() {
         tracing::error!("an informer's handler panicked");
     }
 }
