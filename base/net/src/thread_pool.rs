@@ -15,7 +15,7 @@ const END_TIMEOUT: Duration = Duration::from_secs(1);
 struct Lane {
     runtime: Handle,
     thread: std::thread::JoinHandle<()>,
-    /// Each task of [`ThreadPool::spawn`] holds a clone.
+    /// Each counted task holds a clone.
     load: Arc<()>,
 }
 
@@ -79,6 +79,22 @@ impl ThreadPool {
         lanes.into_iter().for_each(|lane| drop(lane.thread.join()));
     }
 
+    /// Runs a task on the current runtime, and counts it if that is a thread of the pool: for a task that takes a
+    /// connection over.
+    pub fn spawn_here(&self, task: Pin<Box<dyn Future<Output = ()> + Send>>) {
+        let here = std::thread::current().id();
+        let load = self
+            .lanes
+            .lock()
+            .iter()
+            .find(|lane| lane.thread.thread().id() == here)
+            .map(|lane| lane.load.clone());
+        tokio::spawn(async move {
+            let _load = load;
+            task.await
+        });
+    }
+
     /// Runs a task on the thread that has the fewest; without any, on the current runtime.
     pub fn spawn<T: Send + 'static>(&self, task: Pin<Box<dyn Future<Output = T> + Send>>) -> JoinHandle<T> {
         let tasks = |lane: &Lane| Arc::strong_count(&lane.load) - 1;
@@ -121,5 +137,20 @@ mod tests {
         assert_eq!(Vec::from_iter(counts.into_values()), [2, 2, 2]);
         end.cancel();
         assert_eq!(places.recv().await, None);
+    }
+
+    #[tokio::test]
+    async fn a_task_that_takes_over_counts_as_load() {
+        let end = CancellationToken::new();
+        let threads = ThreadPool::new("test", 3, end.clone());
+        let mut places = std::collections::HashSet::new();
+        for pool in vec![threads.clone(); 3] {
+            let place = threads.spawn(Box::pin(async move {
+                pool.spawn_here(Box::pin(std::future::pending()));
+                std::thread::current().id()
+            }));
+            assert!(places.insert(place.await.unwrap()));
+        }
+        end.cancel();
     }
 }
