@@ -16,18 +16,22 @@ const downBound = 2 * time.Minute
 
 // keelson is a cluster of a name of its own.
 type keelson struct {
-	binary, name, dir, kubeconfig string
+	binary, name, dir, kubeconfig, runtime string
 }
 
-func newKeelson(binary, dir string) *keelson {
-	return &keelson{binary, fmt.Sprintf("bench-%d", os.Getpid()), dir, filepath.Join(dir, "kubeconfig")}
+func newKeelson(binary, dir, runtime string) *keelson {
+	return &keelson{binary, fmt.Sprintf("bench-%d", os.Getpid()), dir, filepath.Join(dir, "kubeconfig"), runtime}
 }
 
 func (k *keelson) up(ctx context.Context) error {
 	if err := os.MkdirAll(k.dir, 0o700); err != nil {
 		return err
 	}
-	_, err := tool(ctx, k.binary, "up", "--name", k.name, "--kubeconfig", k.kubeconfig)
+	args := []string{"up", "--name", k.name, "--kubeconfig", k.kubeconfig}
+	if k.runtime != "" {
+		args = append(args, "--default-runtime", k.runtime)
+	}
+	_, err := tool(ctx, k.binary, args...)
 	return err
 }
 

@@ -44,6 +44,7 @@ const (
 
 type options struct {
 	keelson, peers, only, output, images string
+	runtime                              string
 	quick                                bool
 	serve                                bool
 	minutes                              float64
@@ -57,6 +58,7 @@ func main() {
 	flag.StringVar(&o.only, "only", "both", "keelson, stock or both")
 	flag.StringVar(&o.output, "o", "text", "text or json")
 	flag.StringVar(&o.images, "images", "", "archive with the demo and pause images, for stock alone (default: exported from a Keelson cluster)")
+	flag.StringVar(&o.runtime, "default-runtime", "", "the runtime of Keelson's pods, such as crun (default: runc)")
 	flag.BoolVar(&o.quick, "quick", false, "skip the long parts: fewer repetitions, half a minute of idleness, no stock volumes")
 	flag.BoolVar(&o.serve, "serve-stock", false, "only start stock Kubernetes, print its kubeconfig and wait for a signal")
 	flag.Float64Var(&o.minutes, "minutes", 5, "minutes of idleness to measure")
@@ -135,7 +137,7 @@ func (o options) cluster(dir string) (*keelson, error) {
 	if binary, err = filepath.Abs(binary); err != nil {
 		return nil, err
 	}
-	return newKeelson(binary, filepath.Join(dir, "ours")), nil
+	return newKeelson(binary, filepath.Join(dir, "ours"), o.runtime), nil
 }
 
 // archive is where the images for the stock side are, or will be once Keelson has been measured.
