@@ -52,6 +52,9 @@ const STREAMS_MAX: u32 = 128;
 const HEAD_BYTES_MAX: u32 = 64 * 1024;
 /// A connection is closed after a whole period without a request. This also bounds the time for a request's head.
 const IDLE_PERIOD: Duration = Duration::from_secs(75);
+/// That period passes in steps that are shorter than the usual timeouts of a request. A timer that is due before all others
+/// costs tokio two system calls, which each request would otherwise pay.
+const IDLE_STEPS: u32 = 5;
 /// How long a client may leave data unread.
 const UNREAD_MS_MAX: u32 = 120_000;
 /// How long a new connection may take to send its first request once the port is closing.
@@ -240,7 +243,9 @@ async fn serve(stream: Box<dyn Stream>, peer: Peer, stop: CancellationToken) -> 
     let mut connection = std::pin::pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
     let idle = || async {
         loop {
-            sleep(IDLE_PERIOD).await;
+            for _ in 0..IDLE_STEPS {
+                sleep(IDLE_PERIOD / IDLE_STEPS).await;
+            }
             let busy = Arc::strong_count(&peer) > 1;
             if !peer.used.swap(busy, Ordering::Relaxed) && !busy {
                 return;
