@@ -262,7 +262,6 @@ pub struct InformerFactory {
 #[derive(Default)]
 struct Running {
     by_type: HashMap<TypeId, Arc<Shared>>,
-    synced: Vec<watch::Receiver<bool>>,
     fields: HashMap<TypeId, &'static str>,
     compact: HashMap<TypeId, usize>,
     is_batched: bool,
@@ -344,16 +343,15 @@ impl InformerFactory {
         }
         plan.decoded = running.compact.get(&kind).copied();
         let shared = plan.run(self.root().clone());
-        running.synced.push(shared.synced.subscribe());
         running.by_type.insert(kind, shared.clone());
         shared
     }
 
     /// Returns when every informer handed out so far has synced, or the factory is stopped.
     pub async fn wait_synced(&self) {
-        let all = self.running.lock().synced.clone();
-        for synced in all {
-            self.stop.run_until_cancelled(wait(synced)).await;
+        let all = Vec::from_iter(self.running.lock().by_type.values().cloned());
+        for shared in all {
+            self.stop.run_until_cancelled(wait(shared.synced.subscribe())).await;
         }
     }
 }
