@@ -24,4 +24,4 @@ pub use connections::{Connection, Connections};
 pub use every_second::{EverySecond, log_unauthenticated};
 pub use gather::{Gather, Gathered, gather};
 pub use open_files::raise_open_files;
-pub use thread_pool::ThreadPool;
+pub use thread_pool::{ThreadLoad, ThreadPool};

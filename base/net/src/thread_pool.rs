@@ -1,8 +1,9 @@
 //! Threads that each serve their own connections.
 
 use parking_lot::Mutex;
+use std::cell::RefCell;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::JoinHandle;
@@ -10,6 +11,26 @@ use tokio_util::sync::CancellationToken;
 
 /// How long an ending thread waits for the blocking work that it has started.
 const END_TIMEOUT: Duration = Duration::from_secs(1);
+
+thread_local! {
+    /// The load of this thread's lane.
+    static LOAD: RefCell<Weak<()>> = const { RefCell::new(Weak::new()) };
+}
+
+/// Counts as a task of a pool's thread while it lives. A task that takes a connection over holds one.
+#[must_use]
+pub struct ThreadLoad {
+    _counted: Option<Arc<()>>,
+}
+
+impl ThreadLoad {
+    /// Load of the current thread. Outside a pool it counts nowhere.
+    pub fn here() -> ThreadLoad {
+        ThreadLoad {
+            _counted: LOAD.with_borrow(Weak::upgrade),
+        }
+    }
+}
 
 /// A thread with a runtime of its own. Its tasks stay on it, so a connection and its calls share no lock across cores.
 struct Lane {
@@ -22,8 +43,11 @@ struct Lane {
 impl Lane {
     fn start(name: &str, end: CancellationToken) -> std::io::Result<Lane> {
         let (started, runtime) = std::sync::mpsc::channel();
+        let load = Arc::default();
+        let own_load = Arc::downgrade(&load);
         let run = move || match Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => {
+                LOAD.set(own_load);
                 drop(started.send(Ok(runtime.handle().clone())));
                 runtime.block_on(end.cancelled());
                 runtime.shutdown_timeout(END_TIMEOUT);
@@ -34,7 +58,7 @@ impl Lane {
         Ok(Lane {
             runtime: runtime.recv().map_err(std::io::Error::other)??,
             thread,
-            load: Arc::default(),
+            load,
         })
     }
 }
@@ -77,22 +101,6 @@ impl ThreadPool {
     pub fn join(&self) {
         let lanes = std::mem::take(&mut *self.lanes.lock());
         lanes.into_iter().for_each(|lane| drop(lane.thread.join()));
-    }
-
-    /// Runs a task on the current runtime, and counts it if that is a thread of the pool: for a task that takes a
-    /// connection over.
-    pub fn spawn_here(&self, task: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        let here = std::thread::current().id();
-        let load = self
-            .lanes
-            .lock()
-            .iter()
-            .find(|lane| lane.thread.thread().id() == here)
-            .map(|lane| lane.load.clone());
-        tokio::spawn(async move {
-            let _load = load;
-            task.await
-        });
     }
 
     /// Runs a task on the thread that has the fewest; without any, on the current runtime.
@@ -143,13 +151,11 @@ mod tests {
     async fn a_task_that_takes_over_counts_as_load() {
         let end = CancellationToken::new();
         let threads = ThreadPool::new("test", 3, end.clone());
-        let mut places = std::collections::HashSet::new();
-        for pool in vec![threads.clone(); 3] {
-            let place = threads.spawn(Box::pin(async move {
-                pool.spawn_here(Box::pin(std::future::pending()));
-                std::thread::current().id()
-            }));
-            assert!(places.insert(place.await.unwrap()));
+        let mut places = std::collections::HashMap::new();
+        for _ in 0..3 {
+            let task = threads.spawn(Box::pin(async { (std::thread::current().id(), ThreadLoad::here()) }));
+            let (place, load) = task.await.unwrap();
+            assert!(places.insert(place, load).is_none());
         }
         end.cancel();
     }

@@ -1,6 +1,7 @@
 //! The datastore as a program: its flags, its start, TLS files and tools.
 #![allow(clippy::unwrap_used)]
 
+mod connections;
 mod program;
 mod refusals;
 mod start;

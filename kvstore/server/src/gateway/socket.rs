@@ -46,8 +46,10 @@ pub fn serve(gateway: Gateway, request: Request<Body>, upgrade: WebSocketUpgrade
     } else {
         upgrade
     };
+    let load = keelson_net::ThreadLoad::here();
     upgrade
         .on_upgrade(move |socket| async move {
+            let _load = load;
             let remote = parts.extensions.get::<Remote>().cloned();
             run(gateway, parts.uri.path(), &parts.headers, remote, socket).await;
         })

@@ -108,7 +108,13 @@ impl Connection {
             Ok(Ok((Spoken::Tls, _))) => "a TLS handshake on a port without TLS".to_owned(),
             Ok(Ok((Spoken::Http1, _))) if self.serves == Serves::Grpc => "HTTP/1 on a port for gRPC only".to_owned(),
             Ok(Ok((Spoken::Http2, stream))) => return self.serve_http2(stream, certificate).await,
-            Ok(Ok((Spoken::Http1, stream))) => return self.serve_http1(stream, certificate).await,
+            Ok(Ok((Spoken::Http1, stream))) => {
+                let closed = stream.closed();
+                self.serve_http1(stream, certificate).await;
+                // A WebSocket has taken the stream to another task, and must still count against the limit of connections.
+                stop.run_until_cancelled(closed).await;
+                return;
+            }
         };
         self.reject("", &refused);
     }

@@ -6,6 +6,7 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use tokio::sync::watch;
 
 /// What every HTTP/2 client sends first (RFC 9113, 3.4).
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -41,11 +42,11 @@ pub async fn sniff(mut io: Stream) -> io::Result<(Spoken, Rewound)> {
     loop {
         if let Some(spoken) = judge(&unread) {
             let unread = unread.freeze();
-            return Ok((spoken, Rewound { unread, io }));
+            return Ok((spoken, Rewound::new(unread, io)));
         }
         if io.read_buf(&mut unread).await? == 0 {
             let unread = unread.freeze();
-            return Ok((Spoken::Nothing, Rewound { unread, io }));
+            return Ok((Spoken::Nothing, Rewound::new(unread, io)));
         }
     }
 }
@@ -54,6 +55,21 @@ pub async fn sniff(mut io: Stream) -> io::Result<(Spoken, Rewound)> {
 pub struct Rewound {
     unread: Bytes,
     io: Stream,
+    /// Dropped after the socket.
+    open: watch::Sender<()>,
+}
+
+impl Rewound {
+    fn new(unread: Bytes, io: Stream) -> Rewound {
+        let open = watch::Sender::default();
+        Rewound { unread, io, open }
+    }
+
+    /// Returns when the stream has been dropped, by whoever has it by then.
+    pub fn closed(&self) -> impl Future<Output = ()> + use<> {
+        let mut open = self.open.subscribe();
+        async move { while open.changed().await.is_ok() {} }
+    }
 }
 
 impl AsyncRead for Rewound {

@@ -68,11 +68,13 @@ pub(super) async fn forward(
     if response.status() == StatusCode::SWITCHING_PROTOCOLS {
         let (client, protocol) = upgrade.ok_or(StatusCode::BAD_GATEWAY)?;
         let tunnel = tunnel(client, hyper::upgrade::on(&mut response), exchange);
-        request.peer.proxy.threads.spawn_here(Box::pin(async {
+        let load = keelson_net::ThreadLoad::here();
+        tokio::spawn(async move {
+            let _load = load;
             tunnel
                 .await
                 .unwrap_or_else(|error| tracing::debug!(%error, "an upgraded connection ended"))
-        }));
+        });
         headers::add_upgrade(response.headers_mut(), agreed.unwrap_or(protocol));
         *response.version_mut() = http::Version::HTTP_11;
         return Ok(response.map(|_| Reply::Own(None)));

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 /// A start or an end takes a second or so; this is for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const LOOK: Duration = Duration::from_millis(10);
+const PROGRAM: &str = env!("CARGO_BIN_EXE_keelson-kvstore");
 pub const READY: &str = "ready to serve client requests";
 
 pub fn etcdctl() -> PathBuf {
@@ -35,6 +36,17 @@ impl Member {
     }
 
     pub fn start_in(dir: tempfile::TempDir, scheme: &str, args: &[&str]) -> Member {
+        Member::spawn(Command::new(PROGRAM).arg0("etcd"), dir, scheme, args)
+    }
+
+    /// A ready member that may open so many files.
+    pub fn with_open_files(limit: usize, args: &[&str]) -> Member {
+        let mut command = Command::new("prlimit");
+        command.args([&format!("--nofile={limit}"), PROGRAM]);
+        Member::spawn(&mut command, tempfile::tempdir().unwrap(), "http", args).ready()
+    }
+
+    fn spawn(command: &mut Command, dir: tempfile::TempDir, scheme: &str, args: &[&str]) -> Member {
         let client = format!("{scheme}://127.0.0.1:{}", free_port());
         let peer = format!("http://127.0.0.1:{}", free_port());
         let log = std::fs::File::options()
@@ -42,8 +54,7 @@ impl Member {
             .append(true)
             .open(dir.path().join("log"))
             .unwrap();
-        let child = Command::new(env!("CARGO_BIN_EXE_keelson-kvstore"))
-            .arg0("etcd")
+        let child = command
             .current_dir(dir.path())
             .args(["--name", "m1", "--data-dir", "data"])
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
