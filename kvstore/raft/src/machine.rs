@@ -63,7 +63,7 @@ impl<M: StateMachine> AnyMachine for Erased<M> {
                 entries.len()
             )));
         }
-        Ok(replies.into_iter().map(|r| Reply(Some(Box::new(r)))).collect())
+        Ok(replies.into_iter().map(|r| Reply::new(r, brief)).collect())
     }
     fn durable_index(&self) -> Result<u64, StorageError> {
         self.0.durable_index()

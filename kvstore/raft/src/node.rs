@@ -62,11 +62,9 @@ impl<M: StateMachine> Node<M> {
     }
 
     fn typed(reply: crate::types::Reply) -> Result<M::Response, Error> {
-        let reply = reply.0.and_then(|r| r.downcast::<M::Response>().ok());
-        match reply {
-            Some(reply) => Ok(*reply),
-            None => Err(Error::Fatal("the state machine's answer has another type".into())),
-        }
+        reply
+            .into_answer()
+            .ok_or_else(|| Error::Fatal("the state machine's answer has another type".into()))
     }
 
     /// A barrier: when it returns Ok, the local state machine has applied everything that was acknowledged anywhere in

@@ -1,5 +1,6 @@
 //! The types openraft is told to use, and how they look in the log.
 use crate::Error;
+use crate::runtime::Bulky;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use keelson_wal::EntryId;
 use openraft::{
@@ -91,6 +92,24 @@ impl<'de> Deserialize<'de> for Command {
 /// The machine's answer on its way to the proposer. Its type is erased here, so that openraft is compiled once and
 /// not once for every machine; `Node` knows the type again.
 pub struct Reply(pub(crate) Option<Box<dyn Any + Send + Sync>>);
+
+impl Reply {
+    /// An answer that was not `brief` to make is not brief to free, and its proposer may time out meanwhile.
+    pub(crate) fn new<T: Send + Sync + 'static>(answer: T, brief: bool) -> Reply {
+        Reply(Some(if brief {
+            Box::new(answer)
+        } else {
+            Box::new(Bulky::new(answer))
+        }))
+    }
+
+    pub(crate) fn into_answer<T: Send + 'static>(self) -> Option<T> {
+        match self.0?.downcast() {
+            Ok(answer) => Some(*answer),
+            Err(other) => other.downcast::<Bulky<T>>().ok().map(|answer| answer.into_inner()),
+        }
+    }
+}
 
 impl fmt::Debug for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

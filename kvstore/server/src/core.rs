@@ -216,9 +216,9 @@ impl Core {
                     .txn_read(&r)
                     .inspect(|response| slow.tell_txn(begun, &r, response))
             };
-            let response = aside_if(is_long, read).await?.map_err(|e| self.read_failed(e))?;
+            let response = runtime::Bulky::new(aside_if(is_long, read).await?.map_err(|e| self.read_failed(e))?);
             self.still_allowed(&asker)?;
-            response
+            response.into_inner()
         } else {
             self.propose_txn(caller, r).await?
         };

@@ -7,6 +7,7 @@ use crate::threads::{SHORT_BYTES_MAX, aside, aside_if};
 use crate::{check, status};
 use keelson_mvcc::{Asker, ReadError, Reading, range};
 use keelson_proto::etcdserverpb as pb;
+use keelson_raft::runtime::Bulky;
 use std::sync::Arc;
 use std::time::Instant;
 use tonic::Status;
@@ -96,9 +97,10 @@ impl Core {
     }
 
     fn finish_range(&self, asker: &Asker, mut response: pb::RangeResponse) -> Result<pb::RangeResponse, Status> {
-        self.still_allowed(asker)?;
         response.header = self.complete(response.header);
-        Ok(response)
+        let response = Bulky::new(response);
+        self.still_allowed(asker)?;
+        Ok(response.into_inner())
     }
 }
 

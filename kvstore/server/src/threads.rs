@@ -5,7 +5,7 @@
 
 use crate::{Error, status};
 use keelson_net::ThreadPool;
-use keelson_raft::runtime::spawn_blocking;
+use keelson_raft::runtime::{Bulky, spawn_blocking};
 use std::sync::LazyLock;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -27,14 +27,18 @@ fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Runs the long part of a request on a thread that serves nobody else.
+/// Runs the long part of a request on a thread that serves nobody else. If the request ends meanwhile, such a thread frees
+/// the work or its result.
 pub async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Status> {
+    let waiting = Bulky::new(work);
     let turn = ASIDE.acquire().await;
+    let work = waiting.into_inner();
     spawn_blocking(move || {
         let _turn = turn;
-        work()
+        Bulky::new(work())
     })
     .await
+    .map(Bulky::into_inner)
     .map_err(|_| status::stopped())
 }
 
@@ -129,6 +133,27 @@ impl Drop for EndOnDrop {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::FutureExt;
+    use std::sync::mpsc;
+    use std::thread::{ThreadId, current};
+
+    /// Tells which thread has freed it.
+    struct Witness(mpsc::Sender<ThreadId>);
+
+    impl Drop for Witness {
+        fn drop(&mut self) {
+            self.0.send(current().id()).unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn work_that_is_given_up_before_its_turn_is_freed_elsewhere() {
+        let _all_turns = ASIDE.acquire_many(cores() as u32 + 4).await.unwrap();
+        let (sender, freed_on) = mpsc::channel();
+        let witness = Witness(sender);
+        assert!(aside(move || drop(witness)).now_or_never().is_none());
+        assert_ne!(freed_on.recv().unwrap(), current().id());
+    }
 
     #[test]
     fn the_flag_wins_over_the_variable_and_that_over_the_cores() {

@@ -4,6 +4,7 @@
 //! its random numbers are the simulator's, work that blocks runs where it is asked for, and with the same seed
 //! everything happens again in the same order. There is no cost when nobody simulates but the look at a thread-local.
 
+mod bulky;
 mod openraft_side;
 mod pace;
 mod simulated;
@@ -11,6 +12,7 @@ mod task;
 mod time;
 mod worker;
 
+pub use bulky::Bulky;
 pub use openraft_side::Runtime;
 pub use pace::Pace;
 pub use simulated::{Simulator, TakenOver, take_over};

@@ -11,6 +11,7 @@ mod holes;
 mod malformed;
 mod network;
 mod replication;
+mod replies;
 mod scribe;
 mod scripted;
 mod snapshots;

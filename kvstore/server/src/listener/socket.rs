@@ -13,6 +13,8 @@ use tokio_rustls::server::TlsStream;
 
 /// Connections that wait to be accepted.
 const BACKLOG: u32 = 1024;
+/// A task has 128 units, so its turn ends after about 4 MiB.
+const BYTES_PER_BUDGET_UNIT: usize = 32 << 10;
 
 /// Opens a port; an address in TIME_WAIT is no obstacle, and with `reuse_port` neither is another listener like it.
 pub fn listen_tcp(addr: SocketAddr, reuse_port: bool) -> io::Result<TcpListener> {
@@ -209,8 +211,22 @@ pub enum Stream {
     Tls(Box<TlsStream<Socket>>),
 }
 
+/// Takes a write from the task's budget by its size. tokio counts calls, and so lets a task send hundreds of megabytes to a
+/// fast reader before sockets and timers get their turn.
+fn spend_budget(written: Poll<io::Result<usize>>, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+    if let Poll::Ready(Ok(bytes)) = written {
+        for _ in 0..bytes / BYTES_PER_BUDGET_UNIT {
+            let Poll::Ready(unit) = tokio::task::coop::poll_proceed(cx) else {
+                break;
+            };
+            unit.made_progress();
+        }
+    }
+    written
+}
+
 macro_rules! delegate_io {
-    ($name:ident: $($variant:ident),*) => {
+    ($name:ident: $($variant:ident),*; $after_write:expr) => {
         impl AsyncRead for $name {
             fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
                 match self.get_mut() { $($name::$variant(io) => Pin::new(io).poll_read(cx, buf),)* }
@@ -219,14 +235,16 @@ macro_rules! delegate_io {
 
         impl AsyncWrite for $name {
             fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-                match self.get_mut() { $($name::$variant(io) => Pin::new(io).poll_write(cx, buf),)* }
+                let written = match self.get_mut() { $($name::$variant(io) => Pin::new(io).poll_write(cx, buf),)* };
+                $after_write(written, cx)
             }
             fn poll_write_vectored(
                 self: Pin<&mut Self>,
                 cx: &mut Context<'_>,
                 bufs: &[io::IoSlice<'_>],
             ) -> Poll<io::Result<usize>> {
-                match self.get_mut() { $($name::$variant(io) => Pin::new(io).poll_write_vectored(cx, bufs),)* }
+                let written = match self.get_mut() { $($name::$variant(io) => Pin::new(io).poll_write_vectored(cx, bufs),)* };
+                $after_write(written, cx)
             }
             fn is_write_vectored(&self) -> bool {
                 match self { $($name::$variant(io) => io.is_write_vectored(),)* }
@@ -241,12 +259,36 @@ macro_rules! delegate_io {
     };
 }
 
-delegate_io!(Socket: Tcp, Unix);
-delegate_io!(Stream: Plain, Tls);
+delegate_io!(Socket: Tcp, Unix; spend_budget);
+delegate_io!(Stream: Plain, Tls; |written, _| written);
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_fast_reader_does_not_lengthen_the_writers_turn() {
+        use futures::FutureExt;
+        use std::io::Read;
+        use tokio::io::AsyncWriteExt;
+
+        for is_vectored in [false, true] {
+            let (near, far) = UnixStream::pair().unwrap();
+            near.writable().await.unwrap();
+            tokio::task::yield_now().await;
+            let (mut near, mut far) = (Stream::Plain(Socket::Unix(near)), far.into_std().unwrap());
+            let (mut piece, mut sent) = (vec![0; 128 << 10], 0);
+            while let Some(written) = match is_vectored {
+                true => near.write_vectored(&[io::IoSlice::new(&piece)]).now_or_never(),
+                false => near.write(&piece).now_or_never(),
+            } {
+                let written = written.unwrap();
+                far.read_exact(&mut piece[..written]).unwrap();
+                sent += written;
+            }
+            assert!((2 << 20..=4 << 20).contains(&sent), "{sent}");
+        }
+    }
 
     fn wanted(path: &Path) -> ClientListener {
         ClientListener {

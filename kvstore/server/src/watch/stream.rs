@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
 use keelson_mvcc::KeyRange;
 use keelson_proto::etcdserverpb as pb;
+use keelson_raft::runtime::Bulky;
 use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
 use std::sync::Arc;
@@ -174,7 +175,8 @@ impl<R: Responses> WatchStream<R> {
 
     pub(super) async fn send_events(&mut self, responses: Vec<pb::WatchResponse>, others: &[i64]) -> Result<(), Ended> {
         let times = &self.core.metrics.watch;
-        for response in responses {
+        let mut unsent = Bulky::new(responses.into_iter());
+        for response in unsent.get_mut() {
             let (begun, events) = (Instant::now(), response.events.len() * (others.len() + 1));
             self.responses
                 .send(response, others)
@@ -187,6 +189,7 @@ impl<R: Responses> WatchStream<R> {
                 .observe(took.as_secs_f64() / events.max(1) as f64);
             times.events_sent.add(events as u64);
         }
+        drop(unsent.into_inner());
         Ok(())
     }
 

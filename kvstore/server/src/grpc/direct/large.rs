@@ -2,6 +2,7 @@
 
 use super::answer::{Answer, Pieces};
 use super::message::framed;
+use super::records::Records;
 use crate::pieces::RangeAnswer;
 use tonic::Status;
 
@@ -14,6 +15,12 @@ struct Point {
     record: Option<bytes::Bytes>,
     #[prost(int64, tag = "4")]
     count: i64,
+}
+
+impl Records for Point {
+    fn records(&self) -> usize {
+        self.record.iter().len()
+    }
 }
 
 pub async fn answer(answer: RangeAnswer) -> Result<Answer, Status> {

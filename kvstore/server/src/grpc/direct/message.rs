@@ -1,5 +1,6 @@
 //! A unary call's one message, out of its frames and into them.
 
+use super::records::Records;
 use crate::threads::{SHORT_BYTES_MAX, aside};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use h2::RecvStream;
@@ -96,13 +97,12 @@ pub fn prefix(bytes: usize) -> Result<[u8; PREFIX_BYTES], Status> {
     Ok([0, a, b, c, d])
 }
 
-/// A message as it is sent. A large one is encoded, and freed, on another thread.
-pub async fn framed(message: impl Message + 'static) -> Result<Bytes, Status> {
-    let length = message.encoded_len();
-    if length <= SHORT_BYTES_MAX {
+/// A message as it is sent. A large one is measured, encoded and freed on another thread.
+pub async fn framed(message: impl Records) -> Result<Bytes, Status> {
+    if let Some(length) = message.short_length(SHORT_BYTES_MAX) {
         return frame(&message, length);
     }
-    Box::pin(aside(move || frame(&message, length))).await?
+    Box::pin(aside(move || frame(&message, message.encoded_len()))).await?
 }
 
 fn frame(message: &impl Message, length: usize) -> Result<Bytes, Status> {

@@ -7,6 +7,7 @@ mod answer;
 mod head;
 mod large;
 mod message;
+mod records;
 mod streams;
 
 use crate::threads::{SHORT_BYTES_MAX, aside_if};

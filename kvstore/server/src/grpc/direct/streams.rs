@@ -2,6 +2,7 @@
 //! them.
 
 use super::message::{self, PREFIX_BYTES};
+use super::records::Records;
 use super::{Call, Method, answer};
 use crate::front::room;
 use crate::grpc::observe::{Over, Tally};
@@ -11,6 +12,7 @@ use bytes::{Buf, Bytes};
 use futures::{Stream, StreamExt};
 use h2::{Reason, RecvStream, SendStream};
 use keelson_proto::etcdserverpb as pb;
+use keelson_raft::runtime::Bulky;
 use prost::Message;
 use prost::encoding::int64;
 use std::future::poll_fn;
@@ -90,7 +92,7 @@ struct Answers {
 }
 
 impl Answers {
-    async fn send(&mut self, message: impl Message + 'static) -> Result<(), Gone> {
+    async fn send(&mut self, message: impl Records) -> Result<(), Gone> {
         let framed = message::framed(message).await.map_err(|refused| {
             self.failed = Some(refused);
             Gone
@@ -107,9 +109,10 @@ impl Answers {
 
 impl Responses for &mut Answers {
     async fn send(&mut self, mut response: pb::WatchResponse, others: &[i64]) -> Result<(), Gone> {
-        if response.encoded_len() > COLLECTED_BYTES_MAX {
+        if response.short_length(COLLECTED_BYTES_MAX).is_none() {
+            let response = Bulky::new(response);
             self.flush().await?;
-            for response in stream::copies(response, others) {
+            for response in stream::copies(response.into_inner(), others) {
                 Answers::send(self, response).await?;
                 tokio::task::yield_now().await;
             }
