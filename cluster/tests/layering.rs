@@ -242,7 +242,7 @@ fn the_manual_leads_to_what_exists() {
         wrong.extend(gone.map(|found| format!("{name}: {}", &found[0])));
         if let Some(file) = name
             .strip_prefix("docs/")
-            .filter(|file| !file.contains('/') && *file != "README.md")
+            .filter(|file| !file.starts_with("decisions/") && *file != "README.md")
         {
             assert!(
                 include_str!("../../docs/README.md").contains(&format!("({file})")),
@@ -379,7 +379,7 @@ fn one_crate_is_tested_with_the_features_of_the_workspace() {
 #[test]
 fn the_manual_names_every_bound() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let manual = std::fs::read_to_string(root.join("docs/bounds.md")).unwrap();
+    let manual = std::fs::read_to_string(root.join("docs/reference/limits.md")).unwrap();
     let (metadata, mut count) = (metadata(), 0);
     for package in metadata["packages"].as_array().unwrap() {
         let folder = Path::new(package["manifest_path"].as_str().unwrap()).with_file_name("src");

@@ -1,4 +1,4 @@
-//! Holds `docs/flags.md` equal to the command line.
+//! Holds `docs/reference/flags.md` equal to the command line.
 
 use crate::state::config;
 use clap::{Arg, Command, CommandFactory};
@@ -52,7 +52,7 @@ fn the_manual_has_every_flag() {
     for command in super::Cli::command().get_subcommands() {
         section(command, &format!("keelson {}", command.get_name()), &mut page);
     }
-    page += "\n## Keys of k3s\n\n`up` and `join` take these too, as flags and in [config.yaml](configuration.md).\n\n| key | here |\n|---|---|\n";
+    page += "\n## Keys of k3s\n\n`up` and `join` take these too, as flags and in [config.yaml](../guides/configuration.md).\n\n| key | here |\n|---|---|\n";
     for flag in config::flags() {
         page.extend(
             flag.get_all_aliases()
@@ -67,5 +67,5 @@ fn the_manual_has_every_flag() {
             .iter()
             .map(|(names, verdict)| format!("| `{}` | {} |\n", names.replace(' ', "`, `"), verdict.describe())),
     );
-    expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/flags.md")].assert_eq(&page);
+    expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/flags.md")].assert_eq(&page);
 }

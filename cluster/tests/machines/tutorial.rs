@@ -1,4 +1,4 @@
-//! The commands of `docs/tutorial.md`, as they stand there.
+//! The commands of `docs/getting-started/tutorial.md`, as they stand there.
 
 use crate::harness::{Case, alone};
 use crate::lab::Lab;
@@ -12,7 +12,9 @@ pub fn cases() -> Vec<Case> {
 fn tutorial() {
     let lab = Lab::new();
     let (first, second) = (lab.add("one"), lab.add("two"));
-    let blocks = include_str!("../../../docs/tutorial.md").split("```sh\n").skip(1);
+    let blocks = include_str!("../../../docs/getting-started/tutorial.md")
+        .split("```sh\n")
+        .skip(1);
     let (mut join, mut count) = (String::new(), 0);
     for block in blocks.map(|block| block.split("```").next().unwrap()) {
         let machine = if block.starts_with("# On the second machine") {

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# docs/from-k3s.md as it stands, from a release. Only the proxy can resolve and reach the registry.
+# docs/getting-started/from-k3s.md as it stands, from a release. Only the proxy can resolve and reach the registry.
 packages tinyproxy-bin curl openssl
 registry=$(unpacked docker-registry)/docker-registry
 RELEASE=$(KEELSON_BINARY=$KEELSON_BIN KEELSON_TARGET=${work:?} KEELSON_GZIP_LEVEL=1 DPKG_DEB_COMPRESSOR_TYPE=none "$KEELSON_ROOT/cluster/release.sh")
@@ -38,7 +38,7 @@ refuses 'is wrong; nothing was installed' sh "$RELEASE/install.sh" http://127.0.
 END
 at_once "cp $work/ca.crt /etc/ssl/registry-ca.crt" one two edge
 
-awk -v dir="$work" '/^```$/ { file = "" } file { print >file } /^```sh$/ { file = sprintf("%s/block-%02d", dir, ++n) }' "$KEELSON_ROOT/docs/from-k3s.md"
+awk -v dir="$work" '/^```$/ { file = "" } file { print >file } /^```sh$/ { file = sprintf("%s/block-%02d", dir, ++n) }' "$KEELSON_ROOT/docs/getting-started/from-k3s.md"
 compared=0
 for block in "$work"/block-*; do
   read -ra names < <(sed -n '1s/^# On \|,\| and//gp' "$block")

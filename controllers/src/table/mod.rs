@@ -1,5 +1,5 @@
 //! The table of controllers. The manager, `--controllers`, the `--concurrent-*` flags, their help and the table in
-//! `docs/controllers.md` all come from it.
+//! `docs/reference/controllers.md` all come from it.
 mod rows;
 #[cfg(test)]
 mod tests;

@@ -27,7 +27,7 @@ fn line(c: &Controller) -> String {
 #[test]
 fn the_manual_shows_the_table() {
     const HEAD: &str = "| name | old name | account | workers | runs |\n|---|---|---|---|---|\n";
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/controllers.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/controllers.md");
     let manual = std::fs::read_to_string(path).unwrap();
     let (before, rest) = manual.split_once(HEAD).unwrap();
     let after: String = rest.split_inclusive('\n').skip_while(|l| l.starts_with('|')).collect();

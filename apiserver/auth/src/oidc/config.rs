@@ -1,4 +1,4 @@
-//! The fields of an AuthenticationConfiguration. `docs/identity.md` explains them.
+//! The fields of an AuthenticationConfiguration. `docs/guides/identity.md` explains them.
 use keelson_api_common::config_file::{self, ensure, ensure_unique};
 use serde::Deserialize;
 

@@ -3,7 +3,7 @@
 //!
 //! Needs root (every cluster lives in a network namespace of its own, on etcd's own ports), and `ETCD`, `ETCDCTL`,
 //! `ETCDUTL` as `bench/peers/build` prints them: without them there is nothing to compare with, and that is a failure.
-//! `docs/testing.md` names the knobs for longer runs.
+//! `docs/development/testing.md` names the knobs for longer runs.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::print_stderr)]
 
 mod cluster;

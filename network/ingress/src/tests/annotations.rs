@@ -21,7 +21,7 @@ async fn every_row_of_the_table_holds() {
     f.secret("x/users", &[("auth", "u:{SHA}x"), ("u", "{SHA}x")]);
     f.secret("x/ca", &[("ca.crt", &issue("ca", None).pem())]);
     assert!(ANNOTATIONS.is_sorted_by(|a, b| a.0 < b.0));
-    let manual = include_str!("../../../../docs/ingress-annotations.md");
+    let manual = include_str!("../../../../docs/reference/ingress-annotations.md");
     for &(name, support, values) in ANNOTATIONS {
         assert!(manual.contains(&format!("`{name}`")), "the manual lacks {name}");
         let companions = COMPANIONS
