@@ -1,10 +1,13 @@
 //! The folders are the architecture: who may use whom, held against `cargo metadata`.
 #![allow(clippy::unwrap_used)]
 
+mod workspace;
+
 use regex::Regex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use workspace::{files, metadata, root};
 
 /// The crate that only turns on features. No line of code names it or its dependencies.
 const TEST_FEATURES: &str = "keelson-test-features";
@@ -72,23 +75,6 @@ const ABSENT: [(&str, &[&str]); 4] = [
     ("keelson-cel", &["tokio", "hyper", "tonic", "reqwest", "kube"]),
 ];
 
-fn metadata() -> serde_json::Value {
-    let out = Command::new(env!("CARGO"))
-        .args([
-            "metadata",
-            "--format-version",
-            "1",
-            "--locked",
-            "--offline",
-            "--no-deps",
-        ])
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .output()
-        .unwrap();
-    assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
-    serde_json::from_slice(&out.stdout).unwrap()
-}
-
 /// Names of normal and build dependencies by crate of ours; those for tests may point anywhere.
 fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
     let meta = metadata();
@@ -107,10 +93,6 @@ fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
         .collect()
 }
 
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
-}
-
 /// The directory of each crate, from the root.
 fn directories() -> BTreeMap<String, String> {
     let directory = |package: &serde_json::Value| {
@@ -127,24 +109,6 @@ fn directories() -> BTreeMap<String, String> {
         .iter()
         .map(directory)
         .collect()
-}
-
-/// The files below `dir` with this extension, from the root, with their texts.
-fn files(dir: &Path, extension: &str) -> Vec<(String, String)> {
-    let mut found = Vec::new();
-    for path in std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
-        if path.is_dir()
-            && !["target", ".git", "node_modules", "test-results"]
-                .iter()
-                .any(|name| path.ends_with(name))
-        {
-            found.extend(files(&path, extension));
-        } else if path.extension().is_some_and(|e| e == extension) {
-            let name = path.strip_prefix(root()).unwrap().display().to_string();
-            found.push((name, std::fs::read_to_string(path).unwrap()));
-        }
-    }
-    found
 }
 
 /// The product's files in which `pattern` occurs outside tests.
@@ -203,52 +167,6 @@ fn plumbing_exists_once() {
             .into_iter()
             .filter(|name| !places.iter().any(|place| name.starts_with(place)));
         wrong.extend(elsewhere.map(|name| format!("{name} has {pattern}, which belongs in {:?}", places.first())));
-    }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-}
-
-#[test]
-fn the_manual_leads_to_what_exists() {
-    let link = Regex::new(r"\]\(([\w./-]*)(?:#([\w-]+))?\)").unwrap();
-    let source = Regex::new(r"`(\w+/(?:[\w-]+/)*src/[\w/]+\.rs)`").unwrap();
-    let anchor = |heading: &str| {
-        heading
-            .to_lowercase()
-            .replace(' ', "-")
-            .replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
-    };
-    let mut wrong = Vec::new();
-    for (name, text) in files(&root(), "md") {
-        let page = root().join(&name);
-        for found in link.captures_iter(&text) {
-            let target = if found[1].is_empty() {
-                page.clone()
-            } else {
-                page.parent().unwrap().join(&found[1])
-            };
-            let has = |wanted: regex::Match| {
-                let text = std::fs::read_to_string(&target).unwrap();
-                text.lines()
-                    .filter_map(|line| line.strip_prefix('#')?.split_once(' '))
-                    .any(|(_, heading)| anchor(heading) == wanted.as_str())
-            };
-            if !target.exists() || !found.get(2).is_none_or(has) {
-                wrong.push(format!("{name}: {}", &found[0]));
-            }
-        }
-        let gone = source
-            .captures_iter(&text)
-            .filter(|found| !root().join(&found[1]).exists() && !page.with_file_name(&found[1]).exists());
-        wrong.extend(gone.map(|found| format!("{name}: {}", &found[0])));
-        if let Some(file) = name
-            .strip_prefix("docs/")
-            .filter(|file| !file.starts_with("decisions/") && *file != "README.md")
-        {
-            assert!(
-                include_str!("../../docs/README.md").contains(&format!("({file})")),
-                "docs/README.md lacks {file}"
-            );
-        }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
@@ -374,25 +292,4 @@ fn one_crate_is_tested_with_the_features_of_the_workspace() {
             "{package} alone compiles {fewer:#?} again: give them the workspace's features in cluster/tests/features"
         );
     }
-}
-
-#[test]
-fn the_manual_names_every_bound() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let manual = std::fs::read_to_string(root.join("docs/reference/limits.md")).unwrap();
-    let (metadata, mut count) = (metadata(), 0);
-    for package in metadata["packages"].as_array().unwrap() {
-        let folder = Path::new(package["manifest_path"].as_str().unwrap()).with_file_name("src");
-        for file in ["limits.rs", "common/limits.rs"] {
-            let source = std::fs::read_to_string(folder.join(file)).unwrap_or_default();
-            let constants = source
-                .lines()
-                .filter_map(|line| line.strip_prefix("pub const ")?.split(':').next());
-            for name in constants.filter(|name| name.ends_with("_MAX")) {
-                assert!(manual.contains(&format!("`{name}`")), "{name} of {}", package["name"]);
-                count += 1;
-            }
-        }
-    }
-    assert!(count > 40, "only {count} bounds were found");
 }
