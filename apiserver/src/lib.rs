@@ -11,7 +11,7 @@
 //! | `catalogue`, `crd`, `aggregation` | the kinds served now: built in, custom, and of other servers |
 //! | `streaming`, `resource_metrics` | logs, exec, attach, port-forward, proxy; usage of nodes and pods |
 //! | `insight`, `trace` | what `keelson-insight` reads and records; spans |
-//! | `fairness`, `heavy` | priority and fairness; keeps costly requests off the shared threads |
+//! | `flow_control` | decides when and on which thread a request runs: priority and fairness, and the mechanisms beside it |
 //! | `audit`, `allocation`, `bootstrap` | the audit log; cluster IPs and node ports; a cluster's first objects |
 
 // Proving that compiled CEL inside a persistent map is `Send` takes more steps than the default allows.
@@ -32,8 +32,7 @@ mod cacher;
 mod catalogue;
 mod connection;
 mod crd;
-mod fairness;
-mod heavy;
+mod flow_control;
 mod insight;
 mod options;
 mod resource_metrics;

@@ -2,7 +2,7 @@
 
 use super::negotiate::{self, Encoding};
 use super::yaml;
-use crate::heavy;
+use crate::flow_control::heavy;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use keelson_api_common::limits::{LIGHT_BYTES_MAX, UNMEASURED_BYTES_MAX};

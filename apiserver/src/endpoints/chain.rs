@@ -1,11 +1,12 @@
 //! The filters before dispatch, in upstream's order: audit id, panic guard, authentication, audit, impersonation,
-//! priority and fairness, deadline, authorization. From authorization on, a request may be heavy (`crate::heavy`).
+//! priority and fairness, deadline, authorization. From authorization on, a request may be heavy (`crate::flow_control::heavy`).
 
 use super::{Api, Peer, impersonate, metrics, pretty, resources, respond};
 use crate::aggregation::Aggregation;
 use crate::audit::{self, Ending, Trail};
-use crate::fairness::{Fairness, Schema, Seats, estimate};
-use crate::{heavy, trace};
+use crate::flow_control::fairness::{Fairness, Schema, Seats, estimate};
+use crate::flow_control::heavy;
+use crate::trace;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, Response};

@@ -51,7 +51,7 @@ impl Console {
         let limited: Body = Limited::new(body, GRANT_BYTES_MAX).boxed();
         let bytes = tokio::time::timeout(GRANT_TIMEOUT, super::body::read(limited))
             .await
-            .map_err(|_| crate::heavy::timed_out())??;
+            .map_err(|_| crate::flow_control::heavy::timed_out())??;
         let grant = serde_json::from_slice(&bytes).map_err(|error| ApiError::bad_request(error.to_string()))?;
         self.call_provider(Some(grant)).await
     }

@@ -23,9 +23,12 @@ pub async fn serve(
 ) -> Result<Response<Body>, ApiError> {
     let resource = RESOURCES.iter().find(|resource| resource.name.plural == info.resource);
     let (insight, resource) = api.insight.get().zip(resource).ok_or_else(route::no_route)?;
-    let (mut head, tenant) = (request.into_parts().0, crate::heavy::tenant(&user.name).to_owned());
+    let (mut head, tenant) = (
+        request.into_parts().0,
+        crate::flow_control::heavy::tenant(&user.name).to_owned(),
+    );
     let request = keelson_insight::Request::new(resource, info, user, list::selectors(info)?)?;
-    crate::heavy::make_room(Size {
+    crate::flow_control::heavy::make_room(Size {
         text_bytes: ROOM_BYTES,
         ..Size::default()
     })

@@ -5,7 +5,7 @@ use super::negotiate::{Accept, Encoding, Form};
 use super::respond::{self, Direct, PARTIAL};
 use super::{tree_list, tree_stream};
 use crate::cacher::{ListOptions, Page};
-use crate::heavy;
+use crate::flow_control::heavy;
 use http::Response;
 use keelson_api_common::RequestInfo;
 use keelson_api_common::limits::{LIGHT_BYTES_MAX, SELECTOR_TERMS_MAX};

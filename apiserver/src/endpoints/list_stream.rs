@@ -104,7 +104,9 @@ impl Pieces {
         }
         let mut response = respond::bytes(200, encoding.content_type(), Bytes::new());
         *response.body_mut() = self.boxed();
-        response.extensions_mut().insert(super::pacing::Backlog(usize::MAX));
+        response
+            .extensions_mut()
+            .insert(crate::flow_control::pacing::Backlog(usize::MAX));
         Ok(response)
     }
 }

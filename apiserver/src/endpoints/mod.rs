@@ -11,17 +11,15 @@ mod console;
 mod discovery;
 mod document_cache;
 mod health;
-mod heartbeat;
-mod herd;
 mod impersonate;
 mod insight;
+mod lease_renewal;
 mod list;
 mod list_stream;
 mod metrics;
 mod negotiate;
 mod open_watches;
 mod openapi;
-pub(crate) mod pacing;
 mod peer;
 mod pretty;
 mod projections;
@@ -46,7 +44,8 @@ pub use peer::Peer;
 use crate::aggregation::Aggregation;
 use crate::audit::Audit;
 use crate::crd::Definitions;
-use crate::fairness::Fairness;
+use crate::flow_control::fairness::Fairness;
+use crate::flow_control::{lease_renewals, pacing, watch_admission};
 use crate::options::Options;
 use crate::registry::Registry;
 use crate::resource_metrics::ResourceMetrics;
@@ -95,9 +94,9 @@ pub struct Api {
     /// Without it, `reads` and `writes` limit the requests in flight.
     pub(crate) fairness: Option<Arc<Fairness>>,
     pacer: pacing::Pacer,
-    herd: herd::Herd,
-    heartbeats: heartbeat::Heartbeats,
-    lanes: Arc<crate::heavy::Lanes>,
+    herd: watch_admission::Herd,
+    heartbeats: lease_renewals::Heartbeats,
+    lanes: Arc<crate::flow_control::heavy::Lanes>,
     watches: open_watches::OpenWatches,
     projections: projections::Projections,
     pub(crate) connections: keelson_net::Connections,
@@ -121,8 +120,8 @@ impl Api {
         let is_fair = limits.priority_and_fairness && seats > 0;
         let places = |limit: usize| Semaphore::new(if limit == 0 { Semaphore::MAX_PERMITS } else { limit });
         Ok(Api {
-            herd: herd::Herd::start(Arc::downgrade(&registry)),
-            heartbeats: heartbeat::Heartbeats::new(),
+            herd: watch_admission::Herd::start(Arc::downgrade(&registry)),
+            heartbeats: lease_renewals::Heartbeats::new(),
             resource_metrics: ResourceMetrics::new(registry.clone(), streaming.clone()),
             registry,
             definitions,
@@ -133,7 +132,7 @@ impl Api {
             audit: Audit::start(&options.audit, &metrics.registry)?,
             fairness: is_fair.then(|| Arc::new(Fairness::new(seats, limits.request_timeout, &metrics.registry))),
             pacer: pacing::Pacer::start(),
-            lanes: crate::heavy::Lanes::new(&metrics.registry),
+            lanes: crate::flow_control::heavy::Lanes::new(&metrics.registry),
             watches: open_watches::OpenWatches::default(),
             projections: Default::default(),
             insight: Default::default(),

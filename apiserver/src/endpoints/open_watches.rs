@@ -1,7 +1,7 @@
 //! The limit on one tenant's open watches. A watch has no seat once it has begun, but it holds memory, and each write
 //! of its resource is matched against it.
 
-use crate::heavy;
+use crate::flow_control::heavy;
 use crate::registry::Registry;
 use http::Response;
 use http_body_util::BodyExt;

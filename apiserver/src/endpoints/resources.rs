@@ -6,9 +6,10 @@ use super::{Api, body, component_status, list, respond, watch, yaml};
 use keelson_api_common::RequestInfo;
 use keelson_kinds::decode::{Fields, Validation};
 
+use crate::audit;
+use crate::flow_control::heavy;
 use crate::registry::delete::Deleted;
 use crate::registry::{Patch, PatchType, Updated, WriteRequest, Written, size, storage_error};
-use crate::{audit, heavy};
 use bytes::Bytes;
 use http::{HeaderMap, Response};
 use keelson_api_common::limits::LIGHT_BYTES_MAX;
@@ -122,7 +123,7 @@ impl Call<'_> {
                 verb,
             ));
         }
-        if let Some(sent) = super::heartbeat::form(self)
+        if let Some(sent) = super::lease_renewal::body_format(self)
             && let Some(lease) = self.api.registry.renew(&self.ask(false), sent, &body).await?
         {
             self.api.metrics.renewals.inc();

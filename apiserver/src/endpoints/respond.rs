@@ -15,7 +15,7 @@ use keelson_storage::Revision;
 use serde_json::{Value, json};
 
 pub fn bytes(code: u16, content_type: &str, body: impl Into<Bytes>) -> Response<Body> {
-    let mut r = Response::new(full(crate::heavy::until_sent(body.into())));
+    let mut r = Response::new(full(crate::flow_control::heavy::until_sent(body.into())));
     *r.status_mut() = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     if let Ok(v) = HeaderValue::from_str(content_type) {
         r.headers_mut().insert(http::header::CONTENT_TYPE, v);

@@ -1,10 +1,10 @@
 //! Long lists that need trees, written while they are sent. Each piece counts against the tenant as a request does.
 
 use super::negotiate::{Accept, Encoding, Form, Include};
-use super::pacing::Backlog;
 use super::respond::{self, Direct};
 use super::{list, list_stream, tree_list};
-use crate::heavy::{self, Tenant};
+use crate::flow_control::heavy::{self, Tenant};
+use crate::flow_control::pacing::Backlog;
 use crate::registry::size;
 use bytes::Bytes;
 use futures::{StreamExt, stream};

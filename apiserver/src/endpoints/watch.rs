@@ -7,7 +7,7 @@ use super::projections::Numbered;
 use super::resources::Call;
 use super::respond::{self, Direct};
 use crate::cacher::{EventType, Watch, WatchEvent, WatchOptions};
-use crate::heavy::{self, Tenant};
+use crate::flow_control::heavy::{self, Tenant};
 use crate::registry::size;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -234,7 +234,7 @@ pub async fn respond(call: &Call<'_>) -> Result<Response<Body>, ApiError> {
         ));
     }
     let events = cacher.watch(options).await?;
-    let backlog = super::pacing::Backlog(events.backlog());
+    let backlog = crate::flow_control::pacing::Backlog(events.backlog());
     let framer = Framer {
         direct,
         fields,

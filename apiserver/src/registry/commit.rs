@@ -40,7 +40,7 @@ impl Registry {
                     name: ask.name.clone(),
                     subresource: ask.subresource.clone(),
                     user: ask.user.name.clone(),
-                    tenant: crate::heavy::tenant(&ask.user.name).into(),
+                    tenant: crate::flow_control::heavy::tenant(&ask.user.name).into(),
                     is_of_component: ask.user.is_component(),
                     manager: ask.manager.clone(),
                     before: base.bytes,

@@ -1,6 +1,6 @@
 //! Objects are measured before a tree is built of them, and again after each step that can enlarge them.
 
-use crate::heavy;
+use crate::flow_control::heavy;
 use keelson_api_common::limits::{LIGHT_BYTES_MAX, POD_CONTAINERS_MAX, POLICIES_TREE_BYTES_MAX, UNMEASURED_BYTES_MAX};
 use keelson_kinds::Kind;
 use keelson_kinds::stored::Object;

@@ -4,10 +4,11 @@ mod compose;
 
 use crate::bootstrap::masters::MasterLease;
 use crate::endpoints::{Api, Peer, StoreTrouble};
+use crate::flow_control::fairness;
 use crate::options::Options;
 use crate::registry::Registry;
 use crate::tls::{Caller, Tls};
-use crate::{bootstrap, connection, fairness, trace};
+use crate::{bootstrap, connection, trace};
 use async_trait::async_trait;
 use compose::compose;
 use futures::future::BoxFuture;

@@ -4,6 +4,7 @@
 mod splice;
 
 use super::{Registry, WriteRequest, Written, put_bytes};
+use keelson_api_common::RequestInfo;
 use keelson_machinery::status::ApiError;
 pub use splice::Sent;
 
@@ -11,6 +12,11 @@ pub use splice::Sent;
 pub const NAMESPACE: &str = "kube-node-lease";
 /// A larger Lease or request has to be measured first.
 const BYTES_MAX: usize = keelson_api_common::limits::LIGHT_BYTES_MAX;
+
+/// Returns whether the request updates or patches the Lease of a node.
+pub fn is_lease_write(info: &RequestInfo) -> bool {
+    info.namespace == NAMESPACE && info.resource == "leases" && matches!(&*info.verb, "update" | "patch")
+}
 
 impl Registry {
     /// Writes the Lease if `body` changes nothing but its `renewTime`. `None` if nothing was written.

@@ -3,7 +3,7 @@
 //! A request takes its tenant's share first. So one tenant has few places in the common queues, and turns go round.
 use super::Terms;
 use super::busy::Busy;
-use crate::endpoints::pacing::Pacer;
+use crate::flow_control::pacing::Pacer;
 use keelson_api_common::limits::{
     LIGHT_POLL_MAX, SHARED_TIME_DIVISOR, SLOW_TIME_MAX, TENANT_BYTES_MAX, TENANT_THREADS_MAX, TENANT_TREE_BYTES_MAX,
     TENANTS_AT_ONCE,

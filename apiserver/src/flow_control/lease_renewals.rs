@@ -3,10 +3,8 @@
 //! A refused renewal comes again within a second, so refusals would multiply the load. In a large cluster a renewal
 //! therefore takes no seat of priority and fairness. It is bounded here: one for each node, and a rate for all.
 
-use super::negotiate;
-use super::resources::Call;
 use crate::registry::Registry;
-use crate::registry::renewal::{NAMESPACE, Sent};
+use crate::registry::renewal::is_lease_write;
 use keelson_api_common::{RequestInfo, UserInfo};
 use parking_lot::Mutex;
 use std::collections::HashSet;
@@ -25,10 +23,6 @@ const WRITING_MAX: usize = 2048;
 const SPACING_PER_THREAD: Duration = Duration::from_micros(600);
 /// A kubelet pauses for 10 s after the response, and is lost after 50.
 const DELAY_MAX: Duration = Duration::from_secs(20);
-
-fn is_lease_write(info: &RequestInfo) -> bool {
-    info.namespace == NAMESPACE && info.resource == "leases" && matches!(&*info.verb, "update" | "patch")
-}
 
 pub struct Heartbeats {
     first_round: Instant,
@@ -113,31 +107,6 @@ impl Heartbeats {
 impl Drop for Renewal<'_> {
     fn drop(&mut self) {
         self.heartbeats.renewing.lock().remove(self.node);
-    }
-}
-
-/// The form of the body, if the request may be a plain renewal. Audit and the options of a write need the decoded object.
-pub fn form(call: &Call<'_>) -> Option<Sent> {
-    let has_option = || {
-        ["dryRun", "fieldManager", "fieldValidation", "force"]
-            .iter()
-            .any(|name| call.info.query.get(name).is_some())
-    };
-    if !is_lease_write(call.info)
-        || !call.resource.is("coordination.k8s.io", "leases")
-        || has_option()
-        || keelson_api_common::audit::is_enabled()
-    {
-        return None;
-    }
-    match (
-        &*call.info.verb,
-        call.headers.get(http::header::CONTENT_TYPE)?.to_str().ok()?,
-    ) {
-        ("patch", "application/merge-patch+json") => Some(Sent::MergePatch),
-        ("update", negotiate::JSON) => Some(Sent::Json),
-        ("update", negotiate::PROTOBUF) => Some(Sent::Protobuf),
-        _ => None,
     }
 }
 

@@ -4,7 +4,7 @@
 //! other request by a whole round of them. So lists take turns, and turns are given out only after the runtime has
 //! run its other tasks and polled its sockets. Nobody holds a turn, so a client that stops reading blocks no other.
 
-use crate::fairness::Seats;
+use crate::flow_control::fairness::Seats;
 use bytes::Bytes;
 use http::Response;
 use http_body::Frame;
