@@ -4,6 +4,7 @@
 mod workspace;
 
 use regex::Regex;
+use std::collections::BTreeSet;
 use std::path::Path;
 use workspace::{files, metadata, root};
 
@@ -53,23 +54,37 @@ fn the_manual_leads_to_what_exists() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+/// The constants that the rows of `limits.md` name in their HTML comments, which a reader does not see.
+fn documented_limits() -> BTreeSet<&'static str> {
+    include_str!("../../docs/reference/limits.md")
+        .lines()
+        .filter(|line| line.starts_with('|'))
+        .filter_map(|row| row.split_once("<!--")?.1.split_once("-->"))
+        .flat_map(|(names, _)| names.split_whitespace())
+        .collect()
+}
+
 #[test]
-fn the_manual_names_every_bound() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let manual = std::fs::read_to_string(root.join("docs/reference/limits.md")).unwrap();
-    let (metadata, mut count) = (metadata(), 0);
+fn every_limit_has_a_row_in_the_manual() {
+    let documented = documented_limits();
+    let metadata = metadata();
+    let mut count = 0;
     for package in metadata["packages"].as_array().unwrap() {
-        let folder = Path::new(package["manifest_path"].as_str().unwrap()).with_file_name("src");
+        let directory = Path::new(package["manifest_path"].as_str().unwrap()).with_file_name("src");
         for file in ["limits.rs", "common/limits.rs"] {
-            let source = std::fs::read_to_string(folder.join(file)).unwrap_or_default();
+            let source = std::fs::read_to_string(directory.join(file)).unwrap_or_default();
             let constants = source
                 .lines()
                 .filter_map(|line| line.strip_prefix("pub const ")?.split(':').next());
             for name in constants.filter(|name| name.ends_with("_MAX")) {
-                assert!(manual.contains(&format!("`{name}`")), "{name} of {}", package["name"]);
+                assert!(
+                    documented.contains(name),
+                    "docs/reference/limits.md has no row with <!-- {name} -->, a limit of {}",
+                    package["name"]
+                );
                 count += 1;
             }
         }
     }
-    assert!(count > 40, "only {count} bounds were found");
+    assert!(count > 40, "only {count} limits were found");
 }

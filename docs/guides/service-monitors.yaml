@@ -51,7 +51,7 @@ spec:
       bearerTokenFile: /var/run/secrets/kubernetes.io/serviceaccount/token
       tlsConfig: {caFile: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt}
       relabelings:
-        # Every master has the same series, so they become one target.
+        # Every control-plane node has the same series, so they become one target.
         - {targetLabel: __address__, replacement: "kubernetes.default.svc:443"}
         - {targetLabel: job, replacement: kube-state-metrics}
         - {action: labeldrop, regex: service|endpoint|namespace}
