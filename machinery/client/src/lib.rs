@@ -9,9 +9,9 @@
 //! a workqueue hands an item to one worker at a time; a leader's work runs only while its Lease is renewed;
 //! no answer and no file of the user's makes the crate panic; what repeats has a bound and a backoff.
 //!
-//! Entry points: [`Client`], [`Api`], [`DynamicApi`], [`Informer`], [`InformerFactory`], [`WorkQueue`],
-//! [`leader::LeaderElection`], [`EventRecorder`], [`Kubeconfig`], [`Config`], [`Health`], and [`reflector::Reflector`] for a store of
-//! one's own.
+//! Entry points: [`Client`], [`Api`], [`DynamicApi`], [`untyped`], [`await_condition`], [`Informer`],
+//! [`InformerFactory`], [`WorkQueue`], [`leader::LeaderElection`], [`EventRecorder`], [`Kubeconfig`], [`Config`],
+//! [`Health`], and [`reflector::Reflector`] for a store of one's own.
 //!
 //! A crash or a cancel leaves nothing but what the server has: copies and queues are rebuilt from a list, a
 //! Lease that was not released expires, events that were not yet written are lost.
@@ -45,6 +45,8 @@ mod query;
 pub mod reflector;
 pub mod review;
 pub mod transport;
+pub mod untyped;
+pub mod wait;
 mod watch;
 pub mod workqueue;
 
@@ -60,4 +62,5 @@ pub use kubeconfig::Kubeconfig;
 pub use lines::Lines;
 pub use object_ext::ObjectExt;
 pub use transport::{Body, Transport};
+pub use wait::await_condition;
 pub use workqueue::WorkQueue;
