@@ -12,7 +12,7 @@ static ALLOCATOR: keelson_allocator::Allocator = keelson_allocator::Allocator;
 mod commands;
 mod components;
 mod host;
-mod masters;
+mod operations;
 mod state;
 
 use keelson_print::eprintln;

@@ -57,7 +57,7 @@ const PLUMBING: &[(&str, &[&str])] = &[
             "kubelet/src/logs/rotate.rs",
             "kubelet/src/volumes/atomic.rs",
             "kubelet/src/credentials/store.rs",
-            "cluster/src/commands/backup/",
+            "cluster/src/operations/backup/",
             "cluster/src/state/data/store.rs",
             "cluster/src/host/containerd/database.rs",
         ],

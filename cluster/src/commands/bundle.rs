@@ -4,7 +4,7 @@
 //! for the secrets of the settings, and for what looks like a key or a token.
 
 use super::NameArgs;
-use super::join::api::{self, Pages};
+use crate::host::api::{self, Pages};
 use crate::host::containerd::registries::Registries;
 use crate::state::layout::Layout;
 use crate::state::{State, config, data};
@@ -73,7 +73,7 @@ fn secrets_pattern(state: &State) -> Result<Regex> {
         .filter(|(key, _)| *key != "username")
         .map(|(_, value)| text(value));
     let known = of_settings
-        .map(|secret| super::join::preset::split(secret).1)
+        .map(|secret| crate::operations::join::preset::split(secret).1)
         .chain(of_logins)
         .filter(|secret| !secret.is_empty());
     Regex::new(&Vec::from_iter(PATTERNS.map(String::from).into_iter().chain(known.map(regex::escape))).join("|"))

@@ -1,7 +1,7 @@
 //! `keelson config`: every setting in force, and where it came from.
 
-use super::up::plan;
 use super::{NameArgs, Output};
+use crate::operations::up::plan;
 use crate::state::State;
 use crate::state::config::{self, Config, Given};
 use crate::state::layout::Layout;

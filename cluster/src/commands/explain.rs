@@ -1,6 +1,6 @@
 //! `keelson explain pod`: runs the scheduler's plugins on a copy of the cluster, and prints their answers node by node.
 
-use crate::commands::insight::session::{ClusterArgs, object_name};
+use super::insight::session::{ClusterArgs, object_name};
 use clap::{Args, Subcommand};
 use keelson_print::println;
 use keelson_scheduler::offline::{Explanation, NodeReport, Simulator};
@@ -32,7 +32,7 @@ pub struct PodArgs {
 }
 
 pub fn run(Subject::Pod(args): Subject) -> Result<()> {
-    crate::commands::join::api::block_on(explain(args))
+    crate::host::api::block_on(explain(args))
 }
 
 async fn explain(args: PodArgs) -> Result<()> {

@@ -1,8 +1,8 @@
 //! `keelson kubeconfig`: credentials for another machine or another person.
 
 use super::NameArgs;
-use super::fleet::Fleet;
 use crate::host::kubeconfig::{self, Entry};
+use crate::operations::rollout::Fleet;
 use crate::state::pki::{ADMINISTRATORS, Pki};
 use keelson_pki::{Attribute, Name, PrivateKey, Purpose, Template};
 use keelson_print::{eprintln, print};

@@ -1,6 +1,6 @@
 //! `keelson logs`.
 
-use crate::commands::NameArgs;
+use super::NameArgs;
 use crate::state::layout::Layout;
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::fs::{self, File};
@@ -48,7 +48,7 @@ pub fn run(args: &LogsArgs) -> Result<()> {
         (true, false) if args.name.name != "keelson" => {
             return Err(Failure::new("for the logs of pods, name the cluster with --context"));
         }
-        (true, false) => return super::join::api::block_on(args.pods.run(namespace, args.tail(), args.follow)),
+        (true, false) => return crate::host::api::block_on(args.pods.run(namespace, args.tail(), args.follow)),
         (false, _) => {}
     }
     crate::host::preflight::root()?;

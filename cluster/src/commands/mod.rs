@@ -1,29 +1,26 @@
 //! The command line, and a module for each command or family of commands.
 
-pub mod backup;
 mod bundle;
 pub mod config;
 mod console;
-pub mod down;
 pub mod explain;
-mod fleet;
 mod help;
-pub mod import;
 pub mod insight;
-pub mod join;
 mod kubeconfig;
 pub mod logs;
 pub mod pod_network;
 #[cfg(test)]
 mod reference;
-mod rotate;
 pub mod status;
 mod tools;
-pub mod up;
-pub mod upgrade;
 
+use crate::components::process;
+use crate::host::api;
+use crate::operations::join::{self, tokens};
+use crate::operations::{backup, convert, down, import, leave, rotation, up, upgrade};
 use crate::state::config::Given;
 use crate::state::layout::Layout;
+use crate::state::version;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use keelson_print::{print, println};
 use keelson_standalone::Component;
@@ -51,7 +48,7 @@ enum Command {
     /// Replace the cluster's process, which reads its files again; containers keep running
     Restart(NameArgs),
     /// Create, list and delete the tokens with which machines join
-    Token(join::tokens::TokenArgs),
+    Token(tokens::TokenArgs),
     /// Make this machine a node of a cluster, with the line that `keelson token create` prints, or mend one
     #[command(mut_args = Given::for_workers)]
     Join(join::JoinArgs),
@@ -63,9 +60,9 @@ enum Command {
     /// Print a kubeconfig for another machine, or for a colleague
     Kubeconfig(kubeconfig::KubeconfigArgs),
     /// List the certificates, or replace the cluster's CA
-    Certificate(rotate::Args<rotate::Certificate>),
+    Certificate(rotation::Args<rotation::Certificate>),
     /// Show the encryption of Secrets, or rotate its key
-    SecretsEncrypt(rotate::Args<rotate::Secrets>),
+    SecretsEncrypt(rotation::Args<rotation::Secrets>),
     /// Write an archive of logs and state for support, without secrets
     Bundle(bundle::BundleArgs),
     /// Run the installed kubectl on this cluster
@@ -77,13 +74,13 @@ enum Command {
     /// Print the packages that this machine lacks, as its distribution names them
     Packages,
     /// Drain this machine, take it out of its cluster, and delete the cluster's data on it
-    Leave(join::leave::LeaveArgs),
+    Leave(leave::LeaveArgs),
     /// Make this master the only one, after a majority of the masters was lost
-    Recover(crate::masters::recover::RecoverArgs),
+    Recover(crate::operations::membership::recover::RecoverArgs),
     /// Tell this machine where the masters are, after all of them got new addresses
-    Reconnect(crate::masters::reconnect::ReconnectArgs),
+    Reconnect(crate::operations::membership::reconnect::ReconnectArgs),
     /// Prepare a cluster from an earlier release for more machines
-    Convert(join::convert::ConvertArgs),
+    Convert(convert::ConvertArgs),
     /// Check that this machine serves, and name the remedy for each failure
     Status(status::StatusArgs),
     /// Print the logs of a workload, a selector or a namespace, also of pods that are gone; or Keelson's own log
@@ -222,30 +219,30 @@ pub fn run() -> Result<()> {
     let parsed =
         matches.and_then(|matches| Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command)));
     match parsed.unwrap_or_else(|error| error.exit()).command {
-        Command::Up(args) if args.foreground => up::process::run(&Layout::new(&args.name.name)?, &args),
+        Command::Up(args) if args.foreground => process::run(&Layout::new(&args.name.name)?, &args),
         Command::Up(args) => up::run(&Layout::new(&args.name.name)?, &args),
         Command::Down(args) => down::run(&args),
         Command::Restart(args) => up::restart(&Layout::new(&args.name)?),
-        Command::Reconnect(args) => crate::masters::reconnect::run(&args),
+        Command::Reconnect(args) => crate::operations::membership::reconnect::run(&args),
         Command::Logs(args) => logs::run(&args),
         Command::LogLevel { level, name } => {
             crate::host::preflight::root()?;
             crate::host::requests::set_log_level(&Layout::new(&name.name)?, &level)
         }
-        Command::Console(args) => join::api::block_on(console::run(&args)),
+        Command::Console(args) => api::block_on(console::run(&args)),
 
         Command::Insight(command) => insight::run(command),
         Command::Version { output } => {
-            upgrade::version::print(output);
+            version::print(output);
             Ok(())
         }
-        Command::Token(args) => join::tokens::run(&args),
+        Command::Token(args) => tokens::run(&args),
         Command::Join(args) => join::run(&args),
         Command::Config(args) => config::run(&args),
         Command::Import(args) => import::run(&args),
         Command::Kubeconfig(args) => kubeconfig::run(&args),
-        Command::Certificate(args) => rotate::certificate(&args),
-        Command::SecretsEncrypt(args) => rotate::secrets(&args),
+        Command::Certificate(args) => rotation::certificate(&args),
+        Command::SecretsEncrypt(args) => rotation::secrets(&args),
         Command::Bundle(args) => bundle::run(&args),
         Command::Kubectl(args) => tools::run("kubectl", &args),
         Command::Crictl(args) => tools::run("crictl", &args),
@@ -256,9 +253,9 @@ pub fn run() -> Result<()> {
                 .for_each(|name| println!("{name}"));
             Ok(())
         }
-        Command::Recover(args) => crate::masters::recover::run(&args),
-        Command::Leave(args) => join::leave::run(&args),
-        Command::Convert(args) => join::convert::run(&args),
+        Command::Recover(args) => crate::operations::membership::recover::run(&args),
+        Command::Leave(args) => leave::run(&args),
+        Command::Convert(args) => convert::run(&args),
         Command::Status(args) => status::run(&args),
         Command::Explain(subject) => explain::run(subject),
         Command::Backup(args) => backup::run(&args),

@@ -18,7 +18,7 @@ pub fn start(ctx: &Context, master: &Master) {
             let mut install = std::pin::pin!(async {
                 identity::install(&admin, &identities).await?;
                 tokio::try_join!(
-                    crate::components::addon_objects::ensure(&admin),
+                    crate::operations::objects::ensure(&admin),
                     dns_objects::install(&admin, &ctx.state)
                 )
             });

@@ -1,8 +1,8 @@
 //! A master's API server. It ends with the datastore, but not the other way round.
 
 use super::{Context, Exit, Master};
-use crate::components::apiserver_options;
-use keelson_apiserver as apiserver;
+use crate::operations::options;
+use keelson_apiserver::{self as apiserver};
 use keelson_stdx::failure::{Context as _, Failure};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -42,7 +42,7 @@ pub fn start(
                 // Another attempt does not help unless a person changes a flag or a file.
                 Err(error) if !error.of_store => {
                     let error = Failure::new(format!("start the API server: {error}"));
-                    return supervisor.local_step(NAME, Err(apiserver_options::explain(error, &state)));
+                    return supervisor.local_step(NAME, Err(options::apiserver::explain(error, &state)));
                 }
                 started => started.context(|| "start the API server")?,
             };

@@ -1,8 +1,8 @@
 //! The approver of other machines' certificates.
 
+use super::control_plane::election::Standby;
 use super::{Context, Master};
-use crate::commands::join::access::JOINING;
-use crate::masters::election::Standby;
+use crate::operations::join::access::JOINING;
 use keelson_client::Config;
 use keelson_client::config::Source;
 use keelson_controllers::nodeapprover::{self, Options};

@@ -25,7 +25,7 @@ pub fn path() -> String {
 pub async fn publish(admin: &Client, facts: &ClusterSettings) -> Result<()> {
     let facts = serde_json::to_string(facts).context(|| "encode the cluster's settings")?;
     let map = json!({"metadata": {"name": NAME}, "data": {"facts": facts, "version": env!("CARGO_PKG_VERSION")}});
-    crate::components::addon_objects::set(admin, CONFIG_MAPS, map).await
+    crate::operations::objects::set(admin, CONFIG_MAPS, map).await
 }
 
 /// Reads its key `facts`.

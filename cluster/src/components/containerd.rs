@@ -1,10 +1,9 @@
 //! Keeps containerd running, with its log and Keelson's own images.
 
 use super::Context;
-use crate::commands::upgrade::handover;
-use crate::components::supervisor::Trouble;
-use crate::host::containerd::Setup;
-use crate::host::{containerd, images};
+use super::supervisor::Trouble;
+use crate::host::containerd::{self, Setup};
+use crate::host::{handover, images};
 use crate::state::layout::Layout;
 use keelson_process::logs;
 use keelson_stdx::failure::Result;

@@ -1,8 +1,8 @@
 //! What every component is started with.
 
 use super::identity::{Identity, Transport as AsIdentity};
-use crate::components::loopback::{Current, LoopbackTransport};
-use crate::components::supervisor::Supervisor;
+use super::loopback::{Current, LoopbackTransport};
+use super::supervisor::Supervisor;
 use crate::state::State;
 use crate::state::layout::Layout;
 use crate::state::pki::Pki;
@@ -56,7 +56,7 @@ pub struct Master {
     pub current: Arc<Current>,
     /// A member of `system:masters`.
     pub admin: Client,
-    pub elections: Arc<crate::masters::election::Elections>,
+    pub elections: Arc<crate::components::control_plane::election::Elections>,
     /// The datastore's members, once it has started.
     pub members: watch::Sender<Option<keelson_kvstore::membership::Membership>>,
     /// The room in it, while it runs.

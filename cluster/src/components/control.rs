@@ -45,8 +45,8 @@ fn report(ctx: &Context, ready: bool) -> Report {
         }
         components.insert(name.to_owned(), c);
     }
-    let members = crate::masters::status::members(ctx.master.as_ref());
-    let ready = ready && !crate::masters::status::lacks_leader(&members);
+    let members = crate::components::control_plane::status::members(ctx.master.as_ref());
+    let ready = ready && !crate::components::control_plane::status::lacks_leader(&members);
     Report {
         name: layout.name.clone(),
         ready: ready && components.values().all(|c| c.healthy),

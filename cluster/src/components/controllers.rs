@@ -1,8 +1,8 @@
 //! The controller manager.
 
+use super::control_plane::election::Standby;
+use super::loopback::LoopbackTransport;
 use super::{Context, IN_PROCESS, Master};
-use crate::components::loopback::LoopbackTransport;
-use crate::masters::election::Standby;
 use crate::state::{State, comma_separated};
 use keelson_client::Client;
 use keelson_controllers::{Options, Signing, SigningFiles};
@@ -16,7 +16,8 @@ const FLAGS: &str = "cluster-signing-duration concurrent controllers disable-for
 /// The options that `--kube-controller-manager-arg` decides.
 pub fn options(state: &State, notes: &mut Vec<String>) -> Result<Options> {
     let given = &state.master.kube_controller_manager_arg;
-    let args: ControllerManagerArgs = super::arguments::read("kube-controller-manager-arg", given, FLAGS, notes)?;
+    let args: ControllerManagerArgs =
+        crate::state::config::arguments::read("kube-controller-manager-arg", given, FLAGS, notes)?;
     notes.extend(args.warnings());
     let mut options = args.options().context(|| "--kube-controller-manager-arg")?;
     options

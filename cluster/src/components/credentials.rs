@@ -1,7 +1,7 @@
 //! A worker's certificates, which the cluster signs. A master signs its own.
 
 use super::Context;
-use crate::components::supervisor::Supervisor;
+use super::supervisor::Supervisor;
 use crate::state::State;
 use crate::state::data::survey::JOIN_AGAIN;
 use crate::state::layout::Layout;
@@ -57,7 +57,7 @@ pub fn direct_client(layout: &Layout, server: &str) -> Result<keelson_client::Cl
     let (cert, key) = (client_file(layout), client_file(layout));
     crate::components::api_balancer::client_of(
         server,
-        &crate::masters::credentials(Pki::of(layout).ca(), Pair { cert, key }),
+        &crate::operations::membership::credentials(Pki::of(layout).ca(), Pair { cert, key }),
     )
 }
 
@@ -66,8 +66,7 @@ pub fn client(supervisor: &Supervisor, layout: &Layout, state: &State) -> Result
     // The balancer's port may have changed.
     let cluster = json!({"server": state.server(), "certificate-authority": Pki::of(layout).ca()});
     let pem = client_file(layout);
-    let kubeconfig =
-        crate::commands::join::api::kubeconfig(&cluster, &json!({"client-certificate": pem, "client-key": pem}));
+    let kubeconfig = crate::host::api::kubeconfig(&cluster, &json!({"client-certificate": pem, "client-key": pem}));
     keelson_kubelet::credentials::save_kubeconfig(&layout.node_kubeconfig(), &kubeconfig)?;
     let credentials = ClientCredentials::open(settings(layout, state));
     let credentials = credentials.context(|| format!("{} is unusable; {JOIN_AGAIN}", pem.display()))?;

@@ -1,7 +1,7 @@
 //! A master's member of the datastore.
 
+use super::control_plane::{member, tls};
 use super::{Context, Master};
-use crate::masters::{member, tls};
 use crate::state::State;
 use crate::state::layout::Layout;
 use keelson_kvstore::{Kv, Options};
@@ -37,7 +37,7 @@ pub struct Tuning {
 impl Tuning {
     /// Reads a master's flags.
     pub fn new(state: &State) -> Result<Tuning> {
-        super::arguments::read("etcd-arg", &state.master.etcd_arg, "", &mut Vec::new())
+        crate::state::config::arguments::read("etcd-arg", &state.master.etcd_arg, "", &mut Vec::new())
     }
 }
 
@@ -53,7 +53,7 @@ pub fn options(layout: &Layout, state: &State) -> Result<Options> {
             "--etcd-arg: election-timeout must be at least 5 times heartbeat-interval",
         ));
     }
-    limits.quota_bytes = super::space::quota_bytes(layout, state);
+    limits.quota_bytes = super::datastore_quota::quota_bytes(layout, state);
     limits.request_bytes = tuning
         .max_request_bytes
         .map_or(limits.request_bytes, |bytes| bytes as usize);
@@ -78,7 +78,7 @@ pub fn start(ctx: &Context, master: &Master) -> watch::Receiver<Option<Kv>> {
             *master.kv.lock() = Some(server.kv());
             let outcome = tokio::select! {
                 outcome = member::attend(&ctx, &master, &server, &stop) => outcome,
-                never = super::space::keep(&ctx, &master, &server) => match never {},
+                never = super::datastore_quota::keep(&ctx, &master, &server) => match never {},
             };
             master.store.send_replace(None);
             if stop.is_cancelled() && tokio::time::timeout(USERS_TIMEOUT, kv.closed()).await.is_err() {

@@ -4,7 +4,7 @@
 //! of all nodes would tell every node of every join.
 
 use super::dns::IDENTITY;
-use crate::components::addon_objects::{RBAC, binding, create, set};
+use crate::operations::objects::{RBAC, binding, create, set};
 use crate::state::State;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -93,7 +93,7 @@ fn slice(state: &State, server: IpAddr) -> Value {
 /// Deletes the slices of all masters, for a cluster whose DNS is another's.
 async fn withdraw(admin: &Client) -> Result<()> {
     let selected = format!("{SLICES}?labelSelector={SERVICE_NAME}%3Dkube-dns,{MANAGED_BY}%3Dkeelson");
-    crate::commands::join::api::delete(admin, &selected).await.map(drop)
+    crate::host::api::delete(admin, &selected).await.map(drop)
 }
 
 /// Keeps this master's slices, and deletes those of masters that are no longer endpoints of `default/kubernetes`.

@@ -3,7 +3,7 @@
 //! A worker holds one credential, the node's certificate, and may impersonate these users with it. So every node has
 //! the rights of every [`Identity`]: none may read all Secrets, or write what decides who gets them.
 
-use crate::components::addon_objects::{RBAC, grant, set};
+use crate::operations::objects::{RBAC, grant, set};
 use futures::future::try_join_all;
 use keelson_client::transport::BoxError;
 use keelson_client::{Body, Client};

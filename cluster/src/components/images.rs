@@ -1,8 +1,8 @@
 //! Imports the archives in a machine's `agent/images`, and pulls the images that its `.txt` files list.
 
 use super::Context;
-use super::inbox::{self, CHECK, Inbox};
 use super::supervisor::Trouble;
+use super::watched_directory::{self, CHECK, Inbox};
 use crate::host::images;
 use keelson_stdx::failure::{Context as _, Result};
 use std::path::{Path, PathBuf};
@@ -59,7 +59,10 @@ async fn follow(ctx: &Context) -> Result<()> {
 
 /// A restart of the process does not load a file again; one of the machine does.
 async fn load(ctx: &Context, path: PathBuf) -> Result<String> {
-    let marker = ctx.layout.run.join(format!("imported-{}", inbox::version(&path)));
+    let marker = ctx
+        .layout
+        .run
+        .join(format!("imported-{}", watched_directory::version(&path)));
     if marker.exists() {
         return Ok(String::new());
     }

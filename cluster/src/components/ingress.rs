@@ -1,7 +1,7 @@
 //! The built-in ingress: a proxy on every node, and its controller.
 
+use super::control_plane::election::Standby;
 use super::{Context, Identity, Master};
-use crate::masters::election::Standby;
 use crate::state::Part;
 use keelson_ingress::{Options, run_controller, run_proxy};
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Services of type LoadBalancer.
 
+use super::control_plane::election::Standby;
+use super::loopback::LoopbackTransport;
 use super::{Context, Master};
-use crate::components::loopback::LoopbackTransport;
-use crate::masters::election::Standby;
 use crate::state::Part;
 use k8s_openapi::api::core::v1::Service;
 use keelson_client::{Api, Client, ListParams};
@@ -64,7 +64,7 @@ async fn grant(admin: &Client) -> keelson_stdx::failure::Result<()> {
         {"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]},
     ]});
     let subject = json!({"kind": "ServiceAccount", "namespace": "kube-system", "name": ACCOUNT});
-    crate::components::addon_objects::grant(admin, role, subject).await
+    crate::operations::objects::grant(admin, role, subject).await
 }
 
 /// Starts a node's part: it announces addresses of the ranges or, without ranges, publishes the ports that it needs.
@@ -77,7 +77,7 @@ pub fn start_on_node(ctx: &Context, reader: Client) {
     let layout = ctx.layout.clone();
     ctx.supervisor.keep("announcer", move |stop| {
         let mut needed = crate::host::network::tcp_ports(&state);
-        needed.push(crate::masters::peer_port(&layout));
+        needed.push(crate::operations::membership::peer_port(&layout));
         let (state, node, reader) = (state.clone(), node.clone(), reader.clone());
         async move {
             let (name, ranges) = (state.node_name.clone(), state.cluster.load_balancer_ranges.clone());

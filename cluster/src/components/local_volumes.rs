@@ -1,8 +1,7 @@
 //! The default StorageClass of `keelson up`, and the directories of its volumes.
 
-use crate::commands::join::api;
-use crate::components::addon_objects::{RBAC, binding, create, rule, set};
-use crate::host::quota;
+use crate::host::{api, quota};
+use crate::operations::objects::{RBAC, binding, create, rule, set};
 use crate::state::data::delete;
 use crate::state::layout::Layout;
 use k8s_openapi::api::rbac::v1::ClusterRoleBinding;

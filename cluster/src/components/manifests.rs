@@ -1,8 +1,8 @@
 //! Applies the manifests in a master's `server/manifests`, on the server's side. Removing a file or an object deletes nothing.
 
-use super::inbox::{CHECK, Inbox};
+use super::watched_directory::{CHECK, Inbox};
 use super::{Context, Master};
-use crate::commands::join::api;
+use crate::host::api;
 use keelson_client::Client;
 use keelson_machinery::tree::{items, text};
 use keelson_stdx::failure::{Context as _, Failure, Result};

@@ -1,31 +1,29 @@
 //! The components of a machine, by role. Each has a file with a function `start`, which takes the shared [`Context`]
 //! and leaves a supervised task.
 
-pub mod addon_objects;
 mod addons;
 pub mod api_balancer;
 mod apiserver;
-pub mod apiserver_options;
 mod approver;
-pub mod arguments;
 mod balancer;
+pub mod bootstrap_objects;
 mod certificates;
 pub mod cluster_settings;
 mod containerd;
 mod context;
 mod control;
+pub mod control_plane;
 mod controllers;
 pub mod credentials;
 pub mod datastore;
+pub mod datastore_quota;
 mod dns;
 mod dns_objects;
 pub mod identity;
 mod images;
-mod inbox;
 mod informers;
 mod ingress;
 mod kubelet;
-pub mod kubelet_options;
 mod load_balancer;
 pub mod local_volumes;
 pub mod loopback;
@@ -33,27 +31,28 @@ pub mod machine;
 mod manifests;
 mod monitoring;
 mod network_policy;
-pub mod orders;
+pub mod node_commands;
 mod pod_network;
+pub mod process;
 mod proxy;
-mod published;
 mod removal;
 mod requests;
 mod running;
 mod scheduler;
 mod snapshots;
-mod space;
 mod storage;
 pub mod supervisor;
 mod tunnel;
 mod upgrade;
 mod virtual_ip;
+pub mod watched_directory;
 
 pub use context::{Context, Master};
 pub use identity::Identity;
 pub use running::{Cluster, Ended, Exit, RESTARTED, has_restarted, signalled};
 
 use crate::host::containerd::Setup;
+use crate::operations::options;
 use crate::state::State;
 use crate::state::layout::Layout;
 use crate::state::pki::Pki;
@@ -88,12 +87,12 @@ impl Settings {
     /// `notes` gets a line for each flag or field that has no effect.
     pub fn new(layout: &Layout, state: &State, notes: &mut Vec<String>) -> Result<Settings> {
         let (api, of_api) =
-            apiserver_options::options(layout, state).map_err(|error| apiserver_options::explain(error, state))?;
-        let (mut kubelet, of_kubelet) = kubelet_options::options(layout, state)?;
+            options::apiserver::options(layout, state).map_err(|error| options::apiserver::explain(error, state))?;
+        let (mut kubelet, of_kubelet) = options::kubelet::options(layout, state)?;
         notes.extend(of_api.into_iter().chain(of_kubelet));
         datastore::options(layout, state)?;
         let containerd = Setup::load(layout, state)?;
-        kubelet.labels.extend(published::runtimes_label(&containerd));
+        kubelet.labels.extend(bootstrap_objects::runtimes_label(&containerd));
         Ok(Settings {
             control_plane: ControlPlane {
                 api,
@@ -145,7 +144,7 @@ fn control_plane(ctx: &Context, master: &Master, options: ControlPlane) {
     certificates::start(ctx, master);
     virtual_ip::start(ctx, master);
     manifests::start(ctx, master);
-    published::start(ctx, master);
+    bootstrap_objects::start(ctx, master);
 }
 
 /// What every machine runs.
@@ -176,7 +175,7 @@ fn context(supervisor: Supervisor, layout: &Layout, state: &State) -> Result<Con
                 "keelson",
             ),
             current,
-            elections: crate::masters::election::Elections::new(layout),
+            elections: control_plane::election::Elections::new(layout),
             members: watch::Sender::new(None),
             store: watch::Sender::new(None),
             kv: Arc::default(),

@@ -29,7 +29,8 @@ impl Tuning {
         if state.node.kube_proxy_arg.is_empty() {
             return Ok(None);
         }
-        let args: KubeProxyArgs = super::arguments::read("kube-proxy-arg", &state.node.kube_proxy_arg, FLAGS, notes)?;
+        let args: KubeProxyArgs =
+            crate::state::config::arguments::read("kube-proxy-arg", &state.node.kube_proxy_arg, FLAGS, notes)?;
         let (config, options) = args.resolve().context(|| "--kube-proxy-arg")?;
         let kernel = kernel::Settings::new(&config, false, kernel::cores())?;
         notes.extend(config.warnings);

@@ -33,7 +33,7 @@ async fn follow(ctx: Context) -> Result<()> {
         // The cache may be behind, so the API server is asked too.
         if !is_own(nodes.store().get(name).as_deref())
             && !is_own(api.get_opt(name).await.context(|| "read the Node")?.as_ref())
-            && !crate::commands::join::leave::marker(&ctx.layout).exists()
+            && !crate::operations::leave::marker(&ctx.layout).exists()
         {
             ctx.exit.send_replace(Some(Exit::Removed));
         }

@@ -1,9 +1,9 @@
 //! Answers the [requests](crate::host::requests) of `keelson up`, `restart` and `down`.
 
 use super::{Context, Exit};
-use crate::commands::upgrade::handover::Handover;
-use crate::commands::upgrade::{Answer, LINE_BYTES_MAX};
+use crate::host::handover::Handover;
 use crate::host::requests::{self, Request};
+use crate::operations::upgrade::{Answer, LINE_BYTES_MAX};
 use keelson_stdx::failure::{Context as _, Result};
 use std::os::fd::AsFd;
 use std::path::Path;

@@ -1,8 +1,8 @@
 //! A started machine: waiting until it is ready, serving, and stopping.
 
 use super::Context;
-use crate::commands::upgrade::handover::{self, Handover};
-use crate::components::supervisor::Trouble;
+use super::supervisor::Trouble;
+use crate::host::handover::{self, Handover};
 use crate::host::{network, pods, systemd};
 use k8s_openapi::api::core::v1::Node;
 use keelson_client::Api;

@@ -1,8 +1,8 @@
 //! The scheduler.
 
+use super::control_plane::election::Standby;
+use super::loopback::LoopbackTransport;
 use super::{Context, IN_PROCESS, Master};
-use crate::components::loopback::LoopbackTransport;
-use crate::masters::election::Standby;
 use crate::state::State;
 use keelson_client::Client;
 use keelson_standalone::SchedulerArgs;
@@ -10,7 +10,7 @@ use keelson_stdx::failure::{Context as _, Failure, Result};
 
 /// The options that `--kube-scheduler-arg` decides.
 pub fn options(state: &State, notes: &mut Vec<String>) -> Result<keelson_scheduler::Options> {
-    let args: SchedulerArgs = super::arguments::read(
+    let args: SchedulerArgs = crate::state::config::arguments::read(
         "kube-scheduler-arg",
         &state.master.kube_scheduler_arg,
         "config feature-gates pod-max",

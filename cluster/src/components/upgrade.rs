@@ -1,9 +1,9 @@
 //! Answers `keelson upgrade`: as the old program before the handover, and as the new one after it.
 
 use super::{Context, Exit, Identity};
-use crate::commands::upgrade::handover::{self, Handover};
-use crate::commands::upgrade::version::{self, Version};
-use crate::commands::upgrade::{Answer, Request, order, socket};
+use crate::host::handover::{self, Handover};
+use crate::operations::upgrade::{Answer, Request, order, socket};
+use crate::state::version::{self, Version};
 use keelson_client::Client;
 use keelson_stdx::failure::{Context as _, Failure, Result};
 use std::os::fd::AsFd;
@@ -53,7 +53,7 @@ pub fn start(ctx: &Context, ready: &Arc<AtomicBool>) {
             tokio::try_join!(
                 serve(&ctx, &client, &listener),
                 keep_announcing,
-                super::orders::follow(&ctx)
+                super::node_commands::follow(&ctx)
             )
             .map(drop)
         }
@@ -100,7 +100,7 @@ async fn admit(ctx: &Context, client: &Client, caller: &mut UnixStream) -> Resul
     let new = version_of(&program).await?;
     version::check_data(version::own()?, new)?;
     // A Node stays Ready for most of a minute after its machine is lost.
-    if let Some(away) = crate::masters::status::members(ctx.master.as_ref())
+    if let Some(away) = crate::components::control_plane::status::members(ctx.master.as_ref())
         .iter()
         .find(|member| !member.reachable)
     {

@@ -1,7 +1,7 @@
 //! One address for all masters. Those that serve compete for it on their link, as nodes do for a load balancer's.
 
+use super::control_plane::status::{lacks_leader, members};
 use super::{Context, Master};
-use crate::masters::status::{lacks_leader, members};
 use keelson_load_balancer::announcer;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};

@@ -39,7 +39,7 @@ pub struct Report {
     pub etcd: Option<EtcdAccess>,
     /// The masters, as this one sees them. Empty on a worker.
     #[serde(default)]
-    pub members: Vec<crate::masters::status::Member>,
+    pub members: Vec<crate::components::control_plane::status::Member>,
     /// `None` on a worker, and while the datastore does not run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<StoreReport>,

@@ -1,8 +1,10 @@
 //! What Keelson makes and checks on the machine, and how a command reaches the cluster's process.
 
+pub mod api;
 pub mod cgroups;
 pub mod containerd;
 pub mod control;
+pub mod handover;
 pub mod images;
 pub mod kernel_settings;
 pub mod kubeconfig;
@@ -11,8 +13,10 @@ pub mod network;
 pub mod packages;
 pub mod pods;
 pub mod preflight;
+pub mod progress;
 pub mod proxies;
 pub mod quota;
 pub mod requests;
 pub mod standard_paths;
+pub mod start_request;
 pub mod systemd;

@@ -1,7 +1,6 @@
 //! The cluster's own link and what the kernel must allow for pods to be routed.
 
-use crate::host::kernel_settings;
-
+use super::kernel_settings;
 use crate::state::State;
 use crate::state::layout::Layout;
 use keelson_pod_network::{Peer, cni, firewall, links, wireguard};
@@ -78,9 +77,11 @@ pub fn firewall_needs(state: &State) -> firewall::Needs {
 /// One warning for each active firewall that may block the cluster, with the commands that open it.
 pub fn firewall_advice(layout: &Layout, state: &State) -> Vec<String> {
     let mut needs = firewall_needs(state);
-    needs
-        .tcp_ports
-        .extend(state.is_master().then(|| crate::masters::peer_port(layout)));
+    needs.tcp_ports.extend(
+        state
+            .is_master()
+            .then(|| crate::operations::membership::peer_port(layout)),
+    );
     firewall::obstacles(&needs).unwrap_or_else(|error| vec![format!("cannot check the firewall: {error}")])
 }
 

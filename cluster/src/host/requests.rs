@@ -1,7 +1,7 @@
 //! What commands ask of the running process, on a socket that only root reaches: a line of JSON each way.
 
-use crate::commands::upgrade::{Answer, LINE_BYTES_MAX};
-use crate::host::lock::CommandLock;
+use super::lock::CommandLock;
+use crate::operations::upgrade::{Answer, LINE_BYTES_MAX};
 use crate::state::layout::Layout;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde::{Deserialize, Serialize};
@@ -53,11 +53,11 @@ pub fn restart(layout: &Layout, may_go_back: bool, mut lock: Option<CommandLock>
     let stream = send(
         layout,
         &Request::Restart { may_go_back },
-        3 * crate::commands::up::READY_TIMEOUT,
+        3 * crate::operations::up::READY_TIMEOUT,
     )
     .context(asking)?;
     if !may_go_back {
-        crate::commands::up::request::wait_until_taken(layout);
+        crate::host::start_request::wait_until_taken(layout);
         drop(lock.take());
     }
     answer(&stream)

@@ -1,27 +1,28 @@
 //! What a machine remembers between starts: the cluster's [`ClusterSettings`], and its own role, addresses and ports.
 
 pub mod config;
+pub mod control_plane;
 pub mod data;
 mod flags;
 pub mod layout;
 pub mod pki;
 mod settings;
-use keelson_process::machine;
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
-mod ports;
-
-pub use flags::{ClusterFlags, MachineFlags};
-pub use settings::{ClusterSettings, Part, comma_separated, nth, overlap};
-
+pub mod token;
+pub mod version;
 use ipnet::IpNet;
+use keelson_process::machine;
 use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Failure, Result};
 use layout::Layout;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+mod ports;
+
+pub use flags::{ClusterFlags, MachineFlags};
+pub use settings::{ClusterSettings, Part, comma_separated, nth, overlap};
 
 /// What a machine runs.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, PartialEq, Eq, clap::ValueEnum)]
@@ -90,7 +91,7 @@ pub struct State {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub selinux: bool,
     #[serde(default)]
-    pub snapshots: crate::commands::backup::Schedule,
+    pub snapshots: crate::operations::backup::Schedule,
     #[serde(flatten)]
     pub node: config::table::NodeOptions,
     #[serde(flatten)]

@@ -29,7 +29,7 @@ pub enum Command {
 }
 
 pub fn run(command: Command) -> Result<()> {
-    super::join::api::block_on(async {
+    crate::host::api::block_on(async {
         match command {
             Command::Problems(args) => lists::problems(&args).await,
             Command::History(args) => history::run(&args).await,

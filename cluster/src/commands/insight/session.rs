@@ -2,7 +2,7 @@
 
 use super::print;
 use crate::commands::Output;
-use crate::commands::join::api::send;
+use crate::host::api::send;
 use clap::Args;
 use keelson_client::{Client, Error, Kubeconfig};
 use keelson_insight::{GROUP, VERSION};

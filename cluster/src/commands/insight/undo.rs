@@ -2,7 +2,7 @@
 
 use super::print;
 use super::session::{ClusterArgs, Session};
-use crate::commands::join::api::{get, send};
+use crate::host::api::{get, send};
 use http::Method;
 use keelson_insight::history::{for_reading, unified};
 use keelson_machinery::meta;

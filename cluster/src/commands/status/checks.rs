@@ -1,6 +1,6 @@
 //! What `keelson status` tries itself, from outside the cluster's process, as a client would.
 
-use crate::commands::join::api::{self, NODES};
+use crate::host::api::{self, NODES};
 use crate::host::control::Report;
 use crate::state::State;
 use crate::state::data::{self, Disk};
@@ -86,7 +86,8 @@ pub fn of_files(layout: &Layout, state: &State) -> Vec<Check> {
             format!("the disk in /etc/fstab for {point} is missing: run `mount {point}`"),
         ));
     }
-    if let Some(why) = crate::commands::backup::last_failure(layout).filter(|_| state.snapshots.interval().is_some()) {
+    if let Some(why) = crate::operations::backup::last_failure(layout).filter(|_| state.snapshots.interval().is_some())
+    {
         let remedy = "mend that, or turn snapshots off with `keelson up --snapshot-interval 0`";
         findings.push((
             Level::Warning,
@@ -198,7 +199,7 @@ pub fn of_report(report: &Report) -> Vec<Check> {
         .map(|m| m.name.as_str())
         .collect();
     let masters = (report.members.len() > 1).then(|| match &away[..] {
-        _ if crate::masters::status::lacks_leader(&report.members) => check(
+        _ if crate::components::control_plane::status::lacks_leader(&report.members) => check(
             "masters",
             Level::Failed,
             "the datastore has no leader: start the other masters. If their addresses have changed, run `keelson reconnect`; \

@@ -2,9 +2,9 @@
 
 mod checks;
 
-use crate::commands::up::progress::{Follower, Stage};
-use crate::commands::{NameArgs, Output};
+use super::{NameArgs, Output};
 use crate::host::control::{self, ComponentReport, EtcdAccess, Report};
+use crate::host::progress::{Follower, Stage};
 use crate::state::State;
 use crate::state::data::{Disk, survey};
 use crate::state::layout::Layout;
@@ -45,7 +45,7 @@ impl Status {
         checks.extend(checks::of_files(layout, state));
         if is_running {
             let of_api;
-            (of_api, nodes) = crate::commands::join::api::block_on(async { Ok(checks::of_api(layout, state).await) })?;
+            (of_api, nodes) = crate::host::api::block_on(async { Ok(checks::of_api(layout, state).await) })?;
             checks.extend(of_api);
         }
         report.ready &= checks.iter().all(|check| check.level != Level::Failed);
@@ -67,7 +67,7 @@ impl Status {
         }
         match Follower::open(layout).and_then(|mut lines| lines.last()) {
             Some(Stage::Failed(why) | Stage::Waiting(why)) => why,
-            _ if layout.removed_marker().exists() => crate::commands::up::process::REMOVED.into(),
+            _ if layout.removed_marker().exists() => crate::components::process::REMOVED.into(),
             _ => format!("`keelson up --name {}` starts it", layout.name),
         }
     }
@@ -185,7 +185,7 @@ fn print(status: &Status, state: &State) {
         println!("{name:<20} {health:<10} {pid:>8} {:>9}  {}", c.restarts, c.message);
     }
     print_unreadable(r);
-    crate::masters::status::print(&r.members);
+    crate::components::control_plane::status::print(&r.members);
     print_nodes(&status.nodes);
 }
 

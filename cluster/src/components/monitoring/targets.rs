@@ -2,9 +2,9 @@
 //! EndpointSlices, so both kinds of discovery work. Every master computes the same objects.
 
 use super::{CONTROLLERS_PORT, DATASTORE_PORT, DNS_PORT, PROXY_PORT, SCHEDULER_PORT};
-use crate::commands::join::api::{delete, get};
 use crate::components::Context;
-use crate::components::addon_objects::set;
+use crate::host::api::{delete, get};
+use crate::operations::objects::set;
 use crate::state::{Part, State};
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::api::discovery::v1::EndpointSlice;

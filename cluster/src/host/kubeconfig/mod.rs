@@ -74,7 +74,7 @@ fn apply(config: &mut Value, e: &Entry<'_>) {
         "clusters",
         "cluster",
         e.name,
-        crate::commands::join::api::cluster_entry(e.server, e.ca),
+        crate::host::api::cluster_entry(e.server, e.ca),
     );
     let user = json!({"client-certificate-data": b64(e.cert), "client-key-data": b64(e.key)});
     upsert(config, "users", "user", e.name, user);

@@ -3,22 +3,23 @@
 //! Invariants: a key acts, is reported as having no effect, or is refused by name. A key that leaves the files returns to
 //! its default. What a flag has set is remembered until a flag or a file sets that key again.
 
-mod given;
+pub mod arguments;
+pub mod command_line;
 pub mod k3s;
 mod layer;
 pub mod table;
 #[cfg(test)]
 mod tests;
 
-pub use given::Given;
+pub use command_line::Given;
 pub use layer::{drop_ins, parse_yaml, read_text};
 pub use table::Keys;
 
 use super::data::place::{self, NewLink};
 use super::layout::Layout;
 use super::{Role, State};
-use crate::commands::join::Token;
-use crate::components::arguments::{self, name_of};
+use crate::operations::join::Token;
+use arguments::name_of;
 use clap::error::ContextKind;
 use clap::{Arg, ArgAction, Args, Command, FromArgMatches};
 use keelson_stdx::failure::{Context, Failure, Result};

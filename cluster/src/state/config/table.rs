@@ -1,7 +1,7 @@
 //! The settings of `up` and `join`. Each line here is a flag, a key of `config.yaml`, its help, and its row in the manual.
 
-use crate::commands::backup::Schedule;
-use crate::components::arguments;
+use super::arguments;
+use crate::operations::backup::Schedule;
 use crate::state::flags::parse_name;
 use crate::state::{ClusterFlags, MachineFlags, Role};
 use keelson_standalone::kube_proxy::KubeProxyArgs;

@@ -1,6 +1,6 @@
 use super::*;
 use crate::commands::config::values;
-use crate::commands::up::plan;
+use crate::operations::up::plan;
 use serde_json::json;
 
 /// A machine's files, and what its starts have remembered.

@@ -13,9 +13,9 @@ const IDENTITY: &str = "identity.json";
 
 /// Adds the remedy to what is wrong with the datastore.
 pub fn damaged(layout: &Layout, what: impl std::fmt::Display) -> Failure {
-    let remedy = if crate::masters::has_record_of_others(layout) {
+    let remedy = if crate::operations::membership::has_record_of_others(layout) {
         "run the line of another master's `keelson token create --master` here, which refills it".to_owned()
-    } else if let Some(snapshot) = crate::commands::backup::newest_snapshot(layout) {
+    } else if let Some(snapshot) = crate::operations::backup::newest_snapshot(layout) {
         format!("run `keelson up --restore {}`", snapshot.display())
     } else {
         "run `keelson up --restore FILE` with a backup or a snapshot".to_owned()

@@ -1,10 +1,9 @@
 //! Looks at the data folder before a start, and changes nothing. Each failure names the file and the remedy.
 
 use super::{entries, name, store};
-use crate::commands::upgrade::version;
 use crate::host::containerd;
 use crate::state::layout::Layout;
-use crate::state::{State, pki};
+use crate::state::{State, pki, version};
 use keelson_stdx::failure::{Failure, Result};
 use std::path::PathBuf;
 
@@ -37,7 +36,7 @@ pub fn trace(layout: &Layout) -> Option<PathBuf> {
     (entries(&layout.store()).pop())
         .or_else(|| found.next())
         .or_else(|| crate::components::local_volumes::paths(layout).ok()?.pop())
-        .or_else(|| crate::commands::backup::newest_snapshot(layout))
+        .or_else(|| crate::operations::backup::newest_snapshot(layout))
         .or(set_aside)
 }
 
@@ -94,7 +93,7 @@ pub fn check_files(layout: &Layout, state: &State) -> Result<()> {
     if !state.is_master() {
         return crate::components::credentials::check(layout);
     }
-    let is_changing = crate::masters::is_changing(layout)?;
+    let is_changing = crate::operations::membership::is_changing(layout)?;
     if has_run(layout) || !entries(&layout.store()).is_empty() {
         pki::check(layout)?;
     }

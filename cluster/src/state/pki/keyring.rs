@@ -5,7 +5,7 @@
 //! the others, so a crash leaves no mixture.
 
 use super::{Pki, authority, sealed};
-use crate::commands::join::api;
+use crate::host::api;
 use crate::state::State;
 use crate::state::layout::Layout;
 use base64::prelude::{BASE64_STANDARD, Engine};

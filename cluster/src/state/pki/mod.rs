@@ -10,8 +10,8 @@ pub mod keyring;
 mod leaves;
 pub mod sealed;
 
-use crate::state::layout::Layout;
-use crate::state::{Role, State};
+use super::layout::Layout;
+use super::{Role, State};
 use authority::Authority;
 use keelson_pki::{Certificate, KeyPair, PrivateKey};
 use keelson_stdx::atomic::write_private;
@@ -115,7 +115,7 @@ impl Pki {
 
 /// Adds the remedy to what is wrong with one of the [`SHARED_FILES`].
 fn lost(layout: &Layout, error: impl std::fmt::Display) -> Failure {
-    let remedy = if crate::masters::has_record_of_others(layout) {
+    let remedy = if crate::operations::membership::has_record_of_others(layout) {
         "the line of another master's `keelson token create --master`"
     } else {
         "`keelson up --restore BACKUP`"

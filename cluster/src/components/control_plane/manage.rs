@@ -1,0 +1,235 @@
+//! What a master does beside its running datastore: it keeps its entry in the roster, and as the leader it makes the
+//! members follow the roster.
+
+use super::{member, plan, withdraw};
+use crate::components::{Context, Master};
+use crate::operations::membership::roster::{self, Entry};
+use crate::operations::membership::{peers, reconnect};
+use crate::state::control_plane::Record;
+use keelson_client::{Informer, ListParams};
+use keelson_kvstore::Server;
+use keelson_kvstore::membership::{Change, MemberState, View};
+use keelson_stdx::failure::{Context as _, Failure, Result};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+const ROUND: Duration = Duration::from_secs(1);
+const SILENCE_CHECK: Duration = Duration::from_millis(250);
+/// A member that has missed heartbeats for this long counts as lost.
+const SILENT_AFTER: Duration = Duration::from_secs(2);
+
+/// The duties of one run of the datastore.
+pub struct Manager<'a> {
+    pub ctx: &'a Context,
+    pub master: &'a Master,
+    pub server: &'a Server,
+    /// `None` until somebody asks to join.
+    pub record: watch::Sender<Option<Record>>,
+}
+
+impl Manager<'_> {
+    /// Returns when the datastore must not go on.
+    pub async fn run(&self, stop: CancellationToken) -> Result<()> {
+        tokio::select! {
+            () = self.follow_roster(stop) => Ok(()),
+            ended = self.withdraw_silent() => ended,
+            ended = self.watch_for_recovery() => ended,
+        }
+    }
+
+    fn view(&self) -> Result<View> {
+        self.server.membership().view().context(|| "read the members")
+    }
+
+    /// Waits until there are other masters.
+    async fn several(&self) -> Record {
+        let mut record = self.record.subscribe();
+        loop {
+            let now = record.borrow_and_update().clone();
+            if let Some(now) = now.filter(|r| !r.others(&self.ctx.state).is_empty()) {
+                return now;
+            }
+            drop(record.changed().await);
+        }
+    }
+
+    async fn follow_roster(&self, stop: CancellationToken) {
+        let named = ListParams::fields(format!("metadata.name={}", roster::NAME));
+        let informer = Informer::new(roster::api(&self.master.admin), named);
+        let (bell, mut changed) = watch::channel(());
+        informer.on_event(move |_| bell.send_replace(()));
+        let roster = informer.run(stop);
+        roster.wait_synced().await;
+        loop {
+            changed.mark_unchanged();
+            let entries = roster.store().list().first().map(|r| roster::entries(r));
+            let pause = self.round(entries).await.unwrap_or_else(|error| {
+                tracing::warn!(%error, "manage the datastore's members");
+                Some(ROUND)
+            });
+            tokio::select! {
+                Ok(()) = changed.changed() => {}
+                () = sleep(pause.unwrap_or_default()), if pause.is_some() => {}
+                else => return,
+            }
+        }
+    }
+
+    /// Returns when the next round is due; `None` is at the next change of the roster.
+    async fn round(&self, entries: Option<Vec<Entry>>) -> Result<Option<Duration>> {
+        let Context { layout, state, .. } = self.ctx;
+        let admin = &self.master.admin;
+        let known = self.record.borrow().clone();
+        let mut record = match known {
+            Some(record) => record,
+            None if entries.is_none() => return Ok(None),
+            None => self.open_peer_port().await?,
+        };
+        let (entries, view) = (entries.unwrap_or_default(), self.view()?);
+        let alone = view.members.iter().map(|m| m.id).eq([view.member_id]);
+        // The only master outlives the deletion of its Node.
+        if alone || record.node_uid.is_empty() {
+            record.node_uid = roster::node_uid(admin, &state.node_name).await?.unwrap_or_default();
+        }
+        let (entries, outdated): (Vec<_>, Vec<_>) = entries
+            .into_iter()
+            .partition(|e| e.cluster_id == view.cluster_id && !view.removed.contains(&e.member_id));
+        // A member that is down cannot write its entry again, and it may be the one that is recovered.
+        record.masters.retain(|old| {
+            view.members.iter().any(|m| m.id == old.member_id) && entries.iter().all(|e| e.member_id != old.member_id)
+        });
+        record.masters.extend(entries.iter().cloned());
+        if self.record.borrow().as_ref() != Some(&record) {
+            record.save(layout)?;
+            self.record.send_replace(Some(record.clone()));
+        }
+        let own = record.entry(state, view.cluster_id, view.member_id);
+        if !entries.contains(&own) {
+            roster::label_node(admin, &own.node, &self.ctx.state.cluster).await?;
+            roster::set(admin, own.member_id, Some(&own)).await?;
+            return Ok(Some(ROUND));
+        }
+        if view.leader != Some(view.member_id) {
+            return Ok(Some(ROUND));
+        }
+        for entry in outdated {
+            if view.members.iter().all(|m| m.name != entry.node) {
+                withdraw::endpoint(&self.server.kv(), &entry).await?;
+                withdraw::leases(admin, &entry).await?;
+            }
+            roster::set(admin, entry.member_id, None).await?;
+        }
+        if let Some(change) = self.next_change(&view, &record.masters).await? {
+            if matches!(change, Change::AddLearner { .. }) {
+                self.master.elections.begin().await;
+            }
+            tracing::info!(?change, "changing the datastore's members");
+            let members = self.server.membership();
+            members.change(&view, change).await.context(|| "change the members")?;
+            return Ok(Some(ROUND / 20));
+        }
+        if alone && entries.len() == 1 {
+            self.master.elections.end();
+            return Ok(None);
+        }
+        Ok(Some(ROUND))
+    }
+
+    async fn open_peer_port(&self) -> Result<Record> {
+        let record = Record::new(&self.ctx.state)?;
+        let peers = member::peers(self.ctx, Some(&record))?;
+        record.save(&self.ctx.layout)?;
+        self.server
+            .listen_for_peers(&peers)
+            .await
+            .context(|| "open the port for other masters")?;
+        self.record.send_replace(Some(record.clone()));
+        Ok(record)
+    }
+
+    async fn next_change(&self, view: &View, entries: &[Entry]) -> Result<Option<Change>> {
+        let admin = &self.master.admin;
+        let (mut going, mut newcomer) = (BTreeSet::new(), None);
+        for entry in entries {
+            let (id, peer_url) = (entry.member_id, entry.peer_url());
+            let has_node = roster::node_uid(admin, &entry.node).await?.as_ref() == Some(&entry.node_uid);
+            match view.members.iter().find(|m| m.id == id) {
+                Some(m) if !m.peer_urls.contains(&peer_url) => return Ok(Some(Change::SetPeerUrl { id, peer_url })),
+                Some(_) => going.extend((!has_node).then_some(id)),
+                None if has_node => {
+                    newcomer = Some(Change::AddLearner {
+                        id,
+                        name: entry.node.clone(),
+                        peer_url,
+                    })
+                }
+                None => roster::set(admin, id, None).await?,
+            }
+        }
+        let planned = |m: &MemberState| plan::Member {
+            id: m.id,
+            votes: m.votes,
+            ready: m.reachable && m.caught_up && m.silent_for.is_some_and(|s| s < SILENT_AFTER),
+            going: going.contains(&m.id),
+        };
+        let members: Vec<_> = view.members.iter().map(planned).collect();
+        Ok(plan::next(view.member_id, &members).or(newcomer))
+    }
+
+    /// Takes lost masters out of Service `kubernetes`. Their own leases would be late, since every election of the
+    /// datastore starts them anew.
+    async fn withdraw_silent(&self) -> Result<()> {
+        let (mut followed, mut withdrawn) = (Instant::now(), BTreeSet::new());
+        loop {
+            sleep(SILENCE_CHECK).await;
+            let (record, view) = (self.several().await, self.view()?);
+            if view.leader != Some(view.member_id) {
+                (followed, withdrawn) = (Instant::now(), BTreeSet::new());
+                continue;
+            }
+            // One that has never answered this leader was probably silent during the election too.
+            let never = followed.elapsed() + SILENT_AFTER / 2;
+            let silent = view
+                .members
+                .iter()
+                .filter(|m| m.silent_for.unwrap_or(never) >= SILENT_AFTER);
+            let silent: BTreeSet<u64> = silent.map(|m| m.id).filter(|id| *id != view.member_id).collect();
+            withdrawn.retain(|id| silent.contains(id));
+            for lost in &record.masters {
+                if !silent.contains(&lost.member_id) || withdrawn.contains(&lost.member_id) {
+                    continue;
+                }
+                match withdraw::endpoint(&self.server.kv(), lost).await {
+                    Ok(()) => withdrawn.extend([lost.member_id]),
+                    Err(error) => tracing::warn!(%error, "withdraw a silent master"),
+                }
+            }
+        }
+    }
+
+    /// Fails when `keelson recover` has run here, or on a master that is out of touch. It also passes on the addresses
+    /// that `keelson reconnect` has named.
+    async fn watch_for_recovery(&self) -> Result<()> {
+        loop {
+            sleep(ROUND).await;
+            let (mut record, view) = (self.several().await, self.view()?);
+            if crate::operations::membership::is_changing(&self.ctx.layout).unwrap_or(false) {
+                return Err(Failure::new("stopped for `keelson recover`"));
+            }
+            let mut absent = reconnect::others(&self.ctx.layout, &record, &self.ctx.state);
+            let moved = absent.iter().filter(|master| !record.masters.contains(master));
+            let urls = moved.map(|master| (master.member_id, master.peer_url()));
+            self.server.membership().also_call_at(urls.collect());
+            absent.retain(|e| !view.members.iter().any(|m| m.id == e.member_id && m.reachable));
+            let answers = peers::ask_all(absent, &self.ctx.keys).await;
+            if member::follow_recovery(self.ctx, &mut record, &answers, view.cluster_id)? {
+                return Err(Failure::new(
+                    "the cluster was recovered without this master, which joins it again",
+                ));
+            }
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! Starts a master's member of the datastore, after the join or recovery that its record asks for.
+
+use super::manage::Manager;
+use super::tls;
+use crate::components::datastore::NAME;
+use crate::components::{Context, Exit, Master};
+use crate::operations::membership::peers::{self, Answer};
+use crate::operations::membership::reconnect;
+use crate::operations::membership::roster::{self, Entry};
+use crate::state::control_plane::{Pending, Record};
+use crate::state::data::{delete, store};
+use keelson_kvstore::membership::{ids_of, prepare_join};
+use keelson_kvstore::{Ended, Error, ListenAddr, Options, Peers, Server, archive};
+use keelson_stdx::failure::{Context as _, Failure, Result};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+/// Added to the revision at a recovery: more than the lost masters can have been ahead.
+const REVISION_BUMP: u64 = 1_000_000_000;
+const ENROL_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// How this member calls others and, if it has a record, is called.
+pub fn peers(ctx: &Context, record: Option<&Record>) -> Result<Peers> {
+    let mut peers = Peers {
+        client_tls: Some(tls::client(ctx)?),
+        ..Peers::default()
+    };
+    if let Some(Record { peer_port, .. }) = record {
+        peers.server_tls = Some(tls::server(ctx)?);
+        peers.listeners = vec![ListenAddr::Tcp(SocketAddr::new(ctx.state.any_ip(), *peer_port))];
+        peers.advertise_urls = vec![format!("https://{}", SocketAddr::new(ctx.state.node_ip(), *peer_port))];
+    }
+    Ok(peers)
+}
+
+/// Starts the member. It asks the other masters first whether the cluster was recovered without it.
+pub async fn start(ctx: &Context, master: &Master, mut options: Options) -> Result<Server> {
+    let record = Record::load(&ctx.layout)?;
+    options.peers = peers(ctx, record.as_ref())?;
+    let supervisor = &ctx.supervisor;
+    match record {
+        Some(record) => settle(ctx, record, &options).await?,
+        None if ctx.state.joined.is_some() && ids(&options.data_dir)?.is_none() => return Err(lost(ctx)),
+        None => {}
+    }
+    // The folder may have changed since the process started. After a failure of the datastore it is looked at again.
+    if master.members.borrow().is_some() {
+        let layout = ctx.layout.clone();
+        let checked = tokio::task::spawn_blocking(move || store::check(&layout)).await;
+        supervisor.local_step(NAME, checked.context(|| "check the datastore")?)?;
+    }
+    let server = match Server::start(options).await {
+        Err(Error::Removed(_)) => return Err(removed(ctx)),
+        started => supervisor.local_step(NAME, started.map_err(|error| cannot_start(ctx, &error)))?,
+    };
+    master.members.send_replace(Some(server.membership()));
+    if server.membership().view().is_ok_and(|view| view.members.len() > 1) {
+        master.elections.begin().await;
+    }
+    Ok(server)
+}
+
+/// Runs beside the member until `stop`, or until it must not go on.
+pub async fn attend(ctx: &Context, master: &Master, server: &Server, stop: &CancellationToken) -> Result<()> {
+    let record = watch::Sender::new(Record::load(&ctx.layout)?);
+    let manager = Manager {
+        ctx,
+        master,
+        server,
+        record,
+    };
+    tokio::select! {
+        biased;
+        () = stop.cancelled() => Ok(()),
+        ended = server.ended() => Err(match ended {
+            Ended::Removed => removed(ctx),
+            Ended::Failed(why) => Failure::new(why),
+        }),
+        ended = manager.run(stop.clone()) => ended,
+    }
+}
+
+fn cannot_start(ctx: &Context, error: &Error) -> Failure {
+    match error.to_string() {
+        text if text.contains("No space left") => Failure::new(format!("{text}: free some space on that disk")),
+        text if text.contains("Address already in use") => {
+            Failure::new(format!("{text}: end the program that has the port"))
+        }
+        text => store::damaged(&ctx.layout, text),
+    }
+}
+
+/// Stops this machine, unless `keelson leave` is doing so.
+fn removed(ctx: &Context) -> Failure {
+    if !crate::operations::leave::marker(&ctx.layout).exists() {
+        ctx.exit.send_replace(Some(Exit::Removed));
+    }
+    Failure::new("this master was removed from the cluster")
+}
+
+/// The ids of the cluster and the member in a data folder.
+pub fn ids(store: &Path) -> Result<Option<(u64, u64)>> {
+    ids_of(store).context(|| "read the datastore's identity")
+}
+
+/// An empty folder would become a second, empty cluster with the same keys.
+fn lost(ctx: &Context) -> Failure {
+    store::damaged(&ctx.layout, "it has no identity.json")
+}
+
+async fn settle(ctx: &Context, mut record: Record, options: &Options) -> Result<()> {
+    let own = match record.pending {
+        Some(Pending::Join { cluster_id } | Pending::Recover { cluster_id }) => cluster_id,
+        None => ids(&options.data_dir)?.ok_or_else(|| lost(ctx))?.0,
+    };
+    let answers = peers::ask_all(reconnect::others(&ctx.layout, &record, &ctx.state), &ctx.keys).await;
+    follow_recovery(ctx, &mut record, &answers, own)?;
+    match record.pending.take() {
+        None => return Ok(()),
+        Some(Pending::Recover { cluster_id }) => recover(options, cluster_id).await?,
+        Some(Pending::Join { cluster_id }) => {
+            let is_member = |answer: &Result<Answer>| answer.as_ref().is_ok_and(|a| a.cluster_id == cluster_id);
+            let members: Vec<_> = answers.iter().filter(|(_, answer)| is_member(answer)).collect();
+            // By chance: the next attempt may find one whose API server is up.
+            let via = rand::seq::IndexedRandom::choose(&members[..], &mut rand::rng());
+            let (via, _) = via.ok_or_else(|| Failure::new("none of the masters to join answers"))?;
+            let enrolled = tokio::time::timeout(ENROL_TIMEOUT, enrol(ctx, &record, via, cluster_id)).await;
+            enrolled.context(|| format!("join through {}", via.api))??;
+        }
+    }
+    record.save(&ctx.layout)
+}
+
+/// If an answer tells of a recovery, records that this master must join the new cluster, and returns true.
+pub fn follow_recovery(
+    ctx: &Context,
+    record: &mut Record,
+    answers: &[(Entry, Result<Answer>)],
+    own: u64,
+) -> Result<bool> {
+    let Some((witness, cluster_id)) = peers::successor(answers, own) else {
+        return Ok(false);
+    };
+    tracing::warn!(witness = witness.node, "the cluster was recovered without this master");
+    record.pending = Some(Pending::Join { cluster_id });
+    record.save(&ctx.layout).map(|()| true)
+}
+
+/// Where the data of an earlier cluster is kept.
+pub fn aside(store: &Path, cluster_id: u64) -> PathBuf {
+    store::neighbour(store, &format!("before-recovery-{cluster_id:x}"))
+}
+
+async fn enrol(ctx: &Context, record: &Record, via: &Entry, cluster_id: u64) -> Result<()> {
+    let admin = crate::operations::membership::admin_at(&via.api.to_string(), &ctx.keys)?;
+    if roster::node_uid(&admin, &ctx.state.node_name).await?.as_ref() != Some(&record.node_uid) {
+        return Err(Failure::new(
+            "the cluster has no Node of this master: run the line of `keelson token create --master` here",
+        ));
+    }
+    let store = ctx.layout.store();
+    match ids(&store)? {
+        Some((id, _)) if id == cluster_id => {}
+        // Without an identity, this is what an interrupted move has left, if anything.
+        old => store::set_aside(&store, &aside(&store, old.map_or(cluster_id, |(id, _)| id)))?,
+    }
+    let member_id = match ids(&store)? {
+        Some((_, member_id)) => member_id,
+        None => prepare_join(&store, cluster_id).context(|| "prepare the datastore")?,
+    };
+    let own = record.entry(&ctx.state, cluster_id, member_id);
+    for mut earlier in roster::read(&admin).await? {
+        // The member that this machine has lost. The leader removes one whose Node it does not find.
+        if earlier.node == own.node && earlier.member_id != member_id && !earlier.node_uid.is_empty() {
+            earlier.node_uid.clear();
+            roster::set(&admin, earlier.member_id, Some(&earlier)).await?;
+        }
+    }
+    roster::label_node(&admin, &own.node, &ctx.state.cluster).await?;
+    roster::set(&admin, member_id, Some(&own)).await
+}
+
+async fn recover(options: &Options, cluster_id: u64) -> Result<()> {
+    let (store, new) = (&options.data_dir, store::neighbour(&options.data_dir, "recovered"));
+    let old = match ids(store)? {
+        Some((id, _)) if id == cluster_id => return Ok(()),
+        Some((old, _)) => {
+            delete::scratch(&new)?;
+            let recovered = archive::recover(options, new.clone(), cluster_id, REVISION_BUMP).await;
+            recovered.context(|| "recover the datastore").map(|_| old)?
+        }
+        // The last attempt ended amid the moves.
+        None if ids(&new)?.is_some() => cluster_id,
+        None => return Err(Failure::new(format!("{} holds no data to recover", store.display()))),
+    };
+    store::replace(store, &new, &aside(store, old))
+}

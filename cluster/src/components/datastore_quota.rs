@@ -1,0 +1,157 @@
+//! Keeps room in a master's datastore, and tells when it is full or damaged.
+//!
+//! The API server compacts every five minutes, and one large object that changes often fills any quota sooner. So history is
+//! given up when room gets scarce. The alarm NOSPACE is cleared as soon as there is room again.
+
+use super::supervisor::Trouble;
+use super::{Context, Master};
+use crate::host::control::StoreReport;
+use crate::state::State;
+use crate::state::data::{Disk, store};
+use crate::state::layout::Layout;
+use keelson_apiserver::endpoints::StoreTrouble;
+use keelson_kvstore::{Kv, Server};
+use keelson_proto::etcdserverpb::alarm_request::AlarmAction;
+use keelson_proto::etcdserverpb::{AlarmRequest, AlarmType, CompactionRequest};
+use std::convert::Infallible;
+use std::time::Duration;
+use tokio::time::Instant;
+use tonic::Status;
+
+/// The most that etcd's manual advises. The API server holds all live objects in memory.
+const QUOTA_BYTES_MAX: u64 = 8 << 30;
+const CHECK: Duration = Duration::from_secs(1);
+/// The share of the quota from which history is given up, and the growth after which that is done again.
+const SCARCE_PERCENT: u64 = 75;
+const GROWTH_PERCENT: u64 = 5;
+/// It reads all data, so it rests this many times as long as it took.
+const RESTS: u32 = 3;
+/// How long it waits for requests that read at an earlier revision.
+const COMPACTION_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The flag's value, or half of the disk: a defragmentation writes the data a second time.
+pub fn quota_bytes(layout: &Layout, state: &State) -> u64 {
+    let disk = Disk::of(&layout.store())
+        .map(|disk| disk.total_bytes / 2)
+        .filter(|bytes| *bytes > 0);
+    state
+        .quota_bytes
+        .or_else(|| {
+            super::datastore::Tuning::new(state)
+                .ok()?
+                .quota_backend_bytes
+                .filter(|bytes| *bytes > 0)
+        })
+        .unwrap_or(disk.unwrap_or(u64::MAX).min(QUOTA_BYTES_MAX))
+}
+
+/// Runs beside the datastore.
+pub async fn keep(ctx: &Context, master: &Master, server: &Server) -> Infallible {
+    tokio::select! {
+        never = report(ctx, master, server.kv()) => never,
+        never = make_room(server) => never,
+    }
+}
+
+async fn measure(kv: &Kv) -> Result<(StoreReport, i64), Status> {
+    let status = kv.status().await?;
+    let has_alarm = |name: &str| status.errors.iter().any(|error| error.contains(name));
+    let report = StoreReport {
+        size_bytes: status.db_size.unsigned_abs(),
+        quota_bytes: status.db_size_quota.unsigned_abs(),
+        full: has_alarm("NOSPACE") || kv.needs_reserve(0)?,
+    };
+    Ok((report, status.header.map_or(0, |header| header.revision)))
+}
+
+async fn report(ctx: &Context, master: &Master, kv: Kv) -> Infallible {
+    loop {
+        let measured = measure(&kv).await.ok().map(|(report, _)| report);
+        let damage = kv.damage().map(|what| store::damaged(&ctx.layout, what).to_string());
+        let full = measured
+            .filter(|report| report.full)
+            .map(|_| "database space exceeded".to_owned());
+        if let Some(api) = &*master.current.borrow() {
+            if let Some(report) = measured {
+                api.set_store_size(report.size_bytes, report.quota_bytes);
+            }
+            api.set_store_trouble(
+                damage
+                    .clone()
+                    .map(StoreTrouble::Damaged)
+                    .or(full.map(StoreTrouble::Full)),
+            );
+        }
+        ctx.supervisor
+            .set_trouble(super::datastore::NAME, damage.map(Trouble::Lasting));
+        master.store.send_replace(measured);
+        tokio::time::sleep(CHECK).await;
+    }
+}
+
+async fn make_room(server: &Server) -> Infallible {
+    // The size and the revision after the last compaction here.
+    let mut last = (0, 0);
+    loop {
+        let began = Instant::now();
+        if let Err(error) = round(server, &mut last).await {
+            tracing::warn!(error = error.message(), "make room in the datastore");
+        }
+        tokio::time::sleep(CHECK.max(began.elapsed() * RESTS)).await;
+    }
+}
+
+async fn round(server: &Server, last: &mut (u64, i64)) -> Result<(), Status> {
+    let kv = server.kv();
+    let (now, revision) = measure(&kv).await?;
+    let percent = |share: u64| now.quota_bytes / 100 * share;
+    if now.size_bytes < percent(SCARCE_PERCENT) {
+        last.0 = 0;
+    } else if revision != last.1 && (now.full || is_refusing(&kv) || now.size_bytes > last.0 + percent(GROWTH_PERCENT))
+    {
+        let compaction = kv.compact(CompactionRequest {
+            revision,
+            physical: true,
+        });
+        match tokio::time::timeout(COMPACTION_TIMEOUT, compaction).await {
+            // Out of range: another master was faster.
+            Ok(Err(error)) if error.code() != tonic::Code::OutOfRange => return Err(error),
+            _ => kv.defragment().await?,
+        }
+        *last = (measure(&kv).await?.0.size_bytes, revision);
+        tracing::info!(
+            before = now.size_bytes,
+            after = last.0,
+            quota = now.quota_bytes,
+            "compacted the datastore"
+        );
+    }
+    let size = if last.1 == revision { last.0 } else { now.size_bytes };
+    if now.full && size < percent(99) {
+        clear_alarms(server).await?;
+    }
+    Ok(())
+}
+
+/// Whether the largest object would be refused, though smaller ones are not.
+fn is_refusing(kv: &Kv) -> bool {
+    kv.needs_reserve(3 << 19).unwrap_or(false)
+}
+
+/// Clears this member's alarm, and those of members that cannot do so themselves.
+async fn clear_alarms(server: &Server) -> Result<(), Status> {
+    let (kv, view) = (server.kv(), server.membership().view()?);
+    let request = |action: AlarmAction, member_id| AlarmRequest {
+        action: action.into(),
+        member_id,
+        alarm: AlarmType::Nospace.into(),
+    };
+    for alarm in kv.alarm(request(AlarmAction::Get, 0)).await?.alarms {
+        let id = alarm.member_id;
+        if id == view.member_id || !view.members.iter().any(|m| m.id == id && m.reachable) {
+            kv.alarm(request(AlarmAction::Deactivate, id)).await?;
+            tracing::info!("the datastore has room again: cleared the alarm NOSPACE");
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,169 @@
+//! Makes this machine run the program of a master. The installed file is replaced only when the new one has become ready.
+
+use super::replace_process;
+use crate::components::{Context, credentials};
+use crate::operations::upgrade::{Answer, order};
+use crate::state::data::{delete, store};
+use http_body_util::BodyExt;
+use keelson_apiserver::streaming::machines::PROGRAM_PATH;
+use keelson_stdx::failure::{Context as _, Failure, Result};
+use serde::{Deserialize, Serialize};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::io::AsyncWriteExt;
+
+/// The ending of the new program, beside the installed one.
+const STAGED: &str = ".upgrade.part";
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+
+/// One build of Keelson, and the master that runs it.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Build {
+    sha256: String,
+    architecture: String,
+    /// What `keelson version` prints. It is the same for all architectures.
+    version: String,
+    /// `HOST:PORT`.
+    server: String,
+}
+
+/// The hash of a file; empty if it cannot be read.
+fn sha256(path: &Path) -> String {
+    let hash = || -> std::io::Result<String> {
+        let (mut file, mut hash, mut buffer) = (
+            std::fs::File::open(path)?,
+            ring::digest::Context::new(&ring::digest::SHA256),
+            vec![0; 1 << 20],
+        );
+        while let count @ 1.. = file.read(&mut buffer)? {
+            hash.update(&buffer[..count]);
+        }
+        Ok(hex::encode(hash.finish()))
+    };
+    hash().unwrap_or_default()
+}
+
+fn running() -> PathBuf {
+    format!("/proc/{}/exe", std::process::id()).into()
+}
+
+fn version(program: &Path) -> Result<String> {
+    keelson_process::output(std::process::Command::new(program).arg("version"))
+}
+
+impl Build {
+    /// This program, which the master at `server` runs.
+    pub fn own(server: String) -> Result<Build> {
+        Ok(Build {
+            sha256: sha256(&running()),
+            architecture: std::env::consts::ARCH.into(),
+            version: version(&running())?,
+            server,
+        })
+    }
+
+    /// Whether the file is this build.
+    pub fn is_in(&self, program: &Path) -> bool {
+        match self.architecture == std::env::consts::ARCH {
+            true => sha256(program) == self.sha256,
+            false => version(program).is_ok_and(|version| version == self.version),
+        }
+    }
+}
+
+async fn is_in(ctx: &Context, build: &Build, program: &Path) -> Result<bool> {
+    let (build, program) = (build.clone(), program.to_owned());
+    ctx.unblock(move |_, _| Ok(build.is_in(&program))).await
+}
+
+/// It does not return while the process has yet to be replaced.
+pub async fn take(ctx: &Context, id: u32, build: &Build) -> Result<()> {
+    let own = std::env::current_exe()
+        .context(|| "find this program's path")?
+        .display()
+        .to_string();
+    let installed = own.trim_end_matches(" (deleted)").trim_end_matches(STAGED);
+    let (staged, installed) = (PathBuf::from(format!("{installed}{STAGED}")), Path::new(installed));
+    if staged == Path::new(&own) {
+        store::rename(&staged, installed)?;
+    }
+    if is_in(ctx, build, &running()).await? {
+        return Ok(());
+    }
+    let attempt = async {
+        let answer = ctx.layout.run.join(format!("upgrade-{id}"));
+        if let Ok(line) = std::fs::read(&answer) {
+            let failure = serde_json::from_slice(&line)
+                .ok()
+                .and_then(|answer: Answer| answer.failure);
+            return Err(Failure::new(
+                failure.unwrap_or_else(|| "the new program has ended before it was ready".into()),
+            ));
+        }
+        let program = match is_in(ctx, build, installed).await? {
+            true => installed,
+            false => download(ctx, build, &staged).await.map(|()| &*staged)?,
+        };
+        let mut check = std::process::Command::new(program);
+        ctx.unblock(move |layout, _| {
+            keelson_process::output(check.args(["upgrade", "--check", "--name", &layout.name]))
+        })
+        .await?;
+        if let Some(master) = &ctx.master {
+            order::acquire(&master.admin, &ctx.state.node_name).await?;
+        }
+        replace_process(ctx, Some(program.into()), &answer).await
+    };
+    attempt.await.and(delete::scratch(&staged))
+}
+
+async fn download(ctx: &Context, build: &Build, to: &Path) -> Result<()> {
+    if build.architecture != std::env::consts::ARCH {
+        return Err(Failure::new(format!(
+            "the master's program is for {}: install that version on this machine",
+            build.architecture
+        )));
+    }
+    let direct = match ctx.master {
+        Some(_) => crate::operations::membership::admin_at(&build.server, &ctx.keys)?,
+        None => credentials::direct_client(&ctx.layout, &build.server)?,
+    };
+    // A worker may reach the masters only by another address. They are all upgraded before it.
+    if let Err(error) = fetch(&direct, to).await {
+        fetch(&ctx.node_client("keelson"), to)
+            .await
+            .ok()
+            .filter(|()| ctx.master.is_none())
+            .ok_or(error)?;
+    }
+    is_in(ctx, build, to)
+        .await?
+        .then_some(())
+        .ok_or_else(|| Failure::new("the program that the master has sent has another checksum"))
+}
+
+async fn fetch(client: &keelson_client::Client, to: &Path) -> Result<()> {
+    let (reading, writing) = (|| "fetch the master's program", || format!("write {}", to.display()));
+    delete::scratch(to)?;
+    let mut file = tokio::fs::OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o755)
+        .open(to)
+        .await
+        .context(writing)?;
+    let request = http::Request::get(PROGRAM_PATH)
+        .body(keelson_client::transport::empty())
+        .context(reading)?;
+    let mut body = tokio::time::timeout(SILENCE_MAX, client.request(request))
+        .await
+        .context(reading)?
+        .context(reading)?
+        .into_body();
+    while let Some(frame) = tokio::time::timeout(SILENCE_MAX, body.frame()).await.context(reading)? {
+        let bytes = frame.context(reading)?.into_data().unwrap_or_default();
+        file.write_all(&bytes).await.context(writing)?;
+    }
+    file.flush().await.and(file.sync_all().await).context(writing)
+}

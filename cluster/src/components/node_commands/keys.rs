@@ -1,0 +1,113 @@
+//! Puts the published keyring in force on this machine.
+
+use super::replace_process;
+use crate::components::{Context, credentials};
+use crate::host::api::{self, Pages};
+use crate::state::layout::Layout;
+use crate::state::pki::keyring::{self, Keyring};
+use keelson_client::Client;
+use keelson_kubelet::credentials::ClientCredentials;
+use keelson_machinery::meta;
+use keelson_pki::Certificate;
+use keelson_stdx::atomic::write_private;
+use keelson_stdx::failure::{Context as _, Failure, Result};
+use std::path::PathBuf;
+use std::time::Duration;
+
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Holds the name of the key with which this master has last rewritten all Secrets.
+pub fn rewritten_marker(layout: &Layout) -> PathBuf {
+    layout.pki().join("secrets-rewritten")
+}
+
+/// It does not return if the process has to start again.
+pub async fn take(ctx: &Context) -> Result<()> {
+    let has_changed = match &ctx.master {
+        Some(master) => as_master(ctx, &master.admin).await?,
+        None => tokio::time::timeout(RENEWAL_TIMEOUT, as_worker(ctx))
+            .await
+            .context(|| "renew the certificates (see `kubectl get csr`)")??,
+    };
+    if has_changed {
+        replace_process(ctx, None, "/dev/null".as_ref()).await
+    } else {
+        Ok(())
+    }
+}
+
+async fn as_master(ctx: &Context, admin: &Client) -> Result<bool> {
+    let latest = Keyring::latest(&ctx.layout, &keyring::published(admin).await?)?;
+    let has_changed = latest
+        != Keyring {
+            generation: latest.generation,
+            ..Keyring::load(&ctx.layout)?
+        };
+    latest.save(&ctx.layout)?;
+    let marker = rewritten_marker(&ctx.layout);
+    // Each master does this after its own change, so the last one finds what the others wrote meanwhile.
+    if let Some(writer) = latest
+        .writer(&ctx.state)
+        .filter(|writer| !has_changed && std::fs::read_to_string(&marker).ok().as_ref() != Some(writer))
+    {
+        write_private(&marker, b"")?;
+        rewrite_secrets(admin).await?;
+        write_private(&marker, writer.as_bytes())?;
+    }
+    Ok(has_changed)
+}
+
+/// An update without a change writes only a Secret that is under another key. One that fails does not stop the others.
+async fn rewrite_secrets(admin: &Client) -> Result<()> {
+    let (mut pages, mut outcome) = (Pages::new(admin, "/api/v1/secrets"), Ok(()));
+    while let Some(secrets) = pages.next().await? {
+        for secret in secrets {
+            let path = format!(
+                "/api/v1/namespaces/{}/secrets/{}",
+                meta::namespace(&secret),
+                meta::name(&secret)
+            );
+            match api::send(admin, http::Method::PUT, &path, Some(&secret)).await {
+                Err(error) if error.is_conflict() || error.is_not_found() => {}
+                sent => outcome = outcome.and(sent.map(drop).context(|| format!("rewrite {path}"))),
+            }
+        }
+    }
+    outcome
+}
+
+/// The CA's file changes last, so after a crash everything is done again.
+async fn as_worker(ctx: &Context) -> Result<bool> {
+    let (
+        Context {
+            layout, state, keys, ..
+        },
+        client,
+    ) = (ctx, ctx.node_client("keelson"));
+    let map = keyring::published(&client).await?;
+    let Some(bundle) = map["data"]["ca.crt"]
+        .as_str()
+        .filter(|bundle| std::fs::read_to_string(keys.ca()).ok().as_deref() != Some(bundle))
+    else {
+        return Ok(false);
+    };
+    let (authorities, serving) = (
+        Certificate::all_from_pem(bundle.as_bytes())?,
+        credentials::serving(layout, state),
+    );
+    let is_current = |path: PathBuf| {
+        Certificate::read(&path).is_ok_and(|leaf| authorities.first().is_some_and(|signer| leaf.is_signed_by(signer)))
+    };
+    if !is_current(serving.path()) {
+        serving.renew(&client).await?;
+    }
+    if !is_current(credentials::client_file(layout)) {
+        ClientCredentials::open(credentials::settings(layout, state))?
+            .renew()
+            .await?;
+    }
+    if !is_current(credentials::client_file(layout)) {
+        return Err(Failure::new("the masters do not sign with the published CA"));
+    }
+    write_private(&keys.ca(), bundle.as_bytes()).map(|()| true)
+}

@@ -1,0 +1,260 @@
+//! The cluster's process: `keelson up --foreground`.
+//!
+//! A first start that fails is undone. An upgrade or a change of settings that fails returns to what ran before. Any other
+//! start either stops before it has changed anything, or runs what it can and keeps trying.
+
+use super::{Cluster, Ended, Settings, credentials, machine};
+use crate::commands::UpArgs;
+use crate::components;
+use crate::host::kubeconfig::targets;
+use crate::host::progress::{self, Progress};
+use crate::host::{handover, lock, preflight, start_request, systemd};
+use crate::operations::up::{READY_TIMEOUT, launch, plan};
+use crate::operations::{down, join};
+use crate::state::config::Config;
+use crate::state::data::delete::{self, Attempt};
+use crate::state::data::{place, store, survey};
+use crate::state::layout::Layout;
+use crate::state::{State, pki};
+use keelson_stdx::atomic::write_private;
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::cell::Cell;
+use std::time::Duration;
+
+/// The `oom_score_adj` of the cluster's process and of containerd: the kernel ends any pod before them.
+const OOM_SCORE: i32 = -999;
+const RETRY: Duration = Duration::from_secs(1);
+
+/// What a machine whose Node was deleted is told.
+pub const REMOVED: &str = "this machine's Node was deleted, so it has stopped; its data is kept. The line of `keelson token \
+     create` (with --master for a master) brings it back, and `keelson down --purge` deletes it";
+
+/// Runs the cluster in this process until it is told to stop.
+pub fn run(layout: &Layout, args: &UpArgs) -> Result<()> {
+    preflight::root()?;
+    handover::receive()?;
+    if args.restore.is_some() && !args.report {
+        return Err(Failure::new(
+            "--restore does not go with --foreground: a service would restore at every start",
+        ));
+    }
+    let requested = start_request::take(layout)?;
+    // Then a command holds the lock for this start, or the process has run before.
+    let is_expected = requested.is_some() || components::has_restarted();
+    let config = (!is_expected)
+        .then(|| Config::load(layout, &args.settings, true))
+        .transpose()?;
+    if let Some(config) = config.as_ref().filter(|config| config.joins.is_some()) {
+        join::when_ready(layout, config, join::Then::Return)?;
+    }
+    let command = (!is_expected).then(|| lock::command(layout, "up")).transpose()?;
+    let command = match command.zip(config.as_ref()) {
+        Some((command, config)) if lock::holder(layout)?.is_some() && !systemd::is_service() => {
+            return crate::operations::up::apply(layout, args, config, command);
+        }
+        // A service takes the place of a process that was started by hand.
+        Some((command, _)) => down::end_process(layout).map(|()| Some(command))?,
+        None => None,
+    };
+    let _lock = handover::lock(|| lock::hold(layout))?;
+    drop(command);
+    keelson_process::logs::init(args.report);
+    let process = Process {
+        layout,
+        progress: Progress::new(progress::open(layout, !is_expected)?),
+        has_been_ready: Cell::new(false),
+    };
+    let outcome = process.start(config.as_ref(), requested).map_err(handover::roll_back);
+    outcome.inspect_err(|error| process.progress.failed(&error.to_string()))
+}
+
+struct Process<'a> {
+    layout: &'a Layout,
+    progress: Progress,
+    has_been_ready: Cell<bool>,
+}
+
+impl Process<'_> {
+    fn start(&self, config: Option<&Config>, requested: Option<State>) -> Result<()> {
+        config
+            .iter()
+            .flat_map(|config| &config.notes)
+            .for_each(|line| self.progress.step(line));
+        let (layout, was_requested) = (self.layout, requested.is_some());
+        let Some(known) = survey::state(layout)? else {
+            let attempt = Attempt::begin(layout);
+            let checked = preflight::machine().and_then(|()| survey::check_new(layout));
+            let state = checked.and_then(|()| match (requested, config) {
+                (Some(state), _) => Ok(state),
+                (None, Some(config)) => plan::state(None, config, true),
+                (None, None) => survey::existing(layout),
+            });
+            return match state.and_then(|state| self.run_with(state, true)) {
+                Err(error) if !self.has_been_ready.get() => {
+                    if let Err(error) = down::teardown(layout).and_then(|()| attempt.undo()) {
+                        tracing::error!(%error, "undo the start");
+                    }
+                    // A service that started again would lack the command's flags.
+                    Err(if was_requested { error.permanent() } else { error })
+                }
+                outcome => outcome,
+            };
+        };
+        known.log_format.unwrap_or_default().apply();
+        keelson_process::logs::use_file(&layout.log_file());
+        match preflight::machine() {
+            Err(error) if !handover::can_roll_back() => self.progress.step(&error.to_string()),
+            checked => checked?,
+        }
+        let state = match (requested, config) {
+            (Some(state), _) => state,
+            (None, Some(config)) if config.joins.is_none() => plan::state(Some(&known), config, true)?,
+            // The flags are older than the state file.
+            (None, _) => known,
+        };
+        self.run_with(state, false)
+    }
+
+    fn run_with(&self, mut state: State, is_first: bool) -> Result<()> {
+        let (layout, progress) = (self.layout, &self.progress);
+        state.log_format.unwrap_or_default().apply();
+        let keeps_trying = !is_first && !handover::can_roll_back();
+        progress.step("preparing the node: keys, cgroup, network, containerd");
+        survey::check_files(layout, &state)?;
+        if state.is_master() && !crate::operations::membership::is_changing(layout)? {
+            store::check(layout)?;
+        }
+        if !handover::in_progress() {
+            state.check_ports(None)?;
+        }
+        state.follow_addresses();
+        crate::host::proxies::put_in_force(&state);
+        let (settings, notes) = plan::settings(layout, &state)?;
+        notes.iter().for_each(|line| progress.step(line));
+        // The working directory could keep a file system from being unmounted.
+        std::env::set_current_dir("/").context(|| "change to /")?;
+        rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
+        layout.create()?;
+        place::link_folders(layout, &state)?;
+        keelson_process::logs::use_file(&layout.log_file());
+        plan::record(layout, &state)?;
+        // Settings that may be taken back are saved when they have worked.
+        if !handover::can_roll_back() {
+            self.tolerate(keeps_trying, state.save(layout))?;
+        }
+        self.prepare_keys(&state, keeps_trying)?;
+        // Before containerd, which inherits the score and gives no container a lower one.
+        keelson_process::memory::set_oom_score(OOM_SCORE);
+        self.tolerate(keeps_trying, machine::prepare(layout, &state))?;
+        for advice in crate::host::network::firewall_advice(layout, &state) {
+            advice.lines().for_each(|line| progress.step(line));
+        }
+        match self.serve(&state, settings, is_first, keeps_trying)? {
+            Ended::Stopped if is_first && !self.has_been_ready.get() => {
+                Err(Failure::new("stopped before it was ready"))
+            }
+            Ended::Stopped => Ok(()),
+            Ended::Removed => {
+                write_private(&layout.removed_marker(), b"")?;
+                down::stop_pods(layout, Some(&state), down::Pace::Graceful);
+                down::teardown(layout)?;
+                Err(Failure::new(REMOVED).permanent())
+            }
+        }
+    }
+
+    /// A machine that has run goes on without what has failed. Its components report it, and try again.
+    fn tolerate(&self, keeps_trying: bool, outcome: Result<()>) -> Result<()> {
+        match outcome {
+            Err(error) if keeps_trying => self.progress.step(&error.to_string()),
+            outcome => outcome?,
+        }
+        Ok(())
+    }
+
+    fn prepare_keys(&self, state: &State, keeps_trying: bool) -> Result<()> {
+        if state.is_master() {
+            let prepared = pki::prepare(self.layout, state)?;
+            prepared.warnings.iter().for_each(|line| self.progress.step(line));
+            return Ok(());
+        }
+        // Only a clock that is put right, or a join, ends this.
+        if let Err(error) = credentials::check_expiry(self.layout) {
+            if !keeps_trying {
+                return Err(error);
+            }
+            self.wait(&error);
+            while credentials::check_expiry(self.layout).is_err() {
+                std::thread::sleep(RETRY);
+            }
+        }
+        Ok(())
+    }
+
+    fn serve(&self, state: &State, settings: Settings, is_first: bool, keeps_trying: bool) -> Result<Ended> {
+        let threads = std::thread::available_parallelism().map_or(2, usize::from);
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(threads)
+            // Up to 16 compute for the API server's heavy requests, and one for each core loads its caches.
+            .max_blocking_threads(32 + threads)
+            .enable_all()
+            .build()
+            .context(|| "start the runtime")?;
+        runtime.block_on(async {
+            let cluster = components::start(self.layout, state, settings)?;
+            self.progress.step(if state.is_master() {
+                "starting the datastore, the API server, controllers, scheduler and node agent"
+            } else {
+                "starting the node agent, and waiting for a master"
+            });
+            let failure = async {
+                match self.become_ready(&cluster, state, is_first, keeps_trying).await {
+                    Ok(()) => std::future::pending().await,
+                    Err(failure) => failure,
+                }
+            };
+            cluster.run(failure).await
+        })
+    }
+
+    async fn become_ready(&self, cluster: &Cluster, state: &State, is_first: bool, keeps_trying: bool) -> Result<()> {
+        let mut reported = String::new();
+        while let Err(error) = cluster.wait_ready(READY_TIMEOUT).await {
+            if !keeps_trying {
+                return Err(error);
+            }
+            if std::mem::replace(&mut reported, error.to_string()) != reported {
+                self.wait(&error);
+            }
+            tokio::time::sleep(RETRY).await;
+        }
+        if handover::can_roll_back() {
+            state.save(self.layout)?;
+        }
+        if is_first {
+            crate::state::data::sync_disk(&self.layout.data)?;
+        }
+        self.has_been_ready.set(true);
+        let inboxes = [
+            Some(self.layout.image_archives()),
+            state.is_master().then(|| self.layout.applied_manifests()),
+        ];
+        let created = inboxes
+            .iter()
+            .flatten()
+            .try_for_each(std::fs::create_dir_all)
+            .context(|| "create the directories for images and manifests");
+        self.tolerate(true, created.and(place::mark(self.layout, state)))?;
+        let problems = targets::merge(self.layout, state, is_first);
+        problems.iter().for_each(|problem| tracing::warn!("{problem}"));
+        self.tolerate(true, delete::scratch(&self.layout.removed_marker()))?;
+        cluster.set_ready();
+        self.progress.ready();
+        Ok(())
+    }
+
+    fn wait(&self, why: &Failure) {
+        self.progress.waiting(&why.to_string());
+        handover::give_up(&launch::keeps_trying(&why.to_string()));
+    }
+}

@@ -1,0 +1,63 @@
+//! What a command leaves for the process that it starts or restarts. A service's command line cannot carry it.
+
+use crate::state::State;
+use crate::state::data::delete;
+use crate::state::layout::Layout;
+use keelson_stdx::atomic::write_private;
+use keelson_stdx::failure::{Context, Result};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+#[derive(Serialize, Deserialize)]
+struct Request {
+    state: State,
+    environment: BTreeMap<String, String>,
+}
+
+fn path(layout: &Layout) -> PathBuf {
+    layout.run.join("request.json")
+}
+
+/// Asks the next process to run with `state`, and with this one's level of logging.
+pub fn write(layout: &Layout, state: &State) -> Result<()> {
+    let names = ["KEELSON_LOG"].into_iter();
+    let request = Request {
+        state: state.clone(),
+        environment: names
+            .filter_map(|name| Some((name.into(), std::env::var(name).ok()?)))
+            .collect(),
+    };
+    layout.create_run()?;
+    write_private(
+        &path(layout),
+        &serde_json::to_vec(&request).context(|| "encode the settings")?,
+    )
+}
+
+/// Takes a request back that no process has taken.
+pub fn withdraw(layout: &Layout) -> Result<()> {
+    delete::scratch(&path(layout))
+}
+
+/// Takes the request, if there is one, and sets its variables. Call it before any thread starts.
+pub fn take(layout: &Layout) -> Result<Option<State>> {
+    let Ok(bytes) = std::fs::read(path(layout)) else {
+        return Ok(None);
+    };
+    withdraw(layout)?;
+    let request: Request = serde_json::from_slice(&bytes).context(|| format!("parse {}", path(layout).display()))?;
+    for (name, value) in request.environment {
+        // SAFETY: there is no other thread yet.
+        unsafe { std::env::set_var(name, value) };
+    }
+    Ok(Some(request.state))
+}
+
+/// Waits, within a bound, until a process that was asked to restart has taken the request.
+pub fn wait_until_taken(layout: &Layout) {
+    let began = std::time::Instant::now();
+    while path(layout).exists() && began.elapsed() < crate::operations::down::PROCESS_TIMEOUT {
+        std::thread::sleep(std::time::Duration::from_millis(10));
+    }
+}

@@ -1,0 +1,234 @@
+//! `keelson up --restore`. It prepares the data folder; the start that follows is an ordinary one.
+
+use super::manifest::Manifest;
+use crate::host::{control, preflight};
+use crate::operations::down;
+use crate::state::config::{Config, Keys};
+use crate::state::data::delete::{self, Attempt};
+use crate::state::data::{self, store, survey};
+use crate::state::layout::{Layout, private_dir};
+use crate::state::pki::{Pki, SHARED_FILES};
+use crate::state::{Role, State, version};
+use keelson_kvstore::archive;
+use keelson_print::println;
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+/// Clients may have seen later revisions than the snapshot's. They must be told to list again, and never see a
+/// revision twice.
+const REVISION_BUMP_MIN: u64 = 1_000_000_000;
+
+/// Restores a backup on a machine without this cluster, or what is damaged on one that has it, or a snapshot on a master
+/// that is down. What it replaces is kept.
+pub fn restore(layout: &Layout, file: &Path, passphrase_file: Option<&Path>, config: &Config) -> Result<()> {
+    preflight::machine()?;
+    let (source, args) = (
+        super::Source::open(layout, file, passphrase_file, Some(config))?,
+        &config.keys,
+    );
+    let name = &layout.name;
+    let is_ready = control::ask(layout).ok().flatten().is_some_and(|report| report.ready);
+    let known = State::load_or_copy(layout);
+    if !super::is_backup(source.path())? {
+        let state = known.ok_or_else(|| {
+            Failure::new(format!(
+                "{} is not a file of `keelson backup`; a snapshot alone lacks the cluster's keys",
+                file.display()
+            ))
+        })?;
+        if is_ready && survey::check_files(layout, &state).is_ok() {
+            return Err(Failure::new(format!(
+                "cluster {name:?} is up: run `keelson down` before a restore"
+            )));
+        }
+        return from_snapshot(layout, source.path(), &state);
+    }
+    let keys = Pki::of(layout);
+    let has_cluster = known.is_some() || survey::has_run(layout) || !data::entries(&layout.store()).is_empty();
+    let is_whole = |state: &State| {
+        State::load(layout).is_ok_and(|found| found.is_some())
+            && survey::check_files(layout, state).is_ok()
+            && SHARED_FILES.iter().all(|name| keys.check_shared(name).is_ok())
+    };
+    let exists = || {
+        Failure::new(format!(
+            "cluster {name:?} exists on this machine: restore on an empty one, or remove it and its volumes with `keelson down --purge`"
+        ))
+    };
+    if known
+        .as_ref()
+        .is_some_and(|state| !state.is_master() || (is_ready && is_whole(state)))
+    {
+        return Err(exists());
+    }
+    if !has_cluster {
+        survey::check_new(layout)?;
+    }
+    let (manifest, mut snapshot) = source.decrypt()?;
+    version::check_data(manifest.version.parse()?, version::own()?)?;
+    if !has_cluster {
+        return on_empty_machine(layout, &manifest, &mut snapshot, args);
+    }
+    let intact = Vec::from_iter(SHARED_FILES.into_iter().filter(|name| keys.check_shared(name).is_ok()));
+    let is_same = |name: &&str| fs::read(layout.pki().join(name)).ok() == manifest.file(&format!("pki/{name}"));
+    if !intact.is_empty() && !intact.iter().any(is_same) {
+        return Err(Failure::new(format!(
+            "{} is of another cluster than {name:?} on this machine",
+            file.display()
+        )));
+    }
+    down::stop_process(layout)?;
+    let has_store = store::verify(layout).is_ok();
+    if has_store && known.as_ref().is_some_and(is_whole) {
+        return Err(exists());
+    }
+    let state = known.map_or_else(|| lost_state(layout, &manifest), Ok)?;
+    if !has_store {
+        check_is_alone(layout, &state)?;
+        replace_store(layout, &state, &mut snapshot)?;
+    }
+    let is_damaged = |name: &str| {
+        (SHARED_FILES.contains(&name) && !intact.contains(&name))
+            || (name == "keyring.json" && crate::state::pki::keyring::Keyring::load(layout).is_err())
+    };
+    manifest.write_files(&layout.data, |name| name.strip_prefix("pki/").is_some_and(is_damaged))?;
+    if State::load(layout).is_err() {
+        data::keep_damaged(&layout.state_file())?;
+    }
+    version::replace_if_damaged(layout)?;
+    state.save(layout)?;
+    println!("  restored what was damaged from the backup of {}", manifest.created);
+    Ok(())
+}
+
+/// The state in the backup, if this machine has made it.
+fn lost_state(layout: &Layout, manifest: &Manifest) -> Result<State> {
+    let own = keelson_pki::Certificate::read(&Pki::of(layout).pair("kubelet").cert).ok();
+    if own.is_none_or(|own| own.hosts().contains(&manifest.state.node_name)) {
+        return Ok(manifest.state.clone());
+    }
+    Err(Failure::new(format!(
+        "the backup has the settings of master {:?}: use one that this machine has made",
+        manifest.state.node_name
+    )))
+}
+
+/// The state file comes last. Without it nothing starts, and a restore that was interrupted can be repeated.
+fn on_empty_machine(layout: &Layout, manifest: &Manifest, snapshot: &mut dyn Read, args: &Keys) -> Result<()> {
+    let (state, attempt) = (new_state(layout, manifest, args)?, Attempt::begin(layout));
+    let restored = private_dir(Path::new(crate::state::layout::DATA_ROOT))
+        .and_then(|()| private_dir(&layout.data))
+        .and_then(|()| stage_store(layout, &state, snapshot))
+        .and_then(|new| manifest.write_files(&layout.data, |_| true).map(|()| new))
+        .and_then(|new| store::replace(&layout.store(), &new, &aside(layout)))
+        .and_then(|()| state.save(layout));
+    if restored.is_err() {
+        return attempt.undo().and(restored);
+    }
+    println!(
+        "  restored the backup of {}; this machine is node {:?}",
+        manifest.created, state.node_name
+    );
+    Ok(())
+}
+
+/// The machine takes the place of the master that made the backup: its Node, pod ranges and API port.
+fn new_state(layout: &Layout, manifest: &Manifest, args: &Keys) -> Result<State> {
+    let (saved, mut flags) = (&manifest.state, args.machine.clone());
+    flags.node_name = Some(saved.node_name.clone());
+    if flags.api_port == 0 {
+        flags.api_port = saved.api_port;
+    }
+    let mut state = State::for_machine(saved.cluster.clone(), Role::Master, &flags, &saved.node_ips)?;
+    // A machine without a route uses its addresses in the pod ranges.
+    let links = state.link_ips().into_iter().zip(saved.link_ips());
+    for (ip, (first_node, this_node)) in state.node_ips.iter_mut().zip(links) {
+        if *ip == first_node {
+            *ip = this_node;
+        }
+    }
+    state.node_cidrs.clone_from(&saved.node_cidrs);
+    (state.snapshots, state.quota_bytes) = (saved.snapshots, saved.quota_bytes);
+    state.apiserver_args = manifest.apiserver_args(&layout.data);
+    // Its other settings name addresses and files of the old machine, and a drill must not write into its bucket.
+    (state.token, state.master.agent_token) = (saved.token.clone(), saved.master.agent_token.clone());
+    state
+        .master
+        .service_node_port_range
+        .clone_from(&saved.master.service_node_port_range);
+    state.with_flags(&args.cluster, &args.machine)
+}
+
+fn check_is_alone(layout: &Layout, state: &State) -> Result<()> {
+    if state.joined.is_none() && !crate::operations::membership::has_record(layout) {
+        return Ok(());
+    }
+    Err(Failure::new(
+        "only a cluster's single master restores its datastore in place. One of several is refilled by the line of `keelson \
+         token create --master`; to take all back, make a backup with `keelson backup --snapshot`, and restore that on an \
+         empty machine",
+    ))
+}
+
+fn from_snapshot(layout: &Layout, file: &Path, state: &State) -> Result<()> {
+    super::snapshot::verify(&mut super::open(file)?)?;
+    check_is_alone(layout, state)?;
+    down::stop_process(layout)?;
+    replace_store(layout, state, &mut super::open(file)?)
+}
+
+fn aside(layout: &Layout) -> PathBuf {
+    store::neighbour(&layout.store(), &format!("before-restore-{}", data::timestamp()))
+}
+
+fn replace_store(layout: &Layout, state: &State, snapshot: &mut dyn Read) -> Result<()> {
+    let aside = aside(layout);
+    store::replace(&layout.store(), &stage_store(layout, state, snapshot)?, &aside)?;
+    // Its Secrets may be under an older key, or under none.
+    let marker = crate::components::node_commands::keys::rewritten_marker(layout);
+    if marker.exists() {
+        keelson_stdx::atomic::write_private(&marker, b"")?;
+    }
+    println!("  restored the datastore");
+    if aside.exists() {
+        println!("  the previous one is in {}", aside.display());
+    }
+    Ok(())
+}
+
+/// Makes a datastore on the disk of the machine's own, and returns its folder.
+fn stage_store(layout: &Layout, state: &State, snapshot: &mut dyn Read) -> Result<PathBuf> {
+    let (new, file) = (
+        store::neighbour(&layout.store(), "restoring"),
+        layout.data.join("snapshot.part"),
+    );
+    delete::scratch(&new)?;
+    let unpacked = File::create(&file).and_then(|mut to| io::copy(snapshot, &mut to));
+    let created = unpacked
+        .context(|| "unpack the snapshot")
+        .and_then(|_| create_store(&file, true, &new, state));
+    delete::scratch(&file)?;
+    created
+        .or_else(|error| delete::scratch(&new).and(Err(error)))
+        .map(|()| new)
+}
+
+/// Makes the datastore of a single master in `folder`.
+pub fn create_store(snapshot: &Path, has_checksum: bool, folder: &Path, state: &State) -> Result<()> {
+    let now = jiff::Timestamp::now();
+    let wanted = archive::Restore {
+        file: snapshot.to_owned(),
+        skip_hash_check: !has_checksum,
+        name: state.node_name.clone(),
+        data_dir: folder.to_owned(),
+        initial_cluster: [(state.node_name.clone(), Vec::new())].into(),
+        // It gives the datastore a new id, so the former masters cannot take it for theirs.
+        token: now.as_nanosecond().to_string(),
+        // With the time in it, a second restore of the same file gets ahead of the first.
+        bump_revision: REVISION_BUMP_MIN.max(now.as_millisecond().unsigned_abs()),
+        ..Default::default()
+    };
+    archive::restore(&wanted).map(drop).context(|| "restore the datastore")
+}

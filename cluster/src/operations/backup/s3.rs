@@ -1,0 +1,158 @@
+//! Backups in S3. They are the files of `keelson backup`, named `KIND-NODE-TIME.backup`.
+
+use super::bucket::Bucket;
+use crate::host::api;
+use crate::operations::join::preset;
+use crate::state::config::table::MasterOptions;
+use crate::state::layout::Layout;
+use crate::state::{State, config, data};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use keelson_client::Client;
+use keelson_machinery::tree::{entries, text};
+use keelson_stdx::failure::{Context, Failure, Result};
+use serde_json::json;
+use std::fs::File;
+use std::io::Seek;
+
+const ENDING: &str = ".backup";
+
+/// Fails if the settings cannot work. S3 itself may be down at a start.
+pub fn check(state: &State) -> Result<()> {
+    if state.master.etcd_s3 && state.master.etcd_s3_config_secret.is_none() {
+        Bucket::new(&state.master, None)?;
+    }
+    if state.master.etcd_s3 {
+        passphrase(state).map(drop)
+    } else {
+        Ok(())
+    }
+}
+
+/// The passphrase of the backups that the settings make.
+pub fn passphrase(state: &State) -> Result<Vec<u8>> {
+    match (&state.master.backup_passphrase_file, &state.token) {
+        (Some(file), _) => super::passphrase::read(Some(file), false),
+        (None, Some(token)) => Ok(preset::split(token).1.into()),
+        (None, None) => Err(Failure::new(
+            "backups in S3 are encrypted: set `token` or `backup-passphrase-file`, and keep a copy elsewhere",
+        )),
+    }
+}
+
+/// The bucket of the settings and of their Secret, and how many scheduled backups it keeps.
+pub async fn open(state: &State, admin: Option<&Client>) -> Result<(Bucket, u16)> {
+    let (mut options, mut ca) = (MasterOptions::default(), None);
+    if let Some((name, admin)) = state.master.etcd_s3_config_secret.as_ref().zip(admin) {
+        let reading = || format!("Secret kube-system/{name}");
+        let secret = api::send(
+            admin,
+            http::Method::GET,
+            &format!("/api/v1/namespaces/kube-system/secrets/{name}"),
+            None,
+        )
+        .await
+        .context(reading)?;
+        for (key, value) in entries(&secret["data"]) {
+            match (
+                &**key,
+                String::from_utf8_lossy(&BASE64_STANDARD.decode(text(value)).unwrap_or_default()).trim(),
+            ) {
+                (_, "") => {}
+                ("etcd-s3-endpoint-ca", pem) => ca = Some(pem.to_owned()),
+                (_, value) if key.starts_with("etcd-s3-") => config::parse(&[format!("--{key}={value}")])
+                    .context(reading)?
+                    .master
+                    .apply(&mut options),
+                _ => return Err(format!("unknown key {key}")).context(reading),
+            }
+        }
+    }
+    let mut merged = json!(options);
+    keelson_machinery::patch::merge_patch(&mut merged, &json!(state.master));
+    let options: MasterOptions = serde_json::from_value(merged).context(|| "merge the settings of S3")?;
+    Ok((
+        Bucket::new(&options, ca.as_deref())?,
+        options.etcd_s3_retention.unwrap_or(state.snapshots.retention()),
+    ))
+}
+
+/// `KIND-NODE` and the time.
+fn split(name: &str) -> Option<(&str, &str)> {
+    name.strip_suffix(ENDING)?
+        .rsplit_once('-')
+        .filter(|(_, time)| time.ends_with('Z'))
+}
+
+/// The names and sizes of the backups, oldest first.
+pub async fn list(bucket: &Bucket) -> Result<Vec<(String, u64)>> {
+    let mut all = bucket.list().await?;
+    all.retain(|(name, _)| split(name).is_some());
+    all.sort_by_cached_key(|(name, _)| split(name).map(|(_, time)| time.to_owned()));
+    Ok(all)
+}
+
+/// Sends a backup of `snapshot`, and returns its URL. A scheduled one then replaces the oldest of this master.
+pub async fn save(
+    layout: &Layout,
+    state: &State,
+    admin: Option<&Client>,
+    snapshot: File,
+    is_scheduled: bool,
+) -> Result<String> {
+    let ((bucket, retention), copies) = (open(state, admin).await?, (layout.clone(), state.clone()));
+    let file = tokio::task::spawn_blocking(move || {
+        let (layout, state) = copies;
+        let mut file = tempfile::tempfile_in(&layout.data).context(|| "create a temporary file")?;
+        super::write(&layout, &state, &snapshot, &passphrase(&state)?, &mut file)?;
+        file.rewind().map(|()| file).context(|| "read the backup")
+    });
+    let series = format!(
+        "{}-{}",
+        if is_scheduled { "scheduled" } else { "manual" },
+        state.node_name
+    );
+    let new = format!("{series}-{}{ENDING}", data::timestamp());
+    bucket.put(&new, file.await.context(|| "encrypt the backup")??).await?;
+    let mut older = if is_scheduled { list(&bucket).await? } else { Vec::new() };
+    older.retain(|(name, _)| *name != new && split(name).is_some_and(|(found, _)| found == series));
+    older.truncate(older.len().saturating_sub(retention.saturating_sub(1).into()));
+    for (name, _) in older {
+        bucket.delete(&name).await?;
+    }
+    Ok(bucket.url(&new))
+}
+
+/// Downloads `latest`, `NAME` or `//BUCKET/FOLDER/NAME` to the cluster's disk.
+pub fn download(layout: &Layout, state: &State, mut name: &str) -> Result<tempfile::NamedTempFile> {
+    let (mut state, admin) = (state.clone(), api::local_client(layout, state).ok());
+    if let Some((bucket, key)) = name
+        .strip_prefix("//")
+        .map(|rest| rest.split_once('/').unwrap_or((rest, "")))
+    {
+        let (folder, last) = key.rsplit_once('/').unwrap_or(("", key));
+        (state.master.etcd_s3_bucket, state.master.etcd_s3_folder, name) =
+            (Some(bucket.into()), Some(folder.into()), last);
+    }
+    let near = layout
+        .data
+        .ancestors()
+        .find(|folder| folder.exists())
+        .unwrap_or(&layout.data);
+    let file = tempfile::NamedTempFile::new_in(near).context(|| "create a temporary file")?;
+    api::block_on(async {
+        let (bucket, _) = open(&state, admin.as_ref()).await?;
+        let name = match name {
+            "" | "latest" => {
+                list(&bucket)
+                    .await?
+                    .pop()
+                    .ok_or_else(|| format!("there is no backup in {}", bucket.url("")))?
+                    .0
+            }
+            name => name.to_owned(),
+        };
+        keelson_print::println!("  downloading {}", bucket.url(&name));
+        bucket.get(&name, file.as_file()).await
+    })?;
+    Ok(file)
+}

@@ -1,0 +1,68 @@
+//! Snapshots of the running datastore, as `etcdctl snapshot save` writes them.
+
+use crate::host::control::EtcdAccess;
+use keelson_grpc::Dialer;
+use keelson_net::client::Route;
+use keelson_net::tls::{self, IdentitySource};
+use keelson_proto::etcdserverpb::kv_client::KvClient;
+use keelson_proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use keelson_proto::etcdserverpb::{RangeRequest, SnapshotRequest};
+use keelson_stdx::failure::{Context, Failure, Result};
+use ring::digest::{self, SHA256, SHA256_OUTPUT_LEN};
+use std::fs::File;
+use std::io::{self, Read};
+use std::time::Duration;
+use tokio::io::AsyncWriteExt;
+use tonic::transport::Endpoint;
+
+/// How long the datastore may be silent.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Writes a snapshot into `file` and syncs it. Returns whether it is known to have all acknowledged writes.
+pub async fn save(access: &EtcdAccess, file: &File) -> Result<bool> {
+    let identity = IdentitySource::watch(&access.cert, &access.key)?;
+    let tls = tls::client_config(&Default::default(), Some(identity), tls::trust_file(&access.ca)?);
+    let asking = || format!("get a snapshot from the datastore at {}", access.endpoint);
+    let route = Route::for_url(&access.endpoint, Some(tls)).context(asking)?;
+    let endpoint = Endpoint::from_static("http://localhost").timeout(TIMEOUT);
+    let channel = Dialer::tcp(route).connect(endpoint).await.context(asking)?;
+    // A linearizable read makes this member catch up. Without a majority it fails, but a snapshot is still valuable.
+    let barrier = RangeRequest {
+        key: "/".into(),
+        ..Default::default()
+    };
+    let current = KvClient::new(channel.clone()).range(barrier).await.is_ok();
+    let mut stream = MaintenanceClient::new(channel)
+        .snapshot(SnapshotRequest {})
+        .await
+        .context(asking)?
+        .into_inner();
+
+    let writing = || "write the snapshot";
+    let mut file = tokio::fs::File::from_std(file.try_clone().context(writing)?);
+    while let Some(part) = tokio::time::timeout(TIMEOUT, stream.message())
+        .await
+        .context(asking)?
+        .context(asking)?
+    {
+        file.write_all(&part.blob).await.context(writing)?;
+    }
+    file.flush().await.context(writing)?;
+    file.sync_all().await.context(writing).map(|()| current)
+}
+
+/// Checks the SHA-256 at the end of a snapshot, and returns the snapshot's size.
+pub fn verify(input: &mut dyn Read) -> Result<u64> {
+    let (mut hash, mut tail, mut size) = (digest::Context::new(&SHA256), Vec::new(), 0);
+    while let count @ 1.. = io::copy(&mut input.take(1 << 20), &mut tail).context(|| "read the snapshot")? {
+        size += count;
+        let held = tail.split_off(tail.len().saturating_sub(SHA256_OUTPUT_LEN));
+        hash.update(&std::mem::replace(&mut tail, held));
+    }
+    if hash.finish().as_ref() != tail {
+        return Err(Failure::new(
+            "the snapshot's checksum is wrong: it is truncated, damaged, or no snapshot",
+        ));
+    }
+    Ok(size)
+}

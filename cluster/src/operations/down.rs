@@ -1,0 +1,178 @@
+//! `keelson down`: ends the pods, and takes back what `up` made in the kernel, whether its process lives or was killed.
+
+use crate::commands::NameArgs;
+use crate::host::api::block_on;
+use crate::host::kubeconfig::targets;
+use crate::host::{cgroups, containerd, control, lock, network, pods, requests, standard_paths, systemd};
+use crate::state::State;
+use crate::state::data::delete::{self, Asked, PurgeFlag};
+use crate::state::data::{self, mounts};
+use crate::state::layout::Layout;
+use keelson_print::{eprintln, println};
+use keelson_stdx::failure::{Failure, Result};
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+/// How long the cluster's process may take to end.
+pub const PROCESS_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(clap::Args)]
+pub struct DownArgs {
+    #[command(flatten)]
+    name: NameArgs,
+    #[command(flatten)]
+    purge: PurgeFlag,
+    /// Run no preStop hook, and kill containers 2 s after SIGTERM
+    #[arg(long)]
+    now: bool,
+}
+
+/// How much time pods get.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Pace {
+    /// Their hooks and grace periods.
+    Graceful,
+    Now,
+}
+
+pub fn run(args: &DownArgs) -> Result<()> {
+    let (layout, name) = (&Layout::new(&args.name.name)?, &args.name.name);
+    let _lock = lock::command(layout, "down")?;
+    if !layout.data.exists() && !layout.run.exists() {
+        return Err(Failure::new(format!("there is no cluster {name:?}")));
+    }
+    // A damaged state file must not keep anybody from stopping.
+    let state = State::load_or_copy(layout);
+    stop(
+        layout,
+        state.as_ref(),
+        if args.now { Pace::Now } else { Pace::Graceful },
+    )?;
+    let Some(asked) = args.purge.asked() else {
+        if layout.removed_marker().exists() {
+            println!("cluster {name:?} is down; {}", crate::components::process::REMOVED);
+        } else {
+            println!("cluster {name:?} is down; its data is kept: `keelson up --name {name}` brings it back");
+        }
+        return Ok(());
+    };
+    purge(layout, state.as_ref(), asked)?;
+    match state.filter(|state| state.joined.is_some()) {
+        Some(State { node_name, .. }) => println!(
+            "cluster {name:?} is gone from this machine; if its Node is left, run `kubectl delete node {node_name}`"
+        ),
+        None => println!("cluster {name:?} is gone"),
+    }
+    Ok(())
+}
+
+/// Stops everything and keeps the data. The caller holds the commands' lock.
+pub fn stop(layout: &Layout, state: Option<&State>, pace: Pace) -> Result<()> {
+    kill_if_hung(layout)?;
+    // The API, DNS and Services serve until the pods have ended, whose hooks may need them.
+    let held = requests::hold_pods(layout);
+    if held.is_none() {
+        stop_process(layout)?;
+    }
+    stop_pods(layout, state, pace);
+    stop_process(layout)?;
+    drop(held);
+    let _process = lock::hold(layout)?;
+    teardown(layout)
+}
+
+/// Ends the cluster's process, and keeps systemd from starting it again. Containers keep running.
+pub fn stop_process(layout: &Layout) -> Result<()> {
+    if lock::holder(layout)?.is_some() {
+        println!("stopping the cluster's process");
+    }
+    kill_if_hung(layout)?;
+    systemd::stop(&layout.name)?;
+    end_process(layout)
+}
+
+/// Kills a process that does not answer, since it would not stop in good order either. That costs no acknowledged write.
+pub fn kill_if_hung(layout: &Layout) -> Result<()> {
+    let Some(pid) = lock::holder(layout)?.filter(|_| control::ask(layout).is_err()) else {
+        return Ok(());
+    };
+    println!("killing the cluster's process, which does not answer");
+    containerd::end(pid, Duration::ZERO)?;
+    // It would start the process again in a moment.
+    systemd::stop(&layout.name)
+}
+
+/// Ends the process that holds the cluster's lock, if one does.
+pub fn end_process(layout: &Layout) -> Result<()> {
+    let Some(pid) = lock::holder(layout)? else {
+        return Ok(());
+    };
+    containerd::end(pid, PROCESS_TIMEOUT)
+}
+
+/// Ends the pods. No kubelet may run. What is left afterwards, [`teardown`] kills.
+pub fn stop_pods(layout: &Layout, state: Option<&State>, pace: Pace) {
+    if containerd::running(layout).is_none() && containerd::shims(layout).is_empty() {
+        return;
+    }
+    let (time_max, blind_grace) = match pace {
+        Pace::Graceful => (Duration::MAX, pods::DEFAULT_GRACE),
+        Pace::Now => (Duration::ZERO, pods::GRACE_MIN),
+    };
+    println!(
+        "stopping containers{}",
+        if time_max.is_zero() {
+            ""
+        } else {
+            " (`keelson down --now` does not wait)"
+        }
+    );
+    let node_ip = state.map_or(Ipv4Addr::LOCALHOST.into(), State::node_ip);
+    // Shims outlive a killed containerd, and only a containerd can run hooks in them.
+    let stopped = containerd::ensure_running(layout)
+        .and_then(|()| block_on(pods::stop_all(layout, node_ip, time_max, &|line| println!("  {line}"))));
+    if let Err(error) = stopped {
+        eprintln!("keelson: {error}");
+        println!("  sending SIGTERM to what is left (up to {} s)", blind_grace.as_secs());
+        pods::terminate(layout, blind_grace);
+    }
+}
+
+/// Removes containers, containerd, mounts, cgroups, links and rules. What is already gone is no failure. The caller holds
+/// the lock of the cluster's process.
+pub fn teardown(layout: &Layout) -> Result<()> {
+    let daemon = containerd::running(layout);
+    if daemon.is_some()
+        && let Err(error) = containerd::remove_all(layout)
+    {
+        tracing::warn!(%error, "remove the containers; killing what is left");
+    }
+    containerd::stop(layout)?;
+    if let Some(group) = daemon.and_then(rustix::process::Pid::from_raw) {
+        // CNI plugins that are still at work. Usually there are none, and this fails.
+        let _ = rustix::process::kill_process_group(group, rustix::process::Signal::KILL);
+    }
+    network::remove_pod_links(layout);
+    for pid in cgroups::processes(&layout.cgroup_parent()) {
+        containerd::end(pid, Duration::ZERO)?;
+    }
+    standard_paths::unmount(layout)?;
+    mounts::unmount_own(layout)?;
+    data::entries(&layout.container_logs())
+        .iter()
+        .try_for_each(|link| delete::scratch(link))?;
+    cgroups::remove(&layout.cgroup_parent())?;
+    network::remove(layout)?;
+    delete::scratch(&layout.run)?;
+    delete::if_empty(crate::state::layout::RUN_ROOT.as_ref());
+    Ok(())
+}
+
+/// Deletes a stopped cluster: its service, which would create a new one at the next boot, its contexts and its data.
+pub fn purge(layout: &Layout, state: Option<&State>, asked: Asked) -> Result<()> {
+    systemd::remove(&layout.name)?;
+    for problem in state.map(|state| targets::remove(layout, state)).unwrap_or_default() {
+        eprintln!("keelson: {problem}");
+    }
+    delete::cluster(layout, asked)
+}

@@ -1,0 +1,250 @@
+//! What another cluster's datastore holds, and what of it needs a hand.
+
+use ipnet::IpNet;
+use keelson_kinds::{Kind, stored};
+use keelson_machinery::meta;
+use keelson_machinery::tree::{items, strings, text};
+use keelson_proto::mvccpb::KeyValue;
+use keelson_stdx::failure::{Context, Result};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+const LOCAL_DATA: &str =
+    "the data of these volumes is not copied: keep it at its path, which the uninstaller of k3s may delete";
+const OTHER_CNI: &str =
+    "a CNI: to keep it, import with `--pod-network none --disable-network-policy`; otherwise delete it at once";
+/// Workloads that do what is built in, by the start of their names.
+const ADD_ONS: [(&str, &str); 10] = [
+    (
+        "kube-proxy",
+        "Services are built in: delete it, or import with `--disable-kube-proxy`",
+    ),
+    (
+        "coredns",
+        "DNS is built in, and reads the same ConfigMaps: delete it, or import with `--disable coredns`",
+    ),
+    (
+        "traefik",
+        "it needs the ports of the built-in ingress: import with `--disable ingress`, or delete it with its Service and IngressClass",
+    ),
+    ("svclb-", "the load balancer is built in: delete it"),
+    (
+        "metrics-server",
+        "`kubectl top` is built in: keep it, or delete it with its APIService",
+    ),
+    ("kube-flannel", OTHER_CNI),
+    ("calico-node", OTHER_CNI),
+    ("cilium", OTHER_CNI),
+    ("canal", OTHER_CNI),
+    ("weave-net", OTHER_CNI),
+];
+/// The bookkeeping of k3s, kine and the compactor.
+const OF_KINE: [&str; 4] = ["gap-", "/bootstrap/", "compact_rev_key", "k3s/"];
+/// What the old masters have kept about themselves, also if they were Keelson's.
+const LEFT_OUT: [&str; 7] = [
+    "masterleases",
+    "peerserverleases",
+    "health",
+    "keelson-journal",
+    "configmaps/kube-system/keelson-cluster",
+    "configmaps/kube-system/keelson-keys",
+    "configmaps/kube-system/keelson-masters",
+];
+
+#[derive(Default)]
+pub struct Survey {
+    /// How many objects each resource has.
+    pub counts: BTreeMap<String, usize>,
+    /// The objects that each piece of advice is for.
+    pub advice: BTreeMap<&'static str, BTreeSet<String>>,
+    /// The pod ranges of each Node.
+    pub nodes: BTreeMap<String, Vec<IpNet>>,
+    pub node_addresses: BTreeSet<String>,
+    pub role_label_value: Option<String>,
+    pub service_cidrs: Vec<IpNet>,
+    /// The addresses of the Services `kubernetes` and `kube-dns`.
+    pub api_ips: Vec<String>,
+    pub dns_ips: Vec<String>,
+    /// `networking` of kubeadm's ClusterConfiguration.
+    pub kubeadm: Value,
+    /// What pods were told to trust.
+    pub root_ca: Option<String>,
+    /// The `PROVIDER:VERSION:KEY` of encrypted values.
+    pub encryption: BTreeSet<String>,
+    /// The names that k3s has served its API under.
+    pub names: Vec<String>,
+    definitions: BTreeSet<String>,
+    others: BTreeMap<String, usize>,
+}
+
+fn ranges(list: &Value) -> Vec<IpNet> {
+    strings(list).iter().flat_map(|range| range.parse()).collect()
+}
+
+fn kind_of(key: &str) -> Option<&'static Kind> {
+    let is_stored_here = |kind: &&std::sync::Arc<Kind>| {
+        key.strip_prefix(kind.storage_prefix.trim_matches('/'))
+            .is_some_and(|rest| rest.starts_with('/'))
+    };
+    keelson_kinds::built_in()
+        .iter()
+        .find(is_stored_here)
+        .map(|kind| &**kind)
+}
+
+impl Survey {
+    /// Notes a record, and returns it as it is to be stored, if it is.
+    pub fn take(&mut self, mut record: KeyValue) -> Result<Option<KeyValue>> {
+        let whole = String::from_utf8_lossy(&record.key).into_owned();
+        let Some(key) = whole.strip_prefix("/registry/") else {
+            if !whole.is_empty() && !OF_KINE.iter().any(|start| whole.starts_with(start)) {
+                self.advise("these keys are no objects of Kubernetes, and are left out", whole);
+            }
+            return Ok(None);
+        };
+        if LEFT_OUT
+            .iter()
+            .any(|start| std::path::Path::new(key).starts_with(start))
+        {
+            return Ok(None);
+        }
+        let is_encrypted = record.value.starts_with(b"k8s:enc:");
+        if is_encrypted {
+            let parts = record.value.splitn(6, |byte| *byte == b':').skip(2).take(3);
+            self.encryption
+                .insert(Vec::from_iter(parts.map(String::from_utf8_lossy)).join(":"));
+        }
+        let Some(kind) = kind_of(key) else {
+            self.other(key, &record.value);
+            return Ok(Some(record));
+        };
+        *self.counts.entry(kind.plural.to_string()).or_default() += 1;
+        match stored::decode(kind, &record.value, record.mod_revision.unsigned_abs()) {
+            _ if is_encrypted => {}
+            Ok(mut node) if kind.plural == "nodes" && node["metadata"].is_object() => {
+                self.node(&mut node);
+                record.value = stored::to_bytes(kind, node)
+                    .context(|| format!("encode {whole}"))?
+                    .into();
+            }
+            Ok(object) => self.inspect(&kind.plural, &object),
+            Err(_) => self.advise(
+                "these objects cannot be read; they are kept, and `keelson status` will list them",
+                whole,
+            ),
+        }
+        Ok(Some(record))
+    }
+
+    /// Call it after the last record.
+    pub fn finish(&mut self) {
+        for (resource, count) in std::mem::take(&mut self.others) {
+            match resource.as_str() {
+                "helmcharts.helm.cattle.io" => self.advise(
+                    "nothing acts on HelmCharts: manage their releases with Helm, or deploy helm-controller",
+                    resource.clone(),
+                ),
+                _ if self.definitions.contains(&resource) => {}
+                _ => self.advise(
+                    "these resources are not served; their objects are kept in the datastore",
+                    resource.clone(),
+                ),
+            }
+            self.counts.insert(resource, count);
+        }
+    }
+
+    pub fn advise(&mut self, advice: &'static str, subject: String) {
+        self.advice.entry(advice).or_default().insert(subject);
+    }
+
+    fn other(&mut self, key: &str, value: &[u8]) {
+        match key.split('/').collect::<Vec<_>>()[..] {
+            // Before 1.33 only this record has the range of Services.
+            ["ranges", "serviceips"] if self.service_cidrs.is_empty() => {
+                let text = String::from_utf8_lossy(value);
+                self.service_cidrs.extend(
+                    text.split(|c: char| !c.is_ascii_graphic() || c == '"')
+                        .find_map(|word| word.parse::<IpNet>().ok()),
+                );
+            }
+            ["ranges", ..] | [] => {}
+            [group, plural, ..] if group.contains('.') => {
+                *self.others.entry(format!("{plural}.{group}")).or_default() += 1
+            }
+            [plural, ..] => *self.others.entry(plural.into()).or_default() += 1,
+        }
+    }
+
+    fn node(&mut self, node: &mut Value) {
+        self.nodes
+            .insert(meta::name(node).into(), ranges(&node["spec"]["podCIDRs"]));
+        self.node_addresses.extend(
+            items(&node["status"]["addresses"])
+                .iter()
+                .map(|entry| text(&entry["address"]).to_owned()),
+        );
+        if let Some(value) = meta::label(node, crate::operations::membership::LABEL).filter(|value| !value.is_empty()) {
+            self.role_label_value = Some(value.into());
+        }
+        // The controller that would remove them is part of k3s.
+        if let Some(finalizers) = node.pointer_mut("/metadata/finalizers").and_then(Value::as_array_mut) {
+            finalizers.retain(|name| !text(name).starts_with("wrangler.cattle.io/"));
+        }
+        keelson_machinery::patch::merge_patch(
+            node,
+            &serde_json::json!({"metadata": {"resourceVersion": null, "annotations": {(super::IMPORTED): ""}}}),
+        );
+    }
+
+    fn inspect(&mut self, plural: &str, object: &Value) {
+        let (namespace, name, spec) = (meta::namespace(object), meta::name(object), &object["spec"]);
+        let subject = [plural, namespace, name]
+            .into_iter()
+            .filter(|part| !part.is_empty())
+            .collect::<Vec<_>>()
+            .join("/");
+        match (plural, namespace, name) {
+            ("servicecidrs", _, "kubernetes") => self.service_cidrs = ranges(&spec["cidrs"]),
+            ("services", "default", "kubernetes") => self.api_ips = strings(&spec["clusterIPs"]),
+            ("services", "kube-system", "kube-dns") => self.dns_ips = strings(&spec["clusterIPs"]),
+            ("configmaps", "kube-system", "kube-root-ca.crt") => {
+                self.root_ca = Some(text(&object["data"]["ca.crt"]).into())
+            }
+            ("configmaps", "kube-system", "kubeadm-config") => {
+                self.kubeadm = keelson_yaml::parse(text(&object["data"]["ClusterConfiguration"]).as_bytes())
+                    .unwrap_or_default()["networking"]
+                    .clone();
+            }
+            ("secrets", "kube-system", "k3s-serving") => {
+                let all = keelson_machinery::tree::entries(&object["metadata"]["annotations"]);
+                self.names = all
+                    .filter(|(key, _)| key.starts_with("listener.cattle.io/cn-"))
+                    .map(|(_, name)| text(name).into())
+                    .collect();
+            }
+            ("customresourcedefinitions", ..) => drop(self.definitions.insert(name.into())),
+            ("deployments" | "daemonsets", ..) => {
+                if let Some((_, advice)) = ADD_ONS.iter().find(|(start, _)| name.starts_with(start)) {
+                    self.advise(advice, subject);
+                }
+            }
+            ("persistentvolumes", ..) => {
+                if let Some(path) = spec["hostPath"]["path"].as_str().or(spec["local"]["path"].as_str()) {
+                    self.advise(LOCAL_DATA, format!("{subject} ({path})"));
+                }
+            }
+            ("validatingwebhookconfigurations" | "mutatingwebhookconfigurations", ..)
+                if items(&object["webhooks"])
+                    .iter()
+                    .any(|hook| hook["failurePolicy"] != "Ignore") =>
+            {
+                self.advise(
+                    "these webhooks refuse what they match until their pods run again",
+                    subject,
+                );
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Tells the user what an import would do, and refuses one that would lose something.
+
+use super::keys::Keys;
+use super::report::Survey;
+use crate::state::config::Config;
+use crate::state::{ClusterFlags, comma_separated};
+use keelson_print::println;
+use keelson_stdx::failure::{Failure, Result};
+
+const EXAMPLES_MAX: usize = 20;
+
+/// Prints what carries over and what needs a hand. `node` is this machine's name.
+pub fn print(survey: &mut Survey, keys: &Keys, flags: &ClusterFlags, node: &str) {
+    println!("These objects carry over, with their uids:");
+    survey
+        .counts
+        .iter()
+        .for_each(|(resource, count)| println!("  {count:>7}  {resource}"));
+    println!(
+        "\nSo do kubeconfigs and ServiceAccount tokens, by the keys in {}, and these settings:",
+        keys.dir.display()
+    );
+    for (key, value) in [
+        ("cluster-cidr", comma_separated(&flags.cluster_cidr)),
+        ("service-cidr", comma_separated(&flags.service_cidr)),
+        (
+            "cluster-domain",
+            flags.options.cluster_domain.clone().flatten().unwrap_or_default(),
+        ),
+        ("tls-san", flags.tls_san.clone().unwrap_or_default().join(",")),
+    ]
+    .iter()
+    .filter(|(_, value)| !value.is_empty())
+    {
+        println!("  {key}: {value}");
+    }
+    println!(
+        "This machine {} Node {node:?}.",
+        if survey.nodes.contains_key(node) {
+            "takes over"
+        } else {
+            "becomes the new"
+        }
+    );
+    for name in survey.nodes.clone().into_keys().filter(|name| name != node) {
+        survey.advise(
+            "join these machines under their names, or delete their Nodes; after five minutes their pods move",
+            name,
+        );
+    }
+    println!("\nThis needs a hand:\n  - images are pulled again, and containers start again");
+    let settings = if keys.is_k3s {
+        "copy config.yaml and registries.yaml to /etc/keelson"
+    } else {
+        "pass your own, a service-account-issuer too, with --kube-apiserver-arg and its like"
+    };
+    println!("  - the components' flags are not in the datastore: {settings}");
+    for (advice, subjects) in &survey.advice {
+        println!("  - {advice}");
+        subjects
+            .iter()
+            .take(EXAMPLES_MAX)
+            .for_each(|subject| println!("      {}", subject.escape_debug()));
+        if subjects.len() > EXAMPLES_MAX {
+            println!("      and {} more", subjects.len() - EXAMPLES_MAX);
+        }
+    }
+}
+
+/// Fails if credentials or Secrets would be lost.
+pub fn check(survey: &Survey, keys: &Keys, config: &Config) -> Result<()> {
+    if survey
+        .root_ca
+        .as_ref()
+        .is_some_and(|bundle| !bundle.is_empty() && !keys.is_in(bundle))
+    {
+        return Err(Failure::new(format!(
+            "the CA in {} is not that of this datastore: pass the right --pki",
+            keys.dir.display()
+        )));
+    }
+    let file = config
+        .keys
+        .kube_apiserver_arg
+        .iter()
+        .find_map(|arg| arg.strip_prefix("encryption-provider-config="));
+    let providers = file.map_or_else(
+        || Ok(comma_separated(&keys.providers)),
+        |file| crate::state::config::read_text(file.as_ref()),
+    )?;
+    match survey
+        .encryption
+        .iter()
+        .find(|used| !providers.contains(used.rsplit(':').next().unwrap_or_default()))
+    {
+        Some(used) => Err(Failure::new(format!(
+            "objects are encrypted with {used}: pass the old cluster's file with `--kube-apiserver-arg encryption-provider-config=FILE`"
+        ))),
+        None => Ok(()),
+    }
+}

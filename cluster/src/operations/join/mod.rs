@@ -1,0 +1,306 @@
+//! `keelson join`, and the commands around it: `token`, `leave` and `convert`.
+//!
+//! A join checks what it can before it writes anything, and undoes its own writes when it fails or is interrupted. One
+//! that is killed may leave a Node, which the next attempt names. On a machine that has joined before, it [`mend`]s.
+
+pub mod access;
+pub mod checks;
+pub mod discovery;
+pub mod enroll;
+pub mod preset;
+pub mod repair;
+pub mod tokens;
+
+use super::membership::join::Shared;
+use super::up::{self, plan};
+use super::{down, membership};
+use crate::commands::NameArgs;
+use crate::components;
+use crate::host::{api, lock, preflight};
+use crate::state::config::{Config, Given};
+use crate::state::data::{self, delete, survey};
+use crate::state::layout::Layout;
+use crate::state::{MachineFlags, Role, State, token};
+use discovery::Found;
+use keelson_client::Client;
+use keelson_print::{eprintln, println};
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::time::Duration;
+pub use token::Token;
+
+/// A master may restart while many machines join.
+const ATTEMPTS: usize = 3;
+const RETRY: Duration = Duration::from_secs(2);
+
+#[derive(clap::Args)]
+pub struct JoinArgs {
+    /// The API server of a master (default: --server)
+    #[arg(value_name = "HOST:PORT")]
+    address: Option<String>,
+    /// From `keelson token create` (default: --token)
+    #[arg(value_name = "TOKEN")]
+    secret: Option<String>,
+    #[command(flatten)]
+    name: NameArgs,
+    #[command(flatten)]
+    settings: Given,
+}
+
+/// What follows when the machine has its credentials.
+#[derive(Clone, Copy)]
+pub enum Then {
+    Start {
+        without_systemd: bool,
+    },
+    /// The caller is the cluster's process.
+    Return,
+}
+
+/// The master to join, and this machine's flags.
+struct Target {
+    address: String,
+    machine: MachineFlags,
+}
+
+impl Target {
+    /// Also returns the token's text.
+    fn new(config: &Config) -> Result<(Target, String)> {
+        let keys = config.keys.clone();
+        let (address, text) = keys
+            .server
+            .zip(keys.token.flatten())
+            .ok_or_else(|| Failure::new("a join needs `server` and `token`, or the line of `keelson token create`"))?;
+        Ok((
+            Target {
+                address,
+                machine: keys.machine,
+            },
+            text,
+        ))
+    }
+}
+
+/// Returns when this machine is a Ready node.
+pub fn run(args: &JoinArgs) -> Result<()> {
+    let (began, layout, mut given) = (
+        std::time::Instant::now(),
+        Layout::new(&args.name.name)?,
+        args.settings.clone(),
+    );
+    args.address.iter().for_each(|address| given.set("server", address));
+    args.secret.iter().for_each(|secret| given.set("token", secret));
+    let (config, then) = (
+        Config::load(&layout, &given, false)?,
+        Then::Start { without_systemd: false },
+    );
+    if config.joins.is_some() {
+        config.notes.iter().for_each(|line| println!("  {line}"));
+        if args.address.is_none() {
+            return when_ready(&layout, &config, then);
+        }
+    }
+    let (target, text) = Target::new(&config)?;
+    let token = api::block_on(preset::resolve(&target.address, &text, config.role))?;
+    let _lock = lock::command(&layout, "join")?;
+    let state = match State::load_or_copy(&layout) {
+        Some(state) => repair::run(&layout, &state, &target, &token, &config)?,
+        None => api::block_on(async { prepare(&layout, &target, &token, &config, then).await?.finish().await })?,
+    };
+    report(&layout, &state, began);
+    Ok(())
+}
+
+/// Joins a new machine as soon as its master serves, however long that takes.
+pub fn when_ready(layout: &Layout, config: &Config, then: Then) -> Result<()> {
+    preflight::machine()?;
+    survey::state(layout)?;
+    let (began, (target, text)) = (std::time::Instant::now(), Target::new(config)?);
+    api::block_on(async {
+        for attempt in 1.. {
+            let token = tokio::select! {
+            token = preset::wait_for_master(&target.address, &text, config.role) => token?,
+            signal = components::signalled() => return signal.and(Err(Failure::new("interrupted"))),
+            };
+            let _lock = lock::command(layout, "join")?;
+            if layout.state_file().exists() {
+                println!("another command has joined this machine meanwhile");
+                break;
+            }
+            match prepare(layout, &target, &token, config, then).await?.finish().await {
+                Ok(state) if matches!(then, Then::Start { .. }) => report(layout, &state, began),
+                Ok(_) => {}
+                Err(error) if attempt == ATTEMPTS || error.is_permanent() => return Err(error),
+                Err(error) => {
+                    println!("  {error}; trying again");
+                    tokio::time::sleep(RETRY).await;
+                    continue;
+                }
+            }
+            break;
+        }
+        Ok(())
+    })
+}
+
+fn report(layout: &Layout, state: &State, began: std::time::Instant) {
+    println!(
+        "node {:?} has joined: {} after {:.1} s",
+        state.node_name,
+        state.outcome(),
+        began.elapsed().as_secs_f64()
+    );
+    let warnings = crate::host::kubeconfig::targets::merge(layout, state, true);
+    warnings.iter().for_each(|warning| println!("  {warning}"));
+}
+
+/// Fails unless the folder, which has no state file, may become that of a new node. Volumes and other files stay.
+fn check_folder(layout: &Layout, token: &Token) -> Result<()> {
+    if lock::holder(layout)?.is_some() || !crate::host::containerd::shims(layout).is_empty() {
+        let file = layout.state_file();
+        return Err(Failure::new(format!(
+            "{} is missing or damaged: run `keelson down`, then join",
+            file.display()
+        )));
+    }
+    if !data::entries(&layout.store()).is_empty() {
+        return Err(Failure::new(format!(
+            "{} holds a datastore, but {} is missing or damaged: put that back, or move the datastore away",
+            layout.store().display(),
+            layout.state_file().display()
+        )));
+    }
+    if survey::has_run(layout) {
+        repair::check_cluster(layout, None, token)?;
+    }
+    survey::check_new(layout)
+}
+
+/// Checks all that can be checked without a write.
+async fn prepare<'a>(
+    layout: &'a Layout,
+    args: &'a Target,
+    token: &'a Token,
+    config: &Config,
+    then: Then,
+) -> Result<Attempt<'a>> {
+    preflight::machine()?;
+    if config.keys.role.is_some_and(|role| role != token.role()) {
+        return Err(Failure::new(
+            "`role` does not fit the token: that of `keelson token create --master` is for masters, and no other",
+        ));
+    }
+    check_folder(layout, token)?;
+    let found = discovery::discover(&args.address, token).await?;
+    let shared = match &token.key {
+        Some(key) => Some(Shared::fetch(&found.client, &token.id, key).await?),
+        None => None,
+    };
+    let role = if shared.is_some() { Role::Master } else { Role::Worker };
+    checks::version(env!("CARGO_PKG_VERSION"), &found.version, role)?;
+    let mut state = match &shared {
+        Some(shared) => membership::join::state(shared, found.facts.clone(), &args.machine, &found.peers)?,
+        None => State::for_machine(found.facts.clone(), role, &args.machine, &found.peers)?,
+    };
+    state.joined = Some(args.address.clone());
+    checks::settings(&config.keys.cluster, &found.facts)?;
+    let state = plan::complete(state, config, false)?;
+    plan::settings(layout, &state)?;
+    let has_node = checks::node(&found.client, &state, survey::has_run(layout)).await?;
+
+    Ok(Attempt {
+        layout,
+        address: &args.address,
+        token,
+        found,
+        then,
+        state,
+        shared,
+        has_node,
+        registered: None,
+    })
+}
+
+/// The part of a join that writes.
+struct Attempt<'a> {
+    layout: &'a Layout,
+    address: &'a str,
+    token: &'a Token,
+    found: Found,
+    then: Then,
+    state: State,
+    /// `None` for a worker.
+    shared: Option<Shared>,
+    /// Whether the Node is there from an earlier life of this machine.
+    has_node: bool,
+    /// The node's client, once this attempt has created the Node.
+    registered: Option<Client>,
+}
+
+impl Attempt<'_> {
+    async fn finish(mut self) -> Result<State> {
+        let created = delete::Attempt::begin(self.layout);
+        let outcome = tokio::select! {
+            outcome = self.run() => outcome,
+            signal = components::signalled() => signal.and(Err(Failure::new("interrupted").permanent())),
+        };
+        if outcome.is_err()
+            && let Err(error) = self.undo(created).await
+        {
+            eprintln!("keelson: undo the join: {error}");
+        }
+        outcome.map(|()| self.state)
+    }
+
+    async fn run(&mut self) -> Result<()> {
+        let (address, found, token) = (self.address, &self.found, self.token);
+        let (layout, state) = (self.layout, &mut self.state);
+        layout.create()?;
+        println!("  registering node {:?} at {}", state.node_name, state.node_ip());
+        let node = enroll::authenticate(layout, state, address, &found.ca, token).await?;
+        if !self.has_node {
+            enroll::create_node(&node, layout, state).await?;
+            self.registered = Some(node.clone());
+        }
+        enroll::open_kubelet(&node, layout, state).await?;
+        state.node_cidrs = enroll::pod_ranges(&node, state).await?;
+        if let Some(shared) = &self.shared {
+            println!("  joining the masters");
+            membership::join::prepare(layout, state, address, shared).await?;
+        }
+        data::keep_damaged(&layout.state_file())?;
+        state.save(layout)?;
+        let Then::Start { without_systemd } = self.then else {
+            return Ok(());
+        };
+        let (layout, state) = (layout.clone(), state.clone());
+        tokio::task::spawn_blocking(move || {
+            up::start(
+                &layout,
+                &state,
+                up::Launch {
+                    without_systemd,
+                    release: None,
+                },
+            )
+        })
+        .await
+        .context(|| "start the node")?
+    }
+
+    async fn undo(&self, created: delete::Attempt) -> Result<()> {
+        let (layout, state, then) = (self.layout.clone(), self.state.clone(), self.then);
+        // Stopping the pods starts a runtime of its own.
+        let removal = tokio::task::spawn_blocking(move || {
+            if matches!(then, Then::Start { .. }) {
+                down::stop(&layout, Some(&state), down::Pace::Now)?;
+                crate::host::systemd::remove(&layout.name)?;
+            }
+            created.undo()
+        });
+        let removed = removal.await.context(|| "remove the node")?;
+        if let Some(node) = &self.registered {
+            api::delete(node, &format!("{}/{}", api::NODES, self.state.node_name)).await?;
+        }
+        removed
+    }
+}

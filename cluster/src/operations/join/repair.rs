@@ -1,0 +1,198 @@
+//! `keelson join` on a machine that has joined that cluster before. It replaces what is lost, in place: certificates, the
+//! Node, a master's keys and member. It deletes nothing, and ends containers only if the node gets other pod ranges.
+
+use super::discovery::Found;
+use super::{Target, checks, enroll};
+use crate::components::credentials;
+use crate::host::api::{self, NODES};
+use crate::host::control;
+use crate::operations::membership::join::Shared;
+use crate::operations::up::{self, plan};
+use crate::operations::{down, membership};
+use crate::state::State;
+use crate::state::config::Config;
+use crate::state::data::{self, survey};
+use crate::state::layout::Layout;
+use crate::state::pki::Pki;
+use crate::state::token::{self, Token};
+use keelson_print::println;
+use keelson_stdx::atomic::write_private;
+use keelson_stdx::failure::{Context, Failure, Result};
+use serde_json::Value;
+
+/// Fails if the machine's CA is that of another cluster. One that cannot be read proves nothing.
+pub fn check_cluster(layout: &Layout, state: Option<&State>, token: &Token) -> Result<()> {
+    let ca = Pki::of(layout).ca();
+    let pin = keelson_pki::Certificate::read(&ca)
+        .map_err(Failure::new)
+        .and_then(|_| token::pin(&std::fs::read(&ca).unwrap_or_default()));
+    let is_alone = state.is_some_and(State::is_master) && !membership::has_record(layout);
+    if pin.map_or(!is_alone, |pin| pin == token.pin) {
+        return Ok(());
+    }
+    let command = if state.is_some_and(|state| state.joined.is_some()) {
+        "leave"
+    } else {
+        "down --purge"
+    };
+    Err(Failure::new(format!(
+        "this machine is part of another cluster {0:?}: remove that with `keelson {command} --name {0}`, or pass another --name",
+        layout.name
+    )))
+}
+
+/// Returns when the node is Ready.
+pub fn run(layout: &Layout, known: &State, args: &Target, token: &Token, config: &Config) -> Result<State> {
+    check_cluster(layout, Some(known), token)?;
+    let is_ready = control::ask(layout).ok().flatten().is_some_and(|report| report.ready);
+    let is_whole = State::load(layout).is_ok_and(|state| state.is_some()) && survey::check_files(layout, known).is_ok();
+    if known.is_master() && token.key.is_none() {
+        return Err(Failure::new(
+            "this machine is a master of that cluster: run the line on another machine, or mend this one with the line of \
+             another master's `keelson token create --master`",
+        ));
+    }
+    if !known.is_master() && token.key.is_some() {
+        return Err(Failure::new(
+            "this machine is a worker of that cluster: run `keelson leave` before it joins as a master",
+        ));
+    }
+    let found = api::block_on(super::discovery::discover(&args.address, token))?;
+    if known.is_master() && found.peers.iter().any(|ip| keelson_process::machine::has_address(*ip)) {
+        return Err(Failure::new(
+            "this machine is a master of that cluster: run the line on another machine",
+        ));
+    }
+    checks::settings(&config.keys.cluster, &found.facts)?;
+    let mut state = with_master_flags(layout, known, config)?;
+    args.machine.apply(&mut state)?;
+    state.follow_addresses();
+    crate::operations::options::kubelet::options(layout, &state)?;
+    let node = api::block_on(api::get(&found.client, &format!("{NODES}/{}", state.node_name)))?;
+    // A master finds the others by its own list.
+    if !state.is_master() || node.is_null() {
+        state.joined = Some(args.address.clone());
+    }
+    if !node.is_null() && !is_own(&node, known, &state) {
+        return Err(checks::name_is_taken(&state.node_name));
+    }
+    let has_all_keys = || {
+        crate::state::pki::SHARED_FILES
+            .iter()
+            .all(|name| Pki::of(layout).check_shared(name).is_ok())
+    };
+    let works = is_ready && is_whole && !node.is_null() && (!state.is_master() || has_all_keys());
+    if works && state == *known {
+        return Ok(state);
+    }
+
+    down::stop_process(layout)?;
+    layout.create()?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build();
+    let mending = Mending {
+        layout,
+        args,
+        token,
+        found: &found,
+    };
+    let mended = runtime
+        .context(|| "start the runtime")?
+        .block_on(mending.run(&mut state, node.is_null()));
+    if let Err(error) = mended {
+        return Err(Failure::new(format!(
+            "{error}. The cluster's process is stopped: join again, or run `keelson up`"
+        )));
+    }
+    if state.node_cidrs != known.node_cidrs {
+        down::stop(layout, Some(known), down::Pace::Graceful)?;
+    }
+    if State::load(layout).is_err() {
+        data::keep_damaged(&layout.state_file())?;
+    }
+    crate::state::version::replace_if_damaged(layout)?;
+    state.save(layout)?;
+    up::resume(layout, &state).map(|()| state)
+}
+
+/// The token stays as it is: the one that was given serves only the repair.
+fn with_master_flags(layout: &Layout, known: &State, config: &Config) -> Result<State> {
+    let wanted = plan::complete(known.clone(), config, false)?;
+    let mut state = State {
+        snapshots: wanted.snapshots,
+        quota_bytes: wanted.quota_bytes,
+        apiserver_args: wanted.apiserver_args,
+        master: wanted.master,
+        ..known.clone()
+    };
+    if config.keys.kubeconfig.is_some() {
+        state.kubeconfig = wanted.kubeconfig;
+    }
+    if state != *known {
+        state.origins = wanted.origins;
+        plan::settings(layout, &state)?;
+    }
+    Ok(state)
+}
+
+/// A Node with other pod ranges and another address is another machine that has taken the name.
+fn is_own(node: &Value, known: &State, state: &State) -> bool {
+    node["spec"]["podCIDRs"] == serde_json::json!(known.node_cidrs) || checks::has_address(node, state)
+}
+
+struct Mending<'a> {
+    layout: &'a Layout,
+    args: &'a Target,
+    token: &'a Token,
+    found: &'a Found,
+}
+
+impl Mending<'_> {
+    async fn run(&self, state: &mut State, lacks_node: bool) -> Result<()> {
+        let Mending {
+            layout, args, token, ..
+        } = *self;
+        // The connections of the first discovery have ended with its runtime.
+        let client = super::discovery::discover(&args.address, token).await?.client;
+        let shared = match &token.key {
+            Some(key) => Some(Shared::fetch(&client, &token.id, key).await?),
+            None => None,
+        };
+        let node = match &shared {
+            Some(shared) => membership::repair::keys(layout, state, &args.address, shared)?,
+            None => self.credentials(state, lacks_node).await?,
+        };
+        if shared.is_some() {
+            membership::repair::check_others(layout, &args.address).await?;
+        }
+        if lacks_node {
+            println!("  registering node {:?} at {}", state.node_name, state.node_ip());
+            enroll::create_node(&node, layout, state).await?;
+        }
+        state.node_cidrs = enroll::pod_ranges(&node, state).await?;
+        match &shared {
+            Some(shared) => membership::repair::member(layout, state, &args.address, shared).await,
+            None => Ok(()),
+        }
+    }
+
+    /// A worker's client: with its certificate if the cluster takes that, else with a new one.
+    async fn credentials(&self, state: &State, lacks_node: bool) -> Result<keelson_client::Client> {
+        let Mending {
+            layout,
+            args,
+            token,
+            found,
+        } = *self;
+        write_private(&Pki::of(layout).ca(), &found.ca)?;
+        if let (false, Ok(own)) = (lacks_node, credentials::direct_client(layout, &args.address))
+            && api::get(&own, &format!("{NODES}/{}", state.node_name)).await.is_ok()
+        {
+            return Ok(own);
+        }
+        println!("  requesting a new certificate for node {:?}", state.node_name);
+        enroll::authenticate(layout, state, &args.address, &found.ca, token).await
+    }
+}

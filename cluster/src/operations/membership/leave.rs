@@ -1,0 +1,60 @@
+//! What `keelson leave` does on a master, while it still runs: the others may need its vote to remove it.
+
+use super::roster;
+use crate::state::State;
+use crate::state::control_plane::Record;
+use crate::state::layout::Layout;
+use crate::state::pki::Pki;
+use futures::FutureExt;
+use k8s_openapi::api::core::v1::Node;
+use keelson_client::{Api, DeleteParams};
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::time::Duration;
+use tokio::time::timeout;
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(60);
+const LOOK: Duration = Duration::from_millis(100);
+
+/// Deletes this master's Node, and waits until another master says that the member is removed.
+pub async fn run(layout: &Layout, state: &State) -> Result<()> {
+    let record = Record::load(layout)?.filter(|record| !record.others(state).is_empty());
+    let record = record.ok_or_else(|| Failure::new("this is the only master"))?;
+    let keys = Pki::of(layout);
+    let asked = record.others(state).into_iter().map(|other| {
+        let admin = super::admin_at(&other.api.to_string(), &keys);
+        async move {
+            let admin = admin?;
+            timeout(ANSWER_TIMEOUT, roster::read(&admin))
+                .await
+                .context(|| format!("ask {}", other.node))??;
+            Ok::<_, Failure>(admin)
+        }
+        .boxed_local()
+    });
+    let (admin, _) = futures::future::select_ok(asked)
+        .await
+        .context(|| "find another master that serves")?;
+    let own_node = DeleteParams {
+        precondition_uid: Some(record.node_uid.clone()),
+        ..DeleteParams::default()
+    };
+    let removed = async {
+        match Api::<Node>::all(admin.clone())
+            .delete(&state.node_name, &own_node)
+            .await
+        {
+            Err(e) if e.is_not_found() || e.is_conflict() => {}
+            deleted => deleted.context(|| "delete the Node")?,
+        }
+        // Reads may fail while the leadership moves.
+        let is_out = |all: Vec<roster::Entry>| !all.is_empty() && all.iter().all(|e| e.node_uid != record.node_uid);
+        while !roster::read(&admin).await.is_ok_and(is_out) {
+            tokio::time::sleep(LOOK).await;
+        }
+        Ok(())
+    };
+    timeout(REMOVAL_TIMEOUT, removed)
+        .await
+        .context(|| "wait for the other masters to remove this one (see `keelson status`)")?
+}

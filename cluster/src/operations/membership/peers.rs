@@ -1,0 +1,90 @@
+//! Asks other masters on their peer ports which cluster they belong to. That needs no quorum.
+
+use super::roster::Entry;
+use crate::state::pki::Pki;
+use http_body_util::{BodyExt, Limited};
+use keelson_client::Client;
+use keelson_stdx::failure::{Context, Failure, Result};
+use serde::Deserialize;
+use std::time::Duration;
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+const ANSWER_BYTES_MAX: usize = 1 << 20;
+
+/// What a master says of its datastore.
+pub struct Answer {
+    pub cluster_id: u64,
+    pub voters: Vec<u64>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Member {
+    id: u64,
+    #[serde(default)]
+    is_learner: bool,
+}
+
+/// The id of a cluster that is recovered from `old`. It lies a little above, so two ids tell which is the later one.
+pub fn next_cluster_id(old: u64) -> u64 {
+    old.wrapping_add(rand::random_range(1..1 << 20))
+}
+
+/// Whether `other` came from `own` by one recovery or more.
+pub fn supersedes(other: u64, own: u64) -> bool {
+    (1..1 << 40).contains(&other.wrapping_sub(own))
+}
+
+async fn ask(master: &Entry, keys: &Pki) -> Result<Answer> {
+    let mut config = super::credentials(keys.etcd_ca(), keys.pair("etcd-client"));
+    config.server = master.peer_url();
+    config.tls_server_name = Some(crate::components::control_plane::tls::PEER_NAME.into());
+    let doing = || "ask for its members";
+    let request = http::Request::get("/members").body(keelson_client::transport::empty());
+    let client = Client::from_config(config, "keelson").context(doing)?;
+    let (head, body) = client
+        .request(request.context(doing)?)
+        .await
+        .context(doing)?
+        .into_parts();
+    let body = Limited::new(body.map_err(std::io::Error::other).boxed(), ANSWER_BYTES_MAX);
+    let body = body.collect().await.context(doing)?.to_bytes();
+    let members: Vec<Member> = serde_json::from_slice(&body).context(doing)?;
+    let id = head.headers.get("x-etcd-cluster-id").and_then(|v| v.to_str().ok());
+    Ok(Answer {
+        cluster_id: u64::from_str_radix(id.unwrap_or_default(), 16).context(|| "read its cluster id")?,
+        voters: members.iter().filter(|m| !m.is_learner).map(|m| m.id).collect(),
+    })
+}
+
+/// Asks all at once.
+pub async fn ask_all(masters: Vec<Entry>, keys: &Pki) -> Vec<(Entry, Result<Answer>)> {
+    let asked = masters.into_iter().map(|master| async move {
+        let answer = tokio::time::timeout(ANSWER_TIMEOUT, ask(&master, keys)).await;
+        (master, answer.unwrap_or_else(|_| Err(Failure::new("no answer"))))
+    });
+    futures::future::join_all(asked).await
+}
+
+/// The latest cluster that was recovered from `own`, and the master that says so.
+pub fn successor(answers: &[(Entry, Result<Answer>)], own: u64) -> Option<(&Entry, u64)> {
+    let ids = answers
+        .iter()
+        .filter_map(|(master, answer)| Some((master, answer.as_ref().ok()?.cluster_id)));
+    ids.filter(|(_, id)| supersedes(*id, own))
+        .max_by_key(|(_, id)| id.wrapping_sub(own))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_later_cluster_supersedes() {
+        for old in [1, u64::MAX] {
+            let new = next_cluster_id(old);
+            assert!(supersedes(new, old) && supersedes(next_cluster_id(new), old));
+            assert!(!supersedes(old, new) && !supersedes(old, old) && !supersedes(old ^ (1 << 63), old));
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! `keelson reconnect`: tells a machine where the masters are now, after all of them got new addresses at once.
+//!
+//! A master calls the others there, and lends them its connections. That is enough to elect a leader, which records every
+//! master's address as usual. So the hints are needed only for a moment, and are kept in `/run`.
+
+use super::peers;
+use super::roster::Entry;
+use crate::commands::NameArgs;
+use crate::components::control_plane::status;
+use crate::host::{control, lock};
+use crate::operations::up;
+use crate::state::State;
+use crate::state::control_plane::Record;
+use crate::state::data::survey;
+use crate::state::layout::Layout;
+use crate::state::pki::Pki;
+use keelson_print::println;
+use keelson_stdx::atomic::write_private;
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+const LOOK: Duration = Duration::from_millis(200);
+
+#[derive(clap::Args)]
+pub struct ReconnectArgs {
+    #[command(flatten)]
+    name: NameArgs,
+    /// A master's node name and its new address; on a master all the others, on a worker any one
+    #[arg(required = true, value_name = "NODE=IP", value_parser = parse)]
+    masters: Vec<(String, IpAddr)>,
+}
+
+fn parse(text: &str) -> Result<(String, IpAddr), &'static str> {
+    let parsed = text
+        .split_once('=')
+        .and_then(|(node, ip)| Some((node.into(), ip.parse().ok()?)));
+    parsed.ok_or("use the node's name, '=' and its address, as in m2=192.0.2.22")
+}
+
+/// By node: the recorded address, and the one that it has in its place.
+type Hints = BTreeMap<String, [IpAddr; 2]>;
+
+fn file(layout: &Layout) -> PathBuf {
+    layout.run.join("moved-masters.json")
+}
+
+fn hints(layout: &Layout) -> Hints {
+    serde_json::from_slice(&std::fs::read(file(layout)).unwrap_or_default()).unwrap_or_default()
+}
+
+/// The other masters, at the addresses that the user has named. A hint ends when the record changes.
+pub fn others(layout: &Layout, record: &Record, state: &State) -> Vec<Entry> {
+    let (hints, mut others) = (hints(layout), record.others(state));
+    for master in &mut others {
+        if let Some([_, new]) = hints.get(&master.node).filter(|[old, _]| *old == master.peer.ip()) {
+            master.peer.set_ip(*new);
+            master.api.set_ip(*new);
+        }
+    }
+    others
+}
+
+/// Returns when this machine serves again.
+pub fn run(args: &ReconnectArgs) -> Result<()> {
+    let layout = &Layout::new(&args.name.name)?;
+    let lock = lock::command(layout, "reconnect")?;
+    let mut state = survey::existing(layout)?;
+    if let (false, Some(joined), Some((_, ip))) = (state.is_master(), &state.joined, args.masters.first()) {
+        let port = joined.rsplit(':').next().and_then(|port| port.parse().ok());
+        state.joined = Some(SocketAddr::new(*ip, port.unwrap_or(state.api_port)).to_string());
+        up::resume(layout, &state)?;
+    } else {
+        hint(layout, &state, &args.masters)?;
+        if lock::holder(layout)?.is_none() {
+            up::resume(layout, &state)?;
+        }
+        drop(lock);
+        wait(layout)?;
+    }
+    println!("node {:?} has found the masters", state.node_name);
+    Ok(())
+}
+
+fn hint(layout: &Layout, state: &State, given: &[(String, IpAddr)]) -> Result<()> {
+    let record = Record::load(layout)?.filter(|record| !record.others(state).is_empty());
+    let record = record.ok_or_else(|| Failure::new("this is the only master: it follows its address by itself"))?;
+    let mut hints = hints(layout);
+    for (node, ip) in given.iter().filter(|(node, _)| *node != state.node_name) {
+        let Some(master) = record.masters.iter().find(|master| master.node == *node) else {
+            let known: Vec<_> = record.others(state).into_iter().map(|master| master.node).collect();
+            return Err(Failure::new(format!(
+                "{node:?} is no master: the others are {}",
+                known.join(", ")
+            )));
+        };
+        hints.insert(node.clone(), [master.peer.ip(), *ip]);
+    }
+    layout.create_run()?;
+    write_private(
+        &file(layout),
+        &serde_json::to_vec(&hints).context(|| "encode the addresses")?,
+    )?;
+    let keys = Pki::of(layout);
+    let answers =
+        crate::host::api::block_on(async { Ok(peers::ask_all(others(layout, &record, state), &keys).await) })?;
+    for (Entry { node, peer, .. }, answer) in answers {
+        match answer {
+            Ok(_) => println!("  master {node} answers at {peer}"),
+            Err(error) => println!("  master {node} does not answer at {peer} yet ({error}): run `keelson up` there"),
+        }
+    }
+    Ok(())
+}
+
+fn wait(layout: &Layout) -> Result<()> {
+    let began = Instant::now();
+    while began.elapsed() < up::READY_TIMEOUT {
+        let report = control::ask(layout).ok().flatten();
+        if report.is_some_and(|report| report.ready && !status::lacks_leader(&report.members)) {
+            return Ok(());
+        }
+        std::thread::sleep(LOOK);
+    }
+    Err(Failure::new(
+        "the masters have elected no leader: check the addresses, and run this command on the others too",
+    ))
+}

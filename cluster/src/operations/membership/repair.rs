@@ -1,0 +1,71 @@
+//! What `keelson join` does on a machine that is a master of that cluster already: it replaces damaged keys, a deleted Node
+//! and a lost member of the datastore.
+
+use super::join::Shared;
+use super::roster;
+use crate::state::State;
+use crate::state::control_plane::Record;
+use crate::state::data::{self, store};
+use crate::state::layout::Layout;
+use crate::state::pki::{self, Pki};
+use keelson_client::Client;
+use keelson_kvstore::membership::ids_of;
+use keelson_print::println;
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::time::{Duration, Instant};
+
+/// How long the other masters may take to elect a leader once this one has stopped.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY: Duration = Duration::from_millis(250);
+
+/// Installs the keys. Returns a client of `server` that acts as this machine's node.
+pub fn keys(layout: &Layout, state: &State, server: &str, shared: &Shared) -> Result<Client> {
+    shared.check_files()?;
+    shared.install(layout)?;
+    pki::prepare(layout, state)?;
+    let keys = Pki::of(layout);
+    crate::components::api_balancer::client_of(server, &super::credentials(keys.ca(), keys.pair("kubelet")))
+}
+
+/// Fails unless the other masters serve without this one, which is stopped. Only then can its data be done without.
+pub async fn check_others(layout: &Layout, server: &str) -> Result<Vec<roster::Entry>> {
+    let (admin, began) = (super::admin_at(server, &Pki::of(layout))?, Instant::now());
+    loop {
+        let read = tokio::time::timeout(ELECTION_TIMEOUT, roster::read(&admin)).await;
+        match read.context(|| "read the list of masters").flatten() {
+            Err(_) if began.elapsed() < ELECTION_TIMEOUT => tokio::time::sleep(RETRY).await,
+            read => {
+                return read.map_err(|error| {
+                    Failure::new(format!(
+                        "{error}; the other masters do not serve without this one: start them first"
+                    ))
+                });
+            }
+        }
+    }
+}
+
+/// Keeps a member that is whole and still listed. Any other is set aside, and the next start gets a new one filled.
+pub async fn member(layout: &Layout, state: &State, server: &str, shared: &Shared) -> Result<()> {
+    let listed = check_others(layout, server).await?;
+    let admin = super::admin_at(server, &Pki::of(layout))?;
+    let (ids, node_uid) = (
+        ids_of(&layout.store()).ok().flatten(),
+        roster::node_uid(&admin, &state.node_name).await?,
+    );
+    let is_own = |entry: &roster::Entry| {
+        Some((entry.cluster_id, entry.member_id)) == ids && Some(&entry.node_uid) == node_uid.as_ref()
+    };
+    let is_whole = tokio::task::block_in_place(|| store::verify(layout)).is_ok();
+    if is_whole && listed.iter().any(is_own) && Record::load(layout).is_ok_and(|record| record.is_some()) {
+        return Ok(());
+    }
+    println!("  joining the masters again");
+    data::keep_damaged(&Record::path(layout))?;
+    let aside = store::neighbour(&layout.store(), &format!("before-join-{}", data::timestamp()));
+    store::set_aside(&layout.store(), &aside)?;
+    if aside.exists() {
+        println!("  the previous datastore is in {}", aside.display());
+    }
+    super::join::prepare(layout, state, server, shared).await
+}

@@ -1,0 +1,18 @@
+//! The operations that change a machine or a cluster: starting, stopping, joining, leaving, upgrades, backups, key
+//! rotation and the datastore's membership.
+//!
+//! Commands and components both call them. They take plain arguments, and print only their progress.
+
+pub mod backup;
+pub mod convert;
+pub mod down;
+pub mod import;
+pub mod join;
+pub mod leave;
+pub mod membership;
+pub mod objects;
+pub mod options;
+pub mod rollout;
+pub mod rotation;
+pub mod up;
+pub mod upgrade;

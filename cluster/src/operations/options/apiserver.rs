@@ -1,0 +1,162 @@
+//! The API server of `keelson up`. Its options come from a command line too: the flags that `up` owns, and those of
+//! `--kube-apiserver-arg`.
+
+use crate::state::config::arguments::{self, name_of};
+use crate::state::layout::Layout;
+use crate::state::pki::keyring::{self, Keyring};
+use crate::state::pki::{FRONT_PROXY_CLIENT, Pki};
+use crate::state::{Part, State};
+use clap::ValueEnum;
+use keelson_admission::workers::Workers;
+use keelson_apiserver::Options;
+use keelson_auth::modes::Mode;
+use keelson_standalone::apiserver::ApiserverArgs;
+use keelson_stdx::failure::{Context, Failure, Result};
+use std::path::PathBuf;
+
+/// Flags that `up` does not pass, and that cannot have their effect under it.
+const NOT_APPLICABLE: [&str; 10] = [
+    "console",
+    "insight",
+    "endpoint-reconciler-type",
+    "etcd-servers",
+    "etcd-cafile",
+    "etcd-certfile",
+    "etcd-keyfile",
+    "etcd-prefix",
+    "cert-dir",
+    "v",
+];
+
+/// By default the history takes no more than this part of a small quota.
+const HISTORY_QUOTA_DIVISOR: u64 = 16;
+
+fn own_flags(layout: &Layout, state: &State) -> Vec<(&'static str, String)> {
+    let keys = Pki::of(layout);
+    let [serving, kubelet, proxy] =
+        ["apiserver", "apiserver-kubelet-client", FRONT_PROXY_CLIENT].map(|name| keys.pair(name));
+    let path = |path: PathBuf| path.display().to_string();
+    vec![
+        ("data-dir", path(layout.store())),
+        ("bind-address", state.bound_ip().unwrap_or(state.any_ip()).to_string()),
+        ("secure-port", state.api_port.to_string()),
+        ("advertise-address", state.advertised().ip().to_string()),
+        (
+            "service-cluster-ip-range",
+            crate::state::comma_separated(&state.cluster.service_cidrs),
+        ),
+        ("tls-cert-file", path(serving.cert)),
+        ("tls-private-key-file", path(serving.key)),
+        ("client-ca-file", path(keys.ca())),
+        ("service-account-signing-key-file", path(keys.service_account_key())),
+        ("kubelet-client-certificate", path(kubelet.cert)),
+        ("kubelet-client-key", path(kubelet.key)),
+        ("kubelet-certificate-authority", path(keys.ca())),
+        ("proxy-client-cert-file", path(proxy.cert)),
+        ("proxy-client-key-file", path(proxy.key)),
+        ("requestheader-client-ca-file", path(keys.front_proxy_ca())),
+        ("requestheader-allowed-names", FRONT_PROXY_CLIENT.into()),
+        ("requestheader-username-headers", "X-Remote-User".into()),
+        ("requestheader-uid-headers", "X-Remote-Uid".into()),
+        ("requestheader-group-headers", "X-Remote-Group".into()),
+        ("requestheader-extra-headers-prefix", "X-Remote-Extra-".into()),
+    ]
+}
+
+/// The server's options, and warnings about flags without effect.
+pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)> {
+    let mut own = own_flags(layout, state);
+    own.extend(
+        state
+            .master
+            .service_node_port_range
+            .clone()
+            .map(|range| ("service-node-port-range", range)),
+    );
+    let is_owned = |name: &&str| NOT_APPLICABLE.contains(name) || own.iter().any(|(owned, _)| owned == name);
+    if let Some(name) = state.apiserver_args.iter().map(|arg| name_of(arg)).find(is_owned) {
+        return Err(Failure::new(format!(
+            "--kube-apiserver-arg: `keelson up` owns --{name}"
+        )));
+    }
+    if state.apiserver_args.iter().any(|arg| arg == "logging-format=json") {
+        return Err(Failure::new(
+            "--kube-apiserver-arg: all components share one log; use `keelson up --logging-format json`",
+        ));
+    }
+    let mut line: Vec<String> = state.apiserver_args.iter().map(|arg| format!("--{arg}")).collect();
+    line.extend(own.iter().map(|(name, value)| format!("--{name}={value}")));
+    line.extend(state.console.then(|| "--console".into()));
+
+    let cluster = &state.cluster;
+    let is_on = |name: &&str| Part::from_str(name, false).is_ok_and(|part| cluster.is_enabled(part));
+    line.extend(
+        keelson_insight::Part::ALL
+            .map(|(name, _)| name)
+            .into_iter()
+            .filter(is_on)
+            .map(|name| format!("--insight={name}")),
+    );
+    let history_bytes = (crate::components::datastore_quota::quota_bytes(layout, state) / HISTORY_QUOTA_DIVISOR)
+        .clamp(1 << 20, 64 << 20);
+    for (name, value) in [
+        ("enable-bootstrap-token-auth", "true"),
+        ("history-size", &history_bytes.to_string()),
+        ("tls-min-version", &cluster.tls_min_version),
+        ("tls-cipher-suites", &cluster.tls_cipher_suites.join(",")),
+    ] {
+        if state.apiserver_args.iter().all(|arg| name_of(arg) != name) {
+            line.push(format!("--{name}={value}"));
+        }
+    }
+    // Last: an issuer of the user's signs, and the tokens that pods hold stay valid.
+    line.push(format!(
+        "--service-account-issuer=https://kubernetes.default.svc.{}",
+        cluster.domain()
+    ));
+    let args: ApiserverArgs = arguments::from_line(line).context(|| "--kube-apiserver-arg")?;
+    let warnings = args.unsupported.warnings.clone();
+    let (mut options, _) = args.options()?;
+    let has = |mode| options.access.authorization.contains(&mode);
+    if !(has(Mode::AlwaysAllow) || (has(Mode::Node) && has(Mode::Rbac))) {
+        return Err(Failure::new(
+            "--authorization-mode: the cluster's components need Node and RBAC",
+        ));
+    }
+    options.kubelet.serves_resource_metrics = cluster.is_enabled(Part::MetricsServer);
+    if cluster.options.secrets_encryption && options.encryption.config.is_some() {
+        return Err(Failure::new(
+            "--secrets-encryption: Secrets are under your own encryption-provider-config; use only one of them",
+        ));
+    }
+    if cluster.options.secrets_encryption || !Keyring::load(layout)?.secret_keys.is_empty() {
+        options
+            .encryption
+            .config
+            .get_or_insert(keyring::encryption_file(layout));
+    }
+    options.access.administrators = Some(crate::state::pki::ADMINISTRATORS.into());
+    options.access.workers = Some(Workers {
+        own_node: state.node_name.clone(),
+        pod_ranges: cluster.pod_ranges(),
+        has_foreign_cni: !cluster.has_own_cni(),
+        service_ranges: [
+            &cluster.service_cidrs[..],
+            &cluster.load_balancer_ranges,
+            cluster.options.virtual_ip.map(Into::into).as_slice(),
+        ]
+        .concat(),
+    });
+    Ok((options, warnings))
+}
+
+/// Adds the remembered flags to the failure of a start, since the user may not see them on the command line.
+pub fn explain(failure: Failure, state: &State) -> Failure {
+    if state.apiserver_args.is_empty() {
+        return failure;
+    }
+    let flags = state.apiserver_args.join(" ");
+    Failure::new(format!(
+        "{failure} (flags of the API server: {flags}; --kube-apiserver-arg=NAME- removes one)"
+    ))
+}

@@ -1,0 +1,153 @@
+//! Gives an [order](crate::components::node_commands) to the machines of the cluster, masters first, and stops at the first failure.
+
+use super::upgrade::order;
+use crate::components::node_commands::{Action, ORDER, OUTCOME, Order, Outcome};
+use crate::host::api::{self, NODES, Pages};
+use crate::state::layout::Layout;
+use crate::state::{Role, State};
+use keelson_client::Client;
+use keelson_machinery::meta;
+use keelson_print::println;
+use keelson_stdx::failure::{Context, Failure, Result};
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+
+/// For one machine: to fetch a program, to fail with it, and to start the old one again.
+const TIMEOUT: Duration = Duration::from_secs(900);
+const POLL: Duration = Duration::from_millis(250);
+/// How long a master may take to serve again.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The cluster, as a master sees it.
+pub struct Fleet {
+    pub layout: Layout,
+    pub state: State,
+}
+
+/// The names of the Nodes.
+#[derive(Default)]
+pub struct Machines {
+    pub masters: Vec<String>,
+    pub workers: Vec<String>,
+    /// They run another kubelet.
+    pub foreign: Vec<String>,
+}
+
+impl Fleet {
+    /// Fails unless this machine is a master.
+    pub fn open(name: &str) -> Result<Fleet> {
+        let layout = Layout::new(name)?;
+        let state = crate::state::data::survey::existing(&layout)?;
+        state
+            .is_master()
+            .then_some(Fleet { layout, state })
+            .ok_or_else(|| Failure::new("this machine is a worker: run this on a master"))
+    }
+
+    /// A new client, since an order may replace the certificates of the last one.
+    pub fn client(&self) -> Result<Client> {
+        api::local_client(&self.layout, &self.state)
+    }
+
+    /// Fails unless all masters, and with `with_workers` all workers, can take an order now.
+    pub async fn machines(&self, with_workers: bool) -> Result<Machines> {
+        let (client, mut all) = (self.client()?, Machines::default());
+        let mut pages = Pages::new(&client, NODES);
+        all.masters.push(self.state.node_name.clone());
+        while let Some(nodes) = pages.next().await? {
+            for (name, node) in nodes
+                .iter()
+                .map(|node| (meta::name(node), node))
+                .filter(|(name, _)| *name != self.state.node_name)
+            {
+                let has = |key| meta::annotation(node, key).is_some();
+                match order::role(node) {
+                    Role::Worker if !with_workers => {}
+                    _ if !has(order::VERSION) => all.foreign.push(name.into()),
+                    _ if !order::is_ready(node) => {
+                        return Err(Failure::new(format!(
+                            "node {name:?} is not Ready: start it, or run `kubectl delete node {name}` if it is gone"
+                        )));
+                    }
+                    _ if !has(order::COMMIT) => {
+                        return Err(Failure::new(format!(
+                            "node {name:?} runs a version that takes no orders: install this one there, and run `keelson upgrade`"
+                        )));
+                    }
+                    Role::Master => all.masters.push(name.into()),
+                    Role::Worker => all.workers.push(name.into()),
+                }
+            }
+        }
+        // A Node stays Ready for most of a minute after its machine is lost.
+        let members = crate::host::control::ask(&self.layout)?
+            .map(|report| report.members)
+            .unwrap_or_default();
+        match members
+            .iter()
+            .find(|member| !member.reachable || !all.masters.contains(&member.name))
+        {
+            Some(away) => Err(order::not_ready(&away.name)),
+            None => Ok(all),
+        }
+    }
+
+    /// Masters go one at a time, and workers `at_once`.
+    pub async fn order(&self, machines: &Machines, action: &Action, at_once: usize) -> Result<()> {
+        for batch in machines.masters.chunks(1).chain(machines.workers.chunks(at_once)) {
+            let one = async |name: &String| self.order_one(name, action).await.context(|| format!("node {name:?}"));
+            futures::future::join_all(batch.iter().map(one))
+                .await
+                .into_iter()
+                .collect::<Result<()>>()?;
+        }
+        Ok(())
+    }
+
+    async fn annotate(&self, path: &str, order: Value) -> Result<()> {
+        let (began, patch) = (
+            Instant::now(),
+            json!({"metadata": {"annotations": {ORDER: order, OUTCOME: null}}}),
+        );
+        loop {
+            match api::patch(&self.client()?, path, &patch).await {
+                Err(_) if began.elapsed() < WRITE_TIMEOUT => tokio::time::sleep(POLL).await,
+                outcome => return outcome,
+            }
+        }
+    }
+
+    async fn order_one(&self, name: &str, action: &Action) -> Result<()> {
+        let (began, id, path) = (Instant::now(), rand::random(), format!("{NODES}/{name}"));
+        self.annotate(
+            &path,
+            json!(Order {
+                id,
+                action: action.clone()
+            })
+            .to_string()
+            .into(),
+        )
+        .await?;
+        let failure = loop {
+            tokio::time::sleep(POLL).await;
+            let node = api::get(&self.client()?, &path).await.ok();
+            match node
+                .as_ref()
+                .and_then(|node| serde_json::from_str::<Outcome>(meta::annotation(node, OUTCOME)?).ok())
+            {
+                Some(outcome) if outcome.id == id => break outcome.failure,
+                _ if began.elapsed() > TIMEOUT
+                    || node.is_some_and(|node| began.elapsed() > WRITE_TIMEOUT && !order::is_ready(&node)) =>
+                {
+                    break Some("it does not respond: see `keelson status` there".into());
+                }
+                _ => {}
+            }
+        };
+        self.annotate(&path, Value::Null).await?;
+        failure.map_or(Ok(()), |why| Err(Failure::new(why)))?;
+        println!("  {name}: done after {:.1} s", began.elapsed().as_secs_f64());
+        Ok(())
+    }
+}

@@ -1,0 +1,141 @@
+//! The state that a command line asks for, checked before anything is changed.
+
+use crate::components::Settings;
+use crate::operations::join::Token;
+use crate::operations::options::kubelet;
+use crate::state::State;
+use crate::state::config::{Config, arguments};
+use crate::state::layout::Layout;
+use keelson_stdx::failure::{Context, Failure, Result};
+use sha2::Digest;
+use std::path::{Path, PathBuf};
+
+/// The machine's state with these settings. Without a `known` one it is that of a new cluster.
+pub fn state(known: Option<&State>, config: &Config, is_service: bool) -> Result<State> {
+    let keys = &config.keys;
+    let state = match known {
+        Some(known) => known.with_flags(&keys.cluster, &keys.machine)?,
+        None => State::choose(&keys.cluster, &keys.machine)?,
+    };
+    complete(state, config, is_service)
+}
+
+/// Adds the settings that are neither the cluster's nor every machine's.
+pub fn complete(mut state: State, config: &Config, is_service: bool) -> Result<State> {
+    let args = &config.keys;
+    if state.is_master() {
+        crate::host::kubeconfig::targets::choose(&mut state, args.kubeconfig.as_deref(), is_service)?;
+        // A line of `keelson token create` has served for the join, and expires.
+        state.token = args
+            .token
+            .clone()
+            .unwrap_or(state.token)
+            .filter(|text| Token::parse(text).is_err());
+    } else if !args.kube_apiserver_arg.is_empty() {
+        return Err(Failure::new("--kube-apiserver-arg: a worker runs no API server"));
+    } else if args.snapshots != Default::default() {
+        return Err(Failure::new("a worker has no datastore to take snapshots of"));
+    } else if args.quota_backend_bytes.is_some() {
+        return Err(Failure::new("--quota-backend-bytes: a worker runs no datastore"));
+    } else if args.master != Default::default() {
+        return Err(Failure::new(
+            "this machine is a worker, and was given a master's flag: see `keelson up --help`",
+        ));
+    }
+    state.snapshots = args.snapshots.or(state.snapshots);
+    state.quota_bytes = args
+        .quota_backend_bytes
+        .or(state.quota_bytes)
+        .filter(|bytes| *bytes > 0);
+    state.apiserver_args = arguments::merge(&state.apiserver_args, &args.kube_apiserver_arg);
+    args.master.apply(&mut state.master);
+    (state.config, state.origins) = (config.file.clone(), config.origins.clone());
+    Ok(state)
+}
+
+fn check(layout: &Layout, state: &State) -> Result<()> {
+    crate::state::data::place::check_folders(layout, state)?;
+    crate::operations::backup::s3::check(state)?;
+    crate::operations::join::preset::check(state)?;
+    crate::host::kubeconfig::targets::group(state)?;
+    let refuse = |why: &str| Err(Failure::new(why));
+    if state.cluster.has_wireguard() && !keelson_pod_network::wireguard::is_supported() {
+        return refuse("the cluster encrypts pod traffic, and this kernel has no WireGuard (CONFIG_WIREGUARD)");
+    }
+    if state.bound_ip().is_some_and(|ip| ip.is_loopback()) {
+        return refuse("--bind-address: pods could not reach the API on loopback; use the node's private address");
+    }
+    match state.cluster.options.virtual_ip.filter(|_| state.is_master()) {
+        Some(_) if state.bound_ip().is_some() => {
+            refuse("--bind-address would keep the API from --virtual-ip: remove one of them")
+        }
+        Some(ip) if state.node_ips.contains(&ip) => refuse("--virtual-ip must be an address that no machine has"),
+        _ => Ok(()),
+    }
+}
+
+/// The components' options, and lines that tell the user what is in force and what has no effect.
+pub fn settings(layout: &Layout, state: &State) -> Result<(Settings, Vec<String>)> {
+    check(layout, state)?;
+    let mut lines = Vec::new();
+    if !state.apiserver_args.is_empty() {
+        lines.push(format!("flags of the API server: {}", state.apiserver_args.join(" ")));
+    }
+    if let Some(file) = &state.kubelet_config {
+        lines.push(format!("configuration of the kubelet: {}", file.display()));
+    }
+    if let Some(path) = &state.image_credential_provider_config {
+        lines.push(format!("image credential providers: {}", path.display()));
+    }
+    Settings::new(layout, state, &mut lines).map(|settings| (settings, lines))
+}
+
+/// Stands for all that the process reads once: the state, and the files that it names.
+fn digest(layout: &Layout, state: &State) -> Result<String> {
+    let settings = State {
+        kubeconfig: None,
+        user_kubeconfig: None,
+        config: None,
+        origins: Default::default(),
+        ..state.clone()
+    };
+    let mut hash = sha2::Sha256::new_with_prefix(serde_json::to_vec(&settings).context(|| "encode the settings")?);
+    let of_api = state
+        .apiserver_args
+        .iter()
+        .filter_map(|arg| crate::operations::backup::input_file(arg));
+    let of_others = state
+        .node
+        .kubelet_arg
+        .iter()
+        .chain(&state.master.kube_scheduler_arg)
+        .filter_map(|arg| arg.strip_prefix("config="));
+    let files = of_api
+        .map(|(_, path)| path)
+        .chain(state.kubelet_config.as_deref())
+        .chain(of_others.map(Path::new));
+    hash.update(crate::host::containerd::Setup::sources(layout, state));
+    for file in files.filter(|file| Path::is_file(file)) {
+        hash.update(std::fs::read(file).unwrap_or_default());
+    }
+    for provider in kubelet::credential_providers(state).unwrap_or_default() {
+        hash.update(serde_json::to_vec(&provider).context(|| "encode the settings")?);
+    }
+    Ok(hex::encode(hash.finalize()))
+}
+
+fn digest_file(layout: &Layout) -> PathBuf {
+    layout.run.join("settings.sha256")
+}
+
+/// Notes what the process runs with.
+pub fn record(layout: &Layout, state: &State) -> Result<()> {
+    keelson_stdx::atomic::write_private(&digest_file(layout), digest(layout, state)?.as_bytes())
+}
+
+/// Whether the running process, whose state file says `known`, has the settings `wanted`.
+pub fn is_in_force(layout: &Layout, known: &State, wanted: &State) -> Result<bool> {
+    // A process of an earlier version has noted nothing.
+    let running = std::fs::read_to_string(digest_file(layout)).map_or_else(|_| digest(layout, known), Ok)?;
+    Ok(running == digest(layout, wanted)?)
+}

@@ -1,0 +1,156 @@
+//! `keelson upgrade`: the running process of a machine becomes the program that this command was started from.
+//!
+//! The command checks that it can start on the machine's data, and sends a [`Request`]. The process checks the [`order`]
+//! in the cluster, finishes the requests in flight, and replaces its program with a [`handover`]. The new program sends
+//! the [`Answer`] when it is ready. Different versions exchange these lines of JSON, so fields may only be added.
+
+pub mod order;
+
+use super::rollout::Fleet;
+use super::up;
+use crate::commands::NameArgs;
+use crate::components::node_commands::Action;
+use crate::components::node_commands::binary::Build;
+use crate::host::api::block_on;
+use crate::host::{control, lock, preflight};
+use crate::state::layout::Layout;
+use crate::state::{State, version};
+use keelson_print::println;
+use keelson_stdx::failure::{Context, Failure, Result};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::io::{self, Write};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+/// The longest request or answer.
+pub const LINE_BYTES_MAX: u64 = 64 << 10;
+
+#[derive(clap::Args)]
+pub struct UpgradeArgs {
+    #[command(flatten)]
+    name: NameArgs,
+    /// Only tell whether the upgrade would be allowed
+    #[arg(long)]
+    check: bool,
+    /// On a master: install this program on all machines, masters first, and stop at the first failure
+    #[arg(long)]
+    all: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct Request {
+    pub program: PathBuf,
+    /// Stop after the checks.
+    pub check: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct Answer {
+    pub failure: Option<String>,
+}
+
+impl Answer {
+    pub fn line(&self) -> String {
+        format!("{}\n", json!(self))
+    }
+}
+
+/// Where the running process takes requests. Only root can enter the folder.
+pub fn socket(layout: &Layout) -> PathBuf {
+    layout.run.join("upgrade.sock")
+}
+
+/// Upgrades this machine or all, and returns when their nodes are Ready again.
+pub fn run(args: &UpgradeArgs) -> Result<()> {
+    if !args.all {
+        return this_machine(args);
+    }
+    let fleet = Fleet::open(&args.name.name)?;
+    let (machines, state) = (block_on(fleet.machines(true))?, &fleet.state);
+    machines
+        .foreign
+        .iter()
+        .for_each(|name| println!("node {name:?} runs another kubelet, and is left alone"));
+    let build = Build::own(state.advertised().to_string())?;
+    if args.check || !lock::holder(&fleet.layout)?.is_some_and(|pid| build.is_in(format!("/proc/{pid}/exe").as_ref())) {
+        this_machine(args)?;
+    }
+    let names = [&machines.masters[..], &machines.workers].concat();
+    if args.check {
+        println!("the order would be: {}", names.join(", "));
+        return Ok(());
+    }
+    block_on(fleet.order(&machines, &Action::Upgrade(build), 1)).map_err(|error| {
+        Failure::new(format!(
+            "{error}. The machines after it are unchanged; the same command goes on from here"
+        ))
+    })?;
+    println!("all {} machines run Keelson {}", names.len(), version::own()?);
+    Ok(())
+}
+
+fn this_machine(args: &UpgradeArgs) -> Result<()> {
+    let (layout, name, version) = (Layout::new(&args.name.name)?, &args.name.name, version::own()?);
+    let _lock = lock::command(&layout, "upgrade")?;
+    version::check_start(&layout)?;
+    let (Some(state), Some(pid)) = (State::load(&layout)?, lock::holder(&layout)?) else {
+        return Err(Failure::new(format!(
+            "cluster {name:?} is not up: `keelson up` starts it with this program"
+        )));
+    };
+    preflight::machine()?;
+    crate::state::data::survey::check_files(&layout, &state)?;
+    crate::operations::options::apiserver::options(&layout, &state)?;
+    let restart = format!("restart its service, or run `kill {pid}` and `keelson up`; containers keep running");
+    if !control::ask(&layout)?.is_some_and(|report| report.ready) {
+        return Err(Failure::new(format!(
+            "this machine is not ready (see `keelson status`); to change its program anyway, {restart}"
+        )));
+    }
+    if !socket(&layout).exists() {
+        return Err(Failure::new(format!(
+            "the running version is too old to hand over: {restart}"
+        )));
+    }
+
+    let program = std::env::current_exe().context(|| "find this program's path")?;
+    let running = std::fs::read_link(format!("/proc/{pid}/exe")).context(|| "find the running program")?;
+    let (request, began) = (
+        Request {
+            program,
+            check: args.check,
+        },
+        Instant::now(),
+    );
+    let answer =
+        ask(&socket(&layout), &request).context(|| "the cluster's process did not answer (see `keelson status`)")?;
+    match answer.failure {
+        Some(why) => return Err(Failure::new(why)),
+        None if args.check => println!("this machine can be upgraded to Keelson {version}"),
+        None => println!(
+            "this machine runs Keelson {version}: node Ready after {:.1} s",
+            began.elapsed().as_secs_f64()
+        ),
+    }
+    // The kernel appends " (deleted)" to the path of a program that was replaced.
+    if !running
+        .to_string_lossy()
+        .starts_with(&*request.program.to_string_lossy())
+    {
+        println!(
+            "It was started from {}: replace that file too, if a service starts it.",
+            running.display()
+        );
+    }
+    Ok(())
+}
+
+fn ask(socket: &Path, request: &Request) -> io::Result<Answer> {
+    let mut stream = UnixStream::connect(socket)?;
+    // Time for the old program to stop, the new one to fail, and the old one to start again.
+    stream.set_read_timeout(Some(3 * up::READY_TIMEOUT))?;
+    writeln!(stream, "{}", serde_json::to_string(request)?)?;
+    crate::host::requests::answer(&stream)
+}

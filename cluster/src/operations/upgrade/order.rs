@@ -1,0 +1,144 @@
+//! The order of upgrades in a cluster: masters one at a time and only while all are ready, then workers.
+
+use crate::host::api::{NODES, Pages};
+use crate::operations::membership::LABEL as MASTER_LABEL;
+use crate::state::version::{self, Version};
+use crate::state::{Role, State};
+use http::Method;
+use jiff::Timestamp;
+use keelson_client::Client;
+use keelson_machinery::meta;
+use keelson_machinery::tree::items;
+use keelson_stdx::failure::{Context, Failure, Result};
+use serde_json::{Value, json};
+
+/// Annotations of the Nodes that Keelson runs.
+pub const VERSION: &str = "keelson.io/version";
+const ROLE: &str = "keelson.io/role";
+/// Written by the versions that take [orders](crate::components::node_commands).
+pub const COMMIT: &str = "keelson.io/commit";
+/// Held by the master that is being upgraded.
+const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/keelson-upgrade";
+const LEASE_SECONDS: i64 = 600;
+
+/// Writes this machine's version and role on its Node.
+pub async fn announce(client: &Client, state: &State) -> Result<()> {
+    let patch = json!({"metadata": {"annotations": {
+        VERSION: version::own()?.to_string(), ROLE: state.role, COMMIT: env!("KEELSON_BUILT_FROM"),
+        (crate::operations::import::IMPORTED): null,
+    }}});
+    let (path, body) = (
+        format!("/api/v1/nodes/{}", state.node_name),
+        Some(patch.to_string().into()),
+    );
+    let sent = client.exchange(
+        Method::PATCH,
+        &path,
+        "application/merge-patch+json",
+        "application/json",
+        body,
+    );
+    sent.await.map(drop).context(|| "write the version on the Node")
+}
+
+/// Fails unless the other nodes allow this machine to change to `new`.
+pub async fn check_nodes(client: &Client, state: &State, new: Version) -> Result<()> {
+    let mut pages = Pages::new(client, NODES);
+    while let Some(nodes) = pages.next().await? {
+        nodes.iter().try_for_each(|node| check_node(node, state, new))?;
+    }
+    Ok(())
+}
+
+/// The role of a Node of Keelson's. A node writes its own annotations, but not the masters' label.
+pub fn role(node: &Value) -> Role {
+    let metadata = &node["metadata"];
+    if metadata["annotations"][ROLE] == json!(Role::Master) && metadata["labels"][MASTER_LABEL].is_string() {
+        Role::Master
+    } else {
+        Role::Worker
+    }
+}
+
+/// Whether a Node is Ready.
+pub fn is_ready(node: &Value) -> bool {
+    items(&node["status"]["conditions"])
+        .iter()
+        .any(|c| c["type"] == "Ready" && c["status"] == "True")
+}
+
+fn check_node(node: &Value, state: &State, new: Version) -> Result<()> {
+    let (name, annotations) = (meta::name(node), &node["metadata"]["annotations"]);
+    let Some(other) = annotations[VERSION].as_str().filter(|_| name != state.node_name) else {
+        return Ok(());
+    };
+    let role = role(node);
+    if state.is_master() && role == Role::Master && !is_ready(node) {
+        return Err(not_ready(name));
+    }
+    match other.parse::<Version>() {
+        Err(_) if role == Role::Worker => Ok(()),
+        other => version::check_skew(
+            (state.role, new),
+            name,
+            (role, other.context(|| format!("node {name:?}"))?),
+        ),
+    }
+}
+
+/// The refusal for a master that is away.
+pub fn not_ready(master: &str) -> Failure {
+    Failure::new(format!(
+        "master {master:?} is not ready: start it, or remove it with `kubectl delete node {master}`"
+    ))
+}
+
+async fn lease(admin: &Client) -> Result<Value> {
+    match admin.json(Method::GET, LEASE, None).await {
+        Err(error) if error.is_not_found() => Ok(Value::Null),
+        lease => lease.context(|| "read the Lease of upgrades"),
+    }
+}
+
+/// Takes the Lease, unless another master has it.
+pub async fn acquire(admin: &Client, node: &str) -> Result<()> {
+    let (old, now) = (lease(admin).await?, Timestamp::now());
+    let since = old["spec"]["renewTime"]
+        .as_str()
+        .and_then(|time| time.parse::<Timestamp>().ok());
+    let holder = &old["spec"]["holderIdentity"];
+    if holder != node && since.is_some_and(|since| now.duration_since(since).as_secs() < LEASE_SECONDS) {
+        return Err(Failure::new(format!(
+            "master {holder} is being upgraded: try again when it is ready"
+        )));
+    }
+    let (collection, name) = LEASE.rsplit_once('/').unwrap_or_default();
+    let new = json!({
+        "metadata": {"name": name, "resourceVersion": old["metadata"]["resourceVersion"]},
+        "spec": {"holderIdentity": node, "leaseDurationSeconds": LEASE_SECONDS, "renewTime": format!("{now:.6}")},
+    });
+    let (method, path) = if old.is_null() {
+        (Method::POST, collection)
+    } else {
+        (Method::PUT, LEASE)
+    };
+    match admin.json::<Value>(method, path, Some(new.to_string().into())).await {
+        Err(error) if error.code() == 409 => Err(Failure::new(
+            "another master is being upgraded: try again when it is ready",
+        )),
+        written => written.map(drop).context(|| "take the Lease of upgrades"),
+    }
+}
+
+/// Deletes the Lease, if this master has it.
+pub async fn release(admin: &Client, node: &str) -> Result<()> {
+    let held = lease(admin).await?;
+    if held["spec"]["holderIdentity"] != node {
+        return Ok(());
+    }
+    let options = json!({"preconditions": {"resourceVersion": held["metadata"]["resourceVersion"]}});
+    let deleted = admin
+        .json::<Value>(Method::DELETE, LEASE, Some(options.to_string().into()))
+        .await;
+    deleted.map(drop).context(|| "release the Lease of upgrades")
+}

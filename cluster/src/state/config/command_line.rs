@@ -1,0 +1,107 @@
+//! The settings on a command line, kept as texts until the files are read.
+
+use super::k3s::{self, Verdict};
+use super::layer::{Entry, Layer};
+use super::{FLAG, flags, is_for_masters};
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches};
+use std::path::PathBuf;
+
+/// What a command was given.
+#[derive(Clone, Default)]
+pub struct Given {
+    pub layer: Layer,
+    pub file: Option<Option<PathBuf>>,
+}
+
+impl Given {
+    /// Nothing but `--config`, if there is a file.
+    pub fn for_file(file: Option<PathBuf>) -> Given {
+        Given {
+            layer: Layer::new(),
+            file: file.map(Some),
+        }
+    }
+
+    /// Adds a setting, as a flag would.
+    pub fn set(&mut self, key: &str, value: &str) {
+        self.layer.insert(
+            key.into(),
+            Entry {
+                values: vec![value.into()],
+                source: FLAG.into(),
+            },
+        );
+    }
+
+    /// Leaves all settings out of a command's help.
+    pub fn hidden(flag: Arg) -> Arg {
+        let is_hidden = flag.is_hide_set() || flag.get_help_heading().is_some();
+        flag.hide(is_hidden)
+    }
+
+    /// Leaves the flags that workers lack out of a command's help. They are still accepted.
+    pub fn for_workers(flag: Arg) -> Arg {
+        let is_hidden = flag.is_hide_set() || is_for_masters(&flag);
+        flag.hide(is_hidden)
+    }
+}
+
+impl Args for Given {
+    fn augment_args(command: Command) -> Command {
+        let file = Arg::new("config")
+            .long("config")
+            .value_name("FILE")
+            .num_args(0..=1)
+            .value_parser(|text: &str| std::path::absolute(text))
+            .help(
+                "File of settings, with its drop-ins in FILE.d; flags override it (default: /etc/keelson/config.yaml)",
+            );
+        let of_k3s = k3s::all().map(|(name, verdict)| {
+            let flag = Arg::new(name).long(name).help(verdict.describe());
+            match verdict {
+                Verdict::FileOf(key) => flag
+                    .value_name("FILE")
+                    .help_heading(super::flag(key).and_then(Arg::get_help_heading)),
+                _ => flag.hide(true).num_args(0..=1).default_missing_value("true"),
+            }
+        });
+        command.arg(file).args(flags().cloned()).args(of_k3s)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for Given {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
+        let is_given = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
+        let ours = flags().map(|flag| (flag.get_id().as_str(), super::key(flag)));
+        let given = ours
+            .chain(k3s::all().map(|(name, _)| (name, name)))
+            .filter(|(id, _)| is_given(id));
+        let layer = given.map(|(id, key)| {
+            let values = matches
+                .get_raw(id)
+                .into_iter()
+                .flatten()
+                .map(|value| value.to_string_lossy().into_owned());
+            (
+                key.to_owned(),
+                Entry {
+                    values: values.collect(),
+                    source: FLAG.into(),
+                },
+            )
+        });
+        Ok(Given {
+            layer: layer.collect(),
+            file: is_given("config").then(|| matches.get_one("config").cloned()),
+        })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
+        Self::from_arg_matches(matches).map(|given| *self = given)
+    }
+}

@@ -1,0 +1,102 @@
+//! The file `masters.json`. A master that has always been alone has none.
+
+use super::State;
+use super::layout::Layout;
+use crate::operations::membership::roster::Entry;
+use keelson_stdx::atomic::write_private;
+use keelson_stdx::failure::{Context, Failure, Result};
+use serde::{Deserialize, Serialize};
+use std::net::{SocketAddr, TcpListener};
+
+const FILE: &str = "masters.json";
+/// etcd's. If it is taken, the next free one of `PEER_PORTS` is used.
+pub const PEER_PORT: u16 = 2380;
+const PEER_PORTS: u16 = 100;
+
+/// What a master must know of the others before its datastore runs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Record {
+    pub peer_port: u16,
+    /// The UID of the Node that this master joined as.
+    pub node_uid: String,
+    /// The roster as last seen.
+    pub masters: Vec<Entry>,
+    /// Work that the next start of the datastore does first. Each step of it can be repeated after a crash.
+    pub pending: Option<Pending>,
+}
+
+/// A change of the datastore cluster that this master belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Pending {
+    /// Become a new member of this cluster.
+    Join { cluster_id: u64 },
+    /// Found this cluster from the local data.
+    Recover { cluster_id: u64 },
+}
+
+impl Record {
+    /// A record with a peer port that is free now.
+    pub fn new(state: &State) -> Result<Record> {
+        let own = [state.api_port, state.etcd_port, state.kubelet_port];
+        let is_free = |port: &u16| !own.contains(port) && TcpListener::bind((state.any_ip(), *port)).is_ok();
+        let port = (PEER_PORT..PEER_PORT + PEER_PORTS)
+            .find(is_free)
+            .ok_or("all are in use");
+        Ok(Record {
+            peer_port: port.context(|| format!("find a port for other masters, from {PEER_PORT} on"))?,
+            node_uid: String::new(),
+            masters: Vec::new(),
+            pending: None,
+        })
+    }
+
+    pub fn path(layout: &Layout) -> std::path::PathBuf {
+        layout.data.join(FILE)
+    }
+
+    pub fn exists(layout: &Layout) -> bool {
+        Record::path(layout).exists()
+    }
+
+    pub fn load(layout: &Layout) -> Result<Option<Record>> {
+        let path = Record::path(layout);
+        let record = match std::fs::read(&path) {
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+            read => read.and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)),
+        };
+        record.map_err(|error| {
+            let file = path.display();
+            Failure::new(format!(
+                "{file} is damaged ({error}): run `rm {file}`; the master writes it again once it reaches the others"
+            ))
+        })
+    }
+
+    pub fn save(&self, layout: &Layout) -> Result<()> {
+        let bytes = serde_json::to_vec_pretty(self).context(|| "encode the list of masters")?;
+        write_private(&layout.data.join(FILE), &bytes)
+    }
+
+    /// The masters but this one.
+    pub fn others(&self, state: &State) -> Vec<Entry> {
+        self.masters
+            .iter()
+            .filter(|m| m.node != state.node_name)
+            .cloned()
+            .collect()
+    }
+
+    /// This master's entry in the roster.
+    pub fn entry(&self, state: &State, cluster_id: u64, member_id: u64) -> Entry {
+        Entry {
+            cluster_id,
+            member_id,
+            node: state.node_name.clone(),
+            node_uid: self.node_uid.clone(),
+            peer: SocketAddr::new(state.node_ip(), self.peer_port),
+            api: SocketAddr::new(state.bound_ip().unwrap_or(state.node_ip()), state.api_port),
+        }
+    }
+}
