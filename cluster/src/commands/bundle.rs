@@ -4,11 +4,12 @@
 //! for the secrets of the settings, and for what looks like a key or a token.
 
 use super::NameArgs;
-use crate::host::api::{self, Pages};
+use crate::host::api;
 use crate::host::containerd::registries::Registries;
 use crate::state::layout::Layout;
 use crate::state::{State, config, data};
 use flate2::write::GzEncoder;
+use keelson_client::untyped::Pages;
 use keelson_machinery::meta;
 use keelson_machinery::tree::{entries, items, text};
 use keelson_print::println;

@@ -9,7 +9,7 @@ use crate::operations::join::{access, preset};
 use crate::operations::membership;
 use crate::state::Part;
 use k8s_openapi::api::core::v1::Node;
-use keelson_client::{Api, Client, Informer, ListParams, ObjectExt};
+use keelson_client::{Api, Client, Informer, ListParams, ObjectExt, untyped};
 use keelson_stdx::Backoff;
 use keelson_stdx::failure::{Context as _, Result};
 use serde_json::json;
@@ -55,7 +55,7 @@ async fn retry<F: Future<Output = Result<()>>>(what: &str, work: impl Fn() -> F)
 
 async fn publish(ctx: &Context, admin: &Client) -> Result<()> {
     let (state, path) = (&ctx.state, format!("{}/{}", api::NODES, ctx.state.node_name));
-    let labels = api::wait_for(admin, &path, "/metadata/labels")
+    let labels = untyped::wait_for_field(admin, &path, "/metadata/labels")
         .await?
         .ok_or("it does not exist")
         .context(|| "read the Node")?;
@@ -95,7 +95,7 @@ async fn runtime_classes(admin: &Client) -> Result<()> {
             .map(|(name, handler)| json!({"metadata": {"name": name}, "handler": handler}))
             .collect::<Vec<_>>()
         {
-            match api::send(
+            match untyped::send(
                 admin,
                 http::Method::POST,
                 "/apis/node.k8s.io/v1/runtimeclasses",

@@ -8,7 +8,7 @@ use crate::operations::objects::{RBAC, binding, create, set};
 use crate::state::State;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use keelson_client::{Api, Client, DeleteParams, Informer, ListParams};
+use keelson_client::{Api, Client, DeleteParams, Informer, ListParams, untyped};
 use keelson_stdx::failure::{Context as _, Result};
 use serde_json::{Value, json};
 use std::net::IpAddr;
@@ -93,7 +93,7 @@ fn slice(state: &State, server: IpAddr) -> Value {
 /// Deletes the slices of all masters, for a cluster whose DNS is another's.
 async fn withdraw(admin: &Client) -> Result<()> {
     let selected = format!("{SLICES}?labelSelector={SERVICE_NAME}%3Dkube-dns,{MANAGED_BY}%3Dkeelson");
-    crate::host::api::delete(admin, &selected).await.map(drop)
+    untyped::delete(admin, &selected).await.map(drop)
 }
 
 /// Keeps this master's slices, and deletes those of masters that are no longer endpoints of `default/kubernetes`.

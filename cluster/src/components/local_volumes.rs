@@ -1,11 +1,11 @@
 //! The default StorageClass of `keelson up`, and the directories of its volumes.
 
-use crate::host::{api, quota};
+use crate::host::quota;
 use crate::operations::objects::{RBAC, binding, create, rule, set};
 use crate::state::data::delete;
 use crate::state::layout::Layout;
 use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
-use keelson_client::{Api, Client};
+use keelson_client::{Api, Client, untyped};
 use keelson_controllers::{Claims, LOCAL_PROVISIONER, VolumeDirectories, provision_local_volumes};
 use keelson_stdx::failure::{Context, Result};
 use serde_json::{Value, json};
@@ -86,16 +86,16 @@ async fn install(client: &Client) -> Result<()> {
         .is_some()
     {
         // The class of an earlier release.
-        let class = api::get(client, &path).await?;
+        let class = untyped::get(client, &path).await?;
         if class["provisioner"] == LOCAL_PROVISIONER && class["allowVolumeExpansion"].is_null() {
-            api::patch(client, &path, &json!({"allowVolumeExpansion": true})).await?;
+            untyped::patch(client, &path, &json!({"allowVolumeExpansion": true})).await?;
         }
         return Ok(());
     }
     if let Some(class) = class_beside(keelson_machinery::tree::items(
-        &api::get(client, CLASSES).await?["items"],
+        &untyped::get(client, CLASSES).await?["items"],
     )) {
-        api::send(client, http::Method::POST, CLASSES, Some(&class))
+        untyped::send(client, http::Method::POST, CLASSES, Some(&class))
             .await
             .context(|| format!("create StorageClass {CLASS:?}"))?;
     }

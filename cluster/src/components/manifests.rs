@@ -2,8 +2,7 @@
 
 use super::watched_directory::{CHECK, Inbox};
 use super::{Context, Master};
-use crate::host::api;
-use keelson_client::Client;
+use keelson_client::{Client, untyped};
 use keelson_machinery::tree::{items, text};
 use keelson_stdx::failure::{Context as _, Failure, Result};
 use serde_json::Value;
@@ -79,7 +78,7 @@ async fn apply(admin: &Client, object: &Value) -> Result<()> {
         return Err(Failure::new("an object needs apiVersion, kind and metadata.name"));
     }
     let root = format!("/{}/{version}", if version.contains('/') { "apis" } else { "api" });
-    let served = api::get(admin, &root).await?;
+    let served = untyped::get(admin, &root).await?;
     let found = items(&served["resources"])
         .iter()
         .find(|resource| resource["kind"] == kind && !text(&resource["name"]).contains('/'));
@@ -94,12 +93,12 @@ async fn apply(admin: &Client, object: &Value) -> Result<()> {
     let namespace = match text(&object["metadata"]["namespace"]) {
         _ if resource["namespaced"] != true => String::new(),
         "" => "/namespaces/default".into(),
-        namespace => format!("/namespaces/{}", api::escape(namespace)),
+        namespace => format!("/namespaces/{}", untyped::escape(namespace)),
     };
     let path = format!(
         "{root}{namespace}/{}/{}?fieldManager=keelson-manifests&force=true&fieldValidation=Strict",
         text(&resource["name"]),
-        api::escape(name)
+        untyped::escape(name)
     );
     let sent = admin.exchange(
         http::Method::PATCH,

@@ -7,6 +7,7 @@ use crate::commands::NameArgs;
 use crate::host::api::{self, NODES};
 use crate::state::layout::Layout;
 use crate::state::{State, comma_separated};
+use keelson_client::untyped;
 use keelson_machinery::tree::{items, text};
 use keelson_print::println;
 use keelson_stdx::atomic::write_private;
@@ -57,7 +58,7 @@ pub fn run(args: &ConvertArgs) -> Result<()> {
     }
     let (file, path) = (saved_node(&layout), format!("{NODES}/{}", state.node_name));
     if !file.exists() {
-        let old = api::block_on(async { api::get(&api::local_client(&layout, &state)?, &path).await })?;
+        let old = api::block_on(async { untyped::get(&api::local_client(&layout, &state)?, &path).await })?;
         write_private(&file, old.to_string().as_bytes())?;
     }
     let old = std::fs::read(&file).context(|| format!("read {}", file.display()))?;
@@ -70,10 +71,10 @@ pub fn run(args: &ConvertArgs) -> Result<()> {
     up::resume(&layout, &state)?;
     api::block_on(async {
         let admin = api::local_client(&layout, &state)?;
-        api::delete(&admin, &path).await?;
-        match api::send(&admin, http::Method::POST, NODES, Some(&node)).await {
+        untyped::delete(&admin, &path).await?;
+        match untyped::send(&admin, http::Method::POST, NODES, Some(&node)).await {
             // The kubelet was faster.
-            Err(error) if error.is_already_exists() => api::patch(&admin, &path, &node).await,
+            Err(error) if error.is_already_exists() => untyped::patch(&admin, &path, &node).await,
             created => created.map(drop).context(|| "create the Node"),
         }
     })?;

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use keelson_client::api::Object;
-use keelson_client::{Api, Client};
+use keelson_client::{Api, Client, untyped};
 use keelson_machinery::meta;
 use keelson_stdx::failure::{Context, Result};
 use serde_json::{Value, json};
@@ -50,7 +50,6 @@ async fn change(client: &Client, collection: &str, object: Value) -> Result<bool
 /// Creates or updates a ClusterRole, and binds it to `subject`. The authorizer learns of that a moment later, so this
 /// waits until the last rule is in force.
 pub async fn grant(admin: &Client, role: Value, subject: Value) -> Result<()> {
-    use crate::host::api::send;
     use keelson_machinery::tree::{items, text};
     let user = match subject["namespace"].as_str() {
         Some(namespace) => format!("system:serviceaccount:{namespace}:{}", text(&subject["name"])),
@@ -72,7 +71,7 @@ pub async fn grant(admin: &Client, role: Value, subject: Value) -> Result<()> {
         "group": rule["apiGroups"][0], "resource": resource, "subresource": subresource, "verb": rule["verbs"][0],
     }}});
     for _ in 0..GRANT_CHECKS_MAX {
-        let answer = send(
+        let answer = untyped::send(
             admin,
             http::Method::POST,
             "/apis/authorization.k8s.io/v1/subjectaccessreviews",

@@ -2,8 +2,8 @@
 
 use super::print;
 use crate::commands::Output;
-use crate::host::api::send;
 use clap::Args;
+use keelson_client::untyped::send;
 use keelson_client::{Client, Error, Kubeconfig};
 use keelson_insight::{GROUP, VERSION};
 use keelson_machinery::tree::{items, text};

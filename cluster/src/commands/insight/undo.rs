@@ -2,8 +2,8 @@
 
 use super::print;
 use super::session::{ClusterArgs, Session};
-use crate::host::api::{get, send};
 use http::Method;
+use keelson_client::untyped::{get, send};
 use keelson_insight::history::{for_reading, unified};
 use keelson_machinery::meta;
 use keelson_machinery::tree::{self, items, text};

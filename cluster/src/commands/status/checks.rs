@@ -7,7 +7,7 @@ use crate::state::data::{self, Disk};
 use crate::state::layout::Layout;
 use crate::state::pki::{self, Pki};
 use http::Method;
-use keelson_client::Client;
+use keelson_client::{Client, untyped};
 use keelson_machinery::tree::{items, text};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -221,7 +221,7 @@ async fn send(
     path: &str,
     body: Option<&Value>,
 ) -> Result<Value, keelson_client::Error> {
-    let answer = tokio::time::timeout(TIMEOUT, api::send(client, method, path, body)).await;
+    let answer = tokio::time::timeout(TIMEOUT, untyped::send(client, method, path, body)).await;
     answer.unwrap_or_else(|_| {
         Err(keelson_client::Error::Config(format!(
             "no answer in {} s",

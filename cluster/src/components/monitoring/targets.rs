@@ -3,11 +3,11 @@
 
 use super::{CONTROLLERS_PORT, DATASTORE_PORT, DNS_PORT, PROXY_PORT, SCHEDULER_PORT};
 use crate::components::Context;
-use crate::host::api::{delete, get};
 use crate::operations::objects::set;
 use crate::state::{Part, State};
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
+use keelson_client::untyped::{delete, get};
 use keelson_client::{Api, Client, Informer, ListParams};
 use keelson_machinery::meta;
 use keelson_stdx::failure::{Context as _, Result};

@@ -2,10 +2,10 @@
 
 use super::replace_process;
 use crate::components::{Context, credentials};
-use crate::host::api::{self, Pages};
 use crate::state::layout::Layout;
 use crate::state::pki::keyring::{self, Keyring};
 use keelson_client::Client;
+use keelson_client::untyped::{self, Pages};
 use keelson_kubelet::credentials::ClientCredentials;
 use keelson_machinery::meta;
 use keelson_pki::Certificate;
@@ -67,7 +67,7 @@ async fn rewrite_secrets(admin: &Client) -> Result<()> {
                 meta::namespace(&secret),
                 meta::name(&secret)
             );
-            match api::send(admin, http::Method::PUT, &path, Some(&secret)).await {
+            match untyped::send(admin, http::Method::PUT, &path, Some(&secret)).await {
                 Err(error) if error.is_conflict() || error.is_not_found() => {}
                 sent => outcome = outcome.and(sent.map(drop).context(|| format!("rewrite {path}"))),
             }

@@ -7,9 +7,9 @@ pub mod binary;
 pub mod keys;
 
 use super::{Context, Exit};
-use crate::host::api::{self, NODES};
+use crate::host::api::NODES;
 use crate::host::handover::Handover;
-use keelson_client::ObjectExt;
+use keelson_client::{ObjectExt, untyped};
 use keelson_stdx::failure::{Context as _, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -81,7 +81,7 @@ pub async fn follow(ctx: &Context) -> Result<()> {
                 failure: result.err().map(|error| error.to_string())
             })
             .to_string();
-            while api::patch(
+            while untyped::patch(
                 &client,
                 &format!("{NODES}/{name}"),
                 &json!({"metadata": {"annotations": {OUTCOME: outcome}}}),

@@ -7,7 +7,7 @@ use crate::state::config::table::MasterOptions;
 use crate::state::layout::Layout;
 use crate::state::{State, config, data};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use keelson_client::Client;
+use keelson_client::{Client, untyped};
 use keelson_machinery::tree::{entries, text};
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::json;
@@ -44,7 +44,7 @@ pub async fn open(state: &State, admin: Option<&Client>) -> Result<(Bucket, u16)
     let (mut options, mut ca) = (MasterOptions::default(), None);
     if let Some((name, admin)) = state.master.etcd_s3_config_secret.as_ref().zip(admin) {
         let reading = || format!("Secret kube-system/{name}");
-        let secret = api::send(
+        let secret = untyped::send(
             admin,
             http::Method::GET,
             &format!("/api/v1/namespaces/kube-system/secrets/{name}"),

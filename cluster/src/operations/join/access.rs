@@ -4,7 +4,7 @@ use crate::components::cluster_settings;
 use crate::components::identity::NODE_COMPONENTS;
 use crate::operations::objects::{RBAC, binding, rule, set};
 use keelson_apiserver::streaming::machines::{PROGRAM_PATH, TUNNEL_PATH};
-use keelson_client::Client;
+use keelson_client::{Client, untyped};
 use keelson_stdx::failure::Result;
 use serde_json::{Value, json};
 
@@ -18,7 +18,7 @@ fn read_one(group: &str, resource: &str, name: &str, verbs: &[&str]) -> Value {
 
 /// Gives the workers of an earlier release's cluster the rights that have been added since.
 pub async fn update(admin: &Client) -> Result<()> {
-    let role = crate::host::api::get(admin, &format!("{RBAC}/clusterroles/keelson:worker")).await?;
+    let role = untyped::get(admin, &format!("{RBAC}/clusterroles/keelson:worker")).await?;
     if role.is_null() || role["rules"].to_string().contains(TUNNEL_PATH) {
         return Ok(());
     }

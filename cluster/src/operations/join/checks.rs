@@ -1,8 +1,8 @@
 //! Reasons not to join, each with its remedy.
 
-use crate::host::api::{self, NODES};
+use crate::host::api::NODES;
 use crate::state::{ClusterFlags, ClusterSettings, Role, State};
-use keelson_client::Client;
+use keelson_client::{Client, untyped};
 use keelson_machinery::tree;
 use keelson_stdx::failure::{Failure, Result};
 
@@ -88,7 +88,7 @@ pub async fn node(client: &Client, state: &State, has_run: bool) -> Result<bool>
             "the node name {name:?} is reserved for the API server or a Service: pass another with --node-name"
         )));
     }
-    let node = api::get(client, &format!("{NODES}/{name}")).await?;
+    let node = untyped::get(client, &format!("{NODES}/{name}")).await?;
     // An imported cluster has the Nodes of another kubelet.
     let is_imported = node["metadata"]["annotations"][crate::operations::import::IMPORTED].is_string();
     let is_free = node.is_null() || ((has_run || is_imported) && has_address(&node, state));

@@ -6,13 +6,12 @@
 use super::checks;
 use crate::components::api_balancer::client_of;
 use crate::components::cluster_settings;
-use crate::host::api;
 use crate::state::ClusterSettings;
 use crate::state::token::{self, Token};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http_body_util::{BodyExt, Limited};
 use keelson_client::config::{Auth, Source};
-use keelson_client::{Client, Config};
+use keelson_client::{Client, Config, untyped};
 use keelson_machinery::tree::text;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::Value;
@@ -52,7 +51,7 @@ pub async fn discover(address: &str, token: &Token) -> Result<Found> {
     config.ca = Some(Source::Bytes(ca.clone()));
     config.auth = Auth::Token(Source::Bytes(token.bearer().into()));
     let client = client_of(address, &config)?;
-    let map = api::send(&client, http::Method::GET, &cluster_settings::path(), None)
+    let map = untyped::send(&client, http::Method::GET, &cluster_settings::path(), None)
         .await
         .map_err(|error| match error.code() {
             401 => expired(token),

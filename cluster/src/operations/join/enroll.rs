@@ -6,7 +6,7 @@ use crate::state::State;
 use crate::state::layout::Layout;
 use crate::state::pki::Pki;
 use crate::state::token::Token;
-use keelson_client::Client;
+use keelson_client::{Client, untyped};
 use keelson_kubelet::credentials::{ClientCredentials, ClientSettings};
 use keelson_machinery::well_known::SOURCE_ADDRESS;
 use keelson_net::Connections;
@@ -88,7 +88,7 @@ pub async fn create_node(node: &Client, layout: &Layout, state: &State) -> Resul
     );
     object["status"] =
         json!({"addresses": addresses, "daemonEndpoints": {"kubeletEndpoint": {"Port": state.kubelet_port}}});
-    api::send(node, http::Method::POST, NODES, Some(&object))
+    untyped::send(node, http::Method::POST, NODES, Some(&object))
         .await
         .map(drop)
         .context(|| "create the Node")
@@ -99,7 +99,7 @@ pub async fn open_kubelet(node: &Client, layout: &Layout, state: &mut State) -> 
     let Err(error) = serving_certificate(node, layout, state).await else {
         return Ok(());
     };
-    let review = api::send(
+    let review = untyped::send(
         node,
         http::Method::POST,
         "/apis/authentication.k8s.io/v1/selfsubjectreviews",
@@ -142,7 +142,7 @@ pub async fn serving_certificate(node: &Client, layout: &Layout, state: &State) 
 
 /// Waits until the Node has its pod ranges.
 pub async fn pod_ranges(node: &Client, state: &State) -> Result<Vec<ipnet::IpNet>> {
-    let ranges = api::wait_for(node, &format!("{NODES}/{}", state.node_name), "/spec/podCIDRs").await?;
+    let ranges = untyped::wait_for_field(node, &format!("{NODES}/{}", state.node_name), "/spec/podCIDRs").await?;
     let ranges = ranges
         .ok_or_else(|| Failure::new("the cluster has no pod range left for this node: delete Nodes that are gone"))?;
     serde_json::from_value(ranges).context(|| "read the Node's pod ranges")

@@ -22,7 +22,7 @@ use crate::state::data::{self, delete, survey};
 use crate::state::layout::Layout;
 use crate::state::{MachineFlags, Role, State, token};
 use discovery::Found;
-use keelson_client::Client;
+use keelson_client::{Client, untyped};
 use keelson_print::{eprintln, println};
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::time::Duration;
@@ -299,7 +299,7 @@ impl Attempt<'_> {
         });
         let removed = removal.await.context(|| "remove the node")?;
         if let Some(node) = &self.registered {
-            api::delete(node, &format!("{}/{}", api::NODES, self.state.node_name)).await?;
+            untyped::delete(node, &format!("{}/{}", api::NODES, self.state.node_name)).await?;
         }
         removed
     }

@@ -10,7 +10,7 @@ use crate::state::layout::Layout;
 use crate::state::token::Token;
 use crate::state::{Role, State};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use keelson_client::Client;
+use keelson_client::{Client, untyped};
 use keelson_machinery::tree::text;
 use keelson_stdx::failure::{Context, Failure, Result};
 use sha2::{Digest, Sha256};
@@ -54,10 +54,10 @@ pub async fn publish(admin: &Client, layout: &Layout, state: &State) -> Result<(
         (FOR_WORKERS, state.master.agent_token.clone()),
     ] {
         let Some(chosen) = chosen else {
-            if api::get(admin, &tokens::path_of(id)).await?["data"]["description"]
+            if untyped::get(admin, &tokens::path_of(id)).await?["data"]["description"]
                 == BASE64_STANDARD.encode(&description)
             {
-                api::delete(admin, &tokens::path_of(id)).await?;
+                untyped::delete(admin, &tokens::path_of(id)).await?;
             }
             continue;
         };
@@ -79,7 +79,7 @@ pub async fn publish(admin: &Client, layout: &Layout, state: &State) -> Result<(
     }
     let Some(ca) = offered else { return Ok(()) };
     // Another address would void the signatures while machines join.
-    let info = api::get(admin, discovery::CLUSTER_INFO).await?;
+    let info = untyped::get(admin, discovery::CLUSTER_INFO).await?;
     if discovery::offered_ca(&info["data"]).is_ok_and(|published| published == ca) {
         return Ok(());
     }

@@ -15,6 +15,7 @@ use crate::state::data::{self, survey};
 use crate::state::layout::Layout;
 use crate::state::pki::Pki;
 use crate::state::token::{self, Token};
+use keelson_client::untyped;
 use keelson_print::println;
 use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -68,7 +69,7 @@ pub fn run(layout: &Layout, known: &State, args: &Target, token: &Token, config:
     args.machine.apply(&mut state)?;
     state.follow_addresses();
     crate::operations::options::kubelet::options(layout, &state)?;
-    let node = api::block_on(api::get(&found.client, &format!("{NODES}/{}", state.node_name)))?;
+    let node = api::block_on(untyped::get(&found.client, &format!("{NODES}/{}", state.node_name)))?;
     // A master finds the others by its own list.
     if !state.is_master() || node.is_null() {
         state.joined = Some(args.address.clone());
@@ -188,7 +189,9 @@ impl Mending<'_> {
         } = *self;
         write_private(&Pki::of(layout).ca(), &found.ca)?;
         if let (false, Ok(own)) = (lacks_node, credentials::direct_client(layout, &args.address))
-            && api::get(&own, &format!("{NODES}/{}", state.node_name)).await.is_ok()
+            && untyped::get(&own, &format!("{NODES}/{}", state.node_name))
+                .await
+                .is_ok()
         {
             return Ok(own);
         }

@@ -13,7 +13,7 @@ use crate::state::token::{self, Token};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::{Args, Subcommand};
 use http::Method;
-use keelson_client::Client;
+use keelson_client::{Client, untyped};
 use keelson_machinery::tree::{items, text};
 use keelson_print::println;
 use keelson_stdx::duration;
@@ -110,15 +110,18 @@ async fn create(admin: &Client, layout: &Layout, state: &State, args: &CreateArg
     let mut token = Token::generate(&ca)?;
     token.key = args.master.then(|| hex::encode(rand::random::<[u8; 32]>()));
     let secret = secret(&token, &args.description, args.ttl)?;
-    api::send(admin, Method::POST, SECRETS, Some(&secret))
+    untyped::send(admin, Method::POST, SECRETS, Some(&secret))
         .await
         .context(|| "create the token")?;
     if let Some(key) = &token.key {
         crate::operations::membership::share(admin, layout, state, &token.id, key).await?;
     }
     let signature = format!("/data/{}", token.signature_key());
-    if api::wait_for(admin, CLUSTER_INFO, &signature).await?.is_none() {
-        api::delete(admin, &path_of(&token.id)).await?;
+    if untyped::wait_for_field(admin, CLUSTER_INFO, &signature)
+        .await?
+        .is_none()
+    {
+        untyped::delete(admin, &path_of(&token.id)).await?;
         return Err(Failure::new(
             "cluster-info was not signed in time: check --ttl, and the controllers in `keelson status`",
         ));
@@ -150,7 +153,7 @@ pub fn secret(token: &Token, description: &str, ttl: Duration) -> Result<Value> 
 pub async fn publish_cluster_info(admin: &Client, cluster: &Value) -> Result<()> {
     let kubeconfig =
         json!({"apiVersion": "v1", "kind": "Config", "clusters": [{"name": "", "cluster": cluster}]}).to_string();
-    if api::get(admin, CLUSTER_INFO).await?["data"]["kubeconfig"] == kubeconfig {
+    if untyped::get(admin, CLUSTER_INFO).await?["data"]["kubeconfig"] == kubeconfig {
         return Ok(());
     }
     let map = json!({"metadata": {"name": "cluster-info"}, "data": {"kubeconfig": kubeconfig}});
@@ -158,7 +161,7 @@ pub async fn publish_cluster_info(admin: &Client, cluster: &Value) -> Result<()>
 }
 
 async fn list(admin: &Client) -> Result<()> {
-    let tokens = api::get(admin, &format!("{SECRETS}?fieldSelector=type%3D{TYPE}")).await?;
+    let tokens = untyped::get(admin, &format!("{SECRETS}?fieldSelector=type%3D{TYPE}")).await?;
     println!("{:<8}{:<22}DESCRIPTION", "ID", "EXPIRES");
     for token in items(&tokens["items"]) {
         let [id, end, description] = ["token-id", "expiration", "description"].map(|key| {
@@ -178,7 +181,7 @@ pub fn path_of(id: &str) -> String {
 }
 
 async fn delete(admin: &Client, id: &str) -> Result<()> {
-    if !api::delete(admin, &path_of(id)).await? {
+    if !untyped::delete(admin, &path_of(id)).await? {
         return Err(Failure::new(format!(
             "there is no token {id}: `keelson token list` shows them"
         )));

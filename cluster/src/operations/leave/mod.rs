@@ -10,7 +10,7 @@ use crate::host::api::{self, NODES};
 use crate::state::State;
 use crate::state::data::{delete, survey};
 use crate::state::layout::Layout;
-use keelson_client::Client;
+use keelson_client::{Client, untyped};
 use keelson_machinery::tree::items;
 use keelson_print::{eprintln, println};
 use keelson_stdx::atomic::write_private;
@@ -76,7 +76,7 @@ async fn unregister(layout: &Layout, state: &State, args: &LeaveArgs) -> Result<
     let deleted = if state.is_master() {
         crate::operations::membership::leave::run(layout, state).await
     } else {
-        api::delete(&client, &format!("{NODES}/{}", state.node_name))
+        untyped::delete(&client, &format!("{NODES}/{}", state.node_name))
             .await
             .map(drop)
     };
@@ -89,11 +89,11 @@ async fn unregister(layout: &Layout, state: &State, args: &LeaveArgs) -> Result<
 /// A bound PersistentVolume goes with its claim. By then no provisioner is left to remove its finalizer.
 async fn delete_volume(client: &Client, name: &str) -> Result<()> {
     let path = format!("/api/v1/persistentvolumes/{name}");
-    api::delete(client, &path).await?;
-    let volume = api::get(client, &path).await?;
+    untyped::delete(client, &path).await?;
+    let volume = untyped::get(client, &path).await?;
     let others: Vec<&Value> = items(&volume["metadata"]["finalizers"])
         .iter()
         .filter(|f| *f != "keelson.io/local-volume")
         .collect();
-    api::patch(client, &path, &json!({"metadata": {"finalizers": others}})).await
+    untyped::patch(client, &path, &json!({"metadata": {"finalizers": others}})).await
 }

@@ -2,10 +2,11 @@
 
 use super::upgrade::order;
 use crate::components::node_commands::{Action, ORDER, OUTCOME, Order, Outcome};
-use crate::host::api::{self, NODES, Pages};
+use crate::host::api::{self, NODES};
 use crate::state::layout::Layout;
 use crate::state::{Role, State};
-use keelson_client::Client;
+use keelson_client::untyped::{self, Pages};
+use keelson_client::{Client, ListParams, await_condition};
 use keelson_machinery::meta;
 use keelson_print::println;
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -14,7 +15,10 @@ use std::time::{Duration, Instant};
 
 /// For one machine: to fetch a program, to fail with it, and to start the old one again.
 const TIMEOUT: Duration = Duration::from_secs(900);
-const POLL: Duration = Duration::from_millis(250);
+const WRITE_RETRY: Duration = Duration::from_millis(250);
+/// How long one client waits for a result. Then the deadlines are checked, and a client with the current certificates
+/// takes over.
+const WATCH_DURATION: Duration = Duration::from_secs(10);
 /// How long a master may take to serve again.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -110,11 +114,34 @@ impl Fleet {
             json!({"metadata": {"annotations": {ORDER: order, OUTCOME: null}}}),
         );
         loop {
-            match api::patch(&self.client()?, path, &patch).await {
-                Err(_) if began.elapsed() < WRITE_TIMEOUT => tokio::time::sleep(POLL).await,
+            match untyped::patch(&self.client()?, path, &patch).await {
+                Err(_) if began.elapsed() < WRITE_TIMEOUT => tokio::time::sleep(WRITE_RETRY).await,
                 outcome => return outcome,
             }
         }
+    }
+
+    /// Waits until the node has reported the result of command `id`, and returns the failure, if there is one.
+    async fn wait_for_result(&self, name: &str, id: u32, began: Instant) -> Result<Option<String>> {
+        let no_response = || Some("it does not respond: see `keelson status` there".to_owned());
+        while began.elapsed() <= TIMEOUT {
+            let client = self.client()?;
+            let by_name = ListParams::fields(format!("metadata.name={name}"));
+            let ended = await_condition(&client, NODES, by_name, |nodes| {
+                let node = nodes.first().copied().unwrap_or(&Value::Null);
+                let result =
+                    meta::annotation(node, OUTCOME).and_then(|text| serde_json::from_str::<Outcome>(text).ok());
+                match result {
+                    Some(result) if result.id == id => Some(result.failure),
+                    _ if began.elapsed() > WRITE_TIMEOUT && !order::is_ready(node) => Some(no_response()),
+                    _ => None,
+                }
+            });
+            if let Ok(failure) = tokio::time::timeout(WATCH_DURATION, ended).await {
+                return Ok(failure);
+            }
+        }
+        Ok(no_response())
     }
 
     async fn order_one(&self, name: &str, action: &Action) -> Result<()> {
@@ -129,22 +156,7 @@ impl Fleet {
             .into(),
         )
         .await?;
-        let failure = loop {
-            tokio::time::sleep(POLL).await;
-            let node = api::get(&self.client()?, &path).await.ok();
-            match node
-                .as_ref()
-                .and_then(|node| serde_json::from_str::<Outcome>(meta::annotation(node, OUTCOME)?).ok())
-            {
-                Some(outcome) if outcome.id == id => break outcome.failure,
-                _ if began.elapsed() > TIMEOUT
-                    || node.is_some_and(|node| began.elapsed() > WRITE_TIMEOUT && !order::is_ready(&node)) =>
-                {
-                    break Some("it does not respond: see `keelson status` there".into());
-                }
-                _ => {}
-            }
-        };
+        let failure = self.wait_for_result(name, id, began).await?;
         self.annotate(&path, Value::Null).await?;
         failure.map_or(Ok(()), |why| Err(Failure::new(why)))?;
         println!("  {name}: done after {:.1} s", began.elapsed().as_secs_f64());

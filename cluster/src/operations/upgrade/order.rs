@@ -1,12 +1,13 @@
 //! The order of upgrades in a cluster: masters one at a time and only while all are ready, then workers.
 
-use crate::host::api::{NODES, Pages};
+use crate::host::api::NODES;
 use crate::operations::membership::LABEL as MASTER_LABEL;
 use crate::state::version::{self, Version};
 use crate::state::{Role, State};
 use http::Method;
 use jiff::Timestamp;
 use keelson_client::Client;
+use keelson_client::untyped::Pages;
 use keelson_machinery::meta;
 use keelson_machinery::tree::items;
 use keelson_stdx::failure::{Context, Failure, Result};

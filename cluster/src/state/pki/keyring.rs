@@ -5,11 +5,10 @@
 //! the others, so a crash leaves no mixture.
 
 use super::{Pki, authority, sealed};
-use crate::host::api;
 use crate::state::State;
 use crate::state::layout::Layout;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use keelson_client::Client;
+use keelson_client::{Client, untyped};
 use keelson_pki::{Certificate, Name, PrivateKey, Template};
 use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -97,7 +96,7 @@ fn derive(layout: &Layout, purpose: &str) -> Result<hmac::Tag> {
 
 /// The ConfigMap, or `null`. Its key `ca.crt` is for workers.
 pub async fn published(client: &Client) -> Result<Value> {
-    api::get(client, &format!("{CONFIG_MAPS}/{NAME}")).await
+    untyped::get(client, &format!("{CONFIG_MAPS}/{NAME}")).await
 }
 
 impl Keyring {
@@ -156,7 +155,7 @@ impl Keyring {
         } else {
             (http::Method::PUT, format!("{CONFIG_MAPS}/{NAME}"))
         };
-        *map = api::send(admin, method, &path, Some(&new))
+        *map = untyped::send(admin, method, &path, Some(&new))
             .await
             .context(|| "publish the keys")?;
         Ok(())
