@@ -1,7 +1,11 @@
 //! `keelson`: the one binary. Every component is a subcommand; `up` composes them all on one machine.
 //!
-//! [`commands`] are what a person types. [`components`] are what the cluster's process runs. [`host`] changes the machine,
-//! [`state`] is the data directory, and [`masters`] manages the datastore's members.
+//! The modules are layers, and each imports only those below it:
+//! 1. [`commands`] parse the command line, call an operation, and print the result.
+//! 2. [`components`] are the supervised tasks of the cluster's process.
+//! 3. [`operations`] change a machine or a cluster: start, join, leave, upgrade, backup, rotation and membership.
+//! 4. [`host`] deals with containerd, systemd, the kernel and the running process.
+//! 5. [`state`] is the settings, the data directory and the keys.
 //!
 //! Invariants: a failed first `up` leaves nothing behind; no later start, restart or failure touches a container or
 //! deletes data (see [`state::data`]); `down` leaves nothing in the kernel.

@@ -63,11 +63,11 @@ pub struct BundleArgs {
 
 fn secrets_pattern(state: &State) -> Result<Regex> {
     let (values, logins) = (
-        super::config::values(state),
+        crate::state::config::values(state),
         Registries::load(state).ok().flatten().unwrap_or_default().logins,
     );
     let of_settings =
-        config::flags().filter_map(|flag| super::config::secret_part(flag, values.get(config::key(flag))?));
+        config::flags().filter_map(|flag| crate::state::config::secret_part(flag, values.get(config::key(flag))?));
     let of_logins = logins
         .values()
         .flat_map(|login| entries(&login["auth"]))

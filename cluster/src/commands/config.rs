@@ -3,7 +3,7 @@
 use super::{NameArgs, Output};
 use crate::operations::up::plan;
 use crate::state::State;
-use crate::state::config::{self, Config, Given};
+use crate::state::config::{self, Config, Given, secret_part, table, values};
 use crate::state::layout::Layout;
 use keelson_print::println;
 use keelson_stdx::failure::Result;
@@ -31,83 +31,6 @@ struct Row {
     /// What the files would make of it at the next start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pending: Option<Value>,
-}
-
-/// The value of each key but `data-dir`, secrets too.
-pub fn values(state: &State) -> BTreeMap<String, Value> {
-    let cluster = &state.cluster;
-    let others = [
-        (
-            "server",
-            json!(state.joined.as_ref().map(|address| format!("https://{address}"))),
-        ),
-        ("role", json!(state.role)),
-        ("token", json!(state.token)),
-        ("node-name", json!(state.node_name)),
-        ("node-ip", json!(state.node_ips)),
-        ("api-port", json!(state.api_port)),
-        ("etcd-port", json!(state.etcd_port)),
-        ("kubelet-port", json!(state.kubelet_port)),
-        ("kubelet-config", json!(state.kubelet_config)),
-        (
-            "image-credential-provider-config",
-            json!(state.image_credential_provider_config),
-        ),
-        (
-            "image-credential-provider-bin-dir",
-            json!(state.image_credential_provider_bin_dir),
-        ),
-        ("selinux", json!(state.selinux)),
-        ("console", json!(state.console)),
-        ("logging-format", json!(state.log_format.unwrap_or_default())),
-        ("snapshotter", json!(state.snapshotter())),
-        ("cluster-cidr", json!(cluster.pod_cidrs)),
-        (
-            "add-cluster-cidr",
-            cluster
-                .extra_pod_cidrs
-                .iter()
-                .map(|extra| format!("{}@{}", extra.cidr, extra.node_prefix))
-                .collect(),
-        ),
-        ("service-cidr", json!(cluster.service_cidrs)),
-        ("cluster-dns", json!(state.dns_service_ips())),
-        ("cluster-domain", json!(cluster.domain())),
-        ("pod-network", json!(cluster.options.pod_network.unwrap_or_default())),
-        ("tls-san", json!(cluster.tls_sans)),
-        ("tls-min-version", json!(cluster.tls_min_version)),
-        ("tls-cipher-suites", json!(cluster.tls_cipher_suites)),
-        ("load-balancer-range", json!(cluster.load_balancer_ranges)),
-        ("vxlan", json!(cluster.vxlan)),
-        ("disable", json!(cluster.disabled)),
-        (
-            "snapshot-interval",
-            keelson_stdx::duration::format(state.snapshots.interval().unwrap_or_default()).into(),
-        ),
-        ("snapshot-retention", json!(state.snapshots.retention())),
-        ("kubeconfig", json!(state.kubeconfig)),
-        ("quota-backend-bytes", json!(state.quota_bytes)),
-        ("kube-apiserver-arg", json!(state.apiserver_args)),
-    ];
-    let all = [
-        cluster.options.values(),
-        state.node.values(),
-        state.master.values(),
-        others.into(),
-    ]
-    .concat();
-    all.into_iter()
-        .map(|(name, value)| (name.replace('_', "-"), value))
-        .collect()
-}
-
-/// The part of a setting that is secret: all of it, or the login in a URL.
-pub fn secret_part<'a>(flag: &clap::Arg, value: &'a Value) -> Option<&'a str> {
-    match config::value_name(flag) {
-        "SECRET" => value.as_str(),
-        "URL" => value.as_str()?.rsplit_once('@')?.0.rsplit("://").next(),
-        _ => None,
-    }
 }
 
 /// The state after the next start. A machine that has yet to join does not know its cluster's settings.
@@ -164,10 +87,7 @@ pub fn run(args: &ConfigArgs) -> Result<()> {
     );
     let (defaults, mut rows) = (values(&State::default()), BTreeMap::new());
     for flag in config::flags() {
-        let (key, is_shared) = (
-            config::key(flag),
-            flag.get_help_heading() == Some(config::table::OF_CLUSTER),
-        );
+        let (key, is_shared) = (config::key(flag), flag.get_help_heading() == Some(table::OF_CLUSTER));
         let Some(value) = now
             .get(key)
             .filter(|_| state.is_master() || is_shared || !config::is_for_masters(flag))

@@ -1,26 +1,35 @@
 //! The command line, and a module for each command or family of commands.
 
+mod backup;
 mod bundle;
-pub mod config;
+mod config;
 mod console;
-pub mod explain;
+mod convert;
+mod down;
+mod explain;
 mod help;
-pub mod insight;
+mod import;
+mod insight;
+mod join;
 mod kubeconfig;
-pub mod logs;
-pub mod pod_network;
+mod leave;
+mod logs;
+mod pod_network;
+mod reconnect;
+mod recover;
 #[cfg(test)]
 mod reference;
-pub mod status;
+mod rotate;
+mod status;
+mod token;
 mod tools;
+mod up;
+mod upgrade;
+mod version;
 
-use crate::components::process;
 use crate::host::api;
-use crate::operations::join::{self, tokens};
-use crate::operations::{backup, convert, down, import, leave, rotation, up, upgrade};
 use crate::state::config::Given;
 use crate::state::layout::Layout;
-use crate::state::version;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use keelson_print::{print, println};
 use keelson_standalone::Component;
@@ -42,13 +51,13 @@ struct Cli {
 #[derive(Subcommand)]
 enum Command {
     /// Start a cluster on this machine, or change the settings of the running one; containers keep running
-    Up(Box<UpArgs>),
+    Up(Box<up::UpArgs>),
     /// Stop the cluster: processes, containers, mounts, network, cgroups
     Down(down::DownArgs),
     /// Replace the cluster's process, which reads its files again; containers keep running
     Restart(NameArgs),
     /// Create, list and delete the tokens with which machines join
-    Token(tokens::TokenArgs),
+    Token(token::TokenArgs),
     /// Make this machine a node of a cluster, with the line that `keelson token create` prints, or mend one
     #[command(mut_args = Given::for_workers)]
     Join(join::JoinArgs),
@@ -60,9 +69,9 @@ enum Command {
     /// Print a kubeconfig for another machine, or for a colleague
     Kubeconfig(kubeconfig::KubeconfigArgs),
     /// List the certificates, or replace the cluster's CA
-    Certificate(rotation::Args<rotation::Certificate>),
+    Certificate(rotate::Args<rotate::Certificate>),
     /// Show the encryption of Secrets, or rotate its key
-    SecretsEncrypt(rotation::Args<rotation::Secrets>),
+    SecretsEncrypt(rotate::Args<rotate::Secrets>),
     /// Write an archive of logs and state for support, without secrets
     Bundle(bundle::BundleArgs),
     /// Run the installed kubectl on this cluster
@@ -76,9 +85,9 @@ enum Command {
     /// Drain this machine, take it out of its cluster, and delete the cluster's data on it
     Leave(leave::LeaveArgs),
     /// Make this master the only one, after a majority of the masters was lost
-    Recover(crate::operations::membership::recover::RecoverArgs),
+    Recover(recover::RecoverArgs),
     /// Tell this machine where the masters are, after all of them got new addresses
-    Reconnect(crate::operations::membership::reconnect::ReconnectArgs),
+    Reconnect(reconnect::ReconnectArgs),
     /// Prepare a cluster from an earlier release for more machines
     Convert(convert::ConvertArgs),
     /// Check that this machine serves, and name the remedy for each failure
@@ -157,29 +166,6 @@ pub struct NameArgs {
 }
 
 #[derive(Args)]
-pub struct UpArgs {
-    #[command(flatten)]
-    pub name: NameArgs,
-    /// Stay in the foreground, logging to standard error (for service managers)
-    #[arg(long)]
-    pub foreground: bool,
-    /// Start the cluster's process directly, also where systemd runs; it then does not start with the machine
-    #[arg(long)]
-    pub no_systemd: bool,
-    #[command(flatten)]
-    pub settings: Given,
-    /// First restore a backup (a file, s3:NAME or s3:latest) on an empty or damaged machine, or a local snapshot on a master that is down
-    #[arg(long, value_name = "FILE")]
-    pub restore: Option<PathBuf>,
-    /// File whose first line is the backup's passphrase (default: ask at the terminal)
-    #[arg(long, value_name = "FILE", requires = "restore")]
-    pub passphrase_file: Option<PathBuf>,
-    /// Log to the file alone (used by `up` on the process it leaves behind)
-    #[arg(long, hide = true)]
-    pub report: bool,
-}
-
-#[derive(Args)]
 struct UnitArgs {
     #[command(flatten)]
     name: NameArgs,
@@ -219,11 +205,10 @@ pub fn run() -> Result<()> {
     let parsed =
         matches.and_then(|matches| Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command)));
     match parsed.unwrap_or_else(|error| error.exit()).command {
-        Command::Up(args) if args.foreground => process::run(&Layout::new(&args.name.name)?, &args),
-        Command::Up(args) => up::run(&Layout::new(&args.name.name)?, &args),
+        Command::Up(args) => up::run(&args),
         Command::Down(args) => down::run(&args),
         Command::Restart(args) => up::restart(&Layout::new(&args.name)?),
-        Command::Reconnect(args) => crate::operations::membership::reconnect::run(&args),
+        Command::Reconnect(args) => reconnect::run(&args),
         Command::Logs(args) => logs::run(&args),
         Command::LogLevel { level, name } => {
             crate::host::preflight::root()?;
@@ -236,13 +221,13 @@ pub fn run() -> Result<()> {
             version::print(output);
             Ok(())
         }
-        Command::Token(args) => tokens::run(&args),
+        Command::Token(args) => token::run(&args),
         Command::Join(args) => join::run(&args),
         Command::Config(args) => config::run(&args),
         Command::Import(args) => import::run(&args),
         Command::Kubeconfig(args) => kubeconfig::run(&args),
-        Command::Certificate(args) => rotation::certificate(&args),
-        Command::SecretsEncrypt(args) => rotation::secrets(&args),
+        Command::Certificate(args) => rotate::certificate(&args),
+        Command::SecretsEncrypt(args) => rotate::secrets(&args),
         Command::Bundle(args) => bundle::run(&args),
         Command::Kubectl(args) => tools::run("kubectl", &args),
         Command::Crictl(args) => tools::run("crictl", &args),
@@ -253,7 +238,7 @@ pub fn run() -> Result<()> {
                 .for_each(|name| println!("{name}"));
             Ok(())
         }
-        Command::Recover(args) => crate::operations::membership::recover::run(&args),
+        Command::Recover(args) => recover::run(&args),
         Command::Leave(args) => leave::run(&args),
         Command::Convert(args) => convert::run(&args),
         Command::Status(args) => status::run(&args),

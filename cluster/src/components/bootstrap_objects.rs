@@ -4,9 +4,10 @@
 
 use super::{Context, Master};
 use crate::host::api;
-use crate::host::containerd::{RUNTIMES, Setup};
+use crate::host::containerd::RUNTIMES;
 use crate::operations::join::{access, preset};
 use crate::operations::membership;
+use crate::operations::options::kubelet::RUNTIMES_LABEL;
 use crate::state::Part;
 use k8s_openapi::api::core::v1::Node;
 use keelson_client::{Api, Client, Informer, ListParams, ObjectExt, untyped};
@@ -16,14 +17,6 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-
-/// On a Node: those of [`RUNTIMES`] that it has, with dots between.
-const RUNTIMES_LABEL: &str = "keelson.io/runtimes";
-
-/// The label of a node that has further runtimes.
-pub fn runtimes_label(setup: &Setup) -> Option<(String, String)> {
-    (!setup.found.is_empty()).then(|| (RUNTIMES_LABEL.into(), setup.found.join(".")))
-}
 
 pub fn start(ctx: &Context, master: &Master) {
     let shared = (ctx.clone(), ctx.reporting("published", master.admin.clone()));

@@ -4,36 +4,13 @@
 //! published ones.
 
 use super::{Context, Exit};
+use crate::operations::cluster_settings::{NAME, parse, publish};
 use crate::state::{ClusterSettings, State};
 use k8s_openapi::api::core::v1::ConfigMap;
-use keelson_client::{Api, Client, Informer, ListParams};
-use keelson_stdx::failure::{Context as _, Result};
-use serde_json::json;
+use keelson_client::{Api, Informer, ListParams};
+use keelson_stdx::failure::Result;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-
-/// The ConfigMap in `kube-system`.
-pub const NAME: &str = "keelson-cluster";
-const CONFIG_MAPS: &str = "/api/v1/namespaces/kube-system/configmaps";
-
-/// The ConfigMap's path in the API.
-pub fn path() -> String {
-    format!("{CONFIG_MAPS}/{NAME}")
-}
-
-/// Writes the ConfigMap.
-pub async fn publish(admin: &Client, facts: &ClusterSettings) -> Result<()> {
-    let facts = serde_json::to_string(facts).context(|| "encode the cluster's settings")?;
-    let map = json!({"metadata": {"name": NAME}, "data": {"facts": facts, "version": env!("CARGO_PKG_VERSION")}});
-    crate::operations::objects::set(admin, CONFIG_MAPS, map).await
-}
-
-/// Reads its key `facts`.
-pub fn parse(text: &str) -> Result<ClusterSettings> {
-    let facts: ClusterSettings =
-        serde_json::from_str(text).context(|| format!("parse ConfigMap kube-system/{NAME}"))?;
-    facts.validate().map(|()| facts)
-}
 
 pub fn start(ctx: &Context) {
     let own = ctx.clone();

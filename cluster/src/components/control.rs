@@ -1,7 +1,7 @@
 //! Answers `keelson status`.
 
 use super::Context;
-use crate::commands::status;
+use super::supervisor::Health;
 use crate::host::containerd;
 use crate::host::control::{self, ComponentReport, Report};
 use std::collections::BTreeMap;
@@ -46,16 +46,27 @@ fn report(ctx: &Context, ready: bool) -> Report {
         components.insert(name.to_owned(), c);
     }
     let members = crate::components::control_plane::status::members(ctx.master.as_ref());
-    let ready = ready && !crate::components::control_plane::status::lacks_leader(&members);
+    let ready = ready && !crate::host::control::lacks_leader(&members);
     Report {
         name: layout.name.clone(),
         ready: ready && components.values().all(|c| c.healthy),
         kubeconfig: state.own_kubeconfig(layout),
         server: state.server(),
-        etcd: state.is_master().then(|| status::etcd_access(layout, state)),
+        etcd: state.is_master().then(|| control::etcd_access(layout, state)),
         members,
         store: ctx.master.as_ref().and_then(|master| *master.store.borrow()),
         pids,
         components,
+    }
+}
+
+impl From<Health> for ComponentReport {
+    fn from(h: Health) -> Self {
+        ComponentReport {
+            healthy: h.healthy,
+            restarts: h.restarts,
+            message: h.message,
+            ..ComponentReport::default()
+        }
     }
 }

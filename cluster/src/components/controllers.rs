@@ -3,31 +3,10 @@
 use super::control_plane::election::Standby;
 use super::loopback::LoopbackTransport;
 use super::{Context, IN_PROCESS, Master};
-use crate::state::{State, comma_separated};
+use crate::state::comma_separated;
 use keelson_client::Client;
 use keelson_controllers::{Options, Signing, SigningFiles};
-use keelson_standalone::ControllerManagerArgs;
-use keelson_stdx::failure::{Context as _, Result};
-
-const FLAGS: &str = "cluster-signing-duration concurrent controllers disable-force-detach enable-garbage-collector \
-    horizontal-pod-autoscaler large-cluster legacy-service-account node-eviction node-monitor node-startup pvclaimbinder \
-    secondary-node terminated-pod unhealthy-zone";
-
-/// The options that `--kube-controller-manager-arg` decides.
-pub fn options(state: &State, notes: &mut Vec<String>) -> Result<Options> {
-    let given = &state.master.kube_controller_manager_arg;
-    let args: ControllerManagerArgs =
-        crate::state::config::arguments::read("kube-controller-manager-arg", given, FLAGS, notes)?;
-    notes.extend(args.warnings());
-    let mut options = args.options().context(|| "--kube-controller-manager-arg")?;
-    options
-        .controllers
-        .extend(["bootstrap-signer-controller", "token-cleaner-controller"].map(String::from));
-    Ok(Options {
-        leader_election: None,
-        ..options
-    })
-}
+use keelson_stdx::failure::Context as _;
 
 /// `None` on a master whose CA has no key here. The signers take one certificate, and the CA's file may be a bundle.
 fn signer(ctx: &Context) -> Option<SigningFiles> {

@@ -6,9 +6,7 @@
 use super::supervisor::Trouble;
 use super::{Context, Master};
 use crate::host::control::StoreReport;
-use crate::state::State;
-use crate::state::data::{Disk, store};
-use crate::state::layout::Layout;
+use crate::state::data::store;
 use keelson_apiserver::endpoints::StoreTrouble;
 use keelson_kvstore::{Kv, Server};
 use keelson_proto::etcdserverpb::alarm_request::AlarmAction;
@@ -18,8 +16,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Status;
 
-/// The most that etcd's manual advises. The API server holds all live objects in memory.
-const QUOTA_BYTES_MAX: u64 = 8 << 30;
 const CHECK: Duration = Duration::from_secs(1);
 /// The share of the quota from which history is given up, and the growth after which that is done again.
 const SCARCE_PERCENT: u64 = 75;
@@ -28,22 +24,6 @@ const GROWTH_PERCENT: u64 = 5;
 const RESTS: u32 = 3;
 /// How long it waits for requests that read at an earlier revision.
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// The flag's value, or half of the disk: a defragmentation writes the data a second time.
-pub fn quota_bytes(layout: &Layout, state: &State) -> u64 {
-    let disk = Disk::of(&layout.store())
-        .map(|disk| disk.total_bytes / 2)
-        .filter(|bytes| *bytes > 0);
-    state
-        .quota_bytes
-        .or_else(|| {
-            super::datastore::Tuning::new(state)
-                .ok()?
-                .quota_backend_bytes
-                .filter(|bytes| *bytes > 0)
-        })
-        .unwrap_or(disk.unwrap_or(u64::MAX).min(QUOTA_BYTES_MAX))
-}
 
 /// Runs beside the datastore.
 pub async fn keep(ctx: &Context, master: &Master, server: &Server) -> Infallible {

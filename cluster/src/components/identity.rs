@@ -3,6 +3,7 @@
 //! A worker holds one credential, the node's certificate, and may impersonate these users with it. So every node has
 //! the rights of every [`Identity`]: none may read all Secrets, or write what decides who gets them.
 
+use crate::operations::join::access::NODE_COMPONENTS;
 use crate::operations::objects::{RBAC, grant, set};
 use futures::future::try_join_all;
 use keelson_client::transport::BoxError;
@@ -11,9 +12,6 @@ use keelson_stdx::failure::Result;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use tokio::sync::watch;
-
-/// The ClusterRole, and the Role in `kube-system`, that allow the impersonation. `token create` binds them.
-pub const NODE_COMPONENTS: &str = "keelson:node-components";
 
 /// An API group, its resources, and the verbs allowed on them.
 pub type Rule = (&'static str, &'static [&'static str], &'static [&'static str]);

@@ -1,7 +1,7 @@
 //! The node agent.
 
 use super::Context;
-use crate::components::supervisor::Trouble;
+use super::supervisor::Trouble;
 use crate::host::{containerd, standard_paths};
 use crate::state::{Part, comma_separated};
 use keelson_stdx::failure::Failure;
@@ -62,7 +62,7 @@ pub fn start(
     options.static_pod_path = Some(layout.manifests());
     options.network_gate = network_gate;
     if !state.is_master() {
-        options.client_cert = super::credentials::client_file(layout);
+        options.client_cert = crate::state::pki::worker::client_file(layout);
     }
     let metrics = ctx.node_metrics.clone();
     options.insight = keelson_kubelet::Insight {

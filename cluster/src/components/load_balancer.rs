@@ -77,7 +77,7 @@ pub fn start_on_node(ctx: &Context, reader: Client) {
     let layout = ctx.layout.clone();
     ctx.supervisor.keep("announcer", move |stop| {
         let mut needed = crate::host::network::tcp_ports(&state);
-        needed.push(crate::operations::membership::peer_port(&layout));
+        needed.push(crate::state::control_plane::peer_port(&layout));
         let (state, node, reader) = (state.clone(), node.clone(), reader.clone());
         async move {
             let (name, ranges) = (state.node_name.clone(), state.cluster.load_balancer_ranges.clone());

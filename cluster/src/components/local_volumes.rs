@@ -2,7 +2,7 @@
 
 use crate::host::quota;
 use crate::operations::objects::{RBAC, binding, create, rule, set};
-use crate::state::data::delete;
+use crate::state::data::{delete, volumes};
 use crate::state::layout::Layout;
 use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
 use keelson_client::{Api, Client, untyped};
@@ -47,13 +47,6 @@ pub async fn provision(folder: PathBuf, node: String, claims: Claims, own: Clien
     provision_local_volumes(node, claims, directories, own)
         .await
         .context(|| "provision local volumes")
-}
-
-/// The directories of the cluster's volumes.
-pub fn paths(layout: &Layout) -> Result<Vec<PathBuf>> {
-    let directories = Directories(layout.volumes());
-    let names = directories.list().context(|| "list the local volumes")?;
-    Ok(names.iter().map(|name| directories.path(name)).collect())
 }
 
 /// The role binding comes last and marks the installation as done, so a class that the user deleted stays deleted.
@@ -141,15 +134,7 @@ impl VolumeDirectories for Directories {
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
-        if !self.0.try_exists()? {
-            return Ok(Vec::new());
-        }
-        let entries = fs::read_dir(&self.0)?.collect::<io::Result<Vec<_>>>()?;
-        let names = entries.iter().filter_map(|e| e.file_name().into_string().ok());
-        // Those of k3s, which may share the directory, go on with `_NAMESPACE_CLAIM`.
-        Ok(names
-            .filter(|name| name.starts_with("pvc-") && !name.contains('_'))
-            .collect())
+        volumes::names(&self.0)
     }
 
     fn create(&self, name: &str, bytes: i64) -> io::Result<()> {

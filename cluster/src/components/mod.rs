@@ -49,10 +49,10 @@ pub mod watched_directory;
 
 pub use context::{Context, Master};
 pub use identity::Identity;
-pub use running::{Cluster, Ended, Exit, RESTARTED, has_restarted, signalled};
+pub use running::{Cluster, Ended, Exit};
 
 use crate::host::containerd::Setup;
-use crate::operations::options;
+use crate::operations::options::{self, ComponentOptions, ControlPlaneOptions};
 use crate::state::State;
 use crate::state::layout::Layout;
 use crate::state::pki::Pki;
@@ -68,46 +68,8 @@ use tokio_util::sync::CancellationToken;
 /// The label `host` of requests that reach the API server by a function call.
 const IN_PROCESS: &str = "in-process";
 
-/// The options that the user's flags and files have a say in. They are checked before anything is started.
-pub struct Settings {
-    /// A worker ignores them.
-    control_plane: ControlPlane,
-    kubelet: keelson_kubelet::Options,
-    proxy: Option<proxy::Tuning>,
-    containerd: Setup,
-}
-
-struct ControlPlane {
-    api: keelson_apiserver::Options,
-    controllers: keelson_controllers::Options,
-    scheduler: keelson_scheduler::Options,
-}
-
-impl Settings {
-    /// `notes` gets a line for each flag or field that has no effect.
-    pub fn new(layout: &Layout, state: &State, notes: &mut Vec<String>) -> Result<Settings> {
-        let (api, of_api) =
-            options::apiserver::options(layout, state).map_err(|error| options::apiserver::explain(error, state))?;
-        let (mut kubelet, of_kubelet) = options::kubelet::options(layout, state)?;
-        notes.extend(of_api.into_iter().chain(of_kubelet));
-        datastore::options(layout, state)?;
-        let containerd = Setup::load(layout, state)?;
-        kubelet.labels.extend(bootstrap_objects::runtimes_label(&containerd));
-        Ok(Settings {
-            control_plane: ControlPlane {
-                api,
-                controllers: controllers::options(state, notes)?,
-                scheduler: scheduler::options(state, notes)?,
-            },
-            kubelet,
-            proxy: proxy::Tuning::new(state, notes)?,
-            containerd,
-        })
-    }
-}
-
 /// Starts everything and returns at once.
-pub fn start(layout: &Layout, state: &State, settings: Settings) -> Result<Cluster> {
+pub fn start(layout: &Layout, state: &State, settings: ComponentOptions) -> Result<Cluster> {
     let stop = CancellationToken::new();
     let ctx = context(Supervisor::new(stop.clone()), layout, state)?;
     if let Some(master) = &ctx.master {
@@ -131,7 +93,7 @@ pub fn start(layout: &Layout, state: &State, settings: Settings) -> Result<Clust
 }
 
 /// What only masters run.
-fn control_plane(ctx: &Context, master: &Master, options: ControlPlane) {
+fn control_plane(ctx: &Context, master: &Master, options: ControlPlaneOptions) {
     let store = datastore::start(ctx, master);
     monitoring::start(ctx, master);
     apiserver::start(ctx, master, options.api, store);
@@ -151,7 +113,7 @@ fn control_plane(ctx: &Context, master: &Master, options: ControlPlane) {
 fn node(
     ctx: &Context,
     runtime: Setup,
-    proxy: Option<proxy::Tuning>,
+    proxy: Option<options::proxy::Tuning>,
     kubelet: keelson_kubelet::Options,
 ) -> watch::Receiver<bool> {
     containerd::start(ctx, runtime);

@@ -3,19 +3,22 @@
 //! A first start that fails is undone. An upgrade or a change of settings that fails returns to what ran before. Any other
 //! start either stops before it has changed anything, or runs what it can and keeps trying.
 
-use super::{Cluster, Ended, Settings, credentials, machine};
-use crate::commands::UpArgs;
+use super::{Cluster, Ended, machine};
 use crate::components;
 use crate::host::kubeconfig::targets;
+use crate::host::lock::{self, CommandLock};
 use crate::host::progress::{self, Progress};
-use crate::host::{handover, lock, preflight, start_request, systemd};
-use crate::operations::up::{READY_TIMEOUT, launch, plan};
-use crate::operations::{down, join};
+use crate::host::start_request::READY_TIMEOUT;
+use crate::host::{data_directory, handover, preflight};
+use crate::operations::down::{self, REMOVED};
+use crate::operations::options::ComponentOptions;
+use crate::operations::up::{launch, plan};
+use crate::state::State;
 use crate::state::config::Config;
 use crate::state::data::delete::{self, Attempt};
 use crate::state::data::{place, store, survey};
 use crate::state::layout::Layout;
-use crate::state::{State, pki};
+use crate::state::pki::{self, worker};
 use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::cell::Cell;
@@ -25,43 +28,31 @@ use std::time::Duration;
 const OOM_SCORE: i32 = -999;
 const RETRY: Duration = Duration::from_secs(1);
 
-/// What a machine whose Node was deleted is told.
-pub const REMOVED: &str = "this machine's Node was deleted, so it has stopped; its data is kept. The line of `keelson token \
-     create` (with --master for a master) brings it back, and `keelson down --purge` deletes it";
+/// Where the cluster's process gets its settings from.
+pub enum Start {
+    /// A command has checked this state, and holds the commands' lock for the start.
+    Requested(Box<State>),
+    /// The process has replaced itself, so the state file is newer than its flags.
+    Restarted,
+    /// A user or a service manager has started the process with these settings.
+    Direct(Box<Config>, CommandLock),
+}
 
-/// Runs the cluster in this process until it is told to stop.
-pub fn run(layout: &Layout, args: &UpArgs) -> Result<()> {
-    preflight::root()?;
-    handover::receive()?;
-    if args.restore.is_some() && !args.report {
-        return Err(Failure::new(
-            "--restore does not go with --foreground: a service would restore at every start",
-        ));
-    }
-    let requested = start_request::take(layout)?;
-    // Then a command holds the lock for this start, or the process has run before.
-    let is_expected = requested.is_some() || components::has_restarted();
-    let config = (!is_expected)
-        .then(|| Config::load(layout, &args.settings, true))
-        .transpose()?;
-    if let Some(config) = config.as_ref().filter(|config| config.joins.is_some()) {
-        join::when_ready(layout, config, join::Then::Return)?;
-    }
-    let command = (!is_expected).then(|| lock::command(layout, "up")).transpose()?;
-    let command = match command.zip(config.as_ref()) {
-        Some((command, config)) if lock::holder(layout)?.is_some() && !systemd::is_service() => {
-            return crate::operations::up::apply(layout, args, config, command);
-        }
-        // A service takes the place of a process that was started by hand.
-        Some((command, _)) => down::end_process(layout).map(|()| Some(command))?,
-        None => None,
-    };
+/// Runs the cluster in this process until it is stopped. With `logs_to_file_only`, nothing is logged to standard error.
+pub fn run(layout: &Layout, start: Start, logs_to_file_only: bool) -> Result<()> {
     let _lock = handover::lock(|| lock::hold(layout))?;
-    drop(command);
-    keelson_process::logs::init(args.report);
+    let (config, requested) = match start {
+        Start::Requested(state) => (None, Some(*state)),
+        Start::Restarted => (None, None),
+        Start::Direct(config, command_lock) => {
+            drop(command_lock);
+            (Some(*config), None)
+        }
+    };
+    keelson_process::logs::init(logs_to_file_only);
     let process = Process {
         layout,
-        progress: Progress::new(progress::open(layout, !is_expected)?),
+        progress: Progress::new(progress::open(layout, config.is_some())?),
         has_been_ready: Cell::new(false),
     };
     let outcome = process.start(config.as_ref(), requested).map_err(handover::roll_back);
@@ -81,13 +72,13 @@ impl Process<'_> {
             .flat_map(|config| &config.notes)
             .for_each(|line| self.progress.step(line));
         let (layout, was_requested) = (self.layout, requested.is_some());
-        let Some(known) = survey::state(layout)? else {
+        let Some(known) = data_directory::load_state(layout)? else {
             let attempt = Attempt::begin(layout);
-            let checked = preflight::machine().and_then(|()| survey::check_new(layout));
+            let checked = preflight::machine().and_then(|()| data_directory::check_new(layout));
             let state = checked.and_then(|()| match (requested, config) {
                 (Some(state), _) => Ok(state),
                 (None, Some(config)) => plan::state(None, config, true),
-                (None, None) => survey::existing(layout),
+                (None, None) => data_directory::existing(layout),
             });
             return match state.and_then(|state| self.run_with(state, true)) {
                 Err(error) if !self.has_been_ready.get() => {
@@ -121,7 +112,7 @@ impl Process<'_> {
         let keeps_trying = !is_first && !handover::can_roll_back();
         progress.step("preparing the node: keys, cgroup, network, containerd");
         survey::check_files(layout, &state)?;
-        if state.is_master() && !crate::operations::membership::is_changing(layout)? {
+        if state.is_master() && !crate::state::control_plane::is_changing(layout)? {
             store::check(layout)?;
         }
         if !handover::in_progress() {
@@ -179,19 +170,19 @@ impl Process<'_> {
             return Ok(());
         }
         // Only a clock that is put right, or a join, ends this.
-        if let Err(error) = credentials::check_expiry(self.layout) {
+        if let Err(error) = worker::check_expiry(self.layout) {
             if !keeps_trying {
                 return Err(error);
             }
             self.wait(&error);
-            while credentials::check_expiry(self.layout).is_err() {
+            while worker::check_expiry(self.layout).is_err() {
                 std::thread::sleep(RETRY);
             }
         }
         Ok(())
     }
 
-    fn serve(&self, state: &State, settings: Settings, is_first: bool, keeps_trying: bool) -> Result<Ended> {
+    fn serve(&self, state: &State, settings: ComponentOptions, is_first: bool, keeps_trying: bool) -> Result<Ended> {
         let threads = std::thread::available_parallelism().map_or(2, usize::from);
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(threads)

@@ -2,8 +2,7 @@
 
 use super::{Context, Exit};
 use crate::host::handover::Handover;
-use crate::host::requests::{self, Request};
-use crate::operations::upgrade::{Answer, LINE_BYTES_MAX};
+use crate::host::requests::{self, Answer, LINE_BYTES_MAX, Request};
 use keelson_stdx::failure::{Context as _, Result};
 use std::os::fd::AsFd;
 use std::path::Path;

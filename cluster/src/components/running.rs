@@ -2,7 +2,7 @@
 
 use super::Context;
 use super::supervisor::Trouble;
-use crate::host::handover::{self, Handover};
+use crate::host::handover::{Handover, RESTARTED, signalled};
 use crate::host::{network, pods, systemd};
 use k8s_openapi::api::core::v1::Node;
 use keelson_client::Api;
@@ -37,14 +37,6 @@ pub enum Exit {
     Upgrade(std::path::PathBuf, Arc<Handover>),
 }
 
-/// Set for a process that has started itself again.
-pub const RESTARTED: &str = "KEELSON_RESTARTED";
-
-/// Whether this process has started itself again. Its flags are then older than the state file.
-pub fn has_restarted() -> bool {
-    std::env::var_os(RESTARTED).is_some()
-}
-
 /// A started cluster.
 pub struct Cluster {
     pub(super) stop: CancellationToken,
@@ -52,14 +44,6 @@ pub struct Cluster {
     /// Whether the node agent of this start has written its Node as Ready.
     pub(super) posted: watch::Receiver<bool>,
     pub(super) ready: Arc<AtomicBool>,
-}
-
-/// Resolves at SIGTERM or SIGINT.
-pub async fn signalled() -> Result<()> {
-    keelson_process::signalled().await?;
-    // A stop during an upgrade must not bring the previous program back.
-    drop(handover::take());
-    Ok(())
 }
 
 /// Replaces this process by the same program. Returns only if that fails.

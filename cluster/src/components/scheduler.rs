@@ -3,30 +3,8 @@
 use super::control_plane::election::Standby;
 use super::loopback::LoopbackTransport;
 use super::{Context, IN_PROCESS, Master};
-use crate::state::State;
 use keelson_client::Client;
-use keelson_standalone::SchedulerArgs;
-use keelson_stdx::failure::{Context as _, Failure, Result};
-
-/// The options that `--kube-scheduler-arg` decides.
-pub fn options(state: &State, notes: &mut Vec<String>) -> Result<keelson_scheduler::Options> {
-    let args: SchedulerArgs = crate::state::config::arguments::read(
-        "kube-scheduler-arg",
-        &state.master.kube_scheduler_arg,
-        "config feature-gates pod-max",
-        notes,
-    )?;
-    notes.extend_from_slice(args.warnings());
-    let options = args.options();
-    if options.config.is_some()
-        && options.resolve().context(|| "--kube-scheduler-arg")?.document["leaderElection"]["leaderElect"] == true
-    {
-        return Err(Failure::new(
-            "--kube-scheduler-arg: `keelson up` elects the scheduler; remove leaderElection from the file",
-        ));
-    }
-    Ok(options)
-}
+use keelson_stdx::failure::Context as _;
 
 pub fn start(ctx: &Context, master: &Master, tuned: keelson_scheduler::Options) {
     let metrics = master.scheduler_metrics.clone();

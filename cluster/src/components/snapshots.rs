@@ -10,6 +10,6 @@ pub fn start(ctx: &Context, master: &Master) {
     }
     ctx.supervisor.run_until_stop("snapshots", move || {
         let (layout, state, admin) = (layout.clone(), state.clone(), admin.clone());
-        async move { state.snapshots.run(&layout, &state, &admin).await }
+        async move { crate::operations::backup::schedule::run(&layout, &state, &admin).await }
     });
 }

@@ -1,6 +1,7 @@
 //! A worker that the masters cannot dial keeps a connection to each of them, through which they reach its kubelet.
 
-use super::{Context, api_balancer, credentials};
+use super::{Context, api_balancer};
+use crate::operations::node_credentials;
 use http::header::{CONNECTION, UPGRADE};
 use keelson_apiserver::streaming::machines::{TUNNEL_PATH, TUNNEL_PROTOCOL};
 use keelson_net::client::Tunnel;
@@ -72,7 +73,7 @@ async fn connect(ctx: &Context, server: &str) -> Result<http::Response<keelson_c
     let request = request
         .body(keelson_client::transport::empty())
         .context(|| "build a request")?;
-    let client = credentials::direct_client(&ctx.layout, server)?;
+    let client = node_credentials::direct_client(&ctx.layout, server)?;
     tokio::time::timeout(TIMEOUT, client.request(request))
         .await
         .context(|| "connect")?

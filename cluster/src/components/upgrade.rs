@@ -2,7 +2,8 @@
 
 use super::{Context, Exit, Identity};
 use crate::host::handover::{self, Handover};
-use crate::operations::upgrade::{Answer, Request, order, socket};
+use crate::host::requests::Answer;
+use crate::operations::upgrade::{Request, order, socket};
 use crate::state::version::{self, Version};
 use keelson_client::Client;
 use keelson_stdx::failure::{Context as _, Failure, Result};

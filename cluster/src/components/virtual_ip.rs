@@ -1,7 +1,8 @@
 //! One address for all masters. Those that serve compete for it on their link, as nodes do for a load balancer's.
 
-use super::control_plane::status::{lacks_leader, members};
+use super::control_plane::status::members;
 use super::{Context, Master};
+use crate::host::control::lacks_leader;
 use keelson_load_balancer::announcer;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};

@@ -2,10 +2,13 @@
 
 use crate::state::State;
 use crate::state::layout::Layout;
+use crate::state::pki::{Pair, Pki, SUPER_ADMIN};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use keelson_client::config::{Auth, Source};
 use keelson_client::{Client, Config};
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::{Value, json};
+use std::path::PathBuf;
 
 pub const NODES: &str = "/api/v1/nodes";
 
@@ -33,7 +36,7 @@ pub fn local_client(layout: &Layout, state: &State) -> Result<Client> {
 /// The `cluster` of a kubeconfig. It asks for a name that no node's certificate can have: the CA also signs the
 /// addresses of workers, and one of those may later be a master's.
 pub fn cluster_entry(server: &str, ca: &[u8]) -> Value {
-    let (ca, name) = (BASE64_STANDARD.encode(ca), crate::components::api_balancer::SERVER_NAME);
+    let (ca, name) = (BASE64_STANDARD.encode(ca), SERVER_NAME);
     json!({"server": server, "certificate-authority-data": ca, "tls-server-name": name})
 }
 
@@ -45,4 +48,36 @@ pub fn kubeconfig(cluster: &Value, user: &Value) -> Value {
         "users": [{"name": "default", "user": user}],
         "contexts": [{"name": "default", "context": {"cluster": "default", "user": "default"}}],
     })
+}
+
+/// A name that the certificate of every API server has, whatever its address is.
+pub const SERVER_NAME: &str = "kubernetes";
+
+/// A client of the API server at `HOST:PORT`.
+pub fn client_of(server: &str, credentials: &Config) -> Result<Client> {
+    client_named(server, SERVER_NAME, credentials)
+}
+
+/// A client of the server at `HOST:PORT`, which must have a certificate for `name`.
+pub fn client_named(server: &str, name: &str, credentials: &Config) -> Result<Client> {
+    let mut config = credentials.clone();
+    config.server = format!("https://{server}");
+    config.tls_server_name = Some(name.into());
+    Client::from_config(config, "keelson").context(|| format!("set up a client of {server}"))
+}
+
+/// A client's settings, without a server.
+pub fn credentials(ca: PathBuf, pair: Pair) -> Config {
+    let mut config = Config::new("");
+    config.ca = Some(Source::File(ca));
+    config.auth = Auth::ClientCertificate {
+        certificate: Source::File(pair.cert),
+        key: Source::File(pair.key),
+    };
+    config
+}
+
+/// An administrator's client of the API server at `HOST:PORT`.
+pub fn admin_at(server: &str, keys: &Pki) -> Result<Client> {
+    client_of(server, &credentials(keys.ca(), keys.pair(SUPER_ADMIN)))
 }

@@ -1,6 +1,6 @@
 //! The socket on which the running cluster tells its health: whoever connects is sent one JSON document.
 
-use crate::components::supervisor::Health;
+use crate::state::State;
 use crate::state::layout::Layout;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde::{Deserialize, Serialize};
@@ -39,7 +39,7 @@ pub struct Report {
     pub etcd: Option<EtcdAccess>,
     /// The masters, as this one sees them. Empty on a worker.
     #[serde(default)]
-    pub members: Vec<crate::components::control_plane::status::Member>,
+    pub members: Vec<Member>,
     /// `None` on a worker, and while the datastore does not run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<StoreReport>,
@@ -85,17 +85,6 @@ pub struct UnreadableObject {
     pub error: String,
 }
 
-impl From<Health> for ComponentReport {
-    fn from(h: Health) -> Self {
-        ComponentReport {
-            healthy: h.healthy,
-            restarts: h.restarts,
-            message: h.message,
-            ..ComponentReport::default()
-        }
-    }
-}
-
 /// Serves `report` until the stop.
 pub async fn serve(layout: &Layout, stop: CancellationToken, report: impl Fn() -> Report) -> Result<()> {
     let path = layout.control_socket();
@@ -134,4 +123,31 @@ pub fn ask(layout: &Layout) -> Result<Option<Report>> {
     serde_json::from_slice(&bytes)
         .map(Some)
         .map_err(|e| Failure::new(format!("the cluster's status does not parse: {e}")))
+}
+
+/// A member of the datastore, as this master sees it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Member {
+    pub name: String,
+    /// Of its peer port. Empty for a master that has always been alone.
+    pub address: String,
+    /// `leader`, `voter` or `learner`.
+    pub role: String,
+    pub reachable: bool,
+}
+
+/// Whether the datastore has members and no leader.
+pub fn lacks_leader(members: &[Member]) -> bool {
+    members.len() > 1 && members.iter().all(|m| m.role != "leader")
+}
+
+/// Where to reach the datastore of a cluster, whether it runs or not.
+pub fn etcd_access(layout: &Layout, state: &State) -> EtcdAccess {
+    let pki = layout.pki();
+    EtcdAccess {
+        endpoint: format!("https://127.0.0.1:{}", state.etcd_port),
+        ca: pki.join("etcd-ca.crt"),
+        cert: pki.join("etcd-client.crt"),
+        key: pki.join("etcd-client.key"),
+    }
 }

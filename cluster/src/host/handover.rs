@@ -95,7 +95,7 @@ impl Handover {
     fn exec(&self, program: &Path, failure: Option<String>) -> io::Result<std::convert::Infallible> {
         let open = self.map(|fd| Ok(fcntl_setfd(fd, FdFlags::empty()).map(|()| fd.as_raw_fd())?))?;
         let handover = serde_json::to_string(&Handover { failure, ..open })?;
-        keelson_process::program::replace(program, &[(crate::components::RESTARTED, "1"), (VARIABLE, &handover)])
+        keelson_process::program::replace(program, &[(RESTARTED, "1"), (VARIABLE, &handover)])
     }
 
     /// Tells `keelson upgrade` that the process is ready, and with which program.
@@ -110,7 +110,7 @@ impl Handover {
 
     fn answer(self, failure: Option<String>) {
         if let Err(error) =
-            File::from(self.caller).write_all(crate::operations::upgrade::Answer { failure }.line().as_bytes())
+            File::from(self.caller).write_all(crate::host::requests::Answer { failure }.line().as_bytes())
         {
             tracing::warn!(%error, "answer `keelson upgrade`");
         }
@@ -197,4 +197,20 @@ pub fn roll_back(error: Failure) -> Failure {
     }
     give_up(&error);
     error
+}
+
+/// Set for a process that has started itself again.
+pub const RESTARTED: &str = "KEELSON_RESTARTED";
+
+/// Whether this process has started itself again. Its flags are then older than the state file.
+pub fn has_restarted() -> bool {
+    std::env::var_os(RESTARTED).is_some()
+}
+
+/// Resolves at SIGTERM or SIGINT.
+pub async fn signalled() -> Result<()> {
+    keelson_process::signalled().await?;
+    // A stop during an upgrade must not bring the previous program back.
+    drop(take());
+    Ok(())
 }

@@ -4,6 +4,7 @@ pub mod api;
 pub mod cgroups;
 pub mod containerd;
 pub mod control;
+pub mod data_directory;
 pub mod handover;
 pub mod images;
 pub mod kernel_settings;

@@ -80,7 +80,7 @@ pub fn firewall_advice(layout: &Layout, state: &State) -> Vec<String> {
     needs.tcp_ports.extend(
         state
             .is_master()
-            .then(|| crate::operations::membership::peer_port(layout)),
+            .then(|| crate::state::control_plane::peer_port(layout)),
     );
     firewall::obstacles(&needs).unwrap_or_else(|error| vec![format!("cannot check the firewall: {error}")])
 }

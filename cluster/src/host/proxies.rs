@@ -1,28 +1,20 @@
 //! HTTP proxies: the settings, or else the variables that the process has inherited. Pods get none of them.
 
+use crate::state::config::PROXY_VARIABLES;
 use crate::state::{State, comma_separated};
 use std::collections::BTreeMap;
 
-/// In lowercase they count too.
-pub const VARIABLES: [&str; 6] = [
-    "HTTP_PROXY",
-    "HTTPS_PROXY",
-    "NO_PROXY",
-    "CONTAINERD_HTTP_PROXY",
-    "CONTAINERD_HTTPS_PROXY",
-    "CONTAINERD_NO_PROXY",
-];
 /// Holds the inherited values as JSON, for a process that starts itself again with other settings.
 const INHERITED: &str = "KEELSON_INHERITED_PROXIES";
 
-type Values = [Option<String>; VARIABLES.len()];
+type Values = [Option<String>; PROXY_VARIABLES.len()];
 
 fn inherited() -> Values {
     let saved = std::env::var(INHERITED)
         .ok()
         .and_then(|text| serde_json::from_str(&text).ok());
     saved.unwrap_or_else(|| {
-        VARIABLES.map(|name| std::env::var(name).or_else(|_| std::env::var(name.to_lowercase())).ok())
+        PROXY_VARIABLES.map(|name| std::env::var(name).or_else(|_| std::env::var(name.to_lowercase())).ok())
     })
 }
 
@@ -52,7 +44,7 @@ pub fn variables(state: &State, is_containerd: bool) -> BTreeMap<String, Option<
     }
     let both_cases =
         |(name, value): (&str, Option<String>)| [(name.to_owned(), value.clone()), (name.to_lowercase(), value)];
-    VARIABLES
+    PROXY_VARIABLES
         .into_iter()
         .zip([http, https, direct])
         .flat_map(both_cases)

@@ -1,10 +1,10 @@
 //! What commands ask of the running process, on a socket that only root reaches: a line of JSON each way.
 
 use super::lock::CommandLock;
-use crate::operations::upgrade::{Answer, LINE_BYTES_MAX};
 use crate::state::layout::Layout;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
@@ -53,7 +53,7 @@ pub fn restart(layout: &Layout, may_go_back: bool, mut lock: Option<CommandLock>
     let stream = send(
         layout,
         &Request::Restart { may_go_back },
-        3 * crate::operations::up::READY_TIMEOUT,
+        3 * crate::host::start_request::READY_TIMEOUT,
     )
     .context(asking)?;
     if !may_go_back {
@@ -79,4 +79,18 @@ pub fn set_log_level(layout: &Layout, level: &str) -> Result<()> {
         .context(|| "the cluster's process did not answer (see `keelson status`)")?
         .failure;
     failure.map_or(Ok(()), |why| Err(Failure::new(why)))
+}
+
+/// The longest request or answer.
+pub const LINE_BYTES_MAX: u64 = 64 << 10;
+
+#[derive(Serialize, Deserialize)]
+pub struct Answer {
+    pub failure: Option<String>,
+}
+
+impl Answer {
+    pub fn line(&self) -> String {
+        format!("{}\n", json!(self))
+    }
 }

@@ -8,6 +8,7 @@ use keelson_stdx::failure::{Context, Result};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
 
 #[derive(Serialize, Deserialize)]
 struct Request {
@@ -57,7 +58,13 @@ pub fn take(layout: &Layout) -> Result<Option<State>> {
 /// Waits, within a bound, until a process that was asked to restart has taken the request.
 pub fn wait_until_taken(layout: &Layout) {
     let began = std::time::Instant::now();
-    while path(layout).exists() && began.elapsed() < crate::operations::down::PROCESS_TIMEOUT {
+    while path(layout).exists() && began.elapsed() < PROCESS_TIMEOUT {
         std::thread::sleep(std::time::Duration::from_millis(10));
     }
 }
+
+/// How long a start may take until the node must be Ready.
+pub const READY_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// How long the cluster's process may take to end.
+pub const PROCESS_TIMEOUT: Duration = Duration::from_secs(30);

@@ -3,26 +3,15 @@
 //! A Node's `podCIDR` cannot change, so the object is replaced. A copy on disk lets an interrupted run be repeated.
 
 use super::{down, up};
-use crate::commands::NameArgs;
 use crate::host::api::{self, NODES};
+use crate::state::State;
 use crate::state::layout::Layout;
-use crate::state::{State, comma_separated};
 use keelson_client::untyped;
 use keelson_machinery::tree::{items, text};
-use keelson_print::println;
 use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Result};
 use serde_json::{Value, json};
 use std::path::PathBuf;
-
-#[derive(clap::Args)]
-pub struct ConvertArgs {
-    #[command(flatten)]
-    name: NameArgs,
-    /// Convert the cluster; without this flag, only say what would happen
-    #[arg(long)]
-    yes: bool,
-}
 
 fn saved_node(layout: &Layout) -> PathBuf {
     layout.data.join("converting-node.json")
@@ -31,61 +20,6 @@ fn saved_node(layout: &Layout) -> PathBuf {
 /// Whether the conversion has yet to be done or finished.
 pub fn is_needed(layout: &Layout, state: &State) -> bool {
     (state.owns_pod_network() && state.node_cidrs != state.cluster.first_node_cidrs()) || saved_node(layout).exists()
-}
-
-pub fn run(args: &ConvertArgs) -> Result<()> {
-    let layout = Layout::new(&args.name.name)?;
-    let _lock = crate::host::lock::command(&layout, "convert")?;
-    let mut state = crate::state::data::survey::existing(&layout)?;
-    if !is_needed(&layout, &state) {
-        println!("cluster {:?} needs no conversion", layout.name);
-        return Ok(());
-    }
-    state.node_cidrs = state.cluster.first_node_cidrs();
-    println!("To make room for other machines, the conversion");
-    println!(
-        "  - stops all containers and starts them again, with addresses in {}",
-        comma_separated(&state.node_cidrs)
-    );
-    println!(
-        "  - replaces Node {:?} with one that has the same labels, annotations and taints",
-        state.node_name
-    );
-    println!("  - keeps all other objects, the images and the persistent volumes");
-    if !args.yes {
-        println!("Nothing was changed. Run it with --yes to convert.");
-        return Ok(());
-    }
-    let (file, path) = (saved_node(&layout), format!("{NODES}/{}", state.node_name));
-    if !file.exists() {
-        let old = api::block_on(async { untyped::get(&api::local_client(&layout, &state)?, &path).await })?;
-        write_private(&file, old.to_string().as_bytes())?;
-    }
-    let old = std::fs::read(&file).context(|| format!("read {}", file.display()))?;
-    let node = replacement(
-        &serde_json::from_slice(&old).context(|| format!("parse {}", file.display()))?,
-        &state,
-    );
-    down::stop(&layout, Some(&state), down::Pace::Graceful)?;
-    state.save(&layout)?;
-    up::resume(&layout, &state)?;
-    api::block_on(async {
-        let admin = api::local_client(&layout, &state)?;
-        untyped::delete(&admin, &path).await?;
-        match untyped::send(&admin, http::Method::POST, NODES, Some(&node)).await {
-            // The kubelet was faster.
-            Err(error) if error.is_already_exists() => untyped::patch(&admin, &path, &node).await,
-            created => created.map(drop).context(|| "create the Node"),
-        }
-    })?;
-    // The kubelet registers with the new object.
-    up::resume(&layout, &state)?;
-    crate::state::data::delete::scratch(&file)?;
-    println!(
-        "cluster {:?} is converted: `keelson token create` adds a machine",
-        layout.name
-    );
-    Ok(())
 }
 
 fn replacement(old: &Value, state: &State) -> Value {
@@ -103,4 +37,34 @@ fn replacement(old: &Value, state: &State) -> Value {
         },
         "status": old["status"],
     })
+}
+
+/// Gives the node the pod ranges in `state`. The caller holds the commands' lock.
+pub fn convert(layout: &Layout, state: &State) -> Result<()> {
+    let (file, path) = (saved_node(layout), format!("{NODES}/{}", state.node_name));
+    if !file.exists() {
+        let old = api::block_on(async { untyped::get(&api::local_client(layout, state)?, &path).await })?;
+        write_private(&file, old.to_string().as_bytes())?;
+    }
+    let old = std::fs::read(&file).context(|| format!("read {}", file.display()))?;
+    let node = replacement(
+        &serde_json::from_slice(&old).context(|| format!("parse {}", file.display()))?,
+        state,
+    );
+    down::stop(layout, Some(state), down::Pace::Graceful)?;
+    state.save(layout)?;
+    up::resume(layout, state)?;
+    api::block_on(async {
+        let admin = api::local_client(layout, state)?;
+        untyped::delete(&admin, &path).await?;
+        match untyped::send(&admin, http::Method::POST, NODES, Some(&node)).await {
+            // The kubelet was faster.
+            Err(error) if error.is_already_exists() => untyped::patch(&admin, &path, &node).await,
+            created => created.map(drop).context(|| "create the Node"),
+        }
+    })?;
+    // The kubelet registers with the new object.
+    up::resume(layout, state)?;
+    crate::state::data::delete::scratch(&file)?;
+    Ok(())
 }

@@ -1,31 +1,17 @@
 //! `keelson down`: ends the pods, and takes back what `up` made in the kernel, whether its process lives or was killed.
 
-use crate::commands::NameArgs;
 use crate::host::api::block_on;
 use crate::host::kubeconfig::targets;
+use crate::host::start_request::PROCESS_TIMEOUT;
 use crate::host::{cgroups, containerd, control, lock, network, pods, requests, standard_paths, systemd};
 use crate::state::State;
-use crate::state::data::delete::{self, Asked, PurgeFlag};
+use crate::state::data::delete::{self, Asked};
 use crate::state::data::{self, mounts};
 use crate::state::layout::Layout;
 use keelson_print::{eprintln, println};
-use keelson_stdx::failure::{Failure, Result};
+use keelson_stdx::failure::Result;
 use std::net::Ipv4Addr;
 use std::time::Duration;
-
-/// How long the cluster's process may take to end.
-pub const PROCESS_TIMEOUT: Duration = Duration::from_secs(30);
-
-#[derive(clap::Args)]
-pub struct DownArgs {
-    #[command(flatten)]
-    name: NameArgs,
-    #[command(flatten)]
-    purge: PurgeFlag,
-    /// Run no preStop hook, and kill containers 2 s after SIGTERM
-    #[arg(long)]
-    now: bool,
-}
 
 /// How much time pods get.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -33,37 +19,6 @@ pub enum Pace {
     /// Their hooks and grace periods.
     Graceful,
     Now,
-}
-
-pub fn run(args: &DownArgs) -> Result<()> {
-    let (layout, name) = (&Layout::new(&args.name.name)?, &args.name.name);
-    let _lock = lock::command(layout, "down")?;
-    if !layout.data.exists() && !layout.run.exists() {
-        return Err(Failure::new(format!("there is no cluster {name:?}")));
-    }
-    // A damaged state file must not keep anybody from stopping.
-    let state = State::load_or_copy(layout);
-    stop(
-        layout,
-        state.as_ref(),
-        if args.now { Pace::Now } else { Pace::Graceful },
-    )?;
-    let Some(asked) = args.purge.asked() else {
-        if layout.removed_marker().exists() {
-            println!("cluster {name:?} is down; {}", crate::components::process::REMOVED);
-        } else {
-            println!("cluster {name:?} is down; its data is kept: `keelson up --name {name}` brings it back");
-        }
-        return Ok(());
-    };
-    purge(layout, state.as_ref(), asked)?;
-    match state.filter(|state| state.joined.is_some()) {
-        Some(State { node_name, .. }) => println!(
-            "cluster {name:?} is gone from this machine; if its Node is left, run `kubectl delete node {node_name}`"
-        ),
-        None => println!("cluster {name:?} is gone"),
-    }
-    Ok(())
 }
 
 /// Stops everything and keeps the data. The caller holds the commands' lock.
@@ -176,3 +131,7 @@ pub fn purge(layout: &Layout, state: Option<&State>, asked: Asked) -> Result<()>
     }
     delete::cluster(layout, asked)
 }
+
+/// What a machine whose Node was deleted is told.
+pub const REMOVED: &str = "this machine's Node was deleted, so it has stopped; its data is kept. The line of `keelson token \
+     create` (with --master for a master) brings it back, and `keelson down --purge` deletes it";

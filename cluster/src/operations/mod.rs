@@ -4,12 +4,14 @@
 //! Commands and components both call them. They take plain arguments, and print only their progress.
 
 pub mod backup;
+pub mod cluster_settings;
 pub mod convert;
 pub mod down;
 pub mod import;
 pub mod join;
 pub mod leave;
 pub mod membership;
+pub mod node_credentials;
 pub mod objects;
 pub mod options;
 pub mod rollout;

@@ -1,6 +1,5 @@
 //! Objects that this composition needs beside upstream's bootstrap ones: a few roles.
 
-use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use keelson_client::api::Object;
 use keelson_client::{Api, Client, untyped};
 use keelson_machinery::meta;
@@ -120,21 +119,4 @@ pub fn binding(name: &str, role: &str, subject: Value) -> Value {
 /// A rule of a role, for one resource.
 pub fn rule(group: &str, resource: &str, verbs: &[&str]) -> Value {
     json!({"apiGroups": [group], "resources": [resource], "verbs": verbs})
-}
-
-/// Creates what is missing. Idempotent.
-pub async fn ensure(client: &Client) -> Result<()> {
-    let user =
-        json!({"kind": "User", "apiGroup": "rbac.authorization.k8s.io", "name": "kube-apiserver-kubelet-client"});
-    let kubelet_api = binding("keelson:kubelet-api-admin", "system:kubelet-api-admin", user);
-    create::<ClusterRoleBinding>(Api::all(client.clone()), kubelet_api).await?;
-    // Not under metrics-server's name for this role: its installer must be able to create and delete its own.
-    let role = json!({
-        "metadata": {
-            "name": "keelson:metrics-reader",
-            "labels": {"rbac.authorization.k8s.io/aggregate-to-view": "true"},
-        },
-        "rules": [{"apiGroups": ["metrics.k8s.io"], "resources": ["pods", "nodes"], "verbs": ["get", "list"]}],
-    });
-    create::<ClusterRole>(Api::all(client.clone()), role).await
 }

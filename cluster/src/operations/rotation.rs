@@ -2,12 +2,7 @@
 //! the next. The cluster works between any two, and the same command goes on after an interruption.
 
 use super::rollout::Fleet;
-use crate::commands::NameArgs;
-use crate::components::node_commands::{Action, keys};
-use crate::host::api::block_on;
-use crate::state::data::{self, survey};
-use crate::state::layout::Layout;
-use crate::state::pki::Pki;
+use super::rollout::command::Action;
 use crate::state::pki::keyring::{self, Keyring, Rotation};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use keelson_print::println;
@@ -16,102 +11,18 @@ use serde_json::Value;
 
 const WORKERS_AT_ONCE: usize = 32;
 
-#[derive(clap::Args)]
-pub struct Args<C: clap::Subcommand> {
-    #[command(flatten)]
-    name: NameArgs,
-    #[command(subcommand)]
-    command: C,
-}
-
-#[derive(clap::Subcommand)]
-pub enum Certificate {
-    /// List this machine's certificates, and when they expire
-    Check,
-    /// Replace the cluster's CA on all machines, which revokes every kubeconfig with a certificate
-    RotateCa {
-        /// Stop while the old CA is still trusted, to hand out new kubeconfigs; run it again without this to finish
-        #[arg(long)]
-        keep_old: bool,
-    },
-}
-
-#[derive(clap::Subcommand)]
-pub enum Secrets {
-    /// Print whether Secrets are encrypted, and with which key
-    Status,
-    /// Give all masters a new key, and rewrite all Secrets with it
-    RotateKeys,
-}
-
-pub fn certificate(args: &Args<Certificate>) -> Result<()> {
-    if let Certificate::RotateCa { keep_old } = args.command {
-        return block_on(async { Rollout::begin(&args.name).await?.rotate_ca(keep_old).await });
-    }
-    let layout = Layout::new(&args.name.name)?;
-    let files = Pki::of(&layout).in_use(survey::existing(&layout)?.role);
-    println!("{:<30}{:<22}{:<11}SUBJECT", "FILE", "EXPIRES", "DAYS LEFT");
-    for path in files {
-        for one in keelson_pki::Roots::read(&path)?.certificates() {
-            let days = one
-                .not_after
-                .duration_since(jiff::Timestamp::now())
-                .as_hours()
-                .div_euclid(24);
-            println!(
-                "{:<30}{:<22}{days:<11}{}",
-                data::name(&path),
-                one.not_after.to_string(),
-                one.subject.common_name()
-            );
-        }
-    }
-    Ok(())
-}
-
-pub fn secrets(args: &Args<Secrets>) -> Result<()> {
-    if let Secrets::RotateKeys = args.command {
-        block_on(async { Rollout::begin(&args.name).await?.rotate_secret_key().await })?;
-    }
-    let Fleet { layout, state } = Fleet::open(&args.name.name)?;
-    let has_own_file = state
-        .apiserver_args
-        .iter()
-        .any(|arg| arg.starts_with("encryption-provider-config="));
-    let how = if state.cluster.options.secrets_encryption {
-        "Enabled"
-    } else if has_own_file {
-        "By your encryption-provider-config"
-    } else {
-        "Disabled"
-    };
-    println!("Encryption Status: {how}");
-    if let Some(writer) = Keyring::load(&layout)?.writer(&state).filter(|_| !has_own_file) {
-        let is_done = std::fs::read_to_string(keys::rewritten_marker(&layout)).is_ok_and(|done| done == writer);
-        println!(
-            "Active Key: {writer}\nExisting Secrets: {}",
-            if is_done {
-                "rewritten"
-            } else {
-                "pending (see `keelson logs`)"
-            }
-        );
-    }
-    Ok(())
-}
-
-struct Rollout {
+pub struct KeyRotation {
     fleet: Fleet,
     keyring: Keyring,
     /// The ConfigMap, as it was last read or written.
     map: Value,
 }
 
-impl Rollout {
-    async fn begin(name: &NameArgs) -> Result<Rollout> {
-        let fleet = Fleet::open(&name.name)?;
+impl KeyRotation {
+    pub async fn begin(cluster_name: &str) -> Result<KeyRotation> {
+        let fleet = Fleet::open(cluster_name)?;
         let map = keyring::published(&fleet.client()?).await?;
-        Ok(Rollout {
+        Ok(KeyRotation {
             keyring: Keyring::latest(&fleet.layout, &map)?,
             fleet,
             map,
@@ -128,7 +39,7 @@ impl Rollout {
         done.map_err(|error| Failure::new(format!("{error}. The rotation is not finished: run the command again")))
     }
 
-    async fn rotate_secret_key(mut self) -> Result<()> {
+    pub async fn rotate_secret_key(mut self) -> Result<()> {
         if !self.fleet.state.cluster.options.secrets_encryption {
             return Err(Failure::new(
                 "there is no key to rotate: `keelson up --secrets-encryption` creates one",
@@ -144,7 +55,7 @@ impl Rollout {
             .await
     }
 
-    async fn rotate_ca(mut self, keep_old: bool) -> Result<()> {
+    pub async fn rotate_ca(mut self, keep_old: bool) -> Result<()> {
         let is_new = matches!(self.keyring.rotation, None | Some(Rotation::Done { .. }));
         if let Some(name) = self
             .fleet

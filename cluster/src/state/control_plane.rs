@@ -2,7 +2,6 @@
 
 use super::State;
 use super::layout::Layout;
-use crate::operations::membership::roster::Entry;
 use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde::{Deserialize, Serialize};
@@ -99,4 +98,51 @@ impl Record {
             api: SocketAddr::new(state.bound_ip().unwrap_or(state.node_ip()), state.api_port),
         }
     }
+}
+
+/// One master.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Entry {
+    pub cluster_id: u64,
+    pub member_id: u64,
+    pub node: String,
+    /// The master is removed when its Node no longer has this UID.
+    pub node_uid: String,
+    pub peer: SocketAddr,
+    pub api: SocketAddr,
+}
+
+impl Entry {
+    pub fn peer_url(&self) -> String {
+        format!("https://{}", self.peer)
+    }
+}
+
+/// Whether this machine is one of several masters.
+pub fn has_others(layout: &Layout, state: &State) -> Result<bool> {
+    Ok(Record::load(layout)?.is_some_and(|record| !record.others(state).is_empty()))
+}
+
+/// Whether this master has, or had, others. The record may be damaged.
+pub fn has_record(layout: &Layout) -> bool {
+    Record::exists(layout)
+}
+
+/// Whether other masters are there to mend this one, as far as the record tells.
+pub fn has_record_of_others(layout: &Layout) -> bool {
+    Record::load(layout).map_or(true, |record| {
+        record.is_some_and(|record| record.masters.len() > 1 || record.pending.is_some())
+    })
+}
+
+/// Whether a join or a recovery is under way, during which the datastore's folder may be incomplete.
+pub fn is_changing(layout: &Layout) -> Result<bool> {
+    Ok(Record::load(layout)?.is_some_and(|record| record.pending.is_some()))
+}
+
+/// The port for other masters, or the usual one while none is chosen. The datastore's start reports a damaged record.
+pub fn peer_port(layout: &Layout) -> u16 {
+    let record = Record::load(layout).ok().flatten();
+    record.map_or(PEER_PORT, |record| record.peer_port)
 }

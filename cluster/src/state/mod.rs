@@ -7,6 +7,7 @@ mod flags;
 pub mod layout;
 pub mod pki;
 mod settings;
+pub mod snapshots;
 pub mod token;
 pub mod version;
 use ipnet::IpNet;
@@ -19,6 +20,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::PathBuf;
 mod ports;
 
 pub use flags::{ClusterFlags, MachineFlags};
@@ -64,7 +66,7 @@ pub struct State {
     pub kubeconfig: Option<std::path::PathBuf>,
     /// The one of the user who ran `sudo keelson up`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub user_kubeconfig: Option<crate::host::kubeconfig::targets::UserKubeconfig>,
+    pub user_kubeconfig: Option<UserKubeconfig>,
     /// The datastore's quota. Without one it follows the disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_bytes: Option<u64>,
@@ -91,7 +93,7 @@ pub struct State {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub selinux: bool,
     #[serde(default)]
-    pub snapshots: crate::operations::backup::Schedule,
+    pub snapshots: snapshots::Schedule,
     #[serde(flatten)]
     pub node: config::table::NodeOptions,
     #[serde(flatten)]
@@ -113,7 +115,7 @@ fn primary(nets: &[IpNet], n: u32) -> IpAddr {
 }
 
 impl State {
-    /// `None` if the file does not exist. `survey::state` tells that from a cluster that does not.
+    /// `None` if the file does not exist. `data_directory::load_state` tells that from a cluster that does not.
     pub fn load(layout: &Layout) -> Result<Option<State>> {
         let path = layout.state_file();
         let state = match fs::read(&path) {
@@ -361,6 +363,14 @@ impl State {
             layout.node_kubeconfig()
         }
     }
+}
+
+/// A kubeconfig in a user's home. It is read and written with that user's rights.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UserKubeconfig {
+    pub path: PathBuf,
+    pub uid: u32,
+    pub gid: u32,
 }
 
 #[cfg(test)]

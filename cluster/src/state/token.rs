@@ -67,7 +67,7 @@ impl Token {
     pub fn derive(id: &str, chosen: &str, ca_pem: &[u8]) -> Result<Token> {
         let pin = pin(ca_pem)?;
         let seed =
-            crate::operations::backup::stretch(chosen.as_bytes(), pin.as_bytes()).context(|| "derive the token")?;
+            crate::state::pki::passphrase::stretch(chosen.as_bytes(), pin.as_bytes()).context(|| "derive the token")?;
         let [secret, key] =
             ["secret", "key"].map(|purpose| Sha256::new_with_prefix(seed).chain_update(purpose).finalize());
         let letter = |byte: &u8| char::from(ALPHABET[usize::from(*byte) % ALPHABET.len()]);

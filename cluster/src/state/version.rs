@@ -2,8 +2,6 @@
 
 use super::Role;
 use super::layout::Layout;
-use crate::commands::Output;
-use keelson_print::println;
 use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::{fmt, io};
@@ -118,22 +116,6 @@ pub fn replace_if_damaged(layout: &Layout) -> Result<()> {
         Ok(())
     } else {
         write(layout)
-    }
-}
-
-/// `keelson version`.
-pub fn print(output: Output) {
-    let (keelson, commit) = (env!("CARGO_PKG_VERSION"), env!("KEELSON_BUILT_FROM"));
-    let kubernetes = keelson_apiserver::endpoints::GIT_VERSION
-        .split('+')
-        .next()
-        .unwrap_or_default();
-    match output {
-        Output::Text => println!("keelson {keelson}\nkubernetes {kubernetes}\ncommit {commit}"),
-        Output::Json => println!(
-            "{:#}",
-            serde_json::json!({"keelson": keelson, "kubernetes": kubernetes, "commit": commit})
-        ),
     }
 }
 

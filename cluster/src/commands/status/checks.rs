@@ -199,7 +199,7 @@ pub fn of_report(report: &Report) -> Vec<Check> {
         .map(|m| m.name.as_str())
         .collect();
     let masters = (report.members.len() > 1).then(|| match &away[..] {
-        _ if crate::components::control_plane::status::lacks_leader(&report.members) => check(
+        _ if crate::host::control::lacks_leader(&report.members) => check(
             "masters",
             Level::Failed,
             "the datastore has no leader: start the other masters. If their addresses have changed, run `keelson reconnect`; \

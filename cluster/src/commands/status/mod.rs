@@ -3,10 +3,11 @@
 mod checks;
 
 use super::{NameArgs, Output};
-use crate::host::control::{self, ComponentReport, EtcdAccess, Report};
+use crate::host::control::{self, ComponentReport, Member, Report, etcd_access};
+use crate::host::data_directory;
 use crate::host::progress::{Follower, Stage};
 use crate::state::State;
-use crate::state::data::{Disk, survey};
+use crate::state::data::Disk;
 use crate::state::layout::Layout;
 use checks::{Check, Level, NodeState};
 use keelson_print::println;
@@ -67,7 +68,7 @@ impl Status {
         }
         match Follower::open(layout).and_then(|mut lines| lines.last()) {
             Some(Stage::Failed(why) | Stage::Waiting(why)) => why,
-            _ if layout.removed_marker().exists() => crate::components::process::REMOVED.into(),
+            _ if layout.removed_marker().exists() => crate::operations::down::REMOVED.into(),
             _ => format!("`keelson up --name {}` starts it", layout.name),
         }
     }
@@ -95,7 +96,7 @@ impl Status {
 /// Prints the health of a machine; fails (exit code 1) when it does not serve.
 pub fn run(args: &StatusArgs) -> Result<()> {
     let (layout, name) = (&Layout::new(&args.name.name)?, &args.name.name);
-    let state = survey::existing(layout)?;
+    let state = data_directory::existing(layout)?;
     let status = Status::gather(layout, &state)?;
     let warning = status.at(Level::Warning).next();
     match args.output {
@@ -117,17 +118,6 @@ pub fn run(args: &StatusArgs) -> Result<()> {
         Some(check) if args.strict => format!("cluster {name:?} has a warning: {}: {}", check.name, check.message),
         _ => return Ok(()),
     }))
-}
-
-/// Where to reach the datastore of a cluster, whether it runs or not.
-pub fn etcd_access(layout: &Layout, state: &State) -> EtcdAccess {
-    let pki = layout.pki();
-    EtcdAccess {
-        endpoint: format!("https://127.0.0.1:{}", state.etcd_port),
-        ca: pki.join("etcd-ca.crt"),
-        cert: pki.join("etcd-client.crt"),
-        key: pki.join("etcd-client.key"),
-    }
 }
 
 fn absent(layout: &Layout, state: &State) -> Report {
@@ -185,7 +175,7 @@ fn print(status: &Status, state: &State) {
         println!("{name:<20} {health:<10} {pid:>8} {:>9}  {}", c.restarts, c.message);
     }
     print_unreadable(r);
-    crate::components::control_plane::status::print(&r.members);
+    print_members(&r.members);
     print_nodes(&status.nodes);
 }
 
@@ -225,5 +215,20 @@ fn print_unreadable(r: &Report) {
         if let more @ 1.. = c.unreadable_count.saturating_sub(c.unreadable.len()) {
             println!("{component:<20} and {more} more");
         }
+    }
+}
+
+/// Prints the table, if there are several masters.
+fn print_members(members: &[Member]) {
+    if members.len() < 2 {
+        return;
+    }
+    println!("\n{:<20} {:<10} {:<10} ADDRESS", "MASTER", "ROLE", "REACHABLE");
+    for m in members {
+        let reachable = if m.reachable { "yes" } else { "no" };
+        println!("{:<20} {:<10} {reachable:<10} {}", m.name, m.role, m.address);
+    }
+    if members.len() == 2 {
+        println!("\nThe cluster depends on its leader until a third master joins.");
     }
 }

@@ -69,7 +69,7 @@ impl Probe for Https {
         let kept = self.kept.lock().take_if(|(to, _)| to == server);
         let client = match kept {
             Some((_, client)) => client,
-            None => super::client_of(server, &self.credentials)?,
+            None => crate::host::api::client_of(server, &self.credentials)?,
         };
         let request = http::Request::get("/readyz?connections").body(keelson_client::transport::empty());
         let connections = match client.request(request.context(|| "build a request")?).await {

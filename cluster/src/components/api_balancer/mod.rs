@@ -14,7 +14,7 @@ mod tests;
 
 use choose::{Chosen, Https, Probe};
 use keelson_client::{Client, Config};
-use keelson_stdx::failure::{Context, Result};
+use keelson_stdx::failure::Result;
 use servers::Servers;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -28,8 +28,6 @@ const HOLD_MAX: Duration = Duration::from_secs(9);
 const RETRY: Duration = Duration::from_millis(100);
 /// Further connections wait in the listener's backlog.
 const CONNECTIONS_MAX: usize = 1024;
-/// A name that the certificate of every API server has, whatever its address is.
-pub const SERVER_NAME: &str = "kubernetes";
 
 /// How the balancer finds API servers.
 #[derive(Clone)]
@@ -45,19 +43,6 @@ pub struct Options {
 /// The servers that are listed now, by the balancer's file.
 pub fn listed(file: &std::path::Path) -> Vec<String> {
     Servers::load(file, "").listed
-}
-
-/// A client of the API server at `HOST:PORT`.
-pub fn client_of(server: &str, credentials: &Config) -> Result<Client> {
-    client_named(server, SERVER_NAME, credentials)
-}
-
-/// A client of the server at `HOST:PORT`, which must have a certificate for `name`.
-pub fn client_named(server: &str, name: &str, credentials: &Config) -> Result<Client> {
-    let mut config = credentials.clone();
-    config.server = format!("https://{server}");
-    config.tls_server_name = Some(name.into());
-    Client::from_config(config, "keelson").context(|| format!("set up a client of {server}"))
 }
 
 /// Forwards the connections of `listener` until `stop`. `client` is one of them, and follows the list of servers.

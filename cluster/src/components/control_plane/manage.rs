@@ -3,9 +3,8 @@
 
 use super::{member, plan, withdraw};
 use crate::components::{Context, Master};
-use crate::operations::membership::roster::{self, Entry};
-use crate::operations::membership::{peers, reconnect};
-use crate::state::control_plane::Record;
+use crate::operations::membership::{peers, reconnect, roster};
+use crate::state::control_plane::{Entry, Record};
 use keelson_client::{Informer, ListParams};
 use keelson_kvstore::Server;
 use keelson_kvstore::membership::{Change, MemberState, View};
@@ -216,7 +215,7 @@ impl Manager<'_> {
         loop {
             sleep(ROUND).await;
             let (mut record, view) = (self.several().await, self.view()?);
-            if crate::operations::membership::is_changing(&self.ctx.layout).unwrap_or(false) {
+            if crate::state::control_plane::is_changing(&self.ctx.layout).unwrap_or(false) {
                 return Err(Failure::new("stopped for `keelson recover`"));
             }
             let mut absent = reconnect::others(&self.ctx.layout, &record, &self.ctx.state);

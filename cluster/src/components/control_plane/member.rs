@@ -5,15 +5,14 @@ use super::tls;
 use crate::components::datastore::NAME;
 use crate::components::{Context, Exit, Master};
 use crate::operations::membership::peers::{self, Answer};
-use crate::operations::membership::reconnect;
-use crate::operations::membership::roster::{self, Entry};
-use crate::state::control_plane::{Pending, Record};
-use crate::state::data::{delete, store};
-use keelson_kvstore::membership::{ids_of, prepare_join};
+use crate::operations::membership::{reconnect, roster};
+use crate::state::control_plane::{Entry, Pending, Record};
+use crate::state::data::delete;
+use crate::state::data::store::{self, before_recovery, ids};
+use keelson_kvstore::membership::prepare_join;
 use keelson_kvstore::{Ended, Error, ListenAddr, Options, Peers, Server, archive};
 use keelson_stdx::failure::{Context as _, Failure, Result};
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -101,11 +100,6 @@ fn removed(ctx: &Context) -> Failure {
     Failure::new("this master was removed from the cluster")
 }
 
-/// The ids of the cluster and the member in a data folder.
-pub fn ids(store: &Path) -> Result<Option<(u64, u64)>> {
-    ids_of(store).context(|| "read the datastore's identity")
-}
-
 /// An empty folder would become a second, empty cluster with the same keys.
 fn lost(ctx: &Context) -> Failure {
     store::damaged(&ctx.layout, "it has no identity.json")
@@ -149,13 +143,8 @@ pub fn follow_recovery(
     record.save(&ctx.layout).map(|()| true)
 }
 
-/// Where the data of an earlier cluster is kept.
-pub fn aside(store: &Path, cluster_id: u64) -> PathBuf {
-    store::neighbour(store, &format!("before-recovery-{cluster_id:x}"))
-}
-
 async fn enrol(ctx: &Context, record: &Record, via: &Entry, cluster_id: u64) -> Result<()> {
-    let admin = crate::operations::membership::admin_at(&via.api.to_string(), &ctx.keys)?;
+    let admin = crate::host::api::admin_at(&via.api.to_string(), &ctx.keys)?;
     if roster::node_uid(&admin, &ctx.state.node_name).await?.as_ref() != Some(&record.node_uid) {
         return Err(Failure::new(
             "the cluster has no Node of this master: run the line of `keelson token create --master` here",
@@ -165,7 +154,7 @@ async fn enrol(ctx: &Context, record: &Record, via: &Entry, cluster_id: u64) -> 
     match ids(&store)? {
         Some((id, _)) if id == cluster_id => {}
         // Without an identity, this is what an interrupted move has left, if anything.
-        old => store::set_aside(&store, &aside(&store, old.map_or(cluster_id, |(id, _)| id)))?,
+        old => store::set_aside(&store, &before_recovery(&store, old.map_or(cluster_id, |(id, _)| id)))?,
     }
     let member_id = match ids(&store)? {
         Some((_, member_id)) => member_id,
@@ -196,5 +185,5 @@ async fn recover(options: &Options, cluster_id: u64) -> Result<()> {
         None if ids(&new)?.is_some() => cluster_id,
         None => return Err(Failure::new(format!("{} holds no data to recover", store.display()))),
     };
-    store::replace(store, &new, &aside(store, old))
+    store::replace(store, &new, &before_recovery(store, old))
 }

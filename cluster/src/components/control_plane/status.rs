@@ -1,19 +1,7 @@
 //! The masters in `keelson status`.
 
 use crate::components::Master;
-use keelson_print::println;
-use serde::{Deserialize, Serialize};
-
-/// A member of the datastore, as this master sees it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Member {
-    pub name: String,
-    /// Of its peer port. Empty for a master that has always been alone.
-    pub address: String,
-    /// `leader`, `voter` or `learner`.
-    pub role: String,
-    pub reachable: bool,
-}
+use crate::host::control::Member;
 
 /// Sorted by name. Empty on a worker, and while the datastore does not run.
 pub fn members(master: Option<&Master>) -> Vec<Member> {
@@ -33,24 +21,4 @@ pub fn members(master: Option<&Master>) -> Vec<Member> {
     let mut shown: Vec<Member> = shown.collect();
     shown.sort_by(|a, b| a.name.cmp(&b.name));
     shown
-}
-
-/// Whether the datastore has members and no leader.
-pub fn lacks_leader(members: &[Member]) -> bool {
-    members.len() > 1 && members.iter().all(|m| m.role != "leader")
-}
-
-/// Prints the table, if there are several masters.
-pub fn print(members: &[Member]) {
-    if members.len() < 2 {
-        return;
-    }
-    println!("\n{:<20} {:<10} {:<10} ADDRESS", "MASTER", "ROLE", "REACHABLE");
-    for m in members {
-        let reachable = if m.reachable { "yes" } else { "no" };
-        println!("{:<20} {:<10} {reachable:<10} {}", m.name, m.role, m.address);
-    }
-    if members.len() == 2 {
-        println!("\nThe cluster depends on its leader until a third master joins.");
-    }
 }

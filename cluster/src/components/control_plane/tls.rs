@@ -4,13 +4,11 @@
 //! member's certificate is therefore not tied to its address, which may change.
 
 use crate::components::Context;
+use crate::operations::membership::peers::PEER_NAME;
 use keelson_net::tls::{self, ClientConfig, Clients, IdentitySource, ServerConfig};
 use keelson_pki::{Purpose, Roots};
 use keelson_stdx::failure::Result;
 use std::sync::Arc;
-
-/// The name in every member's certificate.
-pub const PEER_NAME: &str = "localhost";
 
 fn files(ctx: &Context) -> Result<(IdentitySource, Roots)> {
     let pair = ctx.keys.pair("etcd-server");

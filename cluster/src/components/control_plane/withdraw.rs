@@ -1,6 +1,6 @@
 //! Takes away what a lost or removed master holds, so that nobody waits for it to expire.
 
-use crate::operations::membership::roster::Entry;
+use crate::state::control_plane::Entry;
 use k8s_openapi::api::coordination::v1::Lease;
 use keelson_client::{Api, Client, ListParams};
 use keelson_kvstore::Kv;

@@ -1,14 +1,15 @@
 //! Makes this machine run the program of a master. The installed file is replaced only when the new one has become ready.
 
 use super::replace_process;
-use crate::components::{Context, credentials};
-use crate::operations::upgrade::{Answer, order};
+use crate::components::Context;
+use crate::host::requests::Answer;
+use crate::operations::node_credentials;
+use crate::operations::upgrade::build::{Build, running};
+use crate::operations::upgrade::order;
 use crate::state::data::{delete, store};
 use http_body_util::BodyExt;
 use keelson_apiserver::streaming::machines::PROGRAM_PATH;
 use keelson_stdx::failure::{Context as _, Failure, Result};
-use serde::{Deserialize, Serialize};
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
@@ -16,61 +17,6 @@ use tokio::io::AsyncWriteExt;
 /// The ending of the new program, beside the installed one.
 const STAGED: &str = ".upgrade.part";
 const SILENCE_MAX: Duration = Duration::from_secs(60);
-
-/// One build of Keelson, and the master that runs it.
-#[derive(Clone, Serialize, Deserialize)]
-pub struct Build {
-    sha256: String,
-    architecture: String,
-    /// What `keelson version` prints. It is the same for all architectures.
-    version: String,
-    /// `HOST:PORT`.
-    server: String,
-}
-
-/// The hash of a file; empty if it cannot be read.
-fn sha256(path: &Path) -> String {
-    let hash = || -> std::io::Result<String> {
-        let (mut file, mut hash, mut buffer) = (
-            std::fs::File::open(path)?,
-            ring::digest::Context::new(&ring::digest::SHA256),
-            vec![0; 1 << 20],
-        );
-        while let count @ 1.. = file.read(&mut buffer)? {
-            hash.update(&buffer[..count]);
-        }
-        Ok(hex::encode(hash.finish()))
-    };
-    hash().unwrap_or_default()
-}
-
-fn running() -> PathBuf {
-    format!("/proc/{}/exe", std::process::id()).into()
-}
-
-fn version(program: &Path) -> Result<String> {
-    keelson_process::output(std::process::Command::new(program).arg("version"))
-}
-
-impl Build {
-    /// This program, which the master at `server` runs.
-    pub fn own(server: String) -> Result<Build> {
-        Ok(Build {
-            sha256: sha256(&running()),
-            architecture: std::env::consts::ARCH.into(),
-            version: version(&running())?,
-            server,
-        })
-    }
-
-    /// Whether the file is this build.
-    pub fn is_in(&self, program: &Path) -> bool {
-        match self.architecture == std::env::consts::ARCH {
-            true => sha256(program) == self.sha256,
-            false => version(program).is_ok_and(|version| version == self.version),
-        }
-    }
-}
 
 async fn is_in(ctx: &Context, build: &Build, program: &Path) -> Result<bool> {
     let (build, program) = (build.clone(), program.to_owned());
@@ -126,8 +72,8 @@ async fn download(ctx: &Context, build: &Build, to: &Path) -> Result<()> {
         )));
     }
     let direct = match ctx.master {
-        Some(_) => crate::operations::membership::admin_at(&build.server, &ctx.keys)?,
-        None => credentials::direct_client(&ctx.layout, &build.server)?,
+        Some(_) => crate::host::api::admin_at(&build.server, &ctx.keys)?,
+        None => node_credentials::direct_client(&ctx.layout, &build.server)?,
     };
     // A worker may reach the masters only by another address. They are all upgraded before it.
     if let Err(error) = fetch(&direct, to).await {

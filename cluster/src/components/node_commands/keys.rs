@@ -1,9 +1,10 @@
 //! Puts the published keyring in force on this machine.
 
 use super::replace_process;
-use crate::components::{Context, credentials};
-use crate::state::layout::Layout;
-use crate::state::pki::keyring::{self, Keyring};
+use crate::components::Context;
+use crate::operations::node_credentials;
+use crate::state::pki::keyring::{self, Keyring, rewritten_marker};
+use crate::state::pki::worker;
 use keelson_client::Client;
 use keelson_client::untyped::{self, Pages};
 use keelson_kubelet::credentials::ClientCredentials;
@@ -15,11 +16,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// Holds the name of the key with which this master has last rewritten all Secrets.
-pub fn rewritten_marker(layout: &Layout) -> PathBuf {
-    layout.pki().join("secrets-rewritten")
-}
 
 /// It does not return if the process has to start again.
 pub async fn take(ctx: &Context) -> Result<()> {
@@ -93,7 +89,7 @@ async fn as_worker(ctx: &Context) -> Result<bool> {
     };
     let (authorities, serving) = (
         Certificate::all_from_pem(bundle.as_bytes())?,
-        credentials::serving(layout, state),
+        node_credentials::serving(layout, state),
     );
     let is_current = |path: PathBuf| {
         Certificate::read(&path).is_ok_and(|leaf| authorities.first().is_some_and(|signer| leaf.is_signed_by(signer)))
@@ -101,12 +97,12 @@ async fn as_worker(ctx: &Context) -> Result<bool> {
     if !is_current(serving.path()) {
         serving.renew(&client).await?;
     }
-    if !is_current(credentials::client_file(layout)) {
-        ClientCredentials::open(credentials::settings(layout, state))?
+    if !is_current(worker::client_file(layout)) {
+        ClientCredentials::open(node_credentials::settings(layout, state))?
             .renew()
             .await?;
     }
-    if !is_current(credentials::client_file(layout)) {
+    if !is_current(worker::client_file(layout)) {
         return Err(Failure::new("the masters do not sign with the published CA"));
     }
     write_private(&keys.ca(), bundle.as_bytes()).map(|()| true)

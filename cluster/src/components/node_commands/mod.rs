@@ -9,39 +9,16 @@ pub mod keys;
 use super::{Context, Exit};
 use crate::host::api::NODES;
 use crate::host::handover::Handover;
+use crate::operations::rollout::command::{Action, ORDER, OUTCOME, Order, Outcome};
 use keelson_client::{ObjectExt, untyped};
 use keelson_stdx::failure::{Context as _, Result};
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// The annotations. Different versions exchange them as JSON, so fields may only be added.
-pub const ORDER: &str = "keelson.io/order";
-pub const OUTCOME: &str = "keelson.io/order-outcome";
 const RETRY: Duration = Duration::from_secs(2);
-
-#[derive(Clone, Serialize, Deserialize)]
-pub struct Order {
-    pub id: u32,
-    pub action: Action,
-}
-
-#[derive(Clone, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Action {
-    /// Take the published keyring.
-    Keys,
-    Upgrade(binary::Build),
-}
-
-#[derive(Serialize, Deserialize)]
-pub struct Outcome {
-    pub id: u32,
-    pub failure: Option<String>,
-}
 
 /// Runs from the end of the start on.
 pub async fn follow(ctx: &Context) -> Result<()> {

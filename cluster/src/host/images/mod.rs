@@ -4,8 +4,6 @@
 mod import;
 mod repair;
 
-pub use repair::Mismatch;
-
 use crate::host::containerd::{PAUSE_IMAGE, ctr};
 use crate::state::data;
 use crate::state::layout::Layout;

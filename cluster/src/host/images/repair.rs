@@ -1,7 +1,7 @@
 //! Compares Keelson's own images with what they are built from. A power cut can leave their files empty, and containerd
 //! never looks again.
 
-use super::{Built, sha};
+use super::Built;
 use crate::host::containerd::ctr;
 use crate::state::data::delete;
 use crate::state::layout::Layout;
@@ -9,9 +9,6 @@ use keelson_stdx::failure::{Context, Failure, Result};
 use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-
-/// Proof that a blob does not have the content that its name stands for.
-pub struct Mismatch(());
 
 /// Whether containerd has the image's manifest, configuration and layer whole. Damaged ones are removed, so that an import
 /// writes them again.
@@ -24,14 +21,19 @@ pub(super) fn has_blobs(layout: &Layout, image: &Built, manifest_digest: &str) -
         let path = folder.join(digest);
         let content = fs::read(&path).unwrap_or_default();
         // Comparing is cheaper than hashing.
-        if content == image.layer || sha(&content) == digest {
+        let mismatch = if content == image.layer {
+            None
+        } else {
+            delete::Mismatch::find(&content, digest)
+        };
+        let Some(mismatch) = mismatch else {
             is_whole &= digest != manifest_digest || String::from_utf8_lossy(&content).contains(&image.config_digest);
             continue;
-        }
+        };
         is_whole = false;
         // It fails for a blob that containerd does not know.
         let _ = ctr(layout, &["content", "remove", &format!("sha256:{digest}")]);
-        delete::damaged_blob(&Mismatch(()), &path)?;
+        delete::damaged_blob(&mismatch, &path)?;
     }
     Ok(is_whole)
 }

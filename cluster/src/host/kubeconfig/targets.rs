@@ -3,22 +3,13 @@
 //! The last two are a convenience. What is wrong with them is reported, and stops nothing.
 
 use super::Entry;
-use crate::state::State;
-use crate::state::config;
+use crate::state::config::{self, table};
 use crate::state::layout::Layout;
 use crate::state::pki::{Pki, SUPER_ADMIN};
+use crate::state::{State, UserKubeconfig};
 use keelson_stdx::failure::{Context, Failure, Result};
 use nix::unistd::{Uid, User};
-use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
-
-/// A kubeconfig in a user's home. It is read and written with that user's rights.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UserKubeconfig {
-    pub path: PathBuf,
-    pub uid: u32,
-    pub gid: u32,
-}
 
 fn sudo_user() -> Option<User> {
     let uid = std::env::var("SUDO_UID").ok()?.parse().ok().filter(|uid| *uid != 0)?;
@@ -131,7 +122,7 @@ fn write_copy(layout: &Layout, state: &State, entry: &Entry<'_>) -> Result<()> {
             .master
             .write_kubeconfig_mode
             .as_deref()
-            .and_then(|mode| config::table::parse_mode(mode).ok()),
+            .and_then(|mode| table::parse_mode(mode).ok()),
         group(state)?,
     );
     let writing = || format!("write {}", path.display());

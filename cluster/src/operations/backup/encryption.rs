@@ -4,7 +4,7 @@
 //! parameter set of RFC 9106. The nonce holds a chunk's number and whether it is the last one (the STREAM construction),
 //! so chunks cannot be reordered, removed or added. The last chunk is the only short one, and may be empty.
 
-use argon2::{Algorithm, Argon2, Block, Params, Version};
+use crate::state::pki::passphrase::stretch;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, MAX_TAG_LEN, Nonce, UnboundKey};
 use ring::rand::{SecureRandom, SystemRandom};
 use std::io::{self, Cursor, Read, Write};
@@ -16,17 +16,6 @@ const CHUNK_BYTES: usize = 64 << 10;
 
 fn failure(error: impl ToString) -> io::Error {
     io::Error::other(error.to_string())
-}
-
-/// A key from a passphrase, by Argon2id.
-pub fn stretch(passphrase: &[u8], salt: &[u8]) -> io::Result<[u8; 32]> {
-    let params = Params::new(64 << 10, 3, 4, None).map_err(failure)?;
-    let memory = vec![Block::default(); params.block_count()];
-    let mut key = [0; 32];
-    Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
-        .hash_password_into_with_memory(passphrase, salt, &mut key, memory)
-        .map_err(failure)?;
-    Ok(key)
 }
 
 fn derive_key(passphrase: &[u8], salt: &[u8]) -> io::Result<LessSafeKey> {

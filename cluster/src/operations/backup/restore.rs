@@ -1,7 +1,7 @@
 //! `keelson up --restore`. It prepares the data folder; the start that follows is an ordinary one.
 
 use super::manifest::Manifest;
-use crate::host::{control, preflight};
+use crate::host::{control, data_directory, preflight};
 use crate::operations::down;
 use crate::state::config::{Config, Keys};
 use crate::state::data::delete::{self, Attempt};
@@ -64,7 +64,7 @@ pub fn restore(layout: &Layout, file: &Path, passphrase_file: Option<&Path>, con
         return Err(exists());
     }
     if !has_cluster {
-        survey::check_new(layout)?;
+        data_directory::check_new(layout)?;
     }
     let (manifest, mut snapshot) = source.decrypt()?;
     version::check_data(manifest.version.parse()?, version::own()?)?;
@@ -162,7 +162,7 @@ fn new_state(layout: &Layout, manifest: &Manifest, args: &Keys) -> Result<State>
 }
 
 fn check_is_alone(layout: &Layout, state: &State) -> Result<()> {
-    if state.joined.is_none() && !crate::operations::membership::has_record(layout) {
+    if state.joined.is_none() && !crate::state::control_plane::has_record(layout) {
         return Ok(());
     }
     Err(Failure::new(
@@ -187,7 +187,7 @@ fn replace_store(layout: &Layout, state: &State, snapshot: &mut dyn Read) -> Res
     let aside = aside(layout);
     store::replace(&layout.store(), &stage_store(layout, state, snapshot)?, &aside)?;
     // Its Secrets may be under an older key, or under none.
-    let marker = crate::components::node_commands::keys::rewritten_marker(layout);
+    let marker = crate::state::pki::keyring::rewritten_marker(layout);
     if marker.exists() {
         keelson_stdx::atomic::write_private(&marker, b"")?;
     }

@@ -4,135 +4,87 @@ use super::snapshot;
 use crate::state::State;
 use crate::state::data::{self, Disk, delete};
 use crate::state::layout::{Layout, private_dir};
+use crate::state::snapshots::{PREFIX, list, newest_snapshot};
 use keelson_client::Client;
 use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Failure, Result};
-use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-const INTERVAL: Duration = Duration::from_secs(12 * 3600);
-const RETENTION: u16 = 5;
 /// The least wait after a start or a failure.
 const DELAY: Duration = Duration::from_secs(300);
 const ROOM_LEFT_BYTES: u64 = 256 << 20;
-const PREFIX: &str = "scheduled-";
 
-/// Flags of `keelson up`, as they are given and as they are remembered.
-#[derive(clap::Args, Clone, Copy, Debug, Default, Serialize, Deserialize, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
-pub struct Schedule {
-    /// Time between a master's local snapshots of the datastore; 0 for none (default: 12h)
-    #[arg(long = "snapshot-interval", value_name = "DURATION", value_parser = parse_seconds)]
-    interval_seconds: Option<u32>,
-    /// How many local snapshots are kept (default: 5)
-    #[arg(long = "snapshot-retention", alias = "etcd-snapshot-retention", value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
-    retention: Option<u16>,
+/// Takes the snapshots. One that fails keeps no machine from serving: it is noted for [`last_failure`], and tried again.
+pub async fn run(layout: &Layout, state: &State, admin: &Client) -> Result<()> {
+    while let Err(error) = take_until_failure(layout, state, admin).await {
+        tracing::warn!(%error, "take a snapshot of the datastore");
+        write_private(&failure_file(layout), error.to_string().as_bytes())?;
+        tokio::time::sleep(DELAY.min(state.snapshots.interval().unwrap_or(DELAY))).await;
+    }
+    Ok(())
 }
 
-fn parse_seconds(text: &str) -> Result<u32, &'static str> {
-    let duration = if text == "0" { "0s" } else { text }
-        .parse::<jiff::SignedDuration>()
-        .ok();
-    let whole = duration.filter(|duration| duration.subsec_nanos() == 0);
-    whole
-        .and_then(|duration| duration.as_secs().try_into().ok())
-        .ok_or("use a duration such as 12h, 30m or 90s")
-}
-
-impl Schedule {
-    /// These settings, and `earlier` ones for those that are not given.
-    pub fn or(self, earlier: Schedule) -> Schedule {
-        Schedule {
-            interval_seconds: self.interval_seconds.or(earlier.interval_seconds),
-            retention: self.retention.or(earlier.retention),
-        }
-    }
-
-    /// How many are kept.
-    pub fn retention(self) -> u16 {
-        self.retention.unwrap_or(RETENTION)
-    }
-
-    /// `None` if snapshots are turned off.
-    pub fn interval(self) -> Option<Duration> {
-        let interval = self
-            .interval_seconds
-            .map_or(INTERVAL, |seconds| Duration::from_secs(seconds.into()));
-        (!interval.is_zero()).then_some(interval)
-    }
-
-    /// Takes the snapshots. One that fails keeps no machine from serving: it is noted for [`last_failure`], and tried again.
-    pub async fn run(self, layout: &Layout, state: &State, admin: &Client) -> Result<()> {
-        while let Err(error) = self.take_until_failure(layout, state, admin).await {
-            tracing::warn!(%error, "take a snapshot of the datastore");
-            write_private(&failure_file(layout), error.to_string().as_bytes())?;
-            tokio::time::sleep(DELAY.min(self.interval().unwrap_or(DELAY))).await;
-        }
-        Ok(())
-    }
-
-    async fn take_until_failure(self, layout: &Layout, state: &State, admin: &Client) -> Result<()> {
-        let folder = layout.data.join("snapshots");
-        let writing = || format!("write a snapshot to {}", folder.display());
-        let access = &crate::commands::status::etcd_access(layout, state);
-        let cron = state
-            .master
-            .etcd_snapshot_schedule_cron
-            .as_deref()
-            .map(crate::state::config::table::parse_cron)
-            .transpose()?;
-        // After a failure of S3, the snapshot that is there is sent again, and local ones go on.
-        let mut unsent = newest_snapshot(layout).filter(|_| state.master.etcd_s3 && last_failure(layout).is_some());
-        while let Some(interval) = self.interval() {
-            // The time comes from files, so a machine that restarts often still gets its snapshots.
-            let newest = list(&folder)
-                .context(writing)?
-                .pop()
-                .unwrap_or_else(|| access.ca.clone());
-            let age = fs::metadata(newest)
-                .and_then(|file| file.modified())
-                .context(writing)?
-                .elapsed();
-            let now = jiff::Timestamp::now();
-            let pause = match cron.as_ref().and_then(|cron| cron.next(now)) {
-                Some(next) => next.duration_since(now).unsigned_abs(),
-                None => interval
-                    .saturating_sub(age.unwrap_or_default())
-                    .max(DELAY.min(interval)),
-            };
-            let due = tokio::time::Instant::now() + pause;
-            while let Some(path) = &unsent {
-                if send(layout, state, admin, path).await? || tokio::time::Instant::now() + DELAY >= due {
-                    unsent = None;
-                } else {
-                    tokio::time::sleep(DELAY).await;
-                }
-            }
-            tokio::time::sleep_until(due).await;
-            check_room(layout, &folder)?;
-            private_dir(&folder)?;
-            let path = folder.join(format!("{PREFIX}{}.db", data::timestamp()));
-            let partial = folder.join(".partial");
-            if let Err(error) = snapshot::save(access, &File::create(&partial).context(writing)?).await {
-                delete::scratch(&partial)?;
-                return Err(error);
-            }
-            fs::rename(&partial, &path)
-                .and_then(|()| super::sync_parent(&path))
-                .context(writing)?;
-            prune(&folder, &path, self.retention()).context(|| "remove old snapshots")?;
-            tracing::info!(path = %path.display(), "saved a snapshot of the datastore");
-            if state.master.etcd_s3 {
-                unsent = Some(path);
+async fn take_until_failure(layout: &Layout, state: &State, admin: &Client) -> Result<()> {
+    let folder = layout.data.join("snapshots");
+    let writing = || format!("write a snapshot to {}", folder.display());
+    let access = &crate::host::control::etcd_access(layout, state);
+    let cron = state
+        .master
+        .etcd_snapshot_schedule_cron
+        .as_deref()
+        .map(crate::state::config::table::parse_cron)
+        .transpose()?;
+    // After a failure of S3, the snapshot that is there is sent again, and local ones go on.
+    let mut unsent = newest_snapshot(layout).filter(|_| state.master.etcd_s3 && last_failure(layout).is_some());
+    while let Some(interval) = state.snapshots.interval() {
+        // The time comes from files, so a machine that restarts often still gets its snapshots.
+        let newest = list(&folder)
+            .context(writing)?
+            .pop()
+            .unwrap_or_else(|| access.ca.clone());
+        let age = fs::metadata(newest)
+            .and_then(|file| file.modified())
+            .context(writing)?
+            .elapsed();
+        let now = jiff::Timestamp::now();
+        let pause = match cron.as_ref().and_then(|cron| cron.next(now)) {
+            Some(next) => next.duration_since(now).unsigned_abs(),
+            None => interval
+                .saturating_sub(age.unwrap_or_default())
+                .max(DELAY.min(interval)),
+        };
+        let due = tokio::time::Instant::now() + pause;
+        while let Some(path) = &unsent {
+            if send(layout, state, admin, path).await? || tokio::time::Instant::now() + DELAY >= due {
+                unsent = None;
             } else {
-                delete::scratch(&failure_file(layout))?;
+                tokio::time::sleep(DELAY).await;
             }
         }
-        Ok(())
+        tokio::time::sleep_until(due).await;
+        check_room(layout, &folder)?;
+        private_dir(&folder)?;
+        let path = folder.join(format!("{PREFIX}{}.db", data::timestamp()));
+        let partial = folder.join(".partial");
+        if let Err(error) = snapshot::save(access, &File::create(&partial).context(writing)?).await {
+            delete::scratch(&partial)?;
+            return Err(error);
+        }
+        fs::rename(&partial, &path)
+            .and_then(|()| super::sync_parent(&path))
+            .context(writing)?;
+        prune(&folder, &path, state.snapshots.retention()).context(|| "remove old snapshots")?;
+        tracing::info!(path = %path.display(), "saved a snapshot of the datastore");
+        if state.master.etcd_s3 {
+            unsent = Some(path);
+        } else {
+            delete::scratch(&failure_file(layout))?;
+        }
     }
+    Ok(())
 }
 
 /// Returns whether S3 has the backup.
@@ -172,29 +124,6 @@ fn check_room(layout: &Layout, folder: &Path) -> Result<()> {
     }
 }
 
-/// The latest of the scheduled snapshots.
-pub fn newest_snapshot(layout: &Layout) -> Option<PathBuf> {
-    list(&layout.data.join("snapshots")).ok()?.pop()
-}
-
-/// The scheduled snapshots, oldest first.
-fn list(folder: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut paths = Vec::new();
-    if folder.try_exists()? {
-        for entry in fs::read_dir(folder)? {
-            let name = entry?.file_name();
-            if name
-                .to_str()
-                .is_some_and(|name| name.starts_with(PREFIX) && name.ends_with("Z.db"))
-            {
-                paths.push(folder.join(name));
-            }
-        }
-    }
-    paths.sort();
-    Ok(paths)
-}
-
 /// `new` stays even if the clock was set back.
 fn prune(folder: &Path, new: &Path, retention: u16) -> io::Result<()> {
     let older = list(folder)?.into_iter().rev().filter(|path| path != new);
@@ -215,19 +144,5 @@ mod tests {
         paths.iter().for_each(|path| fs::write(path, "").unwrap());
         prune(folder.path(), &paths[0], 2).unwrap();
         assert_eq!(paths.map(|path| path.exists()), [true, false, true, true]);
-    }
-
-    #[test]
-    fn intervals_are_whole_seconds() {
-        for (text, seconds) in [
-            ("0", Some(0)),
-            ("1h30m", Some(5400)),
-            ("5", None),
-            ("-1h", None),
-            ("5ms", None),
-            ("9999999h", None),
-        ] {
-            assert_eq!(parse_seconds(text).ok(), seconds, "{text}");
-        }
     }
 }

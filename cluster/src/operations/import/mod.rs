@@ -11,11 +11,9 @@ mod source;
 
 use super::backup;
 use super::up::{self, plan};
-use crate::commands::NameArgs;
-use crate::host::kubeconfig::targets;
-use crate::host::{lock, preflight};
+use crate::host::{data_directory, lock, preflight};
 use crate::state::config::{Config, Given};
-use crate::state::data::{delete, store, survey};
+use crate::state::data::{delete, store};
 use crate::state::layout::Layout;
 use crate::state::pki::keyring::Keyring;
 use crate::state::{State, pki};
@@ -25,7 +23,7 @@ use keelson_stdx::failure::{Context, Failure, Result};
 use keys::Keys;
 use prost::Message;
 use report::Survey;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// On a Node that no machine of ours has run yet.
 pub const IMPORTED: &str = "keelson.io/imported";
@@ -36,26 +34,11 @@ const EVENTS: Lease = Lease {
     remaining_ttl: 0,
 };
 
-#[derive(clap::Args)]
-pub struct ImportArgs {
-    /// A snapshot of etcd, or k3s' server/db/state.db with its state.db-wal beside it
-    #[arg(value_parser = |text: &str| std::path::absolute(text))]
-    file: PathBuf,
-    /// The old cluster's CA and ServiceAccount key (default: k3s' server/tls above FILE, else /etc/kubernetes/pki)
-    #[arg(long, value_name = "DIR")]
-    pki: Option<PathBuf>,
-    /// Import the cluster and start it; without this flag, only report what would carry over
-    #[arg(long)]
-    yes: bool,
-    #[command(flatten)]
-    name: NameArgs,
-    #[command(flatten)]
-    settings: Given,
-}
-
-pub fn run(args: &ImportArgs) -> Result<()> {
-    let (layout, mut survey) = (Layout::new(&args.name.name)?, Survey::default());
-    source::read(&args.file, |records| {
+/// Reports what an import of the datastore in `file` would carry over, and does the import if `is_confirmed`. `pki` is
+/// the directory of the old cluster's keys.
+pub fn run(layout: &Layout, file: &Path, pki: Option<&Path>, given: &Given, is_confirmed: bool) -> Result<()> {
+    let mut survey = Survey::default();
+    source::read(file, |records| {
         for record in records {
             survey.take(record?.1)?;
         }
@@ -65,14 +48,15 @@ pub fn run(args: &ImportArgs) -> Result<()> {
     if !survey.counts.contains_key("namespaces") {
         return Err(Failure::new(format!(
             "{} has no objects of Kubernetes below /registry",
-            args.file.display()
+            file.display()
         )));
     }
-    let keys = Keys::read(args.pki.as_deref(), &args.file)?;
-    let _lock = args.yes.then(|| lock::command(&layout, "import")).transpose()?;
-    let config = match args.yes {
-        true => Config::load(&layout, &args.settings, false)?,
-        false => Config::resolve(&layout, None, &args.settings, Default::default())?,
+    let keys = Keys::read(pki, file)?;
+    let _lock = is_confirmed.then(|| lock::command(layout, "import")).transpose()?;
+    let config = if is_confirmed {
+        Config::load(layout, given, false)?
+    } else {
+        Config::resolve(layout, None, given, Default::default())?
     };
     if config.joins.is_some() {
         return Err(Failure::new(
@@ -88,33 +72,26 @@ pub fn run(args: &ImportArgs) -> Result<()> {
         .map_or_else(keelson_process::machine::hostname, Ok)?;
     review::print(&mut survey, &keys, &flags, &node);
     review::check(&survey, &keys, &config)?;
-    if !args.yes {
-        println!("\nNothing was changed. Stop the old cluster on this machine, then run this with --yes.");
+    if !is_confirmed {
         return Ok(());
     }
     preflight::machine()?;
-    if survey::state(&layout)?.is_some() {
+    if data_directory::load_state(layout)?.is_some() {
         return Err(Failure::new(format!(
             "cluster {:?} exists on this machine: import on one without it",
             layout.name
         )));
     }
-    survey::check_new(&layout)?;
+    data_directory::check_new(layout)?;
     let state = settings::new_state(&flags, &config, &survey)?;
-    plan::settings(&layout, &state)?;
-    let attempt = delete::Attempt::begin(&layout);
-    if let Err(error) = write(&layout, &state, &args.file, keys) {
+    plan::settings(layout, &state)?;
+    let attempt = delete::Attempt::begin(layout);
+    if let Err(error) = write(layout, &state, file, keys) {
         return attempt.undo().and(Err(error));
     }
     println!("\nimported {} objects", survey.counts.values().sum::<usize>());
-    up::resume(&layout, &state)?;
-    targets::merge(&layout, &state, true)
-        .iter()
-        .for_each(|line| println!("  {line}"));
-    println!(
-        "cluster {:?} is up; `keelson token create` prints the line for the other machines",
-        layout.name
-    );
+    up::resume(layout, &state)?;
+    up::merge_kubeconfigs(layout, &state, true);
     Ok(())
 }
 

@@ -1,7 +1,6 @@
 //! The objects that let other machines join and work. A cluster has none of them before its first token.
 
-use crate::components::cluster_settings;
-use crate::components::identity::NODE_COMPONENTS;
+use crate::operations::cluster_settings;
 use crate::operations::objects::{RBAC, binding, rule, set};
 use keelson_apiserver::streaming::machines::{PROGRAM_PATH, TUNNEL_PATH};
 use keelson_client::{Client, untyped};
@@ -107,3 +106,6 @@ pub async fn install(admin: &Client) -> Result<()> {
     }
     Ok(())
 }
+
+/// The ClusterRole, and the Role in `kube-system`, that allow the impersonation. `token create` binds them.
+pub const NODE_COMPONENTS: &str = "keelson:node-components";

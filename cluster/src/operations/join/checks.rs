@@ -50,7 +50,7 @@ pub fn settings(flags: &ClusterFlags, facts: &ClusterSettings) -> Result<()> {
     }
     .apply(&mut wanted)?;
     let [theirs, ours] = [facts.clone(), wanted].map(|cluster| {
-        crate::commands::config::values(&State {
+        crate::state::config::values(&State {
             cluster,
             ..State::default()
         })

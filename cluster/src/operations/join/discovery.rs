@@ -4,8 +4,8 @@
 //! certificate from the pinned CA.
 
 use super::checks;
-use crate::components::api_balancer::client_of;
-use crate::components::cluster_settings;
+use crate::host::api::client_of;
+use crate::operations::cluster_settings;
 use crate::state::ClusterSettings;
 use crate::state::token::{self, Token};
 use base64::prelude::{BASE64_STANDARD, Engine};

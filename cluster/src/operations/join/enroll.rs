@@ -1,7 +1,7 @@
 //! What a new machine gets from the cluster before it starts: certificates, a Node, and pod ranges.
 
-use crate::components::credentials;
 use crate::host::api::{self, NODES};
+use crate::operations::node_credentials;
 use crate::state::State;
 use crate::state::layout::Layout;
 use crate::state::pki::Pki;
@@ -63,7 +63,7 @@ pub async fn authenticate(layout: &Layout, state: &State, address: &str, ca: &[u
     write_private(&layout.node_kubeconfig(), b"")?;
     let credentials = ClientCredentials::open(ClientSettings {
         bootstrap_kubeconfig: Some(bootstrap.clone()),
-        ..credentials::settings(layout, state)
+        ..node_credentials::settings(layout, state)
     })?;
     // A master asks this machine before it gives a token the certificate of a Node that exists.
     let greeting = Mutex::new(String::new());
@@ -127,7 +127,7 @@ pub async fn open_kubelet(node: &Client, layout: &Layout, state: &mut State) -> 
 /// Gets the certificate of the kubelet's port. A master approves it only after it has connected to that port.
 pub async fn serving_certificate(node: &Client, layout: &Layout, state: &State) -> Result<()> {
     let greeting = Mutex::new(keelson_controllers::nodeapprover::greeting(&state.node_name));
-    let issued = while_greeting(state, &greeting, credentials::serving(layout, state).renew(node)).await;
+    let issued = while_greeting(state, &greeting, node_credentials::serving(layout, state).renew(node)).await;
     issued.map_err(|error| {
         Failure::new(
             [

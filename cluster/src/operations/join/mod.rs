@@ -11,40 +11,24 @@ pub mod preset;
 pub mod repair;
 pub mod tokens;
 
-use super::membership::join::Shared;
+use super::down;
+use super::membership::join::{self, Shared};
 use super::up::{self, plan};
-use super::{down, membership};
-use crate::commands::NameArgs;
-use crate::components;
-use crate::host::{api, lock, preflight};
-use crate::state::config::{Config, Given};
+use crate::host::{api, data_directory, handover, lock, preflight};
+use crate::state::config::Config;
 use crate::state::data::{self, delete, survey};
 use crate::state::layout::Layout;
-use crate::state::{MachineFlags, Role, State, token};
+use crate::state::token::Token;
+use crate::state::{MachineFlags, Role, State};
 use discovery::Found;
 use keelson_client::{Client, untyped};
 use keelson_print::{eprintln, println};
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::time::Duration;
-pub use token::Token;
 
 /// A master may restart while many machines join.
 const ATTEMPTS: usize = 3;
 const RETRY: Duration = Duration::from_secs(2);
-
-#[derive(clap::Args)]
-pub struct JoinArgs {
-    /// The API server of a master (default: --server)
-    #[arg(value_name = "HOST:PORT")]
-    address: Option<String>,
-    /// From `keelson token create` (default: --token)
-    #[arg(value_name = "TOKEN")]
-    secret: Option<String>,
-    #[command(flatten)]
-    name: NameArgs,
-    #[command(flatten)]
-    settings: Given,
-}
 
 /// What follows when the machine has its credentials.
 #[derive(Clone, Copy)]
@@ -80,46 +64,31 @@ impl Target {
     }
 }
 
-/// Returns when this machine is a Ready node.
-pub fn run(args: &JoinArgs) -> Result<()> {
-    let (began, layout, mut given) = (
-        std::time::Instant::now(),
-        Layout::new(&args.name.name)?,
-        args.settings.clone(),
-    );
-    args.address.iter().for_each(|address| given.set("server", address));
-    args.secret.iter().for_each(|secret| given.set("token", secret));
-    let (config, then) = (
-        Config::load(&layout, &given, false)?,
-        Then::Start { without_systemd: false },
-    );
-    if config.joins.is_some() {
-        config.notes.iter().for_each(|line| println!("  {line}"));
-        if args.address.is_none() {
-            return when_ready(&layout, &config, then);
-        }
-    }
-    let (target, text) = Target::new(&config)?;
+/// Joins or repairs this machine without waiting for the control plane, and returns when its node is Ready.
+pub fn now(layout: &Layout, config: &Config) -> Result<()> {
+    let began = std::time::Instant::now();
+    let (target, text) = Target::new(config)?;
     let token = api::block_on(preset::resolve(&target.address, &text, config.role))?;
-    let _lock = lock::command(&layout, "join")?;
-    let state = match State::load_or_copy(&layout) {
-        Some(state) => repair::run(&layout, &state, &target, &token, &config)?,
-        None => api::block_on(async { prepare(&layout, &target, &token, &config, then).await?.finish().await })?,
+    let _lock = lock::command(layout, "join")?;
+    let then = Then::Start { without_systemd: false };
+    let state = match State::load_or_copy(layout) {
+        Some(state) => repair::run(layout, &state, &target, &token, config)?,
+        None => api::block_on(async { prepare(layout, &target, &token, config, then).await?.finish().await })?,
     };
-    report(&layout, &state, began);
+    report(layout, &state, began);
     Ok(())
 }
 
 /// Joins a new machine as soon as its master serves, however long that takes.
 pub fn when_ready(layout: &Layout, config: &Config, then: Then) -> Result<()> {
     preflight::machine()?;
-    survey::state(layout)?;
+    data_directory::load_state(layout)?;
     let (began, (target, text)) = (std::time::Instant::now(), Target::new(config)?);
     api::block_on(async {
         for attempt in 1.. {
             let token = tokio::select! {
             token = preset::wait_for_master(&target.address, &text, config.role) => token?,
-            signal = components::signalled() => return signal.and(Err(Failure::new("interrupted"))),
+            signal = handover::signalled() => return signal.and(Err(Failure::new("interrupted"))),
             };
             let _lock = lock::command(layout, "join")?;
             if layout.state_file().exists() {
@@ -149,8 +118,7 @@ fn report(layout: &Layout, state: &State, began: std::time::Instant) {
         state.outcome(),
         began.elapsed().as_secs_f64()
     );
-    let warnings = crate::host::kubeconfig::targets::merge(layout, state, true);
-    warnings.iter().for_each(|warning| println!("  {warning}"));
+    up::merge_kubeconfigs(layout, state, true);
 }
 
 /// Fails unless the folder, which has no state file, may become that of a new node. Volumes and other files stay.
@@ -172,7 +140,7 @@ fn check_folder(layout: &Layout, token: &Token) -> Result<()> {
     if survey::has_run(layout) {
         repair::check_cluster(layout, None, token)?;
     }
-    survey::check_new(layout)
+    data_directory::check_new(layout)
 }
 
 /// Checks all that can be checked without a write.
@@ -198,7 +166,7 @@ async fn prepare<'a>(
     let role = if shared.is_some() { Role::Master } else { Role::Worker };
     checks::version(env!("CARGO_PKG_VERSION"), &found.version, role)?;
     let mut state = match &shared {
-        Some(shared) => membership::join::state(shared, found.facts.clone(), &args.machine, &found.peers)?,
+        Some(shared) => join::state(shared, found.facts.clone(), &args.machine, &found.peers)?,
         None => State::for_machine(found.facts.clone(), role, &args.machine, &found.peers)?,
     };
     state.joined = Some(args.address.clone());
@@ -241,7 +209,7 @@ impl Attempt<'_> {
         let created = delete::Attempt::begin(self.layout);
         let outcome = tokio::select! {
             outcome = self.run() => outcome,
-            signal = components::signalled() => signal.and(Err(Failure::new("interrupted").permanent())),
+            signal = handover::signalled() => signal.and(Err(Failure::new("interrupted").permanent())),
         };
         if outcome.is_err()
             && let Err(error) = self.undo(created).await
@@ -265,7 +233,7 @@ impl Attempt<'_> {
         state.node_cidrs = enroll::pod_ranges(&node, state).await?;
         if let Some(shared) = &self.shared {
             println!("  joining the masters");
-            membership::join::prepare(layout, state, address, shared).await?;
+            join::prepare(layout, state, address, shared).await?;
         }
         data::keep_damaged(&layout.state_file())?;
         state.save(layout)?;

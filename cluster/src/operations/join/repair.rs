@@ -3,18 +3,17 @@
 
 use super::discovery::Found;
 use super::{Target, checks, enroll};
-use crate::components::credentials;
 use crate::host::api::{self, NODES};
 use crate::host::control;
 use crate::operations::membership::join::Shared;
 use crate::operations::up::{self, plan};
-use crate::operations::{down, membership};
-use crate::state::State;
+use crate::operations::{down, membership, node_credentials};
 use crate::state::config::Config;
 use crate::state::data::{self, survey};
 use crate::state::layout::Layout;
 use crate::state::pki::Pki;
 use crate::state::token::{self, Token};
+use crate::state::{State, control_plane};
 use keelson_client::untyped;
 use keelson_print::println;
 use keelson_stdx::atomic::write_private;
@@ -27,7 +26,7 @@ pub fn check_cluster(layout: &Layout, state: Option<&State>, token: &Token) -> R
     let pin = keelson_pki::Certificate::read(&ca)
         .map_err(Failure::new)
         .and_then(|_| token::pin(&std::fs::read(&ca).unwrap_or_default()));
-    let is_alone = state.is_some_and(State::is_master) && !membership::has_record(layout);
+    let is_alone = state.is_some_and(State::is_master) && !control_plane::has_record(layout);
     if pin.map_or(!is_alone, |pin| pin == token.pin) {
         return Ok(());
     }
@@ -43,7 +42,7 @@ pub fn check_cluster(layout: &Layout, state: Option<&State>, token: &Token) -> R
 }
 
 /// Returns when the node is Ready.
-pub fn run(layout: &Layout, known: &State, args: &Target, token: &Token, config: &Config) -> Result<State> {
+pub(super) fn run(layout: &Layout, known: &State, args: &Target, token: &Token, config: &Config) -> Result<State> {
     check_cluster(layout, Some(known), token)?;
     let is_ready = control::ask(layout).ok().flatten().is_some_and(|report| report.ready);
     let is_whole = State::load(layout).is_ok_and(|state| state.is_some()) && survey::check_files(layout, known).is_ok();
@@ -188,7 +187,7 @@ impl Mending<'_> {
             found,
         } = *self;
         write_private(&Pki::of(layout).ca(), &found.ca)?;
-        if let (false, Ok(own)) = (lacks_node, credentials::direct_client(layout, &args.address))
+        if let (false, Ok(own)) = (lacks_node, node_credentials::direct_client(layout, &args.address))
             && untyped::get(&own, &format!("{NODES}/{}", state.node_name))
                 .await
                 .is_ok()

@@ -41,7 +41,7 @@ pub async fn prepare(layout: &Layout, state: &State, server: &str, shared: &Shar
     shared.install(layout)?;
     crate::state::pki::prepare(layout, state)?;
     let keys = crate::state::pki::Pki::of(layout);
-    let admin = super::admin_at(server, &keys)?;
+    let admin = crate::host::api::admin_at(server, &keys)?;
     let mut record = Record::new(state)?;
     let listed = async {
         let uid = roster::node_uid(&admin, &state.node_name).await?;

@@ -2,7 +2,7 @@
 
 use super::roster;
 use crate::state::State;
-use crate::state::control_plane::Record;
+use crate::state::control_plane::{self, Record};
 use crate::state::layout::Layout;
 use crate::state::pki::Pki;
 use futures::FutureExt;
@@ -22,7 +22,7 @@ pub async fn run(layout: &Layout, state: &State) -> Result<()> {
     let record = record.ok_or_else(|| Failure::new("this is the only master"))?;
     let keys = Pki::of(layout);
     let asked = record.others(state).into_iter().map(|other| {
-        let admin = super::admin_at(&other.api.to_string(), &keys);
+        let admin = crate::host::api::admin_at(&other.api.to_string(), &keys);
         async move {
             let admin = admin?;
             timeout(ANSWER_TIMEOUT, roster::read(&admin))
@@ -48,7 +48,8 @@ pub async fn run(layout: &Layout, state: &State) -> Result<()> {
             deleted => deleted.context(|| "delete the Node")?,
         }
         // Reads may fail while the leadership moves.
-        let is_out = |all: Vec<roster::Entry>| !all.is_empty() && all.iter().all(|e| e.node_uid != record.node_uid);
+        let is_out =
+            |all: Vec<control_plane::Entry>| !all.is_empty() && all.iter().all(|e| e.node_uid != record.node_uid);
         while !roster::read(&admin).await.is_ok_and(is_out) {
             tokio::time::sleep(LOOK).await;
         }

@@ -1,6 +1,6 @@
 //! Asks other masters on their peer ports which cluster they belong to. That needs no quorum.
 
-use super::roster::Entry;
+use crate::state::control_plane::Entry;
 use crate::state::pki::Pki;
 use http_body_util::{BodyExt, Limited};
 use keelson_client::Client;
@@ -36,9 +36,9 @@ pub fn supersedes(other: u64, own: u64) -> bool {
 }
 
 async fn ask(master: &Entry, keys: &Pki) -> Result<Answer> {
-    let mut config = super::credentials(keys.etcd_ca(), keys.pair("etcd-client"));
+    let mut config = crate::host::api::credentials(keys.etcd_ca(), keys.pair("etcd-client"));
     config.server = master.peer_url();
-    config.tls_server_name = Some(crate::components::control_plane::tls::PEER_NAME.into());
+    config.tls_server_name = Some(PEER_NAME.into());
     let doing = || "ask for its members";
     let request = http::Request::get("/members").body(keelson_client::transport::empty());
     let client = Client::from_config(config, "keelson").context(doing)?;
@@ -74,6 +74,9 @@ pub fn successor(answers: &[(Entry, Result<Answer>)], own: u64) -> Option<(&Entr
     ids.filter(|(_, id)| supersedes(*id, own))
         .max_by_key(|(_, id)| id.wrapping_sub(own))
 }
+
+/// The name in every member's certificate.
+pub const PEER_NAME: &str = "localhost";
 
 #[cfg(test)]
 mod tests {

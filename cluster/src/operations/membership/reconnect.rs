@@ -4,14 +4,10 @@
 //! master's address as usual. So the hints are needed only for a moment, and are kept in `/run`.
 
 use super::peers;
-use super::roster::Entry;
-use crate::commands::NameArgs;
-use crate::components::control_plane::status;
-use crate::host::{control, lock};
+use crate::host::{control, data_directory, lock, start_request};
 use crate::operations::up;
 use crate::state::State;
-use crate::state::control_plane::Record;
-use crate::state::data::survey;
+use crate::state::control_plane::{Entry, Record};
 use crate::state::layout::Layout;
 use crate::state::pki::Pki;
 use keelson_print::println;
@@ -23,22 +19,6 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 const LOOK: Duration = Duration::from_millis(200);
-
-#[derive(clap::Args)]
-pub struct ReconnectArgs {
-    #[command(flatten)]
-    name: NameArgs,
-    /// A master's node name and its new address; on a master all the others, on a worker any one
-    #[arg(required = true, value_name = "NODE=IP", value_parser = parse)]
-    masters: Vec<(String, IpAddr)>,
-}
-
-fn parse(text: &str) -> Result<(String, IpAddr), &'static str> {
-    let parsed = text
-        .split_once('=')
-        .and_then(|(node, ip)| Some((node.into(), ip.parse().ok()?)));
-    parsed.ok_or("use the node's name, '=' and its address, as in m2=192.0.2.22")
-}
 
 /// By node: the recorded address, and the one that it has in its place.
 type Hints = BTreeMap<String, [IpAddr; 2]>;
@@ -64,24 +44,22 @@ pub fn others(layout: &Layout, record: &Record, state: &State) -> Vec<Entry> {
 }
 
 /// Returns when this machine serves again.
-pub fn run(args: &ReconnectArgs) -> Result<()> {
-    let layout = &Layout::new(&args.name.name)?;
+pub fn run(layout: &Layout, addresses: &[(String, IpAddr)]) -> Result<State> {
     let lock = lock::command(layout, "reconnect")?;
-    let mut state = survey::existing(layout)?;
-    if let (false, Some(joined), Some((_, ip))) = (state.is_master(), &state.joined, args.masters.first()) {
+    let mut state = data_directory::existing(layout)?;
+    if let (false, Some(joined), Some((_, ip))) = (state.is_master(), &state.joined, addresses.first()) {
         let port = joined.rsplit(':').next().and_then(|port| port.parse().ok());
         state.joined = Some(SocketAddr::new(*ip, port.unwrap_or(state.api_port)).to_string());
         up::resume(layout, &state)?;
     } else {
-        hint(layout, &state, &args.masters)?;
+        hint(layout, &state, addresses)?;
         if lock::holder(layout)?.is_none() {
             up::resume(layout, &state)?;
         }
         drop(lock);
         wait(layout)?;
     }
-    println!("node {:?} has found the masters", state.node_name);
-    Ok(())
+    Ok(state)
 }
 
 fn hint(layout: &Layout, state: &State, given: &[(String, IpAddr)]) -> Result<()> {
@@ -117,9 +95,9 @@ fn hint(layout: &Layout, state: &State, given: &[(String, IpAddr)]) -> Result<()
 
 fn wait(layout: &Layout) -> Result<()> {
     let began = Instant::now();
-    while began.elapsed() < up::READY_TIMEOUT {
+    while began.elapsed() < start_request::READY_TIMEOUT {
         let report = control::ask(layout).ok().flatten();
-        if report.is_some_and(|report| report.ready && !status::lacks_leader(&report.members)) {
+        if report.is_some_and(|report| report.ready && !control::lacks_leader(&report.members)) {
             return Ok(());
         }
         std::thread::sleep(LOOK);

@@ -2,11 +2,11 @@
 //! start does the work.
 
 use super::peers;
-use crate::components::control_plane::{member, status};
 use crate::host::{control, lock};
 use crate::operations::up;
 use crate::state::State;
 use crate::state::control_plane::{Pending, Record};
+use crate::state::data::store;
 use crate::state::layout::Layout;
 use crate::state::pki::Pki;
 use keelson_print::println;
@@ -17,18 +17,8 @@ use std::time::{Duration, Instant};
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(600);
 const LOOK: Duration = Duration::from_millis(100);
 
-#[derive(clap::Args)]
-pub struct RecoverArgs {
-    #[command(flatten)]
-    name: crate::commands::NameArgs,
-    /// Recover; without this the command only says what it would do
-    #[arg(long)]
-    yes: bool,
-}
-
 /// Says what a recovery would do, and does it if that is confirmed.
-pub fn run(args: &RecoverArgs) -> Result<()> {
-    let layout = &Layout::new(&args.name.name)?;
+pub fn run(layout: &Layout, is_confirmed: bool) -> Result<()> {
     let _lock = lock::command(layout, "recover")?;
     let found = State::load(layout)?.zip(Record::load(layout)?);
     let found = found.filter(|(state, record)| !record.others(state).is_empty());
@@ -48,7 +38,7 @@ pub fn run(args: &RecoverArgs) -> Result<()> {
         println!("  - Writes that had not reached this machine are lost.");
         println!(
             "  - Its present data is kept in {}.",
-            member::aside(&layout.store(), old).display()
+            store::before_recovery(&layout.store(), old).display()
         );
         println!(
             "  - The others ({}) set their data aside and join again when they reach it.",
@@ -56,7 +46,7 @@ pub fn run(args: &RecoverArgs) -> Result<()> {
         );
         println!("Make sure that they are down, and not only cut off from this machine.");
         println!("If they only have new addresses, run `keelson reconnect` instead.");
-        if !args.yes {
+        if !is_confirmed {
             return Err(Failure::new("nothing was changed: add --yes to recover"));
         }
         record.pending = Some(Pending::Recover {
@@ -67,17 +57,12 @@ pub fn run(args: &RecoverArgs) -> Result<()> {
     if lock::holder(layout)?.is_none() {
         up::resume(layout, &state)?;
     }
-    wait(layout)?;
-    println!(
-        "cluster {:?} is recovered; `kubectl delete node NAME` removes a master that is lost for good",
-        layout.name
-    );
-    Ok(())
+    wait(layout)
 }
 
 /// Fails if a recovery would split a working cluster. Returns the present cluster id.
 fn check(layout: &Layout, state: &State, record: &Record) -> Result<u64> {
-    let ids = member::ids(&layout.store())?;
+    let ids = store::ids(&layout.store())?;
     let (cluster_id, own) = ids.ok_or_else(|| Failure::new("this master has no data: recover on another one"))?;
     let others = super::reconnect::others(layout, record, state);
     let answers = crate::host::api::block_on(async { Ok(peers::ask_all(others, &Pki::of(layout)).await) })?;
@@ -93,7 +78,7 @@ fn check(layout: &Layout, state: &State, record: &Record) -> Result<u64> {
     let answered: Vec<_> = answered.filter(|(_, answer)| answer.cluster_id == cluster_id).collect();
     let is_present = |id: &&u64| **id == own || answered.iter().any(|(present, _)| present == *id);
     let has_majority = |voters: &[u64]| voters.iter().filter(is_present).count() > voters.len() / 2;
-    let sees_leader = control::ask(layout)?.is_some_and(|r| r.members.len() > 1 && !status::lacks_leader(&r.members));
+    let sees_leader = control::ask(layout)?.is_some_and(|r| r.members.len() > 1 && !control::lacks_leader(&r.members));
     if sees_leader || answered.iter().any(|(_, answer)| has_majority(&answer.voters)) {
         return Err(Failure::new(
             "a majority of the masters is there, so the cluster needs no recovery: `keelson up` starts a stopped master, \
@@ -107,7 +92,7 @@ fn wait(layout: &Layout) -> Result<()> {
     let began = Instant::now();
     while began.elapsed() < RECOVERY_TIMEOUT && lock::holder(layout)?.is_some() {
         // The record names the new cluster once this master has written its entry through the API.
-        let ids = member::ids(&layout.store())?;
+        let ids = store::ids(&layout.store())?;
         let is_new =
             |r: Record| r.pending.is_none() && r.masters.iter().any(|m| Some((m.cluster_id, m.member_id)) == ids);
         if Record::load(layout)?.is_some_and(is_new) {

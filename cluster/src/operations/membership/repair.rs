@@ -4,7 +4,7 @@
 use super::join::Shared;
 use super::roster;
 use crate::state::State;
-use crate::state::control_plane::Record;
+use crate::state::control_plane::{self, Record};
 use crate::state::data::{self, store};
 use crate::state::layout::Layout;
 use crate::state::pki::{self, Pki};
@@ -24,12 +24,12 @@ pub fn keys(layout: &Layout, state: &State, server: &str, shared: &Shared) -> Re
     shared.install(layout)?;
     pki::prepare(layout, state)?;
     let keys = Pki::of(layout);
-    crate::components::api_balancer::client_of(server, &super::credentials(keys.ca(), keys.pair("kubelet")))
+    crate::host::api::client_of(server, &crate::host::api::credentials(keys.ca(), keys.pair("kubelet")))
 }
 
 /// Fails unless the other masters serve without this one, which is stopped. Only then can its data be done without.
-pub async fn check_others(layout: &Layout, server: &str) -> Result<Vec<roster::Entry>> {
-    let (admin, began) = (super::admin_at(server, &Pki::of(layout))?, Instant::now());
+pub async fn check_others(layout: &Layout, server: &str) -> Result<Vec<control_plane::Entry>> {
+    let (admin, began) = (crate::host::api::admin_at(server, &Pki::of(layout))?, Instant::now());
     loop {
         let read = tokio::time::timeout(ELECTION_TIMEOUT, roster::read(&admin)).await;
         match read.context(|| "read the list of masters").flatten() {
@@ -48,12 +48,12 @@ pub async fn check_others(layout: &Layout, server: &str) -> Result<Vec<roster::E
 /// Keeps a member that is whole and still listed. Any other is set aside, and the next start gets a new one filled.
 pub async fn member(layout: &Layout, state: &State, server: &str, shared: &Shared) -> Result<()> {
     let listed = check_others(layout, server).await?;
-    let admin = super::admin_at(server, &Pki::of(layout))?;
+    let admin = crate::host::api::admin_at(server, &Pki::of(layout))?;
     let (ids, node_uid) = (
         ids_of(&layout.store()).ok().flatten(),
         roster::node_uid(&admin, &state.node_name).await?,
     );
-    let is_own = |entry: &roster::Entry| {
+    let is_own = |entry: &control_plane::Entry| {
         Some((entry.cluster_id, entry.member_id)) == ids && Some(&entry.node_uid) == node_uid.as_ref()
     };
     let is_whole = tokio::task::block_in_place(|| store::verify(layout)).is_ok();

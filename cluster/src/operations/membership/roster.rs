@@ -2,34 +2,14 @@
 //!
 //! An entry asks for membership. A missing entry means nothing, so deleting the ConfigMap removes no member.
 
+use crate::state::control_plane::Entry;
 use k8s_openapi::api::core::v1::{ConfigMap, Node};
 use keelson_client::{Api, Client, Patch, PatchParams};
 use keelson_stdx::failure::{Context, Result};
-use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::net::SocketAddr;
 
 pub const NAME: &str = "keelson-masters";
 const ENTRIES_MAX: usize = 64;
-
-/// One master.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Entry {
-    pub cluster_id: u64,
-    pub member_id: u64,
-    pub node: String,
-    /// The master is removed when its Node no longer has this UID.
-    pub node_uid: String,
-    pub peer: SocketAddr,
-    pub api: SocketAddr,
-}
-
-impl Entry {
-    pub fn peer_url(&self) -> String {
-        format!("https://{}", self.peer)
-    }
-}
 
 pub fn api(client: &Client) -> Api<ConfigMap> {
     Api::namespaced(client.clone(), "kube-system")

@@ -97,7 +97,7 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
             .filter(is_on)
             .map(|name| format!("--insight={name}")),
     );
-    let history_bytes = (crate::components::datastore_quota::quota_bytes(layout, state) / HISTORY_QUOTA_DIVISOR)
+    let history_bytes = (crate::operations::options::datastore::quota_bytes(layout, state) / HISTORY_QUOTA_DIVISOR)
         .clamp(1 << 20, 64 << 20);
     for (name, value) in [
         ("enable-bootstrap-token-auth", "true"),

@@ -1,6 +1,7 @@
 //! The kubelet of `keelson up`. The file of `--kubelet-config` may set what concerns pods and resources; the cluster
 //! owns the rest.
 
+use crate::host::containerd::Setup;
 use crate::state::State;
 use crate::state::layout::Layout;
 use keelson_kubelet::{CredentialProvider, Eviction, Options};
@@ -123,6 +124,14 @@ fn tune(file: Option<&Path>, args: &KubeletArgs, options: &mut Options) -> Resul
         }
     }
     Ok(config.warnings)
+}
+
+/// On a Node: those of [`RUNTIMES`] that it has, with dots between.
+pub const RUNTIMES_LABEL: &str = "keelson.io/runtimes";
+
+/// The label of a node that has further runtimes.
+pub fn runtimes_label(setup: &Setup) -> Option<(String, String)> {
+    (!setup.found.is_empty()).then(|| (RUNTIMES_LABEL.into(), setup.found.join(".")))
 }
 
 #[cfg(test)]

@@ -1,4 +1,50 @@
 //! The options of the components, derived from the settings and checked before anything starts.
 
 pub mod apiserver;
+pub mod controllers;
+pub mod datastore;
 pub mod kubelet;
+pub mod proxy;
+pub mod scheduler;
+
+use crate::host::containerd::Setup;
+use crate::state::State;
+use crate::state::layout::Layout;
+use keelson_stdx::failure::Result;
+
+/// The options that the user's flags and files have a say in. They are checked before anything is started.
+pub struct ComponentOptions {
+    /// A worker ignores them.
+    pub control_plane: ControlPlaneOptions,
+    pub kubelet: keelson_kubelet::Options,
+    pub proxy: Option<proxy::Tuning>,
+    pub containerd: Setup,
+}
+
+pub struct ControlPlaneOptions {
+    pub api: keelson_apiserver::Options,
+    pub controllers: keelson_controllers::Options,
+    pub scheduler: keelson_scheduler::Options,
+}
+
+impl ComponentOptions {
+    /// `notes` gets a line for each flag or field that has no effect.
+    pub fn new(layout: &Layout, state: &State, notes: &mut Vec<String>) -> Result<ComponentOptions> {
+        let (api, of_api) = apiserver::options(layout, state).map_err(|error| apiserver::explain(error, state))?;
+        let (mut kubelet, of_kubelet) = kubelet::options(layout, state)?;
+        notes.extend(of_api.into_iter().chain(of_kubelet));
+        datastore::options(layout, state)?;
+        let containerd = Setup::load(layout, state)?;
+        kubelet.labels.extend(kubelet::runtimes_label(&containerd));
+        Ok(ComponentOptions {
+            control_plane: ControlPlaneOptions {
+                api,
+                controllers: controllers::options(state, notes)?,
+                scheduler: scheduler::options(state, notes)?,
+            },
+            kubelet,
+            proxy: proxy::Tuning::new(state, notes)?,
+            containerd,
+        })
+    }
+}

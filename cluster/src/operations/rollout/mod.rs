@@ -1,10 +1,12 @@
 //! Gives an [order](crate::components::node_commands) to the machines of the cluster, masters first, and stops at the first failure.
 
+pub mod command;
+
 use super::upgrade::order;
-use crate::components::node_commands::{Action, ORDER, OUTCOME, Order, Outcome};
 use crate::host::api::{self, NODES};
 use crate::state::layout::Layout;
 use crate::state::{Role, State};
+use command::{Action, ORDER, OUTCOME, Order, Outcome};
 use keelson_client::untyped::{self, Pages};
 use keelson_client::{Client, ListParams, await_condition};
 use keelson_machinery::meta;
@@ -41,7 +43,7 @@ impl Fleet {
     /// Fails unless this machine is a master.
     pub fn open(name: &str) -> Result<Fleet> {
         let layout = Layout::new(name)?;
-        let state = crate::state::data::survey::existing(&layout)?;
+        let state = crate::host::data_directory::existing(&layout)?;
         state
             .is_master()
             .then_some(Fleet { layout, state })

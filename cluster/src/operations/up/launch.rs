@@ -70,7 +70,7 @@ fn spawn(layout: &Layout, errors: std::fs::File) -> Result<Child> {
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors);
     command.env_remove(systemd::NOTIFY_SOCKET);
     // The request has them, and a later one may take them back.
-    for name in crate::host::proxies::VARIABLES {
+    for name in crate::state::config::PROXY_VARIABLES {
         command.env_remove(name).env_remove(name.to_lowercase());
     }
     // SAFETY: setsid is async-signal-safe and touches no memory of this process.

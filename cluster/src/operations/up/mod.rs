@@ -5,49 +5,48 @@
 
 pub mod launch;
 pub mod plan;
+#[cfg(test)]
+mod tests;
 
 pub use launch::{Launch, start};
 
-use super::{down, join};
-use crate::commands::UpArgs;
+use super::down;
 use crate::host::kubeconfig::targets;
 use crate::host::lock::{self, CommandLock};
 use crate::host::progress::{Follower, Stage};
-use crate::host::{control, images, preflight, requests, start_request};
+use crate::host::{control, data_directory, preflight, requests, start_request};
 use crate::state::State;
 use crate::state::config::{Config, Given};
 use crate::state::data::survey;
 use crate::state::layout::Layout;
 use keelson_print::println;
 use keelson_stdx::failure::{Failure, Result};
-use std::time::{Duration, Instant};
 
-/// How long a start may take until the node must be Ready.
-pub const READY_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// `keelson up`, unless it is to be the cluster's process itself.
-pub fn run(layout: &Layout, args: &UpArgs) -> Result<()> {
-    let config = Config::load(layout, &args.settings, false)?;
-    config.notes.iter().for_each(|line| println!("  {line}"));
-    if config.joins.is_some() && args.restore.is_none() {
-        return join::when_ready(
-            layout,
-            &config,
-            join::Then::Start {
-                without_systemd: args.no_systemd,
-            },
-        );
-    }
-    let lock = lock::command(layout, "up")?;
-    if let Some(file) = &args.restore {
-        crate::operations::backup::restore(layout, file, args.passphrase_file.as_deref(), &config)?;
-    }
-    apply(layout, args, &config, lock)
+/// What `up` did.
+pub enum Applied {
+    /// The machine was running with these settings already.
+    Unchanged,
+    Started,
+    /// The running process was replaced, or another command was starting it.
+    Restarted,
 }
 
-pub fn apply(layout: &Layout, args: &UpArgs, config: &Config, lock: CommandLock) -> Result<()> {
-    let (began, name) = (Instant::now(), &layout.name);
-    let known = survey::state(layout)?;
+/// Reads the settings of `up` and `join`, and links the data directory into place.
+pub fn load_config(layout: &Layout, given: &Given, is_service: bool) -> Result<Config> {
+    preflight::root()?;
+    Config::load(layout, given, is_service)
+}
+
+/// Makes the machine run with `config`, and returns its state. `is_service` means that no user has typed the command.
+pub fn apply(
+    layout: &Layout,
+    config: &Config,
+    is_service: bool,
+    without_systemd: bool,
+    lock: CommandLock,
+) -> Result<(State, Applied)> {
+    let name = &layout.name;
+    let known = data_directory::load_state(layout)?;
     let is_running = lock::holder(layout)?.is_some();
     if known.is_none() && is_running {
         return Err(Failure::new(format!(
@@ -57,9 +56,9 @@ pub fn apply(layout: &Layout, args: &UpArgs, config: &Config, lock: CommandLock)
     }
     if known.is_none() {
         preflight::machine()?;
-        survey::check_new(layout)?;
+        data_directory::check_new(layout)?;
     }
-    let state = plan::state(known.as_ref(), config, args.foreground)?;
+    let state = plan::state(known.as_ref(), config, is_service)?;
     if known.as_ref().is_some_and(|known| {
         (&known.node.node_label, &known.node.node_taint) != (&state.node.node_label, &state.node.node_taint)
     }) {
@@ -80,55 +79,41 @@ pub fn apply(layout: &Layout, args: &UpArgs, config: &Config, lock: CommandLock)
             drop(lock);
             launch::join_in(layout, lines)?;
         }
-        (Some(true), Some(Stage::Ready) | None, _) => return report_running(layout, &state),
+        (Some(true), Some(Stage::Ready) | None, _) => {
+            // Only the kubeconfigs to keep up to date can differ.
+            state.save(layout)?;
+            merge_kubeconfigs(layout, &state, false);
+            return Ok((state, Applied::Unchanged));
+        }
         _ => {
             let how = Launch {
-                without_systemd: args.no_systemd,
+                without_systemd,
                 release: Some(lock),
             };
             put_in_force(layout, running.as_ref(), &state, how)?;
         }
     }
-    targets::merge(layout, &state, !is_running)
-        .iter()
-        .for_each(|line| println!("  {line}"));
-    println!(
-        "cluster {name:?} is up: node {} after {:.1} s",
-        state.outcome(),
-        began.elapsed().as_secs_f64()
-    );
-    if state.console {
-        println!(
-            "the console is at https://{}{}",
-            std::net::SocketAddr::new(state.node_ip(), state.api_port),
-            keelson_console::PATH
-        );
-    }
-
-    if state.is_master() && !is_running {
-        print_next(layout);
-    }
-    Ok(())
+    merge_kubeconfigs(layout, &state, !is_running);
+    Ok((
+        state,
+        if is_running {
+            Applied::Restarted
+        } else {
+            Applied::Started
+        },
+    ))
 }
 
-fn report_running(layout: &Layout, state: &State) -> Result<()> {
-    // Only the kubeconfigs to keep up to date can differ.
-    state.save(layout)?;
-    targets::merge(layout, state, false)
-        .iter()
-        .for_each(|line| println!("  {line}"));
-    let (name, server) = (&layout.name, state.server());
-    match control::ask(layout)? {
-        Some(report) if report.ready => println!("cluster {name:?} is up already: {server} (node Ready)"),
-        _ => println!("cluster {name:?} is up already: {server}, but not ready; see `keelson status --name {name}`"),
+/// Writes the cluster's context into the user's kubeconfigs, and prints what went wrong.
+pub fn merge_kubeconfigs(layout: &Layout, state: &State, select: bool) {
+    for line in targets::merge(layout, state, select) {
+        println!("  {line}");
     }
-    Ok(())
 }
 
-/// `keelson restart`.
-pub fn restart(layout: &Layout) -> Result<()> {
-    let (lock, began) = (lock::command(layout, "restart")?, Instant::now());
-    let known = survey::existing(layout)?;
+/// Replaces the cluster's process by one that has read the files again. Containers keep running.
+pub fn restart(layout: &Layout, lock: CommandLock) -> Result<()> {
+    let known = data_directory::existing(layout)?;
     let state = plan::state(Some(&known), &Config::load(layout, &Given::default(), false)?, true)?;
     let state = State {
         kubeconfig: known.kubeconfig.clone(),
@@ -141,13 +126,7 @@ pub fn restart(layout: &Layout) -> Result<()> {
         release: Some(lock),
         ..Launch::default()
     };
-    put_in_force(layout, running, &state, how)?;
-    let seconds = began.elapsed().as_secs_f64();
-    println!(
-        "cluster {:?} is restarted: node Ready after {seconds:.1} s",
-        layout.name
-    );
-    Ok(())
+    put_in_force(layout, running, &state, how)
 }
 
 /// Makes the machine run with `state`, for a command that holds the lock. A process that runs is ended first.
@@ -183,26 +162,4 @@ fn put_in_force(layout: &Layout, running: Option<&State>, state: &State, how: La
     start_request::write(layout, state)?;
     let outcome = requests::restart(layout, may_go_back, how.release);
     start_request::withdraw(layout).and(outcome)
-}
-
-fn print_next(layout: &Layout) {
-    let context = if layout.name == "keelson" {
-        String::new()
-    } else {
-        format!(" --context {}", layout.name)
-    };
-    println!();
-    println!("Try next:");
-    println!("  kubectl{context} get nodes");
-    println!(
-        "  kubectl{context} create deployment web --image={} --replicas=2 --port=8080",
-        images::DEMO_IMAGES[0]
-    );
-    println!("  kubectl{context} expose deployment web --type=NodePort --port=80 --target-port=8080");
-    println!("  keelson console{context}");
-
-    if preflight::find("kubectl").is_none() {
-        println!();
-        println!("kubectl is missing from this machine: https://kubernetes.io/docs/tasks/tools/ (1.32 to 1.36)");
-    }
 }

@@ -1,11 +1,10 @@
 //! The state that a command line asks for, checked before anything is changed.
 
-use crate::components::Settings;
-use crate::operations::join::Token;
-use crate::operations::options::kubelet;
+use crate::operations::options::{ComponentOptions, kubelet};
 use crate::state::State;
 use crate::state::config::{Config, arguments};
 use crate::state::layout::Layout;
+use crate::state::token::Token;
 use keelson_stdx::failure::{Context, Failure, Result};
 use sha2::Digest;
 use std::path::{Path, PathBuf};
@@ -75,7 +74,7 @@ fn check(layout: &Layout, state: &State) -> Result<()> {
 }
 
 /// The components' options, and lines that tell the user what is in force and what has no effect.
-pub fn settings(layout: &Layout, state: &State) -> Result<(Settings, Vec<String>)> {
+pub fn settings(layout: &Layout, state: &State) -> Result<(ComponentOptions, Vec<String>)> {
     check(layout, state)?;
     let mut lines = Vec::new();
     if !state.apiserver_args.is_empty() {
@@ -87,7 +86,7 @@ pub fn settings(layout: &Layout, state: &State) -> Result<(Settings, Vec<String>
     if let Some(path) = &state.image_credential_provider_config {
         lines.push(format!("image credential providers: {}", path.display()));
     }
-    Settings::new(layout, state, &mut lines).map(|settings| (settings, lines))
+    ComponentOptions::new(layout, state, &mut lines).map(|settings| (settings, lines))
 }
 
 /// Stands for all that the process reads once: the state, and the files that it names.

@@ -4,40 +4,24 @@
 //! in the cluster, finishes the requests in flight, and replaces its program with a [`handover`]. The new program sends
 //! the [`Answer`] when it is ready. Different versions exchange these lines of JSON, so fields may only be added.
 
+pub mod build;
 pub mod order;
 
 use super::rollout::Fleet;
-use super::up;
-use crate::commands::NameArgs;
-use crate::components::node_commands::Action;
-use crate::components::node_commands::binary::Build;
+use super::rollout::command::Action;
 use crate::host::api::block_on;
-use crate::host::{control, lock, preflight};
+use crate::host::requests::Answer;
+use crate::host::{control, lock, preflight, start_request};
 use crate::state::layout::Layout;
 use crate::state::{State, version};
+use build::Build;
 use keelson_print::println;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use std::io::{self, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
-
-/// The longest request or answer.
-pub const LINE_BYTES_MAX: u64 = 64 << 10;
-
-#[derive(clap::Args)]
-pub struct UpgradeArgs {
-    #[command(flatten)]
-    name: NameArgs,
-    /// Only tell whether the upgrade would be allowed
-    #[arg(long)]
-    check: bool,
-    /// On a master: install this program on all machines, masters first, and stop at the first failure
-    #[arg(long)]
-    all: bool,
-}
 
 #[derive(Serialize, Deserialize)]
 pub struct Request {
@@ -46,39 +30,25 @@ pub struct Request {
     pub check: bool,
 }
 
-#[derive(Serialize, Deserialize)]
-pub struct Answer {
-    pub failure: Option<String>,
-}
-
-impl Answer {
-    pub fn line(&self) -> String {
-        format!("{}\n", json!(self))
-    }
-}
-
 /// Where the running process takes requests. Only root can enter the folder.
 pub fn socket(layout: &Layout) -> PathBuf {
     layout.run.join("upgrade.sock")
 }
 
-/// Upgrades this machine or all, and returns when their nodes are Ready again.
-pub fn run(args: &UpgradeArgs) -> Result<()> {
-    if !args.all {
-        return this_machine(args);
-    }
-    let fleet = Fleet::open(&args.name.name)?;
+/// Upgrades all machines, and returns when their nodes are Ready again. With `check_only`, nothing is changed.
+pub fn all_machines(layout: &Layout, check_only: bool) -> Result<()> {
+    let fleet = Fleet::open(&layout.name)?;
     let (machines, state) = (block_on(fleet.machines(true))?, &fleet.state);
     machines
         .foreign
         .iter()
         .for_each(|name| println!("node {name:?} runs another kubelet, and is left alone"));
     let build = Build::own(state.advertised().to_string())?;
-    if args.check || !lock::holder(&fleet.layout)?.is_some_and(|pid| build.is_in(format!("/proc/{pid}/exe").as_ref())) {
-        this_machine(args)?;
+    if check_only || !lock::holder(&fleet.layout)?.is_some_and(|pid| build.is_in(format!("/proc/{pid}/exe").as_ref())) {
+        this_machine(layout, check_only)?;
     }
     let names = [&machines.masters[..], &machines.workers].concat();
-    if args.check {
+    if check_only {
         println!("the order would be: {}", names.join(", "));
         return Ok(());
     }
@@ -91,25 +61,27 @@ pub fn run(args: &UpgradeArgs) -> Result<()> {
     Ok(())
 }
 
-fn this_machine(args: &UpgradeArgs) -> Result<()> {
-    let (layout, name, version) = (Layout::new(&args.name.name)?, &args.name.name, version::own()?);
-    let _lock = lock::command(&layout, "upgrade")?;
-    version::check_start(&layout)?;
-    let (Some(state), Some(pid)) = (State::load(&layout)?, lock::holder(&layout)?) else {
+/// Upgrades this machine, and returns when its node is Ready again. With `check_only`, nothing is changed.
+pub fn this_machine(layout: &Layout, check_only: bool) -> Result<()> {
+    let name = &layout.name;
+    let version = version::own()?;
+    let _lock = lock::command(layout, "upgrade")?;
+    version::check_start(layout)?;
+    let (Some(state), Some(pid)) = (State::load(layout)?, lock::holder(layout)?) else {
         return Err(Failure::new(format!(
             "cluster {name:?} is not up: `keelson up` starts it with this program"
         )));
     };
     preflight::machine()?;
-    crate::state::data::survey::check_files(&layout, &state)?;
-    crate::operations::options::apiserver::options(&layout, &state)?;
+    crate::state::data::survey::check_files(layout, &state)?;
+    crate::operations::options::apiserver::options(layout, &state)?;
     let restart = format!("restart its service, or run `kill {pid}` and `keelson up`; containers keep running");
-    if !control::ask(&layout)?.is_some_and(|report| report.ready) {
+    if !control::ask(layout)?.is_some_and(|report| report.ready) {
         return Err(Failure::new(format!(
             "this machine is not ready (see `keelson status`); to change its program anyway, {restart}"
         )));
     }
-    if !socket(&layout).exists() {
+    if !socket(layout).exists() {
         return Err(Failure::new(format!(
             "the running version is too old to hand over: {restart}"
         )));
@@ -120,15 +92,15 @@ fn this_machine(args: &UpgradeArgs) -> Result<()> {
     let (request, began) = (
         Request {
             program,
-            check: args.check,
+            check: check_only,
         },
         Instant::now(),
     );
     let answer =
-        ask(&socket(&layout), &request).context(|| "the cluster's process did not answer (see `keelson status`)")?;
+        ask(&socket(layout), &request).context(|| "the cluster's process did not answer (see `keelson status`)")?;
     match answer.failure {
         Some(why) => return Err(Failure::new(why)),
-        None if args.check => println!("this machine can be upgraded to Keelson {version}"),
+        None if check_only => println!("this machine can be upgraded to Keelson {version}"),
         None => println!(
             "this machine runs Keelson {version}: node Ready after {:.1} s",
             began.elapsed().as_secs_f64()
@@ -150,7 +122,7 @@ fn this_machine(args: &UpgradeArgs) -> Result<()> {
 fn ask(socket: &Path, request: &Request) -> io::Result<Answer> {
     let mut stream = UnixStream::connect(socket)?;
     // Time for the old program to stop, the new one to fail, and the old one to start again.
-    stream.set_read_timeout(Some(3 * up::READY_TIMEOUT))?;
+    stream.set_read_timeout(Some(3 * start_request::READY_TIMEOUT))?;
     writeln!(stream, "{}", serde_json::to_string(request)?)?;
     crate::host::requests::answer(&stream)
 }

@@ -5,11 +5,10 @@
 
 pub mod arguments;
 pub mod command_line;
+pub mod etcd_args;
 pub mod k3s;
 mod layer;
 pub mod table;
-#[cfg(test)]
-mod tests;
 
 pub use command_line::Given;
 pub use layer::{drop_ins, parse_yaml, read_text};
@@ -17,14 +16,15 @@ pub use table::Keys;
 
 use super::data::place::{self, NewLink};
 use super::layout::Layout;
+use super::token::Token;
 use super::{Role, State};
-use crate::operations::join::Token;
 use arguments::name_of;
 use clap::error::ContextKind;
 use clap::{Arg, ArgAction, Args, Command, FromArgMatches};
 use keelson_stdx::failure::{Context, Failure, Result};
 use layer::{Entry, Layer};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
 use std::path::PathBuf;
@@ -35,7 +35,7 @@ use table::{OF_CLUSTER, OF_MASTER};
 pub const FOLDER: &str = "/etc/keelson";
 const FLAG: &str = "command line";
 /// They keep their value when they leave the files, like all whose flag needs one.
-const FIXED: [&str; 5] = [
+pub const FIXED: [&str; 5] = [
     "cluster-dns",
     "cluster-domain",
     "snapshotter",
@@ -73,7 +73,7 @@ pub fn is_for_masters(flag: &Arg) -> bool {
     matches!(flag.get_help_heading(), Some(OF_CLUSTER | OF_MASTER)) || ["etcd-port", "console"].contains(&key(flag))
 }
 
-fn flag(name: &str) -> Option<&'static Arg> {
+pub fn flag(name: &str) -> Option<&'static Arg> {
     flags().find(|flag| key(flag) == name || flag.get_all_aliases().is_some_and(|all| all.contains(&name)))
 }
 
@@ -160,14 +160,13 @@ impl Config {
     /// Reads all sources, and links the data directory into place. The proxies of a service are those of its own file, so
     /// they are not remembered.
     pub fn load(layout: &Layout, given: &Given, is_service: bool) -> Result<Config> {
-        crate::host::preflight::root()?;
         let (mut given, mut ambient) = (given.clone(), Layer::new());
         for (key, name) in [("server", "KEELSON_URL"), ("token", "KEELSON_TOKEN")] {
             if let Some(entry) = variable(&[name]).filter(|entry| !entry.values.is_empty()) {
                 given.layer.entry(key.into()).or_insert(entry);
             }
         }
-        for name in crate::host::proxies::VARIABLES.into_iter().filter(|_| !is_service) {
+        for name in PROXY_VARIABLES.into_iter().filter(|_| !is_service) {
             let lower = name.to_lowercase();
             ambient.extend(variable(&[name, &lower]).map(|entry| (lower.replace('_', "-"), entry)));
         }
@@ -353,5 +352,92 @@ fn place_in_cluster(
             "`{key}` is for masters, and `server` alone makes a worker: add `role: master` or `role: worker`"
         )),
         (server, role, _) => Ok((role.unwrap_or(Role::Worker), server)),
+    }
+}
+
+/// In lowercase they count too.
+pub const PROXY_VARIABLES: [&str; 6] = [
+    "HTTP_PROXY",
+    "HTTPS_PROXY",
+    "NO_PROXY",
+    "CONTAINERD_HTTP_PROXY",
+    "CONTAINERD_HTTPS_PROXY",
+    "CONTAINERD_NO_PROXY",
+];
+
+/// The value of each key but `data-dir`, secrets too.
+pub fn values(state: &State) -> BTreeMap<String, Value> {
+    let cluster = &state.cluster;
+    let others = [
+        (
+            "server",
+            json!(state.joined.as_ref().map(|address| format!("https://{address}"))),
+        ),
+        ("role", json!(state.role)),
+        ("token", json!(state.token)),
+        ("node-name", json!(state.node_name)),
+        ("node-ip", json!(state.node_ips)),
+        ("api-port", json!(state.api_port)),
+        ("etcd-port", json!(state.etcd_port)),
+        ("kubelet-port", json!(state.kubelet_port)),
+        ("kubelet-config", json!(state.kubelet_config)),
+        (
+            "image-credential-provider-config",
+            json!(state.image_credential_provider_config),
+        ),
+        (
+            "image-credential-provider-bin-dir",
+            json!(state.image_credential_provider_bin_dir),
+        ),
+        ("selinux", json!(state.selinux)),
+        ("console", json!(state.console)),
+        ("logging-format", json!(state.log_format.unwrap_or_default())),
+        ("snapshotter", json!(state.snapshotter())),
+        ("cluster-cidr", json!(cluster.pod_cidrs)),
+        (
+            "add-cluster-cidr",
+            cluster
+                .extra_pod_cidrs
+                .iter()
+                .map(|extra| format!("{}@{}", extra.cidr, extra.node_prefix))
+                .collect(),
+        ),
+        ("service-cidr", json!(cluster.service_cidrs)),
+        ("cluster-dns", json!(state.dns_service_ips())),
+        ("cluster-domain", json!(cluster.domain())),
+        ("pod-network", json!(cluster.options.pod_network.unwrap_or_default())),
+        ("tls-san", json!(cluster.tls_sans)),
+        ("tls-min-version", json!(cluster.tls_min_version)),
+        ("tls-cipher-suites", json!(cluster.tls_cipher_suites)),
+        ("load-balancer-range", json!(cluster.load_balancer_ranges)),
+        ("vxlan", json!(cluster.vxlan)),
+        ("disable", json!(cluster.disabled)),
+        (
+            "snapshot-interval",
+            keelson_stdx::duration::format(state.snapshots.interval().unwrap_or_default()).into(),
+        ),
+        ("snapshot-retention", json!(state.snapshots.retention())),
+        ("kubeconfig", json!(state.kubeconfig)),
+        ("quota-backend-bytes", json!(state.quota_bytes)),
+        ("kube-apiserver-arg", json!(state.apiserver_args)),
+    ];
+    let all = [
+        cluster.options.values(),
+        state.node.values(),
+        state.master.values(),
+        others.into(),
+    ]
+    .concat();
+    all.into_iter()
+        .map(|(name, value)| (name.replace('_', "-"), value))
+        .collect()
+}
+
+/// The part of a setting that is secret: all of it, or the login in a URL.
+pub fn secret_part<'a>(flag: &clap::Arg, value: &'a Value) -> Option<&'a str> {
+    match value_name(flag) {
+        "SECRET" => value.as_str(),
+        "URL" => value.as_str()?.rsplit_once('@')?.0.rsplit("://").next(),
+        _ => None,
     }
 }

@@ -1,8 +1,8 @@
 //! The settings of `up` and `join`. Each line here is a flag, a key of `config.yaml`, its help, and its row in the manual.
 
 use super::arguments;
-use crate::operations::backup::Schedule;
 use crate::state::flags::parse_name;
+use crate::state::snapshots::Schedule;
 use crate::state::{ClusterFlags, MachineFlags, Role};
 use keelson_standalone::kube_proxy::KubeProxyArgs;
 use keelson_standalone::kubelet::{self, KubeletArgs};
@@ -261,7 +261,7 @@ settings! {
         /// A flag of `keelson kube-scheduler`; NAME- removes one
         kube_scheduler_arg: SchedulerArgs;
         /// heartbeat-interval, election-timeout, quota-backend-bytes, max-request-bytes or max-txn-ops; NAME- removes one
-        etcd_arg: crate::components::datastore::Tuning;
+        etcd_arg: crate::state::config::etcd_args::EtcdArgs;
     }
 }
 

@@ -101,7 +101,7 @@ fn remove_around_mounts(path: &Path) -> Result<()> {
 /// Deletes the data folder. A disk that is mounted for one of the cluster's folders loses the cluster's files, and stays
 /// mounted. Any other disk is left as it is.
 pub fn cluster(layout: &Layout, _: Asked) -> Result<()> {
-    for volume in crate::components::local_volumes::paths(layout).unwrap_or_default() {
+    for volume in crate::state::data::volumes::paths(layout).unwrap_or_default() {
         match volume.canonicalize() {
             Ok(elsewhere) if layout.volumes().is_symlink() => println!("keeping volume {}", elsewhere.display()),
             _ => println!("deleting volume {}", volume.display()),
@@ -200,8 +200,18 @@ pub fn scratch(path: &Path) -> Result<()> {
     remove_around_mounts(path)
 }
 
+/// Proof that a blob does not have the content that its name stands for.
+pub struct Mismatch(());
+
+impl Mismatch {
+    /// Returns the proof, unless `digest` is the SHA-256 of `content` in hexadecimal.
+    pub fn find(content: &[u8], digest: &str) -> Option<Mismatch> {
+        (hex::encode(ring::digest::digest(&ring::digest::SHA256, content)) != digest).then_some(Mismatch(()))
+    }
+}
+
 /// Removes a file of containerd's whose content is not what its name, a digest, says.
-pub fn damaged_blob(_: &crate::host::images::Mismatch, path: &Path) -> Result<()> {
+pub fn damaged_blob(_: &Mismatch, path: &Path) -> Result<()> {
     remove(path)
 }
 

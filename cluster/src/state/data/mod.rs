@@ -11,6 +11,7 @@ pub mod mounts;
 pub mod place;
 pub mod store;
 pub mod survey;
+pub mod volumes;
 
 use std::path::{Path, PathBuf};
 

@@ -1,5 +1,5 @@
 //! Tells Keelson's mounts from the user's. Keelson mounts only below its folder in `/run`, below the kubelet's root, in
-//! containerd's `tmpmounts`, and at the [standard paths](crate::host::standard_paths).
+//! containerd's `tmpmounts`, and at the standard paths that `host/standard_paths.rs` lists.
 
 use crate::state::layout::{DATA_ROOT, Layout};
 use keelson_kubelet::{is_mounted, mounts_below, unmount_below};

@@ -2,7 +2,8 @@
 
 use super::{entries, name, survey};
 use crate::state::layout::{Layout, private_dir};
-use keelson_kvstore::{archive, membership};
+use keelson_kvstore::archive;
+use keelson_kvstore::membership::{self, ids_of};
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::path::{Path, PathBuf};
 
@@ -13,9 +14,9 @@ const IDENTITY: &str = "identity.json";
 
 /// Adds the remedy to what is wrong with the datastore.
 pub fn damaged(layout: &Layout, what: impl std::fmt::Display) -> Failure {
-    let remedy = if crate::operations::membership::has_record_of_others(layout) {
+    let remedy = if crate::state::control_plane::has_record_of_others(layout) {
         "run the line of another master's `keelson token create --master` here, which refills it".to_owned()
-    } else if let Some(snapshot) = crate::operations::backup::newest_snapshot(layout) {
+    } else if let Some(snapshot) = crate::state::snapshots::newest_snapshot(layout) {
         format!("run `keelson up --restore {}`", snapshot.display())
     } else {
         "run `keelson up --restore FILE` with a backup or a snapshot".to_owned()
@@ -122,6 +123,16 @@ pub fn replace(store: &Path, new: &Path, aside: &Path) -> Result<()> {
     }
     super::delete::if_empty(new);
     Ok(())
+}
+
+/// The ids of the cluster and the member in a data folder.
+pub fn ids(store: &Path) -> Result<Option<(u64, u64)>> {
+    ids_of(store).context(|| "read the datastore's identity")
+}
+
+/// Where the data of an earlier cluster is kept.
+pub fn before_recovery(store: &Path, cluster_id: u64) -> PathBuf {
+    neighbour(store, &format!("before-recovery-{cluster_id:x}"))
 }
 
 #[cfg(test)]

@@ -1,10 +1,9 @@
 //! Looks at the data folder before a start, and changes nothing. Each failure names the file and the remedy.
 
 use super::{entries, name, store};
-use crate::host::containerd;
 use crate::state::layout::Layout;
 use crate::state::{State, pki, version};
-use keelson_stdx::failure::{Failure, Result};
+use keelson_stdx::failure::Result;
 use std::path::PathBuf;
 
 /// Files that a machine writes only after its keys and its datastore exist.
@@ -35,55 +34,9 @@ pub fn trace(layout: &Layout) -> Option<PathBuf> {
         .find(|path| name(path).starts_with("store."));
     (entries(&layout.store()).pop())
         .or_else(|| found.next())
-        .or_else(|| crate::components::local_volumes::paths(layout).ok()?.pop())
-        .or_else(|| crate::operations::backup::newest_snapshot(layout))
+        .or_else(|| crate::state::data::volumes::paths(layout).ok()?.pop())
+        .or_else(|| crate::state::snapshots::newest_snapshot(layout))
         .or(set_aside)
-}
-
-/// The machine's state; `None` if there is no cluster of this name here.
-pub fn state(layout: &Layout) -> Result<Option<State>> {
-    if let Some(state) = State::load(layout)? {
-        return Ok(Some(state));
-    }
-    let file = layout.state_file();
-    if let Some(trace) = trace(layout) {
-        return Err(Failure::new(format!(
-            "{} is missing, but {} belongs to a cluster: {}",
-            file.display(),
-            trace.display(),
-            State::remedy(layout)
-        )));
-    }
-    if !containerd::shims(layout).is_empty() {
-        return Err(Failure::new(format!(
-            "{} is missing, but the cluster's containers run: mount its disk again, or end them with `keelson down`",
-            file.display()
-        )));
-    }
-    super::place::check_is_mounted(layout).map(|()| None)
-}
-
-/// The state of a cluster that must exist.
-pub fn existing(layout: &Layout) -> Result<State> {
-    crate::host::preflight::root()?;
-    state(layout)?.ok_or_else(|| {
-        Failure::new(format!(
-            "there is no cluster {0:?} on this machine: `keelson up --name {0}` creates it",
-            layout.name
-        ))
-    })
-}
-
-/// Fails unless a first start or a join may write into the folder.
-pub fn check_new(layout: &Layout) -> Result<()> {
-    super::place::check_is_mounted(layout)?;
-    match super::mounts::missing(layout).first() {
-        Some(point) => Err(Failure::new(format!(
-            "/etc/fstab names a disk for {0}, which is not mounted: run `mount {0}`, or remove that line",
-            point.display()
-        ))),
-        None => crate::host::preflight::disk(&layout.data),
-    }
 }
 
 /// Fails if a file is missing or damaged that a start cannot make again. It is safe while the cluster runs, because it
@@ -91,9 +44,9 @@ pub fn check_new(layout: &Layout) -> Result<()> {
 pub fn check_files(layout: &Layout, state: &State) -> Result<()> {
     version::check_start(layout)?;
     if !state.is_master() {
-        return crate::components::credentials::check(layout);
+        return crate::state::pki::worker::check(layout);
     }
-    let is_changing = crate::operations::membership::is_changing(layout)?;
+    let is_changing = crate::state::control_plane::is_changing(layout)?;
     if has_run(layout) || !entries(&layout.store()).is_empty() {
         pki::check(layout)?;
     }

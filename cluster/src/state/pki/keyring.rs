@@ -246,3 +246,8 @@ impl Keyring {
 fn key_name(index: usize) -> String {
     format!("keelson-{}", index + 1)
 }
+
+/// Holds the name of the key with which this master has last rewritten all Secrets.
+pub fn rewritten_marker(layout: &Layout) -> PathBuf {
+    layout.pki().join("secrets-rewritten")
+}

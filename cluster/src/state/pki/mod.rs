@@ -8,7 +8,9 @@
 mod authority;
 pub mod keyring;
 mod leaves;
+pub mod passphrase;
 pub mod sealed;
+pub mod worker;
 
 use super::layout::Layout;
 use super::{Role, State};
@@ -115,7 +117,7 @@ impl Pki {
 
 /// Adds the remedy to what is wrong with one of the [`SHARED_FILES`].
 fn lost(layout: &Layout, error: impl std::fmt::Display) -> Failure {
-    let remedy = if crate::operations::membership::has_record_of_others(layout) {
+    let remedy = if crate::state::control_plane::has_record_of_others(layout) {
         "the line of another master's `keelson token create --master`"
     } else {
         "`keelson up --restore BACKUP`"

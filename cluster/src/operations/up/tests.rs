@@ -1,7 +1,11 @@
-use super::*;
-use crate::commands::config::values;
-use crate::operations::up::plan;
+use super::plan;
+use crate::state::config::{Config, FIXED, Given, arguments, flag, flags, k3s, key, value_name, values};
+use crate::state::layout::Layout;
+use crate::state::{Role, State};
+use clap::Arg;
+use keelson_stdx::failure::Result;
 use serde_json::json;
+use std::collections::BTreeMap;
 
 /// A machine's files, and what its starts have remembered.
 struct Machine {
@@ -30,7 +34,7 @@ impl Machine {
         self.write("config.yaml", text);
         let file = format!("--config={}/config.yaml", self.dir.path().display());
         let given: Given = arguments::from_line(flags.iter().map(|flag| flag.to_string()).chain([file]).collect())?;
-        Config::resolve(&Layout::at(self.dir.path()), known, &given, Layer::new())
+        Config::resolve(&Layout::at(self.dir.path()), known, &given, Default::default())
     }
 
     fn start(&mut self, text: impl AsRef<[u8]>, flags: &[&str]) -> Result<BTreeMap<String, serde_json::Value>> {

@@ -1,0 +1,77 @@
+//! `keelson backup`: writes, sends, lists and checks backups.
+
+use super::NameArgs;
+use crate::host::api;
+use crate::operations::backup::{check, create, list, send_to_s3};
+use crate::state::layout::Layout;
+use keelson_print::println;
+use keelson_stdx::failure::{Failure, Result};
+use std::path::PathBuf;
+
+#[derive(clap::Args)]
+pub struct BackupArgs {
+    #[command(flatten)]
+    name: NameArgs,
+    /// The backup; an earlier backup of this name is replaced. --check also takes s3:NAME and s3:latest
+    #[arg(required_unless_present_any = ["s3", "list"])]
+    file: Option<PathBuf>,
+    /// Send a backup to the S3 bucket of the settings
+    #[arg(long, conflicts_with_all = ["file", "check"])]
+    s3: bool,
+    /// List the backups in that bucket
+    #[arg(long, conflicts_with_all = ["file", "check", "s3", "snapshot"])]
+    list: bool,
+    /// Read FILE and verify it, instead of writing it
+    #[arg(long)]
+    check: bool,
+    /// Save this local snapshot instead of the running datastore
+    #[arg(long, value_name = "FILE", conflicts_with = "check")]
+    snapshot: Option<PathBuf>,
+    /// File whose first line is the passphrase (default: ask at the terminal)
+    #[arg(long, value_name = "FILE")]
+    passphrase_file: Option<PathBuf>,
+}
+
+/// Writes or checks a backup.
+pub fn run(args: &BackupArgs) -> Result<()> {
+    let layout = Layout::new(&args.name.name)?;
+    let snapshot = args.snapshot.as_deref();
+    let passphrase_file = args.passphrase_file.as_deref();
+    match &args.file {
+        Some(file) if args.check => {
+            let (manifest, size) = check(&layout, file, passphrase_file)?;
+            println!(
+                "{} is complete: made on {} at {} by Keelson {}, with a snapshot of {} KiB",
+                file.display(),
+                manifest.state.node_name,
+                manifest.created,
+                manifest.version,
+                size >> 10
+            );
+            Ok(())
+        }
+        Some(file) if file.to_string_lossy().starts_with("s3:") => {
+            Err(Failure::new("`keelson backup --s3` sends a backup to S3, and names it"))
+        }
+        Some(file) => {
+            let (path, size) = create(&layout, file, snapshot, passphrase_file)?;
+            println!(
+                "wrote {}: keys, settings and a snapshot of {} KiB, but no volumes or images",
+                path.display(),
+                size >> 10
+            );
+            Ok(())
+        }
+        None if args.list => {
+            for (url, size) in api::block_on(list(&layout))? {
+                println!("{url}  {} KiB", size >> 10);
+            }
+            Ok(())
+        }
+        None => {
+            let url = send_to_s3(&layout, snapshot, passphrase_file)?;
+            println!("wrote {url}: keys, settings and a snapshot, but no volumes or images");
+            Ok(())
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! `keelson down`: stops the cluster on this machine, and deletes it on request.
+
+use super::NameArgs;
+use crate::host::lock;
+use crate::operations::down::{Pace, purge, stop};
+use crate::state::State;
+use crate::state::data::delete::PurgeFlag;
+use crate::state::layout::Layout;
+use keelson_print::println;
+use keelson_stdx::failure::{Failure, Result};
+
+#[derive(clap::Args)]
+pub struct DownArgs {
+    #[command(flatten)]
+    name: NameArgs,
+    #[command(flatten)]
+    purge: PurgeFlag,
+    /// Run no preStop hook, and kill containers 2 s after SIGTERM
+    #[arg(long)]
+    now: bool,
+}
+
+pub fn run(args: &DownArgs) -> Result<()> {
+    let (layout, name) = (&Layout::new(&args.name.name)?, &args.name.name);
+    let _lock = lock::command(layout, "down")?;
+    if !layout.data.exists() && !layout.run.exists() {
+        return Err(Failure::new(format!("there is no cluster {name:?}")));
+    }
+    // A damaged state file must not keep anybody from stopping.
+    let state = State::load_or_copy(layout);
+    stop(
+        layout,
+        state.as_ref(),
+        if args.now { Pace::Now } else { Pace::Graceful },
+    )?;
+    let Some(asked) = args.purge.asked() else {
+        if layout.removed_marker().exists() {
+            println!("cluster {name:?} is down; {}", crate::operations::down::REMOVED);
+        } else {
+            println!("cluster {name:?} is down; its data is kept: `keelson up --name {name}` brings it back");
+        }
+        return Ok(());
+    };
+    purge(layout, state.as_ref(), asked)?;
+    match state.filter(|state| state.joined.is_some()) {
+        Some(State { node_name, .. }) => println!(
+            "cluster {name:?} is gone from this machine; if its Node is left, run `kubectl delete node {node_name}`"
+        ),
+        None => println!("cluster {name:?} is gone"),
+    }
+    Ok(())
+}

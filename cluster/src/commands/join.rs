@@ -1,0 +1,42 @@
+//! `keelson join`: makes this machine a node of a cluster, or repairs one that is.
+
+use super::NameArgs;
+use crate::operations::{join, up};
+use crate::state::config::Given;
+use crate::state::layout::Layout;
+use keelson_print::println;
+use keelson_stdx::failure::Result;
+
+#[derive(clap::Args)]
+pub struct JoinArgs {
+    /// The API server of a master (default: --server)
+    #[arg(value_name = "HOST:PORT")]
+    address: Option<String>,
+    /// From `keelson token create` (default: --token)
+    #[arg(value_name = "TOKEN")]
+    secret: Option<String>,
+    #[command(flatten)]
+    name: NameArgs,
+    #[command(flatten)]
+    settings: Given,
+}
+
+/// Returns when this machine is a Ready node.
+pub fn run(args: &JoinArgs) -> Result<()> {
+    let layout = Layout::new(&args.name.name)?;
+    let mut given = args.settings.clone();
+    if let Some(address) = &args.address {
+        given.set("server", address);
+    }
+    if let Some(secret) = &args.secret {
+        given.set("token", secret);
+    }
+    let config = up::load_config(&layout, &given, false)?;
+    if config.joins.is_some() {
+        config.notes.iter().for_each(|line| println!("  {line}"));
+        if args.address.is_none() {
+            return join::when_ready(&layout, &config, join::Then::Start { without_systemd: false });
+        }
+    }
+    join::now(&layout, &config)
+}

@@ -1,0 +1,146 @@
+//! `keelson up` and `keelson restart`: run the machine with the given settings, and return when its node is Ready.
+
+use super::NameArgs;
+use crate::components::process::{self, Start};
+use crate::host::lock::{self, CommandLock};
+use crate::host::{control, handover, images, preflight, start_request, systemd};
+use crate::operations::up::{self, Applied};
+use crate::operations::{backup, down, join};
+use crate::state::config::{Config, Given};
+use crate::state::layout::Layout;
+use clap::Args;
+use keelson_print::println;
+use keelson_stdx::failure::{Failure, Result};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Instant;
+
+#[derive(Args)]
+pub struct UpArgs {
+    #[command(flatten)]
+    pub name: NameArgs,
+    /// Stay in the foreground, logging to standard error (for service managers)
+    #[arg(long)]
+    pub foreground: bool,
+    /// Start the cluster's process directly, also where systemd runs; it then does not start with the machine
+    #[arg(long)]
+    pub no_systemd: bool,
+    #[command(flatten)]
+    pub settings: Given,
+    /// First restore a backup (a file, s3:NAME or s3:latest) on an empty or damaged machine, or a local snapshot on a master that is down
+    #[arg(long, value_name = "FILE")]
+    pub restore: Option<PathBuf>,
+    /// File whose first line is the backup's passphrase (default: ask at the terminal)
+    #[arg(long, value_name = "FILE", requires = "restore")]
+    pub passphrase_file: Option<PathBuf>,
+    /// Log to the file alone (used by `up` on the process it leaves behind)
+    #[arg(long, hide = true)]
+    pub report: bool,
+}
+
+pub fn run(args: &UpArgs) -> Result<()> {
+    let layout = &Layout::new(&args.name.name)?;
+    if args.foreground {
+        return run_in_foreground(layout, args);
+    }
+    let config = up::load_config(layout, &args.settings, false)?;
+    config.notes.iter().for_each(|line| println!("  {line}"));
+    if config.joins.is_some() && args.restore.is_none() {
+        let without_systemd = args.no_systemd;
+        return join::when_ready(layout, &config, join::Then::Start { without_systemd });
+    }
+    let lock = lock::command(layout, "up")?;
+    if let Some(file) = &args.restore {
+        backup::restore(layout, file, args.passphrase_file.as_deref(), &config)?;
+    }
+    apply(layout, args, &config, lock)
+}
+
+/// Becomes the cluster's process, unless one is running.
+fn run_in_foreground(layout: &Layout, args: &UpArgs) -> Result<()> {
+    preflight::root()?;
+    handover::receive()?;
+    if args.restore.is_some() && !args.report {
+        return Err(Failure::new(
+            "--restore does not go with --foreground: a service would restore at every start",
+        ));
+    }
+    if let Some(state) = start_request::take(layout)? {
+        return process::run(layout, Start::Requested(Box::new(state)), args.report);
+    }
+    if handover::has_restarted() {
+        return process::run(layout, Start::Restarted, args.report);
+    }
+    let config = up::load_config(layout, &args.settings, true)?;
+    if config.joins.is_some() {
+        join::when_ready(layout, &config, join::Then::Return)?;
+    }
+    let lock = lock::command(layout, "up")?;
+    if lock::holder(layout)?.is_some() && !systemd::is_service() {
+        return apply(layout, args, &config, lock);
+    }
+    // A service takes the place of a process that was started by hand.
+    down::end_process(layout)?;
+    process::run(layout, Start::Direct(Box::new(config), lock), args.report)
+}
+
+fn apply(layout: &Layout, args: &UpArgs, config: &Config, lock: CommandLock) -> Result<()> {
+    let began = Instant::now();
+    let name = &layout.name;
+    let (state, applied) = up::apply(layout, config, args.foreground, args.no_systemd, lock)?;
+    if matches!(applied, Applied::Unchanged) {
+        let server = state.server();
+        match control::ask(layout)? {
+            Some(report) if report.ready => println!("cluster {name:?} is up already: {server} (node Ready)"),
+            _ => {
+                println!("cluster {name:?} is up already: {server}, but not ready; see `keelson status --name {name}`")
+            }
+        }
+        return Ok(());
+    }
+    let seconds = began.elapsed().as_secs_f64();
+    println!("cluster {name:?} is up: node {} after {seconds:.1} s", state.outcome());
+    if state.console {
+        let address = SocketAddr::new(state.node_ip(), state.api_port);
+        println!("the console is at https://{address}{}", keelson_console::PATH);
+    }
+    if state.is_master() && matches!(applied, Applied::Started) {
+        print_next(layout);
+    }
+    Ok(())
+}
+
+/// Runs `keelson restart`.
+pub fn restart(layout: &Layout) -> Result<()> {
+    let lock = lock::command(layout, "restart")?;
+    let began = Instant::now();
+    up::restart(layout, lock)?;
+    let seconds = began.elapsed().as_secs_f64();
+    println!(
+        "cluster {:?} is restarted: node Ready after {seconds:.1} s",
+        layout.name
+    );
+    Ok(())
+}
+
+fn print_next(layout: &Layout) {
+    let context = if layout.name == "keelson" {
+        String::new()
+    } else {
+        format!(" --context {}", layout.name)
+    };
+    println!();
+    println!("Try next:");
+    println!("  kubectl{context} get nodes");
+    println!(
+        "  kubectl{context} create deployment web --image={} --replicas=2 --port=8080",
+        images::DEMO_IMAGES[0]
+    );
+    println!("  kubectl{context} expose deployment web --type=NodePort --port=80 --target-port=8080");
+    println!("  keelson console{context}");
+
+    if preflight::find("kubectl").is_none() {
+        println!();
+        println!("kubectl is missing from this machine: https://kubernetes.io/docs/tasks/tools/ (1.32 to 1.36)");
+    }
+}

@@ -1,0 +1,27 @@
+//! `keelson upgrade`: hands this machine, or all machines, over to this binary.
+
+use super::NameArgs;
+use crate::operations::upgrade;
+use crate::state::layout::Layout;
+use keelson_stdx::failure::Result;
+
+#[derive(clap::Args)]
+pub struct UpgradeArgs {
+    #[command(flatten)]
+    name: NameArgs,
+    /// Only tell whether the upgrade would be allowed
+    #[arg(long)]
+    check: bool,
+    /// On a master: install this program on all machines, masters first, and stop at the first failure
+    #[arg(long)]
+    all: bool,
+}
+
+pub fn run(args: &UpgradeArgs) -> Result<()> {
+    let layout = Layout::new(&args.name.name)?;
+    if args.all {
+        upgrade::all_machines(&layout, args.check)
+    } else {
+        upgrade::this_machine(&layout, args.check)
+    }
+}

@@ -1,0 +1,54 @@
+//! The options of a control-plane node's member of the datastore.
+
+use crate::state::State;
+use crate::state::config::etcd_args::EtcdArgs;
+use crate::state::data::Disk;
+use crate::state::layout::Layout;
+use keelson_kvstore::Options;
+use keelson_stdx::failure::{Failure, Result};
+use std::time::Duration;
+
+/// RocksDB's block cache, bytes: small, since the API server's watch caches sit above it.
+const STORE_CACHE_BYTES: usize = 8 << 20;
+
+/// Twice etcd's. It also bounds the answer that confirms a read, and a master is busy with more than its datastore.
+const HEARTBEAT: Duration = Duration::from_millis(200);
+
+/// The most that etcd's manual advises. The API server holds all live objects in memory.
+const QUOTA_BYTES_MAX: u64 = 8 << 30;
+
+/// The flag's value, or half of the disk: a defragmentation writes the data a second time.
+pub fn quota_bytes(layout: &Layout, state: &State) -> u64 {
+    let disk = Disk::of(&layout.store())
+        .map(|disk| disk.total_bytes / 2)
+        .filter(|bytes| *bytes > 0);
+    state
+        .quota_bytes
+        .or_else(|| {
+            crate::state::config::etcd_args::EtcdArgs::new(state)
+                .ok()?
+                .quota_backend_bytes
+                .filter(|bytes| *bytes > 0)
+        })
+        .unwrap_or(disk.unwrap_or(u64::MAX).min(QUOTA_BYTES_MAX))
+}
+
+/// The member's options, but for its port.
+pub fn options(layout: &Layout, state: &State) -> Result<Options> {
+    let (mut options, tuning) = (Options::new(&state.node_name, layout.store()), EtcdArgs::new(state)?);
+    options.cache_bytes = STORE_CACHE_BYTES;
+    let (raft, limits) = (&mut options.raft, &mut options.limits);
+    raft.heartbeat = tuning.heartbeat_interval.map_or(HEARTBEAT, Duration::from_millis);
+    raft.election = tuning.election_timeout.map_or(raft.election, Duration::from_millis);
+    if raft.election < 5 * raft.heartbeat {
+        return Err(Failure::new(
+            "--etcd-arg: election-timeout must be at least 5 times heartbeat-interval",
+        ));
+    }
+    limits.quota_bytes = quota_bytes(layout, state);
+    limits.request_bytes = tuning
+        .max_request_bytes
+        .map_or(limits.request_bytes, |bytes| bytes as usize);
+    limits.txn_ops = tuning.max_txn_ops.map_or(limits.txn_ops, usize::from);
+    Ok(options)
+}
