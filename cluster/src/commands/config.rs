@@ -3,7 +3,7 @@
 use super::{NameArgs, Output};
 use crate::operations::up::plan;
 use crate::state::State;
-use crate::state::config::{self, Config, Given, secret_part, table, values};
+use crate::state::config::{self, CommandLine, Config, secret_part, table, values};
 use crate::state::layout::Layout;
 use keelson_print::println;
 use keelson_stdx::failure::Result;
@@ -39,7 +39,7 @@ fn next_state(layout: &Layout, known: Option<&State>, config: &mut Config) -> Re
     config.notes.extend(plan::settings(layout, &state)?.1);
     (state.role, state.joined) = (config.role, config.joins.clone().or(state.joined));
     state.kubeconfig = known
-        .filter(|_| config.keys.kubeconfig.is_none())
+        .filter(|_| config.settings.kubeconfig.is_none())
         .map_or(state.kubeconfig, |known| known.kubeconfig.clone());
     Ok(state)
 }
@@ -62,7 +62,7 @@ pub fn run(args: &ConfigArgs) -> Result<()> {
     let config = Config::resolve(
         &layout,
         known.as_ref(),
-        &Given::for_file(args.config.clone()),
+        &CommandLine::for_file(args.config.clone()),
         Default::default(),
     );
     let next = config.and_then(|mut config| Ok((next_state(&layout, known.as_ref(), &mut config)?, config)));
@@ -73,7 +73,10 @@ pub fn run(args: &ConfigArgs) -> Result<()> {
         values(state),
         next.as_ref().map(|(state, _)| values(state)).unwrap_or_default(),
     );
-    let wanted = next.as_ref().ok().and_then(|(_, config)| config.keys.data_dir.clone());
+    let wanted = next
+        .as_ref()
+        .ok()
+        .and_then(|(_, config)| config.settings.data_dir.clone());
     now.insert(
         "data-dir".into(),
         layout

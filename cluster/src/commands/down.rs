@@ -21,7 +21,8 @@ pub struct DownArgs {
 }
 
 pub fn run(args: &DownArgs) -> Result<()> {
-    let (layout, name) = (&Layout::new(&args.name.name)?, &args.name.name);
+    let layout = &Layout::new(&args.name.name)?;
+    let name = &args.name.name;
     let _lock = lock::command(layout, "down")?;
     if !layout.data.exists() && !layout.run.exists() {
         return Err(Failure::new(format!("there is no cluster {name:?}")));

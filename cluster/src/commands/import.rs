@@ -2,7 +2,7 @@
 
 use super::NameArgs;
 use crate::operations::import;
-use crate::state::config::Given;
+use crate::state::config::CommandLine;
 use crate::state::layout::Layout;
 use keelson_print::println;
 use keelson_stdx::failure::Result;
@@ -22,7 +22,7 @@ pub struct ImportArgs {
     #[command(flatten)]
     name: NameArgs,
     #[command(flatten)]
-    settings: Given,
+    settings: CommandLine,
 }
 
 pub fn run(args: &ImportArgs) -> Result<()> {

@@ -2,7 +2,7 @@
 
 use super::NameArgs;
 use crate::operations::{join, up};
-use crate::state::config::Given;
+use crate::state::config::CommandLine;
 use crate::state::layout::Layout;
 use keelson_print::println;
 use keelson_stdx::failure::Result;
@@ -18,20 +18,20 @@ pub struct JoinArgs {
     #[command(flatten)]
     name: NameArgs,
     #[command(flatten)]
-    settings: Given,
+    settings: CommandLine,
 }
 
 /// Returns when this machine is a Ready node.
 pub fn run(args: &JoinArgs) -> Result<()> {
     let layout = Layout::new(&args.name.name)?;
-    let mut given = args.settings.clone();
+    let mut command_line = args.settings.clone();
     if let Some(address) = &args.address {
-        given.set("server", address);
+        command_line.set("server", address);
     }
     if let Some(secret) = &args.secret {
-        given.set("token", secret);
+        command_line.set("token", secret);
     }
-    let config = up::load_config(&layout, &given, false)?;
+    let config = up::load_config(&layout, &command_line, false)?;
     if config.joins.is_some() {
         config.notes.iter().for_each(|line| println!("  {line}"));
         if args.address.is_none() {

@@ -2,7 +2,7 @@
 
 use super::NameArgs;
 use crate::host::kubeconfig::{self, Entry};
-use crate::operations::rollout::Fleet;
+use crate::operations::rollout::Rollout;
 use crate::state::pki::{ADMINISTRATORS, Pki};
 use keelson_pki::{Attribute, Name, PrivateKey, Purpose, Template};
 use keelson_print::{eprintln, print};
@@ -39,7 +39,7 @@ enum Command {
 }
 
 pub fn run(args: &KubeconfigArgs) -> Result<()> {
-    let Fleet { layout, state } = Fleet::open(&args.name.name)?;
+    let Rollout { layout, state } = Rollout::open(&args.name.name)?;
     let (user, groups, name) = match &args.command {
         Some(Command::Create { user, groups }) => (
             &**user,

@@ -28,7 +28,7 @@ mod upgrade;
 mod version;
 
 use crate::host::api;
-use crate::state::config::Given;
+use crate::state::config::CommandLine;
 use crate::state::layout::Layout;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use keelson_print::{print, println};
@@ -59,12 +59,12 @@ enum Command {
     /// Create, list and delete the tokens with which machines join
     Token(token::TokenArgs),
     /// Make this machine a node of a cluster, with the line that `keelson token create` prints, or mend one
-    #[command(mut_args = Given::for_workers)]
+    #[command(mut_args = CommandLine::for_workers)]
     Join(join::JoinArgs),
     /// Print every setting in force and where it came from, and check the files
     Config(config::ConfigArgs),
     /// Take over the datastore and keys of a cluster of k3s or kubeadm; it accepts the settings of `up`
-    #[command(mut_args = Given::hidden)]
+    #[command(mut_args = CommandLine::hidden)]
     Import(import::ImportArgs),
     /// Print a kubeconfig for another machine, or for a colleague
     Kubeconfig(kubeconfig::KubeconfigArgs),

@@ -3,7 +3,7 @@
 use super::NameArgs;
 use crate::host::api::block_on;
 use crate::host::data_directory;
-use crate::operations::rollout::Fleet;
+use crate::operations::rollout::Rollout;
 use crate::operations::rotation::KeyRotation;
 use crate::state::data;
 use crate::state::layout::Layout;
@@ -69,7 +69,7 @@ pub fn secrets(args: &Args<Secrets>) -> Result<()> {
     if let Secrets::RotateKeys = args.command {
         block_on(async { KeyRotation::begin(&args.name.name).await?.rotate_secret_key().await })?;
     }
-    let Fleet { layout, state } = Fleet::open(&args.name.name)?;
+    let Rollout { layout, state } = Rollout::open(&args.name.name)?;
     let has_own_file = state
         .apiserver_args
         .iter()

@@ -6,7 +6,7 @@ use crate::host::lock::{self, CommandLock};
 use crate::host::{control, handover, images, preflight, start_request, systemd};
 use crate::operations::up::{self, Applied};
 use crate::operations::{backup, down, join};
-use crate::state::config::{Config, Given};
+use crate::state::config::{CommandLine, Config};
 use crate::state::layout::Layout;
 use clap::Args;
 use keelson_print::println;
@@ -26,7 +26,7 @@ pub struct UpArgs {
     #[arg(long)]
     pub no_systemd: bool,
     #[command(flatten)]
-    pub settings: Given,
+    pub settings: CommandLine,
     /// First restore a backup (a file, s3:NAME or s3:latest) on an empty or damaged machine, or a local snapshot on a master that is down
     #[arg(long, value_name = "FILE")]
     pub restore: Option<PathBuf>,

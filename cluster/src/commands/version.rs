@@ -3,9 +3,10 @@
 use super::Output;
 use keelson_print::println;
 
-/// `keelson version`.
+/// Prints the versions as text or as JSON.
 pub fn print(output: Output) {
-    let (keelson, commit) = (env!("CARGO_PKG_VERSION"), env!("KEELSON_BUILT_FROM"));
+    let keelson = env!("CARGO_PKG_VERSION");
+    let commit = env!("KEELSON_BUILT_FROM");
     let kubernetes = keelson_apiserver::endpoints::GIT_VERSION
         .split('+')
         .next()

@@ -1,6 +1,8 @@
-//! What a master's settings and the nodes' runtimes put into the API: tokens, the role's label, and RuntimeClasses.
+//! Creates the API objects that follow from this node's settings and from the nodes' runtimes: tokens, the role label,
+//! and RuntimeClasses.
 //!
-//! A webhook that is down may refuse any of it, so a failure is logged and retried, and keeps no start from ending.
+//! A webhook that is down may refuse any of them. A failure is therefore logged and retried, and does not delay the
+//! start.
 
 use super::{Context, Master};
 use crate::host::api;
@@ -47,7 +49,8 @@ async fn retry<F: Future<Output = Result<()>>>(what: &str, work: impl Fn() -> F)
 }
 
 async fn publish(ctx: &Context, admin: &Client) -> Result<()> {
-    let (state, path) = (&ctx.state, format!("{}/{}", api::NODES, ctx.state.node_name));
+    let state = &ctx.state;
+    let path = format!("{}/{}", api::NODES, ctx.state.node_name);
     let labels = untyped::wait_for_field(admin, &path, "/metadata/labels")
         .await?
         .ok_or("it does not exist")
@@ -65,9 +68,11 @@ async fn publish(ctx: &Context, admin: &Client) -> Result<()> {
     access::update(admin).await
 }
 
-/// A class is created only when a node has its runtime, since charts that bring the runtime bring the class too.
+/// Creates a RuntimeClass once a node has its runtime. It is not created earlier, because charts that install a runtime
+/// also install its class.
 async fn runtime_classes(admin: &Client) -> Result<()> {
-    let (stop, (found, mut handlers)) = (CancellationToken::new(), tokio::sync::watch::channel(BTreeSet::new()));
+    let stop = CancellationToken::new();
+    let (found, mut handlers) = tokio::sync::watch::channel(BTreeSet::new());
     let _informer = stop.clone().drop_guard();
     let nodes = Informer::new(Api::<Node>::all(admin.clone()), ListParams::labels(RUNTIMES_LABEL))
         .batched("metadata(labels)")

@@ -1,7 +1,7 @@
-//! Keeps room in a master's datastore, and tells when it is full or damaged.
+//! Keeps the datastore below its quota, and reports when it is full or damaged.
 //!
-//! The API server compacts every five minutes, and one large object that changes often fills any quota sooner. So history is
-//! given up when room gets scarce. The alarm NOSPACE is cleared as soon as there is room again.
+//! The API server compacts every five minutes, but one large object that changes often fills any quota sooner. History
+//! is therefore compacted when space gets scarce. The alarm NOSPACE is cleared as soon as there is space again.
 
 use super::supervisor::Trouble;
 use super::{Context, Master};
@@ -17,15 +17,15 @@ use tokio::time::Instant;
 use tonic::Status;
 
 const CHECK: Duration = Duration::from_secs(1);
-/// The share of the quota from which history is given up, and the growth after which that is done again.
+/// The used share of the quota from which history is compacted, and the growth after which that is repeated.
 const SCARCE_PERCENT: u64 = 75;
 const GROWTH_PERCENT: u64 = 5;
-/// It reads all data, so it rests this many times as long as it took.
+/// A compaction reads all data, so the pause after it is this many times its duration.
 const RESTS: u32 = 3;
-/// How long it waits for requests that read at an earlier revision.
+/// How long a compaction waits for requests that read at an earlier revision.
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs beside the datastore.
+/// Measures and compacts the datastore for as long as it runs.
 pub async fn keep(ctx: &Context, master: &Master, server: &Server) -> Infallible {
     tokio::select! {
         never = report(ctx, master, server.kv()) => never,
@@ -94,7 +94,7 @@ async fn round(server: &Server, last: &mut (u64, i64)) -> Result<(), Status> {
             physical: true,
         });
         match tokio::time::timeout(COMPACTION_TIMEOUT, compaction).await {
-            // Out of range: another master was faster.
+            // "Out of range" means that another control-plane node has compacted first.
             Ok(Err(error)) if error.code() != tonic::Code::OutOfRange => return Err(error),
             _ => kv.defragment().await?,
         }
@@ -113,14 +113,15 @@ async fn round(server: &Server, last: &mut (u64, i64)) -> Result<(), Status> {
     Ok(())
 }
 
-/// Whether the largest object would be refused, though smaller ones are not.
+/// Returns whether the largest allowed object would be refused, even if smaller ones are not.
 fn is_refusing(kv: &Kv) -> bool {
     kv.needs_reserve(3 << 19).unwrap_or(false)
 }
 
 /// Clears this member's alarm, and those of members that cannot do so themselves.
 async fn clear_alarms(server: &Server) -> Result<(), Status> {
-    let (kv, view) = (server.kv(), server.membership().view()?);
+    let kv = server.kv();
+    let view = server.membership().view()?;
     let request = |action: AlarmAction, member_id| AlarmRequest {
         action: action.into(),
         member_id,

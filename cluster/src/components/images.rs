@@ -2,7 +2,7 @@
 
 use super::Context;
 use super::supervisor::Trouble;
-use super::watched_directory::{self, CHECK, Inbox};
+use super::watched_directory::{self, CHECK, WatchedDirectory};
 use crate::host::images;
 use keelson_stdx::failure::{Context as _, Result};
 use std::path::{Path, PathBuf};
@@ -36,7 +36,7 @@ pub fn start(ctx: &Context) {
 }
 
 async fn follow(ctx: &Context) -> Result<()> {
-    let mut inbox = Inbox::new(
+    let mut watched = WatchedDirectory::new(
         ctx.layout.image_archives(),
         ENDINGS,
         RETRY_MAX,
@@ -44,9 +44,9 @@ async fn follow(ctx: &Context) -> Result<()> {
         &ctx.state.node_name,
     );
     loop {
-        for path in inbox.due() {
+        for path in watched.due() {
             ctx.wait_for("containerd").await;
-            inbox.report(
+            watched.report(
                 &path,
                 ["ImportedImages", "ImportImagesFailed"],
                 load(ctx, path.clone()).await,

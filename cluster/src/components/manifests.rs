@@ -1,6 +1,6 @@
 //! Applies the manifests in a master's `server/manifests`, on the server's side. Removing a file or an object deletes nothing.
 
-use super::watched_directory::{CHECK, Inbox};
+use super::watched_directory::{CHECK, WatchedDirectory};
 use super::{Context, Master};
 use keelson_client::{Client, untyped};
 use keelson_machinery::tree::{items, text};
@@ -19,7 +19,7 @@ pub fn start(ctx: &Context, master: &Master) {
         let (ctx, admin) = shared.clone();
         async move {
             drop(ctx.granted.subscribe().wait_for(|granted| *granted).await);
-            let mut inbox = Inbox::new(
+            let mut watched = WatchedDirectory::new(
                 ctx.layout.applied_manifests(),
                 &[".yaml", ".yml", ".json"],
                 RETRY_MAX,
@@ -27,8 +27,8 @@ pub fn start(ctx: &Context, master: &Master) {
                 &ctx.state.node_name,
             );
             loop {
-                for path in inbox.due() {
-                    inbox.report(
+                for path in watched.due() {
+                    watched.report(
                         &path,
                         ["AppliedManifest", "ApplyManifestFailed"],
                         apply_file(&ctx, &admin, path.clone()).await,

@@ -1,7 +1,7 @@
-//! The cluster's process: `keelson up --foreground`.
+//! Runs the cluster's process, which is `keelson up --foreground`.
 //!
-//! A first start that fails is undone. An upgrade or a change of settings that fails returns to what ran before. Any other
-//! start either stops before it has changed anything, or runs what it can and keeps trying.
+//! A first start that fails is undone. An upgrade or a change of settings that fails rolls back to what ran before. Any
+//! other start either stops before it has changed anything, or runs what it can and keeps trying.
 
 use super::{Cluster, Ended, machine};
 use crate::components;
@@ -24,7 +24,7 @@ use keelson_stdx::failure::{Context, Failure, Result};
 use std::cell::Cell;
 use std::time::Duration;
 
-/// The `oom_score_adj` of the cluster's process and of containerd: the kernel ends any pod before them.
+/// The `oom_score_adj` of the cluster's process and of containerd. The kernel kills any pod before them.
 const OOM_SCORE: i32 = -999;
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -71,7 +71,8 @@ impl Process<'_> {
             .iter()
             .flat_map(|config| &config.notes)
             .for_each(|line| self.progress.step(line));
-        let (layout, was_requested) = (self.layout, requested.is_some());
+        let layout = self.layout;
+        let was_requested = requested.is_some();
         let Some(known) = data_directory::load_state(layout)? else {
             let attempt = Attempt::begin(layout);
             let checked = preflight::machine().and_then(|()| data_directory::check_new(layout));
@@ -107,7 +108,8 @@ impl Process<'_> {
     }
 
     fn run_with(&self, mut state: State, is_first: bool) -> Result<()> {
-        let (layout, progress) = (self.layout, &self.progress);
+        let layout = self.layout;
+        let progress = &self.progress;
         state.log_format.unwrap_or_default().apply();
         let keeps_trying = !is_first && !handover::can_roll_back();
         progress.step("preparing the node: keys, cgroup, network, containerd");
@@ -129,12 +131,12 @@ impl Process<'_> {
         place::link_folders(layout, &state)?;
         keelson_process::logs::use_file(&layout.log_file());
         plan::record(layout, &state)?;
-        // Settings that may be taken back are saved when they have worked.
+        // Settings that may be rolled back are saved only after they have worked.
         if !handover::can_roll_back() {
             self.tolerate(keeps_trying, state.save(layout))?;
         }
         self.prepare_keys(&state, keeps_trying)?;
-        // Before containerd, which inherits the score and gives no container a lower one.
+        // This comes before containerd starts, which inherits the score and gives no container a lower one.
         keelson_process::memory::set_oom_score(OOM_SCORE);
         self.tolerate(keeps_trying, machine::prepare(layout, &state))?;
         for advice in crate::host::network::firewall_advice(layout, &state) {
@@ -154,7 +156,7 @@ impl Process<'_> {
         }
     }
 
-    /// A machine that has run goes on without what has failed. Its components report it, and try again.
+    /// Logs a failure and continues if `keeps_trying`. The components then report the failure, and try again.
     fn tolerate(&self, keeps_trying: bool, outcome: Result<()>) -> Result<()> {
         match outcome {
             Err(error) if keeps_trying => self.progress.step(&error.to_string()),
@@ -169,7 +171,7 @@ impl Process<'_> {
             prepared.warnings.iter().for_each(|line| self.progress.step(line));
             return Ok(());
         }
-        // Only a clock that is put right, or a join, ends this.
+        // Only a corrected clock or a new join ends this wait.
         if let Err(error) = worker::check_expiry(self.layout) {
             if !keeps_trying {
                 return Err(error);
@@ -186,7 +188,7 @@ impl Process<'_> {
         let threads = std::thread::available_parallelism().map_or(2, usize::from);
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(threads)
-            // Up to 16 compute for the API server's heavy requests, and one for each core loads its caches.
+            // Up to 16 threads serve the API server's heavy requests, and one for each core loads its caches.
             .max_blocking_threads(32 + threads)
             .enable_all()
             .build()
@@ -226,11 +228,11 @@ impl Process<'_> {
             crate::state::data::sync_disk(&self.layout.data)?;
         }
         self.has_been_ready.set(true);
-        let inboxes = [
+        let watched_directories = [
             Some(self.layout.image_archives()),
             state.is_master().then(|| self.layout.applied_manifests()),
         ];
-        let created = inboxes
+        let created = watched_directories
             .iter()
             .flatten()
             .try_for_each(std::fs::create_dir_all)

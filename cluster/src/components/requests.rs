@@ -2,7 +2,7 @@
 
 use super::{Context, Exit};
 use crate::host::handover::Handover;
-use crate::host::requests::{self, Answer, LINE_BYTES_MAX, Request};
+use crate::host::requests::{self, LINE_BYTES_MAX, Request, Response};
 use keelson_stdx::failure::{Context as _, Result};
 use std::os::fd::AsFd;
 use std::path::Path;
@@ -39,7 +39,7 @@ async fn serve(ctx: Context) -> Result<()> {
             if let Err(error) = answer(&ctx, &mut caller).await {
                 let failure = Some(error.to_string());
                 // The caller may be gone.
-                let _ = caller.write_all(Answer { failure }.line().as_bytes()).await;
+                let _ = caller.write_all(Response { failure }.line().as_bytes()).await;
             }
         });
     }
@@ -57,13 +57,13 @@ async fn answer(ctx: &Context, caller: &mut UnixStream) -> Result<()> {
         Request::LogLevel(level) => {
             let failure = keelson_stdx::log_level::set(&level).err();
             caller
-                .write_all(Answer { failure }.line().as_bytes())
+                .write_all(Response { failure }.line().as_bytes())
                 .await
                 .context(|| "answer the request")?;
         }
         Request::HoldPods => {
             let _held = ctx.kubelet.hold().await;
-            let answered = caller.write_all(Answer { failure: None }.line().as_bytes()).await;
+            let answered = caller.write_all(Response { failure: None }.line().as_bytes()).await;
             answered.context(|| "answer the request")?;
             // It sends nothing more, so this returns when it ends.
             let _ = caller.read_u8().await;

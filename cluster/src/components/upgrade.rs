@@ -2,7 +2,7 @@
 
 use super::{Context, Exit, Identity};
 use crate::host::handover::{self, Handover};
-use crate::host::requests::Answer;
+use crate::host::requests::Response;
 use crate::operations::upgrade::{Request, order, socket};
 use crate::state::version::{self, Version};
 use keelson_client::Client;
@@ -89,7 +89,7 @@ async fn serve(ctx: &Context, client: &Client, listener: &UnixListener) -> Resul
             }
             checked => checked.err().map(|error| error.to_string()),
         };
-        if let Err(error) = caller.write_all(Answer { failure }.line().as_bytes()).await {
+        if let Err(error) = caller.write_all(Response { failure }.line().as_bytes()).await {
             tracing::warn!(%error, "answer `keelson upgrade`");
         }
     }

@@ -1,4 +1,4 @@
-//! A directory whose files are acted on when they appear or change, and again after a failure.
+//! Watches a directory, and reports each file when it appears or changes, and again after a failure.
 
 use crate::state::data::{entries, name};
 use k8s_openapi::api::core::v1::ObjectReference;
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 /// How often the directory is listed.
 pub const CHECK: Duration = Duration::from_secs(3);
-/// Also ends a loop of links.
+/// How deep subdirectories are searched. The limit also ends a loop of links.
 const DEPTH_MAX: usize = 4;
 
 struct Seen {
@@ -21,31 +21,32 @@ struct Seen {
     backoff: Backoff,
 }
 
-/// Tells the contents of a file apart without reading it.
+/// Returns a text that changes with the file's content, without reading the file.
 pub fn version(path: &Path) -> String {
     let stamp =
         |file: std::fs::Metadata| format!("{}-{}-{}-{}", file.ino(), file.len(), file.ctime(), file.ctime_nsec());
     path.metadata().map(stamp).unwrap_or_default()
 }
 
-pub struct Inbox {
-    folder: PathBuf,
+/// A directory, with the version and the next retry of each file in it.
+pub struct WatchedDirectory {
+    directory: PathBuf,
     endings: &'static [&'static str],
     retry_max: Duration,
     seen: BTreeMap<PathBuf, Seen>,
     events: EventRecorder,
 }
 
-impl Inbox {
+impl WatchedDirectory {
     pub fn new(
-        folder: PathBuf,
+        directory: PathBuf,
         endings: &'static [&'static str],
         retry_max: Duration,
         client: Client,
         node: &str,
-    ) -> Inbox {
-        Inbox {
-            folder,
+    ) -> WatchedDirectory {
+        WatchedDirectory {
+            directory,
             endings,
             retry_max,
             seen: BTreeMap::new(),
@@ -53,10 +54,10 @@ impl Inbox {
         }
     }
 
-    /// `NAME.skip` hides `NAME`.
-    fn list(&self, folder: &Path, depth: usize, found: &mut Vec<PathBuf>) {
+    /// Adds the files below `directory` to `found`. A file `NAME.skip` hides `NAME`.
+    fn list(&self, directory: &Path, depth: usize, found: &mut Vec<PathBuf>) {
         let is_hidden = |path: &Path| name(path).starts_with('.') || path.with_added_extension("skip").exists();
-        for path in entries(folder).into_iter().filter(|path| !is_hidden(path)) {
+        for path in entries(directory).into_iter().filter(|path| !is_hidden(path)) {
             if path.is_dir() && depth < DEPTH_MAX {
                 self.list(&path, depth + 1, found);
             } else if path.is_file() && self.endings.iter().any(|end| name(&path).to_lowercase().ends_with(end)) {
@@ -65,10 +66,12 @@ impl Inbox {
         }
     }
 
-    /// The files to act on now, in the order of their paths. [`Inbox::report`] is to be called for each.
+    /// Returns the files to process now, sorted by path. Call [`WatchedDirectory::report`] for each.
     pub fn due(&mut self) -> Vec<PathBuf> {
-        let (mut files, mut before, now) = (Vec::new(), std::mem::take(&mut self.seen), Instant::now());
-        self.list(&self.folder, 0, &mut files);
+        let mut files = Vec::new();
+        let mut before = std::mem::take(&mut self.seen);
+        let now = Instant::now();
+        self.list(&self.directory, 0, &mut files);
         files.retain(|path| {
             let new = Seen {
                 version: version(path),
@@ -88,7 +91,8 @@ impl Inbox {
         files
     }
 
-    /// Notes the outcome, in the log and as an Event in `kube-system` with the first reason or, after a failure, the second.
+    /// Records the result in the log and as an Event in `kube-system`. `reasons` are those of a success and of a
+    /// failure.
     pub fn report(&mut self, path: &Path, reasons: [&str; 2], outcome: Result<String>) {
         if let Some(seen) = self.seen.get_mut(path) {
             seen.retry = outcome.is_err().then(|| Instant::now() + seen.backoff.next_pause());

@@ -1,4 +1,4 @@
-//! Requests of short-lived commands: plain JSON, each with a timeout.
+//! Builds the clients and kubeconfigs with which this machine reaches an API server.
 
 use crate::state::State;
 use crate::state::layout::Layout;
@@ -18,7 +18,8 @@ pub fn block_on<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     runtime.context(|| "start the runtime")?.block_on(work)
 }
 
-/// A client of the running machine: the administrator on a master, the node on a worker.
+/// Returns a client of the running machine. It acts as the administrator on a control-plane node, and as the node on a
+/// worker.
 pub fn local_client(layout: &Layout, state: &State) -> Result<Client> {
     if crate::host::lock::holder(layout)?.is_none() {
         return Err(Failure::new(format!(
@@ -26,21 +27,22 @@ pub fn local_client(layout: &Layout, state: &State) -> Result<Client> {
             layout.name
         )));
     }
-    // A master that still runs an earlier release has only the administrator's.
+    // A control-plane node that still runs an earlier release has only the administrator's kubeconfig.
     let path = Some(layout.super_admin_kubeconfig()).filter(|path| path.exists());
     let path = path.unwrap_or_else(|| state.own_kubeconfig(layout));
     let client = Config::from_kubeconfig_file(&path).and_then(|config| Client::from_config(config, "keelson"));
     client.context(|| format!("use {}", path.display()))
 }
 
-/// The `cluster` of a kubeconfig. It asks for a name that no node's certificate can have: the CA also signs the
-/// addresses of workers, and one of those may later be a master's.
+/// Returns the `cluster` entry of a kubeconfig. It expects a server name that no node's certificate can have, because
+/// the CA also signs the addresses of workers, and a control-plane node may later get one of those.
 pub fn cluster_entry(server: &str, ca: &[u8]) -> Value {
-    let (ca, name) = (BASE64_STANDARD.encode(ca), SERVER_NAME);
+    let ca = BASE64_STANDARD.encode(ca);
+    let name = SERVER_NAME;
     json!({"server": server, "certificate-authority-data": ca, "tls-server-name": name})
 }
 
-/// A kubeconfig with one context.
+/// Returns a kubeconfig with one context.
 pub fn kubeconfig(cluster: &Value, user: &Value) -> Value {
     json!({
         "apiVersion": "v1", "kind": "Config", "current-context": "default",
@@ -53,12 +55,12 @@ pub fn kubeconfig(cluster: &Value, user: &Value) -> Value {
 /// A name that the certificate of every API server has, whatever its address is.
 pub const SERVER_NAME: &str = "kubernetes";
 
-/// A client of the API server at `HOST:PORT`.
+/// Returns a client of the API server at `HOST:PORT`.
 pub fn client_of(server: &str, credentials: &Config) -> Result<Client> {
     client_named(server, SERVER_NAME, credentials)
 }
 
-/// A client of the server at `HOST:PORT`, which must have a certificate for `name`.
+/// Returns a client of the server at `HOST:PORT`, which must have a certificate for `name`.
 pub fn client_named(server: &str, name: &str, credentials: &Config) -> Result<Client> {
     let mut config = credentials.clone();
     config.server = format!("https://{server}");
@@ -66,7 +68,7 @@ pub fn client_named(server: &str, name: &str, credentials: &Config) -> Result<Cl
     Client::from_config(config, "keelson").context(|| format!("set up a client of {server}"))
 }
 
-/// A client's settings, without a server.
+/// Returns the configuration of a client with this certificate, without a server.
 pub fn credentials(ca: PathBuf, pair: Pair) -> Config {
     let mut config = Config::new("");
     config.ca = Some(Source::File(ca));
@@ -77,7 +79,7 @@ pub fn credentials(ca: PathBuf, pair: Pair) -> Config {
     config
 }
 
-/// An administrator's client of the API server at `HOST:PORT`.
+/// Returns an administrator's client of the API server at `HOST:PORT`.
 pub fn admin_at(server: &str, keys: &Pki) -> Result<Client> {
     client_of(server, &credentials(keys.ca(), keys.pair(SUPER_ADMIN)))
 }

@@ -125,23 +125,23 @@ pub fn ask(layout: &Layout) -> Result<Option<Report>> {
         .map_err(|e| Failure::new(format!("the cluster's status does not parse: {e}")))
 }
 
-/// A member of the datastore, as this master sees it.
+/// A member of the datastore, as this node sees it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Member {
     pub name: String,
-    /// Of its peer port. Empty for a master that has always been alone.
+    /// The address of its peer port. It is empty for a node that has always been alone.
     pub address: String,
-    /// `leader`, `voter` or `learner`.
+    /// Its role: `leader`, `voter` or `learner`.
     pub role: String,
     pub reachable: bool,
 }
 
-/// Whether the datastore has members and no leader.
+/// Returns whether the datastore has several members and no leader.
 pub fn lacks_leader(members: &[Member]) -> bool {
     members.len() > 1 && members.iter().all(|m| m.role != "leader")
 }
 
-/// Where to reach the datastore of a cluster, whether it runs or not.
+/// Returns where the cluster's datastore is served, whether it is running or not.
 pub fn etcd_access(layout: &Layout, state: &State) -> EtcdAccess {
     let pki = layout.pki();
     EtcdAccess {

@@ -6,7 +6,7 @@ use crate::state::data::survey::trace;
 use crate::state::layout::Layout;
 use keelson_stdx::failure::{Failure, Result};
 
-/// The machine's state; `None` if there is no cluster of this name here.
+/// Loads the machine's state. Returns `None` if there is no cluster of this name here.
 pub fn load_state(layout: &Layout) -> Result<Option<State>> {
     if let Some(state) = State::load(layout)? {
         return Ok(Some(state));
@@ -29,7 +29,7 @@ pub fn load_state(layout: &Layout) -> Result<Option<State>> {
     crate::state::data::place::check_is_mounted(layout).map(|()| None)
 }
 
-/// The state of a cluster that must exist.
+/// Loads the state of a cluster that must exist.
 pub fn existing(layout: &Layout) -> Result<State> {
     crate::host::preflight::root()?;
     load_state(layout)?.ok_or_else(|| {
@@ -40,7 +40,7 @@ pub fn existing(layout: &Layout) -> Result<State> {
     })
 }
 
-/// Fails unless a first start or a join may write into the folder.
+/// Fails unless a first start or a join may write into the directory.
 pub fn check_new(layout: &Layout) -> Result<()> {
     crate::state::data::place::check_is_mounted(layout)?;
     match crate::state::data::mounts::missing(layout).first() {

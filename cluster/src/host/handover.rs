@@ -1,4 +1,5 @@
-//! What a process passes on when it replaces its program. The process id stays, so a service manager sees no change.
+//! Passes the lock and the listening sockets on when the cluster's process replaces its binary. The process id stays
+//! the same, so a service manager sees no change.
 
 use keelson_process::listeners;
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -10,28 +11,29 @@ use std::io::{self, Write};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::path::Path;
 
-/// Holds a [`Handover`] as JSON. Other versions read it, so fields may only be added.
+/// The environment variable that holds a [`Handover`] as JSON. Other versions read it, so fields may only be added.
 const VARIABLE: &str = "KEELSON_HANDOVER";
 
-/// What the previous program has passed on, until this one is ready.
+/// What the previous binary has passed on. It is kept until this one is ready.
 static RECEIVED: Mutex<Option<Handover>> = Mutex::new(None);
 /// The cluster's lock file. It stays locked throughout, so that `up` and `down` always find the process.
 static LOCK: Mutex<Option<OwnedFd>> = Mutex::new(None);
 
+/// The open files and the state that one binary passes to the next.
 #[derive(Serialize, Deserialize)]
 pub struct Handover<Fd = OwnedFd> {
     lock: Fd,
     /// The connection to `keelson upgrade`.
     caller: Fd,
-    /// The program to return to. Its file has usually been replaced.
+    /// The binary to roll back to. Its file has usually been replaced.
     previous: Fd,
     sockets: Vec<Fd>,
-    /// Why the process has returned to the previous program.
+    /// The reason for the rollback, if the process has rolled back.
     failure: Option<String>,
-    /// The program stays the same, and only the settings may change.
+    /// Whether the binary stays the same, so that only the settings may change.
     #[serde(default)]
     is_restart: bool,
-    /// What ran before did no better, so a start that fails keeps trying.
+    /// Whether a failed start keeps trying instead of rolling back, because what ran before did no better.
     #[serde(default)]
     stays: bool,
 }
@@ -51,7 +53,7 @@ impl<Fd> Handover<Fd> {
 }
 
 impl Handover {
-    /// Call it before the components stop.
+    /// Collects what must be passed on. Call it before the components stop.
     pub fn prepare(caller: OwnedFd) -> io::Result<Self> {
         Ok(Handover {
             lock: LOCK.lock().as_ref().ok_or(io::ErrorKind::NotFound)?.try_clone()?,
@@ -64,7 +66,7 @@ impl Handover {
         })
     }
 
-    /// For `keelson restart` and for changed settings.
+    /// Marks the handover as a restart of the same binary, for `keelson restart` and for changed settings.
     pub fn for_restart(self, may_go_back: bool) -> Self {
         Handover {
             is_restart: true,
@@ -77,7 +79,7 @@ impl Handover {
         self.failure.is_none() && !self.stays
     }
 
-    /// Becomes `program`, or else the previous program. Returns only if both fail.
+    /// Executes `program`, or else the previous binary. Returns only if both fail.
     pub fn pass_to(&self, program: &Path) -> Failure {
         let Err(error) = self.exec(program, None);
         self.go_back(format!("run {}: {error}", program.display()))
@@ -98,26 +100,27 @@ impl Handover {
         keelson_process::program::replace(program, &[(RESTARTED, "1"), (VARIABLE, &handover)])
     }
 
-    /// Tells `keelson upgrade` that the process is ready, and with which program.
+    /// Reports to `keelson upgrade` that the process is ready, and whether it has rolled back.
     pub fn finish(mut self) {
         let failure = self.failure.take();
-        let outcome = match self.is_restart {
-            true => "the new settings failed, and the previous ones are in force again",
-            false => "the new program failed, and the previous one runs again",
+        let outcome = if self.is_restart {
+            "the new settings failed, and the previous ones are in force again"
+        } else {
+            "the new program failed, and the previous one runs again"
         };
-        self.answer(failure.map(|why| format!("{outcome}: {why}")));
+        self.respond(failure.map(|why| format!("{outcome}: {why}")));
     }
 
-    fn answer(self, failure: Option<String>) {
+    fn respond(self, failure: Option<String>) {
         if let Err(error) =
-            File::from(self.caller).write_all(crate::host::requests::Answer { failure }.line().as_bytes())
+            File::from(self.caller).write_all(crate::host::requests::Response { failure }.line().as_bytes())
         {
             tracing::warn!(%error, "answer `keelson upgrade`");
         }
     }
 }
 
-/// Takes over from the previous program, if there was one. Call it before any thread starts or file is opened.
+/// Takes over from the previous binary, if there was one. Call it before any thread starts or file is opened.
 pub fn receive() -> Result<()> {
     let Ok(text) = std::env::var(VARIABLE) else {
         return Ok(());
@@ -126,7 +129,7 @@ pub fn receive() -> Result<()> {
     unsafe { std::env::remove_var(VARIABLE) };
     let own = |fd: &RawFd| {
         std::fs::metadata(format!("/proc/self/fd/{fd}"))?;
-        // SAFETY: the descriptor is open, and the previous program has left it for this function alone.
+        // SAFETY: the descriptor is open, and the previous binary has left it for this function alone.
         let fd = unsafe { OwnedFd::from_raw_fd(*fd) };
         Ok(fcntl_setfd(&fd, FdFlags::CLOEXEC).map(|()| fd)?)
     };
@@ -137,7 +140,7 @@ pub fn receive() -> Result<()> {
             .sockets
             .iter()
             .try_for_each(|socket| socket.try_clone().map(listeners::inherit))?;
-        // After a return, the process is named like the descriptor of its program.
+        // After a rollback, the process is named after the file descriptor of its binary.
         rustix::thread::set_name(c"keelson")?;
         Ok(handover)
     };
@@ -145,17 +148,17 @@ pub fn receive() -> Result<()> {
     Ok(())
 }
 
-/// Whether this start is part of an upgrade. The cluster's lock and ports are then taken, by this very process.
+/// Returns whether this start is part of a handover. This process then holds the cluster's lock and ports already.
 pub fn in_progress() -> bool {
     RECEIVED.lock().is_some()
 }
 
-/// Whether a failure of this start leads back to the previous program.
+/// Returns whether a failure of this start rolls back to the previous binary.
 pub fn can_roll_back() -> bool {
     RECEIVED.lock().as_ref().is_some_and(Handover::can_roll_back)
 }
 
-/// Whether that program is another one.
+/// Returns whether a rollback would lead to a different binary.
 pub fn may_change_program() -> bool {
     RECEIVED
         .lock()
@@ -163,7 +166,7 @@ pub fn may_change_program() -> bool {
         .is_some_and(|handover| handover.can_roll_back() && !handover.is_restart)
 }
 
-/// The cluster's lock: the inherited one, or else the one that `acquire` returns.
+/// Returns the cluster's lock: the inherited one, or else the one that `acquire` returns.
 pub fn lock(acquire: impl FnOnce() -> Result<File>) -> Result<OwnedFd> {
     let duplicate = |fd: &OwnedFd| fd.try_clone().context(|| "duplicate the cluster's lock");
     let lock = match &*RECEIVED.lock() {
@@ -174,22 +177,22 @@ pub fn lock(acquire: impl FnOnce() -> Result<File>) -> Result<OwnedFd> {
     Ok(lock)
 }
 
-/// Ends the time in which a failure leads back to the previous program.
+/// Takes the received handover. From then on, a failure does not roll back.
 pub fn take() -> Option<Handover> {
     RECEIVED.lock().take()
 }
 
-/// Tells the command that waits, if one does, that the start has not succeeded.
+/// Reports the failed start to the command that waits for it, if there is one.
 pub fn give_up(why: &Failure) {
     let Some(handover) = take() else { return };
     let text = match &handover.failure {
         Some(first) => format!("{first}; what ran before does not start either: {why}"),
         None => why.to_string(),
     };
-    handover.answer(Some(text));
+    handover.respond(Some(text));
 }
 
-/// After a failed start, becomes the previous program if there is one. Otherwise returns the failure.
+/// Executes the previous binary after a failed start, if there is one. Otherwise returns the failure.
 pub fn roll_back(error: Failure) -> Failure {
     let previous = RECEIVED.lock().take_if(|handover| handover.can_roll_back());
     if let Some(handover) = previous {
@@ -199,18 +202,18 @@ pub fn roll_back(error: Failure) -> Failure {
     error
 }
 
-/// Set for a process that has started itself again.
+/// The environment variable that is set in a process that has restarted itself.
 pub const RESTARTED: &str = "KEELSON_RESTARTED";
 
-/// Whether this process has started itself again. Its flags are then older than the state file.
+/// Returns whether this process has restarted itself. Its flags are then older than the state file.
 pub fn has_restarted() -> bool {
     std::env::var_os(RESTARTED).is_some()
 }
 
-/// Resolves at SIGTERM or SIGINT.
+/// Waits for SIGTERM or SIGINT.
 pub async fn signalled() -> Result<()> {
     keelson_process::signalled().await?;
-    // A stop during an upgrade must not bring the previous program back.
+    // A stop during an upgrade must not bring the previous binary back.
     drop(take());
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! How far a start is: a file to which the cluster's process appends a line for each [`Stage`]. `up` follows it, whoever
-//! has started the process, and `status` finds the last failure there.
+//! The file that records the progress of a start. The cluster's process appends a line for each [`Stage`]. `up` follows
+//! the file, whoever has started the process, and `status` finds the last failure there.
 
 use super::systemd;
 use crate::state::layout::Layout;
@@ -33,7 +33,7 @@ impl Stage {
     }
 }
 
-/// Opens the file to append to it. With `anew`, it first loses the lines of an earlier start.
+/// Opens the file for appending. With `anew`, the lines of an earlier start are removed first.
 pub fn open(layout: &Layout, anew: bool) -> Result<File> {
     let path = layout.run.join("progress");
     let file = OpenOptions::new().create(true).append(true).mode(0o600).open(&path);
@@ -41,7 +41,7 @@ pub fn open(layout: &Layout, anew: bool) -> Result<File> {
     file.context(|| format!("open {}", path.display()))
 }
 
-/// The writing end. It tells the log and systemd the same.
+/// Writes the stages of a start to the file, to the log and to systemd.
 pub struct Progress(File);
 
 impl Progress {
@@ -78,21 +78,21 @@ impl Progress {
     }
 }
 
-/// The reading end. It keeps the file open, which the undo of a first start removes.
+/// Reads the stages of a start. It keeps the file open, because undoing a first start removes it.
 pub struct Follower {
     file: File,
     unfinished: Vec<u8>,
 }
 
 impl Follower {
-    /// `None` if no process of this version has run since the machine started.
+    /// Opens the file. Returns `None` if no process of this version has run since the machine booted.
     pub fn open(layout: &Layout) -> Option<Follower> {
         let file = File::open(layout.run.join("progress")).ok()?;
         let unfinished = Vec::new();
         Some(Follower { file, unfinished })
     }
 
-    /// The lines since the last call.
+    /// Returns the stages that were written since the last call.
     pub fn read(&mut self) -> Vec<Stage> {
         // What cannot be read now is read at the next call.
         let _ = self.file.read_to_end(&mut self.unfinished);
@@ -105,7 +105,7 @@ impl Follower {
         String::from_utf8_lossy(&lines).lines().map(Stage::parse).collect()
     }
 
-    /// The last of them that the process has written on purpose.
+    /// Returns the last new stage, ignoring other output of the process.
     pub fn last(&mut self) -> Option<Stage> {
         self.read().into_iter().rfind(|stage| !matches!(stage, Stage::Other(_)))
     }

@@ -13,7 +13,7 @@ use std::time::Duration;
 /// How long the kubelet may take to stop.
 const HOLD_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A request. Its [`Answer`] comes when it is done.
+/// A request. Its [`Response`] comes when it is done.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Request {
@@ -38,7 +38,7 @@ fn send(layout: &Layout, request: &Request, patience: Duration) -> io::Result<Un
 }
 
 /// Reads the answer to a request.
-pub fn answer(stream: &UnixStream) -> io::Result<Answer> {
+pub fn read_response(stream: &UnixStream) -> io::Result<Response> {
     let mut line = String::new();
     match BufReader::new(stream.take(LINE_BYTES_MAX)).read_line(&mut line)? {
         0 => Err(io::Error::other("it has ended, or was being replaced already")),
@@ -60,7 +60,7 @@ pub fn restart(layout: &Layout, may_go_back: bool, mut lock: Option<CommandLock>
         crate::host::start_request::wait_until_taken(layout);
         drop(lock.take());
     }
-    answer(&stream)
+    read_response(&stream)
         .context(asking)?
         .failure
         .map_or(Ok(()), |why| Err(Failure::new(why)))
@@ -69,27 +69,29 @@ pub fn restart(layout: &Layout, may_go_back: bool, mut lock: Option<CommandLock>
 /// The kubelet stands still while the result lives. `None` if the process does not do that.
 pub fn hold_pods(layout: &Layout) -> Option<UnixStream> {
     let stream = send(layout, &Request::HoldPods, HOLD_TIMEOUT).ok()?;
-    answer(&stream).ok().map(|_| stream)
+    read_response(&stream).ok().map(|_| stream)
 }
 
 /// Changes the level of the running process's log.
 pub fn set_log_level(layout: &Layout, level: &str) -> Result<()> {
-    let answered = send(layout, &Request::LogLevel(level.into()), HOLD_TIMEOUT).and_then(|stream| answer(&stream));
+    let answered =
+        send(layout, &Request::LogLevel(level.into()), HOLD_TIMEOUT).and_then(|stream| read_response(&stream));
     let failure = answered
         .context(|| "the cluster's process did not answer (see `keelson status`)")?
         .failure;
     failure.map_or(Ok(()), |why| Err(Failure::new(why)))
 }
 
-/// The longest request or answer.
+/// The longest request or response.
 pub const LINE_BYTES_MAX: u64 = 64 << 10;
 
+/// The process's response to a request. Different versions exchange it, so fields may only be added.
 #[derive(Serialize, Deserialize)]
-pub struct Answer {
+pub struct Response {
     pub failure: Option<String>,
 }
 
-impl Answer {
+impl Response {
     pub fn line(&self) -> String {
         format!("{}\n", json!(self))
     }

@@ -1,4 +1,5 @@
-//! What a command leaves for the process that it starts or restarts. A service's command line cannot carry it.
+//! The file in which a command passes the settings to the process that it starts or restarts. A service's command line
+//! cannot carry them.
 
 use crate::state::State;
 use crate::state::data::delete;
@@ -20,7 +21,7 @@ fn path(layout: &Layout) -> PathBuf {
     layout.run.join("request.json")
 }
 
-/// Asks the next process to run with `state`, and with this one's level of logging.
+/// Requests that the next process runs with `state`, and with this process's log level.
 pub fn write(layout: &Layout, state: &State) -> Result<()> {
     let names = ["KEELSON_LOG"].into_iter();
     let request = Request {
@@ -36,7 +37,7 @@ pub fn write(layout: &Layout, state: &State) -> Result<()> {
     )
 }
 
-/// Takes a request back that no process has taken.
+/// Removes a request that no process has taken.
 pub fn withdraw(layout: &Layout) -> Result<()> {
     delete::scratch(&path(layout))
 }
@@ -55,7 +56,7 @@ pub fn take(layout: &Layout) -> Result<Option<State>> {
     Ok(Some(request.state))
 }
 
-/// Waits, within a bound, until a process that was asked to restart has taken the request.
+/// Waits until a restarting process has taken the request, for at most [`PROCESS_TIMEOUT`].
 pub fn wait_until_taken(layout: &Layout) {
     let began = std::time::Instant::now();
     while path(layout).exists() && began.elapsed() < PROCESS_TIMEOUT {

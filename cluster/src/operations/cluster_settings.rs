@@ -5,26 +5,26 @@ use keelson_client::Client;
 use keelson_stdx::failure::{Context as _, Result};
 use serde_json::json;
 
-/// The ConfigMap in `kube-system`.
+/// The name of the ConfigMap in `kube-system`.
 pub const NAME: &str = "keelson-cluster";
 
 const CONFIG_MAPS: &str = "/api/v1/namespaces/kube-system/configmaps";
 
-/// The ConfigMap's path in the API.
+/// Returns the ConfigMap's path in the API.
 pub fn path() -> String {
     format!("{CONFIG_MAPS}/{NAME}")
 }
 
 /// Writes the ConfigMap.
-pub async fn publish(admin: &Client, facts: &ClusterSettings) -> Result<()> {
-    let facts = serde_json::to_string(facts).context(|| "encode the cluster's settings")?;
-    let map = json!({"metadata": {"name": NAME}, "data": {"facts": facts, "version": env!("CARGO_PKG_VERSION")}});
+pub async fn publish(admin: &Client, settings: &ClusterSettings) -> Result<()> {
+    let settings = serde_json::to_string(settings).context(|| "encode the cluster's settings")?;
+    let map = json!({"metadata": {"name": NAME}, "data": {"facts": settings, "version": env!("CARGO_PKG_VERSION")}});
     crate::operations::objects::set(admin, CONFIG_MAPS, map).await
 }
 
-/// Reads its key `facts`.
+/// Parses the value of the ConfigMap's key `facts`.
 pub fn parse(text: &str) -> Result<ClusterSettings> {
-    let facts: ClusterSettings =
+    let settings: ClusterSettings =
         serde_json::from_str(text).context(|| format!("parse ConfigMap kube-system/{NAME}"))?;
-    facts.validate().map(|()| facts)
+    settings.validate().map(|()| settings)
 }

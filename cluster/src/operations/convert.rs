@@ -1,6 +1,7 @@
-//! `keelson convert`: shrinks the pod range of a node from the first release, which owns the whole pod network.
+//! Shrinks the pod range of a node from the first release, which owns the whole pod network.
 //!
-//! A Node's `podCIDR` cannot change, so the object is replaced. A copy on disk lets an interrupted run be repeated.
+//! A Node's `podCIDR` cannot change, so the object is replaced. A copy on disk allows an interrupted run to be
+//! repeated.
 
 use super::{down, up};
 use crate::host::api::{self, NODES};
@@ -17,13 +18,14 @@ fn saved_node(layout: &Layout) -> PathBuf {
     layout.data.join("converting-node.json")
 }
 
-/// Whether the conversion has yet to be done or finished.
+/// Returns whether the cluster needs the conversion, or an interrupted one must be finished.
 pub fn is_needed(layout: &Layout, state: &State) -> bool {
     (state.owns_pod_network() && state.node_cidrs != state.cluster.first_node_cidrs()) || saved_node(layout).exists()
 }
 
 fn replacement(old: &Value, state: &State) -> Value {
-    let (metadata, spec) = (&old["metadata"], &old["spec"]);
+    let metadata = &old["metadata"];
+    let spec = &old["spec"];
     // Controllers derive the others from the node's conditions.
     let taints: Vec<&Value> = items(&spec["taints"])
         .iter()
@@ -41,7 +43,8 @@ fn replacement(old: &Value, state: &State) -> Value {
 
 /// Gives the node the pod ranges in `state`. The caller holds the commands' lock.
 pub fn convert(layout: &Layout, state: &State) -> Result<()> {
-    let (file, path) = (saved_node(layout), format!("{NODES}/{}", state.node_name));
+    let file = saved_node(layout);
+    let path = format!("{NODES}/{}", state.node_name);
     if !file.exists() {
         let old = api::block_on(async { untyped::get(&api::local_client(layout, state)?, &path).await })?;
         write_private(&file, old.to_string().as_bytes())?;
@@ -58,7 +61,7 @@ pub fn convert(layout: &Layout, state: &State) -> Result<()> {
         let admin = api::local_client(layout, state)?;
         untyped::delete(&admin, &path).await?;
         match untyped::send(&admin, http::Method::POST, NODES, Some(&node)).await {
-            // The kubelet was faster.
+            // The kubelet has created the Node first.
             Err(error) if error.is_already_exists() => untyped::patch(&admin, &path, &node).await,
             created => created.map(drop).context(|| "create the Node"),
         }

@@ -1,4 +1,5 @@
-//! `keelson down`: ends the pods, and takes back what `up` made in the kernel, whether its process lives or was killed.
+//! Stops a cluster on this machine: ends the pods, and removes what `up` created in the kernel. This also works after
+//! the cluster's process was killed.
 
 use crate::host::api::block_on;
 use crate::host::kubeconfig::targets;
@@ -13,10 +14,10 @@ use keelson_stdx::failure::Result;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-/// How much time pods get.
+/// How much time pods get to terminate.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
-    /// Their hooks and grace periods.
+    /// Pods get their preStop hooks and grace periods.
     Graceful,
     Now,
 }
@@ -46,14 +47,15 @@ pub fn stop_process(layout: &Layout) -> Result<()> {
     end_process(layout)
 }
 
-/// Kills a process that does not answer, since it would not stop in good order either. That costs no acknowledged write.
+/// Kills the cluster's process if it does not respond, because it would not shut down cleanly either. No acknowledged
+/// write is lost.
 pub fn kill_if_hung(layout: &Layout) -> Result<()> {
     let Some(pid) = lock::holder(layout)?.filter(|_| control::ask(layout).is_err()) else {
         return Ok(());
     };
     println!("killing the cluster's process, which does not answer");
     containerd::end(pid, Duration::ZERO)?;
-    // It would start the process again in a moment.
+    // systemd would start the process again in a moment.
     systemd::stop(&layout.name)
 }
 
@@ -65,7 +67,7 @@ pub fn end_process(layout: &Layout) -> Result<()> {
     containerd::end(pid, PROCESS_TIMEOUT)
 }
 
-/// Ends the pods. No kubelet may run. What is left afterwards, [`teardown`] kills.
+/// Ends the pods. The kubelet must not be running. [`teardown`] kills whatever is left.
 pub fn stop_pods(layout: &Layout, state: Option<&State>, pace: Pace) {
     if containerd::running(layout).is_none() && containerd::shims(layout).is_empty() {
         return;
@@ -104,7 +106,7 @@ pub fn teardown(layout: &Layout) -> Result<()> {
     }
     containerd::stop(layout)?;
     if let Some(group) = daemon.and_then(rustix::process::Pid::from_raw) {
-        // CNI plugins that are still at work. Usually there are none, and this fails.
+        // Kill the CNI plugins that are still running. Usually there are none, and the call fails.
         let _ = rustix::process::kill_process_group(group, rustix::process::Signal::KILL);
     }
     network::remove_pod_links(layout);
@@ -132,6 +134,6 @@ pub fn purge(layout: &Layout, state: Option<&State>, asked: Asked) -> Result<()>
     delete::cluster(layout, asked)
 }
 
-/// What a machine whose Node was deleted is told.
+/// The message for a machine whose Node was deleted.
 pub const REMOVED: &str = "this machine's Node was deleted, so it has stopped; its data is kept. The line of `keelson token \
      create` (with --master for a master) brings it back, and `keelson down --purge` deletes it";

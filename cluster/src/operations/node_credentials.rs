@@ -7,7 +7,7 @@ use crate::state::pki::{Pair, Pki};
 use keelson_kubelet::credentials::{ClientSettings, ServingCertificate};
 use keelson_stdx::failure::Result;
 
-/// Where the client certificate is kept.
+/// Returns where the client certificate is kept, and how it is renewed.
 pub fn settings(layout: &Layout, state: &State) -> ClientSettings {
     ClientSettings {
         node_name: state.node_name.clone(),
@@ -15,21 +15,22 @@ pub fn settings(layout: &Layout, state: &State) -> ClientSettings {
         bootstrap_kubeconfig: None,
         cert_dir: layout.pki(),
         rotate: true,
-        // A proxy in the environment is for images. The masters are reached directly.
+        // A proxy in the environment is for images. The control-plane nodes are reached directly.
         uses_proxies: false,
     }
 }
 
-/// A client of the master at `HOST:PORT` with the node's certificate, for a command while no balancer runs.
+/// Returns a client of the API server at `HOST:PORT` with the node's certificate. It does not need the API balancer.
 pub fn direct_client(layout: &Layout, server: &str) -> Result<keelson_client::Client> {
-    let (cert, key) = (client_file(layout), client_file(layout));
+    let cert = client_file(layout);
+    let key = client_file(layout);
     crate::host::api::client_of(
         server,
         &crate::host::api::credentials(Pki::of(layout).ca(), Pair { cert, key }),
     )
 }
 
-/// The certificate of a worker's kubelet port.
+/// Returns the serving certificate of a worker's kubelet.
 pub fn serving(layout: &Layout, state: &State) -> ServingCertificate {
     let names = state
         .node_ips

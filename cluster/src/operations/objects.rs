@@ -1,4 +1,4 @@
-//! Objects that this composition needs beside upstream's bootstrap ones: a few roles.
+//! Creates and updates the API objects that Keelson needs beside upstream's bootstrap objects, such as roles.
 
 use keelson_client::api::Object;
 use keelson_client::{Api, Client, untyped};
@@ -18,7 +18,7 @@ pub async fn set(client: &Client, collection: &str, object: Value) -> Result<()>
     change(client, collection, object).await.map(drop)
 }
 
-/// Like [`set`]. Returns whether it had to write.
+/// Does what [`set`] does, and returns whether it had to write.
 async fn change(client: &Client, collection: &str, object: Value) -> Result<bool> {
     let path = format!("{collection}/{}", meta::name(&object));
     loop {
@@ -39,7 +39,7 @@ async fn change(client: &Client, collection: &str, object: Value) -> Result<bool
             .json::<Value>(method, target, Some(body.to_string().into()))
             .await
         {
-            // Another master wrote it meanwhile.
+            // Another control-plane node wrote it meanwhile.
             Err(e) if e.is_already_exists() || e.is_conflict() => {}
             written => return written.map(|_| true).context(|| format!("write {path}")),
         }
@@ -47,7 +47,7 @@ async fn change(client: &Client, collection: &str, object: Value) -> Result<bool
 }
 
 /// Creates or updates a ClusterRole, and binds it to `subject`. The authorizer learns of that a moment later, so this
-/// waits until the last rule is in force.
+/// waits until the last rule takes effect.
 pub async fn grant(admin: &Client, role: Value, subject: Value) -> Result<()> {
     use keelson_machinery::tree::{items, text};
     let user = match subject["namespace"].as_str() {
@@ -55,7 +55,8 @@ pub async fn grant(admin: &Client, role: Value, subject: Value) -> Result<()> {
         None => text(&subject["name"]).to_owned(),
     };
     let name = text(&role["metadata"]["name"]);
-    let (roles, bindings) = (format!("{RBAC}/clusterroles"), format!("{RBAC}/clusterrolebindings"));
+    let roles = format!("{RBAC}/clusterroles");
+    let bindings = format!("{RBAC}/clusterrolebindings");
     let written = tokio::try_join!(
         change(admin, &roles, role.clone()),
         change(admin, &bindings, binding(name, name, subject))
@@ -70,14 +71,14 @@ pub async fn grant(admin: &Client, role: Value, subject: Value) -> Result<()> {
         "group": rule["apiGroups"][0], "resource": resource, "subresource": subresource, "verb": rule["verbs"][0],
     }}});
     for _ in 0..GRANT_CHECKS_MAX {
-        let answer = untyped::send(
+        let response = untyped::send(
             admin,
             http::Method::POST,
             "/apis/authorization.k8s.io/v1/subjectaccessreviews",
             Some(&review),
         )
         .await;
-        if answer.context(|| format!("check role {name}"))?["status"]["allowed"] == true {
+        if response.context(|| format!("check role {name}"))?["status"]["allowed"] == true {
             return Ok(());
         }
         tokio::time::sleep(GRANT_CHECK).await;
@@ -90,7 +91,7 @@ pub async fn grant(admin: &Client, role: Value, subject: Value) -> Result<()> {
 pub async fn create<K: Object>(api: Api<K>, object: Value) -> Result<()> {
     let typed: K = keelson_client::json::from_value(object).context(|| "build an object of the cluster's own")?;
     let name = typed.metadata().name.clone().unwrap_or_default();
-    // Asked first: creating the Service again would fail on its address, which it holds itself.
+    // The object is read first, because creating a Service again would fail on the address that it holds itself.
     let there = api
         .get_opt(&name)
         .await
@@ -107,7 +108,7 @@ pub async fn create<K: Object>(api: Api<K>, object: Value) -> Result<()> {
     }
 }
 
-/// A ClusterRoleBinding with one subject.
+/// Returns a ClusterRoleBinding with one subject.
 pub fn binding(name: &str, role: &str, subject: Value) -> Value {
     json!({
         "metadata": {"name": name},
@@ -116,7 +117,7 @@ pub fn binding(name: &str, role: &str, subject: Value) -> Value {
     })
 }
 
-/// A rule of a role, for one resource.
+/// Returns a rule of a role, for one resource.
 pub fn rule(group: &str, resource: &str, verbs: &[&str]) -> Value {
     json!({"apiGroups": [group], "resources": [resource], "verbs": verbs})
 }

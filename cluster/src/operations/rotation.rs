@@ -1,7 +1,9 @@
-//! `keelson certificate` and `keelson secrets-encrypt`. A rotation is a few steps, each of which all machines finish before
-//! the next. The cluster works between any two, and the same command goes on after an interruption.
+//! Rotates the cluster's CA, or the key that encrypts Secrets.
+//!
+//! A rotation has a few steps, and all machines finish each step before the next begins. The cluster works between any
+//! two steps. After an interruption, the same command continues the rotation.
 
-use super::rollout::Fleet;
+use super::rollout::Rollout;
 use super::rollout::command::Action;
 use crate::state::pki::keyring::{self, Keyring, Rotation};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -11,36 +13,37 @@ use serde_json::Value;
 
 const WORKERS_AT_ONCE: usize = 32;
 
+/// A rotation in progress.
 pub struct KeyRotation {
-    fleet: Fleet,
+    rollout: Rollout,
     keyring: Keyring,
-    /// The ConfigMap, as it was last read or written.
+    /// The keyring's ConfigMap, as it was last read or written.
     map: Value,
 }
 
 impl KeyRotation {
     pub async fn begin(cluster_name: &str) -> Result<KeyRotation> {
-        let fleet = Fleet::open(cluster_name)?;
-        let map = keyring::published(&fleet.client()?).await?;
+        let rollout = Rollout::open(cluster_name)?;
+        let map = keyring::published(&rollout.client()?).await?;
         Ok(KeyRotation {
-            keyring: Keyring::latest(&fleet.layout, &map)?,
-            fleet,
+            keyring: Keyring::latest(&rollout.layout, &map)?,
+            rollout,
             map,
         })
     }
 
     async fn step(&mut self, title: &str, with_workers: bool) -> Result<()> {
-        let machines = self.fleet.machines(with_workers).await?;
+        let machines = self.rollout.machines(with_workers).await?;
         println!("{title}");
         self.keyring
-            .publish(&self.fleet.client()?, &self.fleet.layout, &mut self.map)
+            .publish(&self.rollout.client()?, &self.rollout.layout, &mut self.map)
             .await?;
-        let done = self.fleet.order(&machines, &Action::Keys, WORKERS_AT_ONCE).await;
+        let done = self.rollout.run(&machines, &Action::Keys, WORKERS_AT_ONCE).await;
         done.map_err(|error| Failure::new(format!("{error}. The rotation is not finished: run the command again")))
     }
 
     pub async fn rotate_secret_key(mut self) -> Result<()> {
-        if !self.fleet.state.cluster.options.secrets_encryption {
+        if !self.rollout.state.cluster.options.secrets_encryption {
             return Err(Failure::new(
                 "there is no key to rotate: `keelson up --secrets-encryption` creates one",
             ));
@@ -57,24 +60,21 @@ impl KeyRotation {
 
     pub async fn rotate_ca(mut self, keep_old: bool) -> Result<()> {
         let is_new = matches!(self.keyring.rotation, None | Some(Rotation::Done { .. }));
-        if let Some(name) = self
-            .fleet
-            .machines(true)
-            .await?
-            .foreign
-            .first()
-            .filter(|_| is_new && !keep_old)
+        let machines = self.rollout.machines(true).await?;
+        if is_new
+            && !keep_old
+            && let Some(name) = machines.foreign.first()
         {
             return Err(Failure::new(format!(
                 "node {name:?} runs another kubelet: pass --keep-old, give it the new CA and a certificate, then run this again"
             )));
         }
         if is_new {
-            self.keyring.rotate_ca(&self.fleet.layout)?;
+            self.keyring.rotate_ca(&self.rollout.layout)?;
         }
         if matches!(self.keyring.rotation, Some(Rotation::Trusted { .. })) {
             self.step("1 of 3: all machines trust the new CA too", true).await?;
-            self.keyring.rotate_ca(&self.fleet.layout)?;
+            self.keyring.rotate_ca(&self.rollout.layout)?;
         }
         self.step("2 of 3: they get certificates from it", true).await?;
         if keep_old {
@@ -83,7 +83,7 @@ impl KeyRotation {
             );
             return Ok(());
         }
-        self.keyring.rotate_ca(&self.fleet.layout)?;
+        self.keyring.rotate_ca(&self.rollout.layout)?;
         self.step("3 of 3: they drop the old CA", true).await?;
         println!(
             "the CA is new. Earlier kubeconfigs and join lines are void; `keelson kubeconfig` prints a new one. Make a backup now"

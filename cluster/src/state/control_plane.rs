@@ -1,4 +1,5 @@
-//! The file `masters.json`. A master that has always been alone has none.
+//! The file `masters.json`, in which a control-plane node records the others. A node that has always been alone has
+//! none.
 
 use super::State;
 use super::layout::Layout;
@@ -8,16 +9,16 @@ use serde::{Deserialize, Serialize};
 use std::net::{SocketAddr, TcpListener};
 
 const FILE: &str = "masters.json";
-/// etcd's. If it is taken, the next free one of `PEER_PORTS` is used.
+/// The usual peer port, which is etcd's. If it is taken, the next free one of `PEER_PORTS` is used.
 pub const PEER_PORT: u16 = 2380;
 const PEER_PORTS: u16 = 100;
 
-/// What a master must know of the others before its datastore runs.
+/// What a control-plane node must know of the others before its datastore runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Record {
     pub peer_port: u16,
-    /// The UID of the Node that this master joined as.
+    /// The UID of the Node that this control-plane node joined as.
     pub node_uid: String,
     /// The roster as last seen.
     pub masters: Vec<Entry>,
@@ -25,18 +26,18 @@ pub struct Record {
     pub pending: Option<Pending>,
 }
 
-/// A change of the datastore cluster that this master belongs to.
+/// A change of the datastore cluster that this control-plane node belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Pending {
     /// Become a new member of this cluster.
     Join { cluster_id: u64 },
-    /// Found this cluster from the local data.
+    /// Create this cluster from the local data.
     Recover { cluster_id: u64 },
 }
 
 impl Record {
-    /// A record with a peer port that is free now.
+    /// Returns a record with a peer port that is free now.
     pub fn new(state: &State) -> Result<Record> {
         let own = [state.api_port, state.etcd_port, state.kubelet_port];
         let is_free = |port: &u16| !own.contains(port) && TcpListener::bind((state.any_ip(), *port)).is_ok();
@@ -78,7 +79,7 @@ impl Record {
         write_private(&layout.data.join(FILE), &bytes)
     }
 
-    /// The masters but this one.
+    /// Returns the control-plane nodes other than this one.
     pub fn others(&self, state: &State) -> Vec<Entry> {
         self.masters
             .iter()
@@ -87,7 +88,7 @@ impl Record {
             .collect()
     }
 
-    /// This master's entry in the roster.
+    /// Returns this node's entry in the roster.
     pub fn entry(&self, state: &State, cluster_id: u64, member_id: u64) -> Entry {
         Entry {
             cluster_id,
@@ -100,14 +101,14 @@ impl Record {
     }
 }
 
-/// One master.
+/// One control-plane node in the roster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Entry {
     pub cluster_id: u64,
     pub member_id: u64,
     pub node: String,
-    /// The master is removed when its Node no longer has this UID.
+    /// The UID of its Node. The member is removed when the Node no longer has this UID.
     pub node_uid: String,
     pub peer: SocketAddr,
     pub api: SocketAddr,
@@ -119,29 +120,29 @@ impl Entry {
     }
 }
 
-/// Whether this machine is one of several masters.
+/// Returns whether this machine is one of several control-plane nodes.
 pub fn has_others(layout: &Layout, state: &State) -> Result<bool> {
     Ok(Record::load(layout)?.is_some_and(|record| !record.others(state).is_empty()))
 }
 
-/// Whether this master has, or had, others. The record may be damaged.
+/// Returns whether there are, or were, other control-plane nodes. The record may be damaged.
 pub fn has_record(layout: &Layout) -> bool {
     Record::exists(layout)
 }
 
-/// Whether other masters are there to mend this one, as far as the record tells.
+/// Returns whether the record names other control-plane nodes that could repair this one.
 pub fn has_record_of_others(layout: &Layout) -> bool {
     Record::load(layout).map_or(true, |record| {
         record.is_some_and(|record| record.masters.len() > 1 || record.pending.is_some())
     })
 }
 
-/// Whether a join or a recovery is under way, during which the datastore's folder may be incomplete.
+/// Returns whether a join or a recovery is in progress. The datastore's directory may then be incomplete.
 pub fn is_changing(layout: &Layout) -> Result<bool> {
     Ok(Record::load(layout)?.is_some_and(|record| record.pending.is_some()))
 }
 
-/// The port for other masters, or the usual one while none is chosen. The datastore's start reports a damaged record.
+/// Returns the peer port, or the usual one if none is chosen yet. The datastore's start reports a damaged record.
 pub fn peer_port(layout: &Layout) -> u16 {
     let record = Record::load(layout).ok().flatten();
     record.map_or(PEER_PORT, |record| record.peer_port)

@@ -44,12 +44,12 @@ impl Schedule {
         }
     }
 
-    /// How many are kept.
+    /// Returns how many snapshots are kept.
     pub fn retention(self) -> u16 {
         self.retention.unwrap_or(RETENTION)
     }
 
-    /// `None` if snapshots are turned off.
+    /// Returns the time between snapshots, or `None` if they are turned off.
     pub fn interval(self) -> Option<Duration> {
         let interval = self
             .interval_seconds
@@ -58,22 +58,22 @@ impl Schedule {
     }
 }
 
-/// The latest of the scheduled snapshots.
+/// Returns the latest scheduled snapshot.
 pub fn newest_snapshot(layout: &Layout) -> Option<PathBuf> {
     list(&layout.data.join("snapshots")).ok()?.pop()
 }
 
-/// The scheduled snapshots, oldest first.
-pub fn list(folder: &Path) -> io::Result<Vec<PathBuf>> {
+/// Returns the scheduled snapshots, oldest first.
+pub fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
-    if folder.try_exists()? {
-        for entry in fs::read_dir(folder)? {
+    if directory.try_exists()? {
+        for entry in fs::read_dir(directory)? {
             let name = entry?.file_name();
             if name
                 .to_str()
                 .is_some_and(|name| name.starts_with(PREFIX) && name.ends_with("Z.db"))
             {
-                paths.push(folder.join(name));
+                paths.push(directory.join(name));
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The token on the command line: upstream's bootstrap token, and the hash of the cluster's CA.
+//! The join token: upstream's bootstrap token, with the hash of the cluster's CA.
 
 use super::Role;
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -10,14 +10,14 @@ const ID_LEN: usize = 6;
 const SECRET_LEN: usize = 16;
 const PIN_LEN: usize = 64;
 
-/// Written as `ID.SECRET.PIN`, or `ID.SECRET.PIN.KEY` for a master.
+/// A join token. It is written as `ID.SECRET.PIN`, or as `ID.SECRET.PIN.KEY` for a control-plane node.
 #[derive(Clone)]
 pub struct Token {
     pub id: String,
     pub secret: String,
-    /// See [`pin`].
+    /// The hash of the cluster's CA, as [`pin`] computes it.
     pub pin: String,
-    /// Opens the keys that masters share.
+    /// The key that decrypts what control-plane nodes share.
     pub key: Option<String>,
 }
 
@@ -25,20 +25,20 @@ fn is_part(text: &str, len: usize) -> bool {
     text.len() == len && text.bytes().all(|b| ALPHABET.contains(&b))
 }
 
-/// The id in a token, or an id by itself.
+/// Returns the id of a token, which may be given whole or as its id alone.
 pub fn id_of(text: &str) -> Result<&str> {
     let id = text.split('.').next().filter(|id| is_part(id, ID_LEN));
     id.ok_or_else(|| Failure::new("a token's id is six letters or digits: `keelson token list` shows them"))
 }
 
-/// The SHA-256 of the CA's public key in hex, as kubeadm's `--discovery-token-ca-cert-hash` has it. Of a bundle, it is
-/// that of all keys.
+/// Returns the SHA-256 of the CA's public key in hexadecimal, as in kubeadm's `--discovery-token-ca-cert-hash`. For a
+/// bundle, it covers all keys.
 pub fn pin(ca_pem: &[u8]) -> Result<String> {
     let all = keelson_pki::Certificate::all_from_pem(ca_pem).context(|| "read the cluster's CA")?;
-    let keys = Vec::from_iter(
-        all.iter()
-            .filter_map(|certificate| Some(certificate.public_key.as_ref()?.to_der())),
-    );
+    let keys: Vec<_> = all
+        .iter()
+        .filter_map(|certificate| Some(certificate.public_key.as_ref()?.to_der()))
+        .collect();
     // Any other block could be trusted without being pinned.
     if keys.is_empty() || keys.len() != keelson_pki::pem::blocks(ca_pem).len() {
         return Err(Failure::new("the cluster's CA must consist of certificates only"));
@@ -47,7 +47,7 @@ pub fn pin(ca_pem: &[u8]) -> Result<String> {
 }
 
 impl Token {
-    /// A random token for the cluster with this CA.
+    /// Generates a random token for the cluster with this CA.
     pub fn generate(ca_pem: &[u8]) -> Result<Token> {
         let random = |len| {
             (0..len)
@@ -63,7 +63,8 @@ impl Token {
         })
     }
 
-    /// The token for a secret that the user has chosen. Its signature is public, so each guess is made expensive.
+    /// Derives the token from a secret that the user has chosen. Its signature is public, so each guess is made
+    /// expensive.
     pub fn derive(id: &str, chosen: &str, ca_pem: &[u8]) -> Result<Token> {
         let pin = pin(ca_pem)?;
         let seed =
@@ -79,12 +80,12 @@ impl Token {
         })
     }
 
-    /// What a machine joins as with it.
+    /// Returns the role in which a machine joins with this token.
     pub fn role(&self) -> Role {
         if self.key.is_some() { Role::Master } else { Role::Worker }
     }
 
-    /// The error never repeats the text, which is a secret.
+    /// Parses a token. The error never repeats the text, which is a secret.
     pub fn parse(text: &str) -> Result<Token> {
         match text.trim().split('.').collect::<Vec<_>>()[..] {
             [id, secret, pin, ref key @ ..]
@@ -103,17 +104,17 @@ impl Token {
         }
     }
 
-    /// What the API server takes as a bearer token.
+    /// Returns the bearer token for the API server.
     pub fn bearer(&self) -> String {
         format!("{}.{}", self.id, self.secret)
     }
 
-    /// The key of this token's signature in cluster-info.
+    /// Returns the key of this token's signature in `cluster-info`.
     pub fn signature_key(&self) -> String {
         format!("jws-kubeconfig-{}", self.id)
     }
 
-    /// Whether `jws` is this token's detached HS256 signature of `content`.
+    /// Returns whether `jws` is this token's detached HS256 signature of `content`.
     pub fn signed(&self, content: &str, jws: &str) -> bool {
         keelson_jwt::detached(self.secret.as_bytes(), &self.id, content.as_bytes()).is_ok_and(|own| own == jws)
     }

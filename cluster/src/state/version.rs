@@ -1,4 +1,4 @@
-//! Which versions may follow each other, and which may run side by side.
+//! The rules for which versions may follow each other, and which may run side by side.
 
 use super::Role;
 use super::layout::Layout;
@@ -6,12 +6,12 @@ use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::{fmt, io};
 
-/// How many minor versions a worker may be behind a master.
+/// How many minor versions a worker may be behind a control-plane node.
 const WORKER_LAG_MAX: u64 = 3;
-/// In the data folder: the version that last became ready there.
+/// The file in the data directory that names the version that last became ready there.
 const FILE: &str = "version";
 
-/// Major, minor and patch version.
+/// A version of Keelson: major, minor and patch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version(u32, u32, u32);
 
@@ -34,7 +34,7 @@ impl fmt::Display for Version {
 }
 
 impl Version {
-    /// Whether this is 0 to `max` minor versions after `older`. A new major version counts as one.
+    /// Returns whether this is 0 to `max` minor versions after `older`. A new major version counts as one.
     fn follows(self, older: Version, max: u64) -> bool {
         match self.0.checked_sub(older.0) {
             Some(0) => self.1.checked_sub(older.1).is_some_and(|steps| u64::from(steps) <= max),
@@ -44,12 +44,12 @@ impl Version {
     }
 }
 
-/// The version of this program.
+/// Returns the version of this binary.
 pub fn own() -> Result<Version> {
     env!("CARGO_PKG_VERSION").parse()
 }
 
-/// Fails unless `program` may open what `data` has written.
+/// Fails unless version `program` may open the data that version `data` has written.
 pub fn check_data(data: Version, program: Version) -> Result<()> {
     if program.follows(data, 1) {
         return Ok(());
@@ -75,13 +75,13 @@ pub fn check_skew((role, new): (Role, Version), name: &str, (other_role, other):
     )))
 }
 
-/// Fails unless this program may open the machine's data.
+/// Fails unless this binary may open the machine's data.
 pub fn check_start(layout: &Layout) -> Result<()> {
     let checked = recorded(layout)?.map_or(Ok(()), |data| check_data(data, own()?));
     checked.context(|| layout.data.join(FILE).display().to_string())
 }
 
-/// Notes that the machine's data now belongs to this version.
+/// Records that the machine's data now belongs to this version.
 pub fn record(layout: &Layout) -> Result<()> {
     if recorded(layout)? == Some(own()?) {
         return Ok(());
@@ -110,7 +110,7 @@ fn recorded(layout: &Layout) -> Result<Option<Version>> {
     }
 }
 
-/// Replaces a damaged file, for a join, which has compared the versions itself.
+/// Replaces the file if it is damaged. The caller has compared the versions itself.
 pub fn replace_if_damaged(layout: &Layout) -> Result<()> {
     if recorded(layout).is_ok() {
         Ok(())

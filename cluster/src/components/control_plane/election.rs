@@ -1,4 +1,4 @@
-//! Tasks that run on one master at a time: under a Lease with several masters, and without one on a single master.
+//! Runs tasks on one control-plane node at a time: under a Lease if there are several nodes, and without one otherwise.
 
 use crate::components::Context;
 use crate::state::control_plane::Record;
@@ -13,31 +13,32 @@ use std::time::Duration;
 use tokio::sync::{RwLock, watch};
 use tokio_util::sync::CancellationToken;
 
-/// How long a stopping master tries to give its Leases back. Without a quorum it cannot.
+/// How long a stopping node tries to release its Leases. Without a quorum it cannot.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 type Task = dyn Fn(Leadership) -> BoxFuture<'static, Result<()>> + Send + Sync;
 
-/// What a master does while another holds a task's Lease.
+/// What a control-plane node does while another holds a task's Lease.
 #[derive(Clone, Copy)]
 pub enum Standby {
-    /// Nothing.
+    /// It does not run the task.
     Cold,
     /// It runs the task, which keeps its caches current: see [`LeaderElection::run_with_standby`].
     Warm,
 }
 
-/// The holder's name in Leases. A machine runs one process, so after a crash it may take its Leases back at once.
+/// Returns the holder's name in Leases. A machine runs one process, so after a crash it may take its Leases back at
+/// once.
 pub fn identity(node: &str) -> String {
     format!("{node}_keelson")
 }
 
-/// Whether this master's singletons need Leases.
+/// Tracks whether this node's singleton tasks need Leases.
 pub struct Elections {
     contested: watch::Sender<bool>,
-    /// Read by each task that runs without a Lease.
+    /// Each task that runs without a Lease holds this for reading.
     unopposed: RwLock<()>,
-    /// Read by each task that holds a Lease or waits for one.
+    /// Each task that holds a Lease, or waits for one, holds this for reading.
     candidates: RwLock<()>,
 }
 
@@ -56,12 +57,12 @@ impl Elections {
         drop(self.unopposed.write().await);
     }
 
-    /// This master is the only one again.
+    /// Stops requiring Leases, because this is the only control-plane node again.
     pub fn end(&self) {
         self.contested.send_replace(false);
     }
 
-    /// After the stop, returns when the Leases are given back. The API server must serve until then.
+    /// Waits, after the stop, until the Leases are released. The API server must serve until then.
     pub async fn released(&self) {
         if tokio::time::timeout(RELEASE_TIMEOUT, self.candidates.write())
             .await
@@ -81,7 +82,7 @@ impl Elections {
     ) -> Result<()> {
         let mut mode = self.contested.subscribe();
         while !stop.is_cancelled() {
-            // Taken before the mode is read, so that `begin` cannot miss this task.
+            // The lock is taken before the mode is read, so that `begin` cannot miss this task.
             let unopposed = self.unopposed.read().await;
             let contested = *mode.borrow_and_update();
             let round = stop.child_token();
@@ -124,8 +125,9 @@ impl Elections {
 }
 
 impl Context {
-    /// Keeps `task` running on one master of the cluster, under the Lease `lease` in `kube-system`. The task must end
-    /// when `Leadership::lost` is cancelled, and write through `Leadership::guard`. On a worker this does nothing.
+    /// Keeps `task` running on one control-plane node of the cluster, under the Lease `lease` in `kube-system`. The
+    /// task must end when `Leadership::lost` is cancelled, and write through `Leadership::guard`. On a worker this does
+    /// nothing.
     pub fn keep_on_one_master<Fut>(
         &self,
         name: &'static str,
@@ -142,7 +144,9 @@ impl Context {
         let Some(master) = self.master.clone() else { return };
         let election = LeaderElection::new("kube-system", lease, &identity(&self.state.node_name));
         self.supervisor.keep(name, move |stop| {
-            let (master, election, task) = (master.clone(), election.clone(), task.clone());
+            let master = master.clone();
+            let election = election.clone();
+            let task = task.clone();
             async move {
                 master
                     .elections
@@ -167,14 +171,14 @@ mod tests {
             run: dir.path().into(),
         });
         let no_server = Client::new(LoopbackTransport::transport(&watch::Sender::new(None), "t", &[]), "t");
-        let (tell, runs) = watch::channel(false);
+        let (running, runs) = watch::channel(false);
         let task = move |leading: Leadership| {
-            let tell = tell.clone();
+            let running = running.clone();
             async move {
-                tell.send_replace(true);
+                running.send_replace(true);
                 leading.lost().cancelled().await;
                 tokio::time::sleep(Duration::from_secs(5)).await;
-                tell.send_replace(false);
+                running.send_replace(false);
                 Ok(())
             }
             .boxed()

@@ -1,5 +1,5 @@
-//! What a master does beside its running datastore: it keeps its entry in the roster, and as the leader it makes the
-//! members follow the roster.
+//! Manages the datastore's membership while the datastore runs. Each control-plane node keeps its entry in the roster,
+//! and the leader makes the members match the roster.
 
 use super::{member, plan, withdraw};
 use crate::components::{Context, Master};
@@ -20,17 +20,17 @@ const SILENCE_CHECK: Duration = Duration::from_millis(250);
 /// A member that has missed heartbeats for this long counts as lost.
 const SILENT_AFTER: Duration = Duration::from_secs(2);
 
-/// The duties of one run of the datastore.
+/// Manages the membership during one run of the datastore.
 pub struct Manager<'a> {
     pub ctx: &'a Context,
     pub master: &'a Master,
     pub server: &'a Server,
-    /// `None` until somebody asks to join.
+    /// This node's record. It is `None` until another node requests to join.
     pub record: watch::Sender<Option<Record>>,
 }
 
 impl Manager<'_> {
-    /// Returns when the datastore must not go on.
+    /// Runs until the datastore must stop.
     pub async fn run(&self, stop: CancellationToken) -> Result<()> {
         tokio::select! {
             () = self.follow_roster(stop) => Ok(()),
@@ -43,7 +43,7 @@ impl Manager<'_> {
         self.server.membership().view().context(|| "read the members")
     }
 
-    /// Waits until there are other masters.
+    /// Waits until there are other control-plane nodes.
     async fn several(&self) -> Record {
         let mut record = self.record.subscribe();
         loop {
@@ -58,8 +58,8 @@ impl Manager<'_> {
     async fn follow_roster(&self, stop: CancellationToken) {
         let named = ListParams::fields(format!("metadata.name={}", roster::NAME));
         let informer = Informer::new(roster::api(&self.master.admin), named);
-        let (bell, mut changed) = watch::channel(());
-        informer.on_event(move |_| bell.send_replace(()));
+        let (notify, mut changed) = watch::channel(());
+        informer.on_event(move |_| notify.send_replace(()));
         let roster = informer.run(stop);
         roster.wait_synced().await;
         loop {
@@ -77,7 +77,7 @@ impl Manager<'_> {
         }
     }
 
-    /// Returns when the next round is due; `None` is at the next change of the roster.
+    /// Takes one step, and returns the time until the next. `None` means at the next change of the roster.
     async fn round(&self, entries: Option<Vec<Entry>>) -> Result<Option<Duration>> {
         let Context { layout, state, .. } = self.ctx;
         let admin = &self.master.admin;
@@ -87,9 +87,10 @@ impl Manager<'_> {
             None if entries.is_none() => return Ok(None),
             None => self.open_peer_port().await?,
         };
-        let (entries, view) = (entries.unwrap_or_default(), self.view()?);
+        let entries = entries.unwrap_or_default();
+        let view = self.view()?;
         let alone = view.members.iter().map(|m| m.id).eq([view.member_id]);
-        // The only master outlives the deletion of its Node.
+        // The only control-plane node outlives the deletion of its Node.
         if alone || record.node_uid.is_empty() {
             record.node_uid = roster::node_uid(admin, &state.node_name).await?.unwrap_or_default();
         }
@@ -151,13 +152,18 @@ impl Manager<'_> {
 
     async fn next_change(&self, view: &View, entries: &[Entry]) -> Result<Option<Change>> {
         let admin = &self.master.admin;
-        let (mut going, mut newcomer) = (BTreeSet::new(), None);
+        let mut going = BTreeSet::new();
+        let mut newcomer = None;
         for entry in entries {
-            let (id, peer_url) = (entry.member_id, entry.peer_url());
+            let id = entry.member_id;
+            let peer_url = entry.peer_url();
             let has_node = roster::node_uid(admin, &entry.node).await?.as_ref() == Some(&entry.node_uid);
             match view.members.iter().find(|m| m.id == id) {
                 Some(m) if !m.peer_urls.contains(&peer_url) => return Ok(Some(Change::SetPeerUrl { id, peer_url })),
-                Some(_) => going.extend((!has_node).then_some(id)),
+                Some(_) if has_node => {}
+                Some(_) => {
+                    going.insert(id);
+                }
                 None if has_node => {
                     newcomer = Some(Change::AddLearner {
                         id,
@@ -178,18 +184,21 @@ impl Manager<'_> {
         Ok(plan::next(view.member_id, &members).or(newcomer))
     }
 
-    /// Takes lost masters out of Service `kubernetes`. Their own leases would be late, since every election of the
-    /// datastore starts them anew.
+    /// Removes lost control-plane nodes from Service `kubernetes`. Their leases would expire too late, because every
+    /// election of the datastore renews them.
     async fn withdraw_silent(&self) -> Result<()> {
-        let (mut followed, mut withdrawn) = (Instant::now(), BTreeSet::new());
+        let mut followed = Instant::now();
+        let mut withdrawn = BTreeSet::new();
         loop {
             sleep(SILENCE_CHECK).await;
-            let (record, view) = (self.several().await, self.view()?);
+            let record = self.several().await;
+            let view = self.view()?;
             if view.leader != Some(view.member_id) {
-                (followed, withdrawn) = (Instant::now(), BTreeSet::new());
+                followed = Instant::now();
+                withdrawn.clear();
                 continue;
             }
-            // One that has never answered this leader was probably silent during the election too.
+            // A member that has never responded to this leader was probably silent during the election too.
             let never = followed.elapsed() + SILENT_AFTER / 2;
             let silent = view
                 .members
@@ -202,19 +211,22 @@ impl Manager<'_> {
                     continue;
                 }
                 match withdraw::endpoint(&self.server.kv(), lost).await {
-                    Ok(()) => withdrawn.extend([lost.member_id]),
+                    Ok(()) => {
+                        withdrawn.insert(lost.member_id);
+                    }
                     Err(error) => tracing::warn!(%error, "withdraw a silent master"),
                 }
             }
         }
     }
 
-    /// Fails when `keelson recover` has run here, or on a master that is out of touch. It also passes on the addresses
-    /// that `keelson reconnect` has named.
+    /// Fails when `keelson recover` has run here, or on a control-plane node that is out of contact. It also passes the
+    /// addresses from `keelson reconnect` to the datastore.
     async fn watch_for_recovery(&self) -> Result<()> {
         loop {
             sleep(ROUND).await;
-            let (mut record, view) = (self.several().await, self.view()?);
+            let mut record = self.several().await;
+            let view = self.view()?;
             if crate::state::control_plane::is_changing(&self.ctx.layout).unwrap_or(false) {
                 return Err(Failure::new("stopped for `keelson recover`"));
             }
@@ -223,8 +235,8 @@ impl Manager<'_> {
             let urls = moved.map(|master| (master.member_id, master.peer_url()));
             self.server.membership().also_call_at(urls.collect());
             absent.retain(|e| !view.members.iter().any(|m| m.id == e.member_id && m.reachable));
-            let answers = peers::ask_all(absent, &self.ctx.keys).await;
-            if member::follow_recovery(self.ctx, &mut record, &answers, view.cluster_id)? {
+            let responses = peers::query_all(absent, &self.ctx.keys).await;
+            if member::follow_recovery(self.ctx, &mut record, &responses, view.cluster_id)? {
                 return Err(Failure::new(
                     "the cluster was recovered without this master, which joins it again",
                 ));

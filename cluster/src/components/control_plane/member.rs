@@ -1,10 +1,10 @@
-//! Starts a master's member of the datastore, after the join or recovery that its record asks for.
+//! Starts this node's member of the datastore, after the join or recovery that its record calls for.
 
 use super::manage::Manager;
 use super::tls;
 use crate::components::datastore::NAME;
 use crate::components::{Context, Exit, Master};
-use crate::operations::membership::peers::{self, Answer};
+use crate::operations::membership::peers::{self, PeerStatus};
 use crate::operations::membership::{reconnect, roster};
 use crate::state::control_plane::{Entry, Pending, Record};
 use crate::state::data::delete;
@@ -17,11 +17,11 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// Added to the revision at a recovery: more than the lost masters can have been ahead.
+/// How much a recovery raises the revision. It is more than the lost members can have been ahead.
 const REVISION_BUMP: u64 = 1_000_000_000;
 const ENROL_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How this member calls others and, if it has a record, is called.
+/// Returns the options for calling other members and, if there is a record, for being called.
 pub fn peers(ctx: &Context, record: Option<&Record>) -> Result<Peers> {
     let mut peers = Peers {
         client_tls: Some(tls::client(ctx)?),
@@ -35,7 +35,7 @@ pub fn peers(ctx: &Context, record: Option<&Record>) -> Result<Peers> {
     Ok(peers)
 }
 
-/// Starts the member. It asks the other masters first whether the cluster was recovered without it.
+/// Starts the member. It queries the other control-plane nodes first whether the cluster was recovered without it.
 pub async fn start(ctx: &Context, master: &Master, mut options: Options) -> Result<Server> {
     let record = Record::load(&ctx.layout)?;
     options.peers = peers(ctx, record.as_ref())?;
@@ -45,7 +45,8 @@ pub async fn start(ctx: &Context, master: &Master, mut options: Options) -> Resu
         None if ctx.state.joined.is_some() && ids(&options.data_dir)?.is_none() => return Err(lost(ctx)),
         None => {}
     }
-    // The folder may have changed since the process started. After a failure of the datastore it is looked at again.
+    // The directory may have changed since the process started, so it is checked again after a failure of the
+    // datastore.
     if master.members.borrow().is_some() {
         let layout = ctx.layout.clone();
         let checked = tokio::task::spawn_blocking(move || store::check(&layout)).await;
@@ -62,7 +63,7 @@ pub async fn start(ctx: &Context, master: &Master, mut options: Options) -> Resu
     Ok(server)
 }
 
-/// Runs beside the member until `stop`, or until it must not go on.
+/// Manages the membership until `stop`, or until the member must stop.
 pub async fn attend(ctx: &Context, master: &Master, server: &Server, stop: &CancellationToken) -> Result<()> {
     let record = watch::Sender::new(Record::load(&ctx.layout)?);
     let manager = Manager {
@@ -100,7 +101,7 @@ fn removed(ctx: &Context) -> Failure {
     Failure::new("this master was removed from the cluster")
 }
 
-/// An empty folder would become a second, empty cluster with the same keys.
+/// Returns the error for a lost datastore. An empty directory would become a second, empty cluster with the same keys.
 fn lost(ctx: &Context) -> Failure {
     store::damaged(&ctx.layout, "it has no identity.json")
 }
@@ -110,15 +111,15 @@ async fn settle(ctx: &Context, mut record: Record, options: &Options) -> Result<
         Some(Pending::Join { cluster_id } | Pending::Recover { cluster_id }) => cluster_id,
         None => ids(&options.data_dir)?.ok_or_else(|| lost(ctx))?.0,
     };
-    let answers = peers::ask_all(reconnect::others(&ctx.layout, &record, &ctx.state), &ctx.keys).await;
-    follow_recovery(ctx, &mut record, &answers, own)?;
+    let responses = peers::query_all(reconnect::others(&ctx.layout, &record, &ctx.state), &ctx.keys).await;
+    follow_recovery(ctx, &mut record, &responses, own)?;
     match record.pending.take() {
         None => return Ok(()),
         Some(Pending::Recover { cluster_id }) => recover(options, cluster_id).await?,
         Some(Pending::Join { cluster_id }) => {
-            let is_member = |answer: &Result<Answer>| answer.as_ref().is_ok_and(|a| a.cluster_id == cluster_id);
-            let members: Vec<_> = answers.iter().filter(|(_, answer)| is_member(answer)).collect();
-            // By chance: the next attempt may find one whose API server is up.
+            let is_member = |response: &Result<PeerStatus>| response.as_ref().is_ok_and(|a| a.cluster_id == cluster_id);
+            let members: Vec<_> = responses.iter().filter(|(_, response)| is_member(response)).collect();
+            // The member is chosen at random, so that the next attempt may find one whose API server is up.
             let via = rand::seq::IndexedRandom::choose(&members[..], &mut rand::rng());
             let (via, _) = via.ok_or_else(|| Failure::new("none of the masters to join answers"))?;
             let enrolled = tokio::time::timeout(ENROL_TIMEOUT, enrol(ctx, &record, via, cluster_id)).await;
@@ -128,14 +129,14 @@ async fn settle(ctx: &Context, mut record: Record, options: &Options) -> Result<
     record.save(&ctx.layout)
 }
 
-/// If an answer tells of a recovery, records that this master must join the new cluster, and returns true.
+/// If a response shows a recovery, records that this node must join the new cluster, and returns true.
 pub fn follow_recovery(
     ctx: &Context,
     record: &mut Record,
-    answers: &[(Entry, Result<Answer>)],
+    responses: &[(Entry, Result<PeerStatus>)],
     own: u64,
 ) -> Result<bool> {
-    let Some((witness, cluster_id)) = peers::successor(answers, own) else {
+    let Some((witness, cluster_id)) = peers::successor(responses, own) else {
         return Ok(false);
     };
     tracing::warn!(witness = witness.node, "the cluster was recovered without this master");
@@ -162,7 +163,7 @@ async fn enrol(ctx: &Context, record: &Record, via: &Entry, cluster_id: u64) -> 
     };
     let own = record.entry(&ctx.state, cluster_id, member_id);
     for mut earlier in roster::read(&admin).await? {
-        // The member that this machine has lost. The leader removes one whose Node it does not find.
+        // This is the member that this machine has lost. The leader removes a member whose Node it does not find.
         if earlier.node == own.node && earlier.member_id != member_id && !earlier.node_uid.is_empty() {
             earlier.node_uid.clear();
             roster::set(&admin, earlier.member_id, Some(&earlier)).await?;
@@ -173,7 +174,8 @@ async fn enrol(ctx: &Context, record: &Record, via: &Entry, cluster_id: u64) -> 
 }
 
 async fn recover(options: &Options, cluster_id: u64) -> Result<()> {
-    let (store, new) = (&options.data_dir, store::neighbour(&options.data_dir, "recovered"));
+    let store = &options.data_dir;
+    let new = store::neighbour(&options.data_dir, "recovered");
     let old = match ids(store)? {
         Some((id, _)) if id == cluster_id => return Ok(()),
         Some((old, _)) => {
@@ -181,7 +183,7 @@ async fn recover(options: &Options, cluster_id: u64) -> Result<()> {
             let recovered = archive::recover(options, new.clone(), cluster_id, REVISION_BUMP).await;
             recovered.context(|| "recover the datastore").map(|_| old)?
         }
-        // The last attempt ended amid the moves.
+        // The last attempt was interrupted while it moved the files.
         None if ids(&new)?.is_some() => cluster_id,
         None => return Err(Failure::new(format!("{} holds no data to recover", store.display()))),
     };

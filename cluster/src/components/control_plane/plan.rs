@@ -1,8 +1,8 @@
-//! Who votes and who goes: the leader's next change of the members.
+//! Decides the leader's next change of the membership: who votes, and who is removed.
 
 use keelson_kvstore::membership::Change;
 
-/// Further masters stay learners, and take the vote of one that is removed.
+/// The largest number of voters. Further members stay learners, and replace a voter that is removed.
 const VOTERS_MAX: usize = 5;
 
 /// What the leader knows of a member.
@@ -10,13 +10,13 @@ const VOTERS_MAX: usize = 5;
 pub struct Member {
     pub id: u64,
     pub votes: bool,
-    /// It answers and has caught up.
+    /// Whether it responds and has caught up.
     pub ready: bool,
-    /// Its Node was deleted.
+    /// Whether its Node was deleted.
     pub going: bool,
 }
 
-/// The next step, or `None` if there is nothing to do or nothing safe.
+/// Returns the next change, or `None` if none is needed or none is safe.
 pub fn next(leader: u64, members: &[Member]) -> Option<Change> {
     if let Some(learner) = members.iter().find(|m| m.going && !m.votes) {
         return Some(Change::Remove(learner.id));
@@ -35,7 +35,8 @@ pub fn next(leader: u64, members: &[Member]) -> Option<Change> {
             Change::SetVoters(vec![leader, heir.id])
         });
     }
-    // An even number bears no more losses than the odd one below it, and has more machines to lose.
+    // An even number of voters tolerates no more failures than the odd number below it, and has more machines that can
+    // fail.
     wanted.truncate(((wanted.len() - 1) | 1).min(VOTERS_MAX));
     let unchanged = wanted.iter().all(|m| m.votes) && wanted.len() == members.iter().filter(|m| m.votes).count();
     let has_quorum = wanted.iter().filter(|m| m.ready).count() > wanted.len() / 2;

@@ -1,9 +1,9 @@
-//! The masters in `keelson status`.
+//! Reports the datastore's members for `keelson status`.
 
 use crate::components::Master;
 use crate::host::control::Member;
 
-/// Sorted by name. Empty on a worker, and while the datastore does not run.
+/// Returns the members, sorted by name. There are none on a worker, or while the datastore is not running.
 pub fn members(master: Option<&Master>) -> Vec<Member> {
     let view = master
         .and_then(|m| m.members.borrow().as_ref()?.view().ok())

@@ -1,7 +1,7 @@
-//! Mutual TLS of the datastore, for clients and between members.
+//! Configures the datastore's mutual TLS, for clients and between members.
 //!
-//! Only masters hold certificates of the datastore's CA, and members name each other by id in every message. A
-//! member's certificate is therefore not tied to its address, which may change.
+//! Only control-plane nodes hold certificates from the datastore's CA, and members name each other by id in every
+//! message. A member's certificate is therefore not tied to its address, which may change.
 
 use crate::components::Context;
 use crate::operations::membership::peers::PEER_NAME;
@@ -18,7 +18,7 @@ fn files(ctx: &Context) -> Result<(IdentitySource, Roots)> {
     ))
 }
 
-/// For the client port and the peer port.
+/// Returns the configuration of the client port and the peer port.
 pub fn server(ctx: &Context) -> Result<Arc<ServerConfig>> {
     let (identity, roots) = files(ctx)?;
     let check = Clients::Require(Arc::new(move |chain, _| {
@@ -27,7 +27,8 @@ pub fn server(ctx: &Context) -> Result<Arc<ServerConfig>> {
     Ok(tls::server_config(&ctx.state.cluster.tls_policy()?, identity, check))
 }
 
-/// For calling other members. It offers everything, because masters get a new policy one after the other.
+/// Returns the configuration for calling other members. It offers every version and suite, because the nodes get a new
+/// policy one after the other.
 pub fn client(ctx: &Context) -> Result<Arc<ClientConfig>> {
     let (identity, roots) = files(ctx)?;
     let usual = tls::trust(roots.into());

@@ -1,4 +1,4 @@
-//! Takes away what a lost or removed master holds, so that nobody waits for it to expire.
+//! Releases what a lost or removed control-plane node holds, so that nobody waits for it to expire.
 
 use crate::state::control_plane::Entry;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -7,7 +7,7 @@ use keelson_kvstore::Kv;
 use keelson_proto::etcdserverpb::DeleteRangeRequest;
 use keelson_stdx::failure::{Context, Result};
 
-/// Takes the master out of Service `kubernetes`. An API server that is alive puts its key back.
+/// Removes the node from Service `kubernetes`. An API server that is alive adds itself again.
 pub async fn endpoint(store: &Kv, master: &Entry) -> Result<()> {
     let request = DeleteRangeRequest {
         key: format!("/registry/masterleases/{}", master.api.ip()).into(),
@@ -19,7 +19,8 @@ pub async fn endpoint(store: &Kv, master: &Entry) -> Result<()> {
         .context(|| format!("take {} out of Service kubernetes", master.node))
 }
 
-/// Releases the Leases of its singletons. That is safe only once it is no member, and therefore cannot write.
+/// Releases the Leases that the node holds. That is safe only once it is no longer a member, and therefore cannot
+/// write.
 pub async fn leases(admin: &Client, master: &Entry) -> Result<()> {
     let api = Api::<Lease>::namespaced(admin.clone(), "kube-system");
     for mut lease in api

@@ -1,8 +1,9 @@
-//! Makes this machine run the program of a master. The installed file is replaced only when the new one has become ready.
+//! Makes this machine run the binary of a control-plane node. The installed file is replaced only when the new binary
+//! has become ready.
 
 use super::replace_process;
 use crate::components::Context;
-use crate::host::requests::Answer;
+use crate::host::requests::Response;
 use crate::operations::node_credentials;
 use crate::operations::upgrade::build::{Build, running};
 use crate::operations::upgrade::order;
@@ -14,23 +15,25 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 
-/// The ending of the new program, beside the installed one.
+/// The suffix of the new binary while it is beside the installed one.
 const STAGED: &str = ".upgrade.part";
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 async fn is_in(ctx: &Context, build: &Build, program: &Path) -> Result<bool> {
-    let (build, program) = (build.clone(), program.to_owned());
+    let build = build.clone();
+    let program = program.to_owned();
     ctx.unblock(move |_, _| Ok(build.is_in(&program))).await
 }
 
-/// It does not return while the process has yet to be replaced.
-pub async fn take(ctx: &Context, id: u32, build: &Build) -> Result<()> {
+/// Changes to `build`. It returns only in a process that runs that build, or after a failure.
+pub async fn apply(ctx: &Context, id: u32, build: &Build) -> Result<()> {
     let own = std::env::current_exe()
         .context(|| "find this program's path")?
         .display()
         .to_string();
     let installed = own.trim_end_matches(" (deleted)").trim_end_matches(STAGED);
-    let (staged, installed) = (PathBuf::from(format!("{installed}{STAGED}")), Path::new(installed));
+    let staged = PathBuf::from(format!("{installed}{STAGED}"));
+    let installed = Path::new(installed);
     if staged == Path::new(&own) {
         store::rename(&staged, installed)?;
     }
@@ -38,18 +41,20 @@ pub async fn take(ctx: &Context, id: u32, build: &Build) -> Result<()> {
         return Ok(());
     }
     let attempt = async {
-        let answer = ctx.layout.run.join(format!("upgrade-{id}"));
-        if let Ok(line) = std::fs::read(&answer) {
+        let response = ctx.layout.run.join(format!("upgrade-{id}"));
+        if let Ok(line) = std::fs::read(&response) {
             let failure = serde_json::from_slice(&line)
                 .ok()
-                .and_then(|answer: Answer| answer.failure);
+                .and_then(|response: Response| response.failure);
             return Err(Failure::new(
                 failure.unwrap_or_else(|| "the new program has ended before it was ready".into()),
             ));
         }
-        let program = match is_in(ctx, build, installed).await? {
-            true => installed,
-            false => download(ctx, build, &staged).await.map(|()| &*staged)?,
+        let program = if is_in(ctx, build, installed).await? {
+            installed
+        } else {
+            download(ctx, build, &staged).await?;
+            &staged
         };
         let mut check = std::process::Command::new(program);
         ctx.unblock(move |layout, _| {
@@ -59,7 +64,7 @@ pub async fn take(ctx: &Context, id: u32, build: &Build) -> Result<()> {
         if let Some(master) = &ctx.master {
             order::acquire(&master.admin, &ctx.state.node_name).await?;
         }
-        replace_process(ctx, Some(program.into()), &answer).await
+        replace_process(ctx, Some(program.into()), &response).await
     };
     attempt.await.and(delete::scratch(&staged))
 }
@@ -75,7 +80,7 @@ async fn download(ctx: &Context, build: &Build, to: &Path) -> Result<()> {
         Some(_) => crate::host::api::admin_at(&build.server, &ctx.keys)?,
         None => node_credentials::direct_client(&ctx.layout, &build.server)?,
     };
-    // A worker may reach the masters only by another address. They are all upgraded before it.
+    // A worker may reach the control plane only at another address. All control-plane nodes are upgraded before it.
     if let Err(error) = fetch(&direct, to).await {
         fetch(&ctx.node_client("keelson"), to)
             .await
@@ -83,14 +88,17 @@ async fn download(ctx: &Context, build: &Build, to: &Path) -> Result<()> {
             .filter(|()| ctx.master.is_none())
             .ok_or(error)?;
     }
-    is_in(ctx, build, to)
-        .await?
-        .then_some(())
-        .ok_or_else(|| Failure::new("the program that the master has sent has another checksum"))
+    if !is_in(ctx, build, to).await? {
+        return Err(Failure::new(
+            "the program that the master has sent has another checksum",
+        ));
+    }
+    Ok(())
 }
 
 async fn fetch(client: &keelson_client::Client, to: &Path) -> Result<()> {
-    let (reading, writing) = (|| "fetch the master's program", || format!("write {}", to.display()));
+    let reading = || "fetch the master's program";
+    let writing = || format!("write {}", to.display());
     delete::scratch(to)?;
     let mut file = tokio::fs::OpenOptions::new()
         .write(true)

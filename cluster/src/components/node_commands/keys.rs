@@ -1,4 +1,4 @@
-//! Puts the published keyring in force on this machine.
+//! Applies the published keyring on this machine.
 
 use super::replace_process;
 use crate::components::Context;
@@ -17,8 +17,8 @@ use std::time::Duration;
 
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// It does not return if the process has to start again.
-pub async fn take(ctx: &Context) -> Result<()> {
+/// Applies the keyring. It does not return if the process must restart.
+pub async fn apply(ctx: &Context) -> Result<()> {
     let has_changed = match &ctx.master {
         Some(master) => as_master(ctx, &master.admin).await?,
         None => tokio::time::timeout(RENEWAL_TIMEOUT, as_worker(ctx))
@@ -41,7 +41,7 @@ async fn as_master(ctx: &Context, admin: &Client) -> Result<bool> {
         };
     latest.save(&ctx.layout)?;
     let marker = rewritten_marker(&ctx.layout);
-    // Each master does this after its own change, so the last one finds what the others wrote meanwhile.
+    // Each control-plane node does this after its own change, so the last one finds what the others wrote meanwhile.
     if let Some(writer) = latest
         .writer(&ctx.state)
         .filter(|writer| !has_changed && std::fs::read_to_string(&marker).ok().as_ref() != Some(writer))
@@ -53,9 +53,11 @@ async fn as_master(ctx: &Context, admin: &Client) -> Result<bool> {
     Ok(has_changed)
 }
 
-/// An update without a change writes only a Secret that is under another key. One that fails does not stop the others.
+/// Rewrites all Secrets. An update without a change writes only a Secret that is encrypted with another key. One
+/// failure does not stop the others.
 async fn rewrite_secrets(admin: &Client) -> Result<()> {
-    let (mut pages, mut outcome) = (Pages::new(admin, "/api/v1/secrets"), Ok(()));
+    let mut pages = Pages::new(admin, "/api/v1/secrets");
+    let mut outcome = Ok(());
     while let Some(secrets) = pages.next().await? {
         for secret in secrets {
             let path = format!(
@@ -72,14 +74,13 @@ async fn rewrite_secrets(admin: &Client) -> Result<()> {
     outcome
 }
 
-/// The CA's file changes last, so after a crash everything is done again.
+/// Renews a worker's certificates, and returns whether the CA has changed. The CA's file is written last, so everything
+/// is repeated after a crash.
 async fn as_worker(ctx: &Context) -> Result<bool> {
-    let (
-        Context {
-            layout, state, keys, ..
-        },
-        client,
-    ) = (ctx, ctx.node_client("keelson"));
+    let Context {
+        layout, state, keys, ..
+    } = ctx;
+    let client = ctx.node_client("keelson");
     let map = keyring::published(&client).await?;
     let Some(bundle) = map["data"]["ca.crt"]
         .as_str()
@@ -87,10 +88,8 @@ async fn as_worker(ctx: &Context) -> Result<bool> {
     else {
         return Ok(false);
     };
-    let (authorities, serving) = (
-        Certificate::all_from_pem(bundle.as_bytes())?,
-        node_credentials::serving(layout, state),
-    );
+    let authorities = Certificate::all_from_pem(bundle.as_bytes())?;
+    let serving = node_credentials::serving(layout, state);
     let is_current = |path: PathBuf| {
         Certificate::read(&path).is_ok_and(|leaf| authorities.first().is_some_and(|signer| leaf.is_signed_by(signer)))
     };

@@ -1,7 +1,7 @@
-//! Carries out what a command on a master orders this machine to do, through annotations of its Node.
+//! Carries out the commands that a control-plane node sends to this machine through annotations of its Node.
 //!
-//! An order carries nothing that must be trusted: keys and programs come from the masters. It is pending until its result
-//! is written, so one that restarts the process is finished by the next.
+//! A command carries nothing that must be trusted: keys and binaries come from the control plane. A command is pending
+//! until its result is written, so one that restarts the process is finished by the next process.
 
 pub mod binary;
 pub mod keys;
@@ -9,7 +9,7 @@ pub mod keys;
 use super::{Context, Exit};
 use crate::host::api::NODES;
 use crate::host::handover::Handover;
-use crate::operations::rollout::command::{Action, ORDER, OUTCOME, Order, Outcome};
+use crate::operations::rollout::command::{Action, COMMAND_ANNOTATION, CommandResult, NodeCommand, RESULT_ANNOTATION};
 use keelson_client::{ObjectExt, untyped};
 use keelson_stdx::failure::{Context as _, Result};
 use serde_json::json;
@@ -20,40 +20,40 @@ use tokio_util::sync::CancellationToken;
 
 const RETRY: Duration = Duration::from_secs(2);
 
-/// Runs from the end of the start on.
+/// Watches this machine's Node and runs its commands. Call it when the start has ended.
 pub async fn follow(ctx: &Context) -> Result<()> {
-    // A master may have joined with an older token, or been stopped while it rewrote the Secrets.
+    // A control-plane node may have joined with an older token, or been stopped while it rewrote the Secrets.
     let mut is_behind = ctx.state.is_master();
     let mut backoff = keelson_stdx::Backoff::new(RETRY, 300 * RETRY);
-    let (stop, client, name) = (
-        CancellationToken::new(),
-        ctx.reporting("upgrade", ctx.node_client("keelson")),
-        &ctx.state.node_name,
-    );
-    let (nodes, _informer) = (keelson_client::node::own_node(&client, name, &stop), stop.drop_guard());
-    let (changed, mut done) = (Arc::new(tokio::sync::Notify::new()), None);
+    let stop = CancellationToken::new();
+    let client = ctx.reporting("upgrade", ctx.node_client("keelson"));
+    let name = &ctx.state.node_name;
+    let nodes = keelson_client::node::own_node(&client, name, &stop);
+    let _informer = stop.drop_guard();
+    let changed = Arc::new(tokio::sync::Notify::new());
+    let mut done = None;
     let notify = changed.clone();
     nodes.on_event(move |_| notify.notify_one());
     loop {
         if is_behind {
-            is_behind = keys::take(ctx)
+            is_behind = keys::apply(ctx)
                 .await
                 .inspect_err(|error| tracing::warn!(%error, "put the cluster's keys in force"))
                 .is_err();
         }
         let pending = nodes.store().get(name).and_then(|node| {
-            let order: Order = serde_json::from_str(node.annotation(ORDER)?).ok()?;
-            let outcome = node
-                .annotation(OUTCOME)
-                .and_then(|text| serde_json::from_str::<Outcome>(text).ok());
-            (outcome.is_none_or(|outcome| outcome.id != order.id) && done != Some(order.id)).then_some(order)
+            let command: NodeCommand = serde_json::from_str(node.annotation(COMMAND_ANNOTATION)?).ok()?;
+            let result = node
+                .annotation(RESULT_ANNOTATION)
+                .and_then(|text| serde_json::from_str::<CommandResult>(text).ok());
+            (result.is_none_or(|result| result.id != command.id) && done != Some(command.id)).then_some(command)
         });
-        if let Some(Order { id, action }) = pending {
+        if let Some(NodeCommand { id, action }) = pending {
             let result = match action {
-                Action::Keys => keys::take(ctx).await,
-                Action::Upgrade(build) => binary::take(ctx, id, &build).await,
+                Action::Keys => keys::apply(ctx).await,
+                Action::Upgrade(build) => binary::apply(ctx, id, &build).await,
             };
-            let outcome = json!(Outcome {
+            let result = json!(CommandResult {
                 id,
                 failure: result.err().map(|error| error.to_string())
             })
@@ -61,7 +61,7 @@ pub async fn follow(ctx: &Context) -> Result<()> {
             while untyped::patch(
                 &client,
                 &format!("{NODES}/{name}"),
-                &json!({"metadata": {"annotations": {OUTCOME: outcome}}}),
+                &json!({"metadata": {"annotations": {RESULT_ANNOTATION: result}}}),
             )
             .await
             .is_err()
@@ -77,9 +77,10 @@ pub async fn follow(ctx: &Context) -> Result<()> {
     }
 }
 
-/// Becomes `program`, or starts again, with the sockets kept open. How that went is written to the file `answer`.
-async fn replace_process(ctx: &Context, program: Option<PathBuf>, answer: &Path) -> Result<()> {
-    let handover = std::fs::File::create(answer)
+/// Replaces the process by `program`, or restarts it, with the sockets kept open. The result is written to the file
+/// `response`.
+async fn replace_process(ctx: &Context, program: Option<PathBuf>, response: &Path) -> Result<()> {
+    let handover = std::fs::File::create(response)
         .and_then(|file| Handover::prepare(file.into()))
         .context(|| "keep the sockets open")?;
     ctx.exit.send_replace(Some(match program {

@@ -1,4 +1,4 @@
-//! The objects in one folder of an S3 bucket.
+//! Reads and writes the objects under one prefix of an S3 bucket.
 
 use crate::state::config::table::MasterOptions;
 use bytes::Bytes;
@@ -14,46 +14,46 @@ use std::io::Write;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 
-/// S3 takes 10,000 parts.
+/// The size of one part of an upload. S3 accepts 10,000 parts.
 const PART_BYTES: u64 = 8 << 20;
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// How long a signature is valid.
 const SIGNED: Duration = Duration::from_secs(3600);
 
+/// A client of the bucket that the settings name.
 pub struct Bucket {
     bucket: rusty_s3::Bucket,
     credentials: Credentials,
-    /// Empty, or with a slash at its end.
-    folder: String,
+    /// The prefix of all objects. It is empty or ends with a slash.
+    prefix: String,
     timeout: Duration,
     client: Client,
 }
 
-/// The text of an element of S3's errors.
+/// Returns the text of an XML element in an error of S3.
 fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
     xml.split_once(&format!("<{name}>"))?.1.split('<').next()
 }
 
 impl Bucket {
-    /// Sends nothing yet. `ca` is PEM, for settings without a file of it.
+    /// Builds the client, without sending a request. `ca` is the server's CA in PEM, for settings that name no file.
     pub fn new(options: &MasterOptions, ca: Option<&str>) -> Result<Bucket> {
-        let (o, missing) = (options.clone(), |key: &str| {
-            Failure::new(format!("S3 needs `etcd-s3-{key}`"))
-        });
-        let region = o.etcd_s3_region.unwrap_or("us-east-1".into());
-        let host = o
+        let options = options.clone();
+        let missing = |key: &str| Failure::new(format!("S3 needs `etcd-s3-{key}`"));
+        let region = options.etcd_s3_region.unwrap_or("us-east-1".into());
+        let host = options
             .etcd_s3_endpoint
             .filter(|host| host != "s3.amazonaws.com")
             .unwrap_or(format!("s3.{region}.amazonaws.com"));
-        let name = o.etcd_s3_bucket.ok_or_else(|| missing("bucket"))?;
-        let style = match o.etcd_s3_bucket_lookup_type.as_deref() {
+        let name = options.etcd_s3_bucket.ok_or_else(|| missing("bucket"))?;
+        let style = match options.etcd_s3_bucket_lookup_type.as_deref() {
             Some("dns") => UrlStyle::VirtualHost,
             None | Some("auto") if host.ends_with(".amazonaws.com") && !name.contains('.') => UrlStyle::VirtualHost,
             _ => UrlStyle::Path,
         };
         let scheme = if host.contains("://") {
             ""
-        } else if o.etcd_s3_insecure {
+        } else if options.etcd_s3_insecure {
             "http://"
         } else {
             "https://"
@@ -64,32 +64,35 @@ impl Bucket {
             name,
             region,
         );
-        let credentials = match (o.etcd_s3_access_key.zip(o.etcd_s3_secret_key), o.etcd_s3_session_token) {
+        let credentials = match (
+            options.etcd_s3_access_key.zip(options.etcd_s3_secret_key),
+            options.etcd_s3_session_token,
+        ) {
             (Some((key, secret)), Some(token)) => Credentials::new_with_token(key, secret, token),
             (Some((key, secret)), None) => Credentials::new(key, secret),
             (None, _) => Credentials::from_env().ok_or_else(|| missing("access-key` and `etcd-s3-secret-key"))?,
         };
-        let check = match (o.etcd_s3_endpoint_ca, ca) {
-            _ if o.etcd_s3_skip_ssl_verify => tls::trust_anyone(),
+        let check = match (options.etcd_s3_endpoint_ca, ca) {
+            _ if options.etcd_s3_skip_ssl_verify => tls::trust_anyone(),
             (Some(file), _) => tls::trust_file(&file)?,
             (None, Some(pem)) => tls::trust(keelson_pki::Roots::from_pem(pem.as_bytes())?.into()),
             (None, None) => tls::trust_system(),
         };
         let config = tls::client_config(&Default::default(), None, check);
-        let proxies = o
+        let proxies = options
             .etcd_s3_proxy
             .map_or_else(|| Ok(Proxies::from_env()), |url| Proxies::always(&url))?;
         Ok(Bucket {
             bucket: bucket.context(|| "etcd-s3-endpoint")?,
             credentials,
-            folder: o
+            prefix: options
                 .etcd_s3_folder
                 .iter()
-                .flat_map(|folder| folder.split('/'))
+                .flat_map(|prefix| prefix.split('/'))
                 .filter(|part| !part.is_empty())
                 .flat_map(|part| [part, "/"])
                 .collect(),
-            timeout: keelson_stdx::duration::parse(o.etcd_s3_timeout.as_deref().unwrap_or("5m"))?,
+            timeout: keelson_stdx::duration::parse(options.etcd_s3_timeout.as_deref().unwrap_or("5m"))?,
             client: Client::new(Settings {
                 tls: Box::new(move || Ok(config.clone())),
                 server_name: None,
@@ -99,9 +102,9 @@ impl Bucket {
         })
     }
 
-    /// How the user names an object.
+    /// Returns the URL by which the user names an object.
     pub fn url(&self, name: &str) -> String {
-        format!("s3://{}/{}{name}", self.bucket.name(), self.folder)
+        format!("s3://{}/{}{name}", self.bucket.name(), self.prefix)
     }
 
     async fn send(&self, method: Method, url: String, body: Vec<u8>) -> Result<Response<Body>> {
@@ -126,7 +129,7 @@ impl Bucket {
         }
     }
 
-    /// S3 reports some errors after the status 200.
+    /// Reads the body of a response. It fails if the body is an error, which S3 may send with status 200.
     async fn text(&self, response: Response<Body>) -> Result<String> {
         let body: keelson_net::client::BoxFuture<'_, _> =
             Box::pin(Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect());
@@ -148,10 +151,11 @@ impl Bucket {
         self.text(self.send(method, url, body).await?).await
     }
 
-    /// Names and sizes.
+    /// Returns the name and size of each object.
     pub async fn list(&self) -> Result<Vec<(String, u64)>> {
-        let (mut found, mut action) = (Vec::new(), self.bucket.list_objects_v2(Some(&self.credentials)));
-        action.with_prefix(&self.folder);
+        let mut found = Vec::new();
+        let mut action = self.bucket.list_objects_v2(Some(&self.credentials));
+        action.with_prefix(&self.prefix);
         action.query_mut().insert("delimiter", "/");
         action.query_mut().remove("encoding-type");
         loop {
@@ -160,7 +164,7 @@ impl Bucket {
             found.extend(
                 page.contents
                     .iter()
-                    .filter_map(|object| Some((object.key.strip_prefix(&self.folder)?.to_owned(), object.size))),
+                    .filter_map(|object| Some((object.key.strip_prefix(&self.prefix)?.to_owned(), object.size))),
             );
             let Some(token) = page.next_continuation_token.filter(|token| !token.is_empty()) else {
                 return Ok(found);
@@ -170,22 +174,24 @@ impl Bucket {
         }
     }
 
-    /// The object appears only when it is whole.
+    /// Uploads a file. The object appears only when it is complete.
     pub async fn put(&self, name: &str, file: File) -> Result<()> {
-        let (key, login, mut file) = (
-            format!("{}{name}", self.folder),
-            Some(&self.credentials),
-            tokio::fs::File::from_std(file),
-        );
+        let key = format!("{}{name}", self.prefix);
+        let credentials = Some(&self.credentials);
+        let mut file = tokio::fs::File::from_std(file);
         let begun = self
             .call(
                 Method::POST,
-                self.bucket.create_multipart_upload(login, &key).sign(SIGNED).into(),
+                self.bucket
+                    .create_multipart_upload(credentials, &key)
+                    .sign(SIGNED)
+                    .into(),
                 Vec::new(),
             )
             .await?;
         let begun = CreateMultipartUpload::parse_response(begun).context(|| "begin the upload")?;
-        let (id, mut tags) = (begun.upload_id(), Vec::new());
+        let id = begun.upload_id();
+        let mut tags = Vec::new();
         let upload = async {
             for number in 1..=u16::MAX {
                 let mut part = Vec::new();
@@ -201,7 +207,10 @@ impl Bucket {
                 let response = self
                     .send(
                         Method::PUT,
-                        self.bucket.upload_part(login, &key, number, id).sign(SIGNED).into(),
+                        self.bucket
+                            .upload_part(credentials, &key, number, id)
+                            .sign(SIGNED)
+                            .into(),
                         part,
                     )
                     .await?;
@@ -215,20 +224,23 @@ impl Bucket {
                 );
             }
             let (url, body) = {
-                let action = self
-                    .bucket
-                    .complete_multipart_upload(login, &key, id, tags.iter().map(String::as_str));
+                let action =
+                    self.bucket
+                        .complete_multipart_upload(credentials, &key, id, tags.iter().map(String::as_str));
                 (action.sign(SIGNED), action.body())
             };
             self.call(Method::POST, url.into(), body.into()).await
         };
         let outcome = upload.await;
         if outcome.is_err() {
-            // The parts would be billed. The first error is the one to report.
+            // Abort the upload, because its parts would be billed. The first error is the one to report.
             let _ = self
                 .call(
                     Method::DELETE,
-                    self.bucket.abort_multipart_upload(login, &key, id).sign(SIGNED).into(),
+                    self.bucket
+                        .abort_multipart_upload(credentials, &key, id)
+                        .sign(SIGNED)
+                        .into(),
                     Vec::new(),
                 )
                 .await;
@@ -236,11 +248,10 @@ impl Bucket {
         outcome.map(drop)
     }
 
-    /// It blocks while it writes.
+    /// Downloads an object into a file. The writes block the thread.
     pub async fn get(&self, name: &str, mut to: &File) -> Result<()> {
-        let (key, reading) = (format!("{}{name}", self.folder), || {
-            format!("download {}", self.url(name))
-        });
+        let key = format!("{}{name}", self.prefix);
+        let reading = || format!("download {}", self.url(name));
         let url = self.bucket.get_object(Some(&self.credentials), &key).sign(SIGNED);
         let mut body = self.send(Method::GET, url.into(), Vec::new()).await?.into_body();
         while let Some(frame) = tokio::time::timeout(self.timeout, body.frame())
@@ -256,7 +267,7 @@ impl Bucket {
     pub async fn delete(&self, name: &str) -> Result<()> {
         let url = self
             .bucket
-            .delete_object(Some(&self.credentials), &format!("{}{name}", self.folder))
+            .delete_object(Some(&self.credentials), &format!("{}{name}", self.prefix))
             .sign(SIGNED);
         self.call(Method::DELETE, url.into(), Vec::new()).await.map(drop)
     }

@@ -9,7 +9,7 @@ use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, MAX_TAG_LEN, Nonce, Unboun
 use ring::rand::{SecureRandom, SystemRandom};
 use std::io::{self, Cursor, Read, Write};
 
-/// The number fixes all algorithms and parameters, so a file cannot ask for unbounded work.
+/// The start of every backup. Its number fixes all algorithms and parameters, so a file cannot demand unlimited work.
 const MAGIC: &[u8] = b"keelson-backup/1\n";
 const SALT_BYTES: usize = 32;
 const CHUNK_BYTES: usize = 64 << 10;
@@ -56,12 +56,12 @@ pub fn encrypt(passphrase: &[u8], input: &mut dyn Read, output: &mut dyn Write) 
     Ok(())
 }
 
-/// Reads the start of a file, and tells whether [`encrypt`] wrote it.
+/// Reads the start of a file, and returns whether [`encrypt`] wrote it.
 pub fn is_encrypted(input: &mut dyn Read) -> io::Result<bool> {
     Ok(read_up_to(input, MAGIC.len())? == MAGIC)
 }
 
-/// Yields only authenticated bytes, and the end only if the file is complete.
+/// Decrypts a stream. It returns only authenticated bytes, and reaches the end only if the file is complete.
 pub struct Decryptor<R> {
     input: R,
     key: LessSafeKey,
@@ -102,7 +102,9 @@ impl<R: Read> Decryptor<R> {
             Err(_) => return Err(failure("the file is truncated or damaged")),
         };
         chunk.truncate(length);
-        (self.chunk, self.number, self.ended) = (Cursor::new(chunk), self.number + 1, last);
+        self.chunk = Cursor::new(chunk);
+        self.number += 1;
+        self.ended = last;
         Ok(())
     }
 }

@@ -1,4 +1,5 @@
-//! Everything in a backup but the snapshot. It is one line of JSON, which the snapshot follows.
+//! The manifest of a backup, which holds everything except the snapshot. It is one line of JSON, followed by the
+//! snapshot.
 
 use crate::state::State;
 use crate::state::layout::{Layout, private_dir};
@@ -11,23 +12,24 @@ use std::io::{BufRead, Read};
 use std::path::Path;
 
 const BYTES_MAX: u64 = 64 << 20;
-/// The folders of the cluster that are saved.
-const FOLDERS: [&str; 2] = ["pki", "manifests"];
-/// Where the files that flags of the API server name are restored, each under the name of its flag.
+/// The directories of the cluster that are saved.
+const DIRECTORIES: [&str; 2] = ["pki", "manifests"];
+/// The directory into which the files named by the API server's flags are restored, each under the name of its flag.
 const FLAG_FILES: &str = "apiserver-files";
 
+/// The settings and files of the control-plane node that made a backup.
 #[derive(Serialize, Deserialize)]
 pub struct Manifest {
     /// The version of Keelson that made the backup.
     pub version: String,
     pub created: String,
     pub state: State,
-    /// Contents in hexadecimal, by `FOLDER/NAME`.
+    /// The content of each file in hexadecimal, by `DIRECTORY/NAME`.
     files: BTreeMap<String, String>,
 }
 
-/// The flag and the file that an argument of the API server makes it read. Without the encryption configuration, for
-/// example, the Secrets in a snapshot are lost.
+/// Returns the flag and the file, if an argument makes the API server read a file. A backup needs these files: without
+/// the encryption configuration, for example, the Secrets in a snapshot are lost.
 pub fn input_file(arg: &str) -> Option<(&str, &Path)> {
     let (flag, value) = arg.split_once('=')?;
     let is_input = flag.ends_with("-file") || flag.ends_with("-config");
@@ -35,15 +37,17 @@ pub fn input_file(arg: &str) -> Option<(&str, &Path)> {
 }
 
 fn is_allowed(name: &str) -> bool {
-    name.split_once('/').is_some_and(|(folder, file)| {
-        (FOLDERS.contains(&folder) || folder == FLAG_FILES) && Path::new(file).file_name() == Some(file.as_ref())
+    name.split_once('/').is_some_and(|(directory, file)| {
+        (DIRECTORIES.contains(&directory) || directory == FLAG_FILES)
+            && Path::new(file).file_name() == Some(file.as_ref())
     })
 }
 
 impl Manifest {
-    /// Collects a master's settings and files, and encodes them.
+    /// Collects a control-plane node's settings and files, and encodes them.
     pub fn collect(layout: &Layout, state: State) -> Result<Vec<u8>> {
-        // The backup may replace the last one that has them whole. A CA's key may be kept elsewhere on purpose.
+        // Damaged keys are refused, because this backup may replace the last one with intact keys. A CA's key may be
+        // kept elsewhere on purpose.
         let is_expected = |name: &&str| !name.ends_with("ca.key") || layout.pki().join(name).exists();
         crate::state::pki::check_to_share(layout, crate::state::pki::SHARED_FILES.into_iter().filter(is_expected))?;
         let mut files = BTreeMap::new();
@@ -51,12 +55,12 @@ impl Manifest {
             let content = fs::read(path).context(|| format!("read {}", path.display()));
             content.map(|content| drop(files.insert(name, hex::encode(content))))
         };
-        for folder in FOLDERS {
-            let listing = || format!("list {}/{folder}", layout.data.display());
-            for entry in fs::read_dir(layout.data.join(folder)).context(listing)? {
+        for directory in DIRECTORIES {
+            let listing = || format!("list {}/{directory}", layout.data.display());
+            for entry in fs::read_dir(layout.data.join(directory)).context(listing)? {
                 let entry = entry.context(listing)?;
                 if entry.path().is_file() {
-                    add(format!("{folder}/{}", entry.file_name().display()), &entry.path())?;
+                    add(format!("{directory}/{}", entry.file_name().display()), &entry.path())?;
                 }
             }
         }
@@ -95,18 +99,16 @@ impl Manifest {
         }
     }
 
-    /// The content of a file, by `FOLDER/NAME`.
+    /// Returns the content of a file, by `DIRECTORY/NAME`.
     pub fn file(&self, name: &str) -> Option<Vec<u8>> {
         hex::decode(self.files.get(name)?).ok()
     }
 
-    /// Writes the files for whose names `is_wanted` holds. One that differs is kept beside its replacement.
+    /// Writes the files whose names `is_wanted` accepts. An existing file that differs is kept beside its replacement.
     pub fn write_files(&self, data: &Path, is_wanted: impl Fn(&str) -> bool) -> Result<()> {
         for (name, content) in self.files.iter().filter(|(name, _)| is_wanted(name)) {
-            let (path, content) = (
-                data.join(name),
-                hex::decode(content).context(|| format!("decode {name}"))?,
-            );
+            let path = data.join(name);
+            let content = hex::decode(content).context(|| format!("decode {name}"))?;
             private_dir(path.parent().unwrap_or(data))?;
             if fs::read(&path).is_ok_and(|old| old != content) {
                 crate::state::data::keep_damaged(&path)?;
@@ -116,7 +118,7 @@ impl Manifest {
         Ok(())
     }
 
-    /// The API server's flags, naming the restored copies of their files.
+    /// Returns the API server's flags, with the paths of the restored copies of their files.
     pub fn apiserver_args(&self, data: &Path) -> Vec<String> {
         let restored = |(index, arg): (usize, &String)| match input_file(arg) {
             Some((flag, _)) => format!("{flag}={}/{FLAG_FILES}/{index}-{flag}", data.display()),

@@ -1,7 +1,7 @@
-//! `keelson backup`, `keelson up --restore`, and scheduled snapshots.
+//! Writes, checks and restores backups, and takes the scheduled snapshots.
 //!
 //! A backup is a manifest and a snapshot of the datastore, encrypted as one stream. Backups, snapshots and restored
-//! folders get their names only when they are complete.
+//! directories get their names only when they are complete.
 
 mod bucket;
 mod encryption;
@@ -68,7 +68,7 @@ fn master(layout: &Layout) -> Result<State> {
     Ok(state)
 }
 
-/// Writes the backup of a snapshot, and returns that one's size.
+/// Writes a backup that contains `snapshot`, and returns the snapshot's size.
 fn write(layout: &Layout, state: &State, mut snapshot: &File, passphrase: &[u8], output: &mut File) -> Result<u64> {
     snapshot.rewind().context(|| "read the snapshot")?;
     let size = snapshot::verify(&mut snapshot)?;
@@ -111,7 +111,7 @@ pub fn create(
     Ok((path, size))
 }
 
-/// The file has no name and lies beside the datastore, because it is not encrypted.
+/// Takes a snapshot into a file. The file has no name and is beside the datastore, because it is not encrypted.
 fn take_snapshot(layout: &Layout, state: &State) -> Result<File> {
     if crate::host::lock::holder(layout)?.is_none() {
         return Err(Failure::new(format!(

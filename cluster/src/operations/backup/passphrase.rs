@@ -1,4 +1,4 @@
-//! The passphrase of a backup. It is never an argument, because other users can read those.
+//! Reads the passphrase of a backup. It is never a command-line argument, because other users can read those.
 
 use keelson_stdx::failure::{Context, Failure, Result};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
@@ -8,7 +8,7 @@ use std::path::Path;
 
 const BYTES_MAX: usize = 4096;
 
-/// Reads the first line of `file`, or asks at the terminal: twice for a `new` passphrase.
+/// Reads the first line of `file`, or else prompts at the terminal. A `new` passphrase must be typed twice.
 pub fn read(file: Option<&Path>, new: bool) -> Result<Vec<u8>> {
     if let Some(path) = file {
         let line = File::open(path).and_then(|file| first_line(&mut BufReader::new(file)));

@@ -1,9 +1,9 @@
-//! `keelson up --restore`. It prepares the data folder; the start that follows is an ordinary one.
+//! Prepares the data directory for `keelson up --restore`. The start that follows is an ordinary one.
 
 use super::manifest::Manifest;
 use crate::host::{control, data_directory, preflight};
 use crate::operations::down;
-use crate::state::config::{Config, Keys};
+use crate::state::config::{Config, Settings};
 use crate::state::data::delete::{self, Attempt};
 use crate::state::data::{self, store, survey};
 use crate::state::layout::{Layout, private_dir};
@@ -16,18 +16,18 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-/// Clients may have seen later revisions than the snapshot's. They must be told to list again, and never see a
-/// revision twice.
+/// The least amount by which a restore raises the revision. Clients may have seen later revisions than the snapshot's.
+/// They must list again, and never see a revision twice.
 const REVISION_BUMP_MIN: u64 = 1_000_000_000;
 
-/// Restores a backup on a machine without this cluster, or what is damaged on one that has it, or a snapshot on a master
-/// that is down. What it replaces is kept.
+/// Restores a backup or a snapshot, and keeps what it replaces.
+///
+/// On a machine without this cluster, it restores the whole backup. On a machine that has the cluster, it restores what
+/// is damaged. A snapshot can be restored only on a control-plane node that is down.
 pub fn restore(layout: &Layout, file: &Path, passphrase_file: Option<&Path>, config: &Config) -> Result<()> {
     preflight::machine()?;
-    let (source, args) = (
-        super::Source::open(layout, file, passphrase_file, Some(config))?,
-        &config.keys,
-    );
+    let source = super::Source::open(layout, file, passphrase_file, Some(config))?;
+    let settings = &config.settings;
     let name = &layout.name;
     let is_ready = control::ask(layout).ok().flatten().is_some_and(|report| report.ready);
     let known = State::load_or_copy(layout);
@@ -69,9 +69,12 @@ pub fn restore(layout: &Layout, file: &Path, passphrase_file: Option<&Path>, con
     let (manifest, mut snapshot) = source.decrypt()?;
     version::check_data(manifest.version.parse()?, version::own()?)?;
     if !has_cluster {
-        return on_empty_machine(layout, &manifest, &mut snapshot, args);
+        return on_empty_machine(layout, &manifest, &mut snapshot, settings);
     }
-    let intact = Vec::from_iter(SHARED_FILES.into_iter().filter(|name| keys.check_shared(name).is_ok()));
+    let intact: Vec<_> = SHARED_FILES
+        .into_iter()
+        .filter(|name| keys.check_shared(name).is_ok())
+        .collect();
     let is_same = |name: &&str| fs::read(layout.pki().join(name)).ok() == manifest.file(&format!("pki/{name}"));
     if !intact.is_empty() && !intact.iter().any(is_same) {
         return Err(Failure::new(format!(
@@ -103,7 +106,7 @@ pub fn restore(layout: &Layout, file: &Path, passphrase_file: Option<&Path>, con
     Ok(())
 }
 
-/// The state in the backup, if this machine has made it.
+/// Returns the state in the backup, if this machine has made the backup.
 fn lost_state(layout: &Layout, manifest: &Manifest) -> Result<State> {
     let own = keelson_pki::Certificate::read(&Pki::of(layout).pair("kubelet").cert).ok();
     if own.is_none_or(|own| own.hosts().contains(&manifest.state.node_name)) {
@@ -115,9 +118,11 @@ fn lost_state(layout: &Layout, manifest: &Manifest) -> Result<State> {
     )))
 }
 
-/// The state file comes last. Without it nothing starts, and a restore that was interrupted can be repeated.
-fn on_empty_machine(layout: &Layout, manifest: &Manifest, snapshot: &mut dyn Read, args: &Keys) -> Result<()> {
-    let (state, attempt) = (new_state(layout, manifest, args)?, Attempt::begin(layout));
+/// Restores a whole backup. The state file is written last: nothing starts without it, so an interrupted restore can be
+/// repeated.
+fn on_empty_machine(layout: &Layout, manifest: &Manifest, snapshot: &mut dyn Read, settings: &Settings) -> Result<()> {
+    let state = new_state(layout, manifest, settings)?;
+    let attempt = Attempt::begin(layout);
     let restored = private_dir(Path::new(crate::state::layout::DATA_ROOT))
         .and_then(|()| private_dir(&layout.data))
         .and_then(|()| stage_store(layout, &state, snapshot))
@@ -134,9 +139,11 @@ fn on_empty_machine(layout: &Layout, manifest: &Manifest, snapshot: &mut dyn Rea
     Ok(())
 }
 
-/// The machine takes the place of the master that made the backup: its Node, pod ranges and API port.
-fn new_state(layout: &Layout, manifest: &Manifest, args: &Keys) -> Result<State> {
-    let (saved, mut flags) = (&manifest.state, args.machine.clone());
+/// Returns the state in which this machine replaces the one that made the backup, with its Node, pod ranges and API
+/// port.
+fn new_state(layout: &Layout, manifest: &Manifest, settings: &Settings) -> Result<State> {
+    let saved = &manifest.state;
+    let mut flags = settings.machine.clone();
     flags.node_name = Some(saved.node_name.clone());
     if flags.api_port == 0 {
         flags.api_port = saved.api_port;
@@ -150,15 +157,18 @@ fn new_state(layout: &Layout, manifest: &Manifest, args: &Keys) -> Result<State>
         }
     }
     state.node_cidrs.clone_from(&saved.node_cidrs);
-    (state.snapshots, state.quota_bytes) = (saved.snapshots, saved.quota_bytes);
+    state.snapshots = saved.snapshots;
+    state.quota_bytes = saved.quota_bytes;
     state.apiserver_args = manifest.apiserver_args(&layout.data);
-    // Its other settings name addresses and files of the old machine, and a drill must not write into its bucket.
-    (state.token, state.master.agent_token) = (saved.token.clone(), saved.master.agent_token.clone());
+    // The other settings are not restored. They name addresses and files of the old machine, and a trial restore must
+    // not write to its bucket.
+    state.token.clone_from(&saved.token);
+    state.master.agent_token.clone_from(&saved.master.agent_token);
     state
         .master
         .service_node_port_range
         .clone_from(&saved.master.service_node_port_range);
-    state.with_flags(&args.cluster, &args.machine)
+    state.with_flags(&settings.cluster, &settings.machine)
 }
 
 fn check_is_alone(layout: &Layout, state: &State) -> Result<()> {
@@ -186,7 +196,7 @@ fn aside(layout: &Layout) -> PathBuf {
 fn replace_store(layout: &Layout, state: &State, snapshot: &mut dyn Read) -> Result<()> {
     let aside = aside(layout);
     store::replace(&layout.store(), &stage_store(layout, state, snapshot)?, &aside)?;
-    // Its Secrets may be under an older key, or under none.
+    // The restored Secrets may be encrypted with an older key, or not at all.
     let marker = crate::state::pki::keyring::rewritten_marker(layout);
     if marker.exists() {
         keelson_stdx::atomic::write_private(&marker, b"")?;
@@ -198,12 +208,10 @@ fn replace_store(layout: &Layout, state: &State, snapshot: &mut dyn Read) -> Res
     Ok(())
 }
 
-/// Makes a datastore on the disk of the machine's own, and returns its folder.
+/// Creates a datastore on the same disk as the machine's own, and returns its directory.
 fn stage_store(layout: &Layout, state: &State, snapshot: &mut dyn Read) -> Result<PathBuf> {
-    let (new, file) = (
-        store::neighbour(&layout.store(), "restoring"),
-        layout.data.join("snapshot.part"),
-    );
+    let new = store::neighbour(&layout.store(), "restoring");
+    let file = layout.data.join("snapshot.part");
     delete::scratch(&new)?;
     let unpacked = File::create(&file).and_then(|mut to| io::copy(snapshot, &mut to));
     let created = unpacked
@@ -215,18 +223,18 @@ fn stage_store(layout: &Layout, state: &State, snapshot: &mut dyn Read) -> Resul
         .map(|()| new)
 }
 
-/// Makes the datastore of a single master in `folder`.
-pub fn create_store(snapshot: &Path, has_checksum: bool, folder: &Path, state: &State) -> Result<()> {
+/// Creates the datastore of a single control-plane node in `directory`.
+pub fn create_store(snapshot: &Path, has_checksum: bool, directory: &Path, state: &State) -> Result<()> {
     let now = jiff::Timestamp::now();
     let wanted = archive::Restore {
         file: snapshot.to_owned(),
         skip_hash_check: !has_checksum,
         name: state.node_name.clone(),
-        data_dir: folder.to_owned(),
+        data_dir: directory.to_owned(),
         initial_cluster: [(state.node_name.clone(), Vec::new())].into(),
-        // It gives the datastore a new id, so the former masters cannot take it for theirs.
+        // The token gives the datastore a new id, so that the former members cannot mistake it for theirs.
         token: now.as_nanosecond().to_string(),
-        // With the time in it, a second restore of the same file gets ahead of the first.
+        // The time makes a second restore of the same file get ahead of the first.
         bump_revision: REVISION_BUMP_MIN.max(now.as_millisecond().unsigned_abs()),
         ..Default::default()
     };

@@ -1,4 +1,4 @@
-//! Backups in S3. They are the files of `keelson backup`, named `KIND-NODE-TIME.backup`.
+//! Stores backups in S3. They are the files of `keelson backup`, named `KIND-NODE-TIME.backup`.
 
 use super::bucket::Bucket;
 use crate::host::api;
@@ -16,7 +16,7 @@ use std::io::Seek;
 
 const ENDING: &str = ".backup";
 
-/// Fails if the settings cannot work. S3 itself may be down at a start.
+/// Fails if the settings cannot work. It sends no request, because S3 may be down during a start.
 pub fn check(state: &State) -> Result<()> {
     if state.master.etcd_s3 && state.master.etcd_s3_config_secret.is_none() {
         Bucket::new(&state.master, None)?;
@@ -28,7 +28,7 @@ pub fn check(state: &State) -> Result<()> {
     }
 }
 
-/// The passphrase of the backups that the settings make.
+/// Returns the passphrase that the settings give for backups in S3.
 pub fn passphrase(state: &State) -> Result<Vec<u8>> {
     match (&state.master.backup_passphrase_file, &state.token) {
         (Some(file), _) => super::passphrase::read(Some(file), false),
@@ -39,9 +39,10 @@ pub fn passphrase(state: &State) -> Result<Vec<u8>> {
     }
 }
 
-/// The bucket of the settings and of their Secret, and how many scheduled backups it keeps.
+/// Returns the bucket that the settings and their Secret describe, and how many scheduled backups it keeps.
 pub async fn open(state: &State, admin: Option<&Client>) -> Result<(Bucket, u16)> {
-    let (mut options, mut ca) = (MasterOptions::default(), None);
+    let mut options = MasterOptions::default();
+    let mut ca = None;
     if let Some((name, admin)) = state.master.etcd_s3_config_secret.as_ref().zip(admin) {
         let reading = || format!("Secret kube-system/{name}");
         let secret = untyped::send(
@@ -76,14 +77,14 @@ pub async fn open(state: &State, admin: Option<&Client>) -> Result<(Bucket, u16)
     ))
 }
 
-/// `KIND-NODE` and the time.
+/// Splits the name of a backup into `KIND-NODE` and the time.
 fn split(name: &str) -> Option<(&str, &str)> {
     name.strip_suffix(ENDING)?
         .rsplit_once('-')
         .filter(|(_, time)| time.ends_with('Z'))
 }
 
-/// The names and sizes of the backups, oldest first.
+/// Returns the names and sizes of the backups, oldest first.
 pub async fn list(bucket: &Bucket) -> Result<Vec<(String, u64)>> {
     let mut all = bucket.list().await?;
     all.retain(|(name, _)| split(name).is_some());
@@ -91,7 +92,7 @@ pub async fn list(bucket: &Bucket) -> Result<Vec<(String, u64)>> {
     Ok(all)
 }
 
-/// Sends a backup of `snapshot`, and returns its URL. A scheduled one then replaces the oldest of this master.
+/// Uploads a backup of `snapshot`, and returns its URL. After a scheduled backup, this node's oldest ones are deleted.
 pub async fn save(
     layout: &Layout,
     state: &State,
@@ -99,7 +100,8 @@ pub async fn save(
     snapshot: File,
     is_scheduled: bool,
 ) -> Result<String> {
-    let ((bucket, retention), copies) = (open(state, admin).await?, (layout.clone(), state.clone()));
+    let (bucket, retention) = open(state, admin).await?;
+    let copies = (layout.clone(), state.clone());
     let file = tokio::task::spawn_blocking(move || {
         let (layout, state) = copies;
         let mut file = tempfile::tempfile_in(&layout.data).context(|| "create a temporary file")?;
@@ -129,14 +131,15 @@ pub fn download(layout: &Layout, state: &State, mut name: &str) -> Result<tempfi
         .strip_prefix("//")
         .map(|rest| rest.split_once('/').unwrap_or((rest, "")))
     {
-        let (folder, last) = key.rsplit_once('/').unwrap_or(("", key));
-        (state.master.etcd_s3_bucket, state.master.etcd_s3_folder, name) =
-            (Some(bucket.into()), Some(folder.into()), last);
+        let (directory, last) = key.rsplit_once('/').unwrap_or(("", key));
+        state.master.etcd_s3_bucket = Some(bucket.into());
+        state.master.etcd_s3_folder = Some(directory.into());
+        name = last;
     }
     let near = layout
         .data
         .ancestors()
-        .find(|folder| folder.exists())
+        .find(|directory| directory.exists())
         .unwrap_or(&layout.data);
     let file = tempfile::NamedTempFile::new_in(near).context(|| "create a temporary file")?;
     api::block_on(async {

@@ -1,4 +1,4 @@
-//! Snapshots that a master takes by itself, on its own disk and in S3.
+//! Takes a control-plane node's scheduled snapshots, on its own disk and in S3.
 
 use super::snapshot;
 use crate::state::State;
@@ -13,11 +13,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The least wait after a start or a failure.
+/// The shortest wait after a start or a failure.
 const DELAY: Duration = Duration::from_secs(300);
 const ROOM_LEFT_BYTES: u64 = 256 << 20;
 
-/// Takes the snapshots. One that fails keeps no machine from serving: it is noted for [`last_failure`], and tried again.
+/// Takes the snapshots on schedule. A failure does not stop the machine: it is recorded for [`last_failure`], and the
+/// snapshot is tried again.
 pub async fn run(layout: &Layout, state: &State, admin: &Client) -> Result<()> {
     while let Err(error) = take_until_failure(layout, state, admin).await {
         tracing::warn!(%error, "take a snapshot of the datastore");
@@ -28,8 +29,8 @@ pub async fn run(layout: &Layout, state: &State, admin: &Client) -> Result<()> {
 }
 
 async fn take_until_failure(layout: &Layout, state: &State, admin: &Client) -> Result<()> {
-    let folder = layout.data.join("snapshots");
-    let writing = || format!("write a snapshot to {}", folder.display());
+    let directory = layout.data.join("snapshots");
+    let writing = || format!("write a snapshot to {}", directory.display());
     let access = &crate::host::control::etcd_access(layout, state);
     let cron = state
         .master
@@ -37,11 +38,11 @@ async fn take_until_failure(layout: &Layout, state: &State, admin: &Client) -> R
         .as_deref()
         .map(crate::state::config::table::parse_cron)
         .transpose()?;
-    // After a failure of S3, the snapshot that is there is sent again, and local ones go on.
+    // After a failed upload, the existing snapshot is sent again, and local snapshots continue.
     let mut unsent = newest_snapshot(layout).filter(|_| state.master.etcd_s3 && last_failure(layout).is_some());
     while let Some(interval) = state.snapshots.interval() {
         // The time comes from files, so a machine that restarts often still gets its snapshots.
-        let newest = list(&folder)
+        let newest = list(&directory)
             .context(writing)?
             .pop()
             .unwrap_or_else(|| access.ca.clone());
@@ -65,10 +66,10 @@ async fn take_until_failure(layout: &Layout, state: &State, admin: &Client) -> R
             }
         }
         tokio::time::sleep_until(due).await;
-        check_room(layout, &folder)?;
-        private_dir(&folder)?;
-        let path = folder.join(format!("{PREFIX}{}.db", data::timestamp()));
-        let partial = folder.join(".partial");
+        check_room(layout, &directory)?;
+        private_dir(&directory)?;
+        let path = directory.join(format!("{PREFIX}{}.db", data::timestamp()));
+        let partial = directory.join(".partial");
         if let Err(error) = snapshot::save(access, &File::create(&partial).context(writing)?).await {
             delete::scratch(&partial)?;
             return Err(error);
@@ -76,7 +77,7 @@ async fn take_until_failure(layout: &Layout, state: &State, admin: &Client) -> R
         fs::rename(&partial, &path)
             .and_then(|()| super::sync_parent(&path))
             .context(writing)?;
-        prune(&folder, &path, state.snapshots.retention()).context(|| "remove old snapshots")?;
+        prune(&directory, &path, state.snapshots.retention()).context(|| "remove old snapshots")?;
         tracing::info!(path = %path.display(), "saved a snapshot of the datastore");
         if state.master.etcd_s3 {
             unsent = Some(path);
@@ -87,7 +88,7 @@ async fn take_until_failure(layout: &Layout, state: &State, admin: &Client) -> R
     Ok(())
 }
 
-/// Returns whether S3 has the backup.
+/// Uploads a backup of the snapshot, and returns whether that succeeded.
 async fn send(layout: &Layout, state: &State, admin: &Client, snapshot: &Path) -> Result<bool> {
     match super::s3::save(layout, state, Some(admin), super::open(snapshot)?, true).await {
         Ok(url) => {
@@ -105,28 +106,28 @@ fn failure_file(layout: &Layout) -> PathBuf {
     layout.run.join("snapshot-failure")
 }
 
-/// Why the last scheduled snapshot has failed, if it has.
+/// Returns why the last scheduled snapshot failed, if it did.
 pub fn last_failure(layout: &Layout) -> Option<String> {
     fs::read_to_string(failure_file(layout)).ok()
 }
 
-/// A snapshot must not take the room that the datastore needs to go on.
-fn check_room(layout: &Layout, folder: &Path) -> Result<()> {
+/// Fails if a snapshot would take the disk space that the datastore needs.
+fn check_room(layout: &Layout, directory: &Path) -> Result<()> {
     let size = |path: &PathBuf| path.metadata().map_or(0, |file| file.len());
     let needed = ROOM_LEFT_BYTES + newest_snapshot(layout).as_ref().map_or(0, size);
-    match Disk::of(folder).filter(|disk| disk.free_bytes < needed) {
+    match Disk::of(directory).filter(|disk| disk.free_bytes < needed) {
         Some(_) => Err(Failure::new(format!(
             "a snapshot needs {} MiB in {}: free some space there",
             needed >> 20,
-            folder.display()
+            directory.display()
         ))),
         None => Ok(()),
     }
 }
 
-/// `new` stays even if the clock was set back.
-fn prune(folder: &Path, new: &Path, retention: u16) -> io::Result<()> {
-    let older = list(folder)?.into_iter().rev().filter(|path| path != new);
+/// Deletes the snapshots beyond `retention`. `new` is kept even if the clock was set back.
+fn prune(directory: &Path, new: &Path, retention: u16) -> io::Result<()> {
+    let older = list(directory)?.into_iter().rev().filter(|path| path != new);
     older
         .skip(retention.saturating_sub(1).into())
         .try_for_each(|path| delete::expired_snapshot(&path))
@@ -138,11 +139,11 @@ mod tests {
 
     #[test]
     fn the_new_snapshot_the_latest_others_and_foreign_files_stay() {
-        let folder = tempfile::tempdir().unwrap();
-        let paths =
-            ["scheduled-1Z.db", "scheduled-2Z.db", "scheduled-3Z.db", "mine.db"].map(|name| folder.path().join(name));
+        let directory = tempfile::tempdir().unwrap();
+        let paths = ["scheduled-1Z.db", "scheduled-2Z.db", "scheduled-3Z.db", "mine.db"]
+            .map(|name| directory.path().join(name));
         paths.iter().for_each(|path| fs::write(path, "").unwrap());
-        prune(folder.path(), &paths[0], 2).unwrap();
+        prune(directory.path(), &paths[0], 2).unwrap();
         assert_eq!(paths.map(|path| path.exists()), [true, false, true, true]);
     }
 }

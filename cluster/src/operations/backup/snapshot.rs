@@ -1,4 +1,4 @@
-//! Snapshots of the running datastore, as `etcdctl snapshot save` writes them.
+//! Takes and verifies snapshots of the running datastore, in the format of `etcdctl snapshot save`.
 
 use crate::host::control::EtcdAccess;
 use keelson_grpc::Dialer;
@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tonic::transport::Endpoint;
 
-/// How long the datastore may be silent.
+/// How long the datastore may take to send the next part.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Writes a snapshot into `file` and syncs it. Returns whether it is known to have all acknowledged writes.
@@ -53,7 +53,9 @@ pub async fn save(access: &EtcdAccess, file: &File) -> Result<bool> {
 
 /// Checks the SHA-256 at the end of a snapshot, and returns the snapshot's size.
 pub fn verify(input: &mut dyn Read) -> Result<u64> {
-    let (mut hash, mut tail, mut size) = (digest::Context::new(&SHA256), Vec::new(), 0);
+    let mut hash = digest::Context::new(&SHA256);
+    let mut tail = Vec::new();
+    let mut size = 0;
     while let count @ 1.. = io::copy(&mut input.take(1 << 20), &mut tail).context(|| "read the snapshot")? {
         size += count;
         let held = tail.split_off(tail.len().saturating_sub(SHA256_OUTPUT_LEN));

@@ -1,25 +1,26 @@
-//! Where a backup is read from.
+//! Opens a backup or a snapshot for reading, on this machine or in S3.
 
 use super::manifest::Manifest;
 use super::{encryption, open, passphrase, s3};
 use crate::state::State;
-use crate::state::config::{Config, Given};
+use crate::state::config::{CommandLine, Config};
 use crate::state::layout::Layout;
 use keelson_stdx::failure::{Context, Result};
 use std::io::{BufReader, Read};
 use std::path::Path;
 
-/// The settings with which S3 is reached, also on a machine that has only their file. It sets this process's proxies.
+/// Returns the settings for reaching S3, also on a machine that has only the configuration file. It sets this process's
+/// proxies.
 pub fn remote_settings(layout: &Layout, config: Option<&Config>) -> Result<State> {
     let known = State::load_or_copy(layout);
-    let keys = match config {
-        Some(config) => config.keys.clone(),
-        None => Config::resolve(layout, known.as_ref(), &Given::default(), Default::default())?.keys,
+    let settings = match config {
+        Some(config) => config.settings.clone(),
+        None => Config::resolve(layout, known.as_ref(), &CommandLine::default(), Default::default())?.settings,
     };
     let mut state = known.unwrap_or_default();
-    keys.master.apply(&mut state.master);
-    keys.machine.node.apply(&mut state.node);
-    state.token = keys.token.unwrap_or(state.token);
+    settings.master.apply(&mut state.master);
+    settings.machine.node.apply(&mut state.node);
+    state.token = settings.token.unwrap_or(state.token);
     crate::host::proxies::put_in_force(&state);
     Ok(state)
 }
@@ -32,7 +33,7 @@ pub struct Source<'a> {
 }
 
 impl<'a> Source<'a> {
-    /// Downloads one whose name begins with `s3:`.
+    /// Opens the source, and downloads it first if its name begins with `s3:`.
     pub fn open(
         layout: &Layout,
         given: &'a Path,
@@ -50,12 +51,12 @@ impl<'a> Source<'a> {
         })
     }
 
-    /// The file on this machine.
+    /// Returns the path of the file on this machine.
     pub fn path(&self) -> &Path {
         self.downloaded.as_ref().map_or(self.given, |(file, _)| file.path())
     }
 
-    /// The manifest of a backup, and a reader of its snapshot.
+    /// Returns the manifest of a backup, and a reader of its snapshot.
     pub fn decrypt(&self) -> Result<(Manifest, impl Read)> {
         let file = open(self.path())?;
         let of_settings = self

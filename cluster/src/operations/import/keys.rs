@@ -1,4 +1,4 @@
-//! The keys of another cluster, in the directory of kubeadm or of k3s.
+//! Reads the keys of another cluster from the directory of kubeadm or k3s.
 
 use crate::state::config::read_text;
 use crate::state::layout::Layout;
@@ -8,8 +8,8 @@ use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 
-/// Each file of ours, and the files of kubeadm and of k3s that it is joined from. k3s has one CA for servers, which goes on
-/// signing, and one for clients, which stays trusted.
+/// Each of Keelson's files, with the files of kubeadm and of k3s that it is assembled from. k3s has one CA for servers,
+/// which keeps signing, and one for clients, which stays trusted.
 const FILES: [(&str, [&[&str]; 2]); 5] = [
     ("ca.crt", [&["ca.crt"], &["server-ca.crt", "client-ca.crt"]]),
     ("ca.key", [&["ca.key"], &["server-ca.key"]]),
@@ -27,7 +27,8 @@ const FILES: [(&str, [&[&str]; 2]); 5] = [
     ),
 ];
 
-pub struct Keys {
+/// The CAs and keys of the old cluster.
+pub struct ImportedKeys {
     pub dir: PathBuf,
     pub is_k3s: bool,
     /// The content of each of `FILES`; empty for a front proxy that was not there.
@@ -38,9 +39,10 @@ pub struct Keys {
     pub providers: Vec<Value>,
 }
 
-impl Keys {
-    /// Without `dir` they are looked for above the datastore of k3s, then at kubeadm's place.
-    pub fn read(dir: Option<&Path>, datastore: &Path) -> Result<Keys> {
+impl ImportedKeys {
+    /// Reads the keys in `dir`. Without it, they are searched for above the datastore of k3s, and then in kubeadm's
+    /// directory.
+    pub fn read(dir: Option<&Path>, datastore: &Path) -> Result<ImportedKeys> {
         let is_k3s = |dir: &Path| dir.join("server-ca.crt").exists();
         let above = datastore
             .ancestors()
@@ -51,7 +53,8 @@ impl Keys {
             .map(Path::to_owned)
             .or(above)
             .unwrap_or("/etc/kubernetes/pki".into());
-        let (is_k3s, mut files) = (is_k3s(&dir), Vec::new());
+        let is_k3s = is_k3s(&dir);
+        let mut files = Vec::new();
         for (ours, theirs) in FILES.map(|(ours, theirs)| (ours, theirs[usize::from(is_k3s)])) {
             let is_needed = |name: &&&str| {
                 ours.starts_with("ca.") || ["sa.key", "service.key"].contains(name) || dir.join(name).exists()
@@ -88,7 +91,7 @@ impl Keys {
         let providers = items(&encryption["resources"][0]["providers"])
             .iter()
             .filter(|provider| provider["identity"].is_null());
-        Ok(Keys {
+        Ok(ImportedKeys {
             names: serving.iter().flat_map(Certificate::hosts).collect(),
             providers: providers.cloned().collect(),
             dir,
@@ -97,7 +100,7 @@ impl Keys {
         })
     }
 
-    /// Whether a bundle has this CA.
+    /// Returns whether a bundle contains this CA.
     pub fn is_in(&self, bundle: &str) -> bool {
         let [own, all] =
             [&self.files[0], bundle].map(|pem| Certificate::all_from_pem(pem.as_bytes()).unwrap_or_default());

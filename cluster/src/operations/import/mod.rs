@@ -1,7 +1,7 @@
-//! `keelson import`: makes this machine the first master of a cluster that kubeadm or k3s has run.
+//! Makes this machine the first control-plane node of a cluster that kubeadm or k3s has run.
 //!
-//! It reads the old files and changes none. Without `--yes` it writes nothing. Objects keep their bytes and resourceVersions;
-//! only Nodes are marked, so that their machines can join under their names.
+//! It reads the old files and changes none of them. Without confirmation it writes nothing. Objects keep their bytes
+//! and resourceVersions. Only Nodes are annotated, so that their machines can join under their names.
 
 mod keys;
 pub mod report;
@@ -12,7 +12,7 @@ mod source;
 use super::backup;
 use super::up::{self, plan};
 use crate::host::{data_directory, lock, preflight};
-use crate::state::config::{Config, Given};
+use crate::state::config::{CommandLine, Config};
 use crate::state::data::{delete, store};
 use crate::state::layout::Layout;
 use crate::state::pki::keyring::Keyring;
@@ -20,14 +20,14 @@ use crate::state::{State, pki};
 use keelson_bolt::etcd::{self, Contents, FileSink, Lease, RevKey};
 use keelson_print::println;
 use keelson_stdx::failure::{Context, Failure, Result};
-use keys::Keys;
+use keys::ImportedKeys;
 use prost::Message;
-use report::Survey;
+use report::ImportReport;
 use std::path::Path;
 
-/// On a Node that no machine of ours has run yet.
+/// The annotation of an imported Node that Keelson has not run yet.
 pub const IMPORTED: &str = "keelson.io/imported";
-/// Events expire. They all get a new hour.
+/// The lease of the imported Events. They all expire an hour after the import.
 const EVENTS: Lease = Lease {
     id: 1,
     ttl: 3600,
@@ -36,42 +36,48 @@ const EVENTS: Lease = Lease {
 
 /// Reports what an import of the datastore in `file` would carry over, and does the import if `is_confirmed`. `pki` is
 /// the directory of the old cluster's keys.
-pub fn run(layout: &Layout, file: &Path, pki: Option<&Path>, given: &Given, is_confirmed: bool) -> Result<()> {
-    let mut survey = Survey::default();
+pub fn run(
+    layout: &Layout,
+    file: &Path,
+    pki: Option<&Path>,
+    command_line: &CommandLine,
+    is_confirmed: bool,
+) -> Result<()> {
+    let mut report = ImportReport::default();
     source::read(file, |records| {
         for record in records {
-            survey.take(record?.1)?;
+            report.take(record?.1)?;
         }
         Ok(())
     })?;
-    survey.finish();
-    if !survey.counts.contains_key("namespaces") {
+    report.finish();
+    if !report.counts.contains_key("namespaces") {
         return Err(Failure::new(format!(
             "{} has no objects of Kubernetes below /registry",
             file.display()
         )));
     }
-    let keys = Keys::read(pki, file)?;
+    let keys = ImportedKeys::read(pki, file)?;
     let _lock = is_confirmed.then(|| lock::command(layout, "import")).transpose()?;
     let config = if is_confirmed {
-        Config::load(layout, given, false)?
+        Config::load(layout, command_line, false)?
     } else {
-        Config::resolve(layout, None, given, Default::default())?
+        Config::resolve(layout, None, command_line, Default::default())?
     };
     if config.joins.is_some() {
         return Err(Failure::new(
             "`server` names another master: import there, or remove that setting",
         ));
     }
-    let flags = settings::cluster_flags(&config.keys.cluster, &survey, &keys)?;
+    let flags = settings::cluster_flags(&config.settings.cluster, &report, &keys)?;
     let node = config
-        .keys
+        .settings
         .machine
         .node_name
         .clone()
         .map_or_else(keelson_process::machine::hostname, Ok)?;
-    review::print(&mut survey, &keys, &flags, &node);
-    review::check(&survey, &keys, &config)?;
+    review::print(&mut report, &keys, &flags, &node);
+    review::check(&report, &keys, &config)?;
     if !is_confirmed {
         return Ok(());
     }
@@ -83,20 +89,20 @@ pub fn run(layout: &Layout, file: &Path, pki: Option<&Path>, given: &Given, is_c
         )));
     }
     data_directory::check_new(layout)?;
-    let state = settings::new_state(&flags, &config, &survey)?;
+    let state = settings::new_state(&flags, &config, &report)?;
     plan::settings(layout, &state)?;
     let attempt = delete::Attempt::begin(layout);
     if let Err(error) = write(layout, &state, file, keys) {
         return attempt.undo().and(Err(error));
     }
-    println!("\nimported {} objects", survey.counts.values().sum::<usize>());
+    println!("\nimported {} objects", report.counts.values().sum::<usize>());
     up::resume(layout, &state)?;
     up::merge_kubeconfigs(layout, &state, true);
     Ok(())
 }
 
-/// The records as the rows of a new snapshot.
-struct Rows<'a>(source::Records<'a>, Survey);
+/// Converts the records into the rows of a new snapshot.
+struct Rows<'a>(source::Records<'a>, ImportReport);
 
 impl etcd::Versions for Rows<'_> {
     type Error = Box<dyn std::error::Error>;
@@ -112,13 +118,11 @@ impl etcd::Versions for Rows<'_> {
     }
 }
 
-/// The state file comes last. Without it nothing starts.
-fn write(layout: &Layout, state: &State, file: &Path, keys: Keys) -> Result<()> {
+/// Writes the datastore, the keys and the state. The state file is written last, because nothing starts without it.
+fn write(layout: &Layout, state: &State, file: &Path, keys: ImportedKeys) -> Result<()> {
     layout.create()?;
-    let (writing, new) = (
-        || "convert the datastore",
-        store::neighbour(&layout.store(), "restoring"),
-    );
+    let writing = || "convert the datastore";
+    let new = store::neighbour(&layout.store(), "restoring");
     let snapshot = tempfile::NamedTempFile::new_in(&layout.data).context(writing)?;
     let mut sink = FileSink::create(snapshot.reopen().context(writing)?).context(writing)?;
     let contents = Contents {
@@ -126,7 +130,7 @@ fn write(layout: &Layout, state: &State, file: &Path, keys: Keys) -> Result<()> 
         ..Contents::default()
     };
     source::read(file, |records| {
-        etcd::write(&mut sink, &contents, &mut Rows(records, Survey::default())).context(writing)
+        etcd::write(&mut sink, &contents, &mut Rows(records, ImportReport::default())).context(writing)
     })?;
     sink.finish().context(writing)?;
     let written = backup::create_store(snapshot.path(), false, &new, state).and_then(|()| {

@@ -1,4 +1,4 @@
-//! What another cluster's datastore holds, and what of it needs a hand.
+//! Collects what another cluster's datastore holds, and what of it needs manual work.
 
 use ipnet::IpNet;
 use keelson_kinds::{Kind, stored};
@@ -13,7 +13,7 @@ const LOCAL_DATA: &str =
     "the data of these volumes is not copied: keep it at its path, which the uninstaller of k3s may delete";
 const OTHER_CNI: &str =
     "a CNI: to keep it, import with `--pod-network none --disable-network-policy`; otherwise delete it at once";
-/// Workloads that do what is built in, by the start of their names.
+/// The advice for workloads that duplicate a built-in part, by the start of their names.
 const ADD_ONS: [(&str, &str); 10] = [
     (
         "kube-proxy",
@@ -38,9 +38,9 @@ const ADD_ONS: [(&str, &str); 10] = [
     ("canal", OTHER_CNI),
     ("weave-net", OTHER_CNI),
 ];
-/// The bookkeeping of k3s, kine and the compactor.
+/// The prefixes of the internal keys of k3s, kine and the compactor.
 const OF_KINE: [&str; 4] = ["gap-", "/bootstrap/", "compact_rev_key", "k3s/"];
-/// What the old masters have kept about themselves, also if they were Keelson's.
+/// The keys in which the old control plane described itself, also if it was Keelson's. They are not imported.
 const LEFT_OUT: [&str; 7] = [
     "masterleases",
     "peerserverleases",
@@ -51,8 +51,9 @@ const LEFT_OUT: [&str; 7] = [
     "configmaps/kube-system/keelson-masters",
 ];
 
+/// What was found in the datastore.
 #[derive(Default)]
-pub struct Survey {
+pub struct ImportReport {
     /// How many objects each resource has.
     pub counts: BTreeMap<String, usize>,
     /// The objects that each piece of advice is for.
@@ -65,9 +66,9 @@ pub struct Survey {
     /// The addresses of the Services `kubernetes` and `kube-dns`.
     pub api_ips: Vec<String>,
     pub dns_ips: Vec<String>,
-    /// `networking` of kubeadm's ClusterConfiguration.
+    /// The field `networking` of kubeadm's ClusterConfiguration.
     pub kubeadm: Value,
-    /// What pods were told to trust.
+    /// The CA bundle that pods trust.
     pub root_ca: Option<String>,
     /// The `PROVIDER:VERSION:KEY` of encrypted values.
     pub encryption: BTreeSet<String>,
@@ -92,8 +93,8 @@ fn kind_of(key: &str) -> Option<&'static Kind> {
         .map(|kind| &**kind)
 }
 
-impl Survey {
-    /// Notes a record, and returns it as it is to be stored, if it is.
+impl ImportReport {
+    /// Adds a record to the report. Returns it as it is to be stored, or `None` if it is left out.
     pub fn take(&mut self, mut record: KeyValue) -> Result<Option<KeyValue>> {
         let whole = String::from_utf8_lossy(&record.key).into_owned();
         let Some(key) = whole.strip_prefix("/registry/") else {
@@ -112,7 +113,7 @@ impl Survey {
         if is_encrypted {
             let parts = record.value.splitn(6, |byte| *byte == b':').skip(2).take(3);
             self.encryption
-                .insert(Vec::from_iter(parts.map(String::from_utf8_lossy)).join(":"));
+                .insert(parts.map(String::from_utf8_lossy).collect::<Vec<_>>().join(":"));
         }
         let Some(kind) = kind_of(key) else {
             self.other(key, &record.value);
@@ -136,7 +137,7 @@ impl Survey {
         Ok(Some(record))
     }
 
-    /// Call it after the last record.
+    /// Completes the report. Call it after the last record.
     pub fn finish(&mut self) {
         for (resource, count) in std::mem::take(&mut self.others) {
             match resource.as_str() {
@@ -198,7 +199,9 @@ impl Survey {
     }
 
     fn inspect(&mut self, plural: &str, object: &Value) {
-        let (namespace, name, spec) = (meta::namespace(object), meta::name(object), &object["spec"]);
+        let namespace = meta::namespace(object);
+        let name = meta::name(object);
+        let spec = &object["spec"];
         let subject = [plural, namespace, name]
             .into_iter()
             .filter(|part| !part.is_empty())

@@ -1,7 +1,7 @@
-//! Tells the user what an import would do, and refuses one that would lose something.
+//! Prints what an import would do, and refuses one that would lose something.
 
-use super::keys::Keys;
-use super::report::Survey;
+use super::keys::ImportedKeys;
+use super::report::ImportReport;
 use crate::state::config::Config;
 use crate::state::{ClusterFlags, comma_separated};
 use keelson_print::println;
@@ -9,10 +9,10 @@ use keelson_stdx::failure::{Failure, Result};
 
 const EXAMPLES_MAX: usize = 20;
 
-/// Prints what carries over and what needs a hand. `node` is this machine's name.
-pub fn print(survey: &mut Survey, keys: &Keys, flags: &ClusterFlags, node: &str) {
+/// Prints what carries over and what needs manual work. `node` is this machine's name.
+pub fn print(report: &mut ImportReport, keys: &ImportedKeys, flags: &ClusterFlags, node: &str) {
     println!("These objects carry over, with their uids:");
-    survey
+    report
         .counts
         .iter()
         .for_each(|(resource, count)| println!("  {count:>7}  {resource}"));
@@ -36,14 +36,14 @@ pub fn print(survey: &mut Survey, keys: &Keys, flags: &ClusterFlags, node: &str)
     }
     println!(
         "This machine {} Node {node:?}.",
-        if survey.nodes.contains_key(node) {
+        if report.nodes.contains_key(node) {
             "takes over"
         } else {
             "becomes the new"
         }
     );
-    for name in survey.nodes.clone().into_keys().filter(|name| name != node) {
-        survey.advise(
+    for name in report.nodes.clone().into_keys().filter(|name| name != node) {
+        report.advise(
             "join these machines under their names, or delete their Nodes; after five minutes their pods move",
             name,
         );
@@ -55,7 +55,7 @@ pub fn print(survey: &mut Survey, keys: &Keys, flags: &ClusterFlags, node: &str)
         "pass your own, a service-account-issuer too, with --kube-apiserver-arg and its like"
     };
     println!("  - the components' flags are not in the datastore: {settings}");
-    for (advice, subjects) in &survey.advice {
+    for (advice, subjects) in &report.advice {
         println!("  - {advice}");
         subjects
             .iter()
@@ -68,8 +68,8 @@ pub fn print(survey: &mut Survey, keys: &Keys, flags: &ClusterFlags, node: &str)
 }
 
 /// Fails if credentials or Secrets would be lost.
-pub fn check(survey: &Survey, keys: &Keys, config: &Config) -> Result<()> {
-    if survey
+pub fn check(report: &ImportReport, keys: &ImportedKeys, config: &Config) -> Result<()> {
+    if report
         .root_ca
         .as_ref()
         .is_some_and(|bundle| !bundle.is_empty() && !keys.is_in(bundle))
@@ -80,7 +80,7 @@ pub fn check(survey: &Survey, keys: &Keys, config: &Config) -> Result<()> {
         )));
     }
     let file = config
-        .keys
+        .settings
         .kube_apiserver_arg
         .iter()
         .find_map(|arg| arg.strip_prefix("encryption-provider-config="));
@@ -88,7 +88,7 @@ pub fn check(survey: &Survey, keys: &Keys, config: &Config) -> Result<()> {
         || Ok(comma_separated(&keys.providers)),
         |file| crate::state::config::read_text(file.as_ref()),
     )?;
-    match survey
+    match report
         .encryption
         .iter()
         .find(|used| !providers.contains(used.rsplit(':').next().unwrap_or_default()))

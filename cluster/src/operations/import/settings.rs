@@ -1,7 +1,7 @@
-//! The settings of an imported cluster, and this machine's place in it.
+//! Derives the settings of an imported cluster, and this machine's state in it.
 
-use super::keys::Keys;
-use super::report::Survey;
+use super::keys::ImportedKeys;
+use super::report::ImportReport;
 use crate::operations::up::plan;
 use crate::state::config::Config;
 use crate::state::{ClusterFlags, State, nth, overlap};
@@ -9,13 +9,18 @@ use ipnet::IpNet;
 use keelson_machinery::tree::text;
 use keelson_stdx::failure::{Failure, Result};
 
-/// The user's settings, and for the others those that the old cluster had.
-pub fn cluster_flags(given: &ClusterFlags, survey: &Survey, keys: &Keys) -> Result<ClusterFlags> {
+/// Returns the user's settings, completed with those of the old cluster.
+pub fn cluster_flags(given: &ClusterFlags, report: &ImportReport, keys: &ImportedKeys) -> Result<ClusterFlags> {
     let mut flags = given.clone();
-    let of_kubeadm = |key: &str| Vec::from_iter(text(&survey.kubeadm[key]).split(',').flat_map(str::parse::<IpNet>));
+    let of_kubeadm = |key: &str| {
+        text(&report.kubeadm[key])
+            .split(',')
+            .flat_map(str::parse::<IpNet>)
+            .collect::<Vec<_>>()
+    };
     let first = |all: [Vec<IpNet>; 3]| all.into_iter().find(|ranges| !ranges.is_empty()).unwrap_or_default();
-    let used = Vec::from_iter(survey.nodes.values().flatten());
-    // The usual size, or as much more as holds all nodes.
+    let used: Vec<_> = report.nodes.values().flatten().collect();
+    // The range has the usual size, or is widened until it holds all nodes.
     let around = |one: &IpNet| {
         let usual = if one.addr().is_ipv4() { 16 } else { 56 };
         let mut wider = (0..=usual)
@@ -27,7 +32,7 @@ pub fn cluster_flags(given: &ClusterFlags, survey: &Survey, keys: &Keys) -> Resu
                 .all(|other| other.addr().is_ipv4() != one.addr().is_ipv4() || net.contains(*other))
         })
     };
-    let of_nodes = survey
+    let of_nodes = report
         .nodes
         .values()
         .max_by_key(|ranges| ranges.len())
@@ -38,9 +43,9 @@ pub fn cluster_flags(given: &ClusterFlags, survey: &Survey, keys: &Keys) -> Resu
     flags.service_cidr = first([
         flags.service_cidr,
         of_kubeadm("serviceSubnet"),
-        survey.service_cidrs.clone(),
+        report.service_cidrs.clone(),
     ]);
-    if let Some(ip) = survey.api_ips.first().filter(|ip| {
+    if let Some(ip) = report.api_ips.first().filter(|ip| {
         flags
             .service_cidr
             .first()
@@ -58,23 +63,25 @@ pub fn cluster_flags(given: &ClusterFlags, survey: &Survey, keys: &Keys) -> Resu
             "pass the old cluster's --cluster-cidr: a Node has {range}"
         )));
     }
-    let (options, names) = (&mut flags.options, || keys.names.iter().chain(&survey.names));
-    let domain = survey.kubeadm["dnsDomain"]
+    let options = &mut flags.options;
+    let names = || keys.names.iter().chain(&report.names);
+    let domain = report.kubeadm["dnsDomain"]
         .as_str()
         .or_else(|| names().find_map(|name| name.strip_prefix("kubernetes.default.svc.")));
     options.cluster_domain.get_or_insert(domain.map(str::to_owned));
     options
         .cluster_dns
-        .get_or_insert(survey.dns_ips.iter().flat_map(|ip| ip.parse()).collect());
-    options.role_label_value.get_or_insert(survey.role_label_value.clone());
+        .get_or_insert(report.dns_ips.iter().flat_map(|ip| ip.parse()).collect());
+    options.role_label_value.get_or_insert(report.role_label_value.clone());
     options.secrets_encryption.get_or_insert(!keys.providers.is_empty());
-    // Each master names itself, and no machine could join under a name of the API.
+    // These names are left out: each control-plane node adds its own, and no machine could join under a name of the
+    // API.
     let is_usual = |name: &String| {
         ["kubernetes", "localhost", "127.0.0.1", "::1"].contains(&&**name)
             || name.starts_with("kubernetes.default")
-            || survey.api_ips.contains(name)
-            || survey.nodes.contains_key(name)
-            || survey.node_addresses.contains(name)
+            || report.api_ips.contains(name)
+            || report.nodes.contains_key(name)
+            || report.node_addresses.contains(name)
     };
     flags
         .tls_san
@@ -83,21 +90,22 @@ pub fn cluster_flags(given: &ClusterFlags, survey: &Survey, keys: &Keys) -> Resu
     Ok(flags)
 }
 
-/// The state of the first master. It has the pod ranges of the Node of its name, or free ones.
-pub fn new_state(flags: &ClusterFlags, config: &Config, survey: &Survey) -> Result<State> {
-    let mut machine = config.keys.machine.clone();
+/// Returns the state of the first control-plane node. It gets the pod ranges of the Node of its name, or free ones.
+pub fn new_state(flags: &ClusterFlags, config: &Config, report: &ImportReport) -> Result<State> {
+    let mut machine = config.settings.machine.clone();
     // Kubeconfigs name this port, so the next free one will not do.
     if machine.api_port == 0 {
         machine.api_port = 6443;
     }
     let mut state = plan::complete(State::choose(flags, &machine)?, config, false)?;
-    let (first, used) = (state.link_ips(), Vec::from_iter(survey.nodes.values().flatten()));
+    let first = state.link_ips();
+    let used: Vec<_> = report.nodes.values().flatten().collect();
     let free = |(all, first): (&IpNet, &IpNet)| {
         all.subnets(first.prefix_len())
             .ok()?
             .find(|net| !used.iter().any(|other| overlap(net, other)))
     };
-    let own = survey
+    let own = report
         .nodes
         .get(&state.node_name)
         .filter(|ranges| !ranges.is_empty())

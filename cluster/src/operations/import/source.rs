@@ -1,4 +1,4 @@
-//! The datastore of another cluster: an etcd's snapshot or database, or the SQLite file of kine. It is only read.
+//! Reads the datastore of another cluster: a snapshot or database of etcd, or the SQLite file of kine.
 
 use bytes::Bytes;
 use keelson_bolt::Reader;
@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::io::Read;
 use std::path::Path;
 
-/// kine keeps a log: the last row of a name is its state, and a row's id is its revision.
+/// The query for the live keys. kine keeps a log: the last row of a name is its state, and a row's id is its revision.
 const LIVE_ROWS: &str = "SELECT id, CAST(name AS BLOB), CASE WHEN created THEN id ELSE create_revision END, IFNULL(lease, 0), \
     CAST(IFNULL(value, '') AS BLOB) FROM kine WHERE id IN (SELECT MAX(id) FROM kine GROUP BY name) AND NOT deleted ORDER BY id";
 
@@ -19,7 +19,8 @@ pub type Records<'a> = &'a mut dyn Iterator<Item = Result<(RevKey, KeyValue)>>;
 
 /// Passes the records of the file to `work`.
 pub fn read<T>(path: &Path, work: impl FnOnce(Records<'_>) -> Result<T>) -> Result<T> {
-    let (reading, mut magic) = (|| format!("read {}", path.display()), Vec::new());
+    let reading = || format!("read {}", path.display());
+    let mut magic = Vec::new();
     std::fs::File::open(path)
         .and_then(|file| file.take(16).read_to_end(&mut magic))
         .context(reading)?;
@@ -65,7 +66,8 @@ pub fn read<T>(path: &Path, work: impl FnOnce(Records<'_>) -> Result<T>) -> Resu
 }
 
 fn from_row(row: &rusqlite::Row<'_>) -> rusqlite::Result<(RevKey, KeyValue)> {
-    let (main, bytes) = (row.get(0)?, |column| row.get::<_, Vec<u8>>(column).map(Bytes::from));
+    let main = row.get(0)?;
+    let bytes = |column| row.get::<_, Vec<u8>>(column).map(Bytes::from);
     let record = KeyValue {
         key: bytes(1)?,
         create_revision: row.get(2)?,

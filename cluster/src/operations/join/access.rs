@@ -1,4 +1,4 @@
-//! The objects that let other machines join and work. A cluster has none of them before its first token.
+//! The roles and bindings that allow other machines to join and work. They are created with the cluster's first token.
 
 use crate::operations::cluster_settings;
 use crate::operations::objects::{RBAC, binding, rule, set};
@@ -7,7 +7,7 @@ use keelson_client::{Client, untyped};
 use keelson_stdx::failure::Result;
 use serde_json::{Value, json};
 
-/// The group of the tokens that `keelson token create` makes.
+/// The group of the tokens that `keelson token create` creates.
 pub const JOINING: &str = "system:bootstrappers:keelson";
 const NODES: &str = "system:nodes";
 
@@ -24,13 +24,13 @@ pub async fn update(admin: &Client) -> Result<()> {
     install(admin).await
 }
 
-/// Creates or updates them.
+/// Creates or updates the roles and their bindings.
 pub async fn install(admin: &Client) -> Result<()> {
     let follow = ["get", "list", "watch"];
     let of_workers = json!([
         // For `keelson leave`. NodeRestriction allows only the node's own.
         rule("", "nodes", &["delete"]),
-        // A worker provisions its own volumes. `keelson_admission::workers` keeps it to those.
+        // A worker provisions its own volumes. `keelson_admission::workers` restricts it to those.
         rule(
             "",
             "persistentvolumes",
@@ -40,8 +40,9 @@ pub async fn install(admin: &Client) -> Result<()> {
         rule("storage.k8s.io", "storageclasses", &["get"]),
         {"nonResourceURLs": [TUNNEL_PATH, PROGRAM_PATH], "verbs": ["get"]},
     ]);
-    // Namespace, role, its rules unless it exists already, and groups. Tokens do not get upstream's role `nodeclient`,
-    // which would give them the certificate of any node: `keelson_controllers::nodeapprover` decides on their requests.
+    // Each row has a namespace, a role, its rules (null for a role that exists already), and groups. Tokens do not get
+    // upstream's role `nodeclient`, which would give them the certificate of any node.
+    // `keelson_controllers::nodeapprover` decides on their requests instead.
     let grants: [(&str, &str, Value, &[&str]); 10] = [
         (
             "kube-system",
@@ -107,5 +108,5 @@ pub async fn install(admin: &Client) -> Result<()> {
     Ok(())
 }
 
-/// The ClusterRole, and the Role in `kube-system`, that allow the impersonation. `token create` binds them.
+/// The name of the ClusterRole, and of the Role in `kube-system`, that allow a node to impersonate its components.
 pub const NODE_COMPONENTS: &str = "keelson:node-components";

@@ -1,4 +1,4 @@
-//! Reasons not to join, each with its remedy.
+//! The checks before a join. Each failure names its remedy.
 
 use crate::host::api::NODES;
 use crate::state::{ClusterFlags, ClusterSettings, Role, State};
@@ -6,12 +6,12 @@ use keelson_client::{Client, untyped};
 use keelson_machinery::tree;
 use keelson_stdx::failure::{Failure, Result};
 
-/// Certificates are valid from five minutes before their signing.
+/// The largest allowed difference between clocks. Certificates are valid from five minutes before they are signed.
 const CLOCK_SKEW_SECONDS_MAX: u64 = 120;
-/// As upstream allows for kubelets.
+/// How many minor versions a worker may be behind the cluster, as upstream allows for kubelets.
 const MINOR_VERSIONS_BEHIND_MAX: u64 = 3;
 
-/// Fails if this machine's clock is too far from the master's.
+/// Fails if this machine's clock is too far from the control-plane node's.
 pub fn clock(seconds_ahead: i64) -> Result<()> {
     let seconds = seconds_ahead.unsigned_abs();
     if seconds <= CLOCK_SKEW_SECONDS_MAX {
@@ -23,7 +23,8 @@ pub fn clock(seconds_ahead: i64) -> Result<()> {
     )))
 }
 
-/// A master needs the cluster's minor version; a worker may be older.
+/// Fails unless this version may join. A control-plane node needs the cluster's minor version, and a worker may be
+/// older.
 pub fn version(own: &str, cluster: &str, role: Role) -> Result<()> {
     let parse = |version: &str| -> Option<(u64, u64)> {
         let mut parts = version.split('.');
@@ -41,15 +42,15 @@ pub fn version(own: &str, cluster: &str, role: Role) -> Result<()> {
     }
 }
 
-/// Fails if a new master's files or flags say something else of the cluster than the other masters do.
-pub fn settings(flags: &ClusterFlags, facts: &ClusterSettings) -> Result<()> {
-    let mut wanted = facts.clone();
+/// Fails if this machine's files or flags contradict the cluster's settings.
+pub fn settings(flags: &ClusterFlags, settings: &ClusterSettings) -> Result<()> {
+    let mut wanted = settings.clone();
     ClusterFlags {
         tls_san: None,
         ..flags.clone()
     }
     .apply(&mut wanted)?;
-    let [theirs, ours] = [facts.clone(), wanted].map(|cluster| {
+    let [theirs, ours] = [settings.clone(), wanted].map(|cluster| {
         crate::state::config::values(&State {
             cluster,
             ..State::default()
@@ -63,14 +64,14 @@ pub fn settings(flags: &ClusterFlags, facts: &ClusterSettings) -> Result<()> {
     }
 }
 
-/// The refusal for a Node that is another machine's.
+/// Returns the error for a node name that another machine uses.
 pub fn name_is_taken(name: &str) -> Failure {
     Failure::new(format!(
         "the node name {name:?} is taken: pass another with --node-name, or run `kubectl delete node {name}` if that machine is gone"
     ))
 }
 
-/// Whether a Node lists one of this machine's addresses.
+/// Returns whether a Node lists one of this machine's addresses.
 pub fn has_address(node: &serde_json::Value, state: &State) -> bool {
     let listed = tree::items(&node["status"]["addresses"]);
     state
@@ -79,8 +80,8 @@ pub fn has_address(node: &serde_json::Value, state: &State) -> bool {
         .any(|ip| listed.iter().any(|entry| entry["address"] == ip.to_string()))
 }
 
-/// Fails if the node's name or address cannot be used. Returns whether the Node exists, which only a machine that
-/// `has_run` at its address may take over.
+/// Fails if the node's name or address cannot be used, and returns whether the Node exists. Only a machine that has run
+/// before at the same address may take over an existing Node.
 pub async fn node(client: &Client, state: &State, has_run: bool) -> Result<bool> {
     let name = &state.node_name;
     if keelson_controllers::nodeapprover::is_reserved(name, state.cluster.domain(), &state.cluster.tls_sans) {

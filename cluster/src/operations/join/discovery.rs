@@ -1,4 +1,4 @@
-//! From an address and a token to a cluster that can be trusted.
+//! Establishes trust in a cluster, starting from an address and a token.
 //!
 //! The first request cannot verify the server, so it carries no secret. The token is sent only to a server with a
 //! certificate from the pinned CA.
@@ -20,30 +20,30 @@ use std::time::Duration;
 
 pub const CLUSTER_INFO: &str = "/api/v1/namespaces/kube-public/configmaps/cluster-info";
 const TIMEOUT: Duration = Duration::from_secs(15);
-const ANSWER_BYTES_MAX: usize = 2 << 20;
+const RESPONSE_BYTES_MAX: usize = 2 << 20;
 const NEW_TOKEN: &str = "run `keelson token create` on a master";
 
-/// A verified cluster.
-pub struct Found {
-    /// Authenticates with the token.
+/// A cluster whose CA has been verified against the token.
+pub struct VerifiedCluster {
+    /// A client that authenticates with the token.
     pub client: Client,
-    /// In PEM.
+    /// The cluster's CA, in PEM.
     pub ca: Vec<u8>,
-    pub facts: ClusterSettings,
-    /// Keelson's version on the master that made the newest token.
+    pub settings: ClusterSettings,
+    /// Keelson's version on the control-plane node that made the newest token.
     pub version: String,
     /// The addresses of the API server.
     pub peers: Vec<IpAddr>,
 }
 
-/// Asks the API server at `address`, which is `HOST:PORT`.
-pub async fn discover(address: &str, token: &Token) -> Result<Found> {
+/// Contacts and verifies the API server at `address`, which is `HOST:PORT`.
+pub async fn discover(address: &str, token: &Token) -> Result<VerifiedCluster> {
     let peers = tokio::net::lookup_host(address)
         .await
         .context(|| format!("resolve {address:?} as HOST:PORT"))?;
     let (info, now) = cluster_info(address).await?;
     let ca = verify(&info["data"], token)?;
-    // Before TLS is verified, which a wrong clock would fail with a less helpful message.
+    // The clock is checked first, because a wrong clock would fail TLS with a less helpful message.
     if let Some(now) = now {
         checks::clock(jiff::Timestamp::now().duration_since(now).as_secs())?;
     }
@@ -60,10 +60,10 @@ pub async fn discover(address: &str, token: &Token) -> Result<Found> {
             )),
             _ => Failure::new(format!("read the cluster's settings from {address}: {error}")),
         })?;
-    Ok(Found {
+    Ok(VerifiedCluster {
         client,
         ca,
-        facts: cluster_settings::parse(text(&map["data"]["facts"]))?,
+        settings: cluster_settings::parse(text(&map["data"]["facts"]))?,
         version: text(&map["data"]["version"]).into(),
         peers: peers.map(|peer| peer.ip()).collect(),
     })
@@ -79,7 +79,7 @@ fn expired(token: &Token) -> Failure {
     Failure::new(format!("token {} has expired or was deleted: {NEW_TOKEN}", token.id))
 }
 
-/// The ConfigMap, and the server's time.
+/// Returns the ConfigMap `cluster-info` and the server's time, without verifying the server.
 pub async fn cluster_info(address: &str) -> Result<(Value, Option<jiff::Timestamp>)> {
     tokio::time::timeout(TIMEOUT, request_info(address))
         .await
@@ -90,33 +90,34 @@ async fn request_info(address: &str) -> Result<(Value, Option<jiff::Timestamp>)>
     let mut config = Config::new("");
     config.insecure_skip_tls_verify = true;
     let request = http::Request::get(CLUSTER_INFO).body(keelson_client::transport::empty());
-    let answer = client_of(address, &config)?
+    let response = client_of(address, &config)?
         .request(request.context(|| "build a request")?)
         .await;
-    let answer = answer.map_err(|error| match error.code() {
+    let response = response.map_err(|error| match error.code() {
         401 => Failure::new(format!(
             "{address} refuses anonymous requests: allow them for {CLUSTER_INFO}"
         )),
         403 | 404 => Failure::new(format!("{address} has no tokens: {NEW_TOKEN}")),
         _ => unreachable(address, &error),
     })?;
-    let date = answer.headers().get(http::header::DATE);
+    let date = response.headers().get(http::header::DATE);
     let now = date.and_then(|date| jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(date).ok());
-    let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await;
+    let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
     let info = serde_json::from_slice(&body.context(|| "read cluster-info")?.to_bytes());
     Ok((info.context(|| format!("{address} is no API server"))?, now))
 }
 
-/// The CA in cluster-info, not yet verified.
+/// Returns the CA in `cluster-info`, without verifying it.
 pub fn offered_ca(data: &Value) -> Result<Vec<u8>> {
     let parsed = keelson_yaml::parse(text(&data["kubeconfig"]).as_bytes()).context(|| "parse cluster-info")?;
     let ca = BASE64_STANDARD.decode(text(&parsed["clusters"][0]["cluster"]["certificate-authority-data"]));
     ca.context(|| "decode the CA in cluster-info")
 }
 
-/// The CA in cluster-info, if the token pins and signs it.
+/// Returns the CA in `cluster-info`, if the token pins and signs it.
 fn verify(data: &Value, token: &Token) -> Result<Vec<u8>> {
-    let (kubeconfig, ca) = (text(&data["kubeconfig"]), offered_ca(data)?);
+    let kubeconfig = text(&data["kubeconfig"]);
+    let ca = offered_ca(data)?;
     if token::pin(&ca)? != token.pin {
         return Err(Failure::new(
             "the server's CA does not match the token's pin: check that the address and the token are of the same cluster",

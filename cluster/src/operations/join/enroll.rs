@@ -1,4 +1,4 @@
-//! What a new machine gets from the cluster before it starts: certificates, a Node, and pod ranges.
+//! Gets what a new machine needs from the cluster before it starts: certificates, a Node, and pod ranges.
 
 use crate::host::api::{self, NODES};
 use crate::operations::node_credentials;
@@ -21,13 +21,13 @@ use tokio::io::AsyncWriteExt;
 const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(90);
 
 async fn in_time(request: impl Future<Output = Result<()>>) -> Result<()> {
-    let answer = tokio::time::timeout(CERTIFICATE_TIMEOUT, request).await;
-    answer.map_err(|_| {
+    let response = tokio::time::timeout(CERTIFICATE_TIMEOUT, request).await;
+    response.map_err(|_| {
         Failure::new("no certificate was issued: see `kubectl get csr` and `keelson status` on a master")
     })?
 }
 
-/// Makes a request for a certificate, and meanwhile sends `greeting` to whoever connects to the kubelet's port.
+/// Runs a certificate request, and meanwhile sends `greeting` to whoever connects to the kubelet's port.
 async fn while_greeting(
     state: &State,
     greeting: &Mutex<String>,
@@ -35,11 +35,9 @@ async fn while_greeting(
 ) -> Result<()> {
     let port = state.kubelet_port;
     let listener = tokio::net::TcpListener::bind((state.node_ip(), port)).await;
-    let (listener, connections) = (
-        listener.context(|| format!("listen on port {port}"))?,
-        Connections::new(1),
-    );
-    // A master that misses the greeting says so in its decision.
+    let listener = listener.context(|| format!("listen on port {port}"))?;
+    let connections = Connections::new(1);
+    // If the approver does not receive the greeting, it says so in its decision.
     let greet = connections.serve(&listener, |mut stream, _| {
         let greeting = greeting.lock().clone();
         async move { stream.write_all(greeting.as_bytes()).await }
@@ -65,7 +63,7 @@ pub async fn authenticate(layout: &Layout, state: &State, address: &str, ca: &[u
         bootstrap_kubeconfig: Some(bootstrap.clone()),
         ..node_credentials::settings(layout, state)
     })?;
-    // A master asks this machine before it gives a token the certificate of a Node that exists.
+    // The approver calls this machine before it gives a token the certificate of an existing Node.
     let greeting = Mutex::new(String::new());
     let announce =
         |request: &str| *greeting.lock() = keelson_controllers::nodeapprover::greeting_for(&state.node_name, request);
@@ -74,7 +72,7 @@ pub async fn authenticate(layout: &Layout, state: &State, address: &str, ca: &[u
     Ok(Client::new(credentials, "kubelet"))
 }
 
-/// Creates the Node. Of two machines that join under one name, this fails for the second.
+/// Creates the Node. If two machines join under one name, this fails for the second.
 pub async fn create_node(node: &Client, layout: &Layout, state: &State) -> Result<()> {
     let addresses: Value = state
         .node_ips
@@ -94,7 +92,7 @@ pub async fn create_node(node: &Client, layout: &Layout, state: &State) -> Resul
         .context(|| "create the Node")
 }
 
-/// Like [`serving_certificate`]. A worker that a NAT hides from the masters gets a tunnel.
+/// Gets the kubelet's serving certificate. A worker that a NAT hides from the control plane is switched to a tunnel.
 pub async fn open_kubelet(node: &Client, layout: &Layout, state: &mut State) -> Result<()> {
     let Err(error) = serving_certificate(node, layout, state).await else {
         return Ok(());
@@ -124,7 +122,8 @@ pub async fn open_kubelet(node: &Client, layout: &Layout, state: &mut State) -> 
     serving_certificate(node, layout, state).await
 }
 
-/// Gets the certificate of the kubelet's port. A master approves it only after it has connected to that port.
+/// Gets the kubelet's serving certificate. The control plane approves it only after it has connected to the kubelet's
+/// port.
 pub async fn serving_certificate(node: &Client, layout: &Layout, state: &State) -> Result<()> {
     let greeting = Mutex::new(keelson_controllers::nodeapprover::greeting(&state.node_name));
     let issued = while_greeting(state, &greeting, node_credentials::serving(layout, state).renew(node)).await;

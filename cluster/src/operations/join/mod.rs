@@ -1,7 +1,8 @@
-//! `keelson join`, and the commands around it: `token`, `leave` and `convert`.
+//! Joins this machine to a cluster.
 //!
-//! A join checks what it can before it writes anything, and undoes its own writes when it fails or is interrupted. One
-//! that is killed may leave a Node, which the next attempt names. On a machine that has joined before, it [`mend`]s.
+//! A join checks what it can before it writes anything, and undoes its own writes when it fails or is interrupted. A
+//! join that is killed may leave a Node behind, which the next attempt reports. On a machine that has joined before, it
+//! runs a [`repair`].
 
 pub mod access;
 pub mod checks;
@@ -20,44 +21,44 @@ use crate::state::data::{self, delete, survey};
 use crate::state::layout::Layout;
 use crate::state::token::Token;
 use crate::state::{MachineFlags, Role, State};
-use discovery::Found;
+use discovery::VerifiedCluster;
 use keelson_client::{Client, untyped};
 use keelson_print::{eprintln, println};
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::time::Duration;
 
-/// A master may restart while many machines join.
+/// How often a join is tried. A control-plane node may restart while many machines join.
 const ATTEMPTS: usize = 3;
 const RETRY: Duration = Duration::from_secs(2);
 
-/// What follows when the machine has its credentials.
+/// What a join does once the machine has its credentials.
 #[derive(Clone, Copy)]
 pub enum Then {
     Start {
         without_systemd: bool,
     },
-    /// The caller is the cluster's process.
+    /// Return without starting the node, because the caller is the cluster's process.
     Return,
 }
 
-/// The master to join, and this machine's flags.
+/// The control-plane node to join through, and this machine's settings.
 struct Target {
     address: String,
     machine: MachineFlags,
 }
 
 impl Target {
-    /// Also returns the token's text.
+    /// Returns the target and the text of the token.
     fn new(config: &Config) -> Result<(Target, String)> {
-        let keys = config.keys.clone();
-        let (address, text) = keys
+        let settings = config.settings.clone();
+        let (address, text) = settings
             .server
-            .zip(keys.token.flatten())
+            .zip(settings.token.flatten())
             .ok_or_else(|| Failure::new("a join needs `server` and `token`, or the line of `keelson token create`"))?;
         Ok((
             Target {
                 address,
-                machine: keys.machine,
+                machine: settings.machine,
             },
             text,
         ))
@@ -79,11 +80,12 @@ pub fn now(layout: &Layout, config: &Config) -> Result<()> {
     Ok(())
 }
 
-/// Joins a new machine as soon as its master serves, however long that takes.
+/// Joins a new machine as soon as the control plane responds, however long that takes.
 pub fn when_ready(layout: &Layout, config: &Config, then: Then) -> Result<()> {
     preflight::machine()?;
     data_directory::load_state(layout)?;
-    let (began, (target, text)) = (std::time::Instant::now(), Target::new(config)?);
+    let began = std::time::Instant::now();
+    let (target, text) = Target::new(config)?;
     api::block_on(async {
         for attempt in 1.. {
             let token = tokio::select! {
@@ -121,8 +123,9 @@ fn report(layout: &Layout, state: &State, began: std::time::Instant) {
     up::merge_kubeconfigs(layout, state, true);
 }
 
-/// Fails unless the folder, which has no state file, may become that of a new node. Volumes and other files stay.
-fn check_folder(layout: &Layout, token: &Token) -> Result<()> {
+/// Fails unless the data directory, which has no state file, can be used for a new node. Volumes and other files are
+/// kept.
+fn check_data_directory(layout: &Layout, token: &Token) -> Result<()> {
     if lock::holder(layout)?.is_some() || !crate::host::containerd::shims(layout).is_empty() {
         let file = layout.state_file();
         return Err(Failure::new(format!(
@@ -143,43 +146,43 @@ fn check_folder(layout: &Layout, token: &Token) -> Result<()> {
     data_directory::check_new(layout)
 }
 
-/// Checks all that can be checked without a write.
+/// Runs the checks that need no write, and returns the attempt that does the rest.
 async fn prepare<'a>(
     layout: &'a Layout,
-    args: &'a Target,
+    target: &'a Target,
     token: &'a Token,
     config: &Config,
     then: Then,
 ) -> Result<Attempt<'a>> {
     preflight::machine()?;
-    if config.keys.role.is_some_and(|role| role != token.role()) {
+    if config.settings.role.is_some_and(|role| role != token.role()) {
         return Err(Failure::new(
             "`role` does not fit the token: that of `keelson token create --master` is for masters, and no other",
         ));
     }
-    check_folder(layout, token)?;
-    let found = discovery::discover(&args.address, token).await?;
+    check_data_directory(layout, token)?;
+    let cluster = discovery::discover(&target.address, token).await?;
     let shared = match &token.key {
-        Some(key) => Some(Shared::fetch(&found.client, &token.id, key).await?),
+        Some(key) => Some(Shared::fetch(&cluster.client, &token.id, key).await?),
         None => None,
     };
     let role = if shared.is_some() { Role::Master } else { Role::Worker };
-    checks::version(env!("CARGO_PKG_VERSION"), &found.version, role)?;
+    checks::version(env!("CARGO_PKG_VERSION"), &cluster.version, role)?;
     let mut state = match &shared {
-        Some(shared) => join::state(shared, found.facts.clone(), &args.machine, &found.peers)?,
-        None => State::for_machine(found.facts.clone(), role, &args.machine, &found.peers)?,
+        Some(shared) => join::state(shared, cluster.settings.clone(), &target.machine, &cluster.peers)?,
+        None => State::for_machine(cluster.settings.clone(), role, &target.machine, &cluster.peers)?,
     };
-    state.joined = Some(args.address.clone());
-    checks::settings(&config.keys.cluster, &found.facts)?;
+    state.joined = Some(target.address.clone());
+    checks::settings(&config.settings.cluster, &cluster.settings)?;
     let state = plan::complete(state, config, false)?;
     plan::settings(layout, &state)?;
-    let has_node = checks::node(&found.client, &state, survey::has_run(layout)).await?;
+    let has_node = checks::node(&cluster.client, &state, survey::has_run(layout)).await?;
 
     Ok(Attempt {
         layout,
-        address: &args.address,
+        address: &target.address,
         token,
-        found,
+        cluster,
         then,
         state,
         shared,
@@ -193,12 +196,12 @@ struct Attempt<'a> {
     layout: &'a Layout,
     address: &'a str,
     token: &'a Token,
-    found: Found,
+    cluster: VerifiedCluster,
     then: Then,
     state: State,
-    /// `None` for a worker.
+    /// The keys and settings that control-plane nodes share. A worker has none.
     shared: Option<Shared>,
-    /// Whether the Node is there from an earlier life of this machine.
+    /// Whether the Node exists already, from an earlier installation on this machine.
     has_node: bool,
     /// The node's client, once this attempt has created the Node.
     registered: Option<Client>,
@@ -220,11 +223,14 @@ impl Attempt<'_> {
     }
 
     async fn run(&mut self) -> Result<()> {
-        let (address, found, token) = (self.address, &self.found, self.token);
-        let (layout, state) = (self.layout, &mut self.state);
+        let address = self.address;
+        let cluster = &self.cluster;
+        let token = self.token;
+        let layout = self.layout;
+        let state = &mut self.state;
         layout.create()?;
         println!("  registering node {:?} at {}", state.node_name, state.node_ip());
-        let node = enroll::authenticate(layout, state, address, &found.ca, token).await?;
+        let node = enroll::authenticate(layout, state, address, &cluster.ca, token).await?;
         if !self.has_node {
             enroll::create_node(&node, layout, state).await?;
             self.registered = Some(node.clone());
@@ -240,7 +246,8 @@ impl Attempt<'_> {
         let Then::Start { without_systemd } = self.then else {
             return Ok(());
         };
-        let (layout, state) = (layout.clone(), state.clone());
+        let layout = layout.clone();
+        let state = state.clone();
         tokio::task::spawn_blocking(move || {
             up::start(
                 &layout,
@@ -256,7 +263,9 @@ impl Attempt<'_> {
     }
 
     async fn undo(&self, created: delete::Attempt) -> Result<()> {
-        let (layout, state, then) = (self.layout.clone(), self.state.clone(), self.then);
+        let layout = self.layout.clone();
+        let state = self.state.clone();
+        let then = self.then;
         // Stopping the pods starts a runtime of its own.
         let removal = tokio::task::spawn_blocking(move || {
             if matches!(then, Then::Start { .. }) {

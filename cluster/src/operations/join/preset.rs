@@ -1,7 +1,7 @@
-//! Tokens that are known before the cluster exists: any secret in `token` or `agent-token`.
+//! Supports tokens that are chosen before the cluster exists: any secret in `token` or `agent-token`.
 //!
-//! Both sides derive a bootstrap token from the secret and the CA. Its signature in cluster-info shows a new machine that
-//! the server knows the secret, before the machine sends anything.
+//! Both sides derive a bootstrap token from the secret and the CA. Its signature in `cluster-info` proves to a new
+//! machine that the server knows the secret, before the machine sends anything.
 
 use super::{RETRY, discovery, tokens};
 use crate::host::api;
@@ -16,13 +16,14 @@ use keelson_stdx::failure::{Context, Failure, Result};
 use sha2::{Digest, Sha256};
 use std::time::Duration;
 
-/// The ids are fixed, so a new secret takes the place of the old one.
+/// The ids of the two tokens are fixed, so that a new secret replaces the old one.
 const FOR_ALL: &str = "preset";
 const FOR_WORKERS: &str = "agents";
-/// A master signs its tokens one after the other, so a refusal counts only when it is repeated.
+/// How many refusals in a row end the wait. The tokens are signed one after the other, so a single refusal proves
+/// nothing.
 const REFUSALS_MAX: usize = 3;
 
-/// The hash of the CA's file, if it is pinned, and the secret of `SECRET` or `K10HASH::[USER:]SECRET`.
+/// Splits `SECRET` or `K10HASH::[USER:]SECRET` into the hash of the CA's file, if it has one, and the secret.
 pub fn split(token: &str) -> (Option<&str>, &str) {
     match token.trim().strip_prefix("K10").and_then(|rest| rest.split_once("::")) {
         Some((hash, login)) => {
@@ -36,7 +37,7 @@ pub fn split(token: &str) -> (Option<&str>, &str) {
     }
 }
 
-/// Fails if a master's tokens would admit more than they should.
+/// Fails if `token` or `agent-token` would admit more than it should.
 pub fn check(state: &State) -> Result<()> {
     match [&state.token, &state.master.agent_token].map(|token| token.as_deref().map(|token| split(token).1)) {
         [Some(""), _] | [_, Some("")] => Err(Failure::new("a token must not be empty")),
@@ -45,7 +46,7 @@ pub fn check(state: &State) -> Result<()> {
     }
 }
 
-/// Makes this master's tokens valid, and deletes those that it had earlier.
+/// Publishes this node's tokens, and deletes those that it no longer has.
 pub async fn publish(admin: &Client, layout: &Layout, state: &State) -> Result<()> {
     let description = format!("from the settings of {}", state.node_name);
     let mut offered = None;
@@ -78,7 +79,7 @@ pub async fn publish(admin: &Client, layout: &Layout, state: &State) -> Result<(
         }
     }
     let Some(ca) = offered else { return Ok(()) };
-    // Another address would void the signatures while machines join.
+    // Writing another address would invalidate the signatures while machines join.
     let info = untyped::get(admin, discovery::CLUSTER_INFO).await?;
     if discovery::offered_ca(&info["data"]).is_ok_and(|published| published == ca) {
         return Ok(());
@@ -90,7 +91,8 @@ pub async fn publish(admin: &Client, layout: &Layout, state: &State) -> Result<(
     .await
 }
 
-/// The token for a text of either form. A permanent failure means that the master has refused it.
+/// Returns the token for a generated token or a chosen secret. A permanent failure means that the cluster has refused
+/// it.
 pub async fn resolve(address: &str, given: &str, role: Role) -> Result<Token> {
     let refusal = |why: &str| Failure::new(why).permanent();
     let not_a_line = match Token::parse(given) {
@@ -104,7 +106,8 @@ pub async fn resolve(address: &str, given: &str, role: Role) -> Result<Token> {
             "no master has `token` in its settings, so {not_a_line}"
         )));
     }
-    let (ca, (hash, secret)) = (discovery::offered_ca(&data)?, split(given));
+    let ca = discovery::offered_ca(&data)?;
+    let (hash, secret) = split(given);
     // k3s pins one CA, to which an import adds a second.
     let first = keelson_pki::Certificate::all_from_pem(&ca)?
         .first()
@@ -137,7 +140,7 @@ pub async fn resolve(address: &str, given: &str, role: Role) -> Result<Token> {
     }
 }
 
-/// Like [`resolve`], and waits until the master serves and accepts the token.
+/// Does what [`resolve`] does, but waits until the control plane responds and accepts the token.
 pub async fn wait_for_master(address: &str, given: &str, role: Role) -> Result<Token> {
     let attempt = || async {
         discovery::cluster_info(address).await?;
@@ -148,7 +151,8 @@ pub async fn wait_for_master(address: &str, given: &str, role: Role) -> Result<T
             .map(|_| token)
             .map_err(Failure::permanent)
     };
-    let (mut refusals, mut reported) = (0, String::new());
+    let mut refusals = 0;
+    let mut reported = String::new();
     loop {
         let error = match attempt().await {
             Ok(token) => return Ok(token),
@@ -156,7 +160,8 @@ pub async fn wait_for_master(address: &str, given: &str, role: Role) -> Result<T
         };
         refusals = if error.is_permanent() { refusals + 1 } else { 0 };
         if refusals == REFUSALS_MAX {
-            // A service tries again: the clock may be set, or the masters may get this token.
+            // The failure is not permanent, so a service tries again: the clock may be set, or the cluster may get this
+            // token.
             return Err(Failure::new(error.to_string()));
         }
         if refusals == 0 && std::mem::replace(&mut reported, error.to_string()) != reported {

@@ -1,7 +1,9 @@
-//! `keelson join` on a machine that has joined that cluster before. It replaces what is lost, in place: certificates, the
-//! Node, a master's keys and member. It deletes nothing, and ends containers only if the node gets other pod ranges.
+//! Repairs a machine that has joined the cluster before.
+//!
+//! It replaces what is lost, in place: certificates, the Node, and a control-plane node's keys and datastore member. It
+//! deletes nothing, and ends containers only if the node gets other pod ranges.
 
-use super::discovery::Found;
+use super::discovery::VerifiedCluster;
 use super::{Target, checks, enroll};
 use crate::host::api::{self, NODES};
 use crate::host::control;
@@ -20,7 +22,7 @@ use keelson_stdx::atomic::write_private;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::Value;
 
-/// Fails if the machine's CA is that of another cluster. One that cannot be read proves nothing.
+/// Fails if the machine's CA belongs to another cluster. A CA that cannot be read proves nothing.
 pub fn check_cluster(layout: &Layout, state: Option<&State>, token: &Token) -> Result<()> {
     let ca = Pki::of(layout).ca();
     let pin = keelson_pki::Certificate::read(&ca)
@@ -41,8 +43,8 @@ pub fn check_cluster(layout: &Layout, state: Option<&State>, token: &Token) -> R
     )))
 }
 
-/// Returns when the node is Ready.
-pub(super) fn run(layout: &Layout, known: &State, args: &Target, token: &Token, config: &Config) -> Result<State> {
+/// Repairs the machine, and returns its state when the node is Ready.
+pub(super) fn run(layout: &Layout, known: &State, target: &Target, token: &Token, config: &Config) -> Result<State> {
     check_cluster(layout, Some(known), token)?;
     let is_ready = control::ask(layout).ok().flatten().is_some_and(|report| report.ready);
     let is_whole = State::load(layout).is_ok_and(|state| state.is_some()) && survey::check_files(layout, known).is_ok();
@@ -57,21 +59,26 @@ pub(super) fn run(layout: &Layout, known: &State, args: &Target, token: &Token, 
             "this machine is a worker of that cluster: run `keelson leave` before it joins as a master",
         ));
     }
-    let found = api::block_on(super::discovery::discover(&args.address, token))?;
-    if known.is_master() && found.peers.iter().any(|ip| keelson_process::machine::has_address(*ip)) {
+    let cluster = api::block_on(super::discovery::discover(&target.address, token))?;
+    if known.is_master()
+        && cluster
+            .peers
+            .iter()
+            .any(|ip| keelson_process::machine::has_address(*ip))
+    {
         return Err(Failure::new(
             "this machine is a master of that cluster: run the line on another machine",
         ));
     }
-    checks::settings(&config.keys.cluster, &found.facts)?;
+    checks::settings(&config.settings.cluster, &cluster.settings)?;
     let mut state = with_master_flags(layout, known, config)?;
-    args.machine.apply(&mut state)?;
+    target.machine.apply(&mut state)?;
     state.follow_addresses();
     crate::operations::options::kubelet::options(layout, &state)?;
-    let node = api::block_on(untyped::get(&found.client, &format!("{NODES}/{}", state.node_name)))?;
-    // A master finds the others by its own list.
+    let node = api::block_on(untyped::get(&cluster.client, &format!("{NODES}/{}", state.node_name)))?;
+    // A control-plane node finds the others through its own record.
     if !state.is_master() || node.is_null() {
-        state.joined = Some(args.address.clone());
+        state.joined = Some(target.address.clone());
     }
     if !node.is_null() && !is_own(&node, known, &state) {
         return Err(checks::name_is_taken(&state.node_name));
@@ -92,16 +99,16 @@ pub(super) fn run(layout: &Layout, known: &State, args: &Target, token: &Token, 
         .worker_threads(1)
         .enable_all()
         .build();
-    let mending = Mending {
+    let repair = Repair {
         layout,
-        args,
+        target,
         token,
-        found: &found,
+        cluster: &cluster,
     };
-    let mended = runtime
+    let repaired = runtime
         .context(|| "start the runtime")?
-        .block_on(mending.run(&mut state, node.is_null()));
-    if let Err(error) = mended {
+        .block_on(repair.run(&mut state, node.is_null()));
+    if let Err(error) = repaired {
         return Err(Failure::new(format!(
             "{error}. The cluster's process is stopped: join again, or run `keelson up`"
         )));
@@ -117,7 +124,8 @@ pub(super) fn run(layout: &Layout, known: &State, args: &Target, token: &Token, 
     up::resume(layout, &state).map(|()| state)
 }
 
-/// The token stays as it is: the one that was given serves only the repair.
+/// Returns the state with the given control-plane settings. The stored token is kept, because the given one serves only
+/// the repair.
 fn with_master_flags(layout: &Layout, known: &State, config: &Config) -> Result<State> {
     let wanted = plan::complete(known.clone(), config, false)?;
     let mut state = State {
@@ -127,7 +135,7 @@ fn with_master_flags(layout: &Layout, known: &State, config: &Config) -> Result<
         master: wanted.master,
         ..known.clone()
     };
-    if config.keys.kubeconfig.is_some() {
+    if config.settings.kubeconfig.is_some() {
         state.kubeconfig = wanted.kubeconfig;
     }
     if state != *known {
@@ -137,35 +145,36 @@ fn with_master_flags(layout: &Layout, known: &State, config: &Config) -> Result<
     Ok(state)
 }
 
-/// A Node with other pod ranges and another address is another machine that has taken the name.
+/// Returns whether the Node is this machine's. One with other pod ranges and another address belongs to a machine that
+/// has taken the name.
 fn is_own(node: &Value, known: &State, state: &State) -> bool {
     node["spec"]["podCIDRs"] == serde_json::json!(known.node_cidrs) || checks::has_address(node, state)
 }
 
-struct Mending<'a> {
+struct Repair<'a> {
     layout: &'a Layout,
-    args: &'a Target,
+    target: &'a Target,
     token: &'a Token,
-    found: &'a Found,
+    cluster: &'a VerifiedCluster,
 }
 
-impl Mending<'_> {
+impl Repair<'_> {
     async fn run(&self, state: &mut State, lacks_node: bool) -> Result<()> {
-        let Mending {
-            layout, args, token, ..
+        let Repair {
+            layout, target, token, ..
         } = *self;
         // The connections of the first discovery have ended with its runtime.
-        let client = super::discovery::discover(&args.address, token).await?.client;
+        let client = super::discovery::discover(&target.address, token).await?.client;
         let shared = match &token.key {
             Some(key) => Some(Shared::fetch(&client, &token.id, key).await?),
             None => None,
         };
         let node = match &shared {
-            Some(shared) => membership::repair::keys(layout, state, &args.address, shared)?,
+            Some(shared) => membership::repair::keys(layout, state, &target.address, shared)?,
             None => self.credentials(state, lacks_node).await?,
         };
         if shared.is_some() {
-            membership::repair::check_others(layout, &args.address).await?;
+            membership::repair::check_others(layout, &target.address).await?;
         }
         if lacks_node {
             println!("  registering node {:?} at {}", state.node_name, state.node_ip());
@@ -173,21 +182,22 @@ impl Mending<'_> {
         }
         state.node_cidrs = enroll::pod_ranges(&node, state).await?;
         match &shared {
-            Some(shared) => membership::repair::member(layout, state, &args.address, shared).await,
+            Some(shared) => membership::repair::member(layout, state, &target.address, shared).await,
             None => Ok(()),
         }
     }
 
-    /// A worker's client: with its certificate if the cluster takes that, else with a new one.
+    /// Returns a worker's client. It uses the existing certificate if the cluster accepts that, and otherwise a new
+    /// one.
     async fn credentials(&self, state: &State, lacks_node: bool) -> Result<keelson_client::Client> {
-        let Mending {
+        let Repair {
             layout,
-            args,
+            target,
             token,
-            found,
+            cluster,
         } = *self;
-        write_private(&Pki::of(layout).ca(), &found.ca)?;
-        if let (false, Ok(own)) = (lacks_node, node_credentials::direct_client(layout, &args.address))
+        write_private(&Pki::of(layout).ca(), &cluster.ca)?;
+        if let (false, Ok(own)) = (lacks_node, node_credentials::direct_client(layout, &target.address))
             && untyped::get(&own, &format!("{NODES}/{}", state.node_name))
                 .await
                 .is_ok()
@@ -195,6 +205,6 @@ impl Mending<'_> {
             return Ok(own);
         }
         println!("  requesting a new certificate for node {:?}", state.node_name);
-        enroll::authenticate(layout, state, &args.address, &found.ca, token).await
+        enroll::authenticate(layout, state, &target.address, &cluster.ca, token).await
     }
 }

@@ -1,4 +1,4 @@
-//! `keelson token`: bootstrap tokens, which are Secrets in `kube-system`.
+//! Creates and deletes bootstrap tokens, which are Secrets in `kube-system`.
 
 use super::access;
 use super::discovery::CLUSTER_INFO;
@@ -32,7 +32,7 @@ fn check_joinable(layout: &Layout, state: &State) -> Result<()> {
     }))
 }
 
-/// Creates all that a join needs but the token and cluster-info. Returns the CA.
+/// Creates everything that a join needs except the token and `cluster-info`. Returns the CA.
 pub async fn open_cluster(admin: &Client, layout: &Layout, state: &State) -> Result<Vec<u8>> {
     check_joinable(layout, state)?;
     access::install(admin).await?;
@@ -91,7 +91,7 @@ pub fn secret(token: &Token, description: &str, ttl: Duration) -> Result<Value> 
     Ok(json!({"metadata": {"name": format!("bootstrap-token-{}", token.id)}, "type": TYPE, "stringData": data}))
 }
 
-/// Leaves the signatures alone, unless the address has changed.
+/// Publishes `cluster-info`. The signatures are kept unless the address has changed.
 pub async fn publish_cluster_info(admin: &Client, cluster: &Value) -> Result<()> {
     let kubeconfig =
         json!({"apiVersion": "v1", "kind": "Config", "clusters": [{"name": "", "cluster": cluster}]}).to_string();

@@ -19,7 +19,7 @@ enum Eviction {
     Refused(keelson_client::Error),
 }
 
-/// Pods of DaemonSets and static pods would come back at once.
+/// Returns whether a drain evicts the pod. Pods of DaemonSets and static pods would come back at once.
 fn must_go(pod: &Value) -> bool {
     let metadata = &pod["metadata"];
     metadata["annotations"]["kubernetes.io/config.mirror"].is_null()
@@ -43,7 +43,7 @@ pub async fn drain(client: &Client, node: &str, timeout: Duration) -> Result<()>
     let began = Instant::now();
     let on_node = format!("/api/v1/pods?fieldSelector=spec.nodeName%3D{node}");
     let list = untyped::get(client, &on_node).await?;
-    // Only these: the replacement of a pod that tolerates the cordon may come here again.
+    // Only these pods are evicted: the replacement of a pod that tolerates the cordon may be scheduled here again.
     let uids: Vec<&Value> = items(&list["items"])
         .iter()
         .filter(|pod| must_go(pod))

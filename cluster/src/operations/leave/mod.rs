@@ -1,5 +1,5 @@
-//! `keelson leave`: takes this machine out of its cluster, and the cluster off this machine. It can be run again after
-//! a failure at any point.
+//! Removes this machine from its cluster, and the cluster from this machine. It can be run again after a failure at any
+//! point.
 
 pub mod drain;
 
@@ -18,7 +18,8 @@ use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// While this file exists, the machine's process leaves its removal to this command.
+/// Returns the path of the file that marks a leave in progress. While it exists, the cluster's process does not react
+/// to the deletion of its Node.
 pub fn marker(layout: &Layout) -> PathBuf {
     layout.run.join("leaving")
 }
@@ -78,7 +79,8 @@ async fn unregister(layout: &Layout, state: &State, drain: Drain) -> Result<()> 
     deleted
 }
 
-/// A bound PersistentVolume goes with its claim. By then no provisioner is left to remove its finalizer.
+/// Deletes a PersistentVolume and removes Keelson's finalizer. A bound volume is deleted only with its claim, and by
+/// then no provisioner is left to do that.
 async fn delete_volume(client: &Client, name: &str) -> Result<()> {
     let path = format!("/api/v1/persistentvolumes/{name}");
     untyped::delete(client, &path).await?;

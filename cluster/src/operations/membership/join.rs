@@ -1,4 +1,4 @@
-//! What `keelson join` does for a master beyond what it does for a worker.
+//! The steps of a join that only a control-plane node needs.
 
 pub use super::keys::Shared;
 use super::{peers, roster};
@@ -9,11 +9,11 @@ use keelson_stdx::failure::{Context, Failure, Result};
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// How long a single master may take to open its peer port.
+/// How long a single control-plane node may take to open its peer port.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(60);
-const LOOK: Duration = Duration::from_millis(50);
+const POLL: Duration = Duration::from_millis(50);
 
-/// The state of a new master, whose API server must agree with the others. Nothing is written.
+/// Returns the state of a new control-plane node, whose API server must agree with the others. Nothing is written.
 pub fn state(shared: &Shared, cluster: ClusterSettings, flags: &MachineFlags, peers: &[IpAddr]) -> Result<State> {
     shared.check_files()?;
     let api_port = shared.api_port;
@@ -35,8 +35,8 @@ pub fn state(shared: &Shared, cluster: ClusterSettings, flags: &MachineFlags, pe
     Ok(state)
 }
 
-/// Installs the keys, checks the way to the other masters, and records the join, which the first start completes.
-/// The machine's Node exists already.
+/// Installs the keys, checks that the other control-plane nodes are reachable, and records the join, which the first
+/// start completes. The machine's Node must exist.
 pub async fn prepare(layout: &Layout, state: &State, server: &str, shared: &Shared) -> Result<()> {
     shared.install(layout)?;
     crate::state::pki::prepare(layout, state)?;
@@ -48,16 +48,17 @@ pub async fn prepare(layout: &Layout, state: &State, server: &str, shared: &Shar
         record.node_uid = uid.ok_or_else(|| Failure::new("this machine's Node was deleted meanwhile"))?;
         roster::create(&admin).await?;
         while record.others(state).is_empty() {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL).await;
             record.masters = roster::read(&admin).await?;
         }
         Ok::<(), Failure>(())
     };
     let listed = tokio::time::timeout(OPEN_TIMEOUT, listed).await;
     listed.context(|| "wait for the master to open its peer port (see `keelson logs` there)")??;
-    for (master, answer) in peers::ask_all(record.others(state), &keys).await {
-        let (node, peer) = (master.node, master.peer);
-        let answer = answer.map_err(|error| {
+    for (master, response) in peers::query_all(record.others(state), &keys).await {
+        let node = master.node;
+        let peer = master.peer;
+        let response = response.map_err(|error| {
             Failure::new(format!(
                 "master {node} does not answer at {peer} ({error}): allow TCP port {} between the masters, or run \
                  `kubectl delete node {node}` if it is lost",
@@ -65,7 +66,7 @@ pub async fn prepare(layout: &Layout, state: &State, server: &str, shared: &Shar
             ))
         })?;
         record.pending = Some(Pending::Join {
-            cluster_id: answer.cluster_id,
+            cluster_id: response.cluster_id,
         });
     }
     record.save(layout)

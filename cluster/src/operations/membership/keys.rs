@@ -1,4 +1,5 @@
-//! What all masters share, sealed in a Secret by a key that only a master's token carries.
+//! Passes the keys that all control-plane nodes share to a new one. They are encrypted in a Secret, with a key that
+//! only a control-plane token carries.
 
 use crate::operations::objects::{self, RBAC};
 use crate::state::State;
@@ -31,7 +32,7 @@ pub struct Shared {
     keyring: Keyring,
 }
 
-/// `None` unless the flag names a file that the API server reads.
+/// Returns the SHA-256 of the file that the flag makes the API server read, if there is one.
 fn digest(arg: &str) -> Result<Option<String>> {
     match arg.split_once('=') {
         Some((flag, path)) if flag != "audit-log-path" && path.starts_with('/') && Path::new(path).is_file() => {
@@ -55,12 +56,14 @@ impl Shared {
             *content = std::fs::read_to_string(path).context(|| format!("read {}", path.display()))?;
         }
         for arg in &state.apiserver_args {
-            shared.digests.extend(digest(arg)?.map(|digest| (arg.clone(), digest)));
+            if let Some(digest) = digest(arg)? {
+                shared.digests.insert(arg.clone(), digest);
+            }
         }
         Ok(shared)
     }
 
-    /// Reads and opens what was shared for this token.
+    /// Reads and decrypts what was shared for this token.
     pub async fn fetch(client: &Client, token_id: &str, key: &str) -> Result<Shared> {
         let secret = client
             .json::<Value>(Method::GET, &format!("{SECRETS}/{}", name(token_id)), None)
@@ -86,7 +89,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Writes the keys into this machine's folder. A file with other content is kept beside its replacement.
+    /// Writes the keys into this machine's directory. A file with other content is kept beside its replacement.
     pub fn install(&self, layout: &Layout) -> Result<()> {
         for (path, content) in FILES.map(|name| layout.pki().join(name)).iter().zip(&self.keys) {
             if std::fs::read(path).is_ok_and(|old| old != content.as_bytes()) {
@@ -102,11 +105,12 @@ fn name(token_id: &str) -> String {
     format!("keelson-master-keys-{token_id}")
 }
 
-/// Seals this master's keys for the bootstrap token with this id. Only that token may read the
-/// Secret, which is deleted with it.
+/// Encrypts this node's keys into a Secret for the bootstrap token with this id. Only that token may read the Secret,
+/// which is deleted with it.
 pub async fn share(admin: &Client, layout: &Layout, state: &State, token_id: &str, key: &str) -> Result<()> {
     let sealed = sealed::seal(&Shared::of(layout, state)?, key)?;
-    let (name, owner) = (name(token_id), format!("bootstrap-token-{token_id}"));
+    let name = name(token_id);
+    let owner = format!("bootstrap-token-{token_id}");
     let token = admin
         .json::<Value>(Method::GET, &format!("{SECRETS}/{owner}"), None)
         .await;

@@ -1,4 +1,5 @@
-//! What `keelson leave` does on a master, while it still runs: the others may need its vote to remove it.
+//! Removes this control-plane node from the datastore. It keeps running meanwhile, because the others may need its
+//! vote.
 
 use super::roster;
 use crate::state::State;
@@ -12,11 +13,11 @@ use keelson_stdx::failure::{Context, Failure, Result};
 use std::time::Duration;
 use tokio::time::timeout;
 
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(60);
-const LOOK: Duration = Duration::from_millis(100);
+const POLL: Duration = Duration::from_millis(100);
 
-/// Deletes this master's Node, and waits until another master says that the member is removed.
+/// Deletes this machine's Node, and waits until another control-plane node reports that the member is removed.
 pub async fn run(layout: &Layout, state: &State) -> Result<()> {
     let record = Record::load(layout)?.filter(|record| !record.others(state).is_empty());
     let record = record.ok_or_else(|| Failure::new("this is the only master"))?;
@@ -25,7 +26,7 @@ pub async fn run(layout: &Layout, state: &State) -> Result<()> {
         let admin = crate::host::api::admin_at(&other.api.to_string(), &keys);
         async move {
             let admin = admin?;
-            timeout(ANSWER_TIMEOUT, roster::read(&admin))
+            timeout(RESPONSE_TIMEOUT, roster::read(&admin))
                 .await
                 .context(|| format!("ask {}", other.node))??;
             Ok::<_, Failure>(admin)
@@ -51,7 +52,7 @@ pub async fn run(layout: &Layout, state: &State) -> Result<()> {
         let is_out =
             |all: Vec<control_plane::Entry>| !all.is_empty() && all.iter().all(|e| e.node_uid != record.node_uid);
         while !roster::read(&admin).await.is_ok_and(is_out) {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL).await;
         }
         Ok(())
     };

@@ -1,4 +1,4 @@
-//! Asks other masters on their peer ports which cluster they belong to. That needs no quorum.
+//! Queries other control-plane nodes on their peer ports for the cluster that they belong to. That needs no quorum.
 
 use crate::state::control_plane::Entry;
 use crate::state::pki::Pki;
@@ -8,11 +8,11 @@ use keelson_stdx::failure::{Context, Failure, Result};
 use serde::Deserialize;
 use std::time::Duration;
 
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
-/// What a master says of its datastore.
-pub struct Answer {
+/// What another control-plane node reports about its datastore.
+pub struct PeerStatus {
     pub cluster_id: u64,
     pub voters: Vec<u64>,
 }
@@ -25,17 +25,18 @@ struct Member {
     is_learner: bool,
 }
 
-/// The id of a cluster that is recovered from `old`. It lies a little above, so two ids tell which is the later one.
+/// Returns the id for a cluster that is recovered from `old`. It is slightly higher, so two ids show which cluster is
+/// later.
 pub fn next_cluster_id(old: u64) -> u64 {
     old.wrapping_add(rand::random_range(1..1 << 20))
 }
 
-/// Whether `other` came from `own` by one recovery or more.
+/// Returns whether `other` came from `own` through one or more recoveries.
 pub fn supersedes(other: u64, own: u64) -> bool {
     (1..1 << 40).contains(&other.wrapping_sub(own))
 }
 
-async fn ask(master: &Entry, keys: &Pki) -> Result<Answer> {
+async fn query(master: &Entry, keys: &Pki) -> Result<PeerStatus> {
     let mut config = crate::host::api::credentials(keys.etcd_ca(), keys.pair("etcd-client"));
     config.server = master.peer_url();
     config.tls_server_name = Some(PEER_NAME.into());
@@ -47,30 +48,30 @@ async fn ask(master: &Entry, keys: &Pki) -> Result<Answer> {
         .await
         .context(doing)?
         .into_parts();
-    let body = Limited::new(body.map_err(std::io::Error::other).boxed(), ANSWER_BYTES_MAX);
+    let body = Limited::new(body.map_err(std::io::Error::other).boxed(), RESPONSE_BYTES_MAX);
     let body = body.collect().await.context(doing)?.to_bytes();
     let members: Vec<Member> = serde_json::from_slice(&body).context(doing)?;
     let id = head.headers.get("x-etcd-cluster-id").and_then(|v| v.to_str().ok());
-    Ok(Answer {
+    Ok(PeerStatus {
         cluster_id: u64::from_str_radix(id.unwrap_or_default(), 16).context(|| "read its cluster id")?,
         voters: members.iter().filter(|m| !m.is_learner).map(|m| m.id).collect(),
     })
 }
 
-/// Asks all at once.
-pub async fn ask_all(masters: Vec<Entry>, keys: &Pki) -> Vec<(Entry, Result<Answer>)> {
+/// Queries all nodes concurrently.
+pub async fn query_all(masters: Vec<Entry>, keys: &Pki) -> Vec<(Entry, Result<PeerStatus>)> {
     let asked = masters.into_iter().map(|master| async move {
-        let answer = tokio::time::timeout(ANSWER_TIMEOUT, ask(&master, keys)).await;
-        (master, answer.unwrap_or_else(|_| Err(Failure::new("no answer"))))
+        let response = tokio::time::timeout(RESPONSE_TIMEOUT, query(&master, keys)).await;
+        (master, response.unwrap_or_else(|_| Err(Failure::new("no answer"))))
     });
     futures::future::join_all(asked).await
 }
 
-/// The latest cluster that was recovered from `own`, and the master that says so.
-pub fn successor(answers: &[(Entry, Result<Answer>)], own: u64) -> Option<(&Entry, u64)> {
-    let ids = answers
+/// Returns the latest cluster that was recovered from `own`, and the node that reports it.
+pub fn successor(responses: &[(Entry, Result<PeerStatus>)], own: u64) -> Option<(&Entry, u64)> {
+    let ids = responses
         .iter()
-        .filter_map(|(master, answer)| Some((master, answer.as_ref().ok()?.cluster_id)));
+        .filter_map(|(master, response)| Some((master, response.as_ref().ok()?.cluster_id)));
     ids.filter(|(_, id)| supersedes(*id, own))
         .max_by_key(|(_, id)| id.wrapping_sub(own))
 }

@@ -1,7 +1,7 @@
-//! `keelson reconnect`: tells a machine where the masters are now, after all of them got new addresses at once.
+//! Reconnects a machine after all control-plane nodes got new addresses at once.
 //!
-//! A master calls the others there, and lends them its connections. That is enough to elect a leader, which records every
-//! master's address as usual. So the hints are needed only for a moment, and are kept in `/run`.
+//! A control-plane node calls the others at the new addresses, and they reuse its connections. That is enough to elect
+//! a leader, which records every address as usual. The hints are therefore needed only briefly, and are kept in `/run`.
 
 use super::peers;
 use crate::host::{control, data_directory, lock, start_request};
@@ -18,9 +18,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-const LOOK: Duration = Duration::from_millis(200);
+const POLL: Duration = Duration::from_millis(200);
 
-/// By node: the recorded address, and the one that it has in its place.
+/// For each node, the recorded address and the new one.
 type Hints = BTreeMap<String, [IpAddr; 2]>;
 
 fn file(layout: &Layout) -> PathBuf {
@@ -31,9 +31,11 @@ fn hints(layout: &Layout) -> Hints {
     serde_json::from_slice(&std::fs::read(file(layout)).unwrap_or_default()).unwrap_or_default()
 }
 
-/// The other masters, at the addresses that the user has named. A hint ends when the record changes.
+/// Returns the other control-plane nodes, at the addresses that the user has named. A hint expires when the record
+/// changes.
 pub fn others(layout: &Layout, record: &Record, state: &State) -> Vec<Entry> {
-    let (hints, mut others) = (hints(layout), record.others(state));
+    let hints = hints(layout);
+    let mut others = record.others(state);
     for master in &mut others {
         if let Some([_, new]) = hints.get(&master.node).filter(|[old, _]| *old == master.peer.ip()) {
             master.peer.set_ip(*new);
@@ -43,7 +45,7 @@ pub fn others(layout: &Layout, record: &Record, state: &State) -> Vec<Entry> {
     others
 }
 
-/// Returns when this machine serves again.
+/// Applies the new `addresses`, by node name, and returns the machine's state when it serves again.
 pub fn run(layout: &Layout, addresses: &[(String, IpAddr)]) -> Result<State> {
     let lock = lock::command(layout, "reconnect")?;
     let mut state = data_directory::existing(layout)?;
@@ -82,10 +84,10 @@ fn hint(layout: &Layout, state: &State, given: &[(String, IpAddr)]) -> Result<()
         &serde_json::to_vec(&hints).context(|| "encode the addresses")?,
     )?;
     let keys = Pki::of(layout);
-    let answers =
-        crate::host::api::block_on(async { Ok(peers::ask_all(others(layout, &record, state), &keys).await) })?;
-    for (Entry { node, peer, .. }, answer) in answers {
-        match answer {
+    let responses =
+        crate::host::api::block_on(async { Ok(peers::query_all(others(layout, &record, state), &keys).await) })?;
+    for (Entry { node, peer, .. }, response) in responses {
+        match response {
             Ok(_) => println!("  master {node} answers at {peer}"),
             Err(error) => println!("  master {node} does not answer at {peer} yet ({error}): run `keelson up` there"),
         }
@@ -100,7 +102,7 @@ fn wait(layout: &Layout) -> Result<()> {
         if report.is_some_and(|report| report.ready && !control::lacks_leader(&report.members)) {
             return Ok(());
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL);
     }
     Err(Failure::new(
         "the masters have elected no leader: check the addresses, and run this command on the others too",

@@ -1,5 +1,5 @@
-//! `keelson recover`: makes a surviving master the only one. The command decides and records; the datastore's next
-//! start does the work.
+//! Makes a surviving control-plane node the only one. This module decides and records the recovery, and the datastore's
+//! next start carries it out.
 
 use super::peers;
 use crate::host::{control, lock};
@@ -13,11 +13,11 @@ use keelson_print::println;
 use keelson_stdx::failure::{Failure, Result};
 use std::time::{Duration, Instant};
 
-/// A large datastore takes a while to copy.
+/// How long a recovery may take. Copying a large datastore is slow.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(600);
-const LOOK: Duration = Duration::from_millis(100);
+const POLL: Duration = Duration::from_millis(100);
 
-/// Says what a recovery would do, and does it if that is confirmed.
+/// Prints what a recovery would do, and does it if `is_confirmed`.
 pub fn run(layout: &Layout, is_confirmed: bool) -> Result<()> {
     let _lock = lock::command(layout, "recover")?;
     let found = State::load(layout)?.zip(Record::load(layout)?);
@@ -65,21 +65,23 @@ fn check(layout: &Layout, state: &State, record: &Record) -> Result<u64> {
     let ids = store::ids(&layout.store())?;
     let (cluster_id, own) = ids.ok_or_else(|| Failure::new("this master has no data: recover on another one"))?;
     let others = super::reconnect::others(layout, record, state);
-    let answers = crate::host::api::block_on(async { Ok(peers::ask_all(others, &Pki::of(layout)).await) })?;
-    if let Some((witness, _)) = peers::successor(&answers, cluster_id) {
+    let responses = crate::host::api::block_on(async { Ok(peers::query_all(others, &Pki::of(layout)).await) })?;
+    if let Some((witness, _)) = peers::successor(&responses, cluster_id) {
         return Err(Failure::new(format!(
             "the cluster was recovered already, and {} serves it: `keelson up` joins this master to it",
             witness.node
         )));
     }
-    let answered = answers
+    let responded = responses
         .iter()
-        .filter_map(|(master, answer)| Some((master.member_id, answer.as_ref().ok()?)));
-    let answered: Vec<_> = answered.filter(|(_, answer)| answer.cluster_id == cluster_id).collect();
-    let is_present = |id: &&u64| **id == own || answered.iter().any(|(present, _)| present == *id);
+        .filter_map(|(master, response)| Some((master.member_id, response.as_ref().ok()?)));
+    let responded: Vec<_> = responded
+        .filter(|(_, response)| response.cluster_id == cluster_id)
+        .collect();
+    let is_present = |id: &&u64| **id == own || responded.iter().any(|(present, _)| present == *id);
     let has_majority = |voters: &[u64]| voters.iter().filter(is_present).count() > voters.len() / 2;
     let sees_leader = control::ask(layout)?.is_some_and(|r| r.members.len() > 1 && !control::lacks_leader(&r.members));
-    if sees_leader || answered.iter().any(|(_, answer)| has_majority(&answer.voters)) {
+    if sees_leader || responded.iter().any(|(_, response)| has_majority(&response.voters)) {
         return Err(Failure::new(
             "a majority of the masters is there, so the cluster needs no recovery: `keelson up` starts a stopped master, \
              and `kubectl delete node NAME` removes a lost one",
@@ -91,14 +93,14 @@ fn check(layout: &Layout, state: &State, record: &Record) -> Result<u64> {
 fn wait(layout: &Layout) -> Result<()> {
     let began = Instant::now();
     while began.elapsed() < RECOVERY_TIMEOUT && lock::holder(layout)?.is_some() {
-        // The record names the new cluster once this master has written its entry through the API.
+        // The record names the new cluster once this control-plane node has written its entry through the API.
         let ids = store::ids(&layout.store())?;
         let is_new =
             |r: Record| r.pending.is_none() && r.masters.iter().any(|m| Some((m.cluster_id, m.member_id)) == ids);
         if Record::load(layout)?.is_some_and(is_new) {
             return Ok(());
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL);
     }
     Err(Failure::new(
         "the recovery has not finished: see `keelson status` and `keelson logs`",

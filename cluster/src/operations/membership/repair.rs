@@ -1,5 +1,5 @@
-//! What `keelson join` does on a machine that is a master of that cluster already: it replaces damaged keys, a deleted Node
-//! and a lost member of the datastore.
+//! Repairs a control-plane node during `keelson join`: it replaces damaged keys, a deleted Node and a lost member of
+//! the datastore.
 
 use super::join::Shared;
 use super::roster;
@@ -14,7 +14,7 @@ use keelson_print::println;
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::time::{Duration, Instant};
 
-/// How long the other masters may take to elect a leader once this one has stopped.
+/// How long the other control-plane nodes may take to elect a leader once this one has stopped.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY: Duration = Duration::from_millis(250);
 
@@ -27,9 +27,10 @@ pub fn keys(layout: &Layout, state: &State, server: &str, shared: &Shared) -> Re
     crate::host::api::client_of(server, &crate::host::api::credentials(keys.ca(), keys.pair("kubelet")))
 }
 
-/// Fails unless the other masters serve without this one, which is stopped. Only then can its data be done without.
+/// Fails unless the other control-plane nodes serve while this one is stopped. Only then is its data dispensable.
 pub async fn check_others(layout: &Layout, server: &str) -> Result<Vec<control_plane::Entry>> {
-    let (admin, began) = (crate::host::api::admin_at(server, &Pki::of(layout))?, Instant::now());
+    let admin = crate::host::api::admin_at(server, &Pki::of(layout))?;
+    let began = Instant::now();
     loop {
         let read = tokio::time::timeout(ELECTION_TIMEOUT, roster::read(&admin)).await;
         match read.context(|| "read the list of masters").flatten() {
@@ -45,14 +46,13 @@ pub async fn check_others(layout: &Layout, server: &str) -> Result<Vec<control_p
     }
 }
 
-/// Keeps a member that is whole and still listed. Any other is set aside, and the next start gets a new one filled.
+/// Keeps the member if it is intact and still listed. Otherwise its data is set aside, and the next start joins as a
+/// new member.
 pub async fn member(layout: &Layout, state: &State, server: &str, shared: &Shared) -> Result<()> {
     let listed = check_others(layout, server).await?;
     let admin = crate::host::api::admin_at(server, &Pki::of(layout))?;
-    let (ids, node_uid) = (
-        ids_of(&layout.store()).ok().flatten(),
-        roster::node_uid(&admin, &state.node_name).await?,
-    );
+    let ids = ids_of(&layout.store()).ok().flatten();
+    let node_uid = roster::node_uid(&admin, &state.node_name).await?;
     let is_own = |entry: &control_plane::Entry| {
         Some((entry.cluster_id, entry.member_id)) == ids && Some(&entry.node_uid) == node_uid.as_ref()
     };

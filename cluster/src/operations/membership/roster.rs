@@ -1,6 +1,7 @@
-//! ConfigMap `kube-system/keelson-masters`: an entry for each master, under its member id.
+//! The roster is the ConfigMap `kube-system/keelson-masters`. It has an entry for each control-plane node, under its
+//! member id.
 //!
-//! An entry asks for membership. A missing entry means nothing, so deleting the ConfigMap removes no member.
+//! An entry requests membership. A missing entry means nothing, so deleting the ConfigMap removes no member.
 
 use crate::state::control_plane::Entry;
 use k8s_openapi::api::core::v1::{ConfigMap, Node};
@@ -19,7 +20,7 @@ fn key(member_id: u64) -> String {
     format!("{member_id:x}")
 }
 
-/// The entries that parse. A master replaces its own if it is damaged.
+/// Returns the entries that can be parsed. A node replaces its own entry if that is damaged.
 pub fn entries(roster: &ConfigMap) -> Vec<Entry> {
     let parse = |(k, text): (&String, &String)| {
         serde_json::from_str(text)
@@ -35,13 +36,13 @@ pub fn entries(roster: &ConfigMap) -> Vec<Entry> {
         .collect()
 }
 
-/// The entries as they are now.
+/// Reads the current entries.
 pub async fn read(client: &Client) -> Result<Vec<Entry>> {
     let roster = api(client).get_opt(NAME).await.context(|| "read the list of masters")?;
     Ok(roster.as_ref().map(entries).unwrap_or_default())
 }
 
-/// Creates the ConfigMap, at which a single master opens its peer port.
+/// Creates the ConfigMap, which makes a single control-plane node open its peer port.
 pub async fn create(client: &Client) -> Result<()> {
     crate::operations::objects::create(api(client), json!({"metadata": {"name": NAME}})).await
 }
@@ -54,7 +55,7 @@ pub async fn set(client: &Client, member_id: u64, entry: Option<&Entry>) -> Resu
     patched.map(drop).context(|| "write the list of masters")
 }
 
-/// Marks a Node, if it exists, so that `kubectl get nodes` shows it as a master.
+/// Labels a Node, if it exists, so that `kubectl get nodes` shows it as a control-plane node.
 pub async fn label_node(client: &Client, name: &str, cluster: &crate::state::ClusterSettings) -> Result<()> {
     let value = cluster.options.role_label_value.as_deref().unwrap_or_default();
     let patch = Patch::Merge(json!({"metadata": {"labels": {super::LABEL: value}}}));
@@ -67,7 +68,7 @@ pub async fn label_node(client: &Client, name: &str, cluster: &crate::state::Clu
     }
 }
 
-/// The UID of a Node, if it exists.
+/// Returns the UID of a Node, if it exists.
 pub async fn node_uid(client: &Client, name: &str) -> Result<Option<String>> {
     let node = Api::<Node>::all(client.clone()).get_opt(name).await;
     Ok(node

@@ -1,4 +1,4 @@
-//! The API server of `keelson up`. Its options come from a command line too: the flags that `up` owns, and those of
+//! The options of the API server under `keelson up`. They are parsed from the flags that `up` sets itself, and those of
 //! `--kube-apiserver-arg`.
 
 use crate::state::config::arguments::{self, name_of};
@@ -28,7 +28,7 @@ const NOT_APPLICABLE: [&str; 10] = [
     "v",
 ];
 
-/// By default the history takes no more than this part of a small quota.
+/// By default, the history uses at most the quota divided by this.
 const HISTORY_QUOTA_DIVISOR: u64 = 16;
 
 fn own_flags(layout: &Layout, state: &State) -> Vec<(&'static str, String)> {
@@ -63,7 +63,7 @@ fn own_flags(layout: &Layout, state: &State) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// The server's options, and warnings about flags without effect.
+/// Returns the server's options, and warnings about flags without effect.
 pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)> {
     let mut own = own_flags(layout, state);
     own.extend(
@@ -86,7 +86,9 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
     }
     let mut line: Vec<String> = state.apiserver_args.iter().map(|arg| format!("--{arg}")).collect();
     line.extend(own.iter().map(|(name, value)| format!("--{name}={value}")));
-    line.extend(state.console.then(|| "--console".into()));
+    if state.console {
+        line.push("--console".into());
+    }
 
     let cluster = &state.cluster;
     let is_on = |name: &&str| Part::from_str(name, false).is_ok_and(|part| cluster.is_enabled(part));
@@ -109,7 +111,7 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
             line.push(format!("--{name}={value}"));
         }
     }
-    // Last: an issuer of the user's signs, and the tokens that pods hold stay valid.
+    // This issuer comes last, so that the user's issuer signs and the tokens that pods hold stay valid.
     line.push(format!(
         "--service-account-issuer=https://kubernetes.default.svc.{}",
         cluster.domain()

@@ -9,7 +9,7 @@ const FLAGS: &str = "cluster-signing-duration concurrent controllers disable-for
     horizontal-pod-autoscaler large-cluster legacy-service-account node-eviction node-monitor node-startup pvclaimbinder \
     secondary-node terminated-pod unhealthy-zone";
 
-/// The options that `--kube-controller-manager-arg` decides.
+/// Returns the options that `--kube-controller-manager-arg` sets.
 pub fn options(state: &State, notes: &mut Vec<String>) -> Result<Options> {
     let given = &state.master.kube_controller_manager_arg;
     let args: ControllerManagerArgs =

@@ -8,16 +8,18 @@ use keelson_kvstore::Options;
 use keelson_stdx::failure::{Failure, Result};
 use std::time::Duration;
 
-/// RocksDB's block cache, bytes: small, since the API server's watch caches sit above it.
+/// The size of RocksDB's block cache. It is small, because the API server's watch caches sit above it.
 const STORE_CACHE_BYTES: usize = 8 << 20;
 
-/// Twice etcd's. It also bounds the answer that confirms a read, and a master is busy with more than its datastore.
+/// The heartbeat interval, which is twice etcd's. It also limits the response that confirms a read, and the node is
+/// busy with more than its datastore.
 const HEARTBEAT: Duration = Duration::from_millis(200);
 
-/// The most that etcd's manual advises. The API server holds all live objects in memory.
+/// The largest default quota, which is the most that etcd's manual advises. The API server holds all live objects in
+/// memory.
 const QUOTA_BYTES_MAX: u64 = 8 << 30;
 
-/// The flag's value, or half of the disk: a defragmentation writes the data a second time.
+/// Returns the quota: the setting, or else half of the disk, because a defragmentation writes the data a second time.
 pub fn quota_bytes(layout: &Layout, state: &State) -> u64 {
     let disk = Disk::of(&layout.store())
         .map(|disk| disk.total_bytes / 2)
@@ -33,11 +35,13 @@ pub fn quota_bytes(layout: &Layout, state: &State) -> u64 {
         .unwrap_or(disk.unwrap_or(u64::MAX).min(QUOTA_BYTES_MAX))
 }
 
-/// The member's options, but for its port.
+/// Returns the member's options, except for its port.
 pub fn options(layout: &Layout, state: &State) -> Result<Options> {
-    let (mut options, tuning) = (Options::new(&state.node_name, layout.store()), EtcdArgs::new(state)?);
+    let mut options = Options::new(&state.node_name, layout.store());
+    let tuning = EtcdArgs::new(state)?;
     options.cache_bytes = STORE_CACHE_BYTES;
-    let (raft, limits) = (&mut options.raft, &mut options.limits);
+    let raft = &mut options.raft;
+    let limits = &mut options.limits;
     raft.heartbeat = tuning.heartbeat_interval.map_or(HEARTBEAT, Duration::from_millis);
     raft.election = tuning.election_timeout.map_or(raft.election, Duration::from_millis);
     if raft.election < 5 * raft.heartbeat {

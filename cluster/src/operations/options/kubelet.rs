@@ -1,5 +1,5 @@
-//! The kubelet of `keelson up`. The file of `--kubelet-config` may set what concerns pods and resources; the cluster
-//! owns the rest.
+//! The options of the kubelet under `keelson up`. The file of `--kubelet-config` may set what concerns pods and
+//! resources, and the cluster sets the rest.
 
 use crate::host::containerd::Setup;
 use crate::state::State;
@@ -10,7 +10,7 @@ use keelson_standalone::kubelet::{KubeletArgs, label, options, taint};
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::path::Path;
 
-/// The fields that act here, by the start of their path.
+/// The fields that the user may set, by the start of their path.
 const TUNABLE: [&str; 27] = [
     "clusterDNS",
     "nodeLeaseDurationSeconds",
@@ -41,12 +41,12 @@ const TUNABLE: [&str; 27] = [
     "tracing",
 ];
 
-/// The flags of those fields and a few more, likewise.
+/// The flags that the user may set, by the start of their name.
 const FLAGS: &str = "allowed-unsafe-sysctls cloud-provider cluster-dns config container-log-max eviction fail-swap-on \
     file-check-frequency image-gc kube-reserved max-pods minimum-image-ttl node-labels node-status pod-max-pids pods-per-core \
     provider-id register-with-taints resolv-conf seccomp-default sync-frequency system-reserved";
 
-/// The options that the user decides, and warnings about fields without effect.
+/// Returns the kubelet's options, and warnings about fields without effect.
 pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)> {
     let endpoint = layout.containerd_socket().display().to_string();
     let mut options = Options::new(&state.node_name, state.node_ip(), endpoint);
@@ -65,7 +65,8 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
             .map(drop)
             .context(|| format!("--resolv-conf {}", file.display()))
     })?;
-    let (mut warnings, file) = (Vec::new(), state.kubelet_config.as_deref());
+    let mut warnings = Vec::new();
+    let file = state.kubelet_config.as_deref();
     if file.is_some() || !state.node.kubelet_arg.is_empty() {
         let args = crate::state::config::arguments::read("kubelet-arg", &state.node.kubelet_arg, FLAGS, &mut warnings)?;
         warnings.extend(tune(file, &args, &mut options).map_err(|failure| match file {
@@ -95,7 +96,7 @@ pub fn options(layout: &Layout, state: &State) -> Result<(Options, Vec<String>)>
     Ok((options, warnings))
 }
 
-/// The image credential providers of this machine.
+/// Loads this machine's image credential providers.
 pub fn credential_providers(state: &State) -> Result<Vec<CredentialProvider>> {
     let config = state.image_credential_provider_config.as_deref();
     CredentialProvider::load(config, state.image_credential_provider_bin_dir.as_deref()).map_err(|error| {
@@ -126,10 +127,10 @@ fn tune(file: Option<&Path>, args: &KubeletArgs, options: &mut Options) -> Resul
     Ok(config.warnings)
 }
 
-/// On a Node: those of [`RUNTIMES`] that it has, with dots between.
+/// The label that lists a Node's additional runtimes, separated by dots.
 pub const RUNTIMES_LABEL: &str = "keelson.io/runtimes";
 
-/// The label of a node that has further runtimes.
+/// Returns that label, if the node has additional runtimes.
 pub fn runtimes_label(setup: &Setup) -> Option<(String, String)> {
     (!setup.found.is_empty()).then(|| (RUNTIMES_LABEL.into(), setup.found.join(".")))
 }

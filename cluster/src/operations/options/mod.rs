@@ -12,9 +12,9 @@ use crate::state::State;
 use crate::state::layout::Layout;
 use keelson_stdx::failure::Result;
 
-/// The options that the user's flags and files have a say in. They are checked before anything is started.
+/// The options of all components that the user's flags and files influence.
 pub struct ComponentOptions {
-    /// A worker ignores them.
+    /// The options of the control plane, which a worker ignores.
     pub control_plane: ControlPlaneOptions,
     pub kubelet: keelson_kubelet::Options,
     pub proxy: Option<proxy::Tuning>,
@@ -28,7 +28,7 @@ pub struct ControlPlaneOptions {
 }
 
 impl ComponentOptions {
-    /// `notes` gets a line for each flag or field that has no effect.
+    /// Builds and checks the options. `notes` gets a line for each flag or field that has no effect.
     pub fn new(layout: &Layout, state: &State, notes: &mut Vec<String>) -> Result<ComponentOptions> {
         let (api, of_api) = apiserver::options(layout, state).map_err(|error| apiserver::explain(error, state))?;
         let (mut kubelet, of_kubelet) = kubelet::options(layout, state)?;

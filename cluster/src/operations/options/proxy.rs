@@ -8,7 +8,7 @@ use keelson_stdx::failure::{Context as _, Result};
 const FLAGS: &str = "conntrack healthz-bind-address iptables-localhost-nodeports iptables-masquerade-bit masquerade-all \
     metrics-bind-address nodeport-addresses";
 
-/// What `--kube-proxy-arg` changes.
+/// The options that `--kube-proxy-arg` changes.
 pub struct Tuning {
     given: Vec<&'static str>,
     options: Options,
@@ -16,7 +16,7 @@ pub struct Tuning {
 }
 
 impl Tuning {
-    /// `None` without such flags.
+    /// Parses the flags. Returns `None` if there are none.
     pub fn new(state: &State, notes: &mut Vec<String>) -> Result<Option<Tuning>> {
         if state.node.kube_proxy_arg.is_empty() {
             return Ok(None);
@@ -34,11 +34,10 @@ impl Tuning {
     }
 
     pub fn apply(self, options: &mut Options) {
-        let (has, tuned) = (
-            |start: &str| self.given.iter().any(|path| path.starts_with(start)),
-            self.options,
-        );
-        (options.masquerade_all, options.localhost_node_ports) = (tuned.masquerade_all, tuned.localhost_node_ports);
+        let has = |start: &str| self.given.iter().any(|path| path.starts_with(start));
+        let tuned = self.options;
+        options.masquerade_all = tuned.masquerade_all;
+        options.localhost_node_ports = tuned.localhost_node_ports;
         if has("iptables.masqueradeBit") {
             options.masquerade_mark = tuned.masquerade_mark;
         }

@@ -4,7 +4,7 @@ use crate::state::State;
 use keelson_standalone::SchedulerArgs;
 use keelson_stdx::failure::{Context as _, Failure, Result};
 
-/// The options that `--kube-scheduler-arg` decides.
+/// Returns the options that `--kube-scheduler-arg` sets.
 pub fn options(state: &State, notes: &mut Vec<String>) -> Result<keelson_scheduler::Options> {
     let args: SchedulerArgs = crate::state::config::arguments::read(
         "kube-scheduler-arg",

@@ -5,27 +5,31 @@
 use crate::operations::upgrade::build;
 use serde::{Deserialize, Serialize};
 
-/// The annotations. Different versions exchange them as JSON, so fields may only be added.
-pub const ORDER: &str = "keelson.io/order";
+/// The annotation that holds the [`NodeCommand`].
+pub const COMMAND_ANNOTATION: &str = "keelson.io/order";
 
-pub const OUTCOME: &str = "keelson.io/order-outcome";
+/// The annotation that holds the [`CommandResult`].
+pub const RESULT_ANNOTATION: &str = "keelson.io/order-outcome";
 
+/// A request to one node. It is pending until the Node has a result with the same id.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Order {
+pub struct NodeCommand {
     pub id: u32,
     pub action: Action,
 }
 
+/// What a node is to do.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Action {
-    /// Take the published keyring.
+    /// Apply the published keyring.
     Keys,
     Upgrade(build::Build),
 }
 
+/// What a node reports when it has finished a command.
 #[derive(Serialize, Deserialize)]
-pub struct Outcome {
+pub struct CommandResult {
     pub id: u32,
     pub failure: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! Gives an [order](crate::components::node_commands) to the machines of the cluster, masters first, and stops at the first failure.
+//! Sends a [`command`] to the machines of the cluster, control-plane nodes first, and stops at the first failure.
 
 pub mod command;
 
@@ -6,7 +6,7 @@ use super::upgrade::order;
 use crate::host::api::{self, NODES};
 use crate::state::layout::Layout;
 use crate::state::{Role, State};
-use command::{Action, ORDER, OUTCOME, Order, Outcome};
+use command::{Action, COMMAND_ANNOTATION, CommandResult, NodeCommand, RESULT_ANNOTATION};
 use keelson_client::untyped::{self, Pages};
 use keelson_client::{Client, ListParams, await_condition};
 use keelson_machinery::meta;
@@ -15,49 +15,50 @@ use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-/// For one machine: to fetch a program, to fail with it, and to start the old one again.
+/// How long one machine may take to download a binary, fail with it, and start the old one again.
 const TIMEOUT: Duration = Duration::from_secs(900);
 const WRITE_RETRY: Duration = Duration::from_millis(250);
 /// How long one client waits for a result. Then the deadlines are checked, and a client with the current certificates
 /// takes over.
 const WATCH_DURATION: Duration = Duration::from_secs(10);
-/// How long a master may take to serve again.
+/// How long a control-plane node may take to serve again.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The cluster, as a master sees it.
-pub struct Fleet {
+/// Runs commands on the cluster's machines, from a control-plane node.
+pub struct Rollout {
     pub layout: Layout,
     pub state: State,
 }
 
-/// The names of the Nodes.
+/// The names of the Nodes that a rollout covers, by role.
 #[derive(Default)]
 pub struct Machines {
     pub masters: Vec<String>,
     pub workers: Vec<String>,
-    /// They run another kubelet.
+    /// The Nodes that run a kubelet other than Keelson's. They take no commands.
     pub foreign: Vec<String>,
 }
 
-impl Fleet {
-    /// Fails unless this machine is a master.
-    pub fn open(name: &str) -> Result<Fleet> {
+impl Rollout {
+    /// Prepares a rollout in the cluster `name`. Fails unless this machine is a control-plane node.
+    pub fn open(name: &str) -> Result<Rollout> {
         let layout = Layout::new(name)?;
         let state = crate::host::data_directory::existing(&layout)?;
-        state
-            .is_master()
-            .then_some(Fleet { layout, state })
-            .ok_or_else(|| Failure::new("this machine is a worker: run this on a master"))
+        if !state.is_master() {
+            return Err(Failure::new("this machine is a worker: run this on a master"));
+        }
+        Ok(Rollout { layout, state })
     }
 
-    /// A new client, since an order may replace the certificates of the last one.
+    /// Returns a new client, because a command may have replaced the certificates of the last one.
     pub fn client(&self) -> Result<Client> {
         api::local_client(&self.layout, &self.state)
     }
 
-    /// Fails unless all masters, and with `with_workers` all workers, can take an order now.
+    /// Lists the control-plane nodes and, with `with_workers`, the workers. Fails unless all can take a command now.
     pub async fn machines(&self, with_workers: bool) -> Result<Machines> {
-        let (client, mut all) = (self.client()?, Machines::default());
+        let client = self.client()?;
+        let mut all = Machines::default();
         let mut pages = Pages::new(&client, NODES);
         all.masters.push(self.state.node_name.clone());
         while let Some(nodes) = pages.next().await? {
@@ -98,10 +99,14 @@ impl Fleet {
         }
     }
 
-    /// Masters go one at a time, and workers `at_once`.
-    pub async fn order(&self, machines: &Machines, action: &Action, at_once: usize) -> Result<()> {
+    /// Runs `action` on one control-plane node at a time, and then on `at_once` workers at a time.
+    pub async fn run(&self, machines: &Machines, action: &Action, at_once: usize) -> Result<()> {
         for batch in machines.masters.chunks(1).chain(machines.workers.chunks(at_once)) {
-            let one = async |name: &String| self.order_one(name, action).await.context(|| format!("node {name:?}"));
+            let one = async |name: &String| {
+                self.run_on_node(name, action)
+                    .await
+                    .context(|| format!("node {name:?}"))
+            };
             futures::future::join_all(batch.iter().map(one))
                 .await
                 .into_iter()
@@ -110,11 +115,9 @@ impl Fleet {
         Ok(())
     }
 
-    async fn annotate(&self, path: &str, order: Value) -> Result<()> {
-        let (began, patch) = (
-            Instant::now(),
-            json!({"metadata": {"annotations": {ORDER: order, OUTCOME: null}}}),
-        );
+    async fn annotate(&self, path: &str, command: Value) -> Result<()> {
+        let began = Instant::now();
+        let patch = json!({"metadata": {"annotations": {COMMAND_ANNOTATION: command, RESULT_ANNOTATION: null}}});
         loop {
             match untyped::patch(&self.client()?, path, &patch).await {
                 Err(_) if began.elapsed() < WRITE_TIMEOUT => tokio::time::sleep(WRITE_RETRY).await,
@@ -131,8 +134,8 @@ impl Fleet {
             let by_name = ListParams::fields(format!("metadata.name={name}"));
             let ended = await_condition(&client, NODES, by_name, |nodes| {
                 let node = nodes.first().copied().unwrap_or(&Value::Null);
-                let result =
-                    meta::annotation(node, OUTCOME).and_then(|text| serde_json::from_str::<Outcome>(text).ok());
+                let result = meta::annotation(node, RESULT_ANNOTATION)
+                    .and_then(|text| serde_json::from_str::<CommandResult>(text).ok());
                 match result {
                     Some(result) if result.id == id => Some(result.failure),
                     _ if began.elapsed() > WRITE_TIMEOUT && !order::is_ready(node) => Some(no_response()),
@@ -146,11 +149,13 @@ impl Fleet {
         Ok(no_response())
     }
 
-    async fn order_one(&self, name: &str, action: &Action) -> Result<()> {
-        let (began, id, path) = (Instant::now(), rand::random(), format!("{NODES}/{name}"));
+    async fn run_on_node(&self, name: &str, action: &Action) -> Result<()> {
+        let began = Instant::now();
+        let id = rand::random();
+        let path = format!("{NODES}/{name}");
         self.annotate(
             &path,
-            json!(Order {
+            json!(NodeCommand {
                 id,
                 action: action.clone()
             })
@@ -160,7 +165,9 @@ impl Fleet {
         .await?;
         let failure = self.wait_for_result(name, id, began).await?;
         self.annotate(&path, Value::Null).await?;
-        failure.map_or(Ok(()), |why| Err(Failure::new(why)))?;
+        if let Some(why) = failure {
+            return Err(Failure::new(why));
+        }
         println!("  {name}: done after {:.1} s", began.elapsed().as_secs_f64());
         Ok(())
     }

@@ -16,25 +16,26 @@ const POLL: Duration = Duration::from_millis(10);
 /// How often systemd is asked about a process that does not hold the lock.
 const UNIT_CHECK: Duration = Duration::from_secs(1);
 
-/// Who has started the process.
+/// Who has started the cluster's process.
 enum Starter {
     ThisCommand(Child),
     Systemd(Unit, Instant),
     Another,
 }
 
-/// How a start is made.
+/// The options of a start.
 #[derive(Default)]
 pub struct Launch {
-    /// Even where systemd runs.
+    /// Whether to start the process directly even where systemd runs.
     pub without_systemd: bool,
-    /// A lock to release once the process has its own, so that the user can act while it waits for masters.
+    /// A lock to release once the process has its own, so that the user can run commands while it waits for the control
+    /// plane.
     pub release: Option<CommandLock>,
 }
 
 /// Starts the stopped machine with `state`, and returns when its node is Ready.
 pub fn start(layout: &Layout, state: &State, how: Launch) -> Result<()> {
-    // A service that keeps failing would take the request at a moment of its own.
+    // A service that keeps failing could take the request at any moment.
     systemd::stop(&layout.name)?;
     start_request::write(layout, state)?;
     let errors = progress::open(layout, true)?;
@@ -49,7 +50,7 @@ pub fn start(layout: &Layout, state: &State, how: Launch) -> Result<()> {
     let outcome = starter.and_then(|mut starter| {
         let outcome = follow(layout, lines, &mut starter, how.release);
         match &starter {
-            // A first start that was undone leaves no service that would create a cluster at the next boot.
+            // A first start that was undone must leave no service that would create a cluster at the next boot.
             Starter::Systemd(..) if !layout.state_file().exists() => systemd::remove(&layout.name)?,
             Starter::Systemd(unit, _) => unit.enable()?,
             _ => {}
@@ -59,7 +60,7 @@ pub fn start(layout: &Layout, state: &State, how: Launch) -> Result<()> {
     start_request::withdraw(layout).and(outcome)
 }
 
-/// Follows a start that somebody else has made, from where `lines` stands.
+/// Follows a start that another command has begun, from the current position of `lines`.
 pub fn join_in(layout: &Layout, lines: Follower) -> Result<()> {
     follow(layout, lines, &mut Starter::Another, None)
 }
@@ -69,7 +70,7 @@ fn spawn(layout: &Layout, errors: std::fs::File) -> Result<Child> {
     command.args(["up", "--name", &layout.name, "--foreground", "--report"]);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors);
     command.env_remove(systemd::NOTIFY_SOCKET);
-    // The request has them, and a later one may take them back.
+    // The proxies are in the request, and a later request may remove them.
     for name in crate::state::config::PROXY_VARIABLES {
         command.env_remove(name).env_remove(name.to_lowercase());
     }
@@ -79,7 +80,7 @@ fn spawn(layout: &Layout, errors: std::fs::File) -> Result<Child> {
 }
 
 impl Starter {
-    /// How the process has ended, if it has.
+    /// Returns how the process has ended, if it has.
     fn ended(&mut self, layout: &Layout) -> Result<Option<String>> {
         Ok(match self {
             Starter::ThisCommand(child) => {
@@ -98,9 +99,10 @@ impl Starter {
 }
 
 fn follow(layout: &Layout, mut lines: Follower, starter: &mut Starter, mut lock: Option<CommandLock>) -> Result<()> {
-    let (mut failure, mut last_words) = (None, String::new());
+    let mut failure = None;
+    let mut last_words = String::new();
     loop {
-        // Asked first, so that the lines of a process that has ended are all read.
+        // This is checked first, so that all lines of a process that has ended are read.
         let ended = starter.ended(layout)?;
         for stage in lines.read() {
             drop(lock.take());
@@ -113,7 +115,7 @@ fn follow(layout: &Layout, mut lines: Follower, starter: &mut Starter, mut lock:
             }
         }
         match (ended, failure.take()) {
-            // Until it is gone, the failed start has left a process behind.
+            // Wait for the failed process to exit, so that the command leaves none behind.
             (None, Some(why)) if matches!(starter, Starter::ThisCommand(_)) || lock::holder(layout)?.is_some() => {
                 failure = Some(why);
             }
@@ -130,7 +132,7 @@ fn follow(layout: &Layout, mut lines: Follower, starter: &mut Starter, mut lock:
     }
 }
 
-/// The failure of a start that goes on.
+/// Returns the error for a start that keeps trying in the background.
 pub fn keeps_trying(why: &str) -> Failure {
     Failure::new(format!(
         "{why}. It keeps trying in the background: see `keelson status`"

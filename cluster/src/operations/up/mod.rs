@@ -1,7 +1,7 @@
-//! `keelson up` and `keelson restart`: make the machine run with the given settings, and return when its node is Ready.
+//! Makes the machine run with the given settings, and returns when its node is Ready.
 //!
-//! The command checks all that it can, leaves a [`request`], and has the cluster's [`process`] started ([`launch`]) or
-//! replaced. Neither touches a running container.
+//! It checks all that it can, writes a [`start_request`], and then starts ([`launch`]) or replaces the cluster's
+//! process. Neither touches a running container.
 
 pub mod launch;
 pub mod plan;
@@ -16,7 +16,7 @@ use crate::host::lock::{self, CommandLock};
 use crate::host::progress::{Follower, Stage};
 use crate::host::{control, data_directory, preflight, requests, start_request};
 use crate::state::State;
-use crate::state::config::{Config, Given};
+use crate::state::config::{CommandLine, Config};
 use crate::state::data::survey;
 use crate::state::layout::Layout;
 use keelson_print::println;
@@ -32,9 +32,9 @@ pub enum Applied {
 }
 
 /// Reads the settings of `up` and `join`, and links the data directory into place.
-pub fn load_config(layout: &Layout, given: &Given, is_service: bool) -> Result<Config> {
+pub fn load_config(layout: &Layout, command_line: &CommandLine, is_service: bool) -> Result<Config> {
     preflight::root()?;
-    Config::load(layout, given, is_service)
+    Config::load(layout, command_line, is_service)
 }
 
 /// Makes the machine run with `config`, and returns its state. `is_service` means that no user has typed the command.
@@ -71,7 +71,7 @@ pub fn apply(
     let running = known.filter(|_| is_running);
     let is_unchanged = running
         .as_ref()
-        .map(|known| plan::is_in_force(layout, known, &state))
+        .map(|known| plan::is_in_effect(layout, known, &state))
         .transpose()?;
     match (is_unchanged, stage, lines) {
         (Some(true), Some(Stage::Step(_)), Some(lines)) => {
@@ -90,7 +90,7 @@ pub fn apply(
                 without_systemd,
                 release: Some(lock),
             };
-            put_in_force(layout, running.as_ref(), &state, how)?;
+            start_or_replace(layout, running.as_ref(), &state, how)?;
         }
     }
     merge_kubeconfigs(layout, &state, !is_running);
@@ -114,7 +114,11 @@ pub fn merge_kubeconfigs(layout: &Layout, state: &State, select: bool) {
 /// Replaces the cluster's process by one that has read the files again. Containers keep running.
 pub fn restart(layout: &Layout, lock: CommandLock) -> Result<()> {
     let known = data_directory::existing(layout)?;
-    let state = plan::state(Some(&known), &Config::load(layout, &Given::default(), false)?, true)?;
+    let state = plan::state(
+        Some(&known),
+        &Config::load(layout, &CommandLine::default(), false)?,
+        true,
+    )?;
     let state = State {
         kubeconfig: known.kubeconfig.clone(),
         user_kubeconfig: known.user_kubeconfig.clone(),
@@ -126,17 +130,17 @@ pub fn restart(layout: &Layout, lock: CommandLock) -> Result<()> {
         release: Some(lock),
         ..Launch::default()
     };
-    put_in_force(layout, running, &state, how)
+    start_or_replace(layout, running, &state, how)
 }
 
-/// Makes the machine run with `state`, for a command that holds the lock. A process that runs is ended first.
+/// Stops the cluster's process, if it runs, and starts it with `state`. The caller holds the commands' lock.
 pub fn resume(layout: &Layout, state: &State) -> Result<()> {
     down::stop_process(layout)?;
     launch::start(layout, state, Launch::default())
 }
 
-/// Starts or replaces the process. `running` is the state of one that runs.
-fn put_in_force(layout: &Layout, running: Option<&State>, state: &State, how: Launch) -> Result<()> {
+/// Starts or replaces the cluster's process. `running` is the state of the running process, if there is one.
+fn start_or_replace(layout: &Layout, running: Option<&State>, state: &State, how: Launch) -> Result<()> {
     survey::check_files(layout, state)?;
     let (_, notes) = plan::settings(layout, state)?;
     state.check_ports(running)?;
@@ -157,7 +161,7 @@ fn put_in_force(layout: &Layout, running: Option<&State>, state: &State, how: La
     };
     println!("replacing the cluster's process; containers keep running");
     notes.iter().for_each(|line| println!("  {line}"));
-    // Going back helps only if the earlier settings are others, and worked.
+    // A rollback helps only if the earlier settings are different, and worked.
     let may_go_back = known != state && control::ask(layout)?.is_some_and(|report| report.ready);
     start_request::write(layout, state)?;
     let outcome = requests::restart(layout, may_go_back, how.release);

@@ -1,4 +1,4 @@
-//! The state that a command line asks for, checked before anything is changed.
+//! Computes the state that the settings describe, and checks it before anything is changed.
 
 use crate::operations::options::{ComponentOptions, kubelet};
 use crate::state::State;
@@ -9,46 +9,47 @@ use keelson_stdx::failure::{Context, Failure, Result};
 use sha2::Digest;
 use std::path::{Path, PathBuf};
 
-/// The machine's state with these settings. Without a `known` one it is that of a new cluster.
+/// Returns the machine's state with these settings. Without a `known` state, it is that of a new cluster.
 pub fn state(known: Option<&State>, config: &Config, is_service: bool) -> Result<State> {
-    let keys = &config.keys;
+    let settings = &config.settings;
     let state = match known {
-        Some(known) => known.with_flags(&keys.cluster, &keys.machine)?,
-        None => State::choose(&keys.cluster, &keys.machine)?,
+        Some(known) => known.with_flags(&settings.cluster, &settings.machine)?,
+        None => State::choose(&settings.cluster, &settings.machine)?,
     };
     complete(state, config, is_service)
 }
 
-/// Adds the settings that are neither the cluster's nor every machine's.
+/// Adds the settings of a control-plane node, which a worker refuses, and records where all settings came from.
 pub fn complete(mut state: State, config: &Config, is_service: bool) -> Result<State> {
-    let args = &config.keys;
+    let settings = &config.settings;
     if state.is_master() {
-        crate::host::kubeconfig::targets::choose(&mut state, args.kubeconfig.as_deref(), is_service)?;
-        // A line of `keelson token create` has served for the join, and expires.
-        state.token = args
+        crate::host::kubeconfig::targets::choose(&mut state, settings.kubeconfig.as_deref(), is_service)?;
+        // A token of `keelson token create` is not stored: it has served for the join, and it expires.
+        state.token = settings
             .token
             .clone()
             .unwrap_or(state.token)
             .filter(|text| Token::parse(text).is_err());
-    } else if !args.kube_apiserver_arg.is_empty() {
+    } else if !settings.kube_apiserver_arg.is_empty() {
         return Err(Failure::new("--kube-apiserver-arg: a worker runs no API server"));
-    } else if args.snapshots != Default::default() {
+    } else if settings.snapshots != Default::default() {
         return Err(Failure::new("a worker has no datastore to take snapshots of"));
-    } else if args.quota_backend_bytes.is_some() {
+    } else if settings.quota_backend_bytes.is_some() {
         return Err(Failure::new("--quota-backend-bytes: a worker runs no datastore"));
-    } else if args.master != Default::default() {
+    } else if settings.master != Default::default() {
         return Err(Failure::new(
             "this machine is a worker, and was given a master's flag: see `keelson up --help`",
         ));
     }
-    state.snapshots = args.snapshots.or(state.snapshots);
-    state.quota_bytes = args
+    state.snapshots = settings.snapshots.or(state.snapshots);
+    state.quota_bytes = settings
         .quota_backend_bytes
         .or(state.quota_bytes)
         .filter(|bytes| *bytes > 0);
-    state.apiserver_args = arguments::merge(&state.apiserver_args, &args.kube_apiserver_arg);
-    args.master.apply(&mut state.master);
-    (state.config, state.origins) = (config.file.clone(), config.origins.clone());
+    state.apiserver_args = arguments::merge(&state.apiserver_args, &settings.kube_apiserver_arg);
+    settings.master.apply(&mut state.master);
+    state.config.clone_from(&config.file);
+    state.origins.clone_from(&config.origins);
     Ok(state)
 }
 
@@ -73,7 +74,7 @@ fn check(layout: &Layout, state: &State) -> Result<()> {
     }
 }
 
-/// The components' options, and lines that tell the user what is in force and what has no effect.
+/// Returns the components' options, and notes for the user on what takes effect and what does not.
 pub fn settings(layout: &Layout, state: &State) -> Result<(ComponentOptions, Vec<String>)> {
     check(layout, state)?;
     let mut lines = Vec::new();
@@ -89,7 +90,7 @@ pub fn settings(layout: &Layout, state: &State) -> Result<(ComponentOptions, Vec
     ComponentOptions::new(layout, state, &mut lines).map(|settings| (settings, lines))
 }
 
-/// Stands for all that the process reads once: the state, and the files that it names.
+/// Returns a hash of everything that the process reads only at its start: the state, and the files that it names.
 fn digest(layout: &Layout, state: &State) -> Result<String> {
     let settings = State {
         kubeconfig: None,
@@ -127,14 +128,14 @@ fn digest_file(layout: &Layout) -> PathBuf {
     layout.run.join("settings.sha256")
 }
 
-/// Notes what the process runs with.
+/// Records which settings the process runs with.
 pub fn record(layout: &Layout, state: &State) -> Result<()> {
     keelson_stdx::atomic::write_private(&digest_file(layout), digest(layout, state)?.as_bytes())
 }
 
-/// Whether the running process, whose state file says `known`, has the settings `wanted`.
-pub fn is_in_force(layout: &Layout, known: &State, wanted: &State) -> Result<bool> {
-    // A process of an earlier version has noted nothing.
+/// Returns whether the running process, whose state file says `known`, has the settings `wanted`.
+pub fn is_in_effect(layout: &Layout, known: &State, wanted: &State) -> Result<bool> {
+    // A process of an earlier version has recorded nothing.
     let running = std::fs::read_to_string(digest_file(layout)).map_or_else(|_| digest(layout, known), Ok)?;
     Ok(running == digest(layout, wanted)?)
 }

@@ -1,5 +1,5 @@
 use super::plan;
-use crate::state::config::{Config, FIXED, Given, arguments, flag, flags, k3s, key, value_name, values};
+use crate::state::config::{CommandLine, Config, FIXED, arguments, flag, flags, k3s, key, value_name, values};
 use crate::state::layout::Layout;
 use crate::state::{Role, State};
 use clap::Arg;
@@ -33,7 +33,8 @@ impl Machine {
     fn resolve(&self, known: Option<&State>, text: impl AsRef<[u8]>, flags: &[&str]) -> Result<Config> {
         self.write("config.yaml", text);
         let file = format!("--config={}/config.yaml", self.dir.path().display());
-        let given: Given = arguments::from_line(flags.iter().map(|flag| flag.to_string()).chain([file]).collect())?;
+        let given: CommandLine =
+            arguments::from_line(flags.iter().map(|flag| flag.to_string()).chain([file]).collect())?;
         Config::resolve(&Layout::at(self.dir.path()), known, &given, Default::default())
     }
 

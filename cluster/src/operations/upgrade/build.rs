@@ -5,25 +5,23 @@ use serde::{Deserialize, Serialize};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-/// One build of Keelson, and the master that runs it.
+/// One build of Keelson, and the control-plane node that runs it.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Build {
     sha256: String,
     pub architecture: String,
     /// What `keelson version` prints. It is the same for all architectures.
     version: String,
-    /// `HOST:PORT`.
+    /// The control-plane node that serves the binary, as `HOST:PORT`.
     pub server: String,
 }
 
-/// The hash of a file; empty if it cannot be read.
+/// Returns the hash of a file, or an empty text if it cannot be read.
 fn sha256(path: &Path) -> String {
     let hash = || -> std::io::Result<String> {
-        let (mut file, mut hash, mut buffer) = (
-            std::fs::File::open(path)?,
-            ring::digest::Context::new(&ring::digest::SHA256),
-            vec![0; 1 << 20],
-        );
+        let mut file = std::fs::File::open(path)?;
+        let mut hash = ring::digest::Context::new(&ring::digest::SHA256);
+        let mut buffer = vec![0; 1 << 20];
         while let count @ 1.. = file.read(&mut buffer)? {
             hash.update(&buffer[..count]);
         }
@@ -41,7 +39,7 @@ fn version(program: &Path) -> Result<String> {
 }
 
 impl Build {
-    /// This program, which the master at `server` runs.
+    /// Describes this binary, which the control-plane node at `server` runs.
     pub fn own(server: String) -> Result<Build> {
         Ok(Build {
             sha256: sha256(&running()),
@@ -51,11 +49,12 @@ impl Build {
         })
     }
 
-    /// Whether the file is this build.
+    /// Returns whether the file is this build.
     pub fn is_in(&self, program: &Path) -> bool {
-        match self.architecture == std::env::consts::ARCH {
-            true => sha256(program) == self.sha256,
-            false => version(program).is_ok_and(|version| version == self.version),
+        if self.architecture == std::env::consts::ARCH {
+            sha256(program) == self.sha256
+        } else {
+            version(program).is_ok_and(|version| version == self.version)
         }
     }
 }

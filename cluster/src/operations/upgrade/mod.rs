@@ -1,16 +1,17 @@
-//! `keelson upgrade`: the running process of a machine becomes the program that this command was started from.
+//! Makes the running process of a machine change to the binary that this command was started from.
 //!
-//! The command checks that it can start on the machine's data, and sends a [`Request`]. The process checks the [`order`]
-//! in the cluster, finishes the requests in flight, and replaces its program with a [`handover`]. The new program sends
-//! the [`Answer`] when it is ready. Different versions exchange these lines of JSON, so fields may only be added.
+//! The command checks that it can start on the machine's data, and sends a [`Request`]. The process checks the
+//! [`order`] of upgrades in the cluster, finishes the requests in flight, and replaces its binary through a
+//! [handover](crate::host::handover). The new binary responds when it is ready. Different versions exchange these lines
+//! of JSON, so fields may only be added.
 
 pub mod build;
 pub mod order;
 
-use super::rollout::Fleet;
+use super::rollout::Rollout;
 use super::rollout::command::Action;
 use crate::host::api::block_on;
-use crate::host::requests::Answer;
+use crate::host::requests::Response;
 use crate::host::{control, lock, preflight, start_request};
 use crate::state::layout::Layout;
 use crate::state::{State, version};
@@ -23,28 +24,31 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+/// The request to the running process to change to `program`.
 #[derive(Serialize, Deserialize)]
 pub struct Request {
     pub program: PathBuf,
-    /// Stop after the checks.
+    /// Whether to stop after the checks.
     pub check: bool,
 }
 
-/// Where the running process takes requests. Only root can enter the folder.
+/// Returns the socket on which the running process accepts upgrades. Only root can enter its directory.
 pub fn socket(layout: &Layout) -> PathBuf {
     layout.run.join("upgrade.sock")
 }
 
 /// Upgrades all machines, and returns when their nodes are Ready again. With `check_only`, nothing is changed.
 pub fn all_machines(layout: &Layout, check_only: bool) -> Result<()> {
-    let fleet = Fleet::open(&layout.name)?;
-    let (machines, state) = (block_on(fleet.machines(true))?, &fleet.state);
+    let rollout = Rollout::open(&layout.name)?;
+    let machines = block_on(rollout.machines(true))?;
+    let state = &rollout.state;
     machines
         .foreign
         .iter()
         .for_each(|name| println!("node {name:?} runs another kubelet, and is left alone"));
     let build = Build::own(state.advertised().to_string())?;
-    if check_only || !lock::holder(&fleet.layout)?.is_some_and(|pid| build.is_in(format!("/proc/{pid}/exe").as_ref())) {
+    if check_only || !lock::holder(&rollout.layout)?.is_some_and(|pid| build.is_in(format!("/proc/{pid}/exe").as_ref()))
+    {
         this_machine(layout, check_only)?;
     }
     let names = [&machines.masters[..], &machines.workers].concat();
@@ -52,7 +56,7 @@ pub fn all_machines(layout: &Layout, check_only: bool) -> Result<()> {
         println!("the order would be: {}", names.join(", "));
         return Ok(());
     }
-    block_on(fleet.order(&machines, &Action::Upgrade(build), 1)).map_err(|error| {
+    block_on(rollout.run(&machines, &Action::Upgrade(build), 1)).map_err(|error| {
         Failure::new(format!(
             "{error}. The machines after it are unchanged; the same command goes on from here"
         ))
@@ -89,16 +93,14 @@ pub fn this_machine(layout: &Layout, check_only: bool) -> Result<()> {
 
     let program = std::env::current_exe().context(|| "find this program's path")?;
     let running = std::fs::read_link(format!("/proc/{pid}/exe")).context(|| "find the running program")?;
-    let (request, began) = (
-        Request {
-            program,
-            check: check_only,
-        },
-        Instant::now(),
-    );
-    let answer =
-        ask(&socket(layout), &request).context(|| "the cluster's process did not answer (see `keelson status`)")?;
-    match answer.failure {
+    let request = Request {
+        program,
+        check: check_only,
+    };
+    let began = Instant::now();
+    let response =
+        send(&socket(layout), &request).context(|| "the cluster's process did not answer (see `keelson status`)")?;
+    match response.failure {
         Some(why) => return Err(Failure::new(why)),
         None if check_only => println!("this machine can be upgraded to Keelson {version}"),
         None => println!(
@@ -106,7 +108,7 @@ pub fn this_machine(layout: &Layout, check_only: bool) -> Result<()> {
             began.elapsed().as_secs_f64()
         ),
     }
-    // The kernel appends " (deleted)" to the path of a program that was replaced.
+    // The kernel appends " (deleted)" to the path of a binary that was replaced.
     if !running
         .to_string_lossy()
         .starts_with(&*request.program.to_string_lossy())
@@ -119,10 +121,10 @@ pub fn this_machine(layout: &Layout, check_only: bool) -> Result<()> {
     Ok(())
 }
 
-fn ask(socket: &Path, request: &Request) -> io::Result<Answer> {
+fn send(socket: &Path, request: &Request) -> io::Result<Response> {
     let mut stream = UnixStream::connect(socket)?;
-    // Time for the old program to stop, the new one to fail, and the old one to start again.
+    // Allow time for the old binary to stop, the new one to fail, and the old one to start again.
     stream.set_read_timeout(Some(3 * start_request::READY_TIMEOUT))?;
     writeln!(stream, "{}", serde_json::to_string(request)?)?;
-    crate::host::requests::answer(&stream)
+    crate::host::requests::read_response(&stream)
 }

@@ -1,4 +1,5 @@
-//! The order of upgrades in a cluster: masters one at a time and only while all are ready, then workers.
+//! Enforces the order of upgrades in a cluster: control-plane nodes one at a time and only while all are ready, then
+//! workers.
 
 use crate::host::api::NODES;
 use crate::operations::membership::LABEL as MASTER_LABEL;
@@ -13,12 +14,12 @@ use keelson_machinery::tree::items;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::{Value, json};
 
-/// Annotations of the Nodes that Keelson runs.
+/// The annotation with Keelson's version. Only the Nodes that Keelson runs have it.
 pub const VERSION: &str = "keelson.io/version";
 const ROLE: &str = "keelson.io/role";
-/// Written by the versions that take [orders](crate::components::node_commands).
+/// The annotation with Keelson's commit. Only the versions that take [commands](crate::operations::rollout) write it.
 pub const COMMIT: &str = "keelson.io/commit";
-/// Held by the master that is being upgraded.
+/// The Lease that a control-plane node holds while it is being upgraded.
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/keelson-upgrade";
 const LEASE_SECONDS: i64 = 600;
 
@@ -28,10 +29,8 @@ pub async fn announce(client: &Client, state: &State) -> Result<()> {
         VERSION: version::own()?.to_string(), ROLE: state.role, COMMIT: env!("KEELSON_BUILT_FROM"),
         (crate::operations::import::IMPORTED): null,
     }}});
-    let (path, body) = (
-        format!("/api/v1/nodes/{}", state.node_name),
-        Some(patch.to_string().into()),
-    );
+    let path = format!("/api/v1/nodes/{}", state.node_name);
+    let body = Some(patch.to_string().into());
     let sent = client.exchange(
         Method::PATCH,
         &path,
@@ -51,7 +50,7 @@ pub async fn check_nodes(client: &Client, state: &State, new: Version) -> Result
     Ok(())
 }
 
-/// The role of a Node of Keelson's. A node writes its own annotations, but not the masters' label.
+/// Returns the role of a Node that Keelson runs. The label decides, because a node can write its own annotations.
 pub fn role(node: &Value) -> Role {
     let metadata = &node["metadata"];
     if metadata["annotations"][ROLE] == json!(Role::Master) && metadata["labels"][MASTER_LABEL].is_string() {
@@ -61,7 +60,7 @@ pub fn role(node: &Value) -> Role {
     }
 }
 
-/// Whether a Node is Ready.
+/// Returns whether a Node is Ready.
 pub fn is_ready(node: &Value) -> bool {
     items(&node["status"]["conditions"])
         .iter()
@@ -69,7 +68,8 @@ pub fn is_ready(node: &Value) -> bool {
 }
 
 fn check_node(node: &Value, state: &State, new: Version) -> Result<()> {
-    let (name, annotations) = (meta::name(node), &node["metadata"]["annotations"]);
+    let name = meta::name(node);
+    let annotations = &node["metadata"]["annotations"];
     let Some(other) = annotations[VERSION].as_str().filter(|_| name != state.node_name) else {
         return Ok(());
     };
@@ -87,7 +87,7 @@ fn check_node(node: &Value, state: &State, new: Version) -> Result<()> {
     }
 }
 
-/// The refusal for a master that is away.
+/// Returns the error for a control-plane node that is not ready.
 pub fn not_ready(master: &str) -> Failure {
     Failure::new(format!(
         "master {master:?} is not ready: start it, or remove it with `kubectl delete node {master}`"
@@ -101,9 +101,10 @@ async fn lease(admin: &Client) -> Result<Value> {
     }
 }
 
-/// Takes the Lease, unless another master has it.
+/// Takes the Lease, unless another control-plane node has it.
 pub async fn acquire(admin: &Client, node: &str) -> Result<()> {
-    let (old, now) = (lease(admin).await?, Timestamp::now());
+    let old = lease(admin).await?;
+    let now = Timestamp::now();
     let since = old["spec"]["renewTime"]
         .as_str()
         .and_then(|time| time.parse::<Timestamp>().ok());
@@ -131,7 +132,7 @@ pub async fn acquire(admin: &Client, node: &str) -> Result<()> {
     }
 }
 
-/// Deletes the Lease, if this master has it.
+/// Deletes the Lease, if this control-plane node has it.
 pub async fn release(admin: &Client, node: &str) -> Result<()> {
     let held = lease(admin).await?;
     if held["spec"]["holderIdentity"] != node {

@@ -1,4 +1,5 @@
-//! The flags of single components under `keelson up`: lists of `NAME=VALUE`, read by each component's own command line.
+//! Handles the flags that `keelson up` passes to single components. They are lists of `NAME=VALUE`, which each
+//! component's own command line parses.
 
 use crate::state::config;
 use clap::{Args, Command, ValueHint};
@@ -6,7 +7,8 @@ use keelson_stdx::failure::{Context, Failure, Result};
 
 const ONE_LOG: &str = "all components share one log; see `keelson log-level` and --logging-format";
 const IN_PROCESS: &str = "the component runs inside the cluster's process";
-/// Flags that are common in other distributions' files, and ask for nothing that is missing.
+/// The flags that are accepted without effect, each with the reason. They are common in the files of other
+/// distributions.
 const IDLE: [(&str, &str); 6] = [
     ("v", ONE_LOG),
     ("logging-format", ONE_LOG),
@@ -26,7 +28,7 @@ const REPLACEMENTS: [(&str, &str); 6] = [
     ("service-cluster-ip-range", "service-cidr"),
 ];
 
-/// What to do in place of a component's flag that `up` owns.
+/// Returns the remedy for a component's flag that `up` sets itself.
 fn remedy(name: &str) -> String {
     let same = config::flags().map(config::key).find(|key| *key == name);
     let other = REPLACEMENTS
@@ -41,7 +43,7 @@ fn command<A: Args>() -> Command {
     A::augment_args(Command::new("component").no_binary_name(true))
 }
 
-/// The name in `NAME`, `NAME=VALUE` or `NAME-`.
+/// Returns the name in `NAME`, `NAME=VALUE` or `NAME-`.
 pub fn name_of(arg: &str) -> &str {
     let arg = arg.trim_start_matches('-');
     arg.split_once('=')
@@ -51,7 +53,8 @@ pub fn name_of(arg: &str) -> &str {
 /// Parses one flag. A path becomes absolute, because the next start may be in another directory.
 pub fn parse<A: Args>(text: &str) -> Result<String, String> {
     let arg = text.trim_start_matches('-');
-    let (command, name) = (command::<A>(), name_of(arg));
+    let command = command::<A>();
+    let name = name_of(arg);
     let flag = command.get_arguments().find(|flag| flag.get_long() == Some(name));
     let flag = flag.ok_or("there is no such flag; `keelson up --help` says which there are")?;
     let is_path =
@@ -65,8 +68,8 @@ pub fn parse<A: Args>(text: &str) -> Result<String, String> {
     }
 }
 
-/// A flag that is given replaces the remembered values of its name, and `NAME-` removes them. All others stay: adding
-/// an audit log must not turn encryption off.
+/// Merges given flags into the remembered ones. A given flag replaces the remembered values of its name, and `NAME-`
+/// removes them. All others stay: adding an audit log must not turn encryption off.
 pub fn merge(remembered: &[String], given: &[String]) -> Vec<String> {
     let kept = remembered
         .iter()
@@ -85,8 +88,8 @@ pub fn from_line<A: Args>(line: Vec<String>) -> Result<A, String> {
         .map_err(without_usage)
 }
 
-/// Parses the flags of the setting `key`. One that acts in the component alone is refused, unless its name begins like one
-/// of `free`, which are separated by spaces.
+/// Parses the flags in the setting `key`. It refuses a flag that only the standalone component supports, unless its
+/// name begins with one of the space-separated prefixes in `free`.
 pub fn read<A: Args>(key: &str, args: &[String], free: &str, notes: &mut Vec<String>) -> Result<A> {
     let mut line = Vec::new();
     for (name, arg) in args.iter().map(|arg| (name_of(arg), arg)) {
@@ -108,7 +111,7 @@ pub fn read<A: Args>(key: &str, args: &[String], free: &str, notes: &mut Vec<Str
     from_line(line).context(|| format!("--{key}"))
 }
 
-/// The message of a command line's error, as one line.
+/// Returns the message of a command-line error as one line.
 pub fn without_usage(error: clap::Error) -> String {
     let text = error.to_string();
     let lines = text

@@ -1,4 +1,4 @@
-//! The settings on a command line, kept as texts until the files are read.
+//! The settings on a command line. They are kept as text until the files are read.
 
 use super::k3s::{self, Verdict};
 use super::layer::{Entry, Layer};
@@ -7,17 +7,17 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches};
 use std::path::PathBuf;
 
-/// What a command was given.
+/// The settings and the configuration file that a command line names.
 #[derive(Clone, Default)]
-pub struct Given {
+pub struct CommandLine {
     pub layer: Layer,
     pub file: Option<Option<PathBuf>>,
 }
 
-impl Given {
-    /// Nothing but `--config`, if there is a file.
-    pub fn for_file(file: Option<PathBuf>) -> Given {
-        Given {
+impl CommandLine {
+    /// Returns a command line that has only `--config`, if there is a file.
+    pub fn for_file(file: Option<PathBuf>) -> CommandLine {
+        CommandLine {
             layer: Layer::new(),
             file: file.map(Some),
         }
@@ -47,7 +47,7 @@ impl Given {
     }
 }
 
-impl Args for Given {
+impl Args for CommandLine {
     fn augment_args(command: Command) -> Command {
         let file = Arg::new("config")
             .long("config")
@@ -74,7 +74,7 @@ impl Args for Given {
     }
 }
 
-impl FromArgMatches for Given {
+impl FromArgMatches for CommandLine {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
         let is_given = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
         let ours = flags().map(|flag| (flag.get_id().as_str(), super::key(flag)));
@@ -95,7 +95,7 @@ impl FromArgMatches for Given {
                 },
             )
         });
-        Ok(Given {
+        Ok(CommandLine {
             layer: layer.collect(),
             file: is_given("config").then(|| matches.get_one("config").cloned()),
         })

@@ -12,7 +12,7 @@ pub struct EtcdArgs {
     pub election_timeout: Option<u64>,
     #[arg(long, value_parser = crate::state::config::table::parse_quota)]
     pub quota_backend_bytes: Option<u64>,
-    // The API server needs the defaults at least.
+    // The API server needs at least the defaults.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1_572_864..=32 << 20))]
     pub max_request_bytes: Option<u32>,
     #[arg(long, value_parser = clap::value_parser!(u16).range(128..))]
@@ -20,7 +20,7 @@ pub struct EtcdArgs {
 }
 
 impl EtcdArgs {
-    /// Reads a master's flags.
+    /// Parses this node's `--etcd-arg` flags.
     pub fn new(state: &State) -> Result<EtcdArgs> {
         crate::state::config::arguments::read("etcd-arg", &state.master.etcd_arg, "", &mut Vec::new())
     }

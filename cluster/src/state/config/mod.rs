@@ -1,4 +1,4 @@
-//! From `config.yaml`, its drop-ins, variables and flags to the [`Keys`] of one start. Later sources win.
+//! From `config.yaml`, its drop-ins, variables and flags to the [`Settings`] of one start. Later sources win.
 //!
 //! Invariants: a key acts, is reported as having no effect, or is refused by name. A key that leaves the files returns to
 //! its default. What a flag has set is remembered until a flag or a file sets that key again.
@@ -10,9 +10,9 @@ pub mod k3s;
 mod layer;
 pub mod table;
 
-pub use command_line::Given;
+pub use command_line::CommandLine;
 pub use layer::{drop_ins, parse_yaml, read_text};
-pub use table::Keys;
+pub use table::Settings;
 
 use super::data::place::{self, NewLink};
 use super::layout::Layout;
@@ -51,7 +51,8 @@ const DEFAULTS: [(&str, &str); 5] = [
     ("quota-backend-bytes", "0"),
 ];
 
-static TABLE: LazyLock<Command> = LazyLock::new(|| Keys::augment_args(Command::new("keelson").no_binary_name(true)));
+static TABLE: LazyLock<Command> =
+    LazyLock::new(|| Settings::augment_args(Command::new("keelson").no_binary_name(true)));
 
 /// The flags of all keys.
 pub fn flags() -> impl Iterator<Item = &'static Arg> {
@@ -108,10 +109,10 @@ fn words(flag: &Arg, values: &[String]) -> Vec<String> {
 }
 
 /// Parses flags of the table.
-pub fn parse(words: &[String]) -> Result<Keys, String> {
+pub fn parse(words: &[String]) -> Result<Settings, String> {
     let matches = TABLE.clone().try_get_matches_from(words);
     matches
-        .and_then(|matches| Keys::from_arg_matches(&matches))
+        .and_then(|matches| Settings::from_arg_matches(&matches))
         .map_err(arguments::without_usage)
 }
 
@@ -128,7 +129,7 @@ pub struct Origin {
 
 /// The settings of one start.
 pub struct Config {
-    pub keys: Keys,
+    pub settings: Settings,
     /// That of this machine, now or after its join.
     pub role: Role,
     /// The master that this machine is to join, if it is new.
@@ -159,21 +160,28 @@ fn variable(names: &[&str]) -> Option<Entry> {
 impl Config {
     /// Reads all sources, and links the data directory into place. The proxies of a service are those of its own file, so
     /// they are not remembered.
-    pub fn load(layout: &Layout, given: &Given, is_service: bool) -> Result<Config> {
-        let (mut given, mut ambient) = (given.clone(), Layer::new());
+    pub fn load(layout: &Layout, command_line: &CommandLine, is_service: bool) -> Result<Config> {
+        let (mut command_line, mut ambient) = (command_line.clone(), Layer::new());
         for (key, name) in [("server", "KEELSON_URL"), ("token", "KEELSON_TOKEN")] {
             if let Some(entry) = variable(&[name]).filter(|entry| !entry.values.is_empty()) {
-                given.layer.entry(key.into()).or_insert(entry);
+                command_line.layer.entry(key.into()).or_insert(entry);
             }
         }
         for name in PROXY_VARIABLES.into_iter().filter(|_| !is_service) {
             let lower = name.to_lowercase();
             ambient.extend(variable(&[name, &lower]).map(|entry| (lower.replace('_', "-"), entry)));
         }
-        let resolve = || Config::resolve(layout, State::load_or_copy(layout).as_ref(), &given, ambient.clone());
+        let resolve = || {
+            Config::resolve(
+                layout,
+                State::load_or_copy(layout).as_ref(),
+                &command_line,
+                ambient.clone(),
+            )
+        };
         let config = resolve()?;
         match config
-            .keys
+            .settings
             .data_dir
             .as_ref()
             .map(|dir| place::data_dir(layout, dir))
@@ -190,10 +198,15 @@ impl Config {
     }
 
     /// `merged` starts with the settings that all other sources override.
-    pub fn resolve(layout: &Layout, known: Option<&State>, given: &Given, mut merged: Layer) -> Result<Config> {
-        let file = given.file.clone().unwrap_or_else(|| known?.config.clone());
+    pub fn resolve(
+        layout: &Layout,
+        known: Option<&State>,
+        command_line: &CommandLine,
+        mut merged: Layer,
+    ) -> Result<Config> {
+        let file = command_line.file.clone().unwrap_or_else(|| known?.config.clone());
         let mut files = layer::from_files(&file.clone().unwrap_or_else(|| usual_file(layout)), file.is_some())?;
-        let (mut line, mut notes) = (given.layer.clone(), Vec::new());
+        let (mut line, mut notes) = (command_line.layer.clone(), Vec::new());
         if known.is_some_and(|known| !known.is_master()) {
             // It may have been deleted after the join.
             files.retain(|key, entry| {
@@ -248,7 +261,7 @@ impl Config {
             all.extend(words);
         }
         Ok(Config {
-            keys: parse(&all)?,
+            settings: parse(&all)?,
             role,
             joins,
             origins,
@@ -307,10 +320,10 @@ fn place_in_cluster(
     notes: &mut Vec<String>,
 ) -> Result<(Role, Option<String>)> {
     let word = |key: &str| Some(format!("--{key}={}", line.get(key).or(files.get(key))?.values.first()?));
-    let keys = parse(&Vec::from_iter(
+    let settings = parse(&Vec::from_iter(
         ["server", "role", "token"].into_iter().filter_map(word),
     ))?;
-    let of_token = keys
+    let of_token = settings
         .token
         .flatten()
         .and_then(|text| Token::parse(&text).ok())
@@ -318,19 +331,19 @@ fn place_in_cluster(
     // One file may serve all masters, the first one too.
     let is_own = |server: &String| {
         let mut addresses = server.to_socket_addrs().into_iter().flatten();
-        keys.role != Some(Role::Worker)
+        settings.role != Some(Role::Worker)
             && of_token.is_none()
             && addresses.any(|address| keelson_process::machine::has_address(address.ip()))
     };
     let refuse = |why: String| Err(Failure::new(why));
     if let Some(known) = known {
-        if known.joined.is_none() && keys.server.is_some_and(|server| !is_own(&server)) {
+        if known.joined.is_none() && settings.server.is_some_and(|server| !is_own(&server)) {
             notes.push(
                 "server has no effect: this machine has created its cluster; `keelson down --purge` deletes that"
                     .into(),
             );
         }
-        return match keys.role {
+        return match settings.role {
             Some(role) if role != known.role => {
                 refuse("role cannot change: run `keelson leave`, and join again".into())
             }
@@ -342,8 +355,8 @@ fn place_in_cluster(
         .chain(line.keys())
         .find(|key| flag(key).is_some_and(is_for_masters));
     match (
-        keys.server.filter(|server| !is_own(server)),
-        keys.role.or(of_token),
+        settings.server.filter(|server| !is_own(server)),
+        settings.role.or(of_token),
         of_masters,
     ) {
         (None, Some(Role::Worker), _) => refuse("a worker needs `server: https://HOST:6443`".into()),

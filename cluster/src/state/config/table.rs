@@ -19,7 +19,7 @@ const OF_JOINING: &str = "Joining";
 
 /// All keys.
 #[derive(clap::Args, Clone)]
-pub struct Keys {
+pub struct Settings {
     /// https://HOST:6443 of a master. A new machine waits for it and joins, unless the address is its own
     #[arg(long, value_name = "URL", value_parser = parse_server, help_heading = OF_JOINING)]
     pub server: Option<String>,

@@ -125,12 +125,12 @@ pub fn replace(store: &Path, new: &Path, aside: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The ids of the cluster and the member in a data folder.
+/// Returns the ids of the cluster and the member in a datastore's directory.
 pub fn ids(store: &Path) -> Result<Option<(u64, u64)>> {
     ids_of(store).context(|| "read the datastore's identity")
 }
 
-/// Where the data of an earlier cluster is kept.
+/// Returns where the data of the cluster before a recovery is kept.
 pub fn before_recovery(store: &Path, cluster_id: u64) -> PathBuf {
     neighbour(store, &format!("before-recovery-{cluster_id:x}"))
 }

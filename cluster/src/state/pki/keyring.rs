@@ -247,7 +247,7 @@ fn key_name(index: usize) -> String {
     format!("keelson-{}", index + 1)
 }
 
-/// Holds the name of the key with which this master has last rewritten all Secrets.
+/// Returns the path of the file that names the key with which this node last rewrote all Secrets.
 pub fn rewritten_marker(layout: &Layout) -> PathBuf {
     layout.pki().join("secrets-rewritten")
 }

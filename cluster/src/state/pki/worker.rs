@@ -6,24 +6,23 @@ use crate::state::layout::Layout;
 use keelson_pki::{Certificate, KeyPair};
 use keelson_stdx::failure::{Failure, Result};
 
-/// The file with the certificate and its key.
+/// Returns the path of the file with the certificate and its key.
 pub fn client_file(layout: &Layout) -> std::path::PathBuf {
     layout.pki().join("kubelet-client-current.pem")
 }
 
 /// Fails if the CA or the client certificate is missing or damaged. The serving certificate is requested again.
 pub fn check(layout: &Layout) -> Result<()> {
-    let (cert, key) = (client_file(layout), client_file(layout));
+    let cert = client_file(layout);
+    let key = client_file(layout);
     let checked = Certificate::read(&Pki::of(layout).ca()).and_then(|_| KeyPair::read(&cert, &key).map(drop));
     checked.map_err(|error| Failure::new(format!("{error}: put the file back, or {JOIN_AGAIN}")))
 }
 
 /// Fails if the client certificate has expired by this machine's clock.
 pub fn check_expiry(layout: &Layout) -> Result<()> {
-    let (end, now) = (
-        Certificate::read(&client_file(layout))?.not_after,
-        jiff::Timestamp::now(),
-    );
+    let end = Certificate::read(&client_file(layout))?.not_after;
+    let now = jiff::Timestamp::now();
     if now < end {
         return Ok(());
     }
