@@ -6,8 +6,9 @@
 use super::NameArgs;
 use crate::host::api;
 use crate::host::containerd::registries::Registries;
+use crate::state::config::setting;
 use crate::state::layout::Layout;
-use crate::state::{State, config, data};
+use crate::state::{State, data};
 use flate2::write::GzEncoder;
 use keelson_client::untyped::Pages;
 use keelson_machinery::meta;
@@ -63,11 +64,10 @@ pub struct BundleArgs {
 
 fn secrets_pattern(state: &State) -> Result<Regex> {
     let (values, logins) = (
-        crate::state::config::values(state),
+        setting::values(state),
         Registries::load(state).ok().flatten().unwrap_or_default().logins,
     );
-    let of_settings =
-        config::flags().filter_map(|flag| crate::state::config::secret_part(flag, values.get(config::key(flag))?));
+    let of_settings = setting::all().filter_map(|setting| setting.secret_part(&values[setting.key]));
     let of_logins = logins
         .values()
         .flat_map(|login| entries(&login["auth"]))

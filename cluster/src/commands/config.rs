@@ -3,7 +3,8 @@
 use super::{NameArgs, Output};
 use crate::operations::up::plan;
 use crate::state::State;
-use crate::state::config::{self, CommandLine, Config, secret_part, table, values};
+use crate::state::config::setting::{self, Scope};
+use crate::state::config::{CommandLine, Config};
 use crate::state::layout::Layout;
 use keelson_print::println;
 use keelson_stdx::failure::Result;
@@ -69,41 +70,38 @@ pub fn run(args: &ConfigArgs) -> Result<()> {
     let Some(state) = known.as_ref().or(next.as_ref().ok().map(|(state, _)| state)) else {
         return next.map(drop);
     };
-    let (mut now, later) = (
-        values(state),
-        next.as_ref().map(|(state, _)| values(state)).unwrap_or_default(),
-    );
+
     let wanted = next
         .as_ref()
         .ok()
         .and_then(|(_, config)| config.settings.data_dir.clone());
-    now.insert(
-        "data-dir".into(),
-        layout
-            .data
-            .canonicalize()
-            .ok()
-            .or(wanted)
-            .unwrap_or(layout.data.clone())
-            .to_string_lossy()
-            .into(),
-    );
-    let (defaults, mut rows) = (values(&State::default()), BTreeMap::new());
-    for flag in config::flags() {
-        let (key, is_shared) = (config::key(flag), flag.get_help_heading() == Some(table::OF_CLUSTER));
-        let Some(value) = now
-            .get(key)
-            .filter(|_| state.is_master() || is_shared || !config::is_for_masters(flag))
-        else {
-            continue;
-        };
+    let data_dir = layout
+        .data
+        .canonicalize()
+        .ok()
+        .or(wanted)
+        .unwrap_or(layout.data.clone());
+    let values = |state: &State| {
+        let mut values = setting::values(state);
+        values.insert("data-dir", data_dir.to_string_lossy().into());
+        values
+    };
+    let now = values(state);
+    let later = next.as_ref().map(|(state, _)| values(state)).unwrap_or_default();
+    let defaults = values(&State::default());
+    let mut rows = BTreeMap::new();
+    for setting in setting::all().filter(|setting| state.is_master() || setting.scope != Scope::ControlPlane) {
+        let key = setting.key;
+        let value = &now[key];
         let shown = |value: &Value| {
-            secret_part(flag, value).map_or(value.clone(), |secret| format(value).replace(secret, "(hidden)").into())
+            setting
+                .secret_part(value)
+                .map_or(value.clone(), |secret| format(value).replace(secret, "(hidden)").into())
         };
         let source = match state.origins.get(key) {
             Some(origin) => &*origin.source,
-            None if defaults.get(key).is_none_or(|default| default == value) || known.is_none() => "default",
-            None if is_shared => "the cluster",
+            None if defaults[key] == *value || known.is_none() => "default",
+            None if setting.scope == Scope::Cluster => "the cluster",
             None => "remembered",
         };
         rows.insert(

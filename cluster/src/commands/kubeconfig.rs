@@ -17,7 +17,7 @@ pub struct KubeconfigArgs {
     #[command(flatten)]
     name: NameArgs,
     /// URL at which the other machine reaches the API (default: the virtual or advertised address)
-    #[arg(long, value_name = "URL", global = true, value_parser = crate::state::config::table::parse_server)]
+    #[arg(long, value_name = "URL", global = true, value_parser = crate::state::config::parsers::parse_server)]
     server: Option<String>,
     /// How long it is valid. Only a new CA ends that earlier
     #[arg(long, default_value = "8760h", global = true, value_parser = keelson_stdx::duration::parse)]

@@ -53,14 +53,10 @@ fn the_manual_has_every_flag() {
         section(command, &format!("keelson {}", command.get_name()), &mut page);
     }
     page += "\n## Keys of k3s\n\n`up` and `join` take these too, as flags and in [config.yaml](../guides/configuration.md).\n\n| key | here |\n|---|---|\n";
-    for flag in config::flags() {
-        page.extend(
-            flag.get_all_aliases()
-                .into_iter()
-                .flatten()
-                .filter(|alias| *alias != "log-format")
-                .map(|alias| format!("| `{alias}` | The same as `{}` |\n", config::key(flag))),
-        );
+    for setting in config::setting::all() {
+        for alias in setting.aliases().into_iter().filter(|alias| *alias != "log-format") {
+            page += &format!("| `{alias}` | The same as `{}` |\n", setting.key);
+        }
     }
     page.extend(
         config::k3s::KEYS

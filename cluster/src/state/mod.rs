@@ -1,9 +1,9 @@
 //! What a machine remembers between starts: the cluster's [`ClusterSettings`], and its own role, addresses and ports.
 
+mod apply;
 pub mod config;
 pub mod control_plane;
 pub mod data;
-mod flags;
 pub mod layout;
 pub mod pki;
 mod settings;
@@ -23,7 +23,6 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 mod ports;
 
-pub use flags::{ClusterFlags, MachineFlags};
 pub use settings::{ClusterSettings, Part, comma_separated, nth, overlap};
 
 /// What a machine runs.

@@ -1,6 +1,7 @@
 //! What is the same on every machine of a cluster.
 
-use super::config::table::{PodNetwork, SharedOptions};
+use super::State;
+use super::config::table::SharedOptions;
 use ipnet::IpNet;
 use keelson_stdx::failure::{Failure, Result};
 use serde::{Deserialize, Serialize};
@@ -50,6 +51,12 @@ impl From<IpNet> for ExtraRange {
             cidr,
             node_prefix: node_prefix(&cidr),
         }
+    }
+}
+
+impl std::fmt::Display for ExtraRange {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}@{}", self.cidr, self.node_prefix)
     }
 }
 
@@ -152,21 +159,27 @@ impl ClusterSettings {
         }
     }
 
-    /// A setting that differs from that of `earlier`, although running pods depend on it.
-    pub fn fixed_change(&self, earlier: &ClusterSettings) -> Option<&'static str> {
-        let dns = |facts: &ClusterSettings| {
-            super::State {
-                cluster: facts.clone(),
-                ..Default::default()
+    /// Replaces the names. Those that stay keep their order.
+    pub fn set_sans(&mut self, names: &[String]) {
+        self.tls_sans.retain(|name| names.contains(name));
+        self.add_sans(names);
+    }
+
+    /// Adds those of the pod ranges that are missing.
+    pub fn add_pod_ranges(&mut self, ranges: &[ExtraRange]) {
+        for range in ranges {
+            if !self.extra_pod_cidrs.contains(range) {
+                self.extra_pod_cidrs.push(*range);
             }
-            .dns_service_ips()
-        };
-        let changes = [
-            ("--cluster-domain", self.domain() != earlier.domain()),
-            ("--cluster-dns", dns(self) != dns(earlier)),
-            ("--pod-network none", self.has_own_cni() != earlier.has_own_cni()),
-        ];
-        changes.into_iter().find_map(|(flag, differs)| differs.then_some(flag))
+        }
+    }
+
+    /// Returns a state that has these settings and nothing else, for the rules that work on a whole state.
+    pub fn to_state(&self) -> State {
+        State {
+            cluster: self.clone(),
+            ..State::default()
+        }
     }
 
     /// Whether a built-in part runs.
@@ -201,9 +214,7 @@ impl ClusterSettings {
 
     /// Whether it has the ranges of `earlier`, and at most further ones for pods.
     pub fn keeps_ranges_of(&self, earlier: &ClusterSettings) -> bool {
-        self.fixed_change(earlier).is_none()
-            && self.pod_cidrs == earlier.pod_cidrs
-            && self.service_cidrs == earlier.service_cidrs
+        self.to_state().immutable_change(&earlier.to_state()).is_none()
             && self.extra_pod_cidrs.starts_with(&earlier.extra_pod_cidrs)
     }
 
@@ -282,6 +293,16 @@ impl ClusterSettings {
         }
         Ok(())
     }
+}
+
+/// How the pods of different nodes reach each other.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "camelCase")]
+pub enum PodNetwork {
+    #[default]
+    Routed,
+    Wireguard,
+    None,
 }
 
 #[cfg(test)]

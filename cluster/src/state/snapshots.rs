@@ -1,7 +1,6 @@
 //! The schedule of a control-plane node's local snapshots, and their files.
 
 use super::layout::Layout;
-use keelson_stdx::failure::Result;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,37 +12,15 @@ const RETENTION: u16 = 5;
 
 pub const PREFIX: &str = "scheduled-";
 
-/// Flags of `keelson up`, as they are given and as they are remembered.
-#[derive(clap::Args, Clone, Copy, Debug, Default, Serialize, Deserialize, PartialEq, Eq)]
+/// The schedule of local snapshots, as it is stored. A field that is `None` has its default.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Schedule {
-    /// Time between a master's local snapshots of the datastore; 0 for none (default: 12h)
-    #[arg(long = "snapshot-interval", value_name = "DURATION", value_parser = parse_seconds)]
-    interval_seconds: Option<u32>,
-    /// How many local snapshots are kept (default: 5)
-    #[arg(long = "snapshot-retention", alias = "etcd-snapshot-retention", value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
-    retention: Option<u16>,
-}
-
-fn parse_seconds(text: &str) -> Result<u32, &'static str> {
-    let duration = if text == "0" { "0s" } else { text }
-        .parse::<jiff::SignedDuration>()
-        .ok();
-    let whole = duration.filter(|duration| duration.subsec_nanos() == 0);
-    whole
-        .and_then(|duration| duration.as_secs().try_into().ok())
-        .ok_or("use a duration such as 12h, 30m or 90s")
+    pub(super) interval_seconds: Option<u32>,
+    pub(super) retention: Option<u16>,
 }
 
 impl Schedule {
-    /// These settings, and `earlier` ones for those that are not given.
-    pub fn or(self, earlier: Schedule) -> Schedule {
-        Schedule {
-            interval_seconds: self.interval_seconds.or(earlier.interval_seconds),
-            retention: self.retention.or(earlier.retention),
-        }
-    }
-
     /// Returns how many snapshots are kept.
     pub fn retention(self) -> u16 {
         self.retention.unwrap_or(RETENTION)
@@ -79,23 +56,4 @@ pub fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
     }
     paths.sort();
     Ok(paths)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn intervals_are_whole_seconds() {
-        for (text, seconds) in [
-            ("0", Some(0)),
-            ("1h30m", Some(5400)),
-            ("5", None),
-            ("-1h", None),
-            ("5ms", None),
-            ("9999999h", None),
-        ] {
-            assert_eq!(parse_seconds(text).ok(), seconds, "{text}");
-        }
-    }
 }

@@ -3,7 +3,7 @@
 //! The last two are a convenience. What is wrong with them is reported, and stops nothing.
 
 use super::Entry;
-use crate::state::config::{self, table};
+use crate::state::config::{self, parsers};
 use crate::state::layout::Layout;
 use crate::state::pki::{Pki, SUPER_ADMIN};
 use crate::state::{State, UserKubeconfig};
@@ -122,7 +122,7 @@ fn write_copy(layout: &Layout, state: &State, entry: &Entry<'_>) -> Result<()> {
             .master
             .write_kubeconfig_mode
             .as_deref()
-            .and_then(|mode| table::parse_mode(mode).ok()),
+            .and_then(|mode| parsers::parse_mode(mode).ok()),
         group(state)?,
     );
     let writing = || format!("write {}", path.display());

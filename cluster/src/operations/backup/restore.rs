@@ -143,12 +143,12 @@ fn on_empty_machine(layout: &Layout, manifest: &Manifest, snapshot: &mut dyn Rea
 /// port.
 fn new_state(layout: &Layout, manifest: &Manifest, settings: &Settings) -> Result<State> {
     let saved = &manifest.state;
-    let mut flags = settings.machine.clone();
-    flags.node_name = Some(saved.node_name.clone());
-    if flags.api_port == 0 {
-        flags.api_port = saved.api_port;
-    }
-    let mut state = State::for_machine(saved.cluster.clone(), Role::Master, &flags, &saved.node_ips)?;
+    let machine = Settings {
+        node_name: Some(saved.node_name.clone()),
+        api_port: settings.api_port.filter(|port| *port != 0).or(Some(saved.api_port)),
+        ..settings.clone()
+    };
+    let mut state = State::for_machine(saved.cluster.clone(), Role::Master, &machine, &saved.node_ips)?;
     // A machine without a route uses its addresses in the pod ranges.
     let links = state.link_ips().into_iter().zip(saved.link_ips());
     for (ip, (first_node, this_node)) in state.node_ips.iter_mut().zip(links) {
@@ -168,7 +168,7 @@ fn new_state(layout: &Layout, manifest: &Manifest, settings: &Settings) -> Resul
         .master
         .service_node_port_range
         .clone_from(&saved.master.service_node_port_range);
-    state.with_flags(&settings.cluster, &settings.machine)
+    state.with_settings(settings)
 }
 
 fn check_is_alone(layout: &Layout, state: &State) -> Result<()> {

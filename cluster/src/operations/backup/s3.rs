@@ -3,9 +3,11 @@
 use super::bucket::Bucket;
 use crate::host::api;
 use crate::operations::join::preset;
+use crate::state::config::Settings;
+use crate::state::config::setting::{self, Stage};
 use crate::state::config::table::MasterOptions;
 use crate::state::layout::Layout;
-use crate::state::{State, config, data};
+use crate::state::{State, data};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use keelson_client::{Client, untyped};
 use keelson_machinery::tree::{entries, text};
@@ -41,7 +43,7 @@ pub fn passphrase(state: &State) -> Result<Vec<u8>> {
 
 /// Returns the bucket that the settings and their Secret describe, and how many scheduled backups it keeps.
 pub async fn open(state: &State, admin: Option<&Client>) -> Result<(Bucket, u16)> {
-    let mut options = MasterOptions::default();
+    let mut of_secret = Settings::default();
     let mut ca = None;
     if let Some((name, admin)) = state.master.etcd_s3_config_secret.as_ref().zip(admin) {
         let reading = || format!("Secret kube-system/{name}");
@@ -60,15 +62,17 @@ pub async fn open(state: &State, admin: Option<&Client>) -> Result<(Bucket, u16)
             ) {
                 (_, "") => {}
                 ("etcd-s3-endpoint-ca", pem) => ca = Some(pem.to_owned()),
-                (_, value) if key.starts_with("etcd-s3-") => config::parse(&[format!("--{key}={value}")])
-                    .context(reading)?
-                    .master
-                    .apply(&mut options),
-                _ => return Err(format!("unknown key {key}")).context(reading),
+                (_, value) => {
+                    let setting = setting::find(key).filter(|_| key.starts_with("etcd-s3-"));
+                    let setting = setting.ok_or_else(|| format!("unknown key {key}")).context(reading)?;
+                    setting.set(&mut of_secret, &[value.to_owned()]).context(reading)?;
+                }
             }
         }
     }
-    let mut merged = json!(options);
+    let mut defaults = State::default();
+    of_secret.store(Stage::ControlPlane, &mut defaults);
+    let mut merged = json!(defaults.master);
     keelson_machinery::patch::merge_patch(&mut merged, &json!(state.master));
     let options: MasterOptions = serde_json::from_value(merged).context(|| "merge the settings of S3")?;
     Ok((
@@ -126,7 +130,8 @@ pub async fn save(
 
 /// Downloads `latest`, `NAME` or `//BUCKET/FOLDER/NAME` to the cluster's disk.
 pub fn download(layout: &Layout, state: &State, mut name: &str) -> Result<tempfile::NamedTempFile> {
-    let (mut state, admin) = (state.clone(), api::local_client(layout, state).ok());
+    let admin = api::local_client(layout, state).ok();
+    let mut state = state.clone();
     if let Some((bucket, key)) = name
         .strip_prefix("//")
         .map(|rest| rest.split_once('/').unwrap_or((rest, "")))

@@ -36,7 +36,7 @@ async fn take_until_failure(layout: &Layout, state: &State, admin: &Client) -> R
         .master
         .etcd_snapshot_schedule_cron
         .as_deref()
-        .map(crate::state::config::table::parse_cron)
+        .map(crate::state::config::parsers::parse_cron)
         .transpose()?;
     // After a failed upload, the existing snapshot is sent again, and local snapshots continue.
     let mut unsent = newest_snapshot(layout).filter(|_| state.master.etcd_s3 && last_failure(layout).is_some());

@@ -3,6 +3,7 @@
 use super::manifest::Manifest;
 use super::{encryption, open, passphrase, s3};
 use crate::state::State;
+use crate::state::config::setting::Stage;
 use crate::state::config::{CommandLine, Config};
 use crate::state::layout::Layout;
 use keelson_stdx::failure::{Context, Result};
@@ -18,8 +19,8 @@ pub fn remote_settings(layout: &Layout, config: Option<&Config>) -> Result<State
         None => Config::resolve(layout, known.as_ref(), &CommandLine::default(), Default::default())?.settings,
     };
     let mut state = known.unwrap_or_default();
-    settings.master.apply(&mut state.master);
-    settings.machine.node.apply(&mut state.node);
+    settings.store(Stage::Machine, &mut state);
+    settings.store(Stage::ControlPlane, &mut state);
     state.token = settings.token.unwrap_or(state.token);
     crate::host::proxies::put_in_force(&state);
     Ok(state)

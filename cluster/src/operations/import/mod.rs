@@ -69,14 +69,13 @@ pub fn run(
             "`server` names another master: import there, or remove that setting",
         ));
     }
-    let flags = settings::cluster_flags(&config.settings.cluster, &report, &keys)?;
+    let completed = settings::completed(&config.settings, &report, &keys)?;
     let node = config
         .settings
-        .machine
         .node_name
         .clone()
         .map_or_else(keelson_process::machine::hostname, Ok)?;
-    review::print(&mut report, &keys, &flags, &node);
+    review::print(&mut report, &keys, &completed, &node);
     review::check(&report, &keys, &config)?;
     if !is_confirmed {
         return Ok(());
@@ -89,7 +88,7 @@ pub fn run(
         )));
     }
     data_directory::check_new(layout)?;
-    let state = settings::new_state(&flags, &config, &report)?;
+    let state = settings::new_state(&completed, &config, &report)?;
     plan::settings(layout, &state)?;
     let attempt = delete::Attempt::begin(layout);
     if let Err(error) = write(layout, &state, file, keys) {

@@ -2,15 +2,15 @@
 
 use super::keys::ImportedKeys;
 use super::report::ImportReport;
-use crate::state::config::Config;
-use crate::state::{ClusterFlags, comma_separated};
+use crate::state::comma_separated;
+use crate::state::config::{Config, Settings};
 use keelson_print::println;
 use keelson_stdx::failure::{Failure, Result};
 
 const EXAMPLES_MAX: usize = 20;
 
 /// Prints what carries over and what needs manual work. `node` is this machine's name.
-pub fn print(report: &mut ImportReport, keys: &ImportedKeys, flags: &ClusterFlags, node: &str) {
+pub fn print(report: &mut ImportReport, keys: &ImportedKeys, settings: &Settings, node: &str) {
     println!("These objects carry over, with their uids:");
     report
         .counts
@@ -21,13 +21,19 @@ pub fn print(report: &mut ImportReport, keys: &ImportedKeys, flags: &ClusterFlag
         keys.dir.display()
     );
     for (key, value) in [
-        ("cluster-cidr", comma_separated(&flags.cluster_cidr)),
-        ("service-cidr", comma_separated(&flags.service_cidr)),
+        (
+            "cluster-cidr",
+            comma_separated(settings.cluster_cidr.as_deref().unwrap_or_default()),
+        ),
+        (
+            "service-cidr",
+            comma_separated(settings.service_cidr.as_deref().unwrap_or_default()),
+        ),
         (
             "cluster-domain",
-            flags.options.cluster_domain.clone().flatten().unwrap_or_default(),
+            settings.cluster_domain.clone().flatten().unwrap_or_default(),
         ),
-        ("tls-san", flags.tls_san.clone().unwrap_or_default().join(",")),
+        ("tls-san", settings.tls_san.clone().unwrap_or_default().join(",")),
     ]
     .iter()
     .filter(|(_, value)| !value.is_empty())
@@ -83,6 +89,7 @@ pub fn check(report: &ImportReport, keys: &ImportedKeys, config: &Config) -> Res
         .settings
         .kube_apiserver_arg
         .iter()
+        .flatten()
         .find_map(|arg| arg.strip_prefix("encryption-provider-config="));
     let providers = file.map_or_else(
         || Ok(comma_separated(&keys.providers)),

@@ -3,15 +3,15 @@
 use super::keys::ImportedKeys;
 use super::report::ImportReport;
 use crate::operations::up::plan;
-use crate::state::config::Config;
-use crate::state::{ClusterFlags, State, nth, overlap};
+use crate::state::config::{Config, Settings};
+use crate::state::{State, nth, overlap};
 use ipnet::IpNet;
 use keelson_machinery::tree::text;
 use keelson_stdx::failure::{Failure, Result};
 
 /// Returns the user's settings, completed with those of the old cluster.
-pub fn cluster_flags(given: &ClusterFlags, report: &ImportReport, keys: &ImportedKeys) -> Result<ClusterFlags> {
-    let mut flags = given.clone();
+pub fn completed(given: &Settings, report: &ImportReport, keys: &ImportedKeys) -> Result<Settings> {
+    let mut settings = given.clone();
     let of_kubeadm = |key: &str| {
         text(&report.kubeadm[key])
             .split(',')
@@ -39,41 +39,45 @@ pub fn cluster_flags(given: &ClusterFlags, report: &ImportReport, keys: &Importe
         .into_iter()
         .flatten()
         .filter_map(around);
-    flags.cluster_cidr = first([flags.cluster_cidr, of_kubeadm("podSubnet"), of_nodes.collect()]);
-    flags.service_cidr = first([
-        flags.service_cidr,
+    let cluster_cidr = first([
+        given.cluster_cidr.clone().unwrap_or_default(),
+        of_kubeadm("podSubnet"),
+        of_nodes.collect(),
+    ]);
+    let service_cidr = first([
+        given.service_cidr.clone().unwrap_or_default(),
         of_kubeadm("serviceSubnet"),
         report.service_cidrs.clone(),
     ]);
-    if let Some(ip) = report.api_ips.first().filter(|ip| {
-        flags
-            .service_cidr
-            .first()
-            .is_none_or(|net| nth(net, 1).to_string() != **ip)
-    }) {
+    if let Some(ip) = report
+        .api_ips
+        .first()
+        .filter(|ip| service_cidr.first().is_none_or(|net| nth(net, 1).to_string() != **ip))
+    {
         return Err(Failure::new(format!(
             "pass the old cluster's --service-cidr, whose first address is {ip}"
         )));
     }
     if let Some(range) = used
         .iter()
-        .find(|range| !flags.cluster_cidr.iter().any(|net| net.contains(**range)))
+        .find(|range| !cluster_cidr.iter().any(|net| net.contains(**range)))
     {
         return Err(Failure::new(format!(
             "pass the old cluster's --cluster-cidr: a Node has {range}"
         )));
     }
-    let options = &mut flags.options;
+    settings.cluster_cidr = Some(cluster_cidr);
+    settings.service_cidr = Some(service_cidr);
     let names = || keys.names.iter().chain(&report.names);
     let domain = report.kubeadm["dnsDomain"]
         .as_str()
         .or_else(|| names().find_map(|name| name.strip_prefix("kubernetes.default.svc.")));
-    options.cluster_domain.get_or_insert(domain.map(str::to_owned));
-    options
+    settings.cluster_domain.get_or_insert(domain.map(str::to_owned));
+    settings
         .cluster_dns
         .get_or_insert(report.dns_ips.iter().flat_map(|ip| ip.parse()).collect());
-    options.role_label_value.get_or_insert(report.role_label_value.clone());
-    options.secrets_encryption.get_or_insert(!keys.providers.is_empty());
+    settings.role_label_value.get_or_insert(report.role_label_value.clone());
+    settings.secrets_encryption.get_or_insert(!keys.providers.is_empty());
     // These names are left out: each control-plane node adds its own, and no machine could join under a name of the
     // API.
     let is_usual = |name: &String| {
@@ -83,21 +87,19 @@ pub fn cluster_flags(given: &ClusterFlags, report: &ImportReport, keys: &Importe
             || report.nodes.contains_key(name)
             || report.node_addresses.contains(name)
     };
-    flags
+    settings
         .tls_san
         .get_or_insert_default()
         .extend(names().filter(|name| !is_usual(name)).cloned());
-    Ok(flags)
+    Ok(settings)
 }
 
 /// Returns the state of the first control-plane node. It gets the pod ranges of the Node of its name, or free ones.
-pub fn new_state(flags: &ClusterFlags, config: &Config, report: &ImportReport) -> Result<State> {
-    let mut machine = config.settings.machine.clone();
+pub fn new_state(settings: &Settings, config: &Config, report: &ImportReport) -> Result<State> {
+    let mut machine = settings.clone();
     // Kubeconfigs name this port, so the next free one will not do.
-    if machine.api_port == 0 {
-        machine.api_port = 6443;
-    }
-    let mut state = plan::complete(State::choose(flags, &machine)?, config, false)?;
+    machine.api_port = machine.api_port.filter(|port| *port != 0).or(Some(6443));
+    let mut state = plan::complete(State::choose(&machine)?, config, false)?;
     let first = state.link_ips();
     let used: Vec<_> = report.nodes.values().flatten().collect();
     let free = |(all, first): (&IpNet, &IpNet)| {

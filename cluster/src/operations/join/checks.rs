@@ -1,7 +1,8 @@
 //! The checks before a join. Each failure names its remedy.
 
 use crate::host::api::NODES;
-use crate::state::{ClusterFlags, ClusterSettings, Role, State};
+use crate::state::config::{Settings, setting};
+use crate::state::{ClusterSettings, Role, State};
 use keelson_client::{Client, untyped};
 use keelson_machinery::tree;
 use keelson_stdx::failure::{Failure, Result};
@@ -43,19 +44,15 @@ pub fn version(own: &str, cluster: &str, role: Role) -> Result<()> {
 }
 
 /// Fails if this machine's files or flags contradict the cluster's settings.
-pub fn settings(flags: &ClusterFlags, settings: &ClusterSettings) -> Result<()> {
-    let mut wanted = settings.clone();
-    ClusterFlags {
+pub fn settings(given: &Settings, cluster: &ClusterSettings) -> Result<()> {
+    let mut wanted = cluster.clone();
+    Settings {
         tls_san: None,
-        ..flags.clone()
+        ..given.clone()
     }
-    .apply(&mut wanted)?;
-    let [theirs, ours] = [settings.clone(), wanted].map(|cluster| {
-        crate::state::config::values(&State {
-            cluster,
-            ..State::default()
-        })
-    });
+    .apply_to_cluster(&mut wanted)?;
+    let theirs = setting::values(&cluster.to_state());
+    let ours = setting::values(&wanted.to_state());
     match theirs.iter().find(|(key, value)| ours.get(*key) != Some(value)) {
         Some((key, value)) => Err(Failure::new(format!(
             "{key} is {value} in the cluster: use that here, or change it on a master first"

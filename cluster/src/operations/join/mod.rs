@@ -20,7 +20,7 @@ use crate::state::config::Config;
 use crate::state::data::{self, delete, survey};
 use crate::state::layout::Layout;
 use crate::state::token::Token;
-use crate::state::{MachineFlags, Role, State};
+use crate::state::{Role, State};
 use discovery::VerifiedCluster;
 use keelson_client::{Client, untyped};
 use keelson_print::{eprintln, println};
@@ -41,40 +41,24 @@ pub enum Then {
     Return,
 }
 
-/// The control-plane node to join through, and this machine's settings.
-struct Target {
-    address: String,
-    machine: MachineFlags,
-}
-
-impl Target {
-    /// Returns the target and the text of the token.
-    fn new(config: &Config) -> Result<(Target, String)> {
-        let settings = config.settings.clone();
-        let (address, text) = settings
-            .server
-            .zip(settings.token.flatten())
-            .ok_or_else(|| Failure::new("a join needs `server` and `token`, or the line of `keelson token create`"))?;
-        Ok((
-            Target {
-                address,
-                machine: settings.machine,
-            },
-            text,
-        ))
-    }
+/// Returns the address of the control-plane node to join through, and the text of the token.
+fn server_and_token(config: &Config) -> Result<(String, String)> {
+    let server = config.settings.server.clone();
+    server
+        .zip(config.settings.token.clone().flatten())
+        .ok_or_else(|| Failure::new("a join needs `server` and `token`, or the line of `keelson token create`"))
 }
 
 /// Joins or repairs this machine without waiting for the control plane, and returns when its node is Ready.
 pub fn now(layout: &Layout, config: &Config) -> Result<()> {
     let began = std::time::Instant::now();
-    let (target, text) = Target::new(config)?;
-    let token = api::block_on(preset::resolve(&target.address, &text, config.role))?;
+    let (address, text) = server_and_token(config)?;
+    let token = api::block_on(preset::resolve(&address, &text, config.role))?;
     let _lock = lock::command(layout, "join")?;
     let then = Then::Start { without_systemd: false };
     let state = match State::load_or_copy(layout) {
-        Some(state) => repair::run(layout, &state, &target, &token, config)?,
-        None => api::block_on(async { prepare(layout, &target, &token, config, then).await?.finish().await })?,
+        Some(state) => repair::run(layout, &state, &address, &token, config)?,
+        None => api::block_on(async { prepare(layout, &address, &token, config, then).await?.finish().await })?,
     };
     report(layout, &state, began);
     Ok(())
@@ -85,11 +69,11 @@ pub fn when_ready(layout: &Layout, config: &Config, then: Then) -> Result<()> {
     preflight::machine()?;
     data_directory::load_state(layout)?;
     let began = std::time::Instant::now();
-    let (target, text) = Target::new(config)?;
+    let (address, text) = server_and_token(config)?;
     api::block_on(async {
         for attempt in 1.. {
             let token = tokio::select! {
-            token = preset::wait_for_master(&target.address, &text, config.role) => token?,
+            token = preset::wait_for_master(&address, &text, config.role) => token?,
             signal = handover::signalled() => return signal.and(Err(Failure::new("interrupted"))),
             };
             let _lock = lock::command(layout, "join")?;
@@ -97,7 +81,7 @@ pub fn when_ready(layout: &Layout, config: &Config, then: Then) -> Result<()> {
                 println!("another command has joined this machine meanwhile");
                 break;
             }
-            match prepare(layout, &target, &token, config, then).await?.finish().await {
+            match prepare(layout, &address, &token, config, then).await?.finish().await {
                 Ok(state) if matches!(then, Then::Start { .. }) => report(layout, &state, began),
                 Ok(_) => {}
                 Err(error) if attempt == ATTEMPTS || error.is_permanent() => return Err(error),
@@ -149,7 +133,7 @@ fn check_data_directory(layout: &Layout, token: &Token) -> Result<()> {
 /// Runs the checks that need no write, and returns the attempt that does the rest.
 async fn prepare<'a>(
     layout: &'a Layout,
-    target: &'a Target,
+    address: &'a str,
     token: &'a Token,
     config: &Config,
     then: Then,
@@ -161,7 +145,7 @@ async fn prepare<'a>(
         ));
     }
     check_data_directory(layout, token)?;
-    let cluster = discovery::discover(&target.address, token).await?;
+    let cluster = discovery::discover(address, token).await?;
     let shared = match &token.key {
         Some(key) => Some(Shared::fetch(&cluster.client, &token.id, key).await?),
         None => None,
@@ -169,18 +153,18 @@ async fn prepare<'a>(
     let role = if shared.is_some() { Role::Master } else { Role::Worker };
     checks::version(env!("CARGO_PKG_VERSION"), &cluster.version, role)?;
     let mut state = match &shared {
-        Some(shared) => join::state(shared, cluster.settings.clone(), &target.machine, &cluster.peers)?,
-        None => State::for_machine(cluster.settings.clone(), role, &target.machine, &cluster.peers)?,
+        Some(shared) => join::state(shared, cluster.settings.clone(), &config.settings, &cluster.peers)?,
+        None => State::for_machine(cluster.settings.clone(), role, &config.settings, &cluster.peers)?,
     };
-    state.joined = Some(target.address.clone());
-    checks::settings(&config.settings.cluster, &cluster.settings)?;
+    state.joined = Some(address.to_owned());
+    checks::settings(&config.settings, &cluster.settings)?;
     let state = plan::complete(state, config, false)?;
     plan::settings(layout, &state)?;
     let has_node = checks::node(&cluster.client, &state, survey::has_run(layout)).await?;
 
     Ok(Attempt {
         layout,
-        address: &target.address,
+        address,
         token,
         cluster,
         then,

@@ -4,7 +4,7 @@
 //! deletes nothing, and ends containers only if the node gets other pod ranges.
 
 use super::discovery::VerifiedCluster;
-use super::{Target, checks, enroll};
+use super::{checks, enroll};
 use crate::host::api::{self, NODES};
 use crate::host::control;
 use crate::operations::membership::join::Shared;
@@ -44,7 +44,7 @@ pub fn check_cluster(layout: &Layout, state: Option<&State>, token: &Token) -> R
 }
 
 /// Repairs the machine, and returns its state when the node is Ready.
-pub(super) fn run(layout: &Layout, known: &State, target: &Target, token: &Token, config: &Config) -> Result<State> {
+pub(super) fn run(layout: &Layout, known: &State, address: &str, token: &Token, config: &Config) -> Result<State> {
     check_cluster(layout, Some(known), token)?;
     let is_ready = control::ask(layout).ok().flatten().is_some_and(|report| report.ready);
     let is_whole = State::load(layout).is_ok_and(|state| state.is_some()) && survey::check_files(layout, known).is_ok();
@@ -59,7 +59,7 @@ pub(super) fn run(layout: &Layout, known: &State, target: &Target, token: &Token
             "this machine is a worker of that cluster: run `keelson leave` before it joins as a master",
         ));
     }
-    let cluster = api::block_on(super::discovery::discover(&target.address, token))?;
+    let cluster = api::block_on(super::discovery::discover(address, token))?;
     if known.is_master()
         && cluster
             .peers
@@ -70,15 +70,15 @@ pub(super) fn run(layout: &Layout, known: &State, target: &Target, token: &Token
             "this machine is a master of that cluster: run the line on another machine",
         ));
     }
-    checks::settings(&config.settings.cluster, &cluster.settings)?;
+    checks::settings(&config.settings, &cluster.settings)?;
     let mut state = with_master_flags(layout, known, config)?;
-    target.machine.apply(&mut state)?;
+    config.settings.apply_to_machine(&mut state)?;
     state.follow_addresses();
     crate::operations::options::kubelet::options(layout, &state)?;
     let node = api::block_on(untyped::get(&cluster.client, &format!("{NODES}/{}", state.node_name)))?;
     // A control-plane node finds the others through its own record.
     if !state.is_master() || node.is_null() {
-        state.joined = Some(target.address.clone());
+        state.joined = Some(address.to_owned());
     }
     if !node.is_null() && !is_own(&node, known, &state) {
         return Err(checks::name_is_taken(&state.node_name));
@@ -101,7 +101,7 @@ pub(super) fn run(layout: &Layout, known: &State, target: &Target, token: &Token
         .build();
     let repair = Repair {
         layout,
-        target,
+        address,
         token,
         cluster: &cluster,
     };
@@ -153,7 +153,7 @@ fn is_own(node: &Value, known: &State, state: &State) -> bool {
 
 struct Repair<'a> {
     layout: &'a Layout,
-    target: &'a Target,
+    address: &'a str,
     token: &'a Token,
     cluster: &'a VerifiedCluster,
 }
@@ -161,20 +161,20 @@ struct Repair<'a> {
 impl Repair<'_> {
     async fn run(&self, state: &mut State, lacks_node: bool) -> Result<()> {
         let Repair {
-            layout, target, token, ..
+            layout, address, token, ..
         } = *self;
         // The connections of the first discovery have ended with its runtime.
-        let client = super::discovery::discover(&target.address, token).await?.client;
+        let client = super::discovery::discover(address, token).await?.client;
         let shared = match &token.key {
             Some(key) => Some(Shared::fetch(&client, &token.id, key).await?),
             None => None,
         };
         let node = match &shared {
-            Some(shared) => membership::repair::keys(layout, state, &target.address, shared)?,
+            Some(shared) => membership::repair::keys(layout, state, address, shared)?,
             None => self.credentials(state, lacks_node).await?,
         };
         if shared.is_some() {
-            membership::repair::check_others(layout, &target.address).await?;
+            membership::repair::check_others(layout, address).await?;
         }
         if lacks_node {
             println!("  registering node {:?} at {}", state.node_name, state.node_ip());
@@ -182,7 +182,7 @@ impl Repair<'_> {
         }
         state.node_cidrs = enroll::pod_ranges(&node, state).await?;
         match &shared {
-            Some(shared) => membership::repair::member(layout, state, &target.address, shared).await,
+            Some(shared) => membership::repair::member(layout, state, address, shared).await,
             None => Ok(()),
         }
     }
@@ -192,12 +192,12 @@ impl Repair<'_> {
     async fn credentials(&self, state: &State, lacks_node: bool) -> Result<keelson_client::Client> {
         let Repair {
             layout,
-            target,
+            address,
             token,
             cluster,
         } = *self;
         write_private(&Pki::of(layout).ca(), &cluster.ca)?;
-        if let (false, Ok(own)) = (lacks_node, node_credentials::direct_client(layout, &target.address))
+        if let (false, Ok(own)) = (lacks_node, node_credentials::direct_client(layout, address))
             && untyped::get(&own, &format!("{NODES}/{}", state.node_name))
                 .await
                 .is_ok()
@@ -205,6 +205,6 @@ impl Repair<'_> {
             return Ok(own);
         }
         println!("  requesting a new certificate for node {:?}", state.node_name);
-        enroll::authenticate(layout, state, &target.address, &cluster.ca, token).await
+        enroll::authenticate(layout, state, address, &cluster.ca, token).await
     }
 }

@@ -2,9 +2,10 @@
 
 pub use super::keys::Shared;
 use super::{peers, roster};
+use crate::state::config::Settings;
 use crate::state::control_plane::{Pending, Record};
 use crate::state::layout::Layout;
-use crate::state::{ClusterSettings, MachineFlags, Role, State};
+use crate::state::{ClusterSettings, Role, State};
 use keelson_stdx::failure::{Context, Failure, Result};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -14,10 +15,10 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(50);
 
 /// Returns the state of a new control-plane node, whose API server must agree with the others. Nothing is written.
-pub fn state(shared: &Shared, cluster: ClusterSettings, flags: &MachineFlags, peers: &[IpAddr]) -> Result<State> {
+pub fn state(shared: &Shared, cluster: ClusterSettings, settings: &Settings, peers: &[IpAddr]) -> Result<State> {
     shared.check_files()?;
     let api_port = shared.api_port;
-    if ![0, api_port].contains(&flags.api_port) {
+    if settings.api_port.is_some_and(|port| port != 0 && port != api_port) {
         return Err(Failure::new(format!(
             "--api-port: all masters must use the same port, which is {api_port}"
         )));
@@ -25,9 +26,9 @@ pub fn state(shared: &Shared, cluster: ClusterSettings, flags: &MachineFlags, pe
     let mut state = State::for_machine(
         cluster,
         Role::Master,
-        &MachineFlags {
-            api_port,
-            ..flags.clone()
+        &Settings {
+            api_port: Some(api_port),
+            ..settings.clone()
         },
         peers,
     )?;

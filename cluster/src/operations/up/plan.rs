@@ -2,7 +2,8 @@
 
 use crate::operations::options::{ComponentOptions, kubelet};
 use crate::state::State;
-use crate::state::config::{Config, arguments};
+use crate::state::config::Config;
+use crate::state::config::setting::Stage;
 use crate::state::layout::Layout;
 use crate::state::token::Token;
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -13,8 +14,8 @@ use std::path::{Path, PathBuf};
 pub fn state(known: Option<&State>, config: &Config, is_service: bool) -> Result<State> {
     let settings = &config.settings;
     let state = match known {
-        Some(known) => known.with_flags(&settings.cluster, &settings.machine)?,
-        None => State::choose(&settings.cluster, &settings.machine)?,
+        Some(known) => known.with_settings(settings)?,
+        None => State::choose(settings)?,
     };
     complete(state, config, is_service)
 }
@@ -30,24 +31,9 @@ pub fn complete(mut state: State, config: &Config, is_service: bool) -> Result<S
             .clone()
             .unwrap_or(state.token)
             .filter(|text| Token::parse(text).is_err());
-    } else if !settings.kube_apiserver_arg.is_empty() {
-        return Err(Failure::new("--kube-apiserver-arg: a worker runs no API server"));
-    } else if settings.snapshots != Default::default() {
-        return Err(Failure::new("a worker has no datastore to take snapshots of"));
-    } else if settings.quota_backend_bytes.is_some() {
-        return Err(Failure::new("--quota-backend-bytes: a worker runs no datastore"));
-    } else if settings.master != Default::default() {
-        return Err(Failure::new(
-            "this machine is a worker, and was given a master's flag: see `keelson up --help`",
-        ));
     }
-    state.snapshots = settings.snapshots.or(state.snapshots);
-    state.quota_bytes = settings
-        .quota_backend_bytes
-        .or(state.quota_bytes)
-        .filter(|bytes| *bytes > 0);
-    state.apiserver_args = arguments::merge(&state.apiserver_args, &settings.kube_apiserver_arg);
-    settings.master.apply(&mut state.master);
+    settings.check_role(Stage::ControlPlane, &state)?;
+    settings.store(Stage::ControlPlane, &mut state);
     state.config.clone_from(&config.file);
     state.origins.clone_from(&config.origins);
     Ok(state)

@@ -1,10 +1,12 @@
+//! Tests how flags and files become the state of a machine.
+
 use super::plan;
-use crate::state::config::{CommandLine, Config, FIXED, arguments, flag, flags, k3s, key, value_name, values};
+use crate::state::config::setting::{self, OnWorker, Removal, Scope, Secret, Setting, values};
+use crate::state::config::{CommandLine, Config, Settings, arguments, k3s};
 use crate::state::layout::Layout;
 use crate::state::{Role, State};
-use clap::Arg;
 use keelson_stdx::failure::Result;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// A machine's files, and what its starts have remembered.
@@ -21,6 +23,7 @@ impl Machine {
             dir: tempfile::tempdir().unwrap(),
             state: State::parse(state).unwrap(),
         };
+        machine.state.node_cidrs = machine.state.cluster.first_node_cidrs();
         std::fs::create_dir(machine.dir.path().join("config.yaml.d")).unwrap();
         machine.start("", &[]).unwrap();
         machine
@@ -38,7 +41,7 @@ impl Machine {
         Config::resolve(&Layout::at(self.dir.path()), known, &given, Default::default())
     }
 
-    fn start(&mut self, text: impl AsRef<[u8]>, flags: &[&str]) -> Result<BTreeMap<String, serde_json::Value>> {
+    fn start(&mut self, text: impl AsRef<[u8]>, flags: &[&str]) -> Result<BTreeMap<&'static str, Value>> {
         let state = plan::state(Some(&self.state), &self.resolve(Some(&self.state), text, flags)?, true)?;
         self.state = State::parse(&serde_json::to_vec(&state).unwrap())?;
         assert_eq!(self.state, state);
@@ -46,47 +49,213 @@ impl Machine {
     }
 }
 
-/// They name the machine and its place, and stay when they leave the file.
-const STAYING: &str = "server role data-dir node-name node-ip node-interface tunnel api-port etcd-port kubelet-port kubeconfig \
-    cluster-cidr add-cluster-cidr service-cidr image-credential-provider-bin-dir";
+/// What a start with a setting's sample does to the state of the machine in these tests.
+#[derive(Clone, Copy, PartialEq)]
+enum Effect {
+    /// It changes that setting, or is refused if the row is immutable.
+    Stored,
+    /// It is accepted, but another step than the start's plan acts on it.
+    Elsewhere,
+    /// It is refused with this message, because the sample does not fit the machine.
+    Refused(&'static str),
+}
 
-fn sample(flag: &Arg) -> &'static str {
-    match (key(flag), value_name(flag)) {
-        ("pod-network", _) => "wireguard",
-        ("etcd-arg", _) => "max-txn-ops=200",
-        (_, "NAME=VALUE") => "v=2",
-        (_, "BOOL") => "yes",
-        (_, "IP") => "192.0.2.9",
-        (_, "CIDR") => "192.0.2.64/28",
-        (_, "KEY=VALUE") => "a=b",
-        (_, "KEY=VALUE:EFFECT") => "a=b:NoSchedule",
-        (_, "COUNT" | "MODE") => "0644",
-        (_, "DURATION") => "1h",
-        (_, "SIZE") => "1Gi",
-        (_, "SCHEDULE") => "0 3 * * *",
-        (_, "FORMAT") => "json",
-        (_, "PART") => "traefik",
-        (_, "VERSION") => "VersionTLS13",
-        (_, "SUITE") => "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
-        _ => "dns",
+/// Returns a value for the setting that differs from its default.
+fn sample(setting: &Setting) -> (&'static str, Effect) {
+    let value = match setting.key {
+        "server" => return ("https://192.0.2.200:6443", Effect::Elsewhere),
+        "data-dir" => return ("/sample", Effect::Elsewhere),
+        "node-ip" => return ("192.0.2.9", Effect::Refused("--node-ip 192.0.2.9: use an address")),
+        "node-interface" => return ("no-such-link", Effect::Refused("--node-interface no-such-link")),
+        "tunnel" => return ("true", Effect::Refused("--tunnel: masters must")),
+        "role" => "worker",
+        "api-port" | "etcd-port" | "kubelet-port" | "snapshot-retention" | "etcd-s3-retention" => "7",
+        "selinux"
+        | "console"
+        | "disable-default-registry-endpoint"
+        | "vxlan"
+        | "pod-network-external-ip"
+        | "secrets-encryption"
+        | "etcd-s3"
+        | "etcd-s3-insecure"
+        | "etcd-s3-skip-ssl-verify" => "true",
+        "kubelet-config"
+        | "image-credential-provider-config"
+        | "image-credential-provider-bin-dir"
+        | "private-registry"
+        | "default-local-storage-path"
+        | "resolv-conf"
+        | "kubeconfig"
+        | "write-kubeconfig"
+        | "etcd-snapshot-dir"
+        | "backup-passphrase-file"
+        | "etcd-s3-endpoint-ca" => "/sample",
+        "node-name"
+        | "default-runtime"
+        | "snapshotter"
+        | "no-proxy"
+        | "containerd-no-proxy"
+        | "tls-san"
+        | "cluster-domain"
+        | "role-label-value"
+        | "write-kubeconfig-group"
+        | "etcd-s3-endpoint"
+        | "etcd-s3-bucket"
+        | "etcd-s3-folder"
+        | "etcd-s3-region"
+        | "etcd-s3-config-secret" => "sample",
+        "token" | "agent-token" | "etcd-s3-access-key" | "etcd-s3-secret-key" | "etcd-s3-session-token" => PASSWORD,
+        "http-proxy" | "https-proxy" | "containerd-http-proxy" | "containerd-https-proxy" | "etcd-s3-proxy" => {
+            "http://me:password@proxy.example"
+        }
+        "bind-address" | "node-external-ip" | "virtual-ip" | "advertise-address" => "192.0.2.9",
+        "cluster-cidr" | "add-cluster-cidr" | "service-cidr" | "load-balancer-range" => "198.51.100.0/24",
+        "kubelet-arg"
+        | "kube-proxy-arg"
+        | "kube-apiserver-arg"
+        | "kube-controller-manager-arg"
+        | "kube-scheduler-arg" => "v=2",
+        "etcd-arg" => "max-txn-ops=200",
+        "cluster-dns" => "10.96.0.11",
+        "logging-format" => "json",
+        "node-label" => "a=b",
+        "node-taint" => "a=b:NoSchedule",
+        "tls-min-version" => "VersionTLS13",
+        "tls-cipher-suites" => "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
+        "disable" => "traefik",
+        "pod-network" => "wireguard",
+        "snapshot-interval" | "etcd-s3-timeout" => "1h",
+        "quota-backend-bytes" => "1Gi",
+        "service-node-port-range" => "20000-21000",
+        "write-kubeconfig-mode" => "0644",
+        "etcd-snapshot-schedule-cron" => "0 3 * * *",
+        "etcd-s3-bucket-lookup-type" => "dns",
+        key => panic!("the setting {key} needs a sample value"),
+    };
+    (value, Effect::Stored)
+}
+
+/// The secret in the samples that have one.
+const PASSWORD: &str = "password";
+
+#[test]
+fn every_row_acts_as_a_flag_and_in_a_file_and_follows_its_rule_of_removal() {
+    for setting in setting::all() {
+        let key = setting.key;
+        let (value, effect) = sample(setting);
+        let mut with_flag = Machine::new();
+        let mut with_file = Machine::new();
+        let defaults = values(&with_file.state);
+        let by_flag = with_flag.start("", &[&format!("--{key}={value}")]);
+        let by_file = with_file.start(format!("{key}: {value}"), &[]);
+        let refusal = match effect {
+            Effect::Refused(message) => Some(message.to_owned()),
+            _ if !setting.mutable => Some(format!("{key} cannot change")),
+            _ => None,
+        };
+        if let Some(refusal) = refusal {
+            for error in [by_flag.unwrap_err(), by_file.unwrap_err()] {
+                assert!(error.to_string().contains(&refusal), "{key}: {error}");
+            }
+            continue;
+        }
+        let set = by_file.unwrap();
+        assert_eq!(by_flag.unwrap(), set, "{key}");
+        let changed: Vec<_> = set.keys().copied().filter(|name| set[name] != defaults[name]).collect();
+        assert_eq!(changed, Vec::from_iter((effect == Effect::Stored).then_some(key)));
+        assert_eq!(with_flag.state.origins[key].source, "command line");
+        assert!(with_file.state.origins[key].source.ends_with("config.yaml"), "{key}");
+
+        let hidden = setting.secret_part(&set[key]);
+        assert_eq!(
+            hidden.is_some_and(|part| part.contains(PASSWORD)),
+            value.contains(PASSWORD),
+            "{key}"
+        );
+        if setting.secret == Secret::Yes {
+            assert_eq!(with_file.state.origins[key].in_files, Some(Vec::new()), "{key}");
+        }
+
+        assert_eq!(with_flag.start("", &[]).unwrap(), set, "--{key} is remembered");
+        let after_removal = with_file.start("", &[]).unwrap();
+        if setting.removal == Removal::Keeps {
+            assert_eq!(after_removal, set, "{key}");
+        } else {
+            assert_eq!(after_removal, defaults, "{key}");
+            assert_eq!(with_file.state.origins, BTreeMap::new(), "{key}");
+        }
     }
 }
 
 #[test]
-fn every_key_acts_is_shown_and_returns_to_its_default() {
-    let mut machine = Machine::new();
-    let defaults = values(&machine.state);
-    assert_eq!(defaults.len() + ["data-dir"].len(), flags().count());
-    for flag in flags().filter(|flag| !STAYING.split(' ').chain(FIXED).any(|name| name == key(flag))) {
-        let key = key(flag);
-        let set = machine.start(format!("{key}: {}", sample(flag)), &[]).unwrap();
+fn every_row_is_parsed_alike_from_flag_and_file_on_a_new_machine() {
+    for setting in setting::all() {
+        let key = setting.key;
+        let (value, _) = sample(setting);
+        let mut machine = Machine::new();
+        let joining = "server: 192.0.2.200\nrole: master\n";
+        machine.write("config.yaml.d/sample.yaml", "");
+        let flag = format!("--{key}={value}");
+        let by_flag = machine.resolve(None, joining, &[&flag]).unwrap();
+        machine.write("config.yaml.d/sample.yaml", format!("{key}: {value}"));
+        let by_file = machine.resolve(None, joining, &[]).unwrap();
+        assert_eq!(by_flag.settings, by_file.settings, "{key}");
+
+        // This also covers the rows that an existing machine refuses to change.
+        machine.write("config.yaml.d/sample.yaml", "");
+        machine.state.role = by_file.role;
+        machine.state.origins = BTreeMap::from([(key.to_owned(), by_file.origins[key].clone())]);
+        let removed = machine.resolve(Some(&machine.state), "", &[]).unwrap();
         assert_eq!(
-            Vec::from_iter(set.keys().filter(|name| set[*name] != defaults[*name])),
-            [key]
+            removed.settings == Settings::default(),
+            setting.removal == Removal::Keeps,
+            "{key}"
         );
-        assert!(machine.state.origins[key].source.ends_with("config.yaml"), "{key}");
-        assert_eq!(machine.start("", &[]).unwrap(), defaults, "{key}");
-        assert_eq!(machine.state.origins, BTreeMap::new());
+    }
+}
+
+#[test]
+fn a_worker_treats_every_row_by_its_scope() {
+    for setting in setting::all().filter(|setting| setting.scope != Scope::Joining) {
+        let key = setting.key;
+        let (value, effect) = sample(setting);
+        let mut worker = Machine::new();
+        worker.state.role = Role::Worker;
+        let before = values(&worker.state);
+        let file = format!("{key}: {value}");
+        let notes = worker.resolve(Some(&worker.state), &file, &[]).unwrap().notes;
+        if setting.scope == Scope::Node {
+            assert!(notes.is_empty(), "{key}: {notes:?}");
+            if setting.mutable && (effect == Effect::Stored || key == "tunnel") {
+                assert_ne!(worker.start(&file, &[]).unwrap()[key], before[key], "{key}");
+            }
+            continue;
+        }
+        assert_eq!(notes, [format!("{key} has no effect on a worker")]);
+        assert_eq!(worker.start(&file, &[]).unwrap(), before, "{key}");
+
+        let flag = format!("--{key}={value}");
+        let by_flag = worker.start("", &[&flag]);
+        let refusal = match setting.on_worker {
+            _ if !setting.mutable => "cannot change",
+            _ if setting.scope == Scope::Cluster => "change the cluster's settings on a master",
+            OnWorker::Refused(why) | OnWorker::RefusedIfChanged(why) | OnWorker::RefusedAfterJoin(why) => why,
+            OnWorker::Ignored => {
+                assert_eq!(by_flag.unwrap(), before, "{key}");
+                continue;
+            }
+        };
+        let error = by_flag.unwrap_err().to_string();
+        assert!(error.contains(refusal), "{key}: {error}");
+
+        let joining = worker
+            .resolve(None, "server: 192.0.2.200\nrole: worker", &[&flag])
+            .unwrap();
+        assert_eq!(
+            joining.notes.is_empty(),
+            !matches!(setting.on_worker, OnWorker::RefusedAfterJoin(_)),
+            "{key}"
+        );
     }
 }
 
@@ -94,7 +263,7 @@ fn every_key_acts_is_shown_and_returns_to_its_default() {
 fn every_key_of_k3s_acts_or_is_named() {
     for (name, verdict) in k3s::all() {
         let mut machine = Machine::new();
-        assert!(flag(name).is_none(), "{name}");
+        assert!(setting::find(name).is_none(), "{name}");
         machine.write("secret", "s\r\n");
         let value = match verdict {
             k3s::Verdict::FileOf(_) => "secret",

@@ -1,7 +1,7 @@
 //! Handles the flags that `keelson up` passes to single components. They are lists of `NAME=VALUE`, which each
 //! component's own command line parses.
 
-use crate::state::config;
+use super::setting;
 use clap::{Args, Command, ValueHint};
 use keelson_stdx::failure::{Context, Failure, Result};
 
@@ -30,7 +30,7 @@ const REPLACEMENTS: [(&str, &str); 6] = [
 
 /// Returns the remedy for a component's flag that `up` sets itself.
 fn remedy(name: &str) -> String {
-    let same = config::flags().map(config::key).find(|key| *key == name);
+    let same = setting::all().map(|setting| setting.key).find(|key| *key == name);
     let other = REPLACEMENTS
         .iter()
         .find(|(start, _)| name.starts_with(start))

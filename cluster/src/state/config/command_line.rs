@@ -1,8 +1,9 @@
 //! The settings on a command line. They are kept as text until the files are read.
 
+use super::FLAG;
 use super::k3s::{self, Verdict};
 use super::layer::{Entry, Layer};
-use super::{FLAG, flags, is_for_masters};
+use super::setting::{self, Setting};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches};
 use std::path::PathBuf;
@@ -10,8 +11,8 @@ use std::path::PathBuf;
 /// The settings and the configuration file that a command line names.
 #[derive(Clone, Default)]
 pub struct CommandLine {
-    pub layer: Layer,
-    pub file: Option<Option<PathBuf>>,
+    pub(super) layer: Layer,
+    pub(super) file: Option<Option<PathBuf>>,
 }
 
 impl CommandLine {
@@ -36,14 +37,23 @@ impl CommandLine {
 
     /// Leaves all settings out of a command's help.
     pub fn hidden(flag: Arg) -> Arg {
-        let is_hidden = flag.is_hide_set() || flag.get_help_heading().is_some();
+        let is_hidden = flag.is_hide_set() || setting_of(&flag).is_some();
         flag.hide(is_hidden)
     }
 
     /// Leaves the flags that workers lack out of a command's help. They are still accepted.
     pub fn for_workers(flag: Arg) -> Arg {
-        let is_hidden = flag.is_hide_set() || is_for_masters(&flag);
+        let is_hidden = flag.is_hide_set() || setting_of(&flag).is_some_and(|setting| !setting.scope.is_for_workers());
         flag.hide(is_hidden)
+    }
+}
+
+/// Returns the setting that a flag sets, directly or by naming a file with its value.
+fn setting_of(flag: &Arg) -> Option<&'static Setting> {
+    let name = flag.get_long()?;
+    match k3s::all().find(|(known, _)| *known == name) {
+        Some((_, Verdict::FileOf(key))) => setting::find(key),
+        _ => setting::find(name),
     }
 }
 
@@ -62,11 +72,14 @@ impl Args for CommandLine {
             match verdict {
                 Verdict::FileOf(key) => flag
                     .value_name("FILE")
-                    .help_heading(super::flag(key).and_then(Arg::get_help_heading)),
+                    .help_heading(setting::find(key).map(|setting| setting.scope.heading())),
                 _ => flag.hide(true).num_args(0..=1).default_missing_value("true"),
             }
         });
-        command.arg(file).args(flags().cloned()).args(of_k3s)
+        command
+            .arg(file)
+            .args(setting::all().map(Setting::documented_flag))
+            .args(of_k3s)
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -77,13 +90,12 @@ impl Args for CommandLine {
 impl FromArgMatches for CommandLine {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
         let is_given = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
-        let ours = flags().map(|flag| (flag.get_id().as_str(), super::key(flag)));
-        let given = ours
-            .chain(k3s::all().map(|(name, _)| (name, name)))
-            .filter(|(id, _)| is_given(id));
-        let layer = given.map(|(id, key)| {
+        let keys = setting::all()
+            .map(|setting| setting.key)
+            .chain(k3s::all().map(|(name, _)| name));
+        let layer = keys.filter(|key| is_given(key)).map(|key| {
             let values = matches
-                .get_raw(id)
+                .get_raw(key)
                 .into_iter()
                 .flatten()
                 .map(|value| value.to_string_lossy().into_owned());

@@ -10,7 +10,7 @@ pub struct EtcdArgs {
     pub heartbeat_interval: Option<u64>,
     #[arg(long, value_parser = clap::value_parser!(u64).range(50..=50_000))]
     pub election_timeout: Option<u64>,
-    #[arg(long, value_parser = crate::state::config::table::parse_quota)]
+    #[arg(long, value_parser = crate::state::config::parsers::parse_quota)]
     pub quota_backend_bytes: Option<u64>,
     // The API server needs at least the defaults.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1_572_864..=32 << 20))]

@@ -1,8 +1,9 @@
 //! One source of settings, as texts by key: the files, or the command line with its variables.
 
 use super::k3s::{self, Verdict};
-use super::{flag, is_list};
+use super::setting::{self, Form};
 use crate::state::data;
+use clap::ArgAction;
 use keelson_machinery::tree::entries;
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::Value;
@@ -73,25 +74,25 @@ pub fn from_files(file: &Path, is_named: bool) -> Result<Layer> {
 
 fn add(layer: &mut Layer, written: &str, value: &Value, file: &Path) -> Result<(), String> {
     let name = written.trim_end_matches('+');
-    let flag = flag(name);
-    if flag.is_none() && k3s::all().all(|(known, _)| known != name) {
+    let setting = setting::find(name);
+    if setting.is_none() && k3s::all().all(|(known, _)| known != name) {
         return Err(format!(
             "there is no such key{}; `keelson up --help` lists them",
             super::suggestion(name)
         ));
     }
-    let key = flag.and_then(|flag| flag.get_long()).unwrap_or(name);
-    let kind = flag.map(super::value_name);
+    let key = setting.map_or(name, |setting| setting.key);
+    let form = setting.map(|setting| setting.form);
     let convert = |item: &Value| {
         let text = item.as_str().ok_or("use a value, or a list of values")?;
-        Ok(match (kind, keelson_yaml::boolean(text)) {
-            (Some("BOOL") | None, Some(switch)) => switch.to_string(),
+        Ok(match (form, keelson_yaml::boolean(text)) {
+            (Some(Form::Switch) | None, Some(switch)) => switch.to_string(),
             // A service has another working directory than the command.
-            _ if matches!(kind, Some("FILE" | "DIR" | "PATH" | "KUBECONFIG")) || key.ends_with("token-file") => {
+            _ if form == Some(Form::Path) || key.ends_with("token-file") => {
                 file.with_file_name(text).display().to_string()
             }
-            _ if ["tls-san", "node-name"].contains(&key) => text.to_lowercase().replace(", ", ","),
-            _ if flag.is_some_and(|flag| flag.get_value_delimiter().is_some()) => text.replace(", ", ","),
+            _ if form == Some(Form::Lowercase) => text.to_lowercase().replace(", ", ","),
+            _ if setting.is_some_and(|setting| setting.flag.get_value_delimiter().is_some()) => text.replace(", ", ","),
             _ => text.to_owned(),
         })
     };
@@ -107,10 +108,11 @@ fn add(layer: &mut Layer, written: &str, value: &Value, file: &Path) -> Result<(
     let mut entry = layer.remove(key).filter(|_| name != written).unwrap_or_default();
     entry.values.extend(values);
     entry.source += &format!("{}{}", if entry.source.is_empty() { "" } else { ", " }, file.display());
-    if kind == Some("HOSTS") && !entry.values.is_empty() {
+    if form == Some(Form::Joined) && !entry.values.is_empty() {
         entry.values = vec![entry.values.join(",")];
     }
-    if entry.values.len() > 1 && flag.is_some_and(|flag| !is_list(flag)) {
+    if entry.values.len() > 1 && setting.is_some_and(|setting| !matches!(setting.flag.get_action(), ArgAction::Append))
+    {
         return Err("use one value, not a list".into());
     }
     if !entry.values.is_empty() || value.is_array() {

@@ -1,13 +1,19 @@
-//! From `config.yaml`, its drop-ins, variables and flags to the [`Settings`] of one start. Later sources win.
+//! Merges `config.yaml`, its drop-ins, environment variables and flags into the [`Settings`] of one start. Later sources
+//! win. The [`table`] declares the settings.
 //!
-//! Invariants: a key acts, is reported as having no effect, or is refused by name. A key that leaves the files returns to
-//! its default. What a flag has set is remembered until a flag or a file sets that key again.
+//! Invariants: a key takes effect, is reported as having no effect, or is refused by name. A key that is removed from the
+//! files returns to its default, unless its row says that it keeps its value. What a flag has set is remembered until a
+//! flag or a file sets that key again.
 
 pub mod arguments;
-pub mod command_line;
+mod command_line;
+mod declare;
 pub mod etcd_args;
 pub mod k3s;
 mod layer;
+pub mod parsers;
+pub mod setting;
+mod syntax;
 pub mod table;
 
 pub use command_line::CommandLine;
@@ -19,101 +25,35 @@ use super::layout::Layout;
 use super::token::Token;
 use super::{Role, State};
 use arguments::name_of;
+use clap::Command;
 use clap::error::ContextKind;
-use clap::{Arg, ArgAction, Args, Command, FromArgMatches};
 use keelson_stdx::failure::{Context, Failure, Result};
 use layer::{Entry, Layer};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use setting::{Merge, OnWorker, Scope, Secret, Setting};
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
 use std::path::PathBuf;
-use std::sync::LazyLock;
-use table::{OF_CLUSTER, OF_MASTER};
 
 /// The directory of a machine's settings.
 pub const FOLDER: &str = "/etc/keelson";
 const FLAG: &str = "command line";
-/// They keep their value when they leave the files, like all whose flag needs one.
-pub const FIXED: [&str; 5] = [
-    "cluster-dns",
-    "cluster-domain",
-    "snapshotter",
-    "default-local-storage-path",
-    "etcd-snapshot-dir",
-];
-/// The exceptions: their flag needs a value, and this is the default.
-const DEFAULTS: [(&str, &str); 5] = [
-    ("tls-min-version", ""),
-    ("logging-format", "text"),
-    ("snapshot-interval", "12h"),
-    ("snapshot-retention", "5"),
-    ("quota-backend-bytes", "0"),
-];
 
-static TABLE: LazyLock<Command> =
-    LazyLock::new(|| Settings::augment_args(Command::new("keelson").no_binary_name(true)));
-
-/// The flags of all keys.
-pub fn flags() -> impl Iterator<Item = &'static Arg> {
-    TABLE.get_arguments()
-}
-
-/// A flag's key.
-pub fn key(flag: &Arg) -> &str {
-    flag.get_long().unwrap_or_default()
-}
-
-/// What the help calls a flag's value. `SECRET` is never shown.
-pub fn value_name(flag: &Arg) -> &str {
-    flag.get_value_names().and_then(<[_]>::first).map_or("", |name| name)
-}
-
-/// Whether a worker has no use for it.
-pub fn is_for_masters(flag: &Arg) -> bool {
-    matches!(flag.get_help_heading(), Some(OF_CLUSTER | OF_MASTER)) || ["etcd-port", "console"].contains(&key(flag))
-}
-
-pub fn flag(name: &str) -> Option<&'static Arg> {
-    flags().find(|flag| key(flag) == name || flag.get_all_aliases().is_some_and(|all| all.contains(&name)))
-}
-
-fn is_list(flag: &Arg) -> bool {
-    matches!(flag.get_action(), ArgAction::Append)
+/// Returns whether `key` names a setting that only a control-plane node can have.
+fn is_for_control_plane(key: &str) -> bool {
+    setting::find(key).is_some_and(|setting| !setting.scope.is_for_workers())
 }
 
 fn suggestion(name: &str) -> String {
-    let error = TABLE
-        .clone()
+    let error = Command::new("keelson")
+        .no_binary_name(true)
+        .args(setting::all().map(|setting| &setting.flag))
         .try_get_matches_from([format!("--{}", name.trim_start_matches('-'))])
         .err();
     let similar = error.and_then(|error| Some(error.get(ContextKind::SuggestedArg)?.to_string()));
     similar
         .map(|flag| format!(" (did you mean {}?)", flag.trim_start_matches('-')))
         .unwrap_or_default()
-}
-
-/// The words of a command line that give a key these values. Without any, they restore its default.
-fn words(flag: &Arg, values: &[String]) -> Vec<String> {
-    let key = key(flag);
-    let with = |value: &str| format!("--{key}={value}");
-    match DEFAULTS.iter().find(|(known, _)| *known == key) {
-        _ if !values.is_empty() => values.iter().map(|value| with(value)).collect(),
-        Some((_, default)) => vec![with(default)],
-        None if value_name(flag) == "BOOL" => vec![with("false")],
-        None if flag.get_num_args().is_some_and(|count| count.min_values() == 0) && !FIXED.contains(&key) => {
-            vec![format!("--{key}")]
-        }
-        None => Vec::new(),
-    }
-}
-
-/// Parses flags of the table.
-pub fn parse(words: &[String]) -> Result<Settings, String> {
-    let matches = TABLE.clone().try_get_matches_from(words);
-    matches
-        .and_then(|matches| Settings::from_arg_matches(&matches))
-        .map_err(arguments::without_usage)
 }
 
 /// Where a setting came from.
@@ -224,44 +164,52 @@ impl Config {
             &mut notes,
         )?;
         for (key, entry) in files.iter().chain(&line) {
-            let words = flag(key).map(|flag| words(flag, &entry.values)).unwrap_or_default();
-            parse(&words).context(|| format!("{}: {key}", entry.source))?;
+            if let Some(setting) = setting::find(key) {
+                let checked = setting.set(&mut Settings::default(), &entry.values);
+                checked.context(|| format!("{}: {key}", entry.source))?;
+            }
         }
         let (role, joins) = place_in_cluster(known, &files, &line, &mut notes)?;
-        for (key, _) in files.extract_if(.., |key, _| {
-            role == Role::Worker && flag(key).is_some_and(is_for_masters)
-        }) {
+        for (key, _) in files.extract_if(.., |key, _| role == Role::Worker && is_for_control_plane(key)) {
             notes.push(format!("{key} has no effect on a worker"));
         }
-        if joins.is_some() && role == Role::Worker && line.remove("etcd-port").is_some() {
-            notes.push("etcd-port has no effect on a worker".into());
+        if joins.is_some() && role == Role::Worker {
+            for setting in setting::all().filter(|setting| matches!(setting.on_worker, OnWorker::RefusedAfterJoin(_))) {
+                if line.remove(setting.key).is_some() {
+                    notes.push(format!("{} has no effect on a worker", setting.key));
+                }
+            }
         }
-        let (mut origins, mut all) = (known.map(|known| known.origins.clone()).unwrap_or_default(), Vec::new());
-        for flag in flags() {
-            let key = key(flag);
-            let (before, of_files) = (origins.remove(key).unwrap_or_default(), files.remove(key));
+        let mut origins = known.map(|known| known.origins.clone()).unwrap_or_default();
+        let mut settings = Settings::default();
+        for setting in setting::all() {
+            let key = setting.key;
+            let before = origins.remove(key).unwrap_or_default();
+            let of_files = files.remove(key);
             let chosen = line
                 .remove(key)
                 .or_else(|| merged.remove(key).filter(|_| of_files.is_none()));
-            let values = choose(flag, known, &before, of_files.as_ref(), chosen.as_ref());
-            let words = values.as_ref().map(|values| words(flag, values)).unwrap_or_default();
+            if let Some(values) = choose(setting, known, &before, of_files.as_ref(), chosen.as_ref()) {
+                setting.set(&mut settings, &values)?;
+            }
             let source = match chosen.or(of_files.clone()) {
                 Some(entry) => entry.source,
-                None if words.is_empty() => before.source,
-                None => String::new(),
+                None if (setting.is_given)(&settings) => String::new(),
+                None => before.source,
             };
             let in_files = of_files.map(|entry| {
-                if value_name(flag) == "SECRET" {
+                if setting.secret == Secret::Yes {
                     Vec::new()
                 } else {
                     entry.values
                 }
             });
-            origins.extend((!source.is_empty()).then(|| (key.to_owned(), Origin { source, in_files })));
-            all.extend(words);
+            if !source.is_empty() {
+                origins.insert(key.to_owned(), Origin { source, in_files });
+            }
         }
         Ok(Config {
-            settings: parse(&all)?,
+            settings,
             role,
             joins,
             origins,
@@ -274,7 +222,7 @@ impl Config {
 
 /// The values that one key gets now. `None` leaves it as it is remembered.
 fn choose(
-    flag: &Arg,
+    setting: &Setting,
     known: Option<&State>,
     before: &Origin,
     files: Option<&Entry>,
@@ -282,7 +230,7 @@ fn choose(
 ) -> Option<Vec<String>> {
     let (now, earlier) = (files.map(|entry| entry.values.clone()), before.in_files.clone());
     let line = line.map(|entry| entry.values.clone());
-    if key(flag).ends_with("-arg") {
+    if setting.merge == Merge::ByName {
         // Each of a component's flags is a setting of its own.
         let (mut now, line) = (now.unwrap_or_default(), line.unwrap_or_default());
         now.retain(|old| line.iter().all(|new| name_of(new) != name_of(old)));
@@ -301,9 +249,9 @@ fn choose(
         _ if line.is_some() => line,
         _ if now.is_none() && !was_of_files => None,
         // Masters whose files disagree must not restart the cluster at each of their starts.
-        _ if flag.get_help_heading() == Some(OF_CLUSTER) && was_of_files && now == earlier => None,
+        _ if setting.scope == Scope::Cluster && was_of_files && now == earlier => None,
         // Each master's file may name its own.
-        Some(known) if key(flag) == "tls-san" => {
+        Some(known) if setting.merge == Merge::AcrossMachines => {
             let (gone, mut names) = (known.own_sans(), known.cluster.tls_sans.clone());
             names.retain(|name| !gone.contains(name));
             Some(names.into_iter().chain(now.unwrap_or_default()).collect())
@@ -319,10 +267,12 @@ fn place_in_cluster(
     line: &Layer,
     notes: &mut Vec<String>,
 ) -> Result<(Role, Option<String>)> {
-    let word = |key: &str| Some(format!("--{key}={}", line.get(key).or(files.get(key))?.values.first()?));
-    let settings = parse(&Vec::from_iter(
-        ["server", "role", "token"].into_iter().filter_map(word),
-    ))?;
+    let mut settings = Settings::default();
+    for setting in setting::all().filter(|setting| setting.scope == Scope::Joining) {
+        if let Some(entry) = line.get(setting.key).or(files.get(setting.key)) {
+            setting.set(&mut settings, &entry.values)?;
+        }
+    }
     let of_token = settings
         .token
         .flatten()
@@ -350,10 +300,7 @@ fn place_in_cluster(
             _ => Ok((known.role, None)),
         };
     }
-    let of_masters = files
-        .keys()
-        .chain(line.keys())
-        .find(|key| flag(key).is_some_and(is_for_masters));
+    let of_masters = files.keys().chain(line.keys()).find(|key| is_for_control_plane(key));
     match (
         settings.server.filter(|server| !is_own(server)),
         settings.role.or(of_token),
@@ -368,7 +315,7 @@ fn place_in_cluster(
     }
 }
 
-/// In lowercase they count too.
+/// The environment variables that name proxies. They also count in lowercase.
 pub const PROXY_VARIABLES: [&str; 6] = [
     "HTTP_PROXY",
     "HTTPS_PROXY",
@@ -377,80 +324,3 @@ pub const PROXY_VARIABLES: [&str; 6] = [
     "CONTAINERD_HTTPS_PROXY",
     "CONTAINERD_NO_PROXY",
 ];
-
-/// The value of each key but `data-dir`, secrets too.
-pub fn values(state: &State) -> BTreeMap<String, Value> {
-    let cluster = &state.cluster;
-    let others = [
-        (
-            "server",
-            json!(state.joined.as_ref().map(|address| format!("https://{address}"))),
-        ),
-        ("role", json!(state.role)),
-        ("token", json!(state.token)),
-        ("node-name", json!(state.node_name)),
-        ("node-ip", json!(state.node_ips)),
-        ("api-port", json!(state.api_port)),
-        ("etcd-port", json!(state.etcd_port)),
-        ("kubelet-port", json!(state.kubelet_port)),
-        ("kubelet-config", json!(state.kubelet_config)),
-        (
-            "image-credential-provider-config",
-            json!(state.image_credential_provider_config),
-        ),
-        (
-            "image-credential-provider-bin-dir",
-            json!(state.image_credential_provider_bin_dir),
-        ),
-        ("selinux", json!(state.selinux)),
-        ("console", json!(state.console)),
-        ("logging-format", json!(state.log_format.unwrap_or_default())),
-        ("snapshotter", json!(state.snapshotter())),
-        ("cluster-cidr", json!(cluster.pod_cidrs)),
-        (
-            "add-cluster-cidr",
-            cluster
-                .extra_pod_cidrs
-                .iter()
-                .map(|extra| format!("{}@{}", extra.cidr, extra.node_prefix))
-                .collect(),
-        ),
-        ("service-cidr", json!(cluster.service_cidrs)),
-        ("cluster-dns", json!(state.dns_service_ips())),
-        ("cluster-domain", json!(cluster.domain())),
-        ("pod-network", json!(cluster.options.pod_network.unwrap_or_default())),
-        ("tls-san", json!(cluster.tls_sans)),
-        ("tls-min-version", json!(cluster.tls_min_version)),
-        ("tls-cipher-suites", json!(cluster.tls_cipher_suites)),
-        ("load-balancer-range", json!(cluster.load_balancer_ranges)),
-        ("vxlan", json!(cluster.vxlan)),
-        ("disable", json!(cluster.disabled)),
-        (
-            "snapshot-interval",
-            keelson_stdx::duration::format(state.snapshots.interval().unwrap_or_default()).into(),
-        ),
-        ("snapshot-retention", json!(state.snapshots.retention())),
-        ("kubeconfig", json!(state.kubeconfig)),
-        ("quota-backend-bytes", json!(state.quota_bytes)),
-        ("kube-apiserver-arg", json!(state.apiserver_args)),
-    ];
-    let all = [
-        cluster.options.values(),
-        state.node.values(),
-        state.master.values(),
-        others.into(),
-    ]
-    .concat();
-    all.into_iter()
-        .map(|(name, value)| (name.replace('_', "-"), value))
-        .collect()
-}
-
-/// The part of a setting that is secret: all of it, or the login in a URL.
-pub fn secret_part<'a>(flag: &clap::Arg, value: &'a Value) -> Option<&'a str> {
-    match value_name(flag) {
-        "SECRET" => value.as_str(),
-        "URL" => value.as_str()?.rsplit_once('@')?.0.rsplit("://").next(),
-        _ => None,
-    }
-}

@@ -1,325 +1,494 @@
-//! The settings of `up` and `join`. Each line here is a flag, a key of `config.yaml`, its help, and its row in the manual.
+//! The table of the settings of `up` and `join`.
+//!
+//! Each row is a flag, a key of `config.yaml`, its help, its line in `keelson config`, and its row in the manual. The
+//! fields of [`Setting`] explain the columns. To add a setting, add a row here and a sample to the table's test.
+//!
+//! The order of the rows in a section with a struct is the order of that struct's JSON, which the hash of a running
+//! process's settings covers. Do not reorder them.
 
 use super::arguments;
-use crate::state::flags::parse_name;
-use crate::state::snapshots::Schedule;
-use crate::state::{ClusterFlags, MachineFlags, Role};
+use super::declare::{first, place, settings, stored_struct};
+use super::etcd_args::EtcdArgs;
+use super::parsers::{
+    absolute, checked, parse_address, parse_cron, parse_label_value, parse_mode, parse_name, parse_quota, parse_san,
+    parse_seconds, parse_server,
+};
+use super::setting::{Merge, OnWorker, Removal, Scope, Secret, Setting, Stage};
+use super::syntax::{Syntax, flags_of, list, optional, required, required_list, switch, text};
+use crate::state::settings::{ExtraRange, PodNetwork};
+use crate::state::{Part, Role, State};
+use clap::builder::{EnumValueParser, PathBufValueParser, PossibleValuesParser};
+use clap::value_parser;
+use ipnet::IpNet;
+use keelson_process::logs::Format;
 use keelson_standalone::kube_proxy::KubeProxyArgs;
 use keelson_standalone::kubelet::{self, KubeletArgs};
 use keelson_standalone::{ApiserverArgs, ControllerManagerArgs, SchedulerArgs};
+use keelson_stdx::duration;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::str::FromStr;
 
-/// The headings of the help. They also say which machines a key is for.
-pub const OF_CLUSTER: &str = "The whole cluster";
-pub const OF_MASTER: &str = "A master";
-const OF_MACHINE: &str = "This machine";
-const OF_JOINING: &str = "Joining";
-
-/// All keys.
-#[derive(clap::Args, Clone)]
-pub struct Settings {
-    /// https://HOST:6443 of a master. A new machine waits for it and joins, unless the address is its own
-    #[arg(long, value_name = "URL", value_parser = parse_server, help_heading = OF_JOINING)]
-    pub server: Option<String>,
-    /// What a machine joins as (default: worker)
-    #[arg(long, value_enum, help_heading = OF_JOINING)]
-    pub role: Option<Role>,
-    /// Any secret. A master admits the machines that have it, in either role
-    #[arg(long, value_name = "SECRET", help_heading = OF_JOINING)]
-    pub token: Option<Option<String>>,
-    /// Directory of the datastore, keys, images and volumes (default: /var/lib/keelson/NAME)
-    #[arg(long, value_name = "DIR", value_parser = absolute, help_heading = OF_MACHINE)]
-    pub data_dir: Option<PathBuf>,
-    #[command(flatten, next_help_heading = OF_MACHINE)]
-    pub machine: MachineFlags,
-    #[command(flatten, next_help_heading = OF_CLUSTER)]
-    pub cluster: ClusterFlags,
-    #[command(flatten, next_help_heading = OF_MASTER)]
-    pub snapshots: Schedule,
-    /// Kubeconfig to merge the context into (default: $KUBECONFIG, else ~/.kube/config)
-    #[arg(long)]
-    pub kubeconfig: Option<PathBuf>,
-    /// Size of a master's datastore at which it takes no new data, such as 4Gi; 0 for half of its disk, at most 8Gi
-    #[arg(long, value_name = "SIZE", value_parser = parse_quota)]
-    pub quota_backend_bytes: Option<u64>,
-    /// A flag of `keelson kube-apiserver`; may be repeated. Later starts remember it, until NAME- removes it
-    #[arg(long, value_name = "NAME=VALUE", allow_hyphen_values = true, value_parser = arguments::parse::<ApiserverArgs>)]
-    pub kube_apiserver_arg: Vec<String>,
-    #[command(flatten)]
-    pub master: MasterFlags,
-}
-
-/// Declares flags, and the struct that remembers them. A flag without a value returns to the default.
-macro_rules! settings {
-    (
-        #[doc = $doc:literal] $flags:ident => $stored:ident;
-        values { $(#[doc = $value_doc:literal] $value:ident: $value_type:ty [$($value_arg:tt)*];)* }
-        switches { $(#[doc = $switch_doc:literal] $switch:ident [$($switch_arg:tt)*];)* }
-        lists { $(#[doc = $list_doc:literal] $list:ident: $list_type:ty [$($list_arg:tt)*];)* }
-        arguments { $(#[doc = $args_doc:literal] $args:ident: $component:ty;)* }
-    ) => {
-        #[derive(clap::Args, Clone, Debug, Default, PartialEq)]
-        pub struct $flags {
-            $(#[doc = $value_doc] #[arg(long, $($value_arg)*)] pub $value: Option<Option<$value_type>>,)*
-            $(#[doc = $switch_doc]
-            #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", $($switch_arg)*)]
-            pub $switch: Option<bool>,)*
-            $(#[doc = $list_doc]
-            #[arg(long, value_delimiter = ',', num_args = 0..=1, $($list_arg)*)]
-            pub $list: Option<Vec<$list_type>>,)*
-            $(#[doc = $args_doc]
-            #[arg(long, value_name = "NAME=VALUE", allow_hyphen_values = true, value_parser = arguments::parse::<$component>)]
-            pub $args: Vec<String>,)*
-        }
-
-        #[doc = $doc]
-        #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-        #[serde(rename_all = "camelCase", default)]
-        pub struct $stored {
-            $(#[serde(skip_serializing_if = "Option::is_none")] pub $value: Option<$value_type>,)*
-            $(#[serde(skip_serializing_if = "std::ops::Not::not")] pub $switch: bool,)*
-            $(#[serde(skip_serializing_if = "Vec::is_empty")] pub $list: Vec<$list_type>,)*
-            $(#[serde(skip_serializing_if = "Vec::is_empty")] pub $args: Vec<String>,)*
-        }
-
-        impl $flags {
-            /// Changes what was given.
-            pub fn apply(&self, stored: &mut $stored) {
-                $(self.$value.iter().for_each(|given| stored.$value.clone_from(given));)*
-                $(stored.$switch = self.$switch.unwrap_or(stored.$switch);)*
-                $(self.$list.iter().for_each(|given| stored.$list.clone_from(given));)*
-                $(stored.$args = arguments::merge(&stored.$args, &self.$args);)*
-            }
-        }
-
-        impl $stored {
-            /// The values, by the names of their fields.
-            pub fn values(&self) -> Vec<(&'static str, serde_json::Value)> {
-                vec![
-                    $((stringify!($value), serde_json::json!(self.$value)),)*
-                    $((stringify!($switch), self.$switch.into()),)*
-                    $((stringify!($list), serde_json::json!(self.$list)),)*
-                    $((stringify!($args), serde_json::json!(self.$args)),)*
-                ]
-            }
-        }
-    };
-}
-
-/// How the pods of different nodes reach each other.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "camelCase")]
-pub enum PodNetwork {
-    #[default]
-    Routed,
-    Wireguard,
-    None,
-}
+const NO_SNAPSHOTS: &str = "a worker has no datastore to take snapshots of";
 
 settings! {
-    /// Settings that are the same on every machine.
-    SharedFlags => SharedOptions;
-    values {
-        /// DNS domain of Services. It cannot change (default: cluster.local)
-        cluster_domain: String [value_name = "DOMAIN", value_parser = parse_name];
-        /// `routed` (the default), `wireguard` to encrypt between nodes, or `none` for a new cluster with another CNI
-        pod_network: PodNetwork [value_name = "KIND", value_enum];
-        /// A free address of the masters' subnet, which one working master holds at a time
-        virtual_ip: IpAddr [value_name = "IP", value_parser = parse_address];
-        /// Value of the masters' label node-role.kubernetes.io/control-plane; k3s has "true" (default: empty)
-        role_label_value: String [value_name = "VALUE", value_parser = parse_label_value];
-    }
-    switches {
-        /// VXLAN and WireGuard send to the nodes' external addresses
-        pod_network_external_ip [alias = "flannel-external-ip"];
-        /// Encrypt Secrets in the datastore, the existing ones too
-        secrets_encryption [];
-    }
-    lists {
-        /// Address of the Service kube-dns. It cannot change (default: the tenth of --service-cidr)
-        cluster_dns: IpAddr [value_name = "IP"];
-    }
-    arguments {}
-}
+    // Settings that say which cluster a machine joins.
+    Stage::Machine in () {
+        /// URL of a control-plane node, as https://HOST:6443. A new machine waits for that node and joins it, unless
+        /// the address is its own
+        server: String = required("URL", parse_server),
+            scope: Joining, mutable: true, secret: InUrl, removal: Keeps, default: "none",
+            store: by_hand,
+            show: |state| json!(state.joined.as_ref().map(|address| format!("https://{address}")));
 
-settings! {
-    /// Settings of a machine in either role.
-    NodeFlags => NodeOptions;
-    values {
-        /// The link whose addresses are the node's, in place of --node-ip
-        node_interface: String [value_name = "LINK", alias = "flannel-iface"];
-        /// The API server listens only here, and the kubelet only on the node's address (default: all addresses)
-        bind_address: IpAddr [value_name = "IP"];
-        /// Mirrors, logins and certificates of registries (default: /etc/keelson/registries.yaml)
-        private_registry: PathBuf [value_name = "FILE", value_parser = absolute];
-        /// Runtime of pods without a RuntimeClass (default: runc)
-        default_runtime: String [value_name = "HANDLER"];
-        /// containerd's snapshotter, such as native or zfs. It cannot change (default: overlayfs)
-        snapshotter: String [value_name = "NAME", value_parser = parse_name];
-        /// Directory of the volumes of the default StorageClass (default: `volumes` in the data directory)
-        default_local_storage_path: PathBuf [value_name = "DIR", value_parser = absolute];
-        /// The name servers behind cluster DNS, and of pods with dnsPolicy Default (default: the machine's)
-        resolv_conf: PathBuf [value_name = "FILE", value_parser = absolute];
-        /// Proxy for HTTP (default: $HTTP_PROXY of the command, which is remembered)
-        http_proxy: String [value_name = "URL"];
-        /// Proxy for HTTPS (default: $HTTPS_PROXY, likewise)
-        https_proxy: String [value_name = "URL"];
-        /// Reached without a proxy, beside the cluster's ranges and domain (default: $NO_PROXY, likewise)
-        no_proxy: String [value_name = "HOSTS"];
-        /// For containerd alone (default: $CONTAINERD_HTTP_PROXY, likewise)
-        containerd_http_proxy: String [value_name = "URL"];
-        /// For containerd alone (default: $CONTAINERD_HTTPS_PROXY, likewise)
-        containerd_https_proxy: String [value_name = "URL"];
-        /// For containerd alone (default: $CONTAINERD_NO_PROXY, likewise)
-        containerd_no_proxy: String [value_name = "HOSTS"];
+        /// Role in which this machine joins
+        role: Role = required("ROLE", EnumValueParser::new()),
+            scope: Joining, mutable: false, secret: No, removal: Keeps, default: "worker",
+            store: by_hand;
+
+        /// A secret of your choice. A control-plane node admits the machines that have it, in either role
+        token: Option<String> = optional("SECRET", text()),
+            scope: Joining, mutable: true, secret: Yes, removal: Resets, default: "none",
+            store: by_hand;
     }
-    switches {
-        /// Do not try a registry itself after its mirrors
-        disable_default_registry_endpoint [];
-        /// On a worker: logs and exec use connections that it opens to the masters. A join from behind NAT turns it on
-        tunnel [];
+
+    // Settings of one machine that have a field in `State`.
+    Stage::Machine in () {
+        /// Directory of the datastore, keys, images and volumes. Existing data is not moved
+        data_dir: PathBuf = required("DIR", absolute).path(),
+            scope: Node, mutable: true, secret: No, removal: Keeps, default: "/var/lib/keelson/NAME",
+            store: by_hand,
+            show: |_| Value::Null;
+
+        /// Name of this machine's Node
+        node_name: String = required("NODE_NAME", parse_name).lowercase(),
+            scope: Node, mutable: false, secret: No, removal: Keeps, default: "the host name",
+            store: by_hand;
+
+        /// IP address at which other machines reach this one, or one address of each family. If the machine loses the
+        /// address, Keelson waits for it to return
+        node_ip: Vec<IpAddr> = required_list("IP", IpAddr::from_str),
+            scope: Node, mutable: true, secret: No, removal: Keeps, default: "chosen by the routing table",
+            store: by_hand,
+            show: |state| json!(state.node_ips);
+
+        /// Port of the API server
+        api_port: u16 = required("API_PORT", value_parser!(u16)).alias("https-listen-port"),
+            scope: Node, mutable: true, secret: No, removal: Keeps, default: "6443, or the next free port",
+            store: |state, port| set_port(&mut state.api_port, *port);
+
+        /// Port of the datastore, on the loopback interface
+        etcd_port: u16 = required("ETCD_PORT", value_parser!(u16)),
+            scope: ControlPlane, mutable: true, secret: No, removal: Keeps, default: "2379, or the next free port",
+            worker: RefusedAfterJoin("--etcd-port: a worker runs no datastore"),
+            store: |state, port| set_port(&mut state.etcd_port, *port);
+
+        /// Port of the kubelet
+        kubelet_port: u16 = required("KUBELET_PORT", value_parser!(u16)),
+            scope: Node, mutable: true, secret: No, removal: Keeps, default: "10250, or the next free port",
+            store: |state, port| set_port(&mut state.kubelet_port, *port);
+
+        /// KubeletConfiguration file that sets pod limits, resource reservations, eviction and node shutdown
+        kubelet_config: Option<PathBuf> = optional("FILE", absolute).path(),
+            scope: Node, mutable: true, secret: No, removal: Resets, default: "none";
+
+        /// CredentialProviderConfig file, or a directory of them. It names the plugins that return credentials for
+        /// image registries
+        image_credential_provider_config: Option<PathBuf> = optional("PATH", absolute).path(),
+            scope: Node, mutable: true, secret: No, removal: Resets, default: "none",
+            store: set_credential_providers;
+
+        /// Directory of the binaries of the image credential providers
+        image_credential_provider_bin_dir: PathBuf = required("DIR", absolute).path(),
+            scope: Node, mutable: true, secret: No, removal: Keeps, default: "none",
+            store: |state, directory| state.image_credential_provider_bin_dir = Some(directory.clone());
+
+        /// Let containerd label containers and their volumes, on a machine with SELinux
+        selinux: bool = switch(),
+            scope: Node, mutable: true, secret: No, removal: Resets, default: "false";
+
+        /// Serve the console at /console/ on the API server, for users who sign in with OpenID Connect or a token
+        console: bool = switch(),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "false",
+            worker: RefusedIfChanged("--console: a worker runs no API server");
+
+        /// Format of Keelson's own log
+        logging_format: Format = required("FORMAT", EnumValueParser::new()).alias("log-format"),
+            scope: Node, mutable: true, secret: No, removal: ResetsTo("text"), default: "text",
+            store: |state, format| state.log_format = Some(*format),
+            show: |state| json!(state.log_format.unwrap_or_default());
     }
-    lists {
-        /// The Node's ExternalIP, which need not be on a link
-        node_external_ip: IpAddr [value_name = "IP", value_parser = parse_address];
+
+    /// The other settings of a machine in either role.
+    Stage::Machine in (node) as NodeOptions {
+        /// Network interface whose addresses become the node's addresses, instead of --node-ip
+        node_interface: Option<String> = optional("LINK", text()).alias("flannel-iface"),
+            scope: Node, mutable: true, secret: No, removal: Resets, default: "none";
+
+        /// The only address on which the API server listens. The kubelet then listens only on the node's address
+        bind_address: Option<IpAddr> = optional("IP", IpAddr::from_str),
+            scope: Node, mutable: true, secret: No, removal: Resets, default: "all addresses";
+
+        /// File with the mirrors, credentials and certificates of image registries
+        private_registry: Option<PathBuf> = optional("FILE", absolute).path(),
+            scope: Node, mutable: true, secret: No, removal: Resets, default: "/etc/keelson/registries.yaml";
+
+        /// Container runtime for pods without a RuntimeClass
+        default_runtime: Option<String> = optional("HANDLER", text()),
+            scope: Node, mutable: true, secret: No, removal: Resets, default: "runc";
+
+        /// Snapshotter that containerd uses, such as native or zfs
+        snapshotter: Option<String> = optional("NAME", parse_name),
+            scope: Node, mutable: false, secret: No, removal: Keeps, default: "overlayfs",
+            show: |state| json!(state.snapshotter());
+
+        /// Directory for the volumes of the default StorageClass
+        default_local_storage_path: Option<PathBuf> = optional("DIR", absolute).path(),
+            scope: Node, mutable: true, secret: No, removal: Keeps, default: "`volumes` in the data directory";
+
+        /// File with the name servers that the cluster DNS forwards to, and that pods with dnsPolicy Default use
+        resolv_conf: Option<PathBuf> = optional("FILE", absolute).path(),
+            scope: Node, mutable: true, secret: No, removal: Resets, default: "the machine's own";
+
+        /// Proxy for HTTP requests
+        http_proxy: Option<String> = optional("URL", text()),
+            scope: Node, mutable: true, secret: InUrl, removal: Resets,
+            default: "$HTTP_PROXY of the command, which is remembered";
+
+        /// Proxy for HTTPS requests
+        https_proxy: Option<String> = optional("URL", text()),
+            scope: Node, mutable: true, secret: InUrl, removal: Resets,
+            default: "$HTTPS_PROXY of the command, which is remembered";
+
+        /// Hosts that are reached without a proxy, in addition to the cluster's ranges and domain
+        no_proxy: Option<String> = optional("HOSTS", text()).joined(),
+            scope: Node, mutable: true, secret: No, removal: Resets,
+            default: "$NO_PROXY of the command, which is remembered";
+
+        /// Proxy for the HTTP requests of containerd only
+        containerd_http_proxy: Option<String> = optional("URL", text()),
+            scope: Node, mutable: true, secret: InUrl, removal: Resets,
+            default: "$CONTAINERD_HTTP_PROXY of the command, which is remembered";
+
+        /// Proxy for the HTTPS requests of containerd only
+        containerd_https_proxy: Option<String> = optional("URL", text()),
+            scope: Node, mutable: true, secret: InUrl, removal: Resets,
+            default: "$CONTAINERD_HTTPS_PROXY of the command, which is remembered";
+
+        /// Hosts that containerd reaches without a proxy
+        containerd_no_proxy: Option<String> = optional("HOSTS", text()).joined(),
+            scope: Node, mutable: true, secret: No, removal: Resets,
+            default: "$CONTAINERD_NO_PROXY of the command, which is remembered";
+
+        /// Do not fall back to a registry itself when its mirrors fail
+        disable_default_registry_endpoint: bool = switch(),
+            scope: Node, mutable: true, secret: No, removal: Resets, default: "false";
+
+        /// On a worker, carry logs and exec over connections that the worker opens to the control plane. A join from
+        /// behind NAT turns this on
+        tunnel: bool = switch(),
+            scope: Node, mutable: true, secret: No, removal: Resets, default: "false";
+
+        /// ExternalIP of the Node. It does not have to be on a network interface
+        node_external_ip: Vec<IpAddr> = list("IP", parse_address),
+            scope: Node, mutable: true, secret: No, removal: Resets, default: "none";
+
         /// Labels with which the Node is created
-        node_label: String [value_name = "KEY=VALUE", value_parser = |text: &str| kubelet::label(text).map(|_| text.to_owned())];
+        node_label: Vec<String> = list("KEY=VALUE", checked(kubelet::label)),
+            scope: Node, mutable: true, secret: No, removal: Resets, default: "none";
+
         /// Taints with which the Node is created
-        node_taint: String [value_name = "KEY=VALUE:EFFECT", value_parser = |text: &str| kubelet::taint(text).map(|_| text.to_owned())];
+        node_taint: Vec<String> = list("KEY=VALUE:EFFECT", checked(kubelet::taint)),
+            scope: Node, mutable: true, secret: No, removal: Resets, default: "none";
+
+        /// Pass a flag of `keelson kubelet`, such as cloud-provider=external. NAME- removes the flag
+        kubelet_arg: Vec<String> = flags_of::<KubeletArgs>(),
+            scope: Node, mutable: true, secret: No, removal: Resets, default: "none",
+            store: |state, flags| merge_flags(&mut state.node.kubelet_arg, flags);
+
+        /// Pass a flag of `keelson kube-proxy`. NAME- removes the flag
+        kube_proxy_arg: Vec<String> = flags_of::<KubeProxyArgs>(),
+            scope: Node, mutable: true, secret: No, removal: Resets, default: "none",
+            store: |state, flags| merge_flags(&mut state.node.kube_proxy_arg, flags);
     }
-    arguments {
-        /// A flag of `keelson kubelet`, such as cloud-provider=external; NAME- removes one
-        kubelet_arg: KubeletArgs;
-        /// A flag of `keelson kube-proxy`; NAME- removes one
-        kube_proxy_arg: KubeProxyArgs;
+
+    // Settings of the whole cluster that have a field in `ClusterSettings`.
+    Stage::Cluster in (cluster) {
+        /// IP range for pods, or one range of each address family. Each node gets a /24 or a /64 of it
+        cluster_cidr: Vec<IpNet> = required_list("CIDR", IpNet::from_str),
+            scope: Cluster, mutable: false, secret: No, removal: Keeps,
+            default: "10.244.0.0/16 and then 10.192.0.0/11, or the next free ranges",
+            store: by_hand,
+            show: |state| json!(state.cluster.pod_cidrs);
+
+        /// Add an IP range for pods to make room for more nodes, also on a running cluster. With @25, each node gets a
+        /// /25 of it. A range cannot be removed
+        add_cluster_cidr: Vec<ExtraRange> = required_list("CIDR[@PREFIX]", ExtraRange::from_str),
+            scope: Cluster, mutable: true, secret: No, removal: Keeps, default: "none",
+            store: |state, ranges| state.cluster.add_pod_ranges(ranges),
+            show: |state| state.cluster.extra_pod_cidrs.iter().map(ToString::to_string).collect();
+
+        /// IP range for Services, or one range of each address family
+        service_cidr: Vec<IpNet> = required_list("CIDR", IpNet::from_str),
+            scope: Cluster, mutable: false, secret: No, removal: Keeps,
+            default: "10.96.0.0/16, or the next free range",
+            store: by_hand,
+            show: |state| json!(state.cluster.service_cidrs);
+
+        /// Additional host names and IP addresses for the API server's certificate
+        tls_san: Vec<String> = list("NAME", parse_san).lowercase().merged(Merge::AcrossMachines),
+            scope: Cluster, mutable: true, secret: No, removal: Resets, default: "none",
+            store: |state, names| state.cluster.set_sans(names),
+            show: |state| json!(state.cluster.tls_sans);
+
+        /// Minimum TLS version on every port: VersionTLS12 or VersionTLS13
+        tls_min_version: String = required("VERSION", text()),
+            scope: Cluster, mutable: true, secret: No, removal: ResetsTo(""), default: "VersionTLS12";
+
+        /// Cipher suites for TLS 1.2 on every port, by their IANA names
+        tls_cipher_suites: Vec<String> = list("SUITE", text()),
+            scope: Cluster, mutable: true, secret: No, removal: Resets, default: "all suites with ECDHE and AEAD";
+
+        /// IP ranges on the nodes' network for Services of type LoadBalancer
+        load_balancer_range: Vec<IpNet> = list("CIDR", IpNet::from_str),
+            scope: Cluster, mutable: true, secret: No, removal: Resets, default: "the nodes' own addresses",
+            store: |state, ranges| state.cluster.load_balancer_ranges.clone_from(ranges),
+            show: |state| json!(state.cluster.load_balancer_ranges);
+
+        /// Use VXLAN even between nodes on the same subnet, as most clouds require
+        vxlan: bool = switch(),
+            scope: Cluster, mutable: true, secret: No, removal: Resets, default: "false";
+
+        /// Built-in parts to turn off
+        disable: Vec<Part> = list("PART", EnumValueParser::new()),
+            scope: Cluster, mutable: true, secret: No, removal: Resets, default: "none",
+            store: |state, parts| state.cluster.disabled = parts.iter().copied().collect(),
+            show: |state| json!(state.cluster.disabled);
+    }
+
+    /// The other settings that are the same on every machine.
+    Stage::Cluster in (cluster.options) as SharedOptions {
+        /// DNS domain of Services
+        cluster_domain: Option<String> = optional("DOMAIN", parse_name),
+            scope: Cluster, mutable: false, secret: No, removal: Keeps, default: "cluster.local",
+            show: |state| json!(state.cluster.domain());
+
+        /// How pods on different nodes reach each other
+        pod_network: Option<PodNetwork> = optional("KIND", EnumValueParser::new()),
+            scope: Cluster, mutable: true, secret: No, removal: Resets, default: "routed",
+            show: |state| json!(state.cluster.options.pod_network.unwrap_or_default());
+
+        /// Virtual IP address of the API: a free address on the subnet of the control-plane nodes. One healthy node
+        /// holds it at a time
+        virtual_ip: Option<IpAddr> = optional("IP", parse_address),
+            scope: Cluster, mutable: true, secret: No, removal: Resets, default: "none";
+
+        /// Value of the label node-role.kubernetes.io/control-plane on control-plane nodes. k3s uses "true"
+        role_label_value: Option<String> = optional("VALUE", parse_label_value),
+            scope: Cluster, mutable: true, secret: No, removal: Resets, default: "empty";
+
+        /// Send VXLAN and WireGuard traffic to the nodes' external addresses
+        pod_network_external_ip: bool = switch().alias("flannel-external-ip"),
+            scope: Cluster, mutable: true, secret: No, removal: Resets, default: "false";
+
+        /// Encrypt Secrets at rest in the datastore, including the existing ones
+        secrets_encryption: bool = switch(),
+            scope: Cluster, mutable: true, secret: No, removal: Resets, default: "false";
+
+        /// Cluster IP of the Service kube-dns
+        cluster_dns: Vec<IpAddr> = list("IP", IpAddr::from_str),
+            scope: Cluster, mutable: false, secret: No, removal: Keeps, default: "the tenth address of --service-cidr",
+            show: |state| json!(state.dns_service_ips());
+    }
+
+    // Settings of a control-plane node that have a field in `State`.
+    Stage::ControlPlane in () {
+        /// Time between local snapshots of the datastore. 0 turns them off
+        snapshot_interval: u32 = required("DURATION", parse_seconds),
+            scope: ControlPlane, mutable: true, secret: No, removal: ResetsTo("12h"), default: "12h",
+            worker: Refused(NO_SNAPSHOTS),
+            store: |state, seconds| state.snapshots.interval_seconds = Some(*seconds),
+            show: |state| json!(duration::format(state.snapshots.interval().unwrap_or_default()));
+
+        /// Number of local snapshots to keep
+        snapshot_retention: u16 = required("COUNT", value_parser!(u16).range(1..)).alias("etcd-snapshot-retention"),
+            scope: ControlPlane, mutable: true, secret: No, removal: ResetsTo("5"), default: "5",
+            worker: Refused(NO_SNAPSHOTS),
+            store: |state, count| state.snapshots.retention = Some(*count),
+            show: |state| json!(state.snapshots.retention());
+
+        /// Kubeconfig file to which the cluster's context is added
+        kubeconfig: PathBuf = required("KUBECONFIG", PathBufValueParser::new()).path(),
+            scope: ControlPlane, mutable: true, secret: No, removal: Keeps,
+            default: "$KUBECONFIG, or else ~/.kube/config",
+            worker: Ignored,
+            store: by_hand;
+
+        /// Size at which the datastore stops accepting new data, such as 4Gi. 0 means half of its disk, up to 8Gi
+        quota_backend_bytes: u64 = required("SIZE", parse_quota),
+            scope: ControlPlane, mutable: true, secret: No, removal: ResetsTo("0"), default: "0",
+            worker: Refused("--quota-backend-bytes: a worker runs no datastore"),
+            store: |state, bytes| state.quota_bytes = Some(*bytes).filter(|bytes| *bytes > 0),
+            show: |state| json!(state.quota_bytes);
+
+        /// Pass a flag of `keelson kube-apiserver`. Repeat this for more flags. Later starts remember each flag until
+        /// NAME- removes it
+        kube_apiserver_arg: Vec<String> = flags_of::<ApiserverArgs>(),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "none",
+            worker: Refused("--kube-apiserver-arg: a worker runs no API server"),
+            store: |state, flags| merge_flags(&mut state.apiserver_args, flags),
+            show: |state| json!(state.apiserver_args);
+    }
+
+    /// The other settings of a control-plane node.
+    Stage::ControlPlane in (master) as MasterOptions {
+        /// A secret that admits only workers. They pass it as their --token
+        agent_token: Option<String> = optional("SECRET", text()),
+            scope: ControlPlane, mutable: true, secret: Yes, removal: Resets, default: "none";
+
+        /// IP address at which pods and workers reach this API server
+        advertise_address: Option<IpAddr> = optional("IP", parse_address),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets,
+            default: "--node-external-ip, --bind-address, or the node's address";
+
+        /// Port range for Services of type NodePort
+        service_node_port_range: Option<String> = optional("FIRST-LAST", text()),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "30000-32767";
+
+        /// Keep a copy of the administrator's kubeconfig in this file
+        write_kubeconfig: Option<PathBuf> = optional("FILE", absolute).path(),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets,
+            default: "/etc/keelson/NAME.yaml, if a mode or group is set";
+
+        /// File mode of the copy of the kubeconfig, such as 0644
+        write_kubeconfig_mode: Option<String> = optional("MODE", checked(parse_mode)),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "0600";
+
+        /// Group that owns the copy of the kubeconfig, by name or number
+        write_kubeconfig_group: Option<String> = optional("GROUP", text()),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "none";
+
+        /// Directory for the local snapshots
+        etcd_snapshot_dir: Option<PathBuf> = optional("DIR", absolute).path(),
+            scope: ControlPlane, mutable: true, secret: No, removal: Keeps,
+            default: "`snapshots` in the data directory";
+
+        /// Cron schedule for snapshots, such as "0 */12 * * *", instead of --snapshot-interval
+        etcd_snapshot_schedule_cron: Option<String> = optional("SCHEDULE", checked(parse_cron)),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "none";
+
+        /// File whose first line is the passphrase for the backups in S3
+        backup_passphrase_file: Option<PathBuf> = optional("FILE", absolute).path(),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "--token is the passphrase";
+
+        /// S3 server, as HOST[:PORT] or as a URL
+        etcd_s3_endpoint: Option<String> = optional("HOST", text()),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets,
+            default: "Amazon's endpoint for the region";
+
+        /// CA file that verifies the S3 server's certificate
+        etcd_s3_endpoint_ca: Option<PathBuf> = optional("FILE", absolute).path(),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "the system's CAs";
+
+        /// Name of the S3 bucket, which must exist
+        etcd_s3_bucket: Option<String> = optional("NAME", text()),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "none";
+
+        /// Where requests name the bucket: `path` in the path, `dns` in the host name, and `auto` in the host name only
+        /// at Amazon
+        etcd_s3_bucket_lookup_type: Option<String> = optional("KIND", PossibleValuesParser::new(["auto", "dns", "path"])),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "auto";
+
+        /// Folder in the S3 bucket that holds the backups
+        etcd_s3_folder: Option<String> = optional("NAME", text()),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "none";
+
+        /// Region of the S3 bucket
+        etcd_s3_region: Option<String> = optional("NAME", text()),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "us-east-1";
+
+        /// Access key for S3
+        etcd_s3_access_key: Option<String> = optional("SECRET", text()),
+            scope: ControlPlane, mutable: true, secret: Yes, removal: Resets, default: "$AWS_ACCESS_KEY_ID";
+
+        /// Secret key for S3
+        etcd_s3_secret_key: Option<String> = optional("SECRET", text()),
+            scope: ControlPlane, mutable: true, secret: Yes, removal: Resets, default: "$AWS_SECRET_ACCESS_KEY";
+
+        /// Session token for temporary S3 credentials
+        etcd_s3_session_token: Option<String> = optional("SECRET", text()),
+            scope: ControlPlane, mutable: true, secret: Yes, removal: Resets, default: "none";
+
+        /// Proxy for S3 requests only
+        etcd_s3_proxy: Option<String> = optional("URL", text()),
+            scope: ControlPlane, mutable: true, secret: InUrl, removal: Resets, default: "none";
+
+        /// Timeout of one S3 request
+        etcd_s3_timeout: Option<String> = optional("DURATION", checked(duration::parse)),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "5m";
+
+        /// Number of this node's scheduled backups to keep in S3
+        etcd_s3_retention: Option<u16> = optional("COUNT", value_parser!(u16).range(1..)),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "--snapshot-retention";
+
+        /// Name of a Secret in kube-system with etcd-s3-* keys. It supplies the S3 settings that are not set here
+        etcd_s3_config_secret: Option<String> = optional("NAME", parse_name),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "none";
+
+        /// Upload each scheduled snapshot to S3 as an encrypted backup, with the keys and settings
+        etcd_s3: bool = switch(),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "false";
+
+        /// Connect to S3 over HTTP instead of HTTPS
+        etcd_s3_insecure: bool = switch(),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "false";
+
+        /// Do not verify the S3 server's certificate
+        etcd_s3_skip_ssl_verify: bool = switch(),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "false";
+
+        /// Pass a flag of `keelson kube-controller-manager`. NAME- removes the flag
+        kube_controller_manager_arg: Vec<String> = flags_of::<ControllerManagerArgs>(),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "none",
+            store: |state, flags| merge_flags(&mut state.master.kube_controller_manager_arg, flags);
+
+        /// Pass a flag of `keelson kube-scheduler`. NAME- removes the flag
+        kube_scheduler_arg: Vec<String> = flags_of::<SchedulerArgs>(),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "none",
+            store: |state, flags| merge_flags(&mut state.master.kube_scheduler_arg, flags);
+
+        /// Pass a flag to the datastore: heartbeat-interval, election-timeout, quota-backend-bytes, max-request-bytes
+        /// or max-txn-ops. NAME- removes the flag
+        etcd_arg: Vec<String> = flags_of::<EtcdArgs>(),
+            scope: ControlPlane, mutable: true, secret: No, removal: Resets, default: "none",
+            store: |state, flags| merge_flags(&mut state.master.etcd_arg, flags);
     }
 }
 
-settings! {
-    /// Settings of a master.
-    MasterFlags => MasterOptions;
-    values {
-        /// Like --token, but it admits only workers, which have it as their --token
-        agent_token: String [value_name = "SECRET"];
-        /// Where pods and workers reach this API server (default: --node-external-ip, --bind-address, or the node's address)
-        advertise_address: IpAddr [value_name = "IP", value_parser = parse_address];
-        /// The ports of Services of type NodePort (default: 30000-32767)
-        service_node_port_range: String [value_name = "FIRST-LAST"];
-        /// Keep a copy of the administrator's kubeconfig here (default: /etc/keelson/NAME.yaml, if a mode or group is set)
-        write_kubeconfig: PathBuf [value_name = "FILE", value_parser = absolute];
-        /// Its mode, such as 0644 (default: 0600)
-        write_kubeconfig_mode: String [value_name = "MODE", value_parser = |text: &str| parse_mode(text).map(|_| text.to_owned())];
-        /// Its group, by name or number
-        write_kubeconfig_group: String [value_name = "GROUP"];
-        /// Directory of the local snapshots (default: `snapshots` in the data directory)
-        etcd_snapshot_dir: PathBuf [value_name = "DIR", value_parser = absolute];
-        /// When snapshots are taken, such as "0 */12 * * *", in place of --snapshot-interval
-        etcd_snapshot_schedule_cron: String [value_name = "SCHEDULE", value_parser = |text: &str| parse_cron(text).map(|_| text.to_owned())];
-        /// File whose first line is the passphrase of the backups in S3 (default: --token is the passphrase)
-        backup_passphrase_file: PathBuf [value_name = "FILE", value_parser = absolute];
-        /// HOST[:PORT] or URL of the S3 server (default: Amazon's for the region)
-        etcd_s3_endpoint: String [value_name = "HOST"];
-        /// The CA of its certificate (default: the system's)
-        etcd_s3_endpoint_ca: PathBuf [value_name = "FILE", value_parser = absolute];
-        /// The bucket, which must exist
-        etcd_s3_bucket: String [value_name = "NAME"];
-        /// `path`, `dns` for the bucket in the host name, or `auto` for that only at Amazon (the default)
-        etcd_s3_bucket_lookup_type: String [value_name = "KIND", value_parser = ["auto", "dns", "path"]];
-        /// The folder in the bucket
-        etcd_s3_folder: String [value_name = "NAME"];
-        /// The region (default: us-east-1)
-        etcd_s3_region: String [value_name = "NAME"];
-        /// The access key (default: $AWS_ACCESS_KEY_ID)
-        etcd_s3_access_key: String [value_name = "SECRET"];
-        /// The secret key (default: $AWS_SECRET_ACCESS_KEY)
-        etcd_s3_secret_key: String [value_name = "SECRET"];
-        /// The token of temporary keys
-        etcd_s3_session_token: String [value_name = "SECRET"];
-        /// A proxy for S3 alone
-        etcd_s3_proxy: String [value_name = "URL"];
-        /// How long one request may take (default: 5m)
-        etcd_s3_timeout: String [value_name = "DURATION", value_parser = |text: &str| keelson_stdx::duration::parse(text).map(|_| text.to_owned())];
-        /// How many of this master's scheduled backups S3 keeps (default: --snapshot-retention)
-        etcd_s3_retention: u16 [value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..)];
-        /// A Secret in kube-system with these keys, for those that are not set here
-        etcd_s3_config_secret: String [value_name = "NAME", value_parser = parse_name];
-    }
-    switches {
-        /// Send each scheduled snapshot to S3, with the keys and settings, as an encrypted backup
-        etcd_s3 [];
-        /// Use HTTP for S3
-        etcd_s3_insecure [];
-        /// Accept any certificate of the S3 server
-        etcd_s3_skip_ssl_verify [];
-    }
-    lists {}
-    arguments {
-        /// A flag of `keelson kube-controller-manager`; NAME- removes one
-        kube_controller_manager_arg: ControllerManagerArgs;
-        /// A flag of `keelson kube-scheduler`; NAME- removes one
-        kube_scheduler_arg: SchedulerArgs;
-        /// heartbeat-interval, election-timeout, quota-backend-bytes, max-request-bytes or max-txn-ops; NAME- removes one
-        etcd_arg: crate::state::config::etcd_args::EtcdArgs;
+/// Stores nothing. The setting depends on others or on the machine, so the code that reads it from [`Settings`] stores it.
+fn by_hand<T>(_: &mut State, _: &T) {}
+
+/// Stores a port. The port 0 keeps the present one, or lets the first start choose.
+fn set_port(stored: &mut u16, port: u16) {
+    if port != 0 {
+        *stored = port;
     }
 }
 
-fn absolute(text: &str) -> std::io::Result<PathBuf> {
-    std::path::absolute(text)
-}
-
-/// Returns `HOST:PORT`.
-pub fn parse_server(text: &str) -> Result<String, &'static str> {
-    let rest = text.strip_prefix("https://");
-    let authority = rest
-        .unwrap_or(text)
-        .trim_end_matches('/')
-        .parse::<http::uri::Authority>();
-    match authority.map_err(|_| "use https://HOST:PORT")? {
-        given if given.as_str() != given.host() => Ok(given.to_string()),
-        host => Ok(format!("{host}:{}", if rest.is_some() { 443 } else { 6443 })),
+/// Stores the configuration of the credential providers. Without one, the directory of their binaries is forgotten too.
+fn set_credential_providers(state: &mut State, config: &Option<PathBuf>) {
+    state.image_credential_provider_config.clone_from(config);
+    if config.is_none() {
+        state.image_credential_provider_bin_dir = None;
     }
 }
 
-fn parse_address(text: &str) -> Result<IpAddr, &'static str> {
-    let is_reachable = |ip: &IpAddr| !(ip.is_loopback() || ip.is_unspecified() || ip.is_multicast());
-    text.trim()
-        .parse()
-        .ok()
-        .filter(is_reachable)
-        .ok_or("use an IP address that other machines can reach")
+fn merge_flags(stored: &mut Vec<String>, given: &[String]) {
+    *stored = arguments::merge(stored, given);
 }
 
-fn parse_label_value(text: &str) -> Result<String, String> {
-    kubelet::label(&format!("role={text}")).map(|(_, value)| value)
-}
-
-/// Reads a file's mode.
-pub fn parse_mode(text: &str) -> Result<u32, &'static str> {
-    u32::from_str_radix(text, 8)
-        .ok()
-        .filter(|mode| *mode <= 0o777)
-        .ok_or("use an octal mode such as 0644")
-}
-
-/// Reads a schedule in the machine's time zone.
-pub fn parse_cron(text: &str) -> Result<keelson_cron::Schedule, String> {
-    let schedule = keelson_cron::Schedule::parse(text, jiff::tz::TimeZone::system())?;
-    schedule
-        .next(jiff::Timestamp::now())
-        .map(|_| schedule)
-        .ok_or_else(|| "this time never comes".into())
-}
-
-/// A new cluster has a few megabytes, and the datastore counts its buffers too.
-const QUOTA_BYTES_MIN: u64 = 16 << 20;
-
-/// Reads the size of the datastore.
-pub fn parse_quota(text: &str) -> Result<u64, String> {
-    let bytes = keelson_machinery::quantity::Quantity::parse(text)
-        .ok()
-        .and_then(|size| u64::try_from(size.value()).ok());
-    let bytes = bytes.filter(|bytes| *bytes == 0 || *bytes >= QUOTA_BYTES_MIN);
-    bytes.ok_or_else(|| format!("use a size of at least {}Mi, such as 4Gi, or 0", QUOTA_BYTES_MIN >> 20))
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
