@@ -1,4 +1,4 @@
-//! Records the commit for `keelson version`. A build outside a clone takes it from `KEELSON_COMMIT`.
+//! Records the commit and the profile for `keelson version`. A build outside a clone takes it from `KEELSON_COMMIT`.
 
 use std::process::Command;
 
@@ -9,6 +9,9 @@ fn git(args: &[&str]) -> Option<String> {
 }
 
 fn main() {
+    // Cargo says "debug" for the profile `dev` and those that inherit from it, and "release" for the others.
+    let is_optimized = std::env::var("PROFILE").is_ok_and(|profile| profile != "debug");
+    println!("cargo::rustc-env=KEELSON_OPTIMIZED={is_optimized}");
     println!("cargo::rerun-if-env-changed=KEELSON_COMMIT");
     // An archive may have been unpacked inside another project's clone.
     let is_clone = git(&["ls-files", "--error-unmatch", "Cargo.toml"]).is_some();

@@ -5,11 +5,12 @@ use crate::components::process::{self, Start};
 use crate::host::lock::{self, CommandLock};
 use crate::host::{control, handover, images, preflight, start_request, systemd};
 use crate::operations::up::{self, Applied};
-use crate::operations::{backup, down, join};
+use crate::operations::{backup, down, join, upgrade};
 use crate::state::config::{CommandLine, Config};
 use crate::state::layout::Layout;
+use crate::state::version;
 use clap::Args;
-use keelson_print::println;
+use keelson_print::{eprintln, println};
 use keelson_stdx::failure::{Failure, Result};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -47,13 +48,28 @@ pub fn run(args: &UpArgs) -> Result<()> {
     config.notes.iter().for_each(|line| println!("  {line}"));
     if config.joins.is_some() && args.restore.is_none() {
         let without_systemd = args.no_systemd;
-        return join::when_ready(layout, &config, join::Then::Start { without_systemd });
+        join::when_ready(layout, &config, join::Then::Start { without_systemd })?;
+        warn_if_unoptimized(layout);
+        return Ok(());
+    }
+    if args.restore.is_none() {
+        upgrade::replace_unoptimized(layout)?;
     }
     let lock = lock::command(layout, "up")?;
     if let Some(file) = &args.restore {
         backup::restore(layout, file, args.passphrase_file.as_deref(), &config)?;
     }
-    apply(layout, args, &config, lock)
+    apply(layout, args, &config, lock)?;
+    warn_if_unoptimized(layout);
+    Ok(())
+}
+
+/// Warns if the cluster's process, which may be another binary than this one, is unoptimized.
+fn warn_if_unoptimized(layout: &Layout) {
+    let running = control::ask(layout).ok().flatten();
+    if !running.map_or_else(version::is_optimized, |report| report.optimized) {
+        eprintln!("{}", version::UNOPTIMIZED);
+    }
 }
 
 /// Becomes the cluster's process, unless one is running.

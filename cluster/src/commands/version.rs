@@ -1,7 +1,9 @@
 //! `keelson version`: prints the versions of Keelson and Kubernetes, and the commit.
 
 use super::Output;
+use crate::state::version;
 use keelson_print::println;
+use serde_json::json;
 
 /// Prints the versions as text or as JSON.
 pub fn print(output: Output) {
@@ -11,11 +13,17 @@ pub fn print(output: Output) {
         .split('+')
         .next()
         .unwrap_or_default();
+    let is_optimized = version::is_optimized();
     match output {
-        Output::Text => println!("keelson {keelson}\nkubernetes {kubernetes}\ncommit {commit}"),
+        Output::Text => {
+            println!("keelson {keelson}\nkubernetes {kubernetes}\ncommit {commit}");
+            if !is_optimized {
+                println!("{}", version::UNOPTIMIZED);
+            }
+        }
         Output::Json => println!(
             "{:#}",
-            serde_json::json!({"keelson": keelson, "kubernetes": kubernetes, "commit": commit})
+            json!({"keelson": keelson, "kubernetes": kubernetes, "commit": commit, "optimized": is_optimized})
         ),
     }
 }

@@ -50,6 +50,7 @@ fn report(ctx: &Context, ready: bool) -> Report {
     Report {
         name: layout.name.clone(),
         ready: ready && components.values().all(|c| c.healthy),
+        optimized: crate::state::version::is_optimized(),
         kubeconfig: state.own_kubeconfig(layout),
         server: state.server(),
         etcd: state.is_master().then(|| control::etcd_access(layout, state)),

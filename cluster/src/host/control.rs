@@ -32,6 +32,9 @@ pub struct EtcdAccess {
 pub struct Report {
     pub name: String,
     pub ready: bool,
+    /// Whether the process runs an optimized binary. Earlier releases do not report it, and were optimized.
+    #[serde(default = "yes")]
+    pub optimized: bool,
     pub kubeconfig: PathBuf,
     pub server: String,
     /// A worker has none.
@@ -46,6 +49,10 @@ pub struct Report {
     /// Process id by component: components of one process share one.
     pub pids: BTreeMap<String, i32>,
     pub components: BTreeMap<String, ComponentReport>,
+}
+
+fn yes() -> bool {
+    true
 }
 
 /// The room in a master's datastore.

@@ -166,6 +166,14 @@ impl Unit {
         Ok(Unit(file))
     }
 
+    /// Makes a unit that `up` has written start this binary from now on. The running service is not touched.
+    pub fn follow_binary(layout: &Layout) -> Result<()> {
+        if runs() && find(ADMINISTRATORS, &layout.name).is_some_and(|(_, text)| text.starts_with(GENERATED)) {
+            Unit::install(layout)?.enable()?;
+        }
+        Ok(())
+    }
+
     /// Returns at once.
     pub fn start(self) -> Result<Unit> {
         println!("  starting {}", self.0);

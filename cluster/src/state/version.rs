@@ -11,6 +11,9 @@ const WORKER_LAG_MAX: u64 = 3;
 /// The file in the data directory that names the version that last became ready there.
 const FILE: &str = "version";
 
+/// What `up`, `status` and `version` say about an unoptimized binary.
+pub const UNOPTIMIZED: &str = "This is an unoptimized build, for trying Keelson. For real use, run ./cluster/up.sh without --quick, or install a release.";
+
 /// A version of Keelson: major, minor and patch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version(u32, u32, u32);
@@ -47,6 +50,11 @@ impl Version {
 /// Returns the version of this binary.
 pub fn own() -> Result<Version> {
     env!("CARGO_PKG_VERSION").parse()
+}
+
+/// Returns whether this binary was compiled with optimization.
+pub fn is_optimized() -> bool {
+    env!("KEELSON_OPTIMIZED") == "true"
 }
 
 /// Fails unless version `program` may open the data that version `data` has written.
@@ -93,7 +101,8 @@ fn write(layout: &Layout) -> Result<()> {
     write_private(&layout.data.join(FILE), format!("{}\n", own()?).as_bytes())
 }
 
-fn recorded(layout: &Layout) -> Result<Option<Version>> {
+/// Returns the version that last became ready on this machine, if one has.
+pub fn recorded(layout: &Layout) -> Result<Option<Version>> {
     let path = layout.data.join(FILE);
     let reading = || format!("read {}", path.display());
     match std::fs::read_to_string(&path) {

@@ -6,9 +6,9 @@ use super::{NameArgs, Output};
 use crate::host::control::{self, ComponentReport, Member, Report, etcd_access};
 use crate::host::data_directory;
 use crate::host::progress::{Follower, Stage};
-use crate::state::State;
 use crate::state::data::Disk;
 use crate::state::layout::Layout;
+use crate::state::{State, version};
 use checks::{Check, Level, NodeState};
 use keelson_print::println;
 use keelson_stdx::failure::{Context, Failure, Result};
@@ -133,6 +133,7 @@ fn absent(layout: &Layout, state: &State) -> Report {
     Report {
         name: layout.name.clone(),
         ready: false,
+        optimized: version::is_optimized(),
         kubeconfig: state.own_kubeconfig(layout),
         server: state.server(),
         etcd: state.is_master().then(|| etcd_access(layout, state)),
@@ -159,6 +160,9 @@ fn print(status: &Status, state: &State) {
     println!("kubeconfig  {}", r.kubeconfig.display());
     if let Some(etcd) = &r.etcd {
         println!("datastore   {}", etcd.endpoint);
+    }
+    if !r.optimized {
+        println!("{}", version::UNOPTIMIZED);
     }
     println!("\n{:<20} {:<10} MESSAGE", "CHECK", "RESULT");
     for Check { name, level, message } in &status.checks {

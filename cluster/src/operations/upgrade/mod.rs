@@ -12,7 +12,7 @@ use super::rollout::Rollout;
 use super::rollout::command::Action;
 use crate::host::api::block_on;
 use crate::host::requests::Response;
-use crate::host::{control, lock, preflight, start_request};
+use crate::host::{control, lock, preflight, start_request, systemd};
 use crate::state::layout::Layout;
 use crate::state::{State, version};
 use build::Build;
@@ -67,6 +67,34 @@ pub fn all_machines(layout: &Layout, check_only: bool) -> Result<()> {
 
 /// Upgrades this machine, and returns when its node is Ready again. With `check_only`, nothing is changed.
 pub fn this_machine(layout: &Layout, check_only: bool) -> Result<()> {
+    if let Some(previous) = hand_over(layout, check_only)? {
+        println!(
+            "It was started from {}: replace that file too, if a service starts it.",
+            previous.display()
+        );
+    }
+    Ok(())
+}
+
+/// Hands a ready cluster over to this binary, if this one is optimized and the cluster runs an unoptimized build of the
+/// same version. Any other change of the binary is left to `keelson upgrade`.
+pub fn replace_unoptimized(layout: &Layout) -> Result<()> {
+    if !version::is_optimized() {
+        return Ok(());
+    }
+    let running = control::ask(layout).ok().flatten();
+    if !running.is_some_and(|report| report.ready && !report.optimized)
+        || version::recorded(layout)? != Some(version::own()?)
+    {
+        return Ok(());
+    }
+    println!("replacing the unoptimized build; containers keep running");
+    hand_over(layout, false)?;
+    systemd::Unit::follow_binary(layout)
+}
+
+/// Makes the running process change to this binary. Returns the path of the previous binary, if that is another path.
+fn hand_over(layout: &Layout, check_only: bool) -> Result<Option<PathBuf>> {
     let name = &layout.name;
     let version = version::own()?;
     let _lock = lock::command(layout, "upgrade")?;
@@ -109,16 +137,10 @@ pub fn this_machine(layout: &Layout, check_only: bool) -> Result<()> {
         ),
     }
     // The kernel appends " (deleted)" to the path of a binary that was replaced.
-    if !running
+    let is_same_path = running
         .to_string_lossy()
-        .starts_with(&*request.program.to_string_lossy())
-    {
-        println!(
-            "It was started from {}: replace that file too, if a service starts it.",
-            running.display()
-        );
-    }
-    Ok(())
+        .starts_with(&*request.program.to_string_lossy());
+    Ok((!is_same_path).then_some(running))
 }
 
 fn send(socket: &Path, request: &Request) -> io::Result<Response> {
