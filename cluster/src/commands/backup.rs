@@ -12,22 +12,22 @@ use std::path::PathBuf;
 pub struct BackupArgs {
     #[command(flatten)]
     name: NameArgs,
-    /// The backup; an earlier backup of this name is replaced. --check also takes s3:NAME and s3:latest
+    /// Backup file. An earlier backup with this name is replaced. With --check, it can also be s3:NAME or s3:latest
     #[arg(required_unless_present_any = ["s3", "list"])]
     file: Option<PathBuf>,
-    /// Send a backup to the S3 bucket of the settings
+    /// Upload a backup to the S3 bucket that the settings name
     #[arg(long, conflicts_with_all = ["file", "check"])]
     s3: bool,
-    /// List the backups in that bucket
+    /// List the backups in the S3 bucket
     #[arg(long, conflicts_with_all = ["file", "check", "s3", "snapshot"])]
     list: bool,
-    /// Read FILE and verify it, instead of writing it
+    /// Verify FILE instead of writing it
     #[arg(long)]
     check: bool,
-    /// Save this local snapshot instead of the running datastore
+    /// Back up this local snapshot instead of the running datastore
     #[arg(long, value_name = "FILE", conflicts_with = "check")]
     snapshot: Option<PathBuf>,
-    /// File whose first line is the passphrase (default: ask at the terminal)
+    /// File whose first line is the passphrase (default: prompt at the terminal)
     #[arg(long, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
 }

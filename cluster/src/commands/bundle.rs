@@ -58,7 +58,7 @@ const PATTERNS: [&str; 5] = [
 pub struct BundleArgs {
     #[command(flatten)]
     name: NameArgs,
-    /// The archive to create (default: keelson-bundle-TIME.tar.gz)
+    /// Archive to create (default: keelson-bundle-TIME.tar.gz)
     file: Option<PathBuf>,
 }
 

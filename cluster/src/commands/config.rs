@@ -17,10 +17,10 @@ use std::path::PathBuf;
 pub struct ConfigArgs {
     #[command(flatten)]
     name: NameArgs,
-    /// Check this file in place of the machine's own
+    /// Check this configuration file instead of the machine's own
     #[arg(long, value_name = "FILE", value_parser = |text: &str| std::path::absolute(text))]
     config: Option<PathBuf>,
-    /// Form of the output
+    /// Output format
     #[arg(short, long, value_enum, default_value_t = Output::Text)]
     output: Output,
 }

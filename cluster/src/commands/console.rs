@@ -11,10 +11,10 @@ use std::sync::Arc;
 
 #[derive(clap::Args)]
 pub struct ConsoleArgs {
-    /// Port on 127.0.0.1 (default: a free one)
+    /// Port to listen on at 127.0.0.1 (default: a free port)
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     port: u16,
-    /// Only print the address
+    /// Print the address without opening a browser
     #[arg(long)]
     no_browser: bool,
     #[command(flatten)]

@@ -11,7 +11,7 @@ use keelson_stdx::failure::Result;
 pub struct ConvertArgs {
     #[command(flatten)]
     name: NameArgs,
-    /// Convert the cluster; without this flag, only say what would happen
+    /// Convert the cluster. Without this flag, the command only reports what it would do
     #[arg(long)]
     yes: bool,
 }

@@ -15,7 +15,7 @@ pub struct DownArgs {
     name: NameArgs,
     #[command(flatten)]
     purge: PurgeFlag,
-    /// Run no preStop hook, and kill containers 2 s after SIGTERM
+    /// Skip preStop hooks, and kill containers 2 seconds after SIGTERM
     #[arg(long)]
     now: bool,
 }

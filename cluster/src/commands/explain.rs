@@ -14,7 +14,7 @@ const GET_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Subcommand)]
 pub enum Subject {
-    /// Evaluate a pod on every node: filters, scores and preemption
+    /// Evaluate a pod against every node, and show the filters, scores and preemption
     #[command(alias = "pods", alias = "po")]
     Pod(PodArgs),
 }
@@ -26,7 +26,7 @@ pub struct PodArgs {
     name: String,
     #[command(flatten)]
     cluster: ClusterArgs,
-    /// The KubeSchedulerConfiguration that the cluster's scheduler runs with, if any
+    /// KubeSchedulerConfiguration file that the cluster's scheduler uses, if it has one
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 }

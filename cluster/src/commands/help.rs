@@ -2,18 +2,26 @@
 
 use clap::Command;
 
+/// The rules that all settings of `up` and `join` share.
+pub const SETTINGS: &str = "Each setting is both a flag and a key in config.yaml, and later starts remember it. A flag whose \
+    value is shown in brackets can be given without one: that turns a switch on, and resets any other setting to its \
+    default, unless the setting keeps its value or cannot be changed.";
+
 const GROUPS: [(&str, &str); 8] = [
     ("Run a cluster", "up down restart config images upgrade"),
-    ("Use it", "kubectl kubeconfig console crictl ctr"),
+    ("Use a cluster", "kubectl kubeconfig console crictl ctr"),
     ("Add and remove machines", "token join leave convert"),
     (
-        "See inside",
+        "Inspect and troubleshoot",
         "status problems history undo search summary namespaces usage logs explain log-level bundle version",
     ),
-    ("Keep it safe", "backup certificate secrets-encrypt recover reconnect"),
-    ("Move in", "import"),
     (
-        "Run one component alone",
+        "Back up, secure and recover",
+        "backup certificate secrets-encrypt recover reconnect",
+    ),
+    ("Migrate from k3s or kubeadm", "import"),
+    (
+        "Run a single component",
         "kvstore kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy pod-network",
     ),
     ("Install", "packages systemd-unit completions manual"),

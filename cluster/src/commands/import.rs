@@ -10,13 +10,14 @@ use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct ImportArgs {
-    /// A snapshot of etcd, or k3s' server/db/state.db with its state.db-wal beside it
+    /// An etcd snapshot, or the file server/db/state.db of k3s, with its state.db-wal beside it
     #[arg(value_parser = |text: &str| std::path::absolute(text))]
     file: PathBuf,
-    /// The old cluster's CA and ServiceAccount key (default: k3s' server/tls above FILE, else /etc/kubernetes/pki)
+    /// Directory with the old cluster's CA and ServiceAccount key (default: server/tls of k3s above FILE, or else
+    /// /etc/kubernetes/pki)
     #[arg(long, value_name = "DIR")]
     pki: Option<PathBuf>,
-    /// Import the cluster and start it; without this flag, only report what would carry over
+    /// Import the cluster and start it. Without this flag, the command only reports what would carry over
     #[arg(long)]
     yes: bool,
     #[command(flatten)]

@@ -9,10 +9,10 @@ use keelson_stdx::failure::Result;
 
 #[derive(clap::Args)]
 pub struct JoinArgs {
-    /// The API server of a master (default: --server)
+    /// Address of the API server on a control-plane node (default: --server)
     #[arg(value_name = "HOST:PORT")]
     address: Option<String>,
-    /// From `keelson token create` (default: --token)
+    /// Token from `keelson token create` (default: --token)
     #[arg(value_name = "TOKEN")]
     secret: Option<String>,
     #[command(flatten)]

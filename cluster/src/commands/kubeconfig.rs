@@ -16,10 +16,10 @@ const BACKDATED: Duration = Duration::from_secs(300);
 pub struct KubeconfigArgs {
     #[command(flatten)]
     name: NameArgs,
-    /// URL at which the other machine reaches the API (default: the virtual or advertised address)
+    /// URL at which the other machine reaches the API server (default: the virtual IP or the advertised address)
     #[arg(long, value_name = "URL", global = true, value_parser = crate::state::config::parsers::parse_server)]
     server: Option<String>,
-    /// How long it is valid. Only a new CA ends that earlier
+    /// How long the credentials are valid. Only rotating the CA revokes them earlier
     #[arg(long, default_value = "8760h", global = true, value_parser = keelson_stdx::duration::parse)]
     ttl: Duration,
     #[command(subcommand)]
@@ -28,11 +28,11 @@ pub struct KubeconfigArgs {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Print one for a user, who has the rights that RoleBindings give to that name and its groups
+    /// Print a kubeconfig for a user. The user has the permissions that RoleBindings grant to that name and its groups
     Create {
         #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
         user: String,
-        /// The user's groups; keelson:cluster-admins may do everything
+        /// Groups of the user. The group keelson:cluster-admins has all permissions
         #[arg(long, value_name = "GROUP", value_delimiter = ',')]
         groups: Vec<String>,
     },

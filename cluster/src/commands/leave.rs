@@ -16,7 +16,7 @@ pub struct LeaveArgs {
     /// How long to wait for the pods to be evicted
     #[arg(long, default_value = "5m", value_parser = duration::parse)]
     timeout: Duration,
-    /// Do not drain the node, and leave even if the cluster cannot be reached
+    /// Skip the drain, and leave even if the cluster is unreachable
     #[arg(long)]
     force: bool,
     #[command(flatten)]

@@ -15,18 +15,18 @@ const POLL: Duration = Duration::from_millis(200);
 pub struct LogsArgs {
     #[command(flatten)]
     name: NameArgs,
-    /// Go on printing what is written
+    /// Keep printing new lines as they are written
     #[arg(short, long)]
     follow: bool,
-    /// Print only this many lines from the end
+    /// Print only this many of the latest lines
     #[arg(long, visible_alias = "lines", value_name = "COUNT")]
     tail: Option<usize>,
-    /// A number is --tail, and anything else --namespace
+    /// Short for --tail if the value is a number, and for --namespace otherwise
     #[arg(short = 'n', value_name = "COUNT|NAMESPACE")]
     count_or_namespace: Option<String>,
     #[command(flatten)]
     pods: super::insight::logs::PodLogsArgs,
-    /// Print containerd's log instead
+    /// Print containerd's log instead of Keelson's
     #[arg(long)]
     containerd: bool,
 }

@@ -41,7 +41,7 @@ use std::path::PathBuf;
 #[command(
     name = "keelson",
     version,
-    about = "Kubernetes from scratch, storage first: one command, a whole cluster"
+    about = "Kubernetes in one binary: a whole cluster with one command"
 )]
 struct Cli {
     #[command(subcommand)]
@@ -50,96 +50,97 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Start a cluster on this machine, or change the settings of the running one; containers keep running
+    /// Start a cluster on this machine, or change the settings of the running one. Containers keep running
+    #[command(after_help = help::SETTINGS)]
     Up(Box<up::UpArgs>),
-    /// Stop the cluster: processes, containers, mounts, network, cgroups
+    /// Stop the cluster, and remove its containers, mounts, network and cgroups. Its data is kept
     Down(down::DownArgs),
-    /// Replace the cluster's process, which reads its files again; containers keep running
+    /// Restart the cluster's process, which reads its configuration again. Containers keep running
     Restart(NameArgs),
-    /// Create, list and delete the tokens with which machines join
+    /// Create, list and delete the tokens with which machines join the cluster
     Token(token::TokenArgs),
-    /// Make this machine a node of a cluster, with the line that `keelson token create` prints, or mend one
+    /// Join this machine to a cluster with the line that `keelson token create` prints, or repair a node
     #[command(mut_args = CommandLine::for_workers)]
     Join(join::JoinArgs),
-    /// Print every setting in force and where it came from, and check the files
+    /// Print the effective settings and where each came from, and check the configuration files
     Config(config::ConfigArgs),
-    /// Take over the datastore and keys of a cluster of k3s or kubeadm; it accepts the settings of `up`
+    /// Import the datastore and keys of a k3s or kubeadm cluster. It accepts the settings of `up`
     #[command(mut_args = CommandLine::hidden)]
     Import(import::ImportArgs),
-    /// Print a kubeconfig for another machine, or for a colleague
+    /// Print a kubeconfig for another machine or another user
     Kubeconfig(kubeconfig::KubeconfigArgs),
-    /// List the certificates, or replace the cluster's CA
+    /// List the certificates, or rotate the cluster's CA
     Certificate(rotate::Args<rotate::Certificate>),
-    /// Show the encryption of Secrets, or rotate its key
+    /// Show whether Secrets are encrypted at rest, or rotate the encryption key
     SecretsEncrypt(rotate::Args<rotate::Secrets>),
-    /// Write an archive of logs and state for support, without secrets
+    /// Write a support archive with logs and state, without secrets
     Bundle(bundle::BundleArgs),
-    /// Run the installed kubectl on this cluster
+    /// Run the installed kubectl against this cluster
     Kubectl(tools::ToolArgs),
-    /// Run the installed crictl on the cluster's containerd
+    /// Run the installed crictl against the cluster's containerd
     Crictl(tools::ToolArgs),
-    /// Run the installed ctr on the cluster's containerd
+    /// Run the installed ctr against the cluster's containerd
     Ctr(tools::ToolArgs),
-    /// Print the packages that this machine lacks, as its distribution names them
+    /// List the packages that this machine lacks, by their names in its distribution
     Packages,
-    /// Drain this machine, take it out of its cluster, and delete the cluster's data on it
+    /// Drain this node, remove it from its cluster, and delete the cluster's data on this machine
     Leave(leave::LeaveArgs),
-    /// Make this master the only one, after a majority of the masters was lost
+    /// Make this the only control-plane node, after a majority of them was lost
     Recover(recover::RecoverArgs),
-    /// Tell this machine where the masters are, after all of them got new addresses
+    /// Give this machine the new addresses of the control-plane nodes, after all of them changed
     Reconnect(reconnect::ReconnectArgs),
     /// Prepare a cluster from an earlier release for more machines
     Convert(convert::ConvertArgs),
-    /// Check that this machine serves, and name the remedy for each failure
+    /// Check the health of this machine, and show how to fix each failure
     Status(status::StatusArgs),
-    /// Print the logs of a workload, a selector or a namespace, also of pods that are gone; or Keelson's own log
+    /// Print the logs of a workload, a selector or a namespace, including deleted pods, or Keelson's own log
     Logs(Box<logs::LogsArgs>),
-    /// Change how much the running process logs, until it restarts
+    /// Change the log level of the running process until it restarts
     LogLevel {
-        /// error, warn, info, debug or trace; or by module, as in info,keelson_kubelet=debug
+        /// error, warn, info, debug or trace. Levels can also be set by module, as in info,keelson_kubelet=debug
         level: String,
         #[command(flatten)]
         name: NameArgs,
     },
-    /// Open the console in a browser, as the user of your kubeconfig; it works with any Kubernetes
+    /// Open the web console in a browser, as the user in your kubeconfig. It works with any Kubernetes cluster
     Console(console::ConsoleArgs),
 
     #[command(flatten)]
     Insight(insight::Command),
     /// Print the versions of Keelson and Kubernetes, and the commit
     Version {
-        /// Form of the answer
+        /// Output format
         #[arg(short, long, value_enum, default_value_t = Output::Text)]
         output: Output,
     },
-    /// Show why the scheduler puts a pod where it does, or nowhere
+    /// Show why the scheduler places a pod on a node, or on none
     #[command(subcommand)]
     Explain(explain::Subject),
-    /// Write the datastore, keys and settings into one encrypted file, or check such a file
+    /// Write the datastore, keys and settings to one encrypted file, or verify such a file
     Backup(backup::BackupArgs),
-    /// Make the running machine, or all, change to this program, without refusing requests
+    /// Upgrade this machine, or all machines, to this binary without refusing requests
     Upgrade(upgrade::UpgradeArgs),
-    /// Images of the cluster's own containerd
+    /// Import, list and remove images in the cluster's containerd
     Images(ImagesArgs),
     /// Print a systemd unit that runs the cluster as a service
     SystemdUnit(UnitArgs),
     /// Print a completion script for a shell
     Completions { shell: clap_complete::Shell },
-    /// Write the manual pages into a folder
+    /// Write the man pages to a directory
     Manual { folder: PathBuf },
-    /// Run the pod network alone, on a node with a stock kubelet
+    /// Run only the pod network, on a node with the upstream kubelet
     PodNetwork(pod_network::PodNetworkArgs),
-    /// Run the API server alone on an etcd, with kube-apiserver's flags
+    /// Run only the API server, against etcd, with the flags of kube-apiserver
     KubeApiserver(Box<keelson_standalone::ApiserverArgs>),
-    /// Run the controllers alone, with kube-controller-manager's flags
+    /// Run only the controllers, with the flags of kube-controller-manager
     KubeControllerManager(Box<keelson_standalone::ControllerManagerArgs>),
-    /// Run the scheduler alone, with kube-scheduler's flags
+    /// Run only the scheduler, with the flags of kube-scheduler
     KubeScheduler(Box<keelson_standalone::SchedulerArgs>),
-    /// Run the Service proxy alone, with kube-proxy's flags and configuration file
+    /// Run only the Service proxy, with the flags and configuration file of kube-proxy
     KubeProxy(Box<keelson_standalone::kube_proxy::KubeProxyArgs>),
-    /// Run the node agent alone, with the kubelet's flags and configuration file
+    /// Run only the node agent, with the flags and configuration file of the kubelet
     Kubelet(Box<keelson_standalone::kubelet::KubeletArgs>),
-    /// Run the datastore alone, with etcd's flags, or one of its tools (`keelson kvstore --help`)
+    /// Run only the datastore, with the flags of etcd, or one of its tools (see `keelson kvstore --help`)
     #[command(disable_help_flag = true)]
     Kvstore {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -160,7 +161,7 @@ pub fn datastore() -> Option<std::process::ExitCode> {
 
 #[derive(Args)]
 pub struct NameArgs {
-    /// Name of the cluster, and of its kubeconfig context
+    /// Name of the cluster and of its kubeconfig context
     #[arg(long, default_value = "keelson", global = true)]
     pub name: String,
 }
@@ -169,7 +170,7 @@ pub struct NameArgs {
 struct UnitArgs {
     #[command(flatten)]
     name: NameArgs,
-    /// The program that the unit starts (default: this one)
+    /// Binary that the unit starts (default: this binary)
     #[arg(long)]
     program: Option<PathBuf>,
 }
@@ -190,9 +191,10 @@ struct ImagesArgs {
 
 #[derive(Subcommand)]
 enum ImagesCommand {
-    /// Import an archive that `docker save` or an OCI builder wrote: plain, gzip, zstd, bzip2 or lz4; `-` is standard input
+    /// Import an archive from `docker save` or an OCI builder. It may be compressed with gzip, zstd, bzip2 or lz4. Use
+    /// `-` for standard input
     Import { file: PathBuf },
-    /// List names and sizes
+    /// List the images with their sizes
     List,
     /// Remove an image by name
     Remove { image: String },

@@ -18,19 +18,19 @@ const NODE_CHECK: Duration = Duration::from_secs(1);
 
 #[derive(Args)]
 pub struct PodNetworkArgs {
-    /// Credentials that may read Nodes, such as kube-proxy's (default: the pod's service account)
+    /// Kubeconfig file with credentials that can read Nodes, such as kube-proxy's (default: the pod's ServiceAccount)
     #[arg(long)]
     kubeconfig: Option<String>,
     /// Name of this machine's Node (default: the host name)
     #[arg(long)]
     node_name: Option<String>,
-    /// The cluster's pod ranges, in the order given to `keelson up`
+    /// The cluster's pod ranges, in the order in which `keelson up` got them
     #[arg(long, value_name = "CIDR", value_delimiter = ',', required = true)]
     cluster_cidr: Vec<IpNet>,
-    /// Use VXLAN on one subnet too; pass it if the cluster has it
+    /// Use VXLAN even between nodes on the same subnet. Pass it if the cluster has this setting
     #[arg(long)]
     vxlan: bool,
-    /// Where the container runtime reads CNI configurations
+    /// Directory from which the container runtime reads CNI configurations
     #[arg(long, default_value = "/etc/cni/net.d")]
     cni_conf_dir: PathBuf,
     /// Remove the routes, the tunnel, the rules and the CNI configuration, and exit

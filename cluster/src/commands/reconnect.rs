@@ -11,7 +11,8 @@ use std::net::IpAddr;
 pub struct ReconnectArgs {
     #[command(flatten)]
     name: NameArgs,
-    /// A master's node name and its new address; on a master all the others, on a worker any one
+    /// Name and new address of a control-plane node. On a control-plane node, list all the others. On a worker, list
+    /// any one
     #[arg(required = true, value_name = "NODE=IP", value_parser = parse)]
     masters: Vec<(String, IpAddr)>,
 }

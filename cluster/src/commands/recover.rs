@@ -9,7 +9,7 @@ use keelson_stdx::failure::Result;
 pub struct RecoverArgs {
     #[command(flatten)]
     name: crate::commands::NameArgs,
-    /// Recover; without this the command only says what it would do
+    /// Recover the cluster. Without this flag, the command only reports what it would do
     #[arg(long)]
     yes: bool,
 }

@@ -22,11 +22,12 @@ pub struct Args<C: clap::Subcommand> {
 
 #[derive(clap::Subcommand)]
 pub enum Certificate {
-    /// List this machine's certificates, and when they expire
+    /// List this machine's certificates and when they expire
     Check,
-    /// Replace the cluster's CA on all machines, which revokes every kubeconfig with a certificate
+    /// Replace the cluster's CA on all machines. This revokes every kubeconfig that has a certificate
     RotateCa {
-        /// Stop while the old CA is still trusted, to hand out new kubeconfigs; run it again without this to finish
+        /// Pause while the old CA is still trusted, so that you can hand out new kubeconfigs. Run the command again
+        /// without this flag to finish
         #[arg(long)]
         keep_old: bool,
     },
@@ -36,7 +37,7 @@ pub enum Certificate {
 pub enum Secrets {
     /// Print whether Secrets are encrypted, and with which key
     Status,
-    /// Give all masters a new key, and rewrite all Secrets with it
+    /// Give all control-plane nodes a new encryption key, and rewrite all Secrets with it
     RotateKeys,
 }
 

@@ -25,29 +25,29 @@ pub struct TokenArgs {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Print the line that joins another machine to this cluster
+    /// Create a token, and print the command that joins another machine to this cluster
     Create(CreateArgs),
     /// List the tokens, without their secrets
     List,
-    /// Delete a token; machines that joined with it stay
+    /// Delete a token. Machines that have joined with it stay in the cluster
     Delete {
-        /// The token or its id
+        /// The token, or its ID
         token: String,
     },
 }
 
 #[derive(Args)]
 struct CreateArgs {
-    /// Join further masters; whoever has this token can own the cluster
+    /// Create a token for control-plane nodes. Whoever has this token can take full control of the cluster
     #[arg(long, conflicts_with = "bootstrap_kubeconfig")]
     master: bool,
-    /// How long machines can join with it (2h with --master); 0 is for ever
+    /// How long machines can join with the token. 0 means forever. With --master, the default is 2h
     #[arg(long, default_value = "24h", default_value_if("master", "true", "2h"), value_parser = duration::parse)]
     ttl: Duration,
-    /// A note that `keelson token list` shows
+    /// Description that `keelson token list` shows
     #[arg(long, default_value = "", hide_default_value = true)]
     description: String,
-    /// Print a file for a stock kubelet's --bootstrap-kubeconfig instead
+    /// Print a kubeconfig for the upstream kubelet's --bootstrap-kubeconfig, instead of the join command
     #[arg(long)]
     bootstrap_kubeconfig: bool,
 }

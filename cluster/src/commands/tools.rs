@@ -11,10 +11,10 @@ use std::process::Command;
 #[derive(clap::Args)]
 #[command(disable_help_flag = true)]
 pub struct ToolArgs {
-    /// Name of the cluster; it must come first
+    /// Name of the cluster. This flag must come first
     #[arg(long, default_value = "keelson")]
     name: String,
-    /// The program's own arguments
+    /// Arguments to pass to the tool
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     args: Vec<OsString>,
 }

@@ -20,21 +20,22 @@ use std::time::Instant;
 pub struct UpArgs {
     #[command(flatten)]
     pub name: NameArgs,
-    /// Stay in the foreground, logging to standard error (for service managers)
+    /// Stay in the foreground and log to standard error, as service managers expect
     #[arg(long)]
     pub foreground: bool,
-    /// Start the cluster's process directly, also where systemd runs; it then does not start with the machine
+    /// Start the cluster's process directly, even if the machine runs systemd. The cluster then does not start at boot
     #[arg(long)]
     pub no_systemd: bool,
     #[command(flatten)]
     pub settings: CommandLine,
-    /// First restore a backup (a file, s3:NAME or s3:latest) on an empty or damaged machine, or a local snapshot on a master that is down
+    /// Restore before starting. On an empty or damaged machine, give a backup: a file, s3:NAME or s3:latest. On a
+    /// control-plane node that is down, you can also give a local snapshot
     #[arg(long, value_name = "FILE")]
     pub restore: Option<PathBuf>,
-    /// File whose first line is the backup's passphrase (default: ask at the terminal)
+    /// File whose first line is the backup's passphrase (default: prompt at the terminal)
     #[arg(long, value_name = "FILE", requires = "restore")]
     pub passphrase_file: Option<PathBuf>,
-    /// Log to the file alone (used by `up` on the process it leaves behind)
+    /// Log only to the file. `up` passes this to the process that it starts
     #[arg(long, hide = true)]
     pub report: bool,
 }

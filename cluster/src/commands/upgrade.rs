@@ -9,10 +9,11 @@ use keelson_stdx::failure::Result;
 pub struct UpgradeArgs {
     #[command(flatten)]
     name: NameArgs,
-    /// Only tell whether the upgrade would be allowed
+    /// Only check whether the upgrade would be allowed
     #[arg(long)]
     check: bool,
-    /// On a master: install this program on all machines, masters first, and stop at the first failure
+    /// Install this binary on all machines, control-plane nodes first, and stop at the first failure. Run it on a
+    /// control-plane node
     #[arg(long)]
     all: bool,
 }

@@ -29,11 +29,11 @@ pub use settings::{ClusterSettings, Part, comma_separated, nth, overlap};
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, PartialEq, Eq, clap::ValueEnum)]
 #[serde(rename_all = "camelCase")]
 pub enum Role {
-    /// The control plane and a node.
+    /// A control-plane node, which also runs pods
     #[default]
     #[value(alias = "server")]
     Master,
-    /// A node alone.
+    /// A node without the control plane
     #[value(alias = "agent")]
     Worker,
 }

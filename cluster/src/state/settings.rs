@@ -80,25 +80,41 @@ impl std::str::FromStr for ExtraRange {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Part {
+    /// The ingress controller, for Ingress and Gateway API resources
     #[value(alias = "traefik")]
     Ingress,
+    /// The load balancer for Services of type LoadBalancer
     #[value(alias = "servicelb")]
     LoadBalancer,
+    /// The enforcement of NetworkPolicies
     NetworkPolicy,
+    /// The Service proxy, which does kube-proxy's work
     #[value(alias = "kube-proxy")]
     Proxy,
+    /// The cluster DNS server
     #[value(alias = "coredns")]
     Dns,
+    /// The default StorageClass and its provisioner of local volumes
     LocalStorage,
+    /// The resource metrics API (metrics.k8s.io), which `kubectl top` and autoscalers use
     MetricsServer,
+    /// The RuntimeClasses that are created for additional container runtimes on the nodes
     Runtimes,
+    /// The detection of problems, for `keelson problems`
     Problems,
+    /// The history of changes, for `keelson history` and `keelson undo`
     History,
+    /// The log archive and the logs of whole workloads, for `keelson logs`
     Logs,
+    /// Search, summaries and the list of accessible namespaces
     Search,
+    /// The API server's explanations of scheduling decisions, for `keelson explain`
     Explain,
+    /// The recent CPU and memory usage of pods and nodes, for `keelson usage`
     Usage,
+    /// The metrics of kube-state-metrics
     StateMetrics,
+    /// The components' own metrics ports, and the Services that point to them
     MetricsPorts,
 }
 
@@ -299,9 +315,12 @@ impl ClusterSettings {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "camelCase")]
 pub enum PodNetwork {
+    /// Route pod traffic between nodes, without encryption
     #[default]
     Routed,
+    /// Encrypt pod traffic between nodes with WireGuard
     Wireguard,
+    /// Leave the pod network to another CNI plugin. Only a new cluster can choose this
     None,
 }
 

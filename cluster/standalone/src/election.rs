@@ -8,19 +8,19 @@ use std::time::Duration;
 
 #[derive(Args)]
 pub struct ElectionArgs {
-    /// Work only while holding the Lease
+    /// Use leader election, and work only while holding the Lease
     #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     leader_elect: bool,
-    /// How long the others wait for a leader that does not renew
+    /// How long the other candidates wait for a leader that does not renew its Lease
     #[arg(long, default_value = "15s", value_parser = duration::parse)]
     leader_elect_lease_duration: Duration,
-    /// How long a leader tries to renew before it gives up; less than the lease's duration
+    /// How long the leader tries to renew its Lease before it gives up. It must be less than the lease duration
     #[arg(long, default_value = "10s", value_parser = duration::parse)]
     leader_elect_renew_deadline: Duration,
-    /// Time between tries
+    /// Time between attempts to acquire or renew the Lease
     #[arg(long, default_value = "2s", value_parser = duration::parse)]
     leader_elect_retry_period: Duration,
-    /// Name of the Lease (default: the component's)
+    /// Name of the Lease (default: the component's name)
     #[arg(long)]
     leader_elect_resource_name: Option<String>,
     /// Namespace of the Lease

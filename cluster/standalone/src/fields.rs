@@ -185,13 +185,13 @@ impl<S: Schema> Args for Overrides<S> {
     fn augment_args(command: Command) -> Command {
         command.args(all(S::FIELDS).filter_map(|field| {
             let flag = field.flag?;
-            let default = field.default.map(|d| format!(" [default: {d}]")).unwrap_or_default();
+            let default = field.default.map(|d| format!(" (default: {d})")).unwrap_or_default();
             let arg = Arg::new(flag)
                 .long(flag)
                 .short((flag == "v").then_some('v'))
                 .value_name("VALUE")
                 .help_heading("Fields of the configuration file")
-                .help(format!("{}{default}", field.path))
+                .help(format!("Sets the field `{}`{default}", field.path))
                 .hide(field.effect != Effect::Acts)
                 .action(ArgAction::Append)
                 .value_parser(move |text: &str| field.kind.parse(text));

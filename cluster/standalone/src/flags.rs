@@ -8,10 +8,10 @@ use std::path::PathBuf;
 /// What a component's port offers.
 #[derive(clap::Args)]
 pub struct TlsArgs {
-    /// Oldest version of TLS on this port: VersionTLS12 or VersionTLS13
+    /// Minimum TLS version on this port: VersionTLS12 or VersionTLS13
     #[arg(long, value_name = "VERSION", default_value = "VersionTLS12")]
     tls_min_version: String,
-    /// Cipher suites of TLS 1.2 on this port, by their IANA names (default: all with ECDHE and AEAD)
+    /// Cipher suites for TLS 1.2 on this port, by their IANA names (default: all suites with ECDHE and AEAD)
     #[arg(long, value_name = "SUITE", value_delimiter = ',')]
     tls_cipher_suites: Vec<String>,
 }

@@ -33,39 +33,39 @@ const GATES_OFF: &str = "AllAlpha DRAConsumableCapacity DRADeviceBindingConditio
 #[derive(Args)]
 #[command(version = GIT_VERSION, args_override_self = true, allow_negative_numbers = true)]
 pub struct SchedulerArgs {
-    /// Verbosity of the log: 4 is debug, 6 is trace
+    /// Log verbosity. 4 logs debug messages, and 6 logs trace messages
     #[arg(short, long = "v", default_value_t = 0)]
     pub(super) verbosity: u8,
-    /// Form of the log
+    /// Format of the log
     #[arg(long, value_enum, default_value_t)]
     pub(super) logging_format: keelson_process::logs::Format,
-    /// A KubeSchedulerConfiguration file (`kubescheduler.config.k8s.io/v1`)
+    /// KubeSchedulerConfiguration file (`kubescheduler.config.k8s.io/v1`)
     #[arg(long, value_name = "FILE")]
     config: Option<String>,
-    /// Write the configuration in force to this file, and exit
+    /// Write the effective configuration to this file, and exit
     #[arg(long, value_name = "FILE")]
     write_config_to: Option<PathBuf>,
-    /// Kubeconfig of the API server (default: that of --config, else the pod's service account)
+    /// Kubeconfig file for the API server (default: the one in --config, or else the pod's ServiceAccount)
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<String>,
-    /// URL of the API server, in place of the kubeconfig's
+    /// URL of the API server. It overrides the one in the kubeconfig
     #[arg(long, value_name = "URL")]
     master: Option<String>,
-    /// Requests per second; 0 or less is no limit (default: as in --config, else no limit)
+    /// Maximum requests per second. 0 or less means no limit (default: as in --config, or else no limit)
     #[arg(long)]
     kube_api_qps: Option<f64>,
-    /// Requests that may be sent at once under that limit (default: as in --config, else 100)
+    /// Number of requests that may be sent at once under --kube-api-qps (default: as in --config, or else 100)
     #[arg(long)]
     kube_api_burst: Option<u32>,
-    /// An unschedulable pod is tried again after this time, even if nothing has changed
+    /// Time after which an unschedulable pod is tried again, even if nothing has changed
     #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = duration::parse)]
     pod_max_in_unschedulable_pods_duration: Duration,
-    /// Only the defaults of Kubernetes 1.35 are accepted
+    /// Feature gates. Only the defaults of Kubernetes 1.35 are accepted
     #[arg(long, value_name = "NAME=BOOL", value_delimiter = ',', value_parser = default_gate)]
     feature_gates: Vec<String>,
     #[command(flatten, next_help_heading = "Leader election")]
     election: ElectionArgs,
-    /// Port of health, /metrics and /configz; 0 serves none
+    /// Port that serves the health checks, /metrics and /configz. 0 turns it off
     #[arg(long, default_value_t = 10259, help_heading = "Serving")]
     secure_port: u16,
     #[command(flatten, next_help_heading = "Serving")]

@@ -6,8 +6,8 @@ use crate::gates::Gates;
 pub fn usage() -> String {
     "Usage:\n\n  \
      etcd [flags]\n    Runs a member.\n\n  \
-     etcd --config-file FILE\n    Runs a member by a YAML file; other flags and ETCD_* variables are not read then. Durations in the\n    \
-     file are whole nanoseconds.\n\n  \
+     etcd --config-file FILE\n    Runs a member with the settings in a YAML file. Other flags and ETCD_* variables are then ignored.\n    \
+     Durations in the file are whole nanoseconds.\n\n  \
      etcd --version\n    Prints the version.\n\n  \
      etcd -h | --help\n    Prints this help.\n"
         .to_owned()

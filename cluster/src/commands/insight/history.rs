@@ -7,27 +7,28 @@ use keelson_stdx::failure::Result;
 
 #[derive(clap::Args)]
 pub struct HistoryArgs {
-    /// KIND or KIND/NAME, such as deploy/web; the object need not exist any more
+    /// KIND or KIND/NAME, such as deploy/web. The object may have been deleted
     object: Option<String>,
-    /// Only after this: a duration such as 1h or 2d, or a time
+    /// Show only changes after this time, or within a duration such as 1h or 2d
     #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
     since: String,
-    /// Only by this user
+    /// Show only changes by this user
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     user: String,
-    /// all, or some of edits, controllers, status and events (default: edits,events, and controllers for a kind or user)
+    /// Types of change to show: all, or any of edits, controllers, status and events (default: edits and events, and
+    /// also controllers for a kind or a user)
     #[arg(long, value_name = "SORTS", default_value = "", hide_default_value = true)]
     show: String,
-    /// Print the difference that each change made
+    /// Print the diff of each change
     #[arg(long)]
     diff: bool,
-    /// Print the difference from this version of the object to the newest, or to that of --to
+    /// Print the diff from this version of the object to the newest one, or to the version in --to
     #[arg(long, value_name = "REVISION", requires = "object")]
     from: Option<u64>,
-    /// Print the difference to this version from the one before it, or from that of --from
+    /// Print the diff to this version from the previous one, or from the version in --from
     #[arg(long, value_name = "REVISION", requires = "object")]
     to: Option<u64>,
-    /// Only so many of the newest changes
+    /// Show at most this many of the newest changes
     #[arg(long, value_name = "COUNT", default_value = "500")]
     limit: std::num::NonZeroUsize,
     #[command(flatten)]

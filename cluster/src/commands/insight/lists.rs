@@ -13,10 +13,10 @@ const BARS_MAX: usize = 20;
 
 #[derive(Args)]
 pub struct SearchArgs {
-    /// What to find in names, labels and fields, whatever its case. The values of Secrets are not searched
+    /// Text to find in names, labels and fields, ignoring case. The values of Secrets are not searched
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     text: String,
-    /// Only this kind, such as deploy
+    /// Search only this kind, such as deploy
     #[arg(long, default_value = "", hide_default_value = true)]
     kind: String,
     #[command(flatten)]
@@ -25,7 +25,7 @@ pub struct SearchArgs {
 
 #[derive(Args)]
 pub struct SummaryArgs {
-    /// What to count by
+    /// Property to group the counts by
     #[arg(long, default_value = "phase", value_parser = ["phase", "node", "namespace", "owner", "kind"])]
     by: String,
     #[command(flatten)]
@@ -34,7 +34,7 @@ pub struct SummaryArgs {
 
 #[derive(Args)]
 pub struct UsageArgs {
-    /// pods, nodes, pod/NAME or node/NAME
+    /// What to show: pods, nodes, pod/NAME or node/NAME
     #[arg(default_value = "pods")]
     object: String,
     #[command(flatten)]
@@ -43,7 +43,7 @@ pub struct UsageArgs {
 
 #[derive(Args)]
 struct Selection {
-    /// Only objects with these labels
+    /// Show only objects that match this label selector
     #[arg(short = 'l', long, default_value = "", hide_default_value = true)]
     selector: String,
     #[command(flatten)]

@@ -8,21 +8,23 @@ use std::io::Write;
 
 #[derive(clap::Args)]
 pub struct PodLogsArgs {
-    /// A pod, a workload or a Service, such as deploy/web, or ns/NAME. Pods and workloads need not exist any more
+    /// A pod, a workload or a Service, such as deploy/web, or a namespace as ns/NAME. Pods and workloads may have been
+    /// deleted
     object: Option<String>,
-    /// The pods with these labels
+    /// Select the pods that match this label selector
     #[arg(short = 'l', long)]
     selector: Option<String>,
-    /// The namespace (default: that of the context). Alone, it selects all its pods
+    /// Namespace of the pods. Without an object or a selector, it selects all its pods (default: the context's
+    /// namespace)
     #[arg(long)]
     namespace: Option<String>,
-    /// Only containers of this name
+    /// Print only the logs of containers with this name
     #[arg(short, long)]
     container: Option<String>,
-    /// Only lines that match this regular expression; (?i) ignores case
+    /// Print only lines that match this regular expression. Start it with (?i) to ignore case
     #[arg(long, value_name = "REGEX", allow_hyphen_values = true)]
     grep: Option<String>,
-    /// Only lines after this: a duration such as 1h, or a time
+    /// Print only lines after this time, or within a duration such as 1h
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
     #[command(flatten)]

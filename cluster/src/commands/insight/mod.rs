@@ -12,19 +12,19 @@ use session::ScopeArgs;
 
 #[derive(clap::Subcommand)]
 pub enum Command {
-    /// Show what is broken now, worst first, with its cause and the next step
+    /// Show what is broken now, worst first, with the cause and the next step
     Problems(ScopeArgs),
-    /// Show who changed what and when, or the difference between two versions
+    /// Show who changed what and when, or the diff between two versions
     History(history::HistoryArgs),
-    /// Put an earlier version of an object back, after showing the difference
+    /// Restore an earlier version of an object, after showing the diff
     Undo(undo::UndoArgs),
-    /// Find a text in objects of all kinds
+    /// Search objects of all kinds for a text
     Search(lists::SearchArgs),
     /// Count pods by phase, node, namespace or owner, or objects by kind
     Summary(lists::SummaryArgs),
-    /// List the namespaces that you may see
+    /// List the namespaces that you have access to
     Namespaces(session::ConnectionArgs),
-    /// Show CPU and memory of pods or nodes over the last hour
+    /// Show the CPU and memory usage of pods or nodes over the last hour
     Usage(lists::UsageArgs),
 }
 

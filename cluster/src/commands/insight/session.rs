@@ -13,7 +13,7 @@ use std::path::PathBuf;
 
 #[derive(Args)]
 pub struct ConnectionArgs {
-    /// Form of the answer
+    /// Output format
     #[arg(short, long, value_enum, default_value_t = Output::Text)]
     output: Output,
     #[command(flatten)]
@@ -22,17 +22,17 @@ pub struct ConnectionArgs {
 
 #[derive(Args)]
 pub struct KubeconfigArgs {
-    /// Kubeconfig of the cluster (default: $KUBECONFIG, else ~/.kube/config)
+    /// Kubeconfig file of the cluster (default: $KUBECONFIG, or else ~/.kube/config)
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
-    /// Context in the kubeconfig (default: the current one)
+    /// Kubeconfig context to use (default: the current context)
     #[arg(long)]
     context: Option<String>,
 }
 
 #[derive(Args)]
 pub struct ClusterArgs {
-    /// Namespace of the object (default: that of the context)
+    /// Namespace of the object (default: the context's namespace)
     #[arg(short, long, value_parser = object_name)]
     namespace: Option<String>,
     #[command(flatten)]
@@ -41,10 +41,10 @@ pub struct ClusterArgs {
 
 #[derive(Args)]
 pub struct ScopeArgs {
-    /// Only this namespace (default: all that you may see; for a named object, that of the context)
+    /// Show only this namespace (default: all that you have access to, or the context's namespace for a named object)
     #[arg(short, long, value_parser = object_name)]
     namespace: Option<String>,
-    /// All namespaces that you may see, also for a named object
+    /// Show all namespaces that you have access to, even for a named object
     #[arg(short = 'A', long, conflicts_with = "namespace")]
     all_namespaces: bool,
     #[command(flatten)]

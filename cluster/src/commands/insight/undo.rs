@@ -17,15 +17,15 @@ const ROLLOUT_REVISION: &str = "deployment.kubernetes.io/revision";
 
 #[derive(clap::Args)]
 pub struct UndoArgs {
-    /// KIND/NAME, such as deploy/web; a deleted object is created again
+    /// KIND/NAME, such as deploy/web. A deleted object is created again
     object: String,
-    /// The version to put back, from `keelson history` (default: the one before the last edit or deletion)
+    /// Version to restore, as `keelson history` lists it (default: the version before the last edit or deletion)
     #[arg(long, value_name = "REVISION", alias = "to-revision")]
     to: Option<u64>,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
-    /// Only show the difference
+    /// Show the diff without changing anything
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]

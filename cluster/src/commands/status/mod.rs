@@ -22,10 +22,10 @@ const NODES_SHOWN_MAX: usize = 20;
 pub struct StatusArgs {
     #[command(flatten)]
     name: NameArgs,
-    /// Form of the answer
+    /// Output format
     #[arg(short, long, value_enum, default_value_t = Output::Text)]
     output: Output,
-    /// Exit with 1 on a warning too, such as a lost master or node, or little room
+    /// Exit with status 1 on a warning too, such as a lost control-plane node or worker, or low space
     #[arg(long)]
     strict: bool,
 }

@@ -65,7 +65,7 @@ impl Args for CommandLine {
             .num_args(0..=1)
             .value_parser(|text: &str| std::path::absolute(text))
             .help(
-                "File of settings, with its drop-ins in FILE.d; flags override it (default: /etc/keelson/config.yaml)",
+                "Configuration file. Drop-in files in FILE.d override it, and flags override both (default: /etc/keelson/config.yaml)",
             );
         let of_k3s = k3s::all().map(|(name, verdict)| {
             let flag = Arg::new(name).long(name).help(verdict.describe());

@@ -152,7 +152,7 @@ impl Verdict {
     pub fn describe(self) -> String {
         match self {
             Disables(part) => format!("Adds `{part}` to `disable`"),
-            FileOf(key) => format!("A file with the value of `{key}`"),
+            FileOf(key) => format!("File that holds the value of `{key}`"),
             Sets(rows) => Vec::from_iter(
                 rows.iter()
                     .map(|[given, key, value]| format!("`{given}` sets `{key}: {value}`")),

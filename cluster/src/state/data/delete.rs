@@ -49,7 +49,7 @@ pub struct Asked(());
 /// The flag of `keelson down`.
 #[derive(clap::Args)]
 pub struct PurgeFlag {
-    /// Forget the cluster too: its data, volumes, images, keys and kubeconfig context
+    /// Also delete the cluster: its data, volumes, images, keys and kubeconfig context
     #[arg(long)]
     purge: bool,
 }
@@ -64,7 +64,7 @@ impl PurgeFlag {
 /// The flag of `keelson leave`. That command asks for everything but the volumes.
 #[derive(clap::Args)]
 pub struct VolumesFlag {
-    /// Delete this machine's local volumes with their data
+    /// Delete this machine's local volumes and their data
     #[arg(long)]
     delete_volumes: bool,
 }

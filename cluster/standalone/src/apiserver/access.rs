@@ -9,56 +9,58 @@ use std::path::PathBuf;
 
 #[derive(Args)]
 pub struct AccessArgs {
-    /// CA of clients' certificates: common name is the user, organizations are groups
+    /// CA file that verifies client certificates. A certificate's common name is the user, and its organizations are
+    /// the groups
     #[arg(long)]
     pub client_ca_file: PathBuf,
-    /// File with a line `token,user,uid,"group1,group2"` for each token
+    /// File of static tokens, with one line `token,user,uid,"group1,group2"` for each
     #[arg(long)]
     pub token_auth_file: Option<PathBuf>,
-    /// Whether requests without credentials are those of system:anonymous (default: true)
+    /// Treat requests without credentials as coming from system:anonymous (default: true)
     #[arg(long, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     anonymous_auth: Option<bool>,
     #[command(flatten)]
     identity: super::identity::IdentityArgs,
-    /// Take Secrets of the type bootstrap.kubernetes.io/token in kube-system as credentials
+    /// Accept bootstrap tokens: Secrets of type bootstrap.kubernetes.io/token in kube-system
     #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     enable_bootstrap_token_auth: bool,
-    /// Modes of authorization, asked in this order until one decides: Node, RBAC, Webhook, AlwaysAllow, AlwaysDeny
+    /// Authorizers to check in order until one decides: Node, RBAC, Webhook, AlwaysAllow or AlwaysDeny
     #[arg(long, value_delimiter = ',', default_value = "Node,RBAC")]
     authorization_mode: Vec<String>,
-    /// CA of the certificates of proxies that name users in headers
+    /// CA file that verifies authenticating proxies, which name the user in request headers
     #[arg(long)]
     requestheader_client_ca_file: Option<PathBuf>,
-    /// Common names of those certificates (default: any)
+    /// Common names that an authenticating proxy's certificate may have (default: any)
     #[arg(long, value_delimiter = ',')]
     requestheader_allowed_names: Vec<String>,
-    /// Headers with the user's name
+    /// Request headers that hold the user name
     #[arg(long, value_delimiter = ',')]
     requestheader_username_headers: Vec<String>,
-    /// Headers with the user's uid
+    /// Request headers that hold the user's UID
     #[arg(long, value_delimiter = ',')]
     requestheader_uid_headers: Vec<String>,
-    /// Headers with the user's groups
+    /// Request headers that hold the user's groups
     #[arg(long, value_delimiter = ',')]
     requestheader_group_headers: Vec<String>,
-    /// Beginnings of headers with more about the user
+    /// Prefixes of the request headers that hold extra information about the user
     #[arg(long, value_delimiter = ',')]
     requestheader_extra_headers_prefix: Vec<String>,
-    /// Issuer of ServiceAccount tokens; may be repeated: the first signs, the tokens of all are good
+    /// Issuer of ServiceAccount tokens. If it is repeated, the first issues new tokens, and the tokens of all are
+    /// accepted
     #[arg(long, required = true)]
     pub service_account_issuer: Vec<String>,
-    /// What tokens are for that do not say (default: the issuers)
+    /// Audiences of tokens that do not name their own (default: the issuers)
     #[arg(long, value_delimiter = ',')]
     api_audiences: Vec<String>,
-    /// Whether the token that pods have by default lives for a year, with a warning after the hour
+    /// Make the default token of a pod valid for a year. Using it after the first hour causes a warning
     #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     service_account_extend_token_expiration: bool,
     #[command(flatten)]
     admission: super::admission::AdmissionArgs,
-    /// How long pods stay on a node that is not ready, unless they say otherwise
+    /// Seconds that a pod stays on a node that is not ready, unless the pod has its own toleration
     #[arg(long, default_value_t = 300)]
     default_not_ready_toleration_seconds: i64,
-    /// How long pods stay on a node that is not reachable, unless they say otherwise
+    /// Seconds that a pod stays on an unreachable node, unless the pod has its own toleration
     #[arg(long, default_value_t = 300)]
     default_unreachable_toleration_seconds: i64,
 }

@@ -27,19 +27,20 @@ const BETA_API: &str = "admissionregistration.k8s.io/v1beta1";
 
 #[derive(Args)]
 pub struct AdmissionArgs {
-    /// Admission plugins that run in addition to the default ones, which include NodeRestriction
+    /// Admission plugins to enable in addition to the default ones, which include NodeRestriction
     #[arg(long, value_delimiter = ',')]
     enable_admission_plugins: Vec<String>,
-    /// Admission plugins that do not run
+    /// Admission plugins to disable
     #[arg(long, value_delimiter = ',')]
     disable_admission_plugins: Vec<String>,
-    /// File with an AdmissionConfiguration
+    /// AdmissionConfiguration file
     #[arg(long)]
     admission_control_config_file: Option<PathBuf>,
-    /// Features as NAME=true|false. Only MutatingAdmissionPolicy can be switched
+    /// Feature gates, as NAME=true|false. Only MutatingAdmissionPolicy can be changed
     #[arg(long, value_delimiter = ',')]
     feature_gates: Vec<String>,
-    /// APIs as GROUP/VERSION=true|false. Only admissionregistration.k8s.io/v1beta1 can be switched
+    /// API versions to enable or disable, as GROUP/VERSION=true|false. Only admissionregistration.k8s.io/v1beta1 can be
+    /// changed
     #[arg(long, value_delimiter = ',')]
     runtime_config: Vec<String>,
 }

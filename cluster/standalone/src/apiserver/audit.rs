@@ -15,53 +15,55 @@ macro_rules! delivery_args {
     ($name:ident, $prefix:literal, mode: $mode:literal, batch: $size:literal, $wait:literal, throttle: $on:literal) => {
         #[derive(Args)]
         struct $name {
-            /// Whether requests wait for their events; with blocking-strict they fail if the first cannot be written
+            /// Whether a request waits until its audit events are written. With blocking-strict, it fails if its first
+            /// event cannot be written
             #[arg(id = concat!($prefix, "mode"), long = concat!($prefix, "mode"))]
             #[arg(value_name = "MODE", default_value = $mode)]
             #[arg(value_parser = ["batch", "blocking", "blocking-strict"])]
             mode: String,
-            /// Events that the mode batch buffers; more are lost
+            /// Number of events to buffer in batch mode. Further events are dropped
             #[arg(id = concat!($prefix, "batch-buffer-size"), long = concat!($prefix, "batch-buffer-size"))]
             #[arg(value_name = "EVENTS", default_value = "10000")]
             buffer: usize,
-            /// Events in a full batch
+            /// Maximum number of events in a batch
             #[arg(id = concat!($prefix, "batch-max-size"), long = concat!($prefix, "batch-max-size"))]
             #[arg(value_name = "EVENTS", default_value = $size)]
             size: usize,
-            /// How long a batch waits to become full
+            /// How long to wait for a batch to fill before it is written
             #[arg(id = concat!($prefix, "batch-max-wait"), long = concat!($prefix, "batch-max-wait"))]
             #[arg(value_name = "DURATION", default_value = $wait)]
             #[arg(value_parser = duration::parse)]
             wait: Duration,
-            /// Whether the rate of batches is limited
+            /// Limit the rate of batches
             #[arg(id = concat!($prefix, "batch-throttle-enable"), long = concat!($prefix, "batch-throttle-enable"))]
             #[arg(value_name = "BOOL", default_value = $on)]
             #[arg(default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
             throttles: bool,
-            /// Batches a second on average
+            /// Maximum average number of batches per second
             #[arg(id = concat!($prefix, "batch-throttle-qps"), long = concat!($prefix, "batch-throttle-qps"))]
             #[arg(value_name = "RATE", default_value = "10")]
             qps: f64,
-            /// Batches at once after a pause
+            /// Maximum number of batches sent at once after a pause
             #[arg(id = concat!($prefix, "batch-throttle-burst"), long = concat!($prefix, "batch-throttle-burst"))]
             #[arg(value_name = "BATCHES", default_value = "15")]
             burst: u32,
-            /// Whether the sizes of events and batches are limited
+            /// Limit the size of events and batches
             #[arg(id = concat!($prefix, "truncate-enabled"), long = concat!($prefix, "truncate-enabled"))]
             #[arg(value_name = "BOOL", default_value = "false")]
             #[arg(default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
             truncates: bool,
-            /// A larger event loses its bodies, and is dropped if it is still too large
+            /// Maximum size of an event. A larger event loses its request and response bodies, and is dropped if it is
+            /// still too large
             #[arg(id = concat!($prefix, "truncate-max-event-size"), long = concat!($prefix, "truncate-max-event-size"))]
             #[arg(value_name = "BYTES")]
             #[arg(default_value = "102400")]
             event_bytes: usize,
-            /// A larger batch is split
+            /// Maximum size of a batch. A larger batch is split
             #[arg(id = concat!($prefix, "truncate-max-batch-size"), long = concat!($prefix, "truncate-max-batch-size"))]
             #[arg(value_name = "BYTES")]
             #[arg(default_value = "10485760")]
             batch_bytes: usize,
-            /// API version of the events
+            /// API version of the audit events
             #[arg(id = concat!($prefix, "version"), long = concat!($prefix, "version"))]
             #[arg(value_name = "VERSION", value_parser = [API_VERSION])]
             _version: Option<String>,
@@ -125,33 +127,33 @@ fn truncation(event_bytes_max: usize, batch_bytes_max: usize) -> Result<Truncati
 
 #[derive(Args)]
 pub struct AuditArgs {
-    /// File with the audit Policy; without it nothing is audited
+    /// Audit Policy file. Without it, nothing is audited
     #[arg(long)]
     audit_policy_file: Option<PathBuf>,
-    /// File that audit events are written to; - is standard output
+    /// File to write audit events to, or - for standard output
     #[arg(long)]
     audit_log_path: Option<PathBuf>,
     /// Format of the audit log
     #[arg(long, default_value = "json", value_parser = ["json", "legacy"])]
     audit_log_format: String,
-    /// Megabytes at which the audit log is rotated; 0 is 100
+    /// Size in megabytes at which the audit log is rotated. 0 means 100
     #[arg(long, default_value_t = 0)]
     audit_log_maxsize: u32,
-    /// Rotated audit logs that are kept; 0 is all
+    /// Number of rotated audit logs to keep. 0 keeps all
     #[arg(long, default_value_t = 0)]
     audit_log_maxbackup: usize,
-    /// Days for which rotated audit logs are kept; 0 is no limit
+    /// Number of days to keep rotated audit logs. 0 means no limit
     #[arg(long, default_value_t = 0)]
     audit_log_maxage: u32,
-    /// Whether rotated audit logs are compressed with gzip
+    /// Compress rotated audit logs with gzip
     #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     audit_log_compress: bool,
     #[command(flatten)]
     log: LogDelivery,
-    /// Kubeconfig of the server that audit events are sent to
+    /// Kubeconfig file of the webhook that receives audit events
     #[arg(long)]
     audit_webhook_config_file: Option<PathBuf>,
-    /// Wait before the first retry of a failed call
+    /// How long to wait before the first retry of a failed request
     #[arg(long, alias = "audit-webhook-batch-initial-backoff", default_value = "10s", value_parser = duration::parse)]
     audit_webhook_initial_backoff: Duration,
     #[command(flatten)]

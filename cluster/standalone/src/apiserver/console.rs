@@ -6,13 +6,14 @@ use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct ConsoleArgs {
-    /// Serve the console at /console/ (not a flag of upstream's, nor are the next two)
+    /// Serve the console at /console/. Only Keelson has this flag
     #[arg(long)]
     console: bool,
-    /// The OpenID provider at which its users sign in, if there are several
+    /// OpenID Connect provider at which users of the console sign in, if there are several. Only Keelson has this flag
     #[arg(long, value_name = "URL")]
     console_oidc_issuer: Option<String>,
-    /// File with the secret of its OpenID client, unless that is a public one
+    /// File with the secret of the console's OpenID Connect client. A public client needs none. Only Keelson has this
+    /// flag
     #[arg(long, value_name = "FILE")]
     console_oidc_client_secret_file: Option<PathBuf>,
 }

@@ -11,42 +11,42 @@ const REVIEW_VERSIONS: [&str; 2] = ["v1", "v1beta1"];
 
 #[derive(Args)]
 pub struct IdentityArgs {
-    /// AuthenticationConfiguration with JWT issuers; changes apply without a restart
+    /// AuthenticationConfiguration file with JWT issuers. Changes take effect without a restart
     #[arg(long, conflicts_with = "OidcArgs")]
     authentication_config: Option<PathBuf>,
     #[command(flatten)]
     oidc: OidcArgs,
-    /// Kubeconfig of a webhook that reviews bearer tokens
+    /// Kubeconfig file of a webhook that authenticates bearer tokens
     #[arg(long)]
     authentication_token_webhook_config_file: Option<PathBuf>,
-    /// Version of its TokenReviews
+    /// API version of the TokenReviews that are sent to the webhook
     #[arg(long, default_value = "v1beta1", value_parser = REVIEW_VERSIONS)]
     authentication_token_webhook_version: String,
-    /// How long its answers are cached
+    /// How long to cache the responses of the token webhook
     #[arg(long, default_value = "2m", value_parser = duration::parse)]
     authentication_token_webhook_cache_ttl: Duration,
-    /// AuthorizationConfiguration with the chain of authorizers; changes apply without a restart
+    /// AuthorizationConfiguration file with the chain of authorizers. Changes take effect without a restart
     #[arg(long, conflicts_with_all = ["authorization_mode", "AuthorizationWebhookArgs"])]
     authorization_config: Option<PathBuf>,
     #[command(flatten)]
     webhook: AuthorizationWebhookArgs,
-    /// Where the discovery document says that the keys of ServiceAccount tokens are (default: below the issuer)
+    /// URL of the keys of ServiceAccount tokens, as the discovery document gives it (default: below the issuer's URL)
     #[arg(long)]
     service_account_jwks_uri: Option<String>,
 }
 
 #[derive(Args)]
 struct AuthorizationWebhookArgs {
-    /// Kubeconfig of the webhook of --authorization-mode=Webhook
+    /// Kubeconfig file of the webhook for --authorization-mode=Webhook
     #[arg(long)]
     authorization_webhook_config_file: Option<PathBuf>,
-    /// Version of its SubjectAccessReviews
+    /// API version of the SubjectAccessReviews that are sent to the webhook
     #[arg(long, default_value = "v1beta1", value_parser = REVIEW_VERSIONS)]
     authorization_webhook_version: String,
-    /// How long its positive answers are cached
+    /// How long to cache the webhook's responses that allow a request
     #[arg(long, default_value = "5m", value_parser = duration::parse)]
     authorization_webhook_cache_authorized_ttl: Duration,
-    /// How long its negative answers are cached
+    /// How long to cache the webhook's responses that do not allow a request
     #[arg(long, default_value = "30s", value_parser = duration::parse)]
     authorization_webhook_cache_unauthorized_ttl: Duration,
 }
@@ -57,28 +57,28 @@ struct OidcArgs {
     /// URL of an OpenID Connect provider
     #[arg(long)]
     oidc_issuer_url: Option<String>,
-    /// The audience that its tokens must name
+    /// Client ID that an OpenID Connect token must have as its audience
     #[arg(long)]
     oidc_client_id: Option<String>,
-    /// CA of its certificate (default: the system's)
+    /// CA file that verifies the provider's certificate (default: the system's CAs)
     #[arg(long)]
     oidc_ca_file: Option<PathBuf>,
-    /// Claim with the user's name
+    /// Claim that holds the user name
     #[arg(long, default_value = "sub")]
     oidc_username_claim: String,
-    /// Prefix of user names; `-` is none (default: the issuer and `#`, unless the claim is `email`)
+    /// Prefix to add to user names, or `-` for none (default: the issuer and `#`, unless the claim is `email`)
     #[arg(long)]
     oidc_username_prefix: Option<String>,
-    /// Claim with the user's groups
+    /// Claim that holds the user's groups
     #[arg(long)]
     oidc_groups_claim: Option<String>,
-    /// Prefix of groups
+    /// Prefix to add to group names
     #[arg(long)]
     oidc_groups_prefix: Option<String>,
-    /// Accepted signature algorithms
+    /// Signature algorithms to accept
     #[arg(long, value_delimiter = ',', default_value = "RS256", value_parser = ALGORITHMS)]
     oidc_signing_algs: Vec<String>,
-    /// CLAIM=VALUE that every token must have; may be repeated
+    /// Claim that every token must have, as CLAIM=VALUE. It can be repeated
     #[arg(long, value_parser = required_claim)]
     oidc_required_claim: Vec<(String, String)>,
 }

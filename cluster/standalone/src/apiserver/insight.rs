@@ -15,22 +15,23 @@ const HISTORY_BYTES: std::ops::RangeInclusive<usize> = 1 << 20..=1 << 30;
 
 #[derive(Args)]
 pub struct InsightArgs {
-    /// TracingConfiguration: where spans are sent, and how many requests are sampled
+    /// TracingConfiguration file, which says where spans are sent and how many requests are sampled
     #[arg(long)]
     tracing_config_file: Option<PathBuf>,
-    /// Parts of insight.keelson.io to serve (not a flag of upstream's, nor are the next four)
+    /// Parts of the API group insight.keelson.io to serve. Only Keelson has this flag
     #[arg(long, value_name = "PART", value_delimiter = ',', value_parser = Part::ALL.map(|(name, _)| name))]
     insight: Vec<String>,
-    /// Room of the history in the datastore
+    /// Space in the datastore for the history of changes. Only Keelson has this flag
     #[arg(long, value_name = "SIZE", default_value = "64Mi", value_parser = history_bytes)]
     history_size: usize,
-    /// Base URL of an Alertmanager that gets the problems; may be repeated
+    /// Base URL of an Alertmanager to send problems to. It can be repeated. Only Keelson has this flag
     #[arg(long, value_name = "URL", value_parser = url)]
     problems_alertmanager: Vec<String>,
-    /// URL that gets new and resolved problems, as from Alertmanager's webhook; may be repeated
+    /// URL to send new and resolved problems to, in the format of Alertmanager's webhook. It can be repeated. Only
+    /// Keelson has this flag
     #[arg(long, value_name = "URL", value_parser = url)]
     problems_webhook: Vec<String>,
-    /// Time between two looks for problems to send
+    /// Time between checks for problems to send. Only Keelson has this flag
     #[arg(long, default_value = "15s", value_parser = keelson_stdx::duration::parse)]
     problems_interval: Duration,
 }

@@ -30,115 +30,117 @@ const MASTER_LEASE_TTL: Duration = Duration::from_secs(15);
 
 #[derive(Args)]
 pub struct ApiserverArgs {
-    /// URLs of the members of the etcd, with commas between
+    /// Comma-separated URLs of the etcd members
     #[arg(long, value_delimiter = ',', required_unless_present = "data_dir")]
     etcd_servers: Vec<String>,
-    /// Folder of a datastore in this process, which takes the place of an etcd (not a flag of upstream's)
+    /// Run a datastore in this process instead of using etcd, with its data in this directory. Only Keelson has this
+    /// flag
     #[arg(long, conflicts_with = "etcd_servers")]
     data_dir: Option<PathBuf>,
-    /// CA of the etcd's certificates
+    /// CA file that verifies etcd's certificates
     #[arg(long)]
     etcd_cafile: Option<PathBuf>,
-    /// Certificate shown to the etcd
+    /// Client certificate file for etcd
     #[arg(long, requires = "etcd_keyfile")]
     etcd_certfile: Option<PathBuf>,
-    /// Key of that certificate
+    /// Private key file for --etcd-certfile
     #[arg(long, requires = "etcd_certfile")]
     etcd_keyfile: Option<PathBuf>,
-    /// Prefix of all keys in the etcd; clusters with different prefixes can share one etcd
+    /// Prefix of all keys in etcd. Clusters with different prefixes can share one etcd
     #[arg(long, default_value = "/registry")]
     etcd_prefix: String,
-    /// Time between two compactions of the etcd; 0 leaves them to others
+    /// Time between compactions of etcd. With 0, this server does not compact
     #[arg(long, default_value = "5m", value_parser = duration::parse)]
     etcd_compaction_interval: Duration,
-    /// EncryptionConfiguration: which resources are encrypted in the etcd, and with which keys
+    /// EncryptionConfiguration file, which says which resources are encrypted at rest, and with which keys
     #[arg(long)]
     encryption_provider_config: Option<PathBuf>,
-    /// Whether changes of that file apply without a restart
+    /// Reload --encryption-provider-config when it changes, without a restart
     #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set, requires_if("true", "encryption_provider_config"))]
     encryption_provider_config_automatic_reload: bool,
-    /// Address to listen on
+    /// IP address to listen on
     #[arg(long, default_value = "0.0.0.0")]
     bind_address: IpAddr,
     /// Port to listen on
     #[arg(long, default_value_t = 6443)]
     secure_port: u16,
-    /// Address that clients are told (default: that of --bind-address, or the machine's if that is none for others)
+    /// IP address to advertise to clients (default: --bind-address, or the machine's address if others cannot reach
+    /// that one)
     #[arg(long)]
     advertise_address: Option<IpAddr>,
-    /// Certificate of this server (default: one that it makes and renews in --cert-dir)
+    /// Serving certificate file (default: a certificate that the server creates and renews in --cert-dir)
     #[arg(long, requires = "tls_private_key_file")]
     tls_cert_file: Option<PathBuf>,
-    /// Key of that certificate
+    /// Private key file for --tls-cert-file
     #[arg(long, requires = "tls_cert_file")]
     tls_private_key_file: Option<PathBuf>,
     #[command(flatten)]
     tls: flags::TlsArgs,
-    /// Folder of `apiserver.crt` and `apiserver.key`, where no certificate is given
+    /// Directory of `apiserver.crt` and `apiserver.key`, which are used if no certificate is given
     #[arg(long, default_value = "/var/run/kubernetes")]
     cert_dir: PathBuf,
     #[command(flatten)]
     access: access::AccessArgs,
-    /// Private key that signs ServiceAccount tokens
+    /// Private key file that signs ServiceAccount tokens
     #[arg(long)]
     service_account_signing_key_file: PathBuf,
-    /// Keys that verify ServiceAccount tokens; may be repeated
+    /// File with keys that verify ServiceAccount tokens. It can be repeated
     #[arg(long)]
     service_account_key_file: Vec<PathBuf>,
-    /// Range of Services' addresses; for dual stack one of each IP family, with a comma between
+    /// IP range for the cluster IPs of Services. For dual-stack, give one range of each IP family, separated by a comma
     #[arg(long, default_value = "10.0.0.0/24", value_parser = ranges::parse)]
     service_cluster_ip_range: ranges::ServiceRanges,
-    /// How the endpoints of Service kubernetes are kept: by a lease of each server, or not at all
+    /// How the endpoints of the Service kubernetes are maintained: by a lease for each API server, or not at all
     #[arg(long, default_value = "lease", value_parser = ["lease", "none"])]
     endpoint_reconciler_type: String,
-    /// Range of Services' node ports
+    /// Port range for Services of type NodePort
     #[arg(long, default_value = "30000-32767", value_parser = flags::port_range)]
     service_node_port_range: (u16, u16),
-    /// Certificate shown to kubelets
+    /// Client certificate file for connections to kubelets
     #[arg(long, requires = "kubelet_client_key")]
     kubelet_client_certificate: Option<PathBuf>,
-    /// Key of that certificate
+    /// Private key file for --kubelet-client-certificate
     #[arg(long, requires = "kubelet_client_certificate")]
     kubelet_client_key: Option<PathBuf>,
-    /// CA of kubelets' certificates (default: they are not verified)
+    /// CA file that verifies the kubelets' certificates (default: they are not verified)
     #[arg(long)]
     kubelet_certificate_authority: Option<PathBuf>,
-    /// Which of a node's addresses is called, the best first
+    /// Types of node address to use for connections to kubelets, in order of preference
     #[arg(long, value_delimiter = ',', value_parser = ["Hostname", "InternalDNS", "InternalIP", "ExternalDNS", "ExternalIP"])]
     kubelet_preferred_address_types: Vec<String>,
-    /// Certificate shown to the servers of APIServices, which take this server's word for who is asking
+    /// Client certificate file for extension API servers, which then trust this server to identify the user
     #[arg(long, requires = "proxy_client_key_file")]
     proxy_client_cert_file: Option<PathBuf>,
-    /// Key of that certificate
+    /// Private key file for --proxy-client-cert-file
     #[arg(long, requires = "proxy_client_cert_file")]
     proxy_client_key_file: Option<PathBuf>,
-    /// Whether those servers are called at endpoints of their Services and not at cluster IPs
+    /// Connect to extension API servers at the endpoints of their Services instead of at the cluster IPs
     #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     enable_aggregator_routing: bool,
-    /// Whether a redirect by such a server is an error and not the client's answer
+    /// Treat a redirect from an extension API server as an error, instead of passing it to the client
     #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     aggregator_reject_forwarding_redirect: bool,
-    /// Requests that read, under way at once; 0 is no limit
+    /// Maximum number of read requests in flight. 0 means no limit
     #[arg(long, default_value_t = 400)]
     max_requests_inflight: usize,
-    /// Requests that write, under way at once; 0 is no limit
+    /// Maximum number of mutating requests in flight. 0 means no limit
     #[arg(long, default_value_t = 200)]
     max_mutating_requests_inflight: usize,
-    /// Whether requests queue by FlowSchemas for the sum of those two limits
+    /// Use API Priority and Fairness: requests queue by FlowSchema, and share the sum of the two in-flight limits
     #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     enable_priority_and_fairness: bool,
     #[command(flatten)]
     audit: audit::AuditArgs,
-    /// Deadline of requests that do not stream
+    /// Timeout of requests that do not stream
     #[arg(long, default_value = "1m", value_parser = duration::parse)]
     request_timeout: Duration,
-    /// How long Events are kept
+    /// How long to keep Events
     #[arg(long, default_value = "1h", value_parser = duration::parse)]
     event_ttl: Duration,
-    /// How much is logged: 4 and more is for debugging
+    /// Log verbosity. 4 and higher logs debug messages
     #[arg(short, long = "v", default_value_t = 0, action = ArgAction::Set)]
     v: u8,
-    /// Form of the log
+    /// Format of the log
     #[arg(long, value_enum, default_value_t)]
     pub(super) logging_format: keelson_process::logs::Format,
     #[command(flatten)]

@@ -8,19 +8,19 @@ use std::time::Duration;
 
 #[derive(Args)]
 pub struct AutoscalerArgs {
-    /// Time between two evaluations of an autoscaler
+    /// Time between evaluations of a HorizontalPodAutoscaler
     #[arg(long = "horizontal-pod-autoscaler-sync-period", default_value = "15s", value_parser = duration::parse)]
     sync_period: Duration,
-    /// Deviation of a metric from its target that causes no change
+    /// How far a metric may differ from its target without causing scaling
     #[arg(long = "horizontal-pod-autoscaler-tolerance", default_value_t = 0.1)]
     tolerance: f64,
     /// How long a higher recommendation prevents scaling down
     #[arg(long = "horizontal-pod-autoscaler-downscale-stabilization", default_value = "5m", value_parser = duration::parse)]
     downscale_stabilization: Duration,
-    /// Time after a pod's start in which only CPU usage measured while it was ready counts
+    /// Period after a pod's start in which its CPU usage counts only if it was measured while the pod was ready
     #[arg(long = "horizontal-pod-autoscaler-cpu-initialization-period", default_value = "5m", value_parser = duration::parse)]
     cpu_initialization_period: Duration,
-    /// A pod that has been unready since this soon after its start counts as never ready
+    /// Period after a pod's start. A pod that has been unready since then counts as never having been ready
     #[arg(long = "horizontal-pod-autoscaler-initial-readiness-delay", default_value = "30s", value_parser = duration::parse)]
     initial_readiness_delay: Duration,
 }

@@ -14,19 +14,19 @@ use std::sync::Arc;
 
 #[derive(Args)]
 pub struct ConnectionArgs {
-    /// Kubeconfig of the API server and of the manager's identity (default: the pod's service account)
+    /// Kubeconfig file with the API server and the manager's credentials (default: the pod's ServiceAccount)
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<String>,
-    /// URL of the API server, in place of the kubeconfig's
+    /// URL of the API server. It overrides the one in the kubeconfig
     #[arg(long, value_name = "URL")]
     master: Option<String>,
-    /// Run each controller as a ServiceAccount of its own
+    /// Run each controller under its own ServiceAccount
     #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     use_service_account_credentials: bool,
-    /// Requests per second of each controller; 0 or less is no limit
+    /// Maximum requests per second for each controller. 0 or less means no limit
     #[arg(long, default_value_t = 0.0)]
     kube_api_qps: f64,
-    /// Requests that a controller may send at once under that limit
+    /// Number of requests that a controller may send at once under --kube-api-qps
     #[arg(long, default_value_t = 30)]
     kube_api_burst: u32,
 }

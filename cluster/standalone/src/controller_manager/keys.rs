@@ -9,43 +9,43 @@ use std::time::Duration;
 
 #[derive(Args)]
 pub struct Keys {
-    /// Key that signs the tokens in service account Secrets
+    /// Private key file that signs the tokens in ServiceAccount Secrets
     #[arg(long, value_name = "FILE")]
     service_account_private_key_file: Option<String>,
     /// How long an auto-generated token may go unused before it is invalidated
     #[arg(long, default_value = "8760h", value_parser = duration::parse)]
     legacy_service_account_token_clean_up_period: Duration,
-    /// Longest lifetime of an issued certificate
+    /// Maximum lifetime of an issued certificate
     #[arg(long, default_value = "8760h", value_parser = duration::parse)]
     cluster_signing_duration: Duration,
-    /// CA certificate of all four signers
+    /// CA certificate file for all four signers
     #[arg(long, value_name = "FILE")]
     cluster_signing_cert_file: Option<String>,
-    /// Its key
+    /// Private key file for --cluster-signing-cert-file
     #[arg(long, value_name = "FILE")]
     cluster_signing_key_file: Option<String>,
-    /// CA certificate of the signer kubernetes.io/kubelet-serving
+    /// CA certificate file for the signer kubernetes.io/kubelet-serving
     #[arg(long, value_name = "FILE")]
     cluster_signing_kubelet_serving_cert_file: Option<String>,
-    /// Its key
+    /// Private key file for --cluster-signing-kubelet-serving-cert-file
     #[arg(long, value_name = "FILE")]
     cluster_signing_kubelet_serving_key_file: Option<String>,
-    /// CA certificate of the signer kubernetes.io/kube-apiserver-client-kubelet
+    /// CA certificate file for the signer kubernetes.io/kube-apiserver-client-kubelet
     #[arg(long, value_name = "FILE")]
     cluster_signing_kubelet_client_cert_file: Option<String>,
-    /// Its key
+    /// Private key file for --cluster-signing-kubelet-client-cert-file
     #[arg(long, value_name = "FILE")]
     cluster_signing_kubelet_client_key_file: Option<String>,
-    /// CA certificate of the signer kubernetes.io/kube-apiserver-client
+    /// CA certificate file for the signer kubernetes.io/kube-apiserver-client
     #[arg(long, value_name = "FILE")]
     cluster_signing_kube_apiserver_client_cert_file: Option<String>,
-    /// Its key
+    /// Private key file for --cluster-signing-kube-apiserver-client-cert-file
     #[arg(long, value_name = "FILE")]
     cluster_signing_kube_apiserver_client_key_file: Option<String>,
-    /// CA certificate of the signer kubernetes.io/legacy-unknown
+    /// CA certificate file for the signer kubernetes.io/legacy-unknown
     #[arg(long, value_name = "FILE")]
     cluster_signing_legacy_unknown_cert_file: Option<String>,
-    /// Its key
+    /// Private key file for --cluster-signing-legacy-unknown-cert-file
     #[arg(long, value_name = "FILE")]
     cluster_signing_legacy_unknown_key_file: Option<String>,
 }

@@ -23,17 +23,17 @@ use tokio_util::sync::CancellationToken;
 #[derive(Args)]
 #[command(version = GIT_VERSION, args_override_self = true, allow_negative_numbers = true)]
 pub struct ControllerManagerArgs {
-    /// Verbosity of the log: 4 is debug, 6 is trace
+    /// Log verbosity. 4 logs debug messages, and 6 logs trace messages
     #[arg(short, long = "v", default_value_t = 0)]
     pub(super) verbosity: u8,
-    /// Form of the log
+    /// Format of the log
     #[arg(long, value_enum, default_value_t)]
     pub(super) logging_format: keelson_process::logs::Format,
     #[command(flatten, next_help_heading = "Connection to the API server")]
     connection: connection::ConnectionArgs,
     #[command(flatten, next_help_heading = "Leader election")]
     election: ElectionArgs,
-    /// Port of health, /metrics and /configz; 0 serves none
+    /// Port that serves the health checks, /metrics and /configz. 0 turns it off
     #[arg(long, default_value_t = 10257, help_heading = "Serving")]
     secure_port: u16,
     #[command(flatten, next_help_heading = "Serving")]

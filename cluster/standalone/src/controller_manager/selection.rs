@@ -19,7 +19,7 @@ fn names(on_by_default: bool) -> String {
 
 impl Args for Selection {
     fn augment_args(command: Command) -> Command {
-        let help = "Controllers to run: * is all that are on by default, NAME adds one, -NAME leaves one out";
+        let help = "Controllers to run. * enables all that are on by default, NAME enables one, and -NAME disables one";
         let controllers = Arg::new("controllers")
             .long("controllers")
             .value_name("NAMES")
@@ -35,7 +35,7 @@ impl Args for Selection {
             ));
         let workers = CONTROLLERS.iter().filter_map(|c| {
             let flag = c.workers_flag?;
-            let help = format!("Workers of {} [default: {}]", c.name, c.workers);
+            let help = format!("Number of concurrent workers of {} (default: {})", c.name, c.workers);
             Some(
                 Arg::new(flag)
                     .long(flag)

@@ -10,19 +10,19 @@ use std::time::Duration;
 
 #[derive(Args)]
 pub struct Settings {
-    /// Run garbage-collector-controller
+    /// Run the garbage collector (garbage-collector-controller)
     #[arg(long, default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     enable_garbage_collector: bool,
-    /// Terminated pods to keep; 0 or less keeps all
+    /// Number of terminated pods to keep. 0 or less keeps all
     #[arg(long, default_value_t = 12_500)]
     terminated_pod_gc_threshold: i64,
-    /// Authorities to publish as ConfigMap kube-root-ca.crt (default: the kubeconfig's)
+    /// CA file to publish in the ConfigMap kube-root-ca.crt (default: the CA in the kubeconfig)
     #[arg(long, value_name = "FILE")]
     root_ca_file: Option<String>,
-    /// How often a claim that waits for a volume is examined again
+    /// How often a PersistentVolumeClaim that waits for a volume is checked again
     #[arg(long, default_value = "15s", value_parser = duration::parse)]
     pvclaimbinder_sync_period: Duration,
-    /// Do not detach a mounted volume from an unhealthy node after six minutes
+    /// Do not force-detach a mounted volume from an unhealthy node after six minutes
     #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     disable_force_detach_on_timeout: bool,
     #[command(flatten, next_help_heading = "Certificates and tokens")]
@@ -33,40 +33,40 @@ pub struct Settings {
 
 #[derive(Args)]
 struct Nodes {
-    /// Give each node a part of --cluster-cidr
+    /// Assign each node a pod range from --cluster-cidr
     #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     allocate_node_cidrs: bool,
-    /// The pod network; for dual stack an IPv4 and an IPv6 one, with a comma between
+    /// IP range for pods. For dual-stack, give an IPv4 and an IPv6 range, separated by a comma
     #[arg(long)]
     cluster_cidr: Option<String>,
-    /// The networks of Services, of which no node gets a part
+    /// IP ranges of Services, which are never assigned to a node
     #[arg(long, value_delimiter = ',')]
     service_cluster_ip_range: Vec<String>,
-    /// Prefix length of a node's part in a single-stack cluster
+    /// Prefix length of a node's pod range in a single-stack cluster
     #[arg(long, conflicts_with_all = ["node_cidr_mask_size_ipv4", "node_cidr_mask_size_ipv6"])]
     node_cidr_mask_size: Option<u8>,
-    /// Prefix length of a node's IPv4 part
+    /// Prefix length of a node's IPv4 pod range
     #[arg(long, default_value_t = 24)]
     node_cidr_mask_size_ipv4: u8,
-    /// Prefix length of a node's IPv6 part
+    /// Prefix length of a node's IPv6 pod range
     #[arg(long, default_value_t = 64)]
     node_cidr_mask_size_ipv6: u8,
-    /// How long a node may be silent before it is Unknown
+    /// How long a node may be unresponsive before its status becomes Unknown
     #[arg(long, default_value = "50s", value_parser = duration::parse)]
     node_monitor_grace_period: Duration,
-    /// The same for a node that has never reported
+    /// How long a node that has never reported may be unresponsive before its status becomes Unknown
     #[arg(long, default_value = "1m", value_parser = duration::parse)]
     node_startup_grace_period: Duration,
-    /// Failed nodes per second and zone whose pods are evicted
+    /// Number of failed nodes per second, in each zone, whose pods are evicted
     #[arg(long, default_value_t = 0.1)]
     node_eviction_rate: f64,
-    /// The same in an unhealthy zone
+    /// Number of failed nodes per second whose pods are evicted in an unhealthy zone
     #[arg(long, default_value_t = 0.01)]
     secondary_node_eviction_rate: f64,
-    /// Share of failed nodes, three at least, that makes a zone unhealthy
+    /// Fraction of failed nodes that makes a zone unhealthy. At least three nodes must have failed
     #[arg(long, default_value_t = 0.55)]
     unhealthy_zone_threshold: f64,
-    /// An unhealthy zone of at most this many nodes evicts nothing
+    /// Number of nodes up to which an unhealthy zone evicts no pods
     #[arg(long, default_value_t = 50)]
     large_cluster_size_threshold: usize,
 }

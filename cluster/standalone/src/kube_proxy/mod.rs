@@ -26,19 +26,19 @@ const OVERRIDABLE: [&str; 2] = ["hostnameOverride", "logging.verbosity"];
 #[derive(Args)]
 #[command(version = GIT_VERSION, args_override_self = true)]
 pub struct KubeProxyArgs {
-    /// A KubeProxyConfiguration file; of the flags for its fields, only --hostname-override and -v then count
+    /// KubeProxyConfiguration file. With it, the flags for its fields are ignored, except --hostname-override and -v
     #[arg(long, value_name = "FILE")]
     config: Option<String>,
-    /// Write the configuration in force to this file, and exit
+    /// Write the effective configuration to this file, and exit
     #[arg(long, value_name = "FILE")]
     write_config_to: Option<PathBuf>,
-    /// URL of the API server, in place of the kubeconfig's
+    /// URL of the API server. It overrides the one in the kubeconfig
     #[arg(long, value_name = "URL")]
     master: Option<String>,
-    /// Remove the rules, and exit
+    /// Remove the proxy's rules, and exit
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     cleanup: Option<bool>,
-    /// Apply the kernel settings, and exit; the proxy itself then needs only CAP_NET_ADMIN
+    /// Apply the kernel settings, and exit. The proxy itself then needs only CAP_NET_ADMIN
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     init_only: Option<bool>,
     #[command(flatten)]

@@ -27,28 +27,29 @@ use tokio_util::sync::CancellationToken;
 #[derive(Args)]
 #[command(args_override_self = true)]
 pub struct KubeletArgs {
-    /// A KubeletConfiguration file (`kubelet.config.k8s.io/v1beta1`)
+    /// KubeletConfiguration file (`kubelet.config.k8s.io/v1beta1`)
     #[arg(long, value_name = "FILE")]
     config: Option<String>,
-    /// A folder whose `.conf` files override that file, in the order of their names
+    /// Directory of drop-in `.conf` files, which override --config in the order of their names
     #[arg(long, value_name = "DIR")]
     config_dir: Option<String>,
-    /// Kubeconfig of the API server and of the node's identity
+    /// Kubeconfig file with the API server and the node's credentials
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<String>,
-    /// Kubeconfig that requests the node's certificate while --kubeconfig is missing or expired
+    /// Kubeconfig file that is used to request the node's certificate while --kubeconfig is missing or expired
     #[arg(long, value_name = "FILE")]
     bootstrap_kubeconfig: Option<String>,
-    /// Folder of requested and self-signed certificates
+    /// Directory for requested and self-signed certificates
     #[arg(long, value_name = "DIR", default_value = "/var/lib/kubelet/pki", value_parser = folder)]
     cert_dir: PathBuf,
-    /// Folder of volumes, plugins' sockets and checkpoints
+    /// Directory for volumes, plugin sockets and checkpoints
     #[arg(long, value_name = "DIR", default_value = "/var/lib/kubelet", value_parser = folder)]
     root_dir: PathBuf,
-    /// A CredentialProviderConfig, or a directory of them: programs that return logins of registries
+    /// CredentialProviderConfig file, or a directory of them. It names the plugins that return credentials for image
+    /// registries
     #[arg(long, value_name = "PATH")]
     image_credential_provider_config: Option<String>,
-    /// Directory of those programs
+    /// Directory of the binaries of the image credential providers
     #[arg(long, value_name = "DIR")]
     image_credential_provider_bin_dir: Option<String>,
     /// Print the version of Kubernetes that this kubelet implements

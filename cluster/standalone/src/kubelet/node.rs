@@ -28,13 +28,14 @@ pub struct NodeArgs {
     /// Name of the Node (default: the machine's host name)
     #[arg(long, value_name = "NAME")]
     hostname_override: Option<String>,
-    /// Address of the Node, or one of each IP family with a comma between (default: that of the default route)
+    /// IP address of the Node, or one address of each IP family, separated by a comma (default: the address of the
+    /// default route)
     #[arg(long, value_name = "ADDRESS")]
     node_ip: Option<String>,
-    /// Labels of the Node
+    /// Labels to add when the Node is registered
     #[arg(long, value_name = "KEY=VALUE,...", value_delimiter = ',')]
     node_labels: Vec<String>,
-    /// With `external`, a cloud controller initializes the Node and sets its addresses
+    /// Set it to `external` to let a cloud controller manager initialize the Node and set its addresses
     #[arg(long, value_name = "NAME", value_parser = ["", "external"], hide_possible_values = true)]
     cloud_provider: Option<String>,
 }

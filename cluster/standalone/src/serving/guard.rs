@@ -19,22 +19,22 @@ const PRIVILEGED_GROUP: &str = "system:masters";
 
 #[derive(Args)]
 pub struct GuardArgs {
-    /// Kubeconfig for reviewing callers' tokens; without it callers with a token are anonymous
+    /// Kubeconfig file for authenticating the tokens of clients. Without it, a client with a token is anonymous
     #[arg(long, value_name = "FILE")]
     authentication_kubeconfig: Option<String>,
-    /// How long a valid token is cached
+    /// How long to cache a valid token
     #[arg(long, default_value = "10s", value_parser = duration::parse)]
     authentication_token_webhook_cache_ttl: Duration,
-    /// Kubeconfig for reviewing callers' access; without it only the group system:masters has any
+    /// Kubeconfig file for authorizing clients. Without it, only the group system:masters has access
     #[arg(long, value_name = "FILE")]
     authorization_kubeconfig: Option<String>,
-    /// How long a permission is cached
+    /// How long to cache a decision that allows a request
     #[arg(long, default_value = "10s", value_parser = duration::parse)]
     authorization_webhook_cache_authorized_ttl: Duration,
-    /// How long a refusal is cached
+    /// How long to cache a decision that does not allow a request
     #[arg(long, default_value = "10s", value_parser = duration::parse)]
     authorization_webhook_cache_unauthorized_ttl: Duration,
-    /// Paths that are open to everybody; a final * makes a prefix
+    /// Paths that need no authorization. A path that ends in * is a prefix
     #[arg(long, default_value = "/healthz,/readyz,/livez", value_delimiter = ',')]
     authorization_always_allow_paths: Vec<String>,
 }

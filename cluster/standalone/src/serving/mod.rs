@@ -30,7 +30,7 @@ const JSON: &str = "application/json";
 
 #[derive(Args)]
 pub struct ServingArgs {
-    /// Address on which health and metrics are served
+    /// IP address on which health checks and metrics are served
     #[arg(long, default_value = "0.0.0.0")]
     bind_address: IpAddr,
     #[command(flatten)]

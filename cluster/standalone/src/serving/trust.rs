@@ -20,36 +20,37 @@ const PUBLISHED: &str = "extension-apiserver-authentication";
 
 #[derive(Args)]
 pub struct TrustArgs {
-    /// Serving certificate (default: a self-signed one, kept in memory)
+    /// Serving certificate file (default: a self-signed certificate that is kept in memory)
     #[arg(long, value_name = "FILE")]
     tls_cert_file: Option<String>,
-    /// Its private key
+    /// Private key file for --tls-cert-file
     #[arg(long, value_name = "FILE")]
     tls_private_key_file: Option<String>,
     #[command(flatten)]
     tls: flags::TlsArgs,
-    /// Authorities of callers' certificates (default: the API server's)
+    /// CA file that verifies client certificates (default: the API server's)
     #[arg(long, value_name = "FILE")]
     client_ca_file: Option<String>,
-    /// Authorities of proxies that name the caller in headers (default: the API server's, with its header names)
+    /// CA file that verifies authenticating proxies, which name the user in request headers (default: the API server's,
+    /// with its header names)
     #[arg(long, value_name = "FILE")]
     requestheader_client_ca_file: Option<String>,
-    /// Common names that those proxies may have (default: any)
+    /// Common names that an authenticating proxy's certificate may have (default: any)
     #[arg(long, value_delimiter = ',')]
     requestheader_allowed_names: Vec<String>,
-    /// Headers with the caller's name
+    /// Request headers that hold the user name
     #[arg(long, value_delimiter = ',', default_value = "x-remote-user")]
     requestheader_username_headers: Vec<String>,
-    /// Headers with the caller's uid
+    /// Request headers that hold the user's UID
     #[arg(long, value_delimiter = ',')]
     requestheader_uid_headers: Vec<String>,
-    /// Headers with the caller's groups
+    /// Request headers that hold the user's groups
     #[arg(long, value_delimiter = ',', default_value = "x-remote-group")]
     requestheader_group_headers: Vec<String>,
-    /// Prefixes of headers with further facts about the caller
+    /// Prefixes of the request headers that hold extra information about the user
     #[arg(long, value_delimiter = ',', default_value = "x-remote-extra-")]
     requestheader_extra_headers_prefix: Vec<String>,
-    /// Do not take missing authorities from the API server
+    /// Do not read missing CAs from the API server
     #[arg(long, default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     authentication_skip_lookup: bool,
 }
