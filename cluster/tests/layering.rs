@@ -7,6 +7,7 @@ use regex::Regex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 use workspace::{files, metadata, root};
 
 /// The crate that only turns on features. No line of code names it or its dependencies.
@@ -157,6 +158,122 @@ fn crates_use_only_what_the_arrows_allow() {
         );
     }
     assert!(wrong.is_empty(), "ARCHITECTURE.md has no arrow for {wrong:#?}");
+}
+
+/// The directories of `cluster/src`. Each may import only those that follow it.
+const LAYERS: [&str; 5] = ["commands", "components", "operations", "host", "state"];
+
+/// Returns the words and punctuation of Rust source, without its comments and literals.
+fn tokens(source: &str) -> Vec<&str> {
+    static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r##"(?s)//[^\n]*|/\*.*?\*/|b?r#".*?"#|b?r"[^"]*"|"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)'|\w+|::|\S"##)
+            .unwrap()
+    });
+    let all = TOKEN.find_iter(source).map(|token| token.as_str());
+    all.filter(|token| !token.starts_with("//") && !token.starts_with("/*") && !token.contains(['"', '\'']))
+        .collect()
+}
+
+/// Follows the path at the start of `tokens` from a module that is `depth` levels below the crate's root, and adds the
+/// names that it takes from the root to `found`. The name is `*` if the path imports the root itself or all of it.
+fn follow<'a>(tokens: &[&'a str], depth: usize, found: &mut BTreeSet<&'a str>) {
+    match tokens {
+        ["crate", "::", rest @ ..] => follow(rest, 0, found),
+        ["super", "::", rest @ ..] => follow(rest, depth.saturating_sub(1), found),
+        ["self", "::", rest @ ..] => follow(rest, depth, found),
+        ["{", rest @ ..] => {
+            follow(rest, depth, found);
+            let mut nesting = 0;
+            for (index, token) in rest.iter().enumerate() {
+                match *token {
+                    "{" => nesting += 1,
+                    "}" if nesting == 0 => break,
+                    "}" => nesting -= 1,
+                    "," if nesting == 0 => follow(&rest[index + 1..], depth, found),
+                    _ => {}
+                }
+            }
+        }
+        ["crate", "as" | "self", ..] => found.extend(["*"]),
+        ["super", "as", ..] if depth <= 1 => found.extend(["*"]),
+        ["self", "as", ..] if depth == 0 => found.extend(["*"]),
+        ["crate" | "super" | "self" | "}", ..] => {}
+        [name, ..] if depth == 0 => found.extend([*name]),
+        _ => {}
+    }
+}
+
+/// Returns the names that a source file, `depth` modules below the crate's root, takes from that root.
+fn names_from_root(source: &str, depth: usize) -> BTreeSet<&str> {
+    let tokens = tokens(source);
+    let mut found = BTreeSet::new();
+    // For each open brace, whether it began a module.
+    let mut braces = Vec::new();
+    for (index, token) in tokens.iter().enumerate() {
+        match (*token, &tokens[..index]) {
+            ("{", before) => braces.push(matches!(before, [.., "mod", _])),
+            ("}", _) => braces.truncate(braces.len().saturating_sub(1)),
+            // A module with a path of its own is not where its file's name says.
+            ("path", [.., "#", "["]) => found.extend(["*"]),
+            (_, [.., "::"]) => {}
+            ("crate" | "super" | "self", _) => {
+                let inline_modules = braces.iter().filter(|is_module| **is_module).count();
+                follow(&tokens[index..], depth + inline_modules, &mut found);
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
+#[test]
+fn every_spelling_of_an_import_is_found() {
+    for (source, expected) in [
+        ("use crate::commands::up;", "commands"),
+        ("use crate::{host::{a, b}, commands::{self, c},};", "commands host"),
+        ("fn f() { crate :: commands :: run(crate::host::X) }", "commands host"),
+        ("use super::super::commands;", "commands"),
+        ("use self::super::{sibling, super::{commands, host}};", "commands host"),
+        (
+            "mod tests { use super::super::sibling; use super::super::super::host; } use super::super::state;",
+            "host state",
+        ),
+        ("use crate::*;", "*"),
+        ("use crate as root;", "*"),
+        ("use crate::{self as root};", "*"),
+        ("use super::super as root;", "*"),
+        ("extern crate self as root;", "*"),
+        ("#[path = \"../commands/up.rs\"] mod up;", "*"),
+        (
+            "pub(crate) fn f(&self) { g('\"', \"crate::host\"); super::commands() } // crate::host",
+            "",
+        ),
+    ] {
+        let found: Vec<_> = names_from_root(source, 2).into_iter().collect();
+        assert_eq!(found.join(" "), expected, "{source}");
+    }
+}
+
+#[test]
+fn the_cluster_imports_only_downwards() {
+    let mut wrong = Vec::new();
+    for (name, source) in files(&root().join("cluster/src"), "rs") {
+        let path = name.trim_start_matches("cluster/src/").trim_end_matches(".rs");
+        if path == "main" {
+            continue;
+        }
+        let modules: Vec<_> = path.trim_end_matches("/mod").split('/').collect();
+        let Some(layer) = LAYERS.iter().position(|layer| *layer == modules[0]) else {
+            wrong.push(format!("{name} is in none of the layers"));
+            continue;
+        };
+        for used in names_from_root(&source, modules.len()) {
+            if !LAYERS[layer..].contains(&used) {
+                wrong.push(format!("{name} imports crate::{used}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "the layers are {LAYERS:?}, but\n{}", wrong.join("\n"));
 }
 
 #[test]
