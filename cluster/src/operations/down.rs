@@ -95,8 +95,8 @@ pub fn stop_pods(layout: &Layout, state: Option<&State>, pace: Pace) {
     }
 }
 
-/// Removes containers, containerd, mounts, cgroups, links and rules. What is already gone is no failure. The caller holds
-/// the lock of the cluster's process.
+/// Removes containers, containerd, mounts, cgroups, links and rules. What is already gone is no failure. The caller
+/// holds the lock of the cluster's process.
 pub fn teardown(layout: &Layout) -> Result<()> {
     let daemon = containerd::running(layout);
     if daemon.is_some()

@@ -22,6 +22,7 @@ pub struct KeyRotation {
 }
 
 impl KeyRotation {
+    /// Reads the published keyring, which says how far an interrupted rotation has come.
     pub async fn begin(cluster_name: &str) -> Result<KeyRotation> {
         let rollout = Rollout::open(cluster_name)?;
         let map = keyring::published(&rollout.client()?).await?;
@@ -42,6 +43,7 @@ impl KeyRotation {
         done.map_err(|error| Failure::new(format!("{error}. The rotation is not finished: run the command again")))
     }
 
+    /// Gives all control-plane nodes a new encryption key, and rewrites the Secrets with it.
     pub async fn rotate_secret_key(mut self) -> Result<()> {
         if !self.rollout.state.cluster.options.secrets_encryption {
             return Err(Failure::new(
@@ -58,6 +60,7 @@ impl KeyRotation {
             .await
     }
 
+    /// Replaces the CA on all machines. With `keep_old`, it stops while the old CA is still trusted.
     pub async fn rotate_ca(mut self, keep_old: bool) -> Result<()> {
         let is_new = matches!(self.keyring.rotation, None | Some(Rotation::Done { .. }));
         let machines = self.rollout.machines(true).await?;

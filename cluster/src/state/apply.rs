@@ -231,8 +231,8 @@ impl State {
         State::for_machine(settings.choose_cluster()?, Role::Master, settings, &[])
     }
 
-    /// Returns the state of a new machine of `cluster`, with the addresses that reach `peers`. It has the first node's pod
-    /// ranges, which a machine that joins replaces with its own.
+    /// Returns the state of a new machine of `cluster`, with the addresses that reach `peers`. It has the first node's
+    /// pod ranges, which a machine that joins replaces with its own.
     pub fn for_machine(cluster: ClusterSettings, role: Role, settings: &Settings, peers: &[IpAddr]) -> Result<State> {
         for used in used_ranges() {
             // A wider route, such as a company's 10.0.0.0/8, would lose these addresses too.

@@ -1,8 +1,9 @@
 //! Encrypts a stream under a passphrase.
 //!
-//! The file is [`MAGIC`], a random salt, and chunks under ChaCha20-Poly1305. The key comes from Argon2id, with the second
-//! parameter set of RFC 9106. The nonce holds a chunk's number and whether it is the last one (the STREAM construction),
-//! so chunks cannot be reordered, removed or added. The last chunk is the only short one, and may be empty.
+//! The file is [`MAGIC`], a random salt, and chunks under ChaCha20-Poly1305. The key comes from Argon2id, with the
+//! second parameter set of RFC 9106. The nonce holds a chunk's number and whether it is the last one (the STREAM
+//! construction), so chunks cannot be reordered, removed or added. The last chunk is the only short one, and may be
+//! empty.
 
 use crate::state::pki::passphrase::stretch;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, MAX_TAG_LEN, Nonce, UnboundKey};

@@ -79,8 +79,8 @@ fn write(layout: &Layout, state: &State, mut snapshot: &File, passphrase: &[u8],
     written.map(|()| size).context(|| "write the backup")
 }
 
-/// Writes a backup to `file`, and returns its absolute path and the size of its snapshot in bytes. Without `snapshot`, a
-/// new one is taken.
+/// Writes a backup to `file`, and returns its absolute path and the size of its snapshot in bytes. Without `snapshot`,
+/// a new one is taken.
 pub fn create(
     layout: &Layout,
     file: &Path,

@@ -78,6 +78,7 @@ pub async fn create(
     Ok((token, cluster))
 }
 
+/// Returns the Secret of a token. With a `ttl` of zero, the token never expires.
 pub fn secret(token: &Token, description: &str, ttl: Duration) -> Result<Value> {
     let mut data = json!({
         "token-id": token.id, "token-secret": token.secret, "description": description,
@@ -106,6 +107,7 @@ pub fn path_of(id: &str) -> String {
     format!("{SECRETS}/bootstrap-token-{id}")
 }
 
+/// Deletes the token with this id. Fails if there is none.
 pub async fn delete(admin: &Client, id: &str) -> Result<()> {
     if !untyped::delete(admin, &path_of(id)).await? {
         return Err(Failure::new(format!(

@@ -74,7 +74,8 @@ impl Shared {
             .ok_or_else(|| Failure::new("the token's last part does not open the masters' keys: copy the whole line"))
     }
 
-    /// Fails unless this machine has the same configuration files. Another encryption key would make Secrets unreadable.
+    /// Fails unless this machine has the same configuration files. Another encryption key would make Secrets
+    /// unreadable.
     pub fn check_files(&self) -> Result<()> {
         for (arg, expected) in &self.digests {
             let problem = match digest(arg)? {

@@ -22,7 +22,7 @@ use crate::state::layout::Layout;
 use keelson_print::println;
 use keelson_stdx::failure::{Failure, Result};
 
-/// What `up` did.
+/// What [`apply`] did.
 pub enum Applied {
     /// The machine was running with these settings already.
     Unchanged,

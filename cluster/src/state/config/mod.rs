@@ -1,9 +1,9 @@
-//! Merges `config.yaml`, its drop-ins, environment variables and flags into the [`Settings`] of one start. Later sources
-//! win. The [`table`] declares the settings.
+//! Merges `config.yaml`, its drop-ins, environment variables and flags into the [`Settings`] of one start. Later
+//! sources win. The [`table`] declares the settings.
 //!
-//! Invariants: a key takes effect, is reported as having no effect, or is refused by name. A key that is removed from the
-//! files returns to its default, unless its row says that it keeps its value. What a flag has set is remembered until a
-//! flag or a file sets that key again.
+//! Invariants: a key takes effect, is reported as having no effect, or is refused by name. A key that is removed from
+//! the files returns to its default, unless its row says that it keeps its value. What a flag has set is remembered
+//! until a flag or a file sets that key again.
 
 pub mod arguments;
 mod command_line;
@@ -98,8 +98,8 @@ fn variable(names: &[&str]) -> Option<Entry> {
 }
 
 impl Config {
-    /// Reads all sources, and links the data directory into place. The proxies of a service are those of its own file, so
-    /// they are not remembered.
+    /// Reads all sources, and links the data directory into place. The proxies of a service are those of its own file,
+    /// so they are not remembered.
     pub fn load(layout: &Layout, command_line: &CommandLine, is_service: bool) -> Result<Config> {
         let (mut command_line, mut ambient) = (command_line.clone(), Layer::new());
         for (key, name) in [("server", "KEELSON_URL"), ("token", "KEELSON_TOKEN")] {

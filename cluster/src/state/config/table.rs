@@ -467,7 +467,8 @@ settings! {
     }
 }
 
-/// Stores nothing. The setting depends on others or on the machine, so the code that reads it from [`Settings`] stores it.
+/// Stores nothing. The setting depends on others or on the machine, so the code that reads it from [`Settings`] stores
+/// it.
 fn by_hand<T>(_: &mut State, _: &T) {}
 
 /// Stores a port. The port 0 keeps the present one, or lets the first start choose.
