@@ -172,6 +172,18 @@ impl RequestInfo {
         self.group.is_empty() && self.resource == "namespaces" && !self.is_below_namespace
     }
 
+    /// Returns whether the request only reads.
+    pub fn is_read(&self) -> bool {
+        matches!(&*self.verb, "get" | "list" | "watch" | "head" | "options")
+    }
+
+    /// Returns whether the request is a watch or a stream, to which the server's timeout does not apply.
+    pub fn is_long_running(&self) -> bool {
+        // The subresources of aggregated APIs count too.
+        let is_stream = matches!(&*self.subresource, "log" | "exec" | "attach" | "portforward" | "proxy");
+        is_stream || self.verb == "watch"
+    }
+
     pub fn attributes(&self, user: UserInfo) -> Attributes {
         Attributes {
             user,

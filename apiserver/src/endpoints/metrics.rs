@@ -9,7 +9,7 @@ use http::{HeaderMap, Response, StatusCode, header};
 use keelson_api_common::RequestInfo;
 use keelson_client::Body;
 use keelson_machinery::status::ApiError;
-use keelson_metrics::{CONTENT_TYPE, Counter, Family, Gauge, Histogram, Page, Registry};
+use keelson_metrics::{CONTENT_TYPE, Counter, Family, Histogram, Page, Registry};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,8 +49,6 @@ pub(crate) struct Metrics {
     requests: Arc<Family<Counter>>,
     terminations: Arc<Family<Counter>>,
     seconds: Arc<Family<Histogram>>,
-    pub reads_in_flight: Arc<Gauge>,
-    pub writes_in_flight: Arc<Gauge>,
     pub certificate_seconds: Arc<Histogram>,
     pub renewals: Arc<Counter>,
     /// Other components of this process, by name.
@@ -68,11 +66,6 @@ impl Metrics {
         );
         // Upstream subtracts the time in admission webhooks and fairness queues. Here it is included.
         registry.alias("apiserver_request_sli_duration_seconds", help, seconds.clone());
-        let in_flight = registry.gauges(
-            "apiserver_current_inflight_requests",
-            "Requests in progress, without watches and streams.",
-            &["request_kind"],
-        );
         let certificates = registry.histograms(
             "apiserver_client_certificate_expiration_seconds",
             "Remaining lifetime of the client certificate of each new connection.",
@@ -86,8 +79,6 @@ impl Metrics {
                 "Requests ended for overload or for a timeout.",
                 &LABELS[..TERMINATION_LABELS],
             ),
-            reads_in_flight: in_flight.with(&["readOnly"]),
-            writes_in_flight: in_flight.with(&["mutating"]),
             certificate_seconds: certificates.with(&[]),
             renewals: registry
                 .counters(
@@ -233,7 +224,7 @@ fn state(api: &Api) -> String {
             f64::from(!remote.is_available()),
         );
     }
-    if let Some(fairness) = &api.fairness {
+    if let Some(fairness) = &api.flow_control.fairness {
         fairness.write_gauges(&mut page);
     }
     page.into_text()

@@ -44,8 +44,7 @@ pub use peer::Peer;
 use crate::aggregation::Aggregation;
 use crate::audit::Audit;
 use crate::crd::Definitions;
-use crate::flow_control::fairness::Fairness;
-use crate::flow_control::{lease_renewals, pacing, watch_admission};
+use crate::flow_control::FlowControl;
 use crate::options::Options;
 use crate::registry::Registry;
 use crate::resource_metrics::ResourceMetrics;
@@ -60,7 +59,6 @@ use negotiate::{Form, Include};
 use route::Route;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
 
 /// Who somebody is, and what they may do.
 pub struct Access {
@@ -91,17 +89,10 @@ pub struct Api {
     /// It refers back to this, so it comes later.
     pub(crate) insight: std::sync::OnceLock<keelson_insight::Insight>,
     pub(crate) audit: Option<Arc<Audit>>,
-    /// Without it, `reads` and `writes` limit the requests in flight.
-    pub(crate) fairness: Option<Arc<Fairness>>,
-    pacer: pacing::Pacer,
-    herd: watch_admission::Herd,
-    heartbeats: lease_renewals::Heartbeats,
-    lanes: Arc<crate::flow_control::heavy::Lanes>,
+    pub(crate) flow_control: FlowControl,
     watches: open_watches::OpenWatches,
     projections: projections::Projections,
     pub(crate) connections: keelson_net::Connections,
-    reads: Semaphore,
-    writes: Semaphore,
     request_timeout: Duration,
 }
 
@@ -115,13 +106,9 @@ impl Api {
         streaming: Arc<Streaming>,
         options: &Options,
     ) -> Result<Self, String> {
-        let (limits, metrics) = (&options.limits, metrics::Metrics::new(registry.metrics.clone()));
-        let seats = limits.reads_in_flight.saturating_add(limits.writes_in_flight);
-        let is_fair = limits.priority_and_fairness && seats > 0;
-        let places = |limit: usize| Semaphore::new(if limit == 0 { Semaphore::MAX_PERMITS } else { limit });
+        let metrics = metrics::Metrics::new(registry.metrics.clone());
         Ok(Api {
-            herd: watch_admission::Herd::start(Arc::downgrade(&registry)),
-            heartbeats: lease_renewals::Heartbeats::new(),
+            flow_control: FlowControl::start(registry.clone(), &options.limits, &metrics.registry),
             resource_metrics: ResourceMetrics::new(registry.clone(), streaming.clone()),
             registry,
             definitions,
@@ -130,9 +117,6 @@ impl Api {
             streaming,
             advertise: options.advertise.to_string(),
             audit: Audit::start(&options.audit, &metrics.registry)?,
-            fairness: is_fair.then(|| Arc::new(Fairness::new(seats, limits.request_timeout, &metrics.registry))),
-            pacer: pacing::Pacer::start(),
-            lanes: crate::flow_control::heavy::Lanes::new(&metrics.registry),
             watches: open_watches::OpenWatches::default(),
             projections: Default::default(),
             insight: Default::default(),
@@ -140,15 +124,8 @@ impl Api {
             metrics,
             health: health::Results::default(),
             documents: openapi::Documents::default(),
-            reads: places(limits.reads_in_flight),
-            writes: places(limits.writes_in_flight),
-            request_timeout: limits.request_timeout,
+            request_timeout: options.limits.request_timeout,
         })
-    }
-
-    /// Whether a request that does not stream is in flight.
-    pub(crate) fn is_busy(&self) -> bool {
-        self.metrics.reads_in_flight.get() + self.metrics.writes_in_flight.get() > 0
     }
 
     async fn authorize(&self, attributes: Attributes) -> Result<(), ApiError> {
@@ -235,7 +212,9 @@ impl Api {
             }
             return Ok(r);
         }
-        if let Some(page) = self.fairness.as_ref().and_then(|fairness| fairness.debug_page(info)) {
+        if let Some(fairness) = &self.flow_control.fairness
+            && let Some(page) = fairness.debug_page(info)
+        {
             return Ok(respond::bytes(200, "text/plain; charset=utf-8", page));
         }
         match info.path.trim_end_matches('/') {

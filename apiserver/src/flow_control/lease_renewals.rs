@@ -1,7 +1,8 @@
-//! Renewals of the nodes' Leases, which are most of a large cluster's writes.
+//! Paces the renewals of the nodes' Leases, which are most of a large cluster's writes.
 //!
-//! A refused renewal comes again within a second, so refusals would multiply the load. In a large cluster a renewal
-//! therefore takes no seat of priority and fairness. It is bounded here: one for each node, and a rate for all.
+//! A kubelet repeats a rejected renewal within a second, so rejections would multiply the load. In a large cluster a renewal
+//! therefore takes no seat of priority and fairness. It is limited here instead: one at a time for each node, and one rate
+//! for all nodes.
 
 use crate::registry::Registry;
 use crate::registry::renewal::is_lease_write;
@@ -12,101 +13,120 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until};
 
+/// The length of a round. The renewals of one round share one sync of the log, and one wake-up of each watcher.
 const ROUND_MILLIS: u64 = 100;
-/// With fewer nodes, too few renewals meet in a round.
-const NODES_MIN: usize = 500;
-/// With so many renewals under way the cluster counts as large, although its Nodes are not loaded yet.
-const CROWD_MIN: usize = 64;
-/// Further ones wait in line. The datastore would refuse many more.
+/// The number of nodes from which a cluster is large. With fewer, too few renewals meet in a round.
+const LARGE_CLUSTER_NODES_MIN: usize = 500;
+/// The number of renewals in progress from which a cluster is large, even if its Nodes are not loaded yet.
+const LARGE_CLUSTER_RENEWALS_MIN: usize = 64;
+/// The most renewals that write at the same time. Further ones wait, because the datastore would reject many more.
 const WRITING_MAX: usize = 2048;
-/// Each thread serves one renewal in this time, which takes about a third of it. That suffices for 16,000 nodes.
+/// The interval between the renewals that one thread serves. A renewal takes about a third of it, and the resulting rate is
+/// enough for 16,000 nodes.
 const SPACING_PER_THREAD: Duration = Duration::from_micros(600);
-/// A kubelet pauses for 10 s after the response, and is lost after 50.
+/// The longest delay of a renewal. A kubelet pauses for 10 s after the response, and its node counts as lost after 50 s.
 const DELAY_MAX: Duration = Duration::from_secs(20);
 
-pub struct Heartbeats {
-    first_round: Instant,
+/// The renewals in progress on one server.
+pub struct LeaseRenewals {
+    first_round_at: Instant,
+    /// The interval between two renewals, over all threads.
     spacing: Duration,
-    /// The nodes that have a [`Renewal`].
-    renewing: Mutex<HashSet<String>>,
+    /// The nodes that have a [`RenewalPermit`].
+    renewing_nodes: Mutex<HashSet<String>>,
     writing: Semaphore,
-    last_due: Mutex<Instant>,
+    /// The time at which the renewal that arrived last is due.
+    last_due_at: Mutex<Instant>,
 }
 
-/// A node's write of its own Lease.
-pub struct Renewal<'a> {
-    heartbeats: &'a Heartbeats,
+/// The permission for a node to write its own Lease.
+pub struct RenewalPermit<'a> {
+    renewals: &'a LeaseRenewals,
     node: &'a str,
-    turn: Option<SemaphorePermit<'a>>,
-    /// Whether the cluster is large, so that it needs no seat.
+    writing_permit: Option<SemaphorePermit<'a>>,
+    /// Whether the cluster is large, so that the renewal was paced and needs no seat.
     pub is_paced: bool,
 }
 
-impl Heartbeats {
-    pub fn new() -> Heartbeats {
+impl LeaseRenewals {
+    /// Creates the state, with a rate that fits the threads of the current runtime.
+    pub fn new() -> LeaseRenewals {
         let threads = tokio::runtime::Handle::current().metrics().num_workers();
-        Heartbeats {
-            first_round: Instant::now(),
+        LeaseRenewals {
+            first_round_at: Instant::now(),
             spacing: SPACING_PER_THREAD.div_f64(threads as f64),
-            renewing: Mutex::default(),
+            renewing_nodes: Mutex::default(),
             writing: Semaphore::new(WRITING_MAX),
-            last_due: Instant::now().into(),
+            last_due_at: Instant::now().into(),
         }
     }
 
-    /// Holds a renewal back until the next round. Together they need one sync of the log, and one wake-up of each watcher.
-    /// `None` for any other request, and for a node's second one.
-    pub async fn begin<'a>(
+    /// Waits until a node may renew its Lease: in a large cluster, until the next round.
+    ///
+    /// Returns `None` for any other request, and for a node that already has a renewal in progress.
+    pub async fn admit<'a>(
         &'a self,
         registry: &Registry,
         info: &'a RequestInfo,
         user: &UserInfo,
         timeout: Duration,
-    ) -> Option<Renewal<'a>> {
+    ) -> Option<RenewalPermit<'a>> {
         if !is_lease_write(info) || keelson_auth::node::name_of(user) != Some(&info.name) {
             return None;
         }
-        let nodes = registry.cacher(keelson_kinds::find("", "v1", "nodes")?).ok()?.count();
-        self.enter(&info.name, nodes.unwrap_or(0), timeout).await
+        let node_count = registry.cacher(keelson_kinds::find("", "v1", "nodes")?).ok()?.count();
+        self.admit_node(&info.name, node_count.unwrap_or(0), timeout).await
     }
 
-    async fn enter<'a>(&'a self, node: &'a str, nodes: usize, timeout: Duration) -> Option<Renewal<'a>> {
-        let crowd = {
-            let mut renewing = self.renewing.lock();
-            renewing.insert(node.to_owned()).then_some(renewing.len())?
-        };
-        let mut renewal = Renewal {
-            turn: None,
-            heartbeats: self,
-            node,
-            is_paced: nodes >= NODES_MIN || crowd >= CROWD_MIN,
-        };
-        if renewal.is_paced {
-            sleep_until(self.round_of(Instant::now()) + Duration::from_millis(ROUND_MILLIS)).await;
-            if let Some(due) = self.postpone(timeout) {
-                sleep_until(due).await;
+    async fn admit_node<'a>(
+        &'a self,
+        node: &'a str,
+        node_count: usize,
+        timeout: Duration,
+    ) -> Option<RenewalPermit<'a>> {
+        let renewal_count = {
+            let mut renewing_nodes = self.renewing_nodes.lock();
+            if !renewing_nodes.insert(node.to_owned()) {
+                return None;
             }
-            renewal.turn = self.writing.acquire().await.ok();
+            renewing_nodes.len()
+        };
+        let mut permit = RenewalPermit {
+            writing_permit: None,
+            renewals: self,
+            node,
+            is_paced: node_count >= LARGE_CLUSTER_NODES_MIN || renewal_count >= LARGE_CLUSTER_RENEWALS_MIN,
+        };
+        if permit.is_paced {
+            sleep_until(self.start_of_round(Instant::now()) + Duration::from_millis(ROUND_MILLIS)).await;
+            if let Some(due_at) = self.postpone(timeout) {
+                sleep_until(due_at).await;
+            }
+            permit.writing_permit = self.writing.acquire().await.ok();
         }
-        Some(renewal)
+        Some(permit)
     }
 
-    /// A later round, while more renewals come than the server has time for. That also delays the node's next one.
+    /// Returns the start of a later round, if more renewals arrive than the server has time for.
+    ///
+    /// The delay also postpones the node's next renewal, which lowers the load.
     fn postpone(&self, timeout: Duration) -> Option<Instant> {
-        let (now, mut last) = (Instant::now(), self.last_due.lock());
-        *last = (*last + self.spacing).clamp(now, now + DELAY_MAX);
-        Some(self.round_of(last.min(now + timeout / 2))).filter(|due| *due > now)
+        let now = Instant::now();
+        let mut last_due_at = self.last_due_at.lock();
+        *last_due_at = (*last_due_at + self.spacing).clamp(now, now + DELAY_MAX);
+        let due_at = self.start_of_round(last_due_at.min(now + timeout / 2));
+        (due_at > now).then_some(due_at)
     }
 
-    fn round_of(&self, time: Instant) -> Instant {
-        self.first_round
-            + Duration::from_millis((time - self.first_round).as_millis() as u64 / ROUND_MILLIS * ROUND_MILLIS)
+    fn start_of_round(&self, time: Instant) -> Instant {
+        let rounds = (time - self.first_round_at).as_millis() as u64 / ROUND_MILLIS;
+        self.first_round_at + Duration::from_millis(rounds * ROUND_MILLIS)
     }
 }
 
-impl Drop for Renewal<'_> {
+impl Drop for RenewalPermit<'_> {
     fn drop(&mut self) {
-        self.heartbeats.renewing.lock().remove(self.node);
+        self.renewals.renewing_nodes.lock().remove(self.node);
     }
 }
 
@@ -116,19 +136,19 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_node_has_one_renewal_and_only_an_excess_is_slowed_down() {
-        let heartbeats = Heartbeats::new();
-        let first = heartbeats.enter("a", 1, DELAY_MAX).await.unwrap();
-        assert!(!first.is_paced && heartbeats.enter("a", NODES_MIN, DELAY_MAX).await.is_none());
+        let renewals = LeaseRenewals::new();
+        let first = renewals.admit_node("a", 1, DELAY_MAX).await.unwrap();
+        assert!(!first.is_paced);
+        let second = renewals.admit_node("a", LARGE_CLUSTER_NODES_MIN, DELAY_MAX).await;
+        assert!(second.is_none());
         drop(first);
         for (nodes, timeout, expected) in [(100, 60, 0), (5_100, 60, 3), (40_000, 60, 20), (20_000, 10, 5)] {
-            let (names, began) = (Vec::from_iter((0..nodes).map(|n| n.to_string())), Instant::now());
+            let names: Vec<String> = (0..nodes).map(|number| number.to_string()).collect();
+            let timeout = Duration::from_secs(timeout);
+            let began = Instant::now();
             let renew = async |name: &String| {
-                drop(
-                    heartbeats
-                        .enter(name, NODES_MIN, Duration::from_secs(timeout))
-                        .await
-                        .unwrap(),
-                )
+                let permit = renewals.admit_node(name, LARGE_CLUSTER_NODES_MIN, timeout).await;
+                assert!(permit.is_some());
             };
             tokio::task::unconstrained(futures::future::join_all(names.iter().map(renew))).await;
             assert_eq!(began.elapsed().as_secs(), expected, "{nodes}");

@@ -1,10 +1,10 @@
-//! Keeps large responses from occupying the runtime's threads.
+//! Keeps long responses from occupying the runtime's threads.
 //!
-//! Seats bound how many lists run, but a few dozen that are always ready to encode would still delay each step of every
-//! other request by a whole round of them. So lists take turns, and turns are given out only after the runtime has
-//! run its other tasks and polled its sockets. Nobody holds a turn, so a client that stops reading blocks no other.
+//! Seats limit how many lists run. But a few dozen lists that are always ready to encode would still delay each step of every
+//! other request by a whole round of them. So lists take turns, and turns are granted only after the runtime has run its
+//! other tasks and polled its sockets. Nobody holds a turn, so a client that stops reading blocks no other client.
 
-use crate::flow_control::fairness::Seats;
+use super::fairness::Seats;
 use bytes::Bytes;
 use http::Response;
 use http_body::Frame;
@@ -12,38 +12,39 @@ use http_body_util::BodyExt;
 use keelson_client::Body;
 use keelson_client::transport::BoxError;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use tokio::sync::{mpsc, oneshot};
 
-/// How much of a response is encoded in one turn.
+/// The bytes of a response that are encoded in one turn.
 const TURN_BYTES: usize = 64 << 10;
+/// The turns that one round grants for each thread of the runtime.
 const TURNS_PER_THREAD: usize = 2;
 
-/// Marks a response whose first so many frames are encoded from a snapshot: a long list, or the start of a watch.
+/// An extension of a response: the number of its first frames that are encoded from a snapshot, and therefore paced.
+///
+/// These are the frames of a long list, or the initial events of a watch.
 #[derive(Clone, Copy)]
 pub struct Backlog(pub usize);
 
-/// The queue for turns. Each request has at most one entry in it.
-type Turns = mpsc::UnboundedSender<oneshot::Sender<()>>;
-
-/// The receiver fails only if the runtime is shutting down, and then the caller need not wait.
-fn ask(turns: &Turns) -> oneshot::Receiver<()> {
-    let (grant, turn) = oneshot::channel();
-    let _ = turns.send(grant);
-    turn
-}
-
+/// A queue for turns. Its task ends when the last clone is dropped.
+#[derive(Clone)]
 pub struct Pacer {
-    turns: Turns,
+    /// The requests for a turn. Each API request has at most one in the queue.
+    turn_requests: mpsc::UnboundedSender<oneshot::Sender<()>>,
+    /// The number of responses that are sending their [`Backlog`].
+    backlog_count: Arc<AtomicUsize>,
 }
 
 impl Pacer {
+    /// Starts the task that grants the turns.
     pub fn start() -> Pacer {
         let threads = tokio::runtime::Handle::current().metrics().num_workers();
-        let (turns, mut asked): (Turns, _) = mpsc::unbounded_channel();
+        let (turn_requests, mut receiver) = mpsc::unbounded_channel::<oneshot::Sender<()>>();
         tokio::spawn(async move {
             let mut round = Vec::new();
-            while asked.recv_many(&mut round, TURNS_PER_THREAD * threads).await > 0 {
+            while receiver.recv_many(&mut round, TURNS_PER_THREAD * threads).await > 0 {
                 for grant in round.drain(..) {
                     // Its request may have been cancelled.
                     let _ = grant.send(());
@@ -51,73 +52,115 @@ impl Pacer {
                 tokio::task::yield_now().await;
             }
         });
-        Pacer { turns }
+        Pacer {
+            turn_requests,
+            backlog_count: Arc::default(),
+        }
     }
 
-    /// Joins the queue for a turn.
-    pub fn ask(&self) -> oneshot::Receiver<()> {
-        ask(&self.turns)
+    /// Joins the queue for a turn. The receiver fails only if the runtime is shutting down, and then nobody needs to wait.
+    pub fn request_turn(&self) -> oneshot::Receiver<()> {
+        let (grant, turn) = oneshot::channel();
+        let _ = self.turn_requests.send(grant);
+        turn
     }
 
     /// Waits for a turn.
-    pub async fn turn(&self) {
-        let _ = self.ask().await;
+    pub async fn wait_for_turn(&self) {
+        let _ = self.request_turn().await;
     }
 
-    /// Sends the [`Backlog`] of a response in turns, and frees the seats after it.
+    /// Returns a response that sends its [`Backlog`] in turns, and releases the seats after that.
     pub fn pace(&self, mut response: Response<Body>, seats: Option<Seats>) -> Response<Body> {
         let Some(Backlog(frames @ 1..)) = response.extensions_mut().remove() else {
             return response;
         };
-        let pace = Some(Pace {
-            turns: self.turns.clone(),
+        self.backlog_count.fetch_add(1, Ordering::Relaxed);
+        let backlog = Some(BacklogProgress {
+            pacer: self.clone(),
             turn: None,
-            frames,
-            bytes: 0,
+            frames_left: frames,
+            bytes_since_turn: 0,
             _seats: seats,
         });
-        response.map(|body| Paced { body, pace }.boxed())
+        response.map(|body| PacedBody { body, backlog }.boxed())
     }
 }
 
-struct Pace {
-    turns: Turns,
+/// The state of a response that has not sent its whole [`Backlog`] yet.
+struct BacklogProgress {
+    pacer: Pacer,
+    /// The turn that the response waits for.
     turn: Option<oneshot::Receiver<()>>,
-    /// What is left of the backlog.
-    frames: usize,
-    /// Sent since the last turn.
-    bytes: usize,
+    frames_left: usize,
+    bytes_since_turn: usize,
     _seats: Option<Seats>,
 }
 
-struct Paced {
-    body: Body,
-    pace: Option<Pace>,
+impl Drop for BacklogProgress {
+    fn drop(&mut self) {
+        self.pacer.backlog_count.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
-impl http_body::Body for Paced {
+struct PacedBody {
+    body: Body,
+    backlog: Option<BacklogProgress>,
+}
+
+impl http_body::Body for PacedBody {
     type Data = Bytes;
     type Error = BoxError;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         let this = &mut *self;
-        let Some(pace) = &mut this.pace else {
+        let Some(backlog) = &mut this.backlog else {
             return Pin::new(&mut this.body).poll_frame(cx);
         };
-        // The pacer has one sender and this response another. A single list leaves the other threads free.
-        let is_alone = pace.turns.strong_count() <= 2;
-        if pace.bytes >= TURN_BYTES && !is_alone {
-            let _ = ready!(Pin::new(pace.turn.get_or_insert_with(|| ask(&pace.turns))).poll(cx));
-            (pace.turn, pace.bytes) = (None, 0);
+        // A single list needs no turns, because it leaves the other threads free.
+        let is_alone = backlog.pacer.backlog_count.load(Ordering::Relaxed) <= 1;
+        if backlog.bytes_since_turn >= TURN_BYTES && !is_alone {
+            let turn = backlog.turn.get_or_insert_with(|| backlog.pacer.request_turn());
+            let _ = ready!(Pin::new(turn).poll(cx));
+            backlog.turn = None;
+            backlog.bytes_since_turn = 0;
         }
         let frame = ready!(Pin::new(&mut this.body).poll_frame(cx));
         match &frame {
-            Some(Ok(frame)) if pace.frames > 1 => {
-                pace.frames -= 1;
-                pace.bytes += frame.data_ref().map_or(0, Bytes::len);
+            Some(Ok(frame)) if backlog.frames_left > 1 => {
+                backlog.frames_left -= 1;
+                backlog.bytes_since_turn += frame.data_ref().map_or(0, Bytes::len);
             }
-            _ => this.pace = None,
+            _ => this.backlog = None,
         }
         Poll::Ready(frame)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+    use http_body_util::StreamBody;
+
+    fn long_list(pacer: &Pacer) -> Body {
+        let frames = (0..10).map(|_| Ok::<_, BoxError>(Frame::data(Bytes::from(vec![0; TURN_BYTES]))));
+        let mut response = Response::new(StreamBody::new(futures::stream::iter(frames)).boxed());
+        response.extensions_mut().insert(Backlog(usize::MAX));
+        pacer.pace(response, None).into_body()
+    }
+
+    #[tokio::test]
+    async fn a_list_waits_for_turns_only_beside_another() {
+        let pacer = Pacer::start();
+        let mut list = long_list(&pacer);
+        for _ in 0..3 {
+            assert!(list.frame().now_or_never().is_some());
+        }
+        let other_list = long_list(&pacer);
+        assert!(list.frame().now_or_never().is_none());
+        assert!(list.frame().await.is_some());
+        drop(other_list);
+        assert!(list.frame().now_or_never().is_some());
     }
 }

@@ -1,121 +1,172 @@
-//! Lets the watches of nodes in by their urgency, as fast as the server has time for them.
+//! Admits the watches of nodes in the order of their urgency, as fast as the server has time for them.
 //!
-//! After a restart a hundred thousand arrive at once. The queues of priority and fairness would refuse most, and the
-//! retries would leave no time for anything else. Here they wait without a seat, and without a refusal.
+//! After a restart of the API server, a hundred thousand watches can arrive at once. The queues of priority and fairness
+//! would reject most of them, and the retries would leave no time for anything else. Here they wait without taking a seat,
+//! and none is rejected.
+
 use crate::registry::Registry;
 use keelson_api_common::{RequestInfo, UserInfo};
 use keelson_client::openings::Urgency;
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
-/// Further watches of one node go straight on to priority and fairness.
+/// The most watches of one node that wait here. Further ones go straight on to priority and fairness.
 const WAITING_PER_NODE_MAX: usize = 16;
-/// A round follows each pass of the runtime over its other tasks. It lets in so many for each thread, and on a busy server
-/// one more for each [`PACE`] since the last round.
+/// The watches that a round admits for each thread. A round follows each pass of the runtime over its other tasks.
 const ROUND_PER_THREAD_MIN: usize = 2;
+/// On a busy server, a round admits one more watch for each thread and each such interval since the last round.
+const EXTRA_WATCH_INTERVAL: Duration = Duration::from_millis(4);
+/// The most watches that a round admits for each thread.
 const ROUND_PER_THREAD_MAX: usize = 16;
-const PACE: Duration = Duration::from_millis(4);
 
-/// How often the first round waits out the timeout of a cache's load.
+/// How many times the first round waits for the cache of pods to load, each time until that wait times out.
 const LOAD_WAITS_MAX: usize = 4;
-/// For so long after that load, only the nodes' pods may compete with the first lists of the scheduler and the controllers.
+/// The longest time after that load in which only nodes' watches of their own pods are admitted. The others would compete
+/// with the first lists of the scheduler and the controllers.
 const HOLD_MAX: Duration = Duration::from_secs(30);
-/// Watches that were let in and have no response yet. All nodes' proxies are one flow, whose queues take 300.
+/// The most watches that are admitted and have no response yet. All nodes' proxies are one flow, whose queues take 300.
 const OPENING_MAX: usize = 128;
-/// Past that number one more is let in so often: some may wait for a server that is down.
-const STALLED_PAUSE: Duration = Duration::from_millis(20);
+/// Beyond [`OPENING_MAX`], one more watch is admitted at this interval: the others may wait for a server that is down.
+const STALLED_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Held until the watch has its response.
-pub type Opening = Arc<()>;
-
-#[derive(Default)]
-struct Waiting {
-    openings: Opening,
-    queues: [VecDeque<(String, oneshot::Sender<Opening>)>; Urgency::COUNT],
-    by_node: HashMap<String, usize>,
+/// The permission for one watch to start. The request holds it until it has its response.
+pub struct WatchPermit {
+    opening_count: Arc<AtomicUsize>,
 }
 
-impl Waiting {
-    /// The receiver fails if the watch does not have to wait.
-    fn push(&mut self, node: &str, urgency: Urgency) -> oneshot::Receiver<Opening> {
-        let ((sender, turn), count) = (oneshot::channel(), self.by_node.entry(node.to_owned()).or_default());
+impl WatchPermit {
+    fn new(opening_count: &Arc<AtomicUsize>) -> WatchPermit {
+        opening_count.fetch_add(1, Ordering::Relaxed);
+        WatchPermit {
+            opening_count: opening_count.clone(),
+        }
+    }
+}
+
+impl Drop for WatchPermit {
+    fn drop(&mut self) {
+        self.opening_count.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+struct WaitingWatch {
+    node: String,
+    permit_sender: oneshot::Sender<WatchPermit>,
+}
+
+/// The watches that wait, in one queue for each urgency.
+#[derive(Default)]
+struct WatchQueues {
+    by_urgency: [VecDeque<WaitingWatch>; Urgency::COUNT],
+    /// The number of waiting watches of each node. A node without any has no entry.
+    count_by_node: HashMap<String, usize>,
+    /// The number of [`WatchPermit`]s that exist.
+    opening_count: Arc<AtomicUsize>,
+}
+
+impl WatchQueues {
+    /// Adds a watch to its queue. The receiver fails if the watch does not have to wait.
+    fn push(&mut self, node: &str, urgency: Urgency) -> oneshot::Receiver<WatchPermit> {
+        let (permit_sender, permit_receiver) = oneshot::channel();
+        let count = self.count_by_node.entry(node.to_owned()).or_default();
         if *count < WAITING_PER_NODE_MAX {
             *count += 1;
-            self.queues[urgency as usize].push_back((node.to_owned(), sender));
+            self.by_urgency[urgency as usize].push_back(WaitingWatch {
+                node: node.to_owned(),
+                permit_sender,
+            });
         }
-        turn
+        permit_receiver
     }
 
-    /// Lets the next one in, if there is one.
-    fn pop(&mut self, least: Urgency) -> Option<()> {
-        let (node, turn) = self.queues[..=least as usize]
-            .iter_mut()
-            .find_map(VecDeque::pop_front)?;
-        // Its client may have left.
-        let _ = turn.send(self.openings.clone());
-        let left = self.by_node.remove(&node)? - 1;
-        self.by_node.extend((left > 0).then_some((node, left)));
-        Some(())
+    /// Admits the most urgent watch that is at least as urgent as `least_urgency`. Returns whether there was one.
+    fn admit_next(&mut self, least_urgency: Urgency) -> bool {
+        let queues = &mut self.by_urgency[..=least_urgency as usize];
+        let Some(watch) = queues.iter_mut().find_map(VecDeque::pop_front) else {
+            return false;
+        };
+        // Its client may have disconnected.
+        let _ = watch.permit_sender.send(WatchPermit::new(&self.opening_count));
+        let count = self.count_by_node.remove(&watch.node).unwrap_or(0);
+        if count > 1 {
+            self.count_by_node.insert(watch.node, count - 1);
+        }
+        true
+    }
+
+    /// Returns how many more watches may be opening at the same time.
+    fn room(&self) -> usize {
+        OPENING_MAX.saturating_sub(self.opening_count.load(Ordering::Relaxed))
     }
 }
 
-type Shared = Arc<(Mutex<Waiting>, Notify)>;
+/// The state that the requests share with the task that admits them.
+#[derive(Default)]
+struct SharedState {
+    queues: Mutex<WatchQueues>,
+    watch_arrived: Notify,
+}
 
-pub struct Herd {
-    shared: Shared,
+/// The queues of the nodes' watches, with the task that admits them in rounds.
+pub struct WatchAdmission {
+    state: Arc<SharedState>,
     _rounds: AbortOnDropHandle<()>,
 }
 
-impl Herd {
-    pub fn start(registry: Weak<Registry>) -> Herd {
-        let shared = Shared::default();
-        Herd {
-            _rounds: AbortOnDropHandle::new(tokio::spawn(run_rounds(shared.clone(), registry))),
-            shared,
+impl WatchAdmission {
+    /// Starts the task, which ends when the returned value is dropped.
+    pub fn start(registry: Weak<Registry>) -> WatchAdmission {
+        let state = Arc::new(SharedState::default());
+        WatchAdmission {
+            _rounds: AbortOnDropHandle::new(tokio::spawn(run_rounds(state.clone(), registry))),
+            state,
         }
     }
 
-    /// Returns at once unless the request is a watch, and `user` is a node before any impersonation.
-    pub async fn wait(&self, info: &RequestInfo, uri: &http::Uri, user: &UserInfo) -> Option<Opening> {
+    /// Waits for the turn of a node's watch. Returns `None` at once for any other request.
+    pub async fn admit(&self, info: &RequestInfo, uri: &http::Uri, user: &UserInfo) -> Option<WatchPermit> {
         if info.verb == "watch"
             && let Some(node) = keelson_auth::node::name_of(user)
             && let Some(urgency) = uri.path_and_query().and_then(|target| Urgency::of(target.as_str()))
         {
-            let turn = self.shared.0.lock().push(node, urgency);
-            self.shared.1.notify_one();
-            return turn.await.ok();
+            let permit_receiver = self.state.queues.lock().push(node, urgency);
+            self.state.watch_arrived.notify_one();
+            return permit_receiver.await.ok();
         }
         None
     }
 }
 
-async fn run_rounds(shared: Shared, registry: Weak<Registry>) {
-    let ((waiting, arrived), threads) = (&*shared, tokio::runtime::Handle::current().metrics().num_workers());
-    arrived.notified().await;
-    // Nodes need the pods, if only to be authorized. A load that fails or takes minutes is each request's own matter.
-    let pods = || registry.upgrade()?.cacher(keelson_kinds::find("", "v1", "pods")?).ok();
-    for pods in std::iter::from_fn(pods).take(LOAD_WAITS_MAX) {
-        let _ = pods.loaded().await;
+async fn run_rounds(state: Arc<SharedState>, registry: Weak<Registry>) {
+    let threads = tokio::runtime::Handle::current().metrics().num_workers();
+    state.watch_arrived.notified().await;
+    // Nodes need the pods, if only to be authorized. If the load fails or takes minutes, each request reports that itself.
+    let pod_cache = || registry.upgrade()?.cacher(keelson_kinds::find("", "v1", "pods")?).ok();
+    for cache in std::iter::from_fn(pod_cache).take(LOAD_WAITS_MAX) {
+        let _ = cache.loaded().await;
     }
-    let (loaded, mut last) = (Instant::now(), Instant::now());
+    let loaded_at = Instant::now();
+    let mut last_round_at = loaded_at;
     loop {
-        let due = std::mem::replace(&mut last, Instant::now())
-            .elapsed()
-            .div_duration_f64(PACE) as usize;
-        let round = threads * (ROUND_PER_THREAD_MIN + due).min(ROUND_PER_THREAD_MAX);
-        let room = OPENING_MAX.saturating_sub(Arc::strong_count(&waiting.lock().openings));
-        let is_held = loaded.elapsed() < HOLD_MAX && pods().is_some_and(|pods| pods.sends_long_list());
-        let least = if is_held { Urgency::Pods } else { Urgency::Other };
-        match (0..round.min(room.max(1))).try_for_each(|_| waiting.lock().pop(least)) {
-            Some(()) if room > 0 => tokio::task::yield_now().await,
-            Some(()) => tokio::time::sleep(STALLED_PAUSE).await,
-            None if is_held => tokio::time::sleep(STALLED_PAUSE).await,
-            None => arrived.notified().await,
+        let extra_watches = last_round_at.elapsed().div_duration_f64(EXTRA_WATCH_INTERVAL) as usize;
+        last_round_at = Instant::now();
+        let round_size = threads * (ROUND_PER_THREAD_MIN + extra_watches).min(ROUND_PER_THREAD_MAX);
+        let room = state.queues.lock().room();
+        let is_holding = loaded_at.elapsed() < HOLD_MAX && pod_cache().is_some_and(|cache| cache.sends_long_list());
+        let least_urgency = if is_holding { Urgency::Pods } else { Urgency::Other };
+        let is_round_full = (0..round_size.min(room.max(1))).all(|_| state.queues.lock().admit_next(least_urgency));
+        if is_round_full && room > 0 {
+            tokio::task::yield_now().await;
+        } else if is_round_full || is_holding {
+            tokio::time::sleep(STALLED_INTERVAL).await;
+        } else {
+            state.watch_arrived.notified().await;
         }
     }
 }
@@ -127,21 +178,34 @@ mod tests {
 
     #[test]
     fn pods_come_first_and_one_node_cannot_fill_the_queue() {
-        let mut waiting = Waiting::default();
-        let mut flood = Vec::from_iter((0..100).map(|_| waiting.push("a", Urgency::Other)));
-        let [traffic, pods] = [Urgency::Traffic, Urgency::Pods].map(|urgency| waiting.push("b", urgency));
-        for mut turn in [pods, traffic] {
-            assert!((&mut turn).now_or_never().is_none());
-            waiting.pop(Urgency::Other);
-            assert!(turn.now_or_never().is_some());
+        let mut queues = WatchQueues::default();
+        let mut flood: Vec<_> = (0..100).map(|_| queues.push("a", Urgency::Other)).collect();
+        let traffic = queues.push("b", Urgency::Traffic);
+        let pods = queues.push("b", Urgency::Pods);
+        for mut receiver in [pods, traffic] {
+            assert!((&mut receiver).now_or_never().is_none());
+            assert!(queues.admit_next(Urgency::Other));
+            assert!(receiver.now_or_never().is_some());
         }
-        assert!(waiting.pop(Urgency::Traffic).is_none());
-        flood.retain_mut(|turn| turn.now_or_never().is_none());
+        assert!(!queues.admit_next(Urgency::Traffic));
+        flood.retain_mut(|receiver| receiver.now_or_never().is_none());
         assert_eq!(flood.len(), WAITING_PER_NODE_MAX);
-        assert_eq!(
-            std::iter::from_fn(|| waiting.pop(Urgency::Other)).count(),
-            WAITING_PER_NODE_MAX
-        );
-        assert!(waiting.by_node.is_empty());
+        for _ in 0..WAITING_PER_NODE_MAX {
+            assert!(queues.admit_next(Urgency::Other));
+        }
+        assert!(!queues.admit_next(Urgency::Other));
+        assert!(queues.count_by_node.is_empty());
+    }
+
+    #[test]
+    fn a_watch_takes_room_until_it_has_its_response_or_its_client_has_gone() {
+        let mut queues = WatchQueues::default();
+        let connected = queues.push("a", Urgency::Pods);
+        drop(queues.push("b", Urgency::Pods));
+        assert!(queues.admit_next(Urgency::Pods));
+        assert!(queues.admit_next(Urgency::Pods));
+        assert_eq!(queues.room(), OPENING_MAX - 1);
+        drop(connected);
+        assert_eq!(queues.room(), OPENING_MAX);
     }
 }

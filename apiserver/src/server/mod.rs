@@ -222,9 +222,9 @@ impl Server {
         self.api.registry.draining.cancel();
         self.connections.close();
         for _ in 0..DRAIN_WAITS_MAX {
-            let was_busy = self.api.is_busy();
+            let was_busy = self.api.flow_control.is_busy();
             let is_drained = tokio::time::timeout(STOP_WAIT, self.connections.wait()).await.is_ok();
-            if is_drained || !(was_busy || self.api.is_busy()) {
+            if is_drained || !(was_busy || self.api.flow_control.is_busy()) {
                 break;
             }
         }
@@ -290,12 +290,12 @@ async fn acquire(lease: Option<&MasterLease>) -> start::Result<()> {
 }
 
 async fn start_fairness(api: &Api, tasks: &TaskTracker, stop: &CancellationToken) -> start::Result<()> {
-    if let Some(fairness) = api.fairness.clone() {
+    if let Some(fairness) = api.flow_control.fairness.clone() {
         tasks.spawn(stop.clone().run_until_cancelled_owned(fairness.balance()));
     }
     let controller = fairness::Controller {
         registry: api.registry.clone(),
-        fairness: api.fairness.clone(),
+        fairness: api.flow_control.fairness.clone(),
     };
     let synced = controller.sync().await;
     synced.map_err(|e| store_failed("write the default FlowSchemas and priority levels")(&e))?;

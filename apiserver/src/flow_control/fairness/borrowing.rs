@@ -9,7 +9,7 @@ pub struct Allowance {
     pub is_exempt: bool,
 }
 
-/// The limit of each level, given its allowance and its demand.
+/// Returns the limit of each level, given its allowance and its demand.
 ///
 /// A lender keeps its nominal limit, so it never waits for its seats to come back: the borrowers shrink at the next
 /// adjustment. Exempt requests use up lendable seats first. Borrowers share the rest equally.
@@ -62,7 +62,7 @@ mod tests {
             ([999, 999, 500, 0], [0, 100, 10, 10]),
         ] {
             assert_eq!(
-                limits(&Vec::from_iter(levels.into_iter().zip(demands))),
+                limits(&levels.into_iter().zip(demands).collect::<Vec<_>>()),
                 expected,
                 "{demands:?}"
             );

@@ -1,4 +1,4 @@
-//! The FlowSchemas and PriorityLevelConfigurations in force.
+//! The FlowSchemas and PriorityLevelConfigurations that are in effect.
 
 use super::borrowing::Allowance;
 use super::level::Level;
@@ -23,7 +23,7 @@ static UID_HEADERS: [HeaderName; 2] = [
 pub struct Schema {
     pub(super) name: String,
     pub(super) level: Arc<Level>,
-    /// Created by the first request.
+    /// The schema's metrics. Its first request creates them.
     pub(super) series: OnceLock<Series>,
     precedence: usize,
     distinguisher_method: String,
@@ -32,7 +32,7 @@ pub struct Schema {
 }
 
 impl Schema {
-    /// What tells the flows of this schema apart.
+    /// Returns the flow distinguisher of a request: the value that separates the flows of this schema.
     pub(super) fn distinguisher<'a>(&self, user: &'a str, info: &'a RequestInfo) -> &'a str {
         match self.distinguisher_method.as_str() {
             "ByUser" => user,
@@ -41,7 +41,7 @@ impl Schema {
         }
     }
 
-    /// Whether its requests go to the level `exempt`.
+    /// Returns whether its requests go to the level `exempt`.
     pub fn is_exempt(&self) -> bool {
         self.level.name == "exempt"
     }
@@ -56,17 +56,17 @@ impl Schema {
 
 #[derive(Default)]
 pub struct Config {
-    /// In the order in which they are tried.
+    /// The schemas, in the order in which they are tried.
     pub schemas: Vec<Arc<Schema>>,
     pub levels: BTreeMap<String, Arc<Level>>,
 }
 
-/// A field of the type int32 that cannot be negative.
+/// Reads a field of the type int32 that cannot be negative.
 fn number(value: &Value) -> usize {
     value.as_u64().unwrap_or(0) as usize
 }
 
-/// The part of a level's spec that has its shares.
+/// Returns the part of a level's spec that has its shares.
 fn settings(level: &Value) -> &Value {
     let spec = &level["spec"];
     &spec[if spec["type"] == "Exempt" { "exempt" } else { "limited" }]
@@ -105,7 +105,7 @@ fn allowance(level: &Value, seats: usize, all_shares: usize) -> Allowance {
     }
 }
 
-/// Stands in for the default objects that are not stored yet, or that were deleted a moment ago.
+/// Returns the stored objects, and the default objects that are not stored yet or were deleted a moment ago.
 fn with_defaults(stored: &[Value], defaults: Specs) -> BTreeMap<&str, Value> {
     let defaults = defaults.into_iter().map(|(name, spec)| (name, json!({"spec": spec})));
     let mut all: BTreeMap<_, _> = defaults.collect();
@@ -114,7 +114,7 @@ fn with_defaults(stored: &[Value], defaults: Specs) -> BTreeMap<&str, Value> {
 }
 
 impl Config {
-    /// The configuration that the objects describe. Levels that stay keep their requests.
+    /// Returns the configuration that the objects describe. Levels that still exist keep their requests.
     pub fn updated(&self, seats: usize, levels: &[Value], schemas: &[Value]) -> Config {
         let objects = with_defaults(levels, flow_defaults::levels());
         let all_shares = objects.values().map(shares).sum();

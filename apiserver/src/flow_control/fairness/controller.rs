@@ -1,4 +1,4 @@
-//! Maintains the default objects, puts the stored objects in force, and sets the condition `Dangling`.
+//! Maintains the default objects, makes the stored objects take effect, and sets the condition `Dangling`.
 
 use super::Fairness;
 use crate::registry::{Registry, WriteRequest};
@@ -29,8 +29,8 @@ enum Write {
     Delete,
 }
 
-/// The kinds of levels and of schemas.
-fn keelson_kinds() -> Result<(&'static Arc<Kind>, &'static Arc<Kind>), ApiError> {
+/// Returns the kinds of priority levels and of FlowSchemas.
+fn flow_control_kinds() -> Result<(&'static Arc<Kind>, &'static Arc<Kind>), ApiError> {
     let find = |plural| keelson_kinds::find("flowcontrol.apiserver.k8s.io", "v1", plural);
     find("prioritylevelconfigurations")
         .zip(find("flowschemas"))
@@ -45,7 +45,7 @@ fn auto_update(object: &Value) -> Option<bool> {
     }
 }
 
-/// The writes that restore the defaults, and that delete those of other versions.
+/// Returns the writes that restore the defaults, and that delete those of other versions.
 fn repairs(kind: &Kind, stored: &[Value], defaults: &Specs) -> Vec<(Write, Value)> {
     let mut writes = Vec::new();
     for (name, spec) in defaults {
@@ -78,12 +78,13 @@ fn repairs(kind: &Kind, stored: &[Value], defaults: &Specs) -> Vec<(Write, Value
     writes
 }
 
-/// The schema with the right condition `Dangling`, unless it has it already.
+/// Returns the schema with the correct condition `Dangling`, or `None` if it already has that.
 fn with_condition(schema: &Value, levels: &[Value]) -> Option<Value> {
     let level = text(&schema["spec"]["priorityLevelConfiguration"]["name"]);
-    let (status, reason, outcome) = match levels.iter().any(|object| meta::name(object) == level) {
-        true => ("False", "Found", "and it exists"),
-        false => ("True", "NotFound", "but there is no such object"),
+    let (status, reason, outcome) = if levels.iter().any(|object| meta::name(object) == level) {
+        ("False", "Found", "and it exists")
+    } else {
+        ("True", "NotFound", "but there is no such object")
     };
     let message = format!("This FlowSchema references the PriorityLevelConfiguration object named {level:?} {outcome}");
     let mut conditions = items(&schema["status"]["conditions"]).to_vec();
@@ -106,28 +107,29 @@ fn with_condition(schema: &Value, levels: &[Value]) -> Option<Value> {
 /// The controller of the flow control objects.
 pub struct Controller {
     pub registry: Arc<Registry>,
-    /// `None` if priority and fairness is off. The default objects exist all the same.
+    /// The state to configure, or `None` if priority and fairness is turned off. The default objects exist in either case.
     pub fairness: Option<Arc<Fairness>>,
 }
 
 impl Controller {
     async fn write(&self, kind: &Arc<Kind>, write: Write, object: Value) -> Result<(), ApiError> {
         let registry: &Registry = &self.registry;
-        let mut ask = WriteRequest {
+        let mut request = WriteRequest {
             manager: SPEC_MANAGER.to_owned(),
             ..Registry::internal(kind, "", meta::name(&object))
         };
         if matches!(write, Write::UpdateStatus) {
-            (ask.manager, ask.subresource) = (STATUS_MANAGER.to_owned(), "status".to_owned());
+            request.manager = STATUS_MANAGER.to_owned();
+            request.subresource = "status".to_owned();
         }
         let written = match write {
-            Write::Create => registry.create(&ask, object).await.map(drop),
-            Write::Update | Write::UpdateStatus => registry.update(&ask, object).await.map(drop),
+            Write::Create => registry.create(&request, object).await.map(drop),
+            Write::Update | Write::UpdateStatus => registry.update(&request, object).await.map(drop),
             Write::Delete => {
                 let resource_version = Some(text(&object["metadata"]["resourceVersion"]).to_owned());
                 registry
                     .delete(
-                        &ask,
+                        &request,
                         &DeleteOptions {
                             resource_version,
                             ..DeleteOptions::default()
@@ -157,7 +159,7 @@ impl Controller {
 
     /// Brings the objects and the configuration up to date. A failed write does not hold back the configuration.
     pub async fn sync(&self) -> Result<(), ApiError> {
-        let (level_kind, schema_kind) = keelson_kinds()?;
+        let (level_kind, schema_kind) = flow_control_kinds()?;
         let repaired = tokio::join!(
             self.repair(level_kind, flow_defaults::levels()),
             self.repair(schema_kind, flow_defaults::schemas())
@@ -182,7 +184,7 @@ impl Controller {
     }
 
     async fn follow(&self) -> Result<(), ApiError> {
-        let (level_kind, schema_kind) = keelson_kinds()?;
+        let (level_kind, schema_kind) = flow_control_kinds()?;
         let mut levels = self.registry.objects().watch(level_kind).await?;
         let mut schemas = self.registry.objects().watch(schema_kind).await?;
         let queue = keelson_client::WorkQueue::new("priority_and_fairness_config_queue");

@@ -1,7 +1,7 @@
 //! The pages under `/debug/api_priority_and_fairness/`, with kube-apiserver's columns.
 
 use super::config::Config;
-use super::level::State;
+use super::level::{Detail, State};
 use super::queues::ESTIMATED_SECONDS;
 use keelson_api_common::RequestInfo;
 use std::time::Instant;
@@ -74,7 +74,7 @@ fn request_rows(name: &str, State { set, .. }: &State) -> Rows {
         at.map_or_else(|| "0001-01-01T00:00:00Z".to_owned(), |at| at.to_string())
     };
     let rows = set.requests.iter().map(|(id, request)| {
-        let (schema, user, info) = (&request.detail.schema, &request.detail.user, &request.detail.info);
+        let Detail { schema, user, info, .. } = &request.detail;
         let place = request
             .queue
             .and_then(|index| set.queues.get(&index)?.waiting.binary_search(id).ok());
@@ -103,7 +103,7 @@ fn request_rows(name: &str, State { set, .. }: &State) -> Rows {
     rows.collect()
 }
 
-/// The page at the request's path, if there is one.
+/// Returns the page at the request's path, if there is one.
 pub fn page(config: &Config, info: &RequestInfo) -> Option<String> {
     let details = if info.query.text("includeRequestDetails").is_empty() {
         ""

@@ -1,4 +1,4 @@
-//! How much work a request is, before it runs.
+//! Estimates the work of a request before it runs.
 
 use crate::cacher::Cacher;
 use crate::registry::Registry;
@@ -7,7 +7,7 @@ use keelson_machinery::labels::FieldSelector;
 use std::sync::Arc;
 
 const BYTES_PER_SEAT: usize = 100_000;
-/// Upstream charges a seat for 10. Here all watchers share one encoding of an event.
+/// The watchers that cost a write one more seat. Upstream charges a seat for 10, but here all watchers share one encoding of an event.
 const WATCHERS_PER_SEAT: usize = 50;
 const SEATS_MAX: usize = 10;
 
@@ -17,7 +17,7 @@ fn cache(registry: &Registry, info: &RequestInfo) -> Option<Arc<Cacher>> {
         .ok()
 }
 
-/// The stored bytes that a list or the start of a watch reads, up to the size that takes the most seats.
+/// Returns the stored bytes that a list or the start of a watch reads, up to the size that takes the most seats.
 pub fn listed_bytes(registry: &Registry, info: &RequestInfo) -> usize {
     let query = &info.query;
     let lists = match info.verb.as_str() {
@@ -44,12 +44,12 @@ pub fn listed_bytes(registry: &Registry, info: &RequestInfo) -> usize {
     })
 }
 
-/// The seats of a request that reads so many bytes.
+/// Returns the seats of a request that reads `bytes` stored bytes.
 pub fn read_seats(bytes: usize) -> usize {
     bytes.div_ceil(BYTES_PER_SEAT).clamp(1, SEATS_MAX)
 }
 
-/// The seats of a write, by the watchers that it wakes.
+/// Returns the seats of a write, which depend on the watchers that it wakes.
 pub fn write_seats(registry: &Registry, info: &RequestInfo) -> usize {
     let cache = cache(registry, info).filter(|_| info.subresource != "token");
     (1 + cache.map_or(0, |cache| cache.unindexed_watchers()) / WATCHERS_PER_SEAT).min(SEATS_MAX)

@@ -22,7 +22,7 @@ pub struct Detail {
     waker: Option<Waker>,
 }
 
-/// Requests since the level was created.
+/// The counts of requests since the level was created.
 #[derive(Default)]
 pub struct Totals {
     pub dispatched: usize,
@@ -75,7 +75,8 @@ impl Level {
     pub fn configure(&self, overflow: Overflow, allowance: Allowance) {
         let mut state = self.state.lock();
         if state.allowance != allowance {
-            (state.allowance, state.set.limit) = (allowance, allowance.nominal);
+            state.allowance = allowance;
+            state.set.limit = allowance.nominal;
         }
         state.set.overflow = overflow;
         let part = allowance.nominal.saturating_mul(REQUEST_PERCENT_MAX).div_ceil(100);
@@ -114,7 +115,7 @@ impl Level {
         arrival
     }
 
-    /// The seconds that a rejected client should wait. They double as long as waiting has not helped.
+    /// Returns the seconds that a rejected client should wait. They double as long as waiting has not helped.
     pub fn retry_after(&self, now: Instant) -> u32 {
         let mut state = self.state.lock();
         let (seconds, since) = state.retry_after.unwrap_or((1, now));

@@ -57,7 +57,8 @@ pub struct Series {
 
 impl Series {
     pub fn new(families: &Arc<Families>, schema: &Schema) -> Series {
-        let (name, level) = (&*schema.name, &*schema.level.name);
+        let name = &*schema.name;
+        let level = &*schema.level.name;
         Series {
             dispatched: families.dispatched.with(&[name, level]),
             wait: families.wait.with(&[name, level, "true"]),
@@ -82,7 +83,8 @@ impl Series {
     }
 
     pub fn rejected(&self, schema: &Schema, reason: &str, waited: Duration) {
-        let (name, level) = (&*schema.name, &*schema.level.name);
+        let name = &*schema.name;
+        let level = &*schema.level.name;
         self.families.rejected.with(&[name, level, reason]).inc();
         self.families.wait.with(&[name, level, "false"]).observe_seconds(waited);
     }

@@ -37,7 +37,7 @@ const ADJUST_INTERVAL: Duration = Duration::from_millis(250);
 /// The priority levels of one server.
 pub struct Fairness {
     seats: usize,
-    /// A client that does not read its response loses its seats after this time.
+    /// The longest time for which a request holds its seats. It matters for a client that does not read its response.
     hold_max: Duration,
     config: ArcSwap<Config>,
     families: Arc<Families>,
@@ -46,7 +46,7 @@ pub struct Fairness {
 }
 
 impl Fairness {
-    /// Starts with the default configuration.
+    /// Creates the levels of the default configuration.
     pub fn new(seats: usize, hold_max: Duration, metrics: &Registry) -> Fairness {
         Fairness {
             seats,
@@ -63,12 +63,12 @@ impl Fairness {
             .store(Arc::new(self.config.load().updated(self.seats, levels, schemas)));
     }
 
-    /// Whether some level wants more than its own seats.
+    /// Returns whether some level wants more than its own seats.
     pub fn is_congested(&self) -> bool {
         self.is_congested.load(Ordering::Relaxed)
     }
 
-    /// The first schema that matches the request.
+    /// Returns the first schema that matches the request.
     pub fn classify(&self, user: &UserInfo, info: &RequestInfo) -> Result<Arc<Schema>, ApiError> {
         let schema = self.config.load().classify(user, info).cloned();
         schema.ok_or_else(|| ApiError::internal("no FlowSchema matches the request"))
@@ -141,7 +141,7 @@ impl Fairness {
         metrics::write_gauges(&self.config.load(), page);
     }
 
-    /// The debug page at the request's path, if there is one.
+    /// Returns the debug page at the request's path, if there is one.
     pub fn debug_page(&self, info: &RequestInfo) -> Option<String> {
         debug::page(&self.config.load(), info)
     }

@@ -1,4 +1,4 @@
-//! The processor time of a poll. Wall time would also count the time in which other programs run.
+//! Measures the processor time of a poll. Wall time would also count the time in which other programs run.
 use rustix::time::{ClockId, clock_gettime};
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -14,28 +14,29 @@ fn thread_time() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
-/// A moment, and the most that this thread can have computed until then.
-pub(super) struct Clock(Cell<(Instant, Duration)>);
+/// A stopwatch. It holds its start time, and an upper limit of the processor time that the thread had used by then.
+pub(super) struct ProcessorClock(Cell<(Instant, Duration)>);
 
-impl Clock {
-    pub fn start() -> Clock {
+impl ProcessorClock {
+    pub fn start() -> ProcessorClock {
         let now = Instant::now();
         let (at, time) = match READING.get() {
             Some(reading) if now - reading.0 < READING_AGE_MAX => reading,
             _ => (now, thread_time()),
         };
         READING.set(Some((at, time)));
-        Clock(Cell::new((now, time + (now - at))))
+        ProcessorClock(Cell::new((now, time + (now - at))))
     }
 
-    /// The wall time since the start.
+    /// Returns the wall time since the start.
     pub fn elapsed(&self) -> Duration {
         self.0.get().0.elapsed()
     }
 
-    /// The processor time since the start, if it is over `limit`. The clock then starts again.
+    /// Returns the processor time since the start, if it is over `limit`. The clock then starts again.
     pub fn take_if_over(&self, limit: Duration) -> Option<Duration> {
-        let ((began, before), now) = (self.0.get(), Instant::now());
+        let (began, before) = self.0.get();
+        let now = Instant::now();
         if now - began <= limit {
             return None;
         }

@@ -1,8 +1,12 @@
-//! What each tenant may use for heavy requests, and what all may use together.
+//! The threads and memory that each tenant may use for heavy requests, and that all tenants may use together.
 //!
-//! A request takes its tenant's share first. So one tenant has few places in the common queues, and turns go round.
-use super::Terms;
-use super::busy::Busy;
+//! A request acquires its tenant's share before the common share. So one tenant has only a few places in the common queues,
+//! and the tenants take turns.
+//!
+//! A long poll puts its tenant in debt, which passing time pays off. A tenant with too much debt is slow, and all its
+//! requests are heavy.
+use super::RequestLimits;
+use super::busy::BusyTenants;
 use crate::flow_control::pacing::Pacer;
 use keelson_api_common::limits::{
     LIGHT_POLL_MAX, SHARED_TIME_DIVISOR, SLOW_TIME_MAX, TENANT_BYTES_MAX, TENANT_THREADS_MAX, TENANT_TREE_BYTES_MAX,
@@ -17,16 +21,16 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Long stretches that a tenant may have at once before it counts as slow.
+/// The number of long polls that a tenant may have in a burst before it counts as slow.
 const BURST_POLLS: u32 = 10;
 
-/// Threads and memory, of one tenant or of all.
+/// The threads and memory of one tenant, or of all tenants together.
 pub(super) struct Share {
     threads: Arc<Semaphore>,
-    /// Bytes of trees. A request waits for them before it decodes anything.
+    /// The room for trees, with one permit for each byte. A request waits for room before it decodes anything.
     pub room: Arc<Semaphore>,
     pub tree_bytes_max: usize,
-    /// Bytes of trees in fact: an object can grow past the room that it has waited for.
+    /// The actual bytes of trees. An object can grow beyond the room that its request has waited for.
     pub tree_bytes: AtomicUsize,
     pub bytes_max: usize,
     pub bytes: AtomicUsize,
@@ -45,12 +49,12 @@ impl Share {
     }
 }
 
-/// One tenant.
+/// The state of one tenant.
 pub(super) struct Lane {
     pub share: Share,
-    /// Its heavy requests.
+    /// The number of its heavy requests.
     pub requests: Gauge,
-    /// When its long stretches are paid for, in microseconds since [`Lanes::epoch`].
+    /// The time at which its long polls are paid for, in microseconds since [`Lanes::epoch`].
     paid_at: AtomicU64,
 }
 
@@ -65,7 +69,7 @@ pub(super) struct Metrics {
 pub struct Lanes {
     pub(super) common: Share,
     pub(super) metrics: Metrics,
-    pub(super) busy: Busy,
+    pub(super) busy: BusyTenants,
     /// Gives turns to the light requests of busy tenants.
     pub(super) pacer: Pacer,
     tenant_threads: usize,
@@ -80,7 +84,7 @@ pub(super) fn micros(time: Duration) -> u64 {
 }
 
 impl Lanes {
-    /// Lanes that count in `registry`.
+    /// Creates the lanes, and registers their metrics.
     pub fn new(registry: &Registry) -> Arc<Lanes> {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let tenant_threads = (processors / 2).clamp(1, TENANT_THREADS_MAX);
@@ -107,7 +111,7 @@ impl Lanes {
                 ),
                 threads: threads.with(&[]),
             },
-            busy: Busy::new(),
+            busy: BusyTenants::new(),
             pacer: Pacer::start(),
             tenant_threads,
             tenants: Mutex::default(),
@@ -120,46 +124,47 @@ impl Lanes {
         micros(self.epoch.elapsed())
     }
 
-    pub(super) fn of(&self, terms: &Terms) -> Arc<Lane> {
+    pub(super) fn lane(&self, limits: &RequestLimits) -> Arc<Lane> {
         let mut tenants = self.tenants.lock();
-        if let Some(lane) = tenants.get(&terms.tenant) {
+        if let Some(lane) = tenants.get(&limits.tenant) {
             return lane.clone();
         }
-        // Idle lanes go before the map would grow.
+        // Idle lanes are removed before the map would grow.
         if tenants.len() == tenants.capacity() {
             let now = self.now();
             tenants.retain(|_, lane| Arc::strong_count(lane) > 1 || lane.paid_at.load(Ordering::Relaxed) > now);
         }
         let lane = Arc::new(Lane {
-            share: Share::new(self.tenant_threads * if terms.is_exempt { 2 } else { 1 }, 1),
+            share: Share::new(self.tenant_threads * if limits.is_exempt { 2 } else { 1 }, 1),
             requests: Gauge::default(),
             paid_at: AtomicU64::new(0),
         });
-        tenants.insert(terms.tenant.clone(), lane.clone());
+        tenants.insert(limits.tenant.clone(), lane.clone());
         lane
     }
 
-    /// Counts a long stretch against a tenant.
+    /// Counts a long poll against a tenant.
     pub(super) fn charge(&self, lane: &Lane, spent: Duration) {
-        let (now, price) = (self.now(), micros(spent * SHARED_TIME_DIVISOR));
+        let now = self.now();
+        let price = micros(spent * SHARED_TIME_DIVISOR);
         let later = |paid_at: u64| (paid_at.max(now) + price).min(now + micros(SLOW_TIME_MAX));
         let before = lane.paid_at.update(Ordering::Relaxed, Ordering::Relaxed, later);
         self.all_paid_at.fetch_max(later(before), Ordering::Relaxed);
     }
 
-    /// When a tenant has to have paid, not to count as slow.
+    /// Returns the latest `paid_at` with which a tenant does not count as slow.
     fn allowed(&self) -> u64 {
         self.now() + micros(LIGHT_POLL_MAX * BURST_POLLS * SHARED_TIME_DIVISOR)
     }
 
-    /// Makes a tenant slow, at least until its current stretch is charged again.
+    /// Makes a tenant slow, at least until its current poll is charged again.
     pub(super) fn make_slow(&self, lane: &Lane) {
         let paid_at = self.allowed() + micros(LIGHT_POLL_MAX * SHARED_TIME_DIVISOR);
         lane.paid_at.fetch_max(paid_at, Ordering::Relaxed);
         self.all_paid_at.fetch_max(paid_at, Ordering::Relaxed);
     }
 
-    /// Whether a tenant has had more than its part of the shared threads.
+    /// Returns whether a tenant has used more than its part of the shared threads.
     pub(super) fn is_slow(&self, tenant: &str) -> bool {
         let all_paid_at = self.all_paid_at.load(Ordering::Relaxed);
         if all_paid_at == 0 {
@@ -178,11 +183,12 @@ impl Lanes {
             .is_some_and(|lane| lane.paid_at.load(Ordering::Relaxed) > allowed)
     }
 
-    /// The shares that a request draws on, its tenant's first.
+    /// Returns the shares that a request uses, starting with its tenant's.
     pub(super) fn shares<'a>(&'a self, lane: &'a Lane, is_exempt: bool) -> Vec<&'a Share> {
-        match is_exempt {
-            true => vec![&lane.share],
-            false => vec![&lane.share, &self.common],
+        if is_exempt {
+            vec![&lane.share]
+        } else {
+            vec![&lane.share, &self.common]
         }
     }
 

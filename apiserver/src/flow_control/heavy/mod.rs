@@ -1,12 +1,13 @@
-//! Keeps heavy requests off the runtime's threads, which also serve heartbeats, the datastore and `/readyz`.
+//! Keeps heavy requests off the runtime's shared threads, which also serve heartbeats, the datastore and `/readyz`.
 //!
-//! Every request runs in [`Lanes::run`]. It starts on the thread that received it, and most end there. A request is
-//! heavy if it has a large object (`memory`), or if its tenant's requests have lately computed for long (`clock`). It is
-//! then polled on blocking threads, in turns that go round the tenants (`lanes`). Light requests take turns
-//! too if their tenant has very many (`busy`).
+//! Every request runs in [`Lanes::run`]. It starts on the thread that received it, and most requests end there. A request is
+//! heavy if it has a large object (`memory`), or if its tenant's requests have recently computed for a long time (`clock`).
+//! A heavy request is polled on blocking threads, and the tenants take turns at those (`lanes`). Light requests take turns
+//! too if their tenant sends very many of them (`busy`).
 //!
-//! Long loops count their steps (`keelson_machinery::work`). There a request ends once its deadline has passed or its
-//! client has gone, and a request that proves heavy in the middle of a poll gives the runtime another thread.
+//! Long loops count their steps (`keelson_machinery::work`), and reach a checkpoint every few thousand steps. At a checkpoint
+//! a request ends if its deadline has passed or its client has disconnected. A request that turns out to be heavy in the
+//! middle of a poll hands the runtime's other tasks to a new thread there.
 
 mod busy;
 mod clock;
@@ -17,7 +18,7 @@ pub use lanes::Lanes;
 pub use memory::{hold, make_room, resize, until_sent};
 
 use crate::audit;
-use clock::Clock;
+use clock::ProcessorClock;
 use futures::future::BoxFuture;
 use keelson_api_common::limits::{LIGHT_POLL_MAX, TENANT_REQUESTS_MAX};
 use keelson_machinery::status::ApiError;
@@ -34,24 +35,26 @@ use std::time::{Duration, Instant};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Notify;
 
-/// Time for a new thread to take over the tasks of a shared one.
+/// The time that a new thread gets to take over the tasks of a shared thread.
 const HANDOVER_WAIT: Duration = Duration::from_micros(500);
 
-/// Whom a request counts against, and when it ends.
+/// The tenant that a request is charged to, and the limits that apply to it.
 #[derive(Clone)]
-pub struct Terms {
-    /// See [`tenant`].
+pub struct RequestLimits {
+    /// The name that [`tenant`] returns for the request's user.
     pub tenant: String,
-    /// Exempt from flow control: other tenants cannot keep it waiting, and it never gets 429.
+    /// Whether the request is exempt: other tenants cannot keep it waiting, and it never gets 429.
     pub is_exempt: bool,
-    /// Whether it waits while its tenant is slow or busy. Health checks and discovery do not.
+    /// Whether the request waits while its tenant is slow or busy. Health checks and discovery do not.
     pub follows_tenant: bool,
-    /// None for a stream.
+    /// The time at which the request times out, or `None` for a long-running request.
     pub deadline: Option<Instant>,
 }
 
-/// The tenant of a user. The service accounts of a namespace are one, since its owner can make any number of them. Those
-/// of `kube-system` are the cluster's controllers, and do not wait for each other.
+/// Returns the tenant of a user.
+///
+/// The service accounts of a namespace are one tenant, because its owner can create any number of them. The service accounts
+/// of `kube-system` are the cluster's controllers, which must not wait for each other, so each is a tenant of its own.
 pub fn tenant(user: &str) -> &str {
     match user.rsplit_once(':') {
         Some(("system:serviceaccount:kube-system", _)) => user,
@@ -60,138 +63,145 @@ pub fn tenant(user: &str) -> &str {
     }
 }
 
-/// The error of a request that has run out of time.
+/// Returns the error of a request that has run out of time.
 pub fn timed_out() -> ApiError {
-    let why = "request did not complete within requested timeout - context deadline exceeded";
-    ApiError::timeout(why, 0)
+    let message = "request did not complete within requested timeout - context deadline exceeded";
+    ApiError::timeout(message, 0)
 }
 
 fn overloaded() -> ApiError {
-    let why = "Too many large or costly requests at once, please try again later.";
-    ApiError::too_many_requests(why, 1)
+    let message = "Too many large or costly requests at once, please try again later.";
+    ApiError::too_many_requests(message, 1)
 }
 
-/// One request, shared by its task and the thread that polls it.
-struct Job {
+/// The state of one request, which its task shares with the thread that polls it.
+struct RunningRequest {
     lanes: Arc<Lanes>,
-    terms: Terms,
+    limits: RequestLimits,
     slot: busy::Slot,
-    /// Looked up when it is first needed, which for most requests is never.
+    /// The tenant's lane. It is looked up when it is first needed, which for most requests is never.
     lane: OnceLock<Arc<Lane>>,
     is_large: AtomicBool,
     is_abandoned: AtomicBool,
-    held: Mutex<memory::Held>,
+    held: Mutex<memory::HeldMemory>,
 }
 
 /// One poll of a request.
-struct Stretch {
-    job: Arc<Job>,
-    /// Whether it runs on one of the runtime's threads.
+struct PollSlice {
+    request: Arc<RunningRequest>,
+    /// Whether the poll runs on one of the runtime's shared threads.
     is_shared: bool,
-    clock: Clock,
+    clock: ProcessorClock,
 }
 
 tokio::task_local! {
-    static STRETCH: Stretch;
+    static POLL_SLICE: PollSlice;
 }
 
-/// What a request unwinds with when nobody waits for it any more.
-struct Ended;
+/// The payload with which a request unwinds when nobody waits for it any more.
+struct Interrupted;
 
-/// Tells the thread that polls a request that its task is gone.
-struct Abandon<'a>(&'a Job);
+/// A guard that marks a request as abandoned when its task is dropped, so that the thread that polls it stops.
+struct AbandonOnDrop<'a>(&'a RunningRequest);
 
-impl Drop for Abandon<'_> {
+impl Drop for AbandonOnDrop<'_> {
     fn drop(&mut self) {
         self.0.is_abandoned.store(true, Ordering::Relaxed);
     }
 }
 
+/// The waker of a heavy request. It notifies the request's task, which schedules the next poll.
 #[derive(Default)]
-struct Woken(Notify);
+struct WakeSignal(Notify);
 
-impl Wake for Woken {
+impl Wake for WakeSignal {
     fn wake(self: Arc<Self>) {
         self.0.notify_one();
     }
 }
 
-type Serve<T> = BoxFuture<'static, Result<T, ApiError>>;
+/// The work of a request, in a form that can move between threads.
+pub type RequestFuture<T> = BoxFuture<'static, Result<T, ApiError>>;
 
 impl Lanes {
     /// Runs a request to its end. `on_heavy` is called if it leaves the runtime's threads.
     pub async fn run<T: Send + 'static>(
         self: &Arc<Self>,
-        terms: Terms,
-        mut serve: Serve<T>,
+        limits: RequestLimits,
+        mut handler: RequestFuture<T>,
         on_heavy: impl FnOnce(),
     ) -> Result<T, ApiError> {
-        let job = Arc::new(Job {
+        let request = Arc::new(RunningRequest {
             lanes: self.clone(),
-            slot: self.busy.slot(&terms.tenant),
-            terms,
+            slot: self.busy.slot(&limits.tenant),
+            limits,
             lane: OnceLock::new(),
             is_large: AtomicBool::new(false),
             is_abandoned: AtomicBool::new(false),
             held: Mutex::default(),
         });
-        let (mut is_begun, mut turn, in_progress) = (false, None, self.busy.begin(job.slot));
-        self.busy.let_others_begin(job.slot).await;
+        let mut is_begun = false;
+        let mut turn = None;
+        let in_progress = self.busy.begin(request.slot);
+        self.busy.let_others_begin(request.slot).await;
         let light = poll_fn(|cx| {
-            if job.is_heavy() {
+            if request.is_heavy() {
                 return Poll::Ready(None);
             }
-            if turn.is_some() || (job.terms.follows_tenant && self.busy.takes_turns(job.slot)) {
-                let _ = ready!(Pin::new(turn.get_or_insert_with(|| self.pacer.ask())).poll(cx));
+            if turn.is_some() || (request.limits.follows_tenant && self.busy.takes_turns(request.slot)) {
+                let _ = ready!(Pin::new(turn.get_or_insert_with(|| self.pacer.request_turn())).poll(cx));
                 turn = None;
             }
             is_begun = true;
-            job.poll(&mut serve, true, cx).map(Some)
+            request.poll(&mut handler, true, cx).map(Some)
         });
         if let Some(outcome) = light.await {
             return outcome;
         }
         drop(in_progress);
         on_heavy();
-        // One that has begun may have written, and is refused only for the object that it is about to decode.
-        let may_refuse = !is_begun || job.is_large.load(Ordering::Relaxed);
-        Box::pin(job.run_heavy(Box::pin(audit::carry(serve)), may_refuse)).await
+        // A request that has begun may already have written, so it is rejected only for the object that it is about to decode.
+        let may_reject = !is_begun || request.is_large.load(Ordering::Relaxed);
+        Box::pin(request.run_heavy(Box::pin(audit::carry(handler)), may_reject)).await
     }
 }
 
-impl Job {
+impl RunningRequest {
     fn lane(&self) -> &Arc<Lane> {
-        self.lane.get_or_init(|| self.lanes.of(&self.terms))
+        self.lane.get_or_init(|| self.lanes.lane(&self.limits))
     }
 
     fn is_heavy(&self) -> bool {
-        self.is_large.load(Ordering::Relaxed) || (self.terms.follows_tenant && self.lanes.is_slow(&self.terms.tenant))
+        self.is_large.load(Ordering::Relaxed) || (self.limits.follows_tenant && self.lanes.is_slow(&self.limits.tenant))
     }
 
     async fn run_heavy<T: Send + 'static>(
         self: Arc<Self>,
-        mut serve: Serve<T>,
-        may_refuse: bool,
+        mut handler: RequestFuture<T>,
+        may_reject: bool,
     ) -> Result<T, ApiError> {
-        let (lane, _abandon) = (self.lane(), Abandon(&self));
+        let lane = self.lane();
+        let _abandon = AbandonOnDrop(&self);
         let _in_lane = lane.requests.enter();
         let is_full = usize::try_from(lane.requests.get()).is_ok_and(|count| count > TENANT_REQUESTS_MAX);
-        if is_full && may_refuse && !self.terms.is_exempt {
+        if is_full && may_reject && !self.limits.is_exempt {
             return Err(overloaded());
         }
         self.lanes.metrics.requests.inc();
-        let woken = Arc::new(Woken::default());
+        let woken = Arc::new(WakeSignal::default());
         loop {
-            let turn = self.lanes.turn(lane, self.terms.is_exempt).await?;
-            let (job, waker) = (self.clone(), Waker::from(woken.clone()));
+            let turn = self.lanes.turn(lane, self.limits.is_exempt).await?;
+            let request = self.clone();
+            let waker = Waker::from(woken.clone());
             let polling = tokio::task::spawn_blocking(move || {
-                let (_turn, _running) = (turn, job.lanes.metrics.threads.enter());
-                match job.poll(&mut serve, false, &mut Context::from_waker(&waker)) {
+                let _turn = turn;
+                let _running = request.lanes.metrics.threads.enter();
+                match request.poll(&mut handler, false, &mut Context::from_waker(&waker)) {
                     Poll::Ready(outcome) => Ok(outcome),
-                    Poll::Pending => Err(serve),
+                    Poll::Pending => Err(handler),
                 }
             });
-            serve = match polling.await {
+            handler = match polling.await {
                 Ok(Ok(outcome)) => return outcome,
                 Ok(Err(pending)) => pending,
                 Err(failed) if failed.is_panic() => resume_unwind(failed.into_panic()),
@@ -204,20 +214,20 @@ impl Job {
     /// Polls the request once, and counts the time against its tenant.
     fn poll<T>(
         self: &Arc<Self>,
-        serve: &mut Serve<T>,
+        handler: &mut RequestFuture<T>,
         is_shared: bool,
         cx: &mut Context<'_>,
     ) -> Poll<Result<T, ApiError>> {
-        let stretch = Stretch {
-            job: self.clone(),
+        let slice = PollSlice {
+            request: self.clone(),
             is_shared,
-            clock: Clock::start(),
+            clock: ProcessorClock::start(),
         };
-        let (polled, steps) = STRETCH.sync_scope(stretch, || {
+        let (polled, steps) = POLL_SLICE.sync_scope(slice, || {
             let watched = work::watched(checkpoint, || {
-                catch_unwind(AssertUnwindSafe(|| serve.as_mut().poll(cx)))
+                catch_unwind(AssertUnwindSafe(|| handler.as_mut().poll(cx)))
             });
-            STRETCH.with(Stretch::finish);
+            POLL_SLICE.with(PollSlice::finish);
             watched
         });
         if steps > 0 {
@@ -225,7 +235,7 @@ impl Job {
         }
         match polled {
             Ok(polled) => polled,
-            Err(payload) if payload.is::<Ended>() => {
+            Err(payload) if payload.is::<Interrupted>() => {
                 self.lanes.metrics.ended.inc();
                 Poll::Ready(Err(timed_out()))
             }
@@ -234,45 +244,51 @@ impl Job {
     }
 }
 
-impl Stretch {
+impl PollSlice {
     fn finish(&self) {
         let took = self.clock.elapsed();
         if self.is_shared {
-            self.job.lanes.busy.charge(self.job.slot, took);
+            self.request.lanes.busy.charge(self.request.slot, took);
         }
         if took > LIGHT_POLL_MAX {
             self.charge();
         }
     }
 
-    /// Counts the processor time of a long stretch against the tenant. Returns whether there was any.
+    /// Counts the processor time of a long poll against the tenant. Returns whether there was any.
     fn charge(&self) -> bool {
         // Large requests leave the shared threads in any case, and say nothing of the tenant's small ones.
-        if !self.is_shared && self.job.is_large.load(Ordering::Relaxed) {
+        if !self.is_shared && self.request.is_large.load(Ordering::Relaxed) {
             return false;
         }
-        let spent = self.clock.take_if_over(LIGHT_POLL_MAX);
-        spent
-            .inspect(|spent| self.job.lanes.charge(self.job.lane(), *spent))
-            .is_some()
+        let Some(spent) = self.clock.take_if_over(LIGHT_POLL_MAX) else {
+            return false;
+        };
+        self.request.lanes.charge(self.request.lane(), spent);
+        true
     }
 }
 
-/// Called every few thousand steps of a request's work.
+/// Ends the current request if nobody waits for it, and frees the shared thread if it computes for too long.
+///
+/// It is called every few thousand steps of a request's work.
 fn checkpoint(steps: usize) {
-    let _ = STRETCH.try_with(|stretch| {
-        let job = &stretch.job;
-        job.lanes.metrics.steps.add(steps as u64);
-        let is_late = job.terms.deadline.is_some_and(|deadline| Instant::now() >= deadline);
-        if is_late || job.is_abandoned.load(Ordering::Relaxed) {
+    let _ = POLL_SLICE.try_with(|slice| {
+        let request = &slice.request;
+        request.lanes.metrics.steps.add(steps as u64);
+        let is_late = request
+            .limits
+            .deadline
+            .is_some_and(|deadline| Instant::now() >= deadline);
+        if is_late || request.is_abandoned.load(Ordering::Relaxed) {
             // Unlike a panic, this prints nothing.
-            resume_unwind(Box::new(Ended));
+            resume_unwind(Box::new(Interrupted));
         }
-        if !(stretch.charge() && stretch.is_shared) {
+        if !(slice.charge() && slice.is_shared) {
             return;
         }
-        // Or the tenant's next requests would begin on shared threads too.
-        job.lanes.make_slow(job.lane());
+        // Otherwise the tenant's next requests would begin on shared threads too.
+        request.lanes.make_slow(request.lane());
         if Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
             // A poll cannot move to another thread, but the runtime's other tasks can. The thread that takes them keeps them.
             tokio::task::block_in_place(|| std::thread::sleep(HANDOVER_WAIT));
@@ -283,9 +299,9 @@ fn checkpoint(steps: usize) {
 /// Makes the current request heavy, and returns on a thread where it may compute. Outside a request it does nothing.
 pub async fn move_off() {
     poll_fn(|cx| {
-        let is_shared = STRETCH.try_with(|stretch| {
-            stretch.job.is_large.store(true, Ordering::Relaxed);
-            stretch.is_shared
+        let is_shared = POLL_SLICE.try_with(|slice| {
+            slice.request.is_large.store(true, Ordering::Relaxed);
+            slice.is_shared
         });
         if !is_shared.unwrap_or(false) {
             return Poll::Ready(());
@@ -298,18 +314,24 @@ pub async fn move_off() {
 
 /// The tenant of a stream, whose work goes on after its request has returned.
 #[derive(Clone)]
-pub struct Tenant(Arc<Lanes>, Terms);
+pub struct Tenant {
+    lanes: Arc<Lanes>,
+    limits: RequestLimits,
+}
 
 impl Tenant {
-    /// That of the current request.
+    /// Returns the tenant of the current request.
     pub fn current() -> Option<Tenant> {
-        let of = |stretch: &Stretch| Tenant(stretch.job.lanes.clone(), stretch.job.terms.clone());
-        STRETCH.try_with(of).ok()
+        let from_slice = |slice: &PollSlice| Tenant {
+            lanes: slice.request.lanes.clone(),
+            limits: slice.request.limits.clone(),
+        };
+        POLL_SLICE.try_with(from_slice).ok()
     }
 
     /// Runs a piece of the stream's work like a request.
-    pub async fn run<T: Send + 'static>(self, work: Serve<T>) -> Result<T, ApiError> {
-        self.0.run(self.1, work, || {}).await
+    pub async fn run<T: Send + 'static>(self, work: RequestFuture<T>) -> Result<T, ApiError> {
+        self.lanes.run(self.limits, work, || {}).await
     }
 }
 

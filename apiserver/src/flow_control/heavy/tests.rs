@@ -14,14 +14,14 @@ fn start<T: Send + 'static>(
     deadline: Option<Instant>,
     serve: impl Future<Output = Result<T, ApiError>> + Send + 'static,
 ) -> JoinHandle<Result<T, ApiError>> {
-    let terms = Terms {
+    let limits = RequestLimits {
         tenant: tenant.into(),
         is_exempt: false,
         follows_tenant: true,
         deadline,
     };
     let lanes = lanes.clone();
-    tokio::spawn(async move { lanes.run(terms, Box::pin(serve), || {}).await })
+    tokio::spawn(async move { lanes.run(limits, Box::pin(serve), || {}).await })
 }
 
 async fn finish<T>(task: JoinHandle<T>) -> T {
@@ -46,7 +46,7 @@ fn compute(stop: &AtomicBool) {
 }
 
 fn is_shared() -> bool {
-    STRETCH.with(|stretch| stretch.is_shared)
+    POLL_SLICE.with(|slice| slice.is_shared)
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn the_service_accounts_of_a_namespace_are_one_tenant() {
     assert_eq!(tenant("system:serviceaccount:a:x"), tenant("system:serviceaccount:a:y"));
     assert_ne!(tenant("system:serviceaccount:a:x"), tenant("system:serviceaccount:b:x"));
     assert_ne!(tenant("system:node:a"), tenant("system:node:b"));
-    let controller = "system:serviceaccount:kube-system:job-controller";
+    let controller = "system:serviceaccount:kube-system:request-controller";
     assert_eq!(tenant(controller), controller);
 }
 
@@ -80,7 +80,8 @@ async fn heavy_work_leaves_threads_for_others_and_ends_with_its_client() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_small_request_that_computes_gives_up_the_shared_thread() {
-    let (lanes, stop) = (Lanes::new(&Registry::default()), Arc::new(AtomicBool::new(false)));
+    let lanes = Lanes::new(&Registry::default());
+    let stop = Arc::new(AtomicBool::new(false));
     let flag = stop.clone();
     let slow = start(&lanes, "a", None, async move {
         compute(&flag);
@@ -112,7 +113,8 @@ async fn a_tenant_s_memory_is_bounded_and_comes_back() {
         text_bytes: 3 * TENANT_TREE_BYTES_MAX,
         ..Size::default()
     };
-    let ((entered, inside), (release, released)) = (oneshot::channel(), oneshot::channel());
+    let (entered, inside) = oneshot::channel();
+    let (release, released) = oneshot::channel();
     let first = start(&lanes, "a", None, async move {
         hold(TENANT_BYTES_MAX)?;
         make_room(large).await?;
@@ -149,7 +151,8 @@ async fn a_response_counts_until_it_is_sent() {
 #[tokio::test]
 async fn another_tenant_passes_a_flood_of_light_requests() {
     const FLOOD: usize = 200;
-    let (lanes, served) = (Lanes::new(&Registry::default()), Arc::new(Mutex::new(0)));
+    let lanes = Lanes::new(&Registry::default());
+    let served = Arc::new(Mutex::new(0));
     let other = (0..)
         .map(|i| format!("b{i}"))
         .find(|name| lanes.busy.slot(name) != lanes.busy.slot("a"));

@@ -31,14 +31,14 @@ pub enum Overflow {
 pub enum Arrival {
     Running(u64),
     Queued(u64),
-    /// With the reason, as metrics name it.
+    /// The request is rejected, for this reason as the metrics name it.
     Rejected(&'static str),
 }
 
 pub struct Request<T> {
     flow: u64,
     pub seats: usize,
-    /// `None` if it never waited.
+    /// The index of its queue, or `None` if it never waited.
     pub queue: Option<usize>,
     pub arrived: Instant,
     pub started: Option<Instant>,
@@ -68,7 +68,7 @@ pub struct QueueSet<T> {
     virtual_time: f64,
 }
 
-/// The distinct queues that a flow may use. Two flows rarely share all of them.
+/// Returns the distinct queues that a flow may use. Two flows rarely share all of them.
 fn deal(mut flow: u64, queues: usize, hand: usize) -> Vec<usize> {
     let mut dealt: Vec<usize> = Vec::new();
     for left in (1..=queues as u64).rev().take(hand) {
@@ -99,6 +99,8 @@ impl<T> QueueSet<T> {
         }
     }
 
+    /// Returns whether a request has room to start.
+    ///
     /// Stalled requests count only against the flows that have some. A request wider than the limit runs alone.
     fn fits(&self, flow: u64, seats: usize) -> bool {
         let mut taken = self.running_seats;
@@ -153,7 +155,7 @@ impl<T> QueueSet<T> {
         Arrival::Queued(id)
     }
 
-    /// The index of the queue whose first request may start now.
+    /// Returns the index of the queue whose first request may start now.
     fn next_queue(&self) -> Option<usize> {
         let best = |with_stalled_flows: bool| {
             let heads = self.queues.iter().filter_map(|(index, queue)| {
@@ -243,7 +245,7 @@ impl<T> QueueSet<T> {
         }
     }
 
-    /// The most seats that were wanted at once since the last call.
+    /// Returns the most seats that were wanted at once since the last call.
     pub fn take_peak_demand(&mut self) -> usize {
         std::mem::replace(&mut self.peak_demand, self.running_seats + self.waiting_seats)
     }

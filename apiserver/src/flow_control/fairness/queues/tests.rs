@@ -26,8 +26,11 @@ fn all_hands_are_equally_likely() {
 
 #[test]
 fn flows_get_equal_time_whatever_their_backlog() {
-    let (mut set, mut now) = (queuing(1, 100), Instant::now());
-    let (backlog, milliseconds, mut used) = ([90, 2, 5], [10, 1, 40], [0; 3]);
+    let mut set = queuing(1, 100);
+    let mut now = Instant::now();
+    let backlog = [90, 2, 5];
+    let milliseconds = [10, 1, 40];
+    let mut used = [0; 3];
     for flow in 0..3 {
         for _ in 0..backlog[flow as usize] {
             set.arrive(flow, 1, now, flow);
@@ -47,7 +50,8 @@ fn flows_get_equal_time_whatever_their_backlog() {
 
 #[test]
 fn a_full_queue_rejects_only_its_flow_and_a_wide_request_runs_alone() {
-    let (mut set, now) = (queuing(2, 1), Instant::now());
+    let mut set = queuing(2, 1);
+    let now = Instant::now();
     assert_eq!(set.arrive(0, 5, now, 0), Arrival::Running(1));
     assert_eq!(set.arrive(0, 1, now, 0), Arrival::Queued(2));
     assert_eq!(set.arrive(0, 1, now, 0), Arrival::Rejected("queue-full"));
@@ -65,7 +69,8 @@ fn a_full_queue_rejects_only_its_flow_and_a_wide_request_runs_alone() {
 
 #[test]
 fn stalled_requests_delay_only_their_flow_up_to_a_bound() {
-    let (mut set, mut now) = (queuing(1, 9), Instant::now());
+    let mut set = queuing(1, 9);
+    let mut now = Instant::now();
     for flow in [0, 0, 1, 2, 3, 4] {
         set.arrive(flow, 1, now, flow);
     }
