@@ -3,7 +3,7 @@ use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 
-use crate::{given, pieces};
+use crate::pieces;
 
 /// What the compiler is told, besides what `cc` finds out about the target.
 const DEFINES: [&str; 10] = [
@@ -57,9 +57,11 @@ fn age(archive: &Path, source: &Path) -> std::io::Result<()> {
 
 /// The folder below the user's cache for this version, target and flags; none where it cannot be made.
 fn shared(source: &Path, target: &str, config: &cc::Build) -> Option<PathBuf> {
-    let cache = given("KEELSON_CACHE").map(PathBuf::from).or_else(|| {
+    // Another cache would hold an equal archive, so a change of these variables is no reason to compile anything again.
+    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
+    let cache = variable("KEELSON_CACHE").map(PathBuf::from).or_else(|| {
         let home = || std::env::home_dir().map(|h| h.join(".cache"));
-        let caches = given("XDG_CACHE_HOME").map(PathBuf::from).or_else(home)?;
+        let caches = variable("XDG_CACHE_HOME").map(PathBuf::from).or_else(home)?;
         Some(caches.join("keelson"))
     })?;
     let mut flags = DefaultHasher::new();
@@ -82,13 +84,17 @@ fn shared(source: &Path, target: &str, config: &cc::Build) -> Option<PathBuf> {
     Some(folder)
 }
 
+/// Returns whether the profile optimizes. All profiles that do share one archive, and those that do not share another.
+fn is_optimized() -> bool {
+    std::env::var("OPT_LEVEL").is_ok_and(|level| level != "0")
+}
+
 fn config(source: &Path, out_dir: &Path, target: &str) -> cc::Build {
     let mut config = cc::Build::new();
     config
         .cpp(true)
         .std("c++20")
-        // The same for every profile: a store without optimization would make each test wait.
-        .opt_level(2)
+        .opt_level(if is_optimized() { 2 } else { 0 })
         .debug(false)
         .warnings(false)
         .flag("-w")
@@ -134,9 +140,12 @@ fn checksums(config: &cc::Build, source: &Path, out_dir: &Path, target: &str) ->
 }
 
 fn compile(config: cc::Build, source: &Path, out_dir: &Path, target: &str) -> Result<(), String> {
-    let checksums = checksums(&config, source, out_dir, target);
+    // Checksums read every byte, and compile in seconds.
+    let checksums = checksums(config.clone().opt_level(2), source, out_dir, target);
     let (mut hot, mut cold, mut archive) = (config.clone(), config.clone(), config);
-    cold.opt_level(1);
+    if is_optimized() {
+        cold.opt_level(1);
+    }
     for piece in pieces::write(source, out_dir)? {
         if piece.hot { &mut hot } else { &mut cold }.file(piece.path);
     }

@@ -5,7 +5,7 @@
 //! published crate's own: the package in `source` names its version and checksum. It is not a dependency, since cargo does
 //! not take two crates of one name, of which one stands in for the other.
 //!
-//! The archive goes to a folder that all checkouts and profiles share: `$KEELSON_CACHE`, else `keelson` below
+//! The archive goes to a directory that all checkouts share: `$KEELSON_CACHE`, else `keelson` below
 //! `$XDG_CACHE_HOME` or `~/.cache`; where that cannot be written, to cargo's own. `ROCKSDB_LIB_DIR` with `ROCKSDB_STATIC`
 //! links one that is there already, as with the published crate.
 mod archive;
