@@ -54,9 +54,10 @@ fn nothing_of_a_world_is_left() {
 /// Go asks the kernel for the time, past the shim.
 #[test]
 fn a_member_of_ours_believes_in_its_wrong_clock() {
-    if !matches!(target(), Target::Keelson(_)) {
-        return;
-    }
+    assert!(
+        matches!(target(), Target::Keelson(_)),
+        "set KEELSON_KVSTORE_BIN to Keelson's datastore"
+    );
     let stage = Stage::set(&[Kind::Clock], &[]);
     let world = &stage.world;
     let tomorrow = Skew {

@@ -31,11 +31,9 @@ fn run(child: &str, variable: &str, dir: &Path) -> Child {
         .unwrap()
 }
 
-/// The child: proposes for ever, and prints what was answered. Without the variable it is no test at all.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn child() {
-    let Ok(dir) = std::env::var(DIR) else { return };
-    let node = start(Path::new(&dir), &Persisted::default()).await;
+/// The child: proposes for ever, and prints what was answered.
+async fn propose_until_killed(dir: &Path) {
+    let node = start(dir, &Persisted::default()).await;
     let mut tasks = Vec::new();
     for worker in 0..8 {
         let node = node.clone();
@@ -52,12 +50,15 @@ async fn child() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_answered_is_lost_when_the_process_is_killed() {
+    if let Some(dir) = std::env::var_os(DIR) {
+        return propose_until_killed(dir.as_ref()).await;
+    }
     let dir = tempfile::tempdir().unwrap();
     let mut acked: HashSet<Bytes> = HashSet::new();
     for kill in 0..KILLS {
-        let mut child = run("child", DIR, dir.path());
+        let mut child = run("nothing_answered_is_lost_when_the_process_is_killed", DIR, dir.path());
         let out = BufReader::new(child.stdout.take().unwrap());
         let until = 20 + kill * 37;
         let mut seen = 0;
@@ -87,9 +88,7 @@ async fn nothing_answered_is_lost_when_the_process_is_killed() {
 }
 
 /// The second child: three members, of which each is asked in turn. Nothing is ever flushed.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn group() {
-    let Some(dir) = std::env::var_os(GROUP) else { return };
+async fn write_to_group_until_killed(dir: &Path) {
     let mut cluster = Cluster::of(3);
     cluster.root = tempfile::tempdir_in(dir).unwrap();
     cluster.start_all().await;
@@ -104,10 +103,17 @@ async fn group() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_member_comes_back_without_a_quorum_to_what_it_had_answered() {
+    if let Some(dir) = std::env::var_os(GROUP) {
+        return write_to_group_until_killed(dir.as_ref()).await;
+    }
     let dir = tempfile::tempdir().unwrap();
-    let mut child = run("group", GROUP, dir.path());
+    let mut child = run(
+        "a_killed_member_comes_back_without_a_quorum_to_what_it_had_answered",
+        GROUP,
+        dir.path(),
+    );
     let (mut root, mut acked) = (None, BTreeMap::<u64, Vec<Bytes>>::new());
     for line in BufReader::new(child.stdout.take().unwrap()).lines() {
         let line = line.unwrap_or_default();
