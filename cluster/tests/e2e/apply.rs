@@ -1,6 +1,6 @@
 //! `kubectl apply` in both ways on manifests of the shapes that projects publish, and from the one to the other.
 
-use crate::harness::{Cluster, Flow, flow};
+use crate::harness::{Cluster, Flow, cluster_flow, flow};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ const ALWAYS_CONFIGURED: [&str; 2] = ["poddisruptionbudget", "statefulset"];
 
 pub fn flows() -> Vec<Flow> {
     vec![
-        flow(
+        cluster_flow(
             "apply: again and diff find nothing, from the client and on the server",
             both_ways,
         ),

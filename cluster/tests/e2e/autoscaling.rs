@@ -1,6 +1,6 @@
 //! `kubectl top` and autoscaling, with nothing installed.
 
-use crate::harness::{Cluster, Flow, WAIT, eventually, flow};
+use crate::harness::{Cluster, Flow, WAIT, cluster_flow, eventually};
 use std::time::Duration;
 
 /// An autoscaler is evaluated every 15 s, and a change can take several evaluations.
@@ -45,7 +45,7 @@ spec:
 "#;
 
 pub fn flows() -> Vec<Flow> {
-    vec![flow(
+    vec![cluster_flow(
         "kubectl top, and an autoscaler that follows a load up and down",
         follows_load,
     )]

@@ -1,33 +1,33 @@
 //! A Go program on client-go 0.35 sees what kubectl sees: its scenarios, each a flow. What they check, and how, is
 //! in `cluster/tests/clientgo`; every one of them passes against upstream's own API server too.
 
-use crate::harness::{Cluster, Flow, WAIT, eventually, flow, tool};
+use crate::harness::{Cluster, Flow, WAIT, cluster_flow, eventually, tool};
 
 pub fn flows() -> Vec<Flow> {
     vec![
-        flow("client-go: informers sync by WatchList over protobuf", |c| {
+        cluster_flow("client-go: informers sync by WatchList over protobuf", |c| {
             scenario(c, "informers")
         }),
-        flow("client-go: informers tell every write, once and in order", |c| {
+        cluster_flow("client-go: informers tell every write, once and in order", |c| {
             scenario(c, "events")
         }),
-        flow("client-go: informers see what kubectl sees", names),
-        flow("client-go: metadata and dynamic informers", |c| scenario(c, "metadata")),
-        flow("client-go: pages are one list", |c| scenario(c, "paging")),
-        flow("client-go: what was compacted is Expired", |c| scenario(c, "expired")),
-        flow("client-go: conflicts, and writers who lose nothing", |c| {
+        cluster_flow("client-go: informers see what kubectl sees", names),
+        cluster_flow("client-go: metadata and dynamic informers", |c| scenario(c, "metadata")),
+        cluster_flow("client-go: pages are one list", |c| scenario(c, "paging")),
+        cluster_flow("client-go: what was compacted is Expired", |c| scenario(c, "expired")),
+        cluster_flow("client-go: conflicts, and writers who lose nothing", |c| {
             scenario(c, "concurrency")
         }),
-        flow("client-go: leader election", |c| scenario(c, "leader")),
-        flow("client-go: patches", |c| scenario(c, "patches")),
-        flow("client-go: dry run", |c| scenario(c, "dryrun")),
-        flow("client-go: selectors", |c| scenario(c, "selectors")),
-        flow("client-go: collections and finalizers", |c| scenario(c, "collections")),
-        flow("client-go: watches, bookmarks and timeouts", |c| scenario(c, "watches")),
-        flow("client-go: resource versions", |c| scenario(c, "versions")),
-        flow("client-go: discovery and RESTMapper", |c| scenario(c, "discovery")),
-        flow("client-go: OpenAPI v3 and v2", |c| scenario(c, "openapi")),
-        flow("client-go: tokens of ServiceAccounts", |c| scenario(c, "tokens")),
+        cluster_flow("client-go: leader election", |c| scenario(c, "leader")),
+        cluster_flow("client-go: patches", |c| scenario(c, "patches")),
+        cluster_flow("client-go: dry run", |c| scenario(c, "dryrun")),
+        cluster_flow("client-go: selectors", |c| scenario(c, "selectors")),
+        cluster_flow("client-go: collections and finalizers", |c| scenario(c, "collections")),
+        cluster_flow("client-go: watches, bookmarks and timeouts", |c| scenario(c, "watches")),
+        cluster_flow("client-go: resource versions", |c| scenario(c, "versions")),
+        cluster_flow("client-go: discovery and RESTMapper", |c| scenario(c, "discovery")),
+        cluster_flow("client-go: OpenAPI v3 and v2", |c| scenario(c, "openapi")),
+        cluster_flow("client-go: tokens of ServiceAccounts", |c| scenario(c, "tokens")),
     ]
 }
 

@@ -65,8 +65,3 @@ pub fn eventually<T>(what: &str, bound: Duration, mut look: impl FnMut() -> Resu
         }
     }
 }
-
-/// Whether the command line has `--skip=NAME`, as `cluster/test.sh` passes it for the long tests.
-pub fn is_skipped(name: &str) -> bool {
-    std::env::args().any(|arg| arg.strip_prefix("--skip=") == Some(name))
-}

@@ -1,5 +1,5 @@
 //! Credentials that the cluster issues are accepted by it.
-use crate::harness::{Cluster, Flow, WAIT, eventually, flow};
+use crate::harness::{Cluster, Flow, WAIT, cluster_flow, eventually, flow};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rcgen::{CertificateParams, DnType, KeyPair};
@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 pub fn flows() -> Vec<Flow> {
     vec![
-        flow("credentials: an approved certificate logs in", certificate),
-        flow("credentials: the administrator's rights can be withdrawn", withdrawal),
+        cluster_flow("credentials: an approved certificate logs in", certificate),
+        cluster_flow("credentials: the administrator's rights can be withdrawn", withdrawal),
         flow("credentials: a token from a Secret logs in", token),
     ]
 }
@@ -59,7 +59,10 @@ fn token(c: &Cluster) {
         "metadata": {"name": "long-lived", "annotations": {"kubernetes.io/service-account.name": "long-lived"}}});
     let token = STANDARD.decode(issued(c, &secret, ".data.token", || ())).unwrap();
     let user = whoami(c, json!({"token": String::from_utf8(token).unwrap()}));
-    assert_eq!(user["username"], "system:serviceaccount:default:long-lived");
+    assert_eq!(
+        user["username"],
+        format!("system:serviceaccount:{}:long-lived", c.namespace)
+    );
     c.kubectl("delete secret,serviceaccount long-lived");
 }
 

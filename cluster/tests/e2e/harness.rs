@@ -1,43 +1,101 @@
-//! Runs flows and the real clients.
+//! The cluster under test, the flows that run on it, and the real clients.
 
 pub use crate::commands::{Printed, WAIT, eventually, tool};
+use crate::lifecycle;
+use crate::suite::{self, Test};
 use regex::Regex;
-use serde_json::Value;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use serde_json::{Value, json};
+use std::ffi::OsString;
+use std::panic::{catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
-use std::sync::LazyLock;
-use std::time::Instant;
+use std::sync::{Arc, LazyLock};
 
-/// One thing that a user does. Those that are `always` run whatever the filter says.
+/// The lines of the cluster's log that are printed after a failure.
+const LOG_LINES: usize = 40;
+
+/// One thing that a user does. A flow depends on no other flow.
 pub struct Flow {
-    pub name: &'static str,
-    pub always: bool,
-    pub run: fn(&Cluster),
+    name: &'static str,
+    needs: Needs,
+    run: fn(&Cluster),
 }
 
+/// What the harness prepares for a flow.
+enum Needs {
+    Nothing,
+    RunningCluster,
+    OwnNamespace,
+}
+
+/// Returns a flow in a new namespace, which is kubectl's default and is deleted afterwards.
 pub fn flow(name: &'static str, run: fn(&Cluster)) -> Flow {
-    Flow {
-        name,
-        always: false,
-        run,
-    }
+    let needs = Needs::OwnNamespace;
+    Flow { name, needs, run }
 }
 
-/// The cluster under test: its name, and a kubeconfig that is nobody's.
+/// Returns a flow whose subject is the whole cluster, or that creates its namespaces itself.
+pub fn cluster_flow(name: &'static str, run: fn(&Cluster)) -> Flow {
+    let needs = Needs::RunningCluster;
+    Flow { name, needs, run }
+}
+
+/// Returns a flow that runs before the cluster's first start. It must come first in the list.
+pub fn flow_before_start(name: &'static str, run: fn(&Cluster)) -> Flow {
+    let needs = Needs::Nothing;
+    Flow { name, needs, run }
+}
+
+/// The cluster under test, as one flow sees it.
+#[derive(Clone)]
 pub struct Cluster {
     pub name: String,
+    /// A directory for the kubeconfig and other files of the flows.
     pub dir: PathBuf,
+    /// The namespace in which kubectl works by default.
+    pub namespace: String,
 }
 
 impl Cluster {
-    pub fn new() -> Self {
+    fn new() -> Self {
         let name = format!("e2e-{}", std::process::id());
         let dir = std::env::temp_dir().join(&name);
         std::fs::create_dir_all(&dir).unwrap();
-        Cluster { name, dir }
+        let namespace = "default".to_owned();
+        Cluster { name, dir, namespace }
     }
 
+    /// Creates a namespace, and returns the cluster with that namespace as kubectl's default.
+    fn with_new_namespace(&self, namespace: String) -> Cluster {
+        self.kubectl(&format!("create namespace {namespace}"));
+        let config: Value = serde_json::from_str(&self.kubectl("config view --minify -o json")).unwrap();
+        let mut context = config["contexts"][0]["context"].clone();
+        context["namespace"] = namespace.as_str().into();
+        let overlay = json!({"apiVersion": "v1", "kind": "Config", "current-context": namespace,
+            "contexts": [{"name": namespace, "context": context}]});
+        let cluster = Cluster {
+            namespace,
+            ..self.clone()
+        };
+        std::fs::write(cluster.namespace_kubeconfig(), overlay.to_string()).unwrap();
+        cluster.await_text(
+            "get serviceaccount/default configmap/kube-root-ca.crt -o name",
+            "default\nconfigmap",
+        );
+        cluster
+    }
+
+    /// Returns the path of the file that selects the flow's namespace. kubectl ignores it if it does not exist.
+    fn namespace_kubeconfig(&self) -> PathBuf {
+        self.dir.join(format!("{}.kubeconfig", self.namespace))
+    }
+
+    /// Returns the value of `KUBECONFIG` for kubectl.
+    pub fn kubectl_config(&self) -> OsString {
+        std::env::join_paths([self.namespace_kubeconfig(), self.kubeconfig()]).unwrap()
+    }
+
+    /// Returns the path of the kubeconfig that `keelson up` writes.
     pub fn kubeconfig(&self) -> PathBuf {
         self.dir.join("kubeconfig")
     }
@@ -76,7 +134,7 @@ impl Cluster {
     pub fn command(&self, line: &str) -> Command {
         let mut c = Command::new(tool("KUBECTL", "kubectl"));
         c.args(words(line))
-            .env("KUBECONFIG", self.kubeconfig())
+            .env("KUBECONFIG", self.kubectl_config())
             .env("HOME", &self.dir);
         c
     }
@@ -166,57 +224,62 @@ pub fn run_tool(program: &Path, args: &[&str]) -> Printed {
     )
 }
 
-/// Runs the flows; prints a line each and a closing line in libtest's form.
-pub fn run(cluster: Cluster, flows: Vec<Flow>, filter: Option<&str>) -> ExitCode {
-    let chosen: Vec<Flow> = flows
-        .into_iter()
-        .filter(|f| f.always || (filter.is_none_or(|x| f.name.contains(x)) && !crate::commands::is_skipped(f.name)))
-        .collect();
-    println!("\nrunning {} tests", chosen.len());
-    let (mut passed, mut failed) = (0, Vec::new());
-    let began = Instant::now();
-    for f in &chosen {
-        let at = Instant::now();
-        let outcome = catch_unwind(AssertUnwindSafe(|| (f.run)(&cluster)));
-        let seconds = at.elapsed().as_secs_f64();
-        match outcome {
-            Ok(()) => {
-                passed += 1;
-                println!("test {} ... ok ({seconds:.1} s)", f.name);
+/// The owner of the cluster. Dropping it purges the cluster.
+struct Fixture(Cluster);
+
+impl Fixture {
+    fn run(&self, flow: &Flow, index: usize) {
+        let cluster = &self.0;
+        match flow.needs {
+            Needs::Nothing => (flow.run)(cluster),
+            Needs::RunningCluster => {
+                lifecycle::start_once(cluster);
+                (flow.run)(cluster);
             }
-            Err(_) => {
-                failed.push(f.name);
-                println!("test {} ... FAILED ({seconds:.1} s)", f.name);
-                if f.name == "up" {
-                    break;
-                }
+            Needs::OwnNamespace => {
+                lifecycle::start_once(cluster);
+                let namespaced = cluster.with_new_namespace(format!("flow-{index}"));
+                let outcome = catch_unwind(|| (flow.run)(&namespaced));
+                let deletion = cluster.try_kubectl(&format!("delete namespace {} --wait=false", namespaced.namespace));
+                outcome.unwrap_or_else(|panic| resume_unwind(panic));
+                deletion.success("delete the flow's namespace");
             }
         }
     }
-    if !failed.is_empty() {
-        let log = Path::new("/var/lib/keelson")
-            .join(&cluster.name)
-            .join("log/keelson.log");
-        let text = std::fs::read_to_string(log).unwrap_or_default();
-        let tail: Vec<&str> = text.lines().rev().take(60).collect();
-        println!("last lines of the cluster's log:");
-        tail.iter().rev().for_each(|l| println!("  {l}"));
-        println!("failures: {}", failed.join(", "));
+
+    fn print_log(&self) {
+        let path = format!("/var/lib/keelson/{}/log/keelson.log", self.0.name);
+        let text = std::fs::read_to_string(path).unwrap_or_default();
+        let lines: Vec<&str> = text.lines().collect();
+        println!("the last lines of the cluster's log:");
+        for line in &lines[lines.len().saturating_sub(LOG_LINES)..] {
+            println!("  {line}");
+        }
     }
-    let purge = cluster.keelson(&["down", "--purge", "--now"]);
-    if !purge.ok && !purge.err.contains("there is no cluster") {
-        println!("purge: {}{}", purge.out, purge.err);
+}
+
+impl Drop for Fixture {
+    fn drop(&mut self) {
+        let purge = self.0.keelson(&["down", "--purge", "--now"]);
+        if !purge.ok && !purge.err.contains("there is no cluster") {
+            println!("purge: {}{}", purge.out, purge.err);
+        }
+        let _ = std::fs::remove_dir_all(&self.0.dir);
     }
-    let _ = std::fs::remove_dir_all(&cluster.dir);
-    let word = if failed.is_empty() { "ok" } else { "FAILED" };
-    println!(
-        "\ntest result: {word}. {passed} passed; {} failed; 0 ignored; 0 measured; 0 filtered out; finished in {:.2}s\n",
-        failed.len(),
-        began.elapsed().as_secs_f64()
-    );
-    if failed.is_empty() && passed > 0 {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
+}
+
+/// Runs the flows that the command line selects.
+pub fn run(flows: Vec<Flow>) -> ExitCode {
+    let fixture = Arc::new(Fixture(Cluster::new()));
+    let mut tests = Vec::new();
+    for (index, flow) in flows.into_iter().enumerate() {
+        let fixture_of_body = fixture.clone();
+        let fixture_of_log = fixture.clone();
+        tests.push(Test {
+            name: flow.name,
+            body: Box::new(move || fixture_of_body.run(&flow, index)),
+            on_failure: Box::new(move || fixture_of_log.print_log()),
+        });
     }
+    suite::run(tests)
 }

@@ -1,16 +1,16 @@
 //! Helm, Flux's apply engine and an operator on controller-runtime, all built from `cluster/tests/installers`.
 
-use crate::harness::{Cluster, Flow, flow};
+use crate::harness::{Cluster, Flow, cluster_flow};
 
 const MODULE: &str = "installers";
 
 pub fn flows() -> Vec<Flow> {
     vec![
-        flow("installers: an operator serves a kind of two versions", |c| {
+        cluster_flow("installers: an operator serves a kind of two versions", |c| {
             scenario(c, "operator")
         }),
-        flow("installers: Flux finds drift, and only drift", |c| scenario(c, "flux")),
-        flow(
+        cluster_flow("installers: Flux finds drift, and only drift", |c| scenario(c, "flux")),
+        cluster_flow(
             "installers: Helm installs, upgrades and rolls back a chart with a definition",
             helm,
         ),

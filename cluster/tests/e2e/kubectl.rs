@@ -1,4 +1,4 @@
-//! Flow 2: what a user types at stock kubectl.
+//! What a user types at stock kubectl.
 
 use crate::harness::{Cluster, Flow, flow};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -73,11 +73,17 @@ spec:
       containers: [{name: c, image: "localhost/keelson/demo:1.0", command: [sh, -c, "echo counted"]}]
 "#;
 
-fn apply(c: &Cluster) {
+/// Applies [`FILE`], waits for its pods, and returns what kubectl printed.
+fn deploy_shop(c: &Cluster) -> String {
     let made = c.kubectl_with("apply -f -", FILE);
-    assert_eq!(made.matches(" created").count(), 5, "{made}");
     c.kubectl("rollout status deployment/shop --timeout=60s");
     c.kubectl("wait job/count --for=condition=Complete --timeout=60s");
+    made
+}
+
+fn apply(c: &Cluster) {
+    let made = deploy_shop(c);
+    assert_eq!(made.matches(" created").count(), 5, "{made}");
     let again = c.kubectl_with("apply -f -", FILE);
     assert_eq!(again.matches(" unchanged").count(), 5, "{again}");
     let typo = FILE.replace("replicas: 2", "replicaz: 2");
@@ -90,6 +96,7 @@ fn apply(c: &Cluster) {
 }
 
 fn get_forms(c: &Cluster) {
+    deploy_shop(c);
     let table = c.kubectl("get deployment shop");
     let lines: Vec<Vec<&str>> = table.lines().map(|l| l.split_whitespace().collect()).collect();
     assert_eq!(lines[0], ["NAME", "READY", "UP-TO-DATE", "AVAILABLE", "AGE"]);
@@ -121,11 +128,12 @@ fn get_forms(c: &Cluster) {
     ] {
         assert!(all.contains(kind), "{kind}: {all}");
     }
-    let paged = c.kubectl("get pods -A --chunk-size=1 -o name");
-    assert_eq!(paged, c.kubectl("get pods -A -o name"));
+    let paged = c.kubectl("get pods --chunk-size=1 -o name");
+    assert_eq!(paged, c.kubectl("get pods -o name"));
 }
 
 fn describe(c: &Cluster) {
+    deploy_shop(c);
     let d = c.kubectl("describe deployment shop");
     assert!(
         d.contains("ScalingReplicaSet") && d.contains("NewReplicaSetAvailable"),
@@ -147,6 +155,7 @@ fn describe(c: &Cluster) {
 }
 
 fn change(c: &Cluster) {
+    deploy_shop(c);
     c.kubectl("label configmap shop tier=front");
     let p = c.try_kubectl("label configmap shop tier=back");
     assert!(p.err.contains("--overwrite"), "{}", p.err);
@@ -206,6 +215,7 @@ fn rollout(c: &Cluster) {
 }
 
 fn streams(c: &Cluster) {
+    deploy_shop(c);
     let pod = c.kubectl("get pods -l app=shop -o jsonpath={.items[0].metadata.name}");
     let logs = c.kubectl(&format!("logs {pod}"));
     assert!(logs.contains("demo 1.0 listens on 8080"), "{logs}");
@@ -277,7 +287,7 @@ fn on_terminal(c: &Cluster, args: &str, input: &str) -> String {
     let mut script = std::process::Command::new("script");
     script
         .args(["-qec", &line, "/dev/null"])
-        .env("KUBECONFIG", c.kubeconfig())
+        .env("KUBECONFIG", c.kubectl_config())
         .env("HOME", &c.dir);
     let mut child = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut to = child.stdin.take().unwrap();
@@ -298,9 +308,6 @@ fn interactive(c: &Cluster) {
     );
     assert!(text.contains("got:line") && text.contains("/dev/pts/"), "{text}");
     assert!(text.contains("pod \"once\" deleted"), "{text}");
-    let pod = c.kubectl("get pods -l app=shop -o jsonpath={.items[0].metadata.name}");
-    let shell = on_terminal(c, &format!("exec -it {pod} -- sh"), "echo in-$((40+2)); exit\n");
-    assert!(shell.contains("in-42"), "{shell}");
     c.kubectl("run talker --image=localhost/keelson/demo:1.0 --restart=Never -i -- sh -c 'echo said; exit 0'");
     c.kubectl("delete pod talker");
     let ticks = r#"sh -c "trap 'exit 0' TERM; while :; do echo tick; sleep 1; done""#;
@@ -308,6 +315,8 @@ fn interactive(c: &Cluster) {
         "run ticker --image=localhost/keelson/demo:1.0 --restart=Never -- {ticks}"
     ));
     c.kubectl("wait pod/ticker --for=condition=Ready --timeout=60s");
+    let shell = on_terminal(c, "exec -it ticker -- sh", "echo in-$((40+2)); exit\n");
+    assert!(shell.contains("in-42"), "{shell}");
     let mut attach = c
         .command("attach ticker")
         .stdout(Stdio::piped())
@@ -325,6 +334,7 @@ fn interactive(c: &Cluster) {
 }
 
 fn watch_and_wait(c: &Cluster) {
+    deploy_shop(c);
     let mut watch = c
         .command("get configmaps -w --no-headers")
         .stdout(Stdio::piped())
@@ -347,8 +357,9 @@ fn watch_and_wait(c: &Cluster) {
 }
 
 fn about(c: &Cluster) {
+    deploy_shop(c);
     c.kubectl("expose deployment shop --name=shop2 --port=81 --target-port=8080");
-    assert!(c.kubectl("get endpoints shop2").contains(":8080"));
+    c.await_text("get endpoints shop2", ":8080");
     c.kubectl("delete service shop2");
     assert!(c.kubectl("events --types=Normal").contains("Scheduled"));
     let resources = c.kubectl("api-resources");
@@ -373,6 +384,7 @@ fn about(c: &Cluster) {
 }
 
 fn errors(c: &Cluster) {
+    c.kubectl("create configmap shop");
     let refused = |input: &str, wanted: &str| {
         let p = c.try_kubectl_with("create -f -", input);
         assert!(!p.ok && p.err.contains(wanted), "wanted {wanted:?}: {}", p.err);
@@ -433,6 +445,7 @@ fn delete(c: &Cluster) {
     }
     let out = c.kubectl("delete configmaps -l many=yes");
     assert_eq!(out.matches("deleted").count(), 3, "{out}");
+    deploy_shop(c);
     c.kubectl_with("delete -f - --timeout=60s", FILE);
     // Their pods go too.
     c.await_output("get pods -l app=shop -o name", str::is_empty);

@@ -1,49 +1,47 @@
-//! Flows 1, 4 and 6: up, crash, down, two clusters beside each other, images.
+//! The life of a cluster: up, crash, down, two clusters beside each other, and images.
 
-use crate::harness::{Cluster, Flow, Printed, WAIT, eventually, flow};
+use crate::harness::{Cluster, Flow, Printed, WAIT, cluster_flow, eventually, flow_before_start};
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::OnceLock;
+use std::sync::{Once, OnceLock};
 
 /// What the kernel held before the cluster was made.
 static BEFORE: OnceLock<Traces> = OnceLock::new();
+/// What the first `keelson up` printed.
+static FIRST_OUTPUT: OnceLock<String> = OnceLock::new();
 
 pub fn first() -> Vec<Flow> {
     vec![
-        flow("a taken port is one clear line and leaves nothing", taken_port),
-        Flow {
-            name: "up",
-            always: true,
-            run: up,
-        },
-        flow("up again finds the cluster", up_again),
-        flow("status tells every component", status),
-        flow("keys are root's alone", modes),
-        flow("anonymous sees health and version, nothing else", anonymous),
-        flow("each component has metrics of its own", metrics),
+        flow_before_start("a taken port is one clear line and leaves nothing", taken_port),
+        cluster_flow("up", up),
+        cluster_flow("up again finds the cluster", up_again),
+        cluster_flow("status tells every component", status),
+        cluster_flow("keys are root's alone", modes),
+        cluster_flow("anonymous sees health and version, nothing else", anonymous),
+        cluster_flow("each component has metrics of its own", metrics),
     ]
 }
 
 pub fn last() -> Vec<Flow> {
     vec![
-        flow("images are imported, listed and removed", images),
-        flow("the Debian package brings what a machine needs", package),
-        flow("a second cluster runs beside the first", second),
-        flow("kill -9 loses nothing and containers go on", crash),
-        flow("down leaves nothing and up brings the cluster back", down_and_up),
-        flow(
+        cluster_flow("images are imported, listed and removed", images),
+        cluster_flow("the Debian package brings what a machine needs", package),
+        cluster_flow("a second cluster runs beside the first", second),
+        cluster_flow("kill -9 loses nothing and containers go on", crash),
+        cluster_flow("down leaves nothing and up brings the cluster back", down_and_up),
+        cluster_flow(
             "flags of the API server are checked and remembered",
             crate::apiserver_args::remembered,
         ),
-        flow(
+        cluster_flow(
             "the kubelet's configuration is checked and remembered",
             crate::kubelet_config::remembered,
         ),
-        flow("purge forgets the cluster", purge),
+        cluster_flow("purge forgets the cluster", purge),
     ]
 }
 
@@ -125,15 +123,23 @@ fn taken_port(c: &Cluster) {
     assert!(!Path::new("/var/lib/keelson").join(&c.name).exists());
 }
 
+/// Starts the cluster, unless an earlier flow has. If that start has failed, this panics at once.
+pub fn start_once(c: &Cluster) {
+    static START: Once = Once::new();
+    START.call_once(|| {
+        BEFORE.set(traces()).unwrap();
+        // The user's own entry must survive.
+        fs::write(
+            c.kubeconfig(),
+            "apiVersion: v1\nkind: Config\nclusters:\n- name: mine\n  cluster: {server: 'https://203.0.113.1'}\n",
+        )
+        .unwrap();
+        FIRST_OUTPUT.set(c.keelson_ok(&["up"])).unwrap();
+    });
+}
+
 fn up(c: &Cluster) {
-    let _ = BEFORE.set(traces());
-    // Something of the user's, which must survive.
-    fs::write(
-        c.kubeconfig(),
-        "apiVersion: v1\nkind: Config\nclusters:\n- name: mine\n  cluster: {server: 'https://203.0.113.1'}\n",
-    )
-    .unwrap();
-    let out = c.keelson_ok(&["up"]);
+    let out = FIRST_OUTPUT.get().unwrap();
     assert!(
         out.contains("node Ready") && out.matches("  kubectl").count() == 3,
         "{out}"
@@ -344,6 +350,8 @@ fn crash(c: &Cluster) {
         stderr.ends_with("log/keelson.log"),
         "the reason of a crash would go to {stderr:?}"
     );
+    // The containers of earlier flows would end in the middle of the comparison.
+    c.await_output("get pods --all-namespaces -o name", str::is_empty);
     c.kubectl("create deployment steady --image=localhost/keelson/demo:1.0 --replicas=2");
     c.kubectl("rollout status deployment/steady --timeout=60s");
     let containers = container_pids(c);
@@ -374,6 +382,7 @@ fn crash(c: &Cluster) {
     }
     c.kubectl("wait deployment/steady --for=condition=Available --timeout=60s");
     assert_eq!(container_pids(c), containers, "adopted, not started again");
+    c.kubectl("delete deployment steady");
 }
 
 /// An address that this machine has not.
@@ -390,6 +399,8 @@ fn have_another_address(c: &Cluster) {
 
 fn down_and_up(c: &Cluster) {
     let uid = c.get("namespace kube-system")["metadata"]["uid"].clone();
+    c.kubectl("create deployment returns --image=localhost/keelson/demo:1.0");
+    c.kubectl("rollout status deployment/returns --timeout=60s");
     c.keelson_ok(&["down"]);
     assert_eq!(Some(&traces()), BEFORE.get());
     assert!(!Path::new("/run/keelson").join(&c.name).exists());
@@ -403,9 +414,8 @@ fn down_and_up(c: &Cluster) {
         uid,
         "the same cluster"
     );
-    if c.try_kubectl("get deployment steady").ok {
-        c.kubectl("rollout status deployment/steady --timeout=60s");
-    }
+    c.await_text("exec deployment/returns -- echo running", "running");
+    c.kubectl("delete deployment returns");
 }
 
 fn purge(c: &Cluster) {

@@ -1,6 +1,6 @@
 //! One object that asks for too much costs only itself.
 
-use crate::harness::{Cluster, Flow, flow};
+use crate::harness::{Cluster, Flow, cluster_flow, flow};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::fs;
@@ -11,7 +11,7 @@ pub fn flows() -> Vec<Flow> {
             "limits: variables that double fail their container, also after a restart",
             doubling,
         ),
-        flow(
+        cluster_flow(
             "limits: an Ingress does not cost its paths times its settings",
             large_ingress,
         ),

@@ -1,7 +1,7 @@
-//! End to end: the built binary, real containerd, real kubectl and etcdctl. Flows run in order on one cluster of a
-//! name of its own; each is reported like a test, and whatever happens the cluster is purged at the end.
+//! End-to-end tests: the built binary, real containerd, and the real kubectl and etcdctl.
 //!
-//! `cargo test -p keelson --test e2e [FILTER]` runs the flows whose names contain FILTER (and `up` and `down`).
+//! The flows run one after the other on one cluster, which has a name of its own and is purged at the end.
+//! `cargo test -p keelson --features system-tests --test e2e [FILTER]...` runs those whose names contain a FILTER.
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
 mod apiserver_args;
@@ -19,11 +19,12 @@ mod lifecycle;
 mod limits;
 mod node;
 mod store;
+mod suite;
 mod unreadable;
 mod volumes;
 mod workloads;
 
-use harness::{Cluster, Flow};
+use harness::Flow;
 
 fn flows() -> Vec<Flow> {
     let mut all = lifecycle::first();
@@ -46,6 +47,5 @@ fn flows() -> Vec<Flow> {
 }
 
 fn main() -> std::process::ExitCode {
-    let filter = std::env::args().skip(1).find(|a| !a.starts_with('-'));
-    harness::run(Cluster::new(), flows(), filter.as_deref())
+    harness::run(flows())
 }

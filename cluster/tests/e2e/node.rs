@@ -1,6 +1,6 @@
 //! Static pods, usage figures and eviction on a real node.
 
-use crate::harness::{Cluster, Flow, flow};
+use crate::harness::{Cluster, Flow, cluster_flow};
 use serde_json::Value;
 
 const POD: &str = r#"
@@ -19,7 +19,7 @@ spec:
 "#;
 
 pub fn flows() -> Vec<Flow> {
-    vec![flow(
+    vec![cluster_flow(
         "a static pod, its usage figures, and an eviction",
         static_pods_usage_and_eviction,
     )]

@@ -1,16 +1,16 @@
-//! Flow 5: real etcdctl on the cluster's own store.
+//! The real etcdctl on the cluster's own store.
 
-use crate::harness::{Cluster, Flow, Printed, WAIT, eventually, flow, run_tool, tool};
+use crate::harness::{Cluster, Flow, Printed, WAIT, cluster_flow, eventually, run_tool, tool};
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 pub fn flows() -> Vec<Flow> {
     vec![
-        flow("etcdctl reads what the API server stores", reads),
-        flow("etcdctl puts, transacts, compacts and deletes", writes),
-        flow("etcdctl watches", watches),
-        flow("etcdctl leases keys that end", leases),
-        flow("the datastore refuses a client without a certificate", refuses),
+        cluster_flow("etcdctl reads what the API server stores", reads),
+        cluster_flow("etcdctl puts, transacts, compacts and deletes", writes),
+        cluster_flow("etcdctl watches", watches),
+        cluster_flow("etcdctl leases keys that end", leases),
+        cluster_flow("the datastore refuses a client without a certificate", refuses),
     ]
 }
 
@@ -74,7 +74,10 @@ fn writes(c: &Cluster) {
 }
 
 fn watches(c: &Cluster) {
-    // From a revision that is compacted: told so, and ended.
+    // A watch from a compacted revision gets an error.
+    let written: serde_json::Value = serde_json::from_str(&ok(c, &["put", "e2e/w", "old", "-w", "json"])).unwrap();
+    ok(c, &["del", "e2e/w"]);
+    ok(c, &["compact", &written["header"]["revision"].to_string()]);
     let printed = etcdctl(c, &["watch", "e2e/w", "--rev", "1"]);
     let text = printed.err + &printed.out;
     assert!(text.contains("compacted"), "{text}");

@@ -1,11 +1,11 @@
 //! One object costs only itself, and `keelson status` shows what the components cannot read or list.
 
-use crate::harness::{Cluster, Flow, WAIT, eventually, flow};
+use crate::harness::{Cluster, Flow, WAIT, cluster_flow, eventually, flow};
 use serde_json::{Value, json};
 
 pub fn flows() -> Vec<Flow> {
     vec![
-        flow("unreadable: objects with the first and last times work", extreme_times),
+        cluster_flow("unreadable: objects with the first and last times work", extreme_times),
         flow(
             "unreadable: status names a damaged pod, which keeps running",
             damaged_pod,
@@ -58,24 +58,30 @@ fn extreme_times(c: &Cluster) {
 }
 
 fn damaged_pod(c: &Cluster) {
-    let metadata = json!({"name": "damaged", "namespace": "default"});
+    let metadata = json!({"name": "damaged"});
     c.create(&json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod_spec()}));
     c.kubectl("wait --for=condition=Ready pod/damaged --timeout=90s");
     let node = c.get("pod damaged")["spec"]["nodeName"].take();
     let pods = format!("get --raw /api/v1/nodes/{}/proxy/pods", node.as_str().unwrap());
     let is_on_node = || c.kubectl(&pods).contains("\"damaged\"");
-    crate::store::ok(c, &["put", "/registry/pods/default/damaged", "garbage"]);
+    crate::store::ok(
+        c,
+        &["put", &format!("/registry/pods/{}/damaged", c.namespace), "garbage"],
+    );
     for component in ["kubelet", "scheduler", "controller-manager"] {
         let status = status_of(c, component, |status| status["unreadableCount"] == 1);
         let object = &status["unreadable"][0];
         assert_eq!(
             [&object["resource"], &object["namespace"], &object["name"]],
-            ["pods", "default", "damaged"]
+            ["pods", &c.namespace, "damaged"]
         );
         assert_eq!(status["healthy"], true);
     }
     let text = c.keelson(&["status"]);
-    assert!(text.ok && text.out.contains("pods default/damaged: "), "{text:?}");
+    assert!(
+        text.ok && text.out.contains(&format!("pods {}/damaged: ", c.namespace)),
+        "{text:?}"
+    );
     let events = "get events --field-selector=reason=Unreadable,involvedObject.name=damaged";
     c.await_output(events, |events| events.contains("Warning"));
     assert!(is_on_node());

@@ -1,6 +1,6 @@
 //! Claims of the default StorageClass, with nothing installed.
 
-use crate::harness::{Cluster, Flow, WAIT, eventually, flow};
+use crate::harness::{Cluster, Flow, WAIT, cluster_flow, eventually, flow};
 use crate::lifecycle;
 use serde_json::json;
 use std::fs;
@@ -10,7 +10,7 @@ const BLOG: &str = include_str!("blog.yaml");
 
 pub fn flows() -> Vec<Flow> {
     vec![
-        flow("volumes keep a blog's data over kill -9, an update and down", blog),
+        cluster_flow("volumes keep a blog's data over kill -9, an update and down", blog),
         flow("volumes that cannot be provisioned say why", refusals),
     ]
 }

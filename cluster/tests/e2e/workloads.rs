@@ -1,4 +1,4 @@
-//! Flow 3: Services, healing, jobs, updates without a gap; and what pods see.
+//! Services, healing, jobs, updates without a gap; and what pods see.
 
 use crate::harness::{Cluster, Flow, WAIT, eventually, flow, run_tool};
 use std::io::{Read, Write};
@@ -44,9 +44,6 @@ fn http(address: (&str, u16)) -> Result<String, String> {
 
 /// A client pod that stays, to be used with exec.
 fn client(c: &Cluster) {
-    if c.try_kubectl("get pod client").ok {
-        return;
-    }
     c.kubectl(&format!(
         r#"run client --image {DEMO} --restart=Never -- sh -c "trap 'exit 0' TERM; sleep 3600 & wait""#
     ));
@@ -65,8 +62,13 @@ fn services(c: &Cluster) {
     c.kubectl("expose deployment web --type=NodePort --port=80 --target-port=8080");
     c.kubectl("rollout status deployment/web --timeout=60s");
     client(c);
-    for name in ["web", "web.default", "web.default.svc.cluster.local"] {
-        eventually(name, WAIT, || {
+    for suffix in [
+        "".to_owned(),
+        format!(".{}", c.namespace),
+        format!(".{}.svc.cluster.local", c.namespace),
+    ] {
+        let name = format!("web{suffix}");
+        eventually(&name, WAIT, || {
             in_client(c, &format!("timeout 3 wget -qO- http://{name}/")).map(|t| assert!(t.contains("hello from web-")))
         });
     }
@@ -107,11 +109,10 @@ fn services(c: &Cluster) {
             other => Err(format!("{other:?}")),
         }
     });
-    c.kubectl("scale deployment/web --replicas=2");
-    c.kubectl("rollout status deployment/web --timeout=60s");
 }
 
 fn more_services(c: &Cluster) {
+    let peers = format!("peers.{}.svc.cluster.local", c.namespace);
     client(c);
     c.kubectl(&format!(
         "create deployment peers --image {DEMO} --replicas=2 --port=8080"
@@ -119,7 +120,7 @@ fn more_services(c: &Cluster) {
     c.kubectl("rollout status deployment/peers --timeout=60s");
     c.kubectl("expose deployment peers --cluster-ip=None --port=8080");
     eventually("headless names give every pod", WAIT, || {
-        let text = in_client(c, "nslookup -type=a peers.default.svc.cluster.local")?;
+        let text = in_client(c, &format!("nslookup -type=a {peers}"))?;
         let found = text
             .lines()
             .filter(|l| l.starts_with("Address") && l.contains("10."))
@@ -130,7 +131,9 @@ fn more_services(c: &Cluster) {
             Err(text)
         }
     });
-    c.kubectl("create service externalname elsewhere --external-name=peers.default.svc.cluster.local");
+    c.kubectl(&format!(
+        "create service externalname elsewhere --external-name={peers}"
+    ));
     eventually("ExternalName", WAIT, || {
         in_client(c, "timeout 3 wget -qO- http://elsewhere:8080/")
     });
@@ -159,6 +162,8 @@ fn await_restart(c: &Cluster, pod: &str) {
 }
 
 fn healing(c: &Cluster) {
+    c.kubectl(&format!("create deployment web --image {DEMO} --replicas=2"));
+    c.kubectl("rollout status deployment/web --timeout=60s");
     let pod = c.kubectl("get pods -l app=web -o jsonpath={.items[0].metadata.name}");
     c.kubectl(&format!("delete pod {pod} --grace-period=1"));
     c.kubectl("wait deployment/web --for=jsonpath={.status.availableReplicas}=2 --timeout=60s");
@@ -356,7 +361,10 @@ spec:
     assert_eq!(sh("cat /all/labels"), "a=\"b\"");
     assert!(sh("cat /all/ca").contains("BEGIN CERTIFICATE"));
     assert_eq!(sh("cat /all/token").split('.').count(), 3);
-    assert!(sh("cat /etc/resolv.conf").contains("search default.svc.cluster.local svc.cluster.local cluster.local"));
+    assert!(sh("cat /etc/resolv.conf").contains(&format!(
+        "search {}.svc.cluster.local svc.cluster.local cluster.local",
+        c.namespace
+    )));
     assert!(sh("cat /etc/hosts").contains("looking"));
     assert_eq!(sh("echo $KUBERNETES_SERVICE_PORT"), "443");
     // The token of the pod's account opens the API through its Service, and RBAC limits it.
@@ -367,7 +375,7 @@ spec:
         sh("cat /var/run/secrets/kubernetes.io/serviceaccount/ca.crt") + "\n",
     )
     .unwrap();
-    let ip = c.kubectl("get service kubernetes -o jsonpath={.spec.clusterIP}");
+    let ip = c.kubectl("get -n default service kubernetes -o jsonpath={.spec.clusterIP}");
     let ask = |path: &str| {
         let (url, header) = (format!("https://{ip}{path}"), format!("Authorization: Bearer {token}"));
         let args = [
@@ -385,7 +393,7 @@ spec:
     assert!(ask("/api/v1").ends_with("200"));
     let refused = ask("/api/v1/secrets");
     assert!(
-        refused.ends_with("403") && refused.contains("system:serviceaccount:default:default"),
+        refused.ends_with("403") && refused.contains(&format!("system:serviceaccount:{}:default", c.namespace)),
         "{refused}"
     );
     c.kubectl("delete pod seer --grace-period=0 --force");

@@ -2,9 +2,9 @@
 
 pub use crate::commands::{WAIT, eventually};
 pub use crate::lab::{Lab, Machine};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use crate::suite::{self, Test};
 use std::process::ExitCode;
-use std::time::Instant;
+use std::sync::{Arc, LazyLock};
 
 /// On every node. It has busybox, and answers `hello from POD, demo 1.0` over HTTP on port 8080.
 pub const IMAGE: &str = "localhost/keelson/demo:1.0";
@@ -51,67 +51,32 @@ pub fn alone(name: &'static str, run: fn()) -> Case {
     Case::Alone(name, run)
 }
 
-#[derive(Default)]
-struct Results {
-    passed: usize,
-    failed: usize,
-}
-
-impl Results {
-    fn record(&mut self, name: &str, case: impl FnOnce()) -> bool {
-        let began = Instant::now();
-        let ok = catch_unwind(AssertUnwindSafe(case)).is_ok();
-        println!(
-            "test {name} ... {} ({:.1} s)",
-            verdict(ok),
-            began.elapsed().as_secs_f64()
-        );
-        self.passed += usize::from(ok);
-        self.failed += usize::from(!ok);
-        ok
-    }
-}
-
-fn verdict(ok: bool) -> &'static str {
-    if ok { "ok" } else { "FAILED" }
-}
-
-/// Runs the cases that the command line selects, and reports them as libtest does.
+/// Runs the cases that the command line selects.
 pub fn run(mut cases: Vec<Case>) -> ExitCode {
-    let filters: Vec<String> = std::env::args().skip(1).filter(|arg| !arg.starts_with('-')).collect();
-    let total = cases.len();
-    cases.retain(|(Case::Shared(name, _) | Case::Alone(name, _))| {
-        let is_named = filters.is_empty() || filters.iter().any(|filter| name.contains(filter));
-        is_named && !crate::commands::is_skipped(name)
-    });
-    println!("\nrunning {} tests", cases.len());
-    let began = Instant::now();
-    let mut results = Results::default();
-    let mut cluster = None;
-    if cases.iter().any(|case| matches!(case, Case::Shared(..))) {
-        results.record("a worker joins a dual-stack cluster", || {
-            cluster = Some(Cluster::start())
-        });
-    }
-    for case in &cases {
-        if let (Case::Shared(name, run), Some(cluster)) = (case, &cluster)
-            && !results.record(name, || run(cluster))
-        {
-            cluster.lab.print_logs();
+    cases.sort_by_key(|case| matches!(case, Case::Alone(..)));
+    // The cluster starts with the first case that needs it, and is destroyed with the last.
+    let cluster = Arc::new(LazyLock::new(Cluster::start));
+    let into_test = move |case| match case {
+        Case::Shared(name, run) => {
+            let cluster_of_body = cluster.clone();
+            let cluster_of_logs = cluster.clone();
+            Test {
+                name,
+                body: Box::new(move || run(&cluster_of_body)),
+                on_failure: Box::new(move || {
+                    if let Some(cluster) = LazyLock::get(&cluster_of_logs) {
+                        cluster.lab.print_logs();
+                    }
+                }),
+            }
         }
-    }
-    drop(cluster);
-    for case in &cases {
-        if let Case::Alone(name, run) = case {
-            results.record(name, run);
-        }
-    }
-    let Results { passed, failed } = results;
-    println!(
-        "\ntest result: {}. {passed} passed; {failed} failed; 0 ignored; 0 measured; {} filtered out; finished in {:.2}s\n",
-        verdict(failed == 0),
-        total - cases.len(),
-        began.elapsed().as_secs_f64()
-    );
-    ExitCode::from(u8::from(failed > 0))
+        // Its own lab prints the logs.
+        Case::Alone(name, run) => Test {
+            name,
+            body: Box::new(run),
+            on_failure: Box::new(|| {}),
+        },
+    };
+    let tests = cases.into_iter().map(into_test).collect();
+    suite::run(tests)
 }

@@ -1,6 +1,6 @@
 //! Clusters of several machines, which `cluster/lab` creates as namespaces. The cases run one after the other.
 //!
-//! `cargo test -p keelson --test machines [FILTER]...` runs the cases whose names contain a FILTER.
+//! `cargo test -p keelson --features system-tests --test machines [FILTER]...` runs the cases whose names contain a FILTER.
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
 mod backup;
@@ -30,6 +30,8 @@ mod scripts;
 mod services;
 mod settings;
 mod starts;
+#[path = "../e2e/suite.rs"]
+mod suite;
 mod tls;
 mod tutorial;
 mod upgrade;

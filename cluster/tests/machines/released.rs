@@ -1,4 +1,4 @@
-//! Three masters and a worker of the release `da804d7`: their folders open, and running ones upgrade under load.
+//! The machines of earlier releases: their data directories and backups open, and running ones upgrade under load.
 
 use crate::commands::Printed;
 use crate::database::{DATA, Database, NO_WARNING};
@@ -18,7 +18,17 @@ pub fn cases() -> Vec<Case> {
             "released: the folders of masters and a worker open, and a backup",
             folders,
         ),
-        alone("released: masters and a worker upgrade under load", upgrade),
+        alone(
+            "released: the data directory, settings and backup of bfd2512a open",
+            data_of_bfd2512a,
+        ),
+        alone("released: machines of bfd2512a upgrade under load", || {
+            upgrade(&["bfd2512a"])
+        }),
+        alone(
+            "released: machines of da804d7 upgrade under load, by way of bfd2512a",
+            || upgrade(&["da804d7", "bfd2512a"]),
+        ),
     ]
 }
 
@@ -48,6 +58,50 @@ fn folders() {
     assert_eq!(new.get(&["secret", "login"])["data"]["password"], "c2VjcmV0");
 }
 
+fn data_of_bfd2512a() {
+    let lab = Lab::new();
+    let machine = lab.add("a");
+    let unpack = format!("tar -xzf {FOLDER}/data/bfd2512a.tar.gz");
+    machine.sh(&format!(
+        "cd /run; {unpack}; mkdir -p /var/lib/keelson /etc/keelson; mv data {DATA}; mv config.yaml /etc/keelson"
+    ));
+
+    // The history and the log archive drop what is old, so they are read at the time at which they were recorded.
+    let at_recorded_time = "export LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) \
+        FAKETIME=-$(($(date +%s) - $(cat /run/time))) FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1";
+    machine.sh(&format!("{at_recorded_time}; keelson up"));
+    let history = machine.sh(&format!("{at_recorded_time}; keelson history configmap/edited --diff"));
+    assert!(history.contains("-  colour: green"), "{history}");
+    machine.sh_eventually(&format!(
+        "{at_recorded_time}; keelson logs job/once | grep 'a line of a removed pod'"
+    ));
+    machine.sh("keelson down; keelson up");
+
+    let assert_objects = |machine: &Machine| {
+        assert_eq!(machine.get(&["secret", "first-key"])["data"]["password"], "b25l");
+        assert_eq!(machine.get(&["secret", "second-key"])["data"]["password"], "dHdv");
+        assert_eq!(machine.get(&["configmap", "edited"])["data"]["colour"], "blue");
+        assert_eq!(
+            machine.get(&["service", "kubernetes"])["spec"]["clusterIP"],
+            "10.100.0.1"
+        );
+        let encryption = machine.keelson(&["secrets-encrypt", "status"]);
+        assert!(encryption.contains("Active Key: keelson-2"), "{encryption}");
+    };
+    assert_objects(&machine);
+    let node = machine.get(&["node", "a"]);
+    assert_eq!(node["metadata"]["labels"]["from"], "file");
+    assert_eq!(node["status"]["capacity"]["pods"], "42");
+    machine.sh("keelson config | grep disable | grep ingress");
+    machine.power_off();
+
+    let new = lab.add("new");
+    new.sh(&format!(
+        "cd /run; {unpack} backup; echo released >passphrase; keelson up --restore backup --passphrase-file passphrase"
+    ));
+    assert_objects(&new);
+}
+
 /// Creates ConfigMaps through `master` until `stop`, and returns the acknowledged ones.
 fn write(master: &Machine, stop: &AtomicBool) -> Vec<String> {
     let names = (0..).take_while(|_| !stop.load(Ordering::Relaxed));
@@ -55,10 +109,17 @@ fn write(master: &Machine, stop: &AtomicBool) -> Vec<String> {
     answers.filter(|answer| answer.ok).map(|answer| answer.out).collect()
 }
 
-fn upgrade() {
-    let built = Printed::of(Command::new(format!("{FOLDER}/build")).arg("da804d7").output().unwrap());
-    assert!(built.ok, "{built:?}");
-    let old = built.out.trim();
+/// Returns the path of a release's binary, which is built from the repository's history.
+fn binary_of(commit: &str) -> String {
+    let built = Printed::of(Command::new(format!("{FOLDER}/build")).arg(commit).output().unwrap());
+    built.success(commit).trim().to_owned()
+}
+
+/// Starts the first of the releases, and upgrades to each of the others and then to this build.
+fn upgrade(commits: &[&str]) {
+    let mut binaries: Vec<String> = commits.iter().copied().map(binary_of).collect();
+    binaries.push("keelson".to_owned());
+    let old = &binaries[0];
     let lab = Lab::new();
     let machines = NAMES.map(|name| lab.add(name));
     let [a, b, c, worker] = &machines;
@@ -73,9 +134,11 @@ fn upgrade() {
     let acknowledged: Vec<String> = std::thread::scope(|scope| {
         let writers = [a, b, c].map(|master| scope.spawn(move || write(master, stop)));
         let upgraded = scope.spawn(|| {
-            for machine in &machines {
-                machine.sh_eventually("keelson upgrade --check");
-                machine.sh("keelson upgrade");
+            for binary in &binaries[1..] {
+                for machine in &machines {
+                    machine.sh_eventually(&format!("{binary} upgrade --check"));
+                    machine.sh(&format!("{binary} upgrade"));
+                }
             }
         });
         let upgraded = upgraded.join();

@@ -1,11 +1,14 @@
 //! What was released goes on working: data folders that the first release wrote open whole, and programs and scripts that
 //! were written against it run. `data/make` wrote the folders, with that release's binary. The folders of several
-//! machines, by `data/make-machines`, are opened in `../machines/released.rs`.
+//! machines, by `data/make-machines`, and that of `data/make-bfd2512a` are opened in `../machines/released.rs`.
 #![allow(clippy::unwrap_used, clippy::print_stderr)]
 
 mod client;
+#[cfg(feature = "system-tests")]
 mod cluster;
 mod datastore;
+mod flags;
+#[cfg(feature = "system-tests")]
 #[allow(dead_code, reason = "other test programs use the rest")]
 #[path = "../../../kvstore/server/tests/common/free.rs"]
 mod free;
