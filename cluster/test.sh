@@ -1,106 +1,170 @@
 #!/usr/bin/env bash
-# Runs the tests: units and properties, then the end-to-end flows with real clients against real containers.
-# Usage: cluster/test.sh [--all]
-# --all adds the tests in cluster/tests/long.txt, and runs generated tests in full. The last line names how many passed
-# and failed.
-set -uo pipefail
-# shellcheck source=/dev/null
+# Runs the tests: units and properties, then real clients against real containers. It installs what is missing.
+#
+# Usage: cluster/test.sh [--all [PART]... | --list]
+#
+#   --all           run these tests, and then every part of the long ones
+#   --all PART...   run only these parts; the tests that run without --all are the part `default`
+#   --list          print the parts, which cluster/tests/parts.txt defines
+#
+# Run it as root, as a user who may use sudo, or under sudo. It compiles as that user, and runs the tests as root.
+# The last line says how many tests passed and failed. KEELSON_SEED chooses other samples and property cases.
+set -euo pipefail
+# shellcheck source=cluster/lib.sh
 . "$(dirname "$0")/lib.sh"
-mapfile -t long < <(grep -v '^\(#\|$\)' "$KEELSON_ROOT/cluster/tests/long.txt")
-case $* in
-  '') chosen=(--exact "${long[@]/#/--skip=}") ;;
-  --all) chosen=() && export KEELSON_TEST_ALL=1 ;;
-  *) die "usage: $0 [--all]" ;;
+# shellcheck source=cluster/scripts/test_parts.sh
+. "$KEELSON_ROOT/cluster/scripts/test_parts.sh"
+
+case ${1:-} in
+  '') parts=(default) ;;
+  --all)
+    parts=("${@:2}")
+    [ ${#parts[@]} != 0 ] || mapfile -t parts < <(part_names)
+    ;;
+  --list) describe_parts && exit ;;
+  -h | --help) sed -n '2,/^set /s/^# \?//p' "$0" && exit ;;
+  *) die "usage: $0 [--all [PART]... | --list]" ;;
 esac
-export PROPTEST_RNG_SEED=${KEELSON_SEED:-1}
-need_root
-node_packages
-build_packages
-packages curl jq openssl strace e2fsprogs dpkg-dev faketime procps chromium
-need_cargo
-say "building the real peers (once)"
-need_peers
-cd "$KEELSON_ROOT" || exit
-logs=$(mktemp -d)
-trap 'rm -rf "$logs"' EXIT
+for part in "${parts[@]}"; do
+  [[ $'\n'$(part_names)$'\n' == *$'\n'$part$'\n'* ]] || die "there is no part '$part': $0 --list prints them"
+done
 
 # Prints a --test option for each suite of the packages that the jq condition $1 selects.
 suites() {
-  cargo metadata --format-version 1 --no-deps --locked |
+  run_cargo metadata --format-version 1 --no-deps --locked |
     jq -er ".packages[] | select($1) | .targets[] | select(.kind == [\"test\"]) | \"--test=\" + .name"
 }
 
-run() {
-  # A shell's background job ignores SIGINT, and so would everything it starts; the tests end programs by it.
-  env --default-signal=INT,QUIT cargo test --workspace --locked --no-fail-fast "$@" 2>&1
+# Runs tests, and writes their output to standard output. The arguments are those of `cargo test`.
+run_tests() {
+  # A shell's background job ignores SIGINT, and so would everything that it starts; the tests end programs by it.
+  # Without sudo's variables, the clusters of the tests write no kubeconfig for the user.
+  env --default-signal=INT,QUIT --unset=SUDO_USER cargo test "${TEST_BUILD_OPTIONS[@]}" --no-fail-fast \
+    --config "target.'cfg(all())'.runner = ['$KEELSON_ROOT/cluster/tests/timed']" "$@" 2>&1
 }
 
-run_timed() {
-  run --config "target.'cfg(all())'.runner = ['$KEELSON_ROOT/cluster/tests/timed']" "$@" -- "${chosen[@]}"
-}
-
-# Ends with a result line in cargo's form.
-run_console() {
-  console/test.sh 2>&1 | awk '{ print } /^ +[0-9]+ (passed|failed)/ { count[$2] = $1 }
+# Runs the console's tests, and ends with a result line in cargo's form.
+run_console_tests() {
+  env --unset=SUDO_USER console/test.sh 2>&1 | awk '{ print } /^ +[0-9]+ (passed|failed)/ { count[$2] = $1 }
     END { print "test result: console.", count["passed"] + 0, "passed;", count["failed"] + 0, "failed" }'
 }
 
-
-# Prints "SECONDS NAME" for each test of a log.
-durations() {
-  sed -nE 's/^test (.*) \.\.\. (ok|FAILED) [<(]([0-9.]+) ?s[>)]$/\3 \1/p' "$1"
+# Runs tests with the datastore in the form that this machine's cores do not give it: with one thread, or with several.
+run_with_other_datastore_threads() {
+  KEELSON_DATASTORE_THREADS=$(($(nproc) > 2 ? 1 : 3)) run_tests "$@"
 }
 
-run_all() {
-  local built cluster consistency others other_form beside status=0
-  mapfile -t cluster < <(suites '.name == "keelson"')
-  mapfile -t consistency < <(suites '.name == "keelson-jepsen"')
-  mapfile -t others < <(suites '.name != "keelson" and .name != "keelson-jepsen"')
-  say "building the tests"
-  cargo test --workspace --locked --no-run || return
-  # The programs that the consistency tests run: copies, since one of those tests builds a variant in the same place.
-  built=$(target_folder)/debug
-  install -D -t "$built/tested" "$built/keelson" "$built/keelson-kvstore" || return
-  export KEELSON_BIN=$built/tested/keelson KEELSON_KVSTORE_BIN=$built/tested/keelson-kvstore
+run_default_part() {
+  local cluster_suites consistency_suites other_suites skipped cluster_job
+  mapfile -t cluster_suites < <(suites '.name == "keelson"')
+  mapfile -t consistency_suites < <(suites '.name == "keelson-jepsen"')
+  mapfile -t other_suites < <(suites '.name != "keelson" and .name != "keelson-jepsen"')
+  mapfile -t skipped < <(long_tests | sed 's/^/--skip=/')
 
   # Most suites wait for half of their time, so two run at once.
-  say "running the tests; the output of the cluster's suites follows the others'"
-  run_timed "${cluster[@]}" >"$logs/cluster" &
-  beside=$!
-  run_timed --lib --bins "${others[@]}" | tee "$logs/others" || status=1
-  # The datastore once more, in the form that this machine's cores do not give it.
-  other_form=(--test=server --test=ports)
-  [ -z "${KEELSON_TEST_ALL:-}" ] || mapfile -t other_form < <(suites '.name | startswith("keelson-kvstore")')
-  KEELSON_DATASTORE_THREADS=$(($(nproc) > 2 ? 1 : 3)) run_timed "${other_form[@]}" | tee -a "$logs/others" || status=1
-  run --doc | tee "$logs/doc" || status=1
-  run_console | tee "$logs/console" || status=1
-
-  wait "$beside" || status=1
+  phase "running the tests; the output of the cluster's suites follows the others'"
+  run_tests "${cluster_suites[@]}" -- --exact "${skipped[@]}" >"$logs/cluster" &
+  cluster_job=$!
+  run_tests --lib --bins "${other_suites[@]}" -- --exact "${skipped[@]}" | tee "$logs/others" || status=1
+  run_with_other_datastore_threads --test=server --test=ports -- --exact "${skipped[@]}" | tee -a "$logs/others" || status=1
+  run_console_tests | tee "$logs/console" || status=1
+  wait "$cluster_job" || status=1
   cat "$logs/cluster"
+
   # These run alone: on a busy machine too little happens to be judged.
-  say "running the consistency tests"
-  run_timed "${consistency[@]}" | tee "$logs/consistency" || status=1
-  return "$status"
+  phase "running the consistency tests"
+  run_tests "${consistency_suites[@]}" -- --exact "${skipped[@]}" | tee "$logs/consistency" || status=1
 }
 
-run_all
-status=$?
-out=$logs/.all
-cat "$logs"/* >"$out" 2>/dev/null
-say "the 20 slowest tests, in seconds"
-durations "$out" | sort -rn | awk 'NR <= 20 { seconds = $1; $1 = ""; printf "%6.1f%s\n", seconds, $0 }'
-if [ ${#chosen[@]} = 0 ] && printf '%s\n' "${long[@]}" | grep -vxFf <(durations "$out" | cut -d ' ' -f 2-); then
-  say "cluster/tests/long.txt has the names above, but no such test ran"
-  status=1
-fi
-# Why each test failed stands again at the end, where the tail of a log shows it.
-[ "$status" = 0 ] || grep -a -A 14 "^thread '.* panicked at " "$out" | grep -av '^ *\([0-9]*: \|at \)' | cut -c 1-700
-[ "$status" = 0 ] || grep -as -A 14 '^  [0-9]*) tests/' "$logs/console" | cut -c 1-700
+run_datastore_threads_part() {
+  local datastore_suites
+  mapfile -t datastore_suites < <(suites '.name | startswith("keelson-kvstore")')
+  phase "running the part datastore-threads"
+  run_with_other_datastore_threads "${datastore_suites[@]}" | tee "$logs/part-datastore-threads" || status=1
+}
 
-passed=$(awk '/^test result:/{p+=$4} END{print p+0}' "$out")
-failed=$(awk '/^test result:/{f+=$6} END{print f+0}' "$out")
-# A build that broke or a run that died has no result line of its own: it counts as a failure.
-[ "$status" = 0 ] || [ "$failed" != 0 ] || failed=1
-[ "$passed" != 0 ] || failed=$((failed + 1))
-echo "$passed passed, $failed failed"
-[ "$failed" = 0 ] && [ "$status" = 0 ]
+run_listed_part() {
+  local names
+  mapfile -t names < <(tests_of_part "$1")
+  phase "running the part $1"
+  KEELSON_TEST_ALL=1 run_tests --lib --bins --tests -- --exact "${names[@]}" | tee "$logs/part-$1" || status=1
+}
+
+# Fails if parts.txt names a test that does not exist, which no part would then miss.
+check_listed_tests() {
+  local unknown
+  run_tests --lib --bins --tests -- --list | sed -n 's/: test$//p' >"$logs/.names" || die "the tests could not be listed"
+  unknown=$(listed_tests | grep -vxFf "$logs/.names") || return 0
+  die "cluster/tests/parts.txt names tests that do not exist: $unknown"
+}
+
+# Prints the slowest tests, the reasons of the failures, the time of each phase, and the counts.
+report() {
+  local all=$logs/.all
+  local passed failed
+  cat "$logs"/* >"$all"
+  say "the 20 slowest tests, in seconds"
+  sed -nE 's/^test (.*) \.\.\. (ok|FAILED) <([0-9.]+)s>$/\3 \1/p; s/^time (.*) <([0-9.]+)s>$/\2 \1/p' "$all" |
+    sort -rn | awk 'NR <= 20 { seconds = $1; $1 = ""; printf "%6.1f%s\n", seconds, $0 }'
+  # The reasons stand again at the end, where the tail of a log shows them.
+  if [ "$status" != 0 ]; then
+    grep -a -A 14 "^thread '.* panicked at " "$all" | grep -av '^ *\([0-9]*: \|at \)' | cut -c 1-700 || true
+    grep -as -A 14 '^  [0-9]*) tests/' "$logs/console" | cut -c 1-700 || true
+  fi
+  print_phase_times
+  passed=$(awk '/^test result:/ { sum += $4 } END { print sum + 0 }' "$all")
+  failed=$(awk '/^test result:/ { sum += $6 } END { print sum + 0 }' "$all")
+  # A run that died has no result line of its own, and counts as a failure. So does a run without any test.
+  if [ "$failed" = 0 ] && { [ "$status" != 0 ] || [ "$passed" = 0 ]; }; then
+    failed=1
+  fi
+  echo "$passed passed, $failed failed"
+  [ "$failed" = 0 ]
+}
+
+clean_up() {
+  rm -rf "$logs"
+  # Some tests compile, and they run as root.
+  return_to_build_user "$KEELSON_ROOT" "${target:-}" "$KEELSON_CACHE" "${CARGO_HOME:-}" "${GOCACHE:-}" "${GOPATH:-}"
+}
+
+become_root "$@"
+cd "$KEELSON_ROOT"
+export PROPTEST_RNG_SEED=${KEELSON_SEED:-1}
+logs=$(mktemp -d)
+status=0
+trap clean_up EXIT
+
+phase "checking this machine"
+use_build_user_path
+check_container_support
+check_build_resources debug/keelson-jepsen 20
+
+phase "installing what is missing"
+node_packages
+check_network_support
+build_packages
+packages jq openssl strace e2fsprogs dpkg-dev faketime procps chromium sudo
+need_cargo
+need_console_modules
+
+phase "building the real peers: etcd, kubectl and Kubernetes' control plane"
+need_peers
+
+phase "building the tests"
+target=$(target_folder)
+with_heartbeat "still compiling" run_cargo test "${TEST_BUILD_OPTIONS[@]}" --no-run || die "the tests did not compile"
+# The consistency tests run copies of the programs, because one of those tests builds a variant in the same place.
+as_build_user install -D -t "$target/debug/tested" "$target/debug/keelson" "$target/debug/keelson-kvstore"
+export KEELSON_BIN=$target/debug/tested/keelson
+export KEELSON_KVSTORE_BIN=$target/debug/tested/keelson-kvstore
+check_listed_tests
+
+for part in "${parts[@]}"; do
+  case $part in
+    default) run_default_part ;;
+    datastore-threads) run_datastore_threads_part ;;
+    *) run_listed_part "$part" ;;
+  esac
+done
+report

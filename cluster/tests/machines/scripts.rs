@@ -28,6 +28,13 @@ pub fn cases() -> Vec<Case> {
         alone("operator: another CNI and another proxy", || {
             run("operator/run", &["cni"])
         }),
+        alone("setup: missing and old tools are downloaded and verified", || {
+            run("operator/run", &["downloads"])
+        }),
+        alone(
+            "setup: up.sh checks the machine, compiles as the user and upgrades in place",
+            || run("operator/run", &["up-script"]),
+        ),
         alone("operator: backups in S3", || run("operator/run", &["s3"])),
     ]
 }
