@@ -99,7 +99,7 @@ async fn serve(ctx: &Context, client: &Client, listener: &UnixListener) -> Resul
 async fn admit(ctx: &Context, client: &Client, caller: &mut UnixStream) -> Result<Option<Exit>> {
     let Request { program, check } = super::requests::read(caller).await?;
     let new = version_of(&program).await?;
-    version::check_data(version::own()?, new)?;
+    version::check_handover(version::own()?, new)?;
     // A Node stays Ready for most of a minute after its machine is lost.
     if let Some(away) = crate::components::control_plane::status::members(ctx.master.as_ref())
         .iter()

@@ -57,13 +57,26 @@ pub fn is_optimized() -> bool {
     env!("KEELSON_OPTIMIZED") == "true"
 }
 
-/// Fails unless version `program` may open the data that version `data` has written.
+/// Fails unless version `program` may open the data that version `data` has written: that of every earlier release.
 pub fn check_data(data: Version, program: Version) -> Result<()> {
-    if program.follows(data, 1) {
+    if (program.0, program.1) >= (data.0, data.1) {
         return Ok(());
     }
     Err(Failure::new(format!(
-        "Keelson {program} cannot use the data of {data}: install the same minor version or the next one"
+        "Keelson {program} cannot use the data of {data}: install the same minor version or a later one"
+    )))
+}
+
+/// Fails unless a process of version `running` may hand over to version `new`.
+///
+/// The step is at most one minor version, because the process talks to its successor and to the other machines meanwhile.
+pub fn check_handover(running: Version, new: Version) -> Result<()> {
+    check_data(running, new)?;
+    if new.follows(running, 1) {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "a running Keelson {running} cannot hand over to {new}: upgrade to the next minor version first"
     )))
 }
 
@@ -134,10 +147,17 @@ mod tests {
     use Role::{Master, Worker};
 
     #[test]
-    fn data_moves_forward_by_one_minor_version() {
+    fn data_opens_in_every_later_version() {
         let opens = |program: &str| check_data(Version(1, 5, 2), program.parse().unwrap()).is_ok();
-        assert_eq!(["1.5.0", "1.5.2", "1.6.0-rc.1", "2.0.3"].map(opens), [true; 4]);
-        assert_eq!(["1.4.9", "1.7.0", "2.1.0", "0.5.2"].map(opens), [false; 4]);
+        assert_eq!(["1.5.0", "1.5.2", "1.6.0-rc.1", "1.7.0", "2.1.0"].map(opens), [true; 5]);
+        assert_eq!(["1.4.9", "0.5.2", "0.9.0"].map(opens), [false; 3]);
+    }
+
+    #[test]
+    fn a_running_process_moves_forward_by_one_minor_version() {
+        let hands_over = |new: &str| check_handover(Version(1, 5, 2), new.parse().unwrap()).is_ok();
+        assert_eq!(["1.5.0", "1.5.2", "1.6.0-rc.1", "2.0.3"].map(hands_over), [true; 4]);
+        assert_eq!(["1.4.9", "1.7.0", "2.1.0", "0.5.2"].map(hands_over), [false; 4]);
     }
 
     #[test]
