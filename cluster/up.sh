@@ -5,7 +5,7 @@
 #
 #   --quick      compile without optimization. That is for trying Keelson, and cluster/test.sh reuses the build.
 #                Run the script again without it to upgrade the cluster in place.
-#   --no-start   only install /usr/local/bin/keelson, for example before `keelson join`.
+#   --no-start   only install keelson and kubectl, for example before `keelson join`.
 #
 # Run it as root, as a user who may use sudo, or under sudo. It compiles as that user.
 set -euo pipefail
@@ -66,10 +66,15 @@ node_packages
 check_network_support
 build_packages
 need_cargo
-! "$starts_cluster" || need_kubectl
+if "$starts_cluster"; then
+  need_kubectl
+else
+  # A worker needs none, so the installation goes on.
+  (need_kubectl) || say "continuing without kubectl"
+fi
 
 phase "[3/4] compiling, as $build_user"
-[ "$profile" = debug ] || say "the first optimized build takes up to half an hour on two cores; --quick takes less than a third of that"
+[ "$profile" = debug ] || say "the first optimized build takes 20 to 45 minutes on two cores; --quick is much faster"
 with_heartbeat "still compiling; RocksDB (librocksdb-sys) alone takes several minutes, once for each machine" need_binary "$profile"
 
 install_binary
