@@ -83,6 +83,14 @@ run_datastore_threads_part() {
   run_with_other_datastore_threads "${datastore_suites[@]}" | tee "$logs/part-datastore-threads" || status=1
 }
 
+run_unprivileged_part() {
+  phase "running the part unprivileged"
+  run_cargo test --workspace --locked --no-run || die "the tests did not compile without the feature system-tests"
+  cargo test --workspace --locked --no-fail-fast \
+    --config "target.'cfg(all())'.runner = ['$KEELSON_ROOT/cluster/tests/unprivileged']" 2>&1 |
+    tee "$logs/part-unprivileged" || status=1
+}
+
 run_listed_part() {
   local names
   mapfile -t names < <(tests_of_part "$1")
@@ -163,6 +171,7 @@ check_listed_tests
 for part in "${parts[@]}"; do
   case $part in
     default) run_default_part ;;
+    unprivileged) run_unprivileged_part ;;
     datastore-threads) run_datastore_threads_part ;;
     *) run_listed_part "$part" ;;
   esac

@@ -212,6 +212,7 @@ pub fn kinds() -> Vec<Kind> {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn objects_are_refused_and_warned_of_as_upstream_does() {
     let c = Cluster::start().await;
     let peer = Peer::start(&c).await;

@@ -10,6 +10,7 @@ use std::sync::LazyLock;
 const RANGES: [&str; 2] = ["fd00::/112", "10.96.0.0/16"];
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn both_servers_agree_on_addresses_ports_families_and_endpoints() {
     let c = Cluster::start_with(tempfile::tempdir().unwrap(), Store::Remote, |options| {
         options.service_cidrs = RANGES.map(|range| range.parse().unwrap()).into();

@@ -67,6 +67,7 @@ async fn waits_for(user: &User, path: &str, name: &str, code: u16) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn rules_hold_as_upstream_has_them() {
     let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/api/cel.yaml");
     let rows: Vec<Row> = serde_saphyr::from_str(&std::fs::read_to_string(file).unwrap()).unwrap();

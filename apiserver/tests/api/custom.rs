@@ -28,6 +28,7 @@ fn definition(rows: &[Row]) -> Value {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn custom_objects_are_read_and_refused_as_upstream_does() {
     let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/api/custom.yaml");
     let rows: Vec<Row> = serde_saphyr::from_str(&std::fs::read_to_string(file).unwrap()).unwrap();

@@ -123,6 +123,7 @@ async fn older_objects(pair: &mut Pair, c: &Cluster, kind: &Value) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn details_are_those_of_the_stock_server() {
     let dir = || tempfile::tempdir().unwrap();
     let c = Cluster::start_with(dir(), Store::Remote, |_| {}).await;

@@ -80,6 +80,7 @@ async fn observe(admin: &User, hook: &WebhookServer, step: &Value, patience: &mu
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn webhooks_and_policies_act_as_in_the_stock_server() {
     let ours = Cluster::start_with(tempfile::tempdir().unwrap(), Store::Embedded, |o| {
         o.access.admission.mutating_policies = true;

@@ -47,6 +47,7 @@ fn secret() -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn each_server_reads_what_the_other_encrypted() {
     let c = Cluster::start_with(tempfile::tempdir().unwrap(), Store::Remote, |_| {}).await;
     let plugin = Plugin::start(c.dir.path());

@@ -111,6 +111,7 @@ async fn observe(admin: &User, log: &Path) -> Vec<Value> {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn the_filters_act_as_those_of_the_stock_server() {
     let c = audit::start(|options, dir| options.log = Some(audit::log(dir))).await;
     let [policy, our_log, their_log] =

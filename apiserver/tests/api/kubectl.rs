@@ -49,6 +49,7 @@ spec: {selector: {app: web}, ports: [{port: 80}]}
 ";
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kubectl")]
 async fn kubectl_works() {
     let kubectl = binary();
     let c = Cluster::start().await;

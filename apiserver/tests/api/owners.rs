@@ -57,6 +57,7 @@ async fn told(user: &User, kind: &Kind) -> Vec<(&'static str, Value)> {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn fields_are_owned_as_upstream_has_it() {
     let c = Cluster::start().await;
     let peer = Peer::start(&c).await;

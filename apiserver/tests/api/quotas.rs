@@ -70,6 +70,7 @@ async fn outcome(user: &User, namespace: &str, attempt: &Try) -> Result<Value, S
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn quotas_and_limit_ranges_answer_as_upstream_does() {
     let c = Cluster::start().await;
     let (ours, peer) = (c.admin(), Peer::start(&c).await);

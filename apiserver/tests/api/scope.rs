@@ -170,6 +170,7 @@ async fn judge(stock: &User, ours: &User, case: &Case) -> Option<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn every_path_has_the_scope_that_it_has_in_the_stock_server() {
     let (c, flowers) = aggregated::start().await;
     let at = |name: &str| c.dir.path().join(name).display().to_string();

@@ -121,16 +121,19 @@ async fn run(file: &str) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn objects_are_admitted_as_by_the_stock_server() {
     run("admission").await;
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn users_and_nodes_are_restricted_as_by_the_stock_server() {
     run("restrictions").await;
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn writes_end_as_in_the_stock_server() {
     run("writes").await;
 }

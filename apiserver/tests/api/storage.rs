@@ -242,6 +242,7 @@ async fn the_etcd_client_conforms() {
 
 /// Beside the real etcd that the test command builds.
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn a_real_etcd_conforms() {
     let etcd = std::env::var_os("ETCD").expect("set ETCD to what `bench/peers/build etcd` prints");
     let dir = tempfile::tempdir().unwrap();

@@ -188,6 +188,7 @@ mod tests {
 
     /// In a network of its own, where a lease ends and another one begins.
     #[tokio::test(start_paused = true)]
+    #[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
     async fn a_new_lease_is_noticed_and_a_second_address_is_not_a_new_one() {
         // SAFETY: a new network namespace for this thread changes neither memory nor open files.
         unsafe { unshare_unsafe(UnshareFlags::NEWNET) }.unwrap();

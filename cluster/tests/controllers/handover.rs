@@ -146,6 +146,7 @@ impl Drop for ShowLog<'_> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-controller-manager")]
 async fn a_handover_restarts_no_pod_and_adds_no_revision() {
     let w = World::without_components().await;
     let stop = CancellationToken::new();

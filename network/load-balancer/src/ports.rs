@@ -170,6 +170,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
     fn a_listener_on_loopback_is_no_conflict() {
         let machine = keelson_testing::Machine::new();
         let _listeners = ["127.0.0.53:53", "[::1]:54", "0.0.0.0:80", "[::]:443"].map(|address| machine.listen(address));

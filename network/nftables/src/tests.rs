@@ -25,6 +25,7 @@ fn ruleset() -> String {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn netlink_and_text_write_the_same_elements_atomically() {
     in_namespace(async {
         let table = Table::new("t");
@@ -74,6 +75,7 @@ fn netlink_and_text_write_the_same_elements_atomically() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn unused_chains_go_late_and_a_foreign_removal_is_reported() {
     in_namespace(async {
         let table = Table::new("t");
@@ -105,6 +107,7 @@ fn unused_chains_go_late_and_a_foreign_removal_is_reported() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn flows_of_both_families_are_listed_and_deleted() {
     let machine = Machine::new();
     machine.nft("table inet t { chain c { type nat hook output priority -100; udp dport 1 redirect to :3; }; }\n");

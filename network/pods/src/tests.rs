@@ -169,6 +169,7 @@ fn network() -> (Machine, Api, [Node; 3]) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn full_packets_pass_directly_and_through_the_tunnel_without_fragments() {
     let (_router, api, nodes) = network();
     let _running = nodes.each_ref().map(|node| node.start(&api));
@@ -207,6 +208,7 @@ fn full_packets_pass_directly_and_through_the_tunnel_without_fragments() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn what_others_delete_is_written_again() {
     let (_router, api, nodes) = network();
     let _running = nodes.each_ref().map(|node| node.start(&api));
@@ -233,6 +235,7 @@ fn what_others_delete_is_written_again() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn a_deleted_node_loses_its_routes_and_its_way_into_the_tunnel() {
     let (_router, api, [a, _b, c]) = network();
     // Node 3 has an API of its own, so it goes on sending after its deletion.
@@ -280,6 +283,7 @@ fn a_deleted_node_loses_its_routes_and_its_way_into_the_tunnel() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn pods_pass_a_foreign_chain_that_drops_and_its_owner_gets_it_back_unchanged() {
     const FOREIGN: &str = "flush ruleset
         add table ip filter

@@ -97,6 +97,7 @@ fn known_differences() -> Regex {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn generated_objects_get_the_answers_of_upstream() {
     let cluster = Cluster::start().await;
     let peer = Peer::start(&cluster).await;

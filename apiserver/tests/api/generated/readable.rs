@@ -233,6 +233,7 @@ async fn custom_kind(pair: &Pair, users: [&User; 2]) -> (String, Value, Vec<Chan
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 async fn whatever_is_accepted_is_read_and_deleted() {
     let cluster = Cluster::start().await;
     let peer = Peer::start(&cluster).await;

@@ -1,6 +1,7 @@
 //! Every kind of connection counts: against the limit that leaves files to the store, and as a thread's load.
 
 use crate::program::Member;
+use rustix::process::Signal;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
@@ -76,6 +77,6 @@ fn websockets_spread_over_the_threads_and_hold_up_no_stop() {
     for pool in ["kv-client", "kv-bulk"] {
         assert!(names.matches(pool).count() >= THREADS, "{pool}: {names}");
     }
-    member.kill("-TERM");
+    member.kill(Signal::TERM);
     member.end();
 }

@@ -94,6 +94,7 @@ fn same(args: &str, env: &[(&str, &str)], sees: &str) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 fn flags_that_cannot_be_read() {
     for (args, sees) in [
         ("--nope", "flag provided but not defined: -nope"),
@@ -153,6 +154,7 @@ fn flags_that_cannot_be_read() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 fn settings_that_do_not_fit_together() {
     for (args, sees) in [
         (
@@ -227,6 +229,7 @@ fn settings_that_do_not_fit_together() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 fn settings_of_the_log() {
     for (args, sees) in [
         ("--logger capnslog", "--logger=capnslog is removed in v3.5"),
@@ -244,6 +247,7 @@ fn settings_of_the_log() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 fn variables() {
     same(
         "",
@@ -270,6 +274,7 @@ fn variables() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 fn the_beginning_of_a_cluster() {
     for (args, sees) in [
         (
@@ -307,6 +312,7 @@ fn the_beginning_of_a_cluster() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 fn tls() {
     let https = "--listen-client-urls https://127.0.0.1:CLIENT --advertise-client-urls https://127.0.0.1:CLIENT \
                  --listen-peer-urls http://127.0.0.1:PEER --initial-advertise-peer-urls http://127.0.0.1:PEER \
@@ -329,6 +335,7 @@ fn tls() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 fn files() {
     for (file, sees) in [
         ("initial-cluster-state: foo\n", r#"unexpected clusterState "foo""#),

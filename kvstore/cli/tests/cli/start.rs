@@ -1,6 +1,7 @@
 //! The program as people run it: started, used by a real etcdctl, ended by signals.
 
 use crate::program;
+use rustix::process::Signal;
 
 use program::{Member, READY, free_port};
 use std::net::TcpListener;
@@ -9,10 +10,11 @@ use std::path::Path;
 use std::process::Command;
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn a_member_serves_a_real_client_and_keeps_what_it_was_told() {
     let mut member = Member::plain(&[]);
     assert_eq!(member.ctl(&["put", "a", "b"]), "OK\n");
-    member.kill("-TERM");
+    member.kill(Signal::TERM);
     assert_eq!(member.end().signal(), Some(15));
     let dir = std::mem::replace(&mut member.dir, tempfile::tempdir().unwrap());
     std::fs::remove_file(dir.path().join("log")).unwrap();
@@ -22,10 +24,11 @@ fn a_member_serves_a_real_client_and_keeps_what_it_was_told() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn a_normal_start_and_stop_logs_no_error_and_what_tools_look_for() {
     let mut member = Member::plain(&["--log-level", "debug"]);
     member.ctl(&["put", "a", "b"]);
-    member.kill("-INT");
+    member.kill(Signal::INT);
     assert_eq!(member.end().signal(), Some(2));
     for line in member.lines() {
         let level = line["level"].as_str().unwrap();
@@ -93,6 +96,7 @@ fn the_folder_of_an_etcd_is_left_alone() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn certificates_made_by_the_member_serve_a_real_client() {
     let member = Member::start("https", &["--auto-tls", "--tls-min-version", "TLS1.3"]).ready();
     let cert = member.dir.path().join("data/fixtures/client/cert.pem");
@@ -102,6 +106,7 @@ fn certificates_made_by_the_member_serve_a_real_client() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn a_file_sets_everything() {
     let dir = tempfile::tempdir().unwrap();
     let (client, peer) = (free_port(), free_port());
@@ -120,6 +125,7 @@ fn a_file_sets_everything() {
 
 /// Whoever restarts what has failed must not restart it for ever.
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn a_member_that_is_removed_ends_well_and_so_does_every_other_start_of_it() {
     let peers = ["m1", "m2"].map(|name| (name, format!("http://127.0.0.1:{}", free_port())));
     let cluster = peers.each_ref().map(|(name, url)| format!("{name}={url}")).join(",");
@@ -171,6 +177,7 @@ fn version_and_help() {
 
 /// Every flag that etcd's help lists is known here, with the same default.
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 fn the_help_has_every_flag_of_etcd() {
     let etcd = std::env::var_os("ETCD").expect("ETCD names a real etcd to compare with");
     let theirs = Command::new(etcd).arg("--help").output().unwrap();
@@ -208,6 +215,7 @@ fn a_port_is_shared_when_both_ask_for_it() {
 
 /// A disk that takes no more bytes, in the middle of the work.
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn a_store_that_has_failed_ends_the_process() {
     use nix::sys::signal::{SigHandler, Signal, signal};
     // Inherited by the member: a write over the limit is then an error, as it is on a broken disk, and not a signal.
@@ -226,6 +234,7 @@ fn a_store_that_has_failed_ends_the_process() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn a_cluster_is_found_through_another_store() {
     let known = Member::plain(&[]);
     known.ctl(&["put", "/_etcd/registry/tok/_config/size", "1"]);
@@ -243,6 +252,7 @@ fn a_cluster_is_found_through_another_store() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn waiting_for_a_cluster_is_ended_by_a_signal() {
     let known = Member::plain(&[]);
     known.ctl(&["put", "/_etcd/registry/tok/_config/size", "2"]);
@@ -251,6 +261,6 @@ fn waiting_for_a_cluster_is_ended_by_a_signal() {
         &["--discovery-token", "tok", "--discovery-endpoints", &known.client],
     );
     waits.wait_for("found peer from discovery service");
-    waits.kill("-TERM");
+    waits.kill(Signal::TERM);
     assert_eq!(waits.end().signal(), Some(15));
 }

@@ -35,6 +35,7 @@ fn start(place: &Place, extra: &[&str]) -> Member {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn clients_are_let_in_by_certificates_that_may_change() {
     let place = Place::new();
     let (first, second) = (place.authority("first"), place.authority("second"));
@@ -69,6 +70,7 @@ fn clients_are_let_in_by_certificates_that_may_change() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn only_certificates_with_a_name_of_the_list_are_let_in() {
     let place = Place::new();
     let authority = place.authority("trusted");
@@ -87,6 +89,7 @@ fn only_certificates_with_a_name_of_the_list_are_let_in() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn the_common_name_is_the_user() {
     let place = Place::new();
     let authority = place.authority("trusted");
@@ -108,6 +111,7 @@ fn the_common_name_is_the_user() {
 
 /// As people type it: `--discovery-insecure-transport` is on by default, and says nothing about an `https` endpoint.
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn a_cluster_is_found_through_a_store_that_speaks_tls() {
     let place = Place::new();
     let authority = place.authority("trusted");
@@ -157,6 +161,7 @@ fn work_together(members: &[Member]) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn members_with_certificates_of_one_authority_work_together() {
     let place = Place::new();
     let authority = place.authority("trusted");
@@ -198,12 +203,14 @@ fn members_that_refuse_each_other_say_so_in_words_that_are_known() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn members_that_make_their_own_certificates_work_together() {
     let members = three(&["--peer-auto-tls"]);
     work_together(&members);
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn one_port_serves_tls_and_plain_text() {
     let place = Place::new();
     let ca = place.authority("ca");

@@ -58,6 +58,7 @@ fn saved(dir: &Path) -> (Member, PathBuf) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdutl")]
 fn files_are_described_as_etcdutl_does() {
     let dir = tempfile::tempdir().unwrap();
     let (member, file) = saved(dir.path());

@@ -66,6 +66,7 @@ async fn story(members: &[Channel]) -> Vec<String> {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn a_downgrade_of_three_members_goes_as_a_real_etcds() {
     let cluster = Cluster::start(3, as_is).await;
     let ours: Vec<Channel> = cluster.members.iter().map(Member::channel).collect();

@@ -122,6 +122,7 @@ async fn a_member_that_was_removed_while_away_ends_and_disturbs_nobody() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn nobody_joins_a_real_etcd() {
     let etcds = Etcds::start(1).await;
     let (dir, own) = (tempfile::tempdir().unwrap(), free::url());

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use tonic::Code;
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn answers_are_those_of_a_real_etcd() {
     let etcd = Etcd::fresh(&["--bcrypt-cost", "4"]);
     let (_dir, server) = ours::start_with(|options| options.auth.bcrypt_cost = 4).await;
@@ -96,6 +97,7 @@ async fn table(side: &mut Side) -> String {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn what_each_rpc_wants_is_what_a_real_etcd_wants() {
     let etcd = Etcd::fresh(&["--bcrypt-cost", "4"]);
     let theirs = table(&mut Side::new(connect(&etcd.url).await)).await;
@@ -114,6 +116,7 @@ fn openssl(arguments: &[&str]) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs openssl")]
 async fn tokens_signed_by_one_are_good_for_the_other() {
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();

@@ -90,6 +90,7 @@ async fn watch(channel: &Channel, creates: &[pb::WatchCreateRequest]) -> Vec<Str
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn answers_are_those_of_a_real_etcd() {
     let etcd = Etcd::fresh(&[]);
     let (_dir, server) = ours::start().await;
@@ -118,6 +119,7 @@ async fn answers_are_those_of_a_real_etcd() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn a_key_put_and_deleted_by_one_transaction_is_what_a_real_etcd_makes_of_it() {
     let etcd = Etcd::fresh(&[]);
     let (_dir, server) = ours::start().await;

@@ -255,6 +255,7 @@ fn calls() -> Vec<(&'static str, &'static str, String)> {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn json_calls_are_answered_as_by_a_real_etcd() {
     let two = two().await;
     let mut different = Vec::new();
@@ -266,6 +267,7 @@ async fn json_calls_are_answered_as_by_a_real_etcd() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn tokens_pass_the_gateway() {
     let two = two().await;
     for base in [&two.theirs, &two.ours] {
@@ -300,6 +302,7 @@ async fn tokens_pass_the_gateway() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn streams_are_lines() {
     let two = two().await;
     let mut seen = Vec::new();
@@ -331,6 +334,7 @@ async fn streams_are_lines() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn watches_go_over_websockets() {
     let two = two().await;
     let mut seen = Vec::new();
@@ -365,6 +369,7 @@ async fn watches_go_over_websockets() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn plain_http_is_answered_as_by_a_real_etcd() {
     let two = two().await;
     let mut different = Vec::new();

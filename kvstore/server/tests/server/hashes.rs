@@ -125,6 +125,7 @@ impl Both {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn hashes_are_etcds() {
     let etcd = Etcd::fresh(&[]);
     let (_dir, server) = ours::start().await;

@@ -81,6 +81,7 @@ async fn use_it(url: &str) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn names_and_types_are_those_of_a_real_etcd() {
     let etcd = Etcd::fresh(&["--metrics", "extensive"]);
     let (_dir, server) = ours::start_with(|options| options.extensive_metrics = true).await;

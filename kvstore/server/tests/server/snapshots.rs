@@ -77,6 +77,7 @@ async fn lease_keys(channel: &Channel) -> (i64, Vec<bytes::Bytes>) {
 
 // The tools block the thread that they are called on, and the member needs another.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 async fn a_real_etcd_serves_what_we_had() {
     let dir = tempfile::tempdir().unwrap();
     let (server, url) = start(&dir.path().join("ours")).await;

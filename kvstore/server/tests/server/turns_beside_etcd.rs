@@ -189,6 +189,7 @@ async fn healths(channel: &Channel) -> Vec<String> {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn stories_are_those_of_a_real_etcd() {
     let etcd = Etcd::fresh(&[]);
     let (_dir, server) = ours::start().await;

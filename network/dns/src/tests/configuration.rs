@@ -23,6 +23,7 @@ async fn get(port: u16, path: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn plugins_apply_live_and_end_with_their_configmap() {
     with_server(async |s| {
         configure(
@@ -67,6 +68,7 @@ fn plugins_apply_live_and_end_with_their_configmap() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn the_last_good_configuration_outlasts_a_broken_one_and_a_restart() {
     with_server(async |mut s| {
         let custom = json!({
@@ -89,6 +91,7 @@ fn the_last_good_configuration_outlasts_a_broken_one_and_a_restart() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn forwarded_records_of_any_type_arrive_unchanged() {
     const RECORDS: [(u16, &[u8]); 6] = [
         (16, b"\x02\xff\x00\x00"),

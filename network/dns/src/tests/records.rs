@@ -3,6 +3,7 @@
 use super::*;
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn names_of_services_resolve_as_the_specification_says() {
     with_server(async |s| {
         let (web, ext) = (
@@ -36,6 +37,7 @@ fn names_of_services_resolve_as_the_specification_says() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn absence_is_told_apart_from_emptiness() {
     with_server(async |s| {
         let cases = [
@@ -60,6 +62,7 @@ fn absence_is_told_apart_from_emptiness() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn an_alias_reads_as_what_it_leads_to() {
     with_server(async |s| {
         // What upstream's short answer lacks is fetched by TCP; what the client's limit lacks is said.
@@ -71,6 +74,7 @@ fn an_alias_reads_as_what_it_leads_to() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn a_long_answer_is_cut_to_what_fits_and_begins_with_any_pod() {
     with_server(async |s| {
         let name = "many.default.svc.cluster.local.";
@@ -89,6 +93,7 @@ fn a_long_answer_is_cut_to_what_fits_and_begins_with_any_pod() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn another_version_of_edns_is_refused_with_ours() {
     with_server(async |s| {
         let mut q = query("web.default.svc.cluster.local.", RecordType::A);
@@ -105,6 +110,7 @@ fn another_version_of_edns_is_refused_with_ours() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn rubbish_is_answered_with_an_error() {
     with_server(async |s| {
         let broken = Message::from_vec(&send(&s, &[7, 7, 1, 0, 0, 9]).await).unwrap();
@@ -116,6 +122,7 @@ fn rubbish_is_answered_with_an_error() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn both_families_are_served_on_both_listeners() {
     with_server(async |mut s| {
         let ports = json!([{"name": "http", "port": 80}]);
@@ -150,6 +157,7 @@ fn both_families_are_served_on_both_listeners() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn an_answer_is_bounded_whatever_ports_times_endpoints_are() {
     with_server(async |mut s| {
         let ports: Value = (1..=20_000)

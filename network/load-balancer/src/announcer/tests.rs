@@ -47,6 +47,7 @@ fn wait_until_holding(machine: &Machine, is_held: bool) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn an_address_has_one_holder_and_moves_when_that_is_cut_off() {
     let (client, api) = (Machine::new(), Arc::<Api>::default());
     client.ip("link add lan address 02:00:00:00:00:08 type bridge\nlink set lan up\naddress add 192.0.2.9/24 dev lan\naddress add 2001:db8::9/64 dev lan nodad");

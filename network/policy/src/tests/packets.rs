@@ -12,6 +12,7 @@ fn app(name: &str) -> Value {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn peers_and_ports_decide_in_both_directions() {
     let net = Net::new();
     let ports =
@@ -38,6 +39,7 @@ fn peers_and_ports_decide_in_both_directions() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn the_dns_server_counts_as_a_pod_without_opening_the_node() {
     let net = Net::new();
     let system = json!({"matchLabels": {"name": "kube-system"}});
@@ -60,6 +62,7 @@ fn the_dns_server_counts_as_a_pod_without_opening_the_node() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn a_translated_connection_is_judged_by_its_pods_and_ends_with_its_rule() {
     let net = Net::new();
     net.host(NODE).nft(
@@ -88,6 +91,7 @@ fn a_translated_connection_is_judged_by_its_pods_and_ends_with_its_rule() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn a_pod_cannot_send_from_the_address_of_another() {
     let net = Net::new();
     let flows = [0, 1].map(|family| {
@@ -107,6 +111,7 @@ fn a_pod_cannot_send_from_the_address_of_another() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn rules_outlast_the_engine_and_a_flush_and_go_with_the_last_policy() {
     let mut net = Net::new();
     assert!(net.admits("a", A, PATIENCE));
@@ -130,6 +135,7 @@ fn rules_outlast_the_engine_and_a_flush_and_go_with_the_last_policy() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn a_new_pod_has_its_own_rules_when_it_passes_the_gate() {
     let mut net = Net::new();
     net.policy("a", json!({"ingress": [{"from": [app("b")]}]}));
@@ -149,6 +155,7 @@ fn a_new_pod_has_its_own_rules_when_it_passes_the_gate() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn an_unreadable_policy_closes_its_own_namespace_only() {
     let net = Net::new();
     let unreadable = json!({"metadata": {}, "spec": {"ingress": 1}});

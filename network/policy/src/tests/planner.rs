@@ -164,6 +164,7 @@ fn the_planned_table_agrees_with_the_naive_evaluator() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn the_kernel_accepts_every_plan() {
     let (machine, mut renderer) = (keelson_testing::Machine::new(), Renderer::new("t"));
     machine.nft(&skeleton("t"));
@@ -217,6 +218,7 @@ fn rules_at_the_limits(over: usize) -> [Value; 5] {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn a_policy_past_a_limit_allows_nothing_and_costs_only_its_namespace() {
     let policy = |namespace: &str, created: &str, rule: &Value| {
         let metadata = json!({"namespace": namespace, "creationTimestamp": format!("{created}-01-01T00:00:00Z")});

@@ -52,6 +52,7 @@ fn change(written: &mut Written, name: &str, rules: Rules) -> Change {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn the_kernel_takes_every_change_and_keeps_nothing_of_a_deleted_service() {
     let node = Machine::new();
     let work = async {

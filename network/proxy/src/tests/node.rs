@@ -26,6 +26,7 @@ fn comes_as(from: &Machine, to: &str, server: &UdpSocket, seen: &str) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn ipv6_is_served_like_ipv4() {
     let (net, api) = (Net::new(), Api::default());
     let pods = [0, 1].map(|i| net.pods[i].udp(&format!("[{}]:5514", PODS6[i])));
@@ -55,6 +56,7 @@ fn ipv6_is_served_like_ipv4() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn connections_are_spread_evenly_over_three_endpoints() {
     let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
@@ -79,6 +81,7 @@ fn connections_are_spread_evenly_over_three_endpoints() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn the_node_and_service_cidrs_are_followed() {
     let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
@@ -126,6 +129,7 @@ fn the_node_and_service_cidrs_are_followed() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn options_decide_who_is_masqueraded() {
     let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
@@ -163,6 +167,7 @@ fn options_decide_who_is_masqueraded() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn dns_goes_to_the_own_server_until_its_service_has_a_selector() {
     let (net, api) = (Net::new(), Api::default());
     let _proxy = net.proxy(&api);
@@ -179,6 +184,7 @@ fn dns_goes_to_the_own_server_until_its_service_has_a_selector() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn clients_of_a_lost_api_server_are_reset_and_closed_ports_refuse() {
     let (net, api) = (Net::new(), Api::default());
     let _servers = [1, 2].map(|i| net.pods[i].listen("0.0.0.0:6443"));
@@ -211,6 +217,7 @@ fn clients_of_a_lost_api_server_are_reset_and_closed_ports_refuse() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn invalid_tcp_packets_of_pods_are_dropped_if_asked() {
     use rustix::net::{AddressFamily, SocketType, ipproto, socket};
     let (net, api) = (Net::new(), Api::default());

@@ -66,6 +66,7 @@ fn is_refused(machine: &Machine, to: &str) -> bool {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn udp_clients_follow_the_pods_of_a_service() {
     let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
@@ -89,6 +90,7 @@ fn udp_clients_follow_the_pods_of_a_service() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn udp_clients_follow_the_pod_of_a_host_port() {
     let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
@@ -107,6 +109,7 @@ fn udp_clients_follow_the_pod_of_a_host_port() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn a_client_keeps_its_pod_as_long_as_it_comes_back_in_time() {
     let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
@@ -165,6 +168,7 @@ fn milliseconds(text: &str) -> u128 {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn addresses_of_clients_are_kept_where_the_answer_finds_its_way() {
     let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
@@ -183,6 +187,7 @@ fn addresses_of_clients_are_kept_where_the_answer_finds_its_way() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn policy_local_drops_outsiders_and_serves_the_cluster() {
     let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
@@ -235,6 +240,7 @@ fn policy_local_drops_outsiders_and_serves_the_cluster() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn a_balancers_address_is_open_to_its_source_ranges_only() {
     let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
@@ -254,6 +260,7 @@ fn a_balancers_address_is_open_to_its_source_ranges_only() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn a_ruleset_that_others_emptied_or_loaded_again_is_put_right() {
     let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);
@@ -277,6 +284,7 @@ fn a_ruleset_that_others_emptied_or_loaded_again_is_put_right() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 fn two_services_with_one_address_leave_the_others_alone() {
     let (net, api) = (Net::new(), Api::default());
     let pods = sockets(&net);

@@ -54,6 +54,7 @@ fn tokens(dir: &Path, options: &str) -> Result<JwtTokens, String> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs openssl")]
 fn every_method_signs_and_verifies() {
     let dir = keys();
     let cases = [
@@ -97,6 +98,7 @@ fn every_method_signs_and_verifies() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs openssl")]
 fn a_token_of_another_method_or_form_is_nobodys() {
     let dir = keys();
     let rsa = tokens(dir.path(), "sign-method=RS256,priv-key=rsa.pem").unwrap();
@@ -126,6 +128,7 @@ fn a_token_of_another_method_or_form_is_nobodys() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs openssl")]
 fn claims_are_judged_as_gos_library_judges_them() {
     let dir = keys();
     let tokens = tokens(dir.path(), "sign-method=HS256,priv-key=secret").unwrap();
@@ -157,6 +160,7 @@ fn claims_are_judged_as_gos_library_judges_them() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs openssl")]
 fn bad_options_are_told_in_etcds_words() {
     let dir = keys();
     let error = |options: &str| tokens(dir.path(), options).map(drop).unwrap_err();

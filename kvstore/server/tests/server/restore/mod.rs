@@ -106,6 +106,7 @@ fn users(url: &str, user: &[&str]) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 async fn etcds_data_moves_in_and_out_again() {
     let dir = tempfile::tempdir().unwrap();
     let etcd = Etcd::fresh(&[]);
@@ -164,6 +165,7 @@ async fn etcd_refusal(channel: &Channel, revision: i64) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 async fn users_and_roles_move_with_it() {
     let dir = tempfile::tempdir().unwrap();
     let etcd = Etcd::fresh(&[]);
@@ -193,6 +195,7 @@ async fn users_and_roles_move_with_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 async fn a_raised_revision_is_as_etcdutls() {
     let dir = tempfile::tempdir().unwrap();
     let etcd = Etcd::fresh(&[]);

@@ -69,6 +69,7 @@ fn check(url: &str, data_dir: &Path, value: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 async fn a_start_that_was_cut_short_is_finished_by_the_next() {
     let dir = tempfile::tempdir().unwrap();
     let data_dir = restored_folder(dir.path(), &[]);
@@ -97,6 +98,7 @@ async fn a_start_that_was_cut_short_is_finished_by_the_next() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 async fn a_log_in_a_folder_of_its_own_is_found_there() {
     let dir = tempfile::tempdir().unwrap();
     let wal_dir = dir.path().join("wal");
@@ -112,6 +114,7 @@ async fn a_log_in_a_folder_of_its_own_is_found_there() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcd")]
 async fn a_folder_that_an_etcd_has_run_on_is_refused_and_left_as_it_is() {
     let dir = tempfile::tempdir().unwrap();
     let peer_url = free::url();

@@ -172,6 +172,7 @@ fn compare(theirs: &Responses, ours: &Responses) {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs kube-apiserver")]
 fn responses_are_those_of_coredns() {
     with_server(async |s| {
         upstream::start(&s.options);
