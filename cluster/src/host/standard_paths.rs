@@ -137,6 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
     fn a_path_in_use_is_left_alone() {
         let dir = tempfile::tempdir().unwrap();
         let [first, second, standard] = ["first", "second", "standard"].map(|name| dir.path().join(name));

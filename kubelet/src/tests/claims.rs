@@ -36,6 +36,7 @@ pub fn as_device() -> Value {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn a_local_directory_is_shared_and_outlives_its_pods() {
     let mut node = Node::start().await;
     let data = tempfile::tempdir().unwrap();
@@ -79,6 +80,7 @@ async fn a_local_directory_is_shared_and_outlives_its_pods() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn a_local_disk_is_formatted_once() {
     let node = Node::start().await;
     let image = node.dir.path().join("disk");
@@ -173,6 +175,7 @@ async fn a_deleted_claim_is_mounted_while_it_is_protected() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn a_directory_keeps_its_group_while_another_volume_uses_it() {
     let (node, data) = (Node::start().await, tempfile::tempdir().unwrap());
     bind(&node, json!({"local": {"path": data.path()}}));

@@ -59,6 +59,7 @@ async fn a_driver_is_registered_while_its_socket_exists() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn a_volume_is_staged_once_and_in_use_until_it_is_unstaged() {
     let (mut node, driver) = start(json!({})).await;
     let csi = json!({"driver": NAME, "volumeHandle": "h", "fsType": "xfs", "volumeAttributes": {"a": "b"},
@@ -141,6 +142,7 @@ async fn only_a_call_with_an_open_outcome_is_undone() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn an_inline_volume_gets_the_pods_identity_and_is_republished() {
     let spec = json!({"podInfoOnMount": true, "requiresRepublish": true, "tokenRequests": [{"audience": "vault"}]});
     let (node, driver) = start(spec).await;
@@ -204,6 +206,7 @@ async fn a_block_volume_grows_while_it_is_used() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn a_new_pod_takes_over_a_volume_that_could_not_be_unstaged() {
     let (node, driver) = start(json!({"attachRequired": false})).await;
     driver.fail(&[("unstage", Code::Internal)]);
@@ -233,6 +236,7 @@ fn undoing_calls(driver: &Driver) -> Vec<&'static str> {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn a_final_error_settles_the_calls_before_it() {
     for (call, is_mounted, expected) in [
         ("stage", false, &[][..]),
@@ -258,6 +262,7 @@ async fn a_final_error_settles_the_calls_before_it() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn a_claim_that_a_pod_names_twice_is_published_once() {
     let (node, driver) = start(json!({"attachRequired": false})).await;
     bind(&node, json!({"csi": {"driver": NAME, "volumeHandle": "h"}}));
@@ -271,6 +276,7 @@ async fn a_claim_that_a_pod_names_twice_is_published_once() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn republished_files_get_the_pods_group() {
     let (node, driver) =
         start(json!({"attachRequired": false, "requiresRepublish": true, "fsGroupPolicy": "File"})).await;

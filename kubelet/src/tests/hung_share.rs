@@ -28,6 +28,7 @@ fn hang(dir: &Path) -> Sender<()> {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn other_pods_come_and_go() {
     for (source, is_claimed, failure) in [
         (json!({"hostPath": {"type": "Directory"}}), false, "is not a directory"),

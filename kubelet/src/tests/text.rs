@@ -15,6 +15,7 @@ const HOSTILE: [&str; 7] = [
 ];
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn no_text_begins_a_line_of_a_pods_files() {
     let node = Node::start().await;
     let options = HOSTILE.map(|text| [json!({"name": text}), json!({"name": "ndots", "value": text})]);

@@ -51,6 +51,7 @@ fn mount_line(dir: &Path) -> String {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn mount_points_inside_read_only_volumes_outlast_updates() {
     let node = start(&[]).await;
     let mut spec = mounting_all(json!({"volumes": file_volumes(&["k"]), "securityContext": {"fsGroup": 7}}));
@@ -88,6 +89,7 @@ async fn mount_points_inside_read_only_volumes_outlast_updates() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn a_container_restarts_after_the_sources_of_its_volumes_are_gone() {
     for new_agent in [false, true] {
         let (mut node, file) = (start(&[]).await, tempfile::NamedTempFile::new().unwrap());
@@ -110,6 +112,7 @@ async fn a_container_restarts_after_the_sources_of_its_volumes_are_gone() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn a_volume_is_set_up_only_once_a_container_uses_it() {
     let node = Node::start().await;
     let mut volumes = file_volumes(&["k"]);
@@ -128,6 +131,7 @@ async fn a_volume_is_set_up_only_once_a_container_uses_it() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn untidy_paths_are_cleaned() {
     let node = start(&[]).await;
     node.run(
@@ -154,6 +158,7 @@ async fn a_sub_path_needs_all_of_its_variables() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn volumes_in_memory_are_bounded_and_not_swapped() {
     let node = start(&[]).await;
     let mut volumes = file_volumes(&["k"]);
@@ -175,6 +180,7 @@ async fn volumes_in_memory_are_bounded_and_not_swapped() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn with_selinux_all_but_the_hosts_files_are_relabelled() {
     for sysfs in [&[("fs/selinux/class/file/index", "6")][..], &[]] {
         let (node, data) = (start(sysfs).await, tempfile::tempdir().unwrap());
@@ -195,6 +201,7 @@ async fn with_selinux_all_but_the_hosts_files_are_relabelled() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn huge_pages_are_offered_counted_limited_and_mounted() {
     let node = start(&[
         ("kernel/mm/hugepages/hugepages-2048kB/nr_hugepages", "3\n"),
@@ -259,6 +266,7 @@ async fn a_missing_path_of_the_host_is_named() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
 async fn a_read_only_claim_is_not_relabelled() {
     let node = start(&[("fs/selinux/class/file/index", "6")]).await;
     let data = node.dir.path().join("data");

@@ -176,6 +176,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
     fn a_subpath_leaves_out_the_mounts_below_it() {
         let dir = tempfile::tempdir().unwrap();
         let at = |path: &str| dir.path().join(path);

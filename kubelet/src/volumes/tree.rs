@@ -117,6 +117,7 @@ mod tests {
     use std::os::unix::fs::{MetadataExt, symlink};
 
     #[test]
+    #[cfg_attr(not(feature = "system-tests"), ignore = "needs root")]
     fn links_and_mounts_are_not_entered() {
         let dir = tempfile::tempdir().unwrap();
         let at = |path: &str| dir.path().join(path);
