@@ -7,11 +7,11 @@ BUILD_MEMORY_MIB_MIN=3500
 # Ends the script with the reason, and with what this machine can run instead.
 cannot_run_containers() {
   cat >&2 <<END
-keelson: this machine cannot run containers: $1.
+keelson: you cannot run containers on this machine: $1.
 A cluster needs root on Linux: in a virtual machine, on hardware, or in a container with --privileged.
 These need only Rust and g++, and no privileges:
   the datastore, in place of etcd    cargo run -- kvstore --data-dir /tmp/keelson-datastore
-  the API server, without nodes      cargo run -- kube-apiserver --help
+  the API server, without nodes      see docs/getting-started/without-root.md
   the tests of every component       cargo test --workspace
 END
   exit 1

@@ -53,6 +53,7 @@ nav:
       - docs/getting-started/install.md
       - docs/getting-started/tutorial.md
       - docs/getting-started/applications.md
+      - docs/getting-started/without-root.md
       - docs/getting-started/from-k3s.md
   - Guides:
       - Run a cluster:

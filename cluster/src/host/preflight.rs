@@ -63,7 +63,7 @@ pub fn root() -> Result<()> {
         return Ok(());
     }
     Err(Failure::new(
-        "keelson must run as root: it starts containerd, mounts volumes, makes cgroups, network namespaces and nftables rules; run it with sudo",
+        "this command must run as root, because it uses the cluster's files and processes on this machine; run it with sudo",
     ))
 }
 
@@ -119,6 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(not(feature = "system-tests"), ignore = "needs busybox-static")]
     fn a_program_that_needs_a_linker_is_not_static() {
         assert!(!is_static(Path::new("/bin/sh")));
         assert!(!is_static(Path::new("/etc/passwd")), "no program at all");

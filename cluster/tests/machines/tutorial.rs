@@ -1,10 +1,33 @@
-//! The commands of `docs/getting-started/tutorial.md`, as they stand there.
+//! Runs the commands of the pages in `docs/getting-started`, as they stand there.
 
 use crate::harness::{Case, alone};
 use crate::lab::Lab;
 
 pub fn cases() -> Vec<Case> {
-    vec![alone("tutorial: its commands work", tutorial)]
+    vec![
+        alone("tutorial: its commands work", tutorial),
+        alone("tutorial: the API server runs without root", without_root),
+    ]
+}
+
+/// Returns the text of each `sh` block of a page.
+fn shell_blocks(page: &str) -> impl Iterator<Item = &str> {
+    page.split("```sh\n")
+        .skip(1)
+        .map(|block| block.split("```").next().unwrap())
+}
+
+fn without_root() {
+    let lab = Lab::new();
+    let machine = lab.add("one");
+    let script: String = shell_blocks(include_str!("../../../docs/getting-started/without-root.md")).collect();
+    // The user may be unable to enter the directories that the binaries are in.
+    machine.sh("install -d -o nobody /run/trial; cp $(command -v keelson) $(command -v kubectl) /run/trial");
+    let as_nobody = "setpriv --reuid nobody --regid nogroup --clear-groups \
+        env --chdir /run/trial HOME=/run/trial PATH=/run/trial:/usr/bin:/bin bash -euc";
+    let command: Vec<&str> = as_nobody.split_whitespace().chain([script.as_str()]).collect();
+    let output = machine.run(&command);
+    assert!(output.contains("kube-system"), "{output}");
 }
 
 /// A block runs on the first machine, unless its first line names the second. Each comment that begins with `# →` must
@@ -12,11 +35,9 @@ pub fn cases() -> Vec<Case> {
 fn tutorial() {
     let lab = Lab::new();
     let (first, second) = (lab.add("one"), lab.add("two"));
-    let blocks = include_str!("../../../docs/getting-started/tutorial.md")
-        .split("```sh\n")
-        .skip(1);
+    let blocks = shell_blocks(include_str!("../../../docs/getting-started/tutorial.md"));
     let (mut join, mut count) = (String::new(), 0);
-    for block in blocks.map(|block| block.split("```").next().unwrap()) {
+    for block in blocks {
         let machine = if block.starts_with("# On the second machine") {
             &second
         } else {

@@ -15,8 +15,8 @@ pub struct HistoryArgs {
     /// Show only changes by this user
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     user: String,
-    /// Types of change to show: all, or any of edits, controllers, status and events (default: edits and events, and
-    /// also controllers for a kind or a user)
+    /// Types of change to show: all, or any of edits, controllers, status and events (default: edits and events; if
+    /// you name a kind or --user, controllers too)
     #[arg(long, value_name = "SORTS", default_value = "", hide_default_value = true)]
     show: String,
     /// Print the diff of each change
@@ -51,7 +51,7 @@ pub async fn run(args: &HistoryArgs) -> Result<()> {
         ("to", &to),
         ("content", &args.diff.to_string()),
     ];
-    let list = session.list("changes", &parameters, args.limit.get()).await?;
+    let list = session.list_in_scope("changes", &parameters, args.limit.get()).await?;
     if list["metadata"]["continue"].is_string() {
         print::warning("there are older changes: raise --limit, or name an object");
     }

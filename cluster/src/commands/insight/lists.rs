@@ -53,7 +53,7 @@ struct Selection {
 pub async fn problems(args: &ScopeArgs) -> Result<()> {
     let session = args.connect(false)?;
     session.show(
-        &session.list("problems", &[], usize::MAX).await?,
+        &session.list_in_scope("problems", &[], usize::MAX).await?,
         "No problems found.",
         |problems| {
             for problem in problems {
@@ -74,7 +74,7 @@ pub async fn problems(args: &ScopeArgs) -> Result<()> {
 pub async fn search(SearchArgs { text, kind, selection }: &SearchArgs) -> Result<()> {
     let session = selection.scope.connect(false)?;
     let list = session
-        .list(
+        .list_in_scope(
             "searchresults",
             &[("text", text), ("kind", kind), ("labelSelector", &selection.selector)],
             usize::MAX,
@@ -89,7 +89,7 @@ pub async fn search(SearchArgs { text, kind, selection }: &SearchArgs) -> Result
 pub async fn summary(SummaryArgs { by, selection }: &SummaryArgs) -> Result<()> {
     let session = selection.scope.connect(false)?;
     let list = session
-        .list(
+        .list_in_scope(
             "summaries",
             &[("by", by), ("labelSelector", &selection.selector)],
             usize::MAX,
@@ -146,7 +146,7 @@ pub async fn usage(UsageArgs { object, selection }: &UsageArgs) -> Result<()> {
         }
     };
     let list = session
-        .list(
+        .list_in_scope(
             resource,
             &[("fieldSelector", &named), ("labelSelector", &selection.selector)],
             usize::MAX,

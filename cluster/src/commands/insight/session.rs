@@ -6,6 +6,7 @@ use clap::Args;
 use keelson_client::untyped::send;
 use keelson_client::{Client, Error, Kubeconfig};
 use keelson_insight::{GROUP, VERSION};
+use keelson_machinery::meta;
 use keelson_machinery::tree::{items, text};
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::Value;
@@ -78,7 +79,14 @@ impl KubeconfigArgs {
                     .unwrap_or_else(crate::host::kubeconfig::default_path),
             ];
         }
-        let using = |path: &PathBuf| format!("use the kubeconfig {}", path.display());
+        if let Some(missing) = paths.iter().find(|path| matches!(path.try_exists(), Ok(false))) {
+            return Err(Failure::new(format!(
+                "there is no kubeconfig at {}: name one with --kubeconfig, or create one on a control-plane node with \
+                 `sudo keelson kubeconfig create USER`",
+                missing.display()
+            )));
+        }
+        let using = |path: &PathBuf| format!("cannot use the kubeconfig {}", path.display());
         let files: Vec<_> = paths
             .iter()
             .map(|path| Kubeconfig::read(path).context(|| using(path)))
@@ -187,6 +195,38 @@ impl Session {
                 return Ok(page);
             }
         }
+    }
+
+    /// Reads a list as [`Session::list`] does. If it is empty because the user cannot see the namespace, it warns of that,
+    /// so that a typing error or a missing permission does not read as "all is well".
+    pub async fn list_in_scope(&self, resource: &str, parameters: &[(&str, &str)], limit: usize) -> Result<Value> {
+        let list = self.list(resource, parameters, limit).await?;
+        if items(&list["items"]).is_empty() && self.is_namespace_hidden().await {
+            print::warning(&format!(
+                "the namespace {} does not exist, or you have no access to it; `keelson namespaces` lists yours",
+                self.namespace
+            ));
+        }
+        Ok(list)
+    }
+
+    /// Returns whether the session has a namespace that the server does not list for this user.
+    async fn is_namespace_hidden(&self) -> bool {
+        if self.namespace.is_empty() {
+            return false;
+        }
+        let whole_cluster = Session {
+            client: self.client.clone(),
+            namespace: String::new(),
+            is_json: self.is_json,
+        };
+        // The command's own request has succeeded, so a failure of this one only costs the hint.
+        let visible = whole_cluster.list("visiblenamespaces", &[], usize::MAX).await;
+        visible.is_ok_and(|list| {
+            items(&list["items"])
+                .iter()
+                .all(|item| meta::name(item) != self.namespace)
+        })
     }
 
     /// Prints a list as JSON, or passes its items to `as_text`. That there are none goes to standard error.

@@ -56,7 +56,8 @@ pub fn parse<A: Args>(text: &str) -> Result<String, String> {
     let command = command::<A>();
     let name = name_of(arg);
     let flag = command.get_arguments().find(|flag| flag.get_long() == Some(name));
-    let flag = flag.ok_or("there is no such flag; `keelson up --help` says which there are")?;
+    let flag =
+        flag.ok_or("there is no such flag; the component's own help lists its flags, as in `keelson kubelet --help`")?;
     let is_path =
         flag.get_value_hint() == ValueHint::AnyPath || ["config", "config-dir", "resolv-conf"].contains(&name);
     match arg.split_once('=') {

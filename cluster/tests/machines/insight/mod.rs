@@ -63,7 +63,25 @@ fn all() {
     logs(&master);
     broken::each_has_its_cause(&master);
     assert_eq!(as_tenant(&master, "keelson problems; keelson namespaces"), "shop\n");
+    empty_results_name_a_hidden_namespace(&master);
     metrics(&master);
+}
+
+fn empty_results_name_a_hidden_namespace(master: &Machine) {
+    const WARNING: &str = "does not exist, or you have no access to it";
+    for command in ["problems", "history", "search absent", "summary", "usage"] {
+        let of_other_tenant = as_tenant(master, &format!("keelson {command} -n f0 2>&1"));
+        assert!(of_other_tenant.contains(WARNING), "{command}: {of_other_tenant}");
+        let mistyped = master.sh(&format!("keelson {command} -n shpo 2>&1"));
+        assert!(mistyped.contains(WARNING), "{command}: {mistyped}");
+        let own = as_tenant(master, &format!("keelson {command} -n shop 2>&1"));
+        assert!(!own.contains(WARNING), "{command}: {own}");
+    }
+    let without_kubeconfig = master.try_sh("keelson problems --kubeconfig /absent").err;
+    assert!(
+        without_kubeconfig.contains("keelson kubeconfig create"),
+        "{without_kubeconfig}"
+    );
 }
 
 #[track_caller]
