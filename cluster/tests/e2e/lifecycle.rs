@@ -178,8 +178,15 @@ fn status(c: &Cluster) {
     assert!(text.ok && text.out.contains("ready"), "{}", text.out);
     for args in [&["status"][..], &["status", "-o", "json"], &["images", "list"], &["up"]] {
         let p = c.keelson_unread(args);
-        assert!(p.ok && p.err.is_empty(), "{args:?}: {}", p.err);
+        assert!(p.ok && has_no_error(&p.err), "{args:?}: {}", p.err);
     }
+}
+
+/// Returns whether a command's standard error holds at most the note about the tests' unoptimized build.
+fn has_no_error(standard_error: &str) -> bool {
+    standard_error
+        .lines()
+        .all(|line| line.starts_with("This is an unoptimized build"))
 }
 
 fn modes(c: &Cluster) {
@@ -407,7 +414,7 @@ fn down_and_up(c: &Cluster) {
     let s = c.keelson(&["status"]);
     assert!(!s.ok && s.err.contains("not running"), "{}", s.err);
     let p = c.keelson_unread(&["up"]);
-    assert!(p.ok && p.err.is_empty(), "nobody reads, and it goes on: {}", p.err);
+    assert!(p.ok && has_no_error(&p.err), "nobody reads, and it goes on: {}", p.err);
     assert_eq!(c.status()["ready"], true);
     assert_eq!(
         c.get("namespace kube-system")["metadata"]["uid"],

@@ -26,8 +26,11 @@ case $1 in
 esac
 END
 chmod +x tools/{cargo,rustc}
+# A machine of the lab shares the installed packages, but not the list of them.
+cp /var/lib/dpkg/status installed-packages
 
 on one <<'END'
+  install -D -m 644 $work/installed-packages /var/lib/dpkg/status
   mkdir /var/lib/home
   for user in ann bob; do
     useradd --create-home --base-dir /var/lib/home --shell /bin/bash --no-log-init $user

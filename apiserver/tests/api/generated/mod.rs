@@ -29,10 +29,17 @@ static CHOSEN: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"/(managedFields|creationTimestamp|resourceVersion|clusterIPs?|nodePort|healthCheckNodePort|lastTransitionTime|lastUpdateTime)\b").unwrap()
 });
 
+/// Returns whether a text is a time during this test. A server has chosen it, and the other may be a second later.
+fn is_present_time(text: &str) -> bool {
+    text.parse::<jiff::Timestamp>()
+        .is_ok_and(|time| jiff::Timestamp::now().duration_since(time).abs() < jiff::SignedDuration::from_hours(2))
+}
+
 fn leaves(pointer: &str, value: &Value, out: &mut Vec<String>) {
     match value {
         _ if CHOSEN.is_match(pointer) => {}
         Value::Null => {}
+        Value::String(text) if is_present_time(text) => out.push(format!("{pointer}=now")),
         Value::Array(items) => (0..)
             .zip(items)
             .for_each(|(i, v)| leaves(&format!("{pointer}/{i}"), v, out)),
