@@ -43,9 +43,9 @@ run_tests() {
     --config "target.'cfg(all())'.runner = ['$KEELSON_ROOT/cluster/tests/timed']" "$@" 2>&1
 }
 
-# Runs the console's tests, and ends with a result line in cargo's form.
+# Runs the console's tests, and ends with a result line in cargo's form. The arguments select files.
 run_console_tests() {
-  env --unset=SUDO_USER console/test.sh 2>&1 | awk '{ print } /^ +[0-9]+ (passed|failed)/ { count[$2] = $1 }
+  env --unset=SUDO_USER console/test.sh "$@" 2>&1 | awk '{ print } /^ +[0-9]+ (passed|failed)/ { count[$2] = $1 }
     END { print "test result: console.", count["passed"] + 0, "passed;", count["failed"] + 0, "failed" }'
 }
 
@@ -54,22 +54,32 @@ run_with_other_datastore_threads() {
   KEELSON_DATASTORE_THREADS=$(($(nproc) > 2 ? 1 : 3)) run_tests "$@"
 }
 
+# Runs the default tests that use the lab. The arguments are those of a test binary.
+run_lab_tests() {
+  local lab_status=0
+  run_tests --test=machines -- "$@" || lab_status=1
+  run_console_tests logic.spec safety.spec repair.spec || lab_status=1
+  return "$lab_status"
+}
+
 run_default_part() {
-  local cluster_suites consistency_suites other_suites skipped cluster_job
-  mapfile -t cluster_suites < <(suites '.name == "keelson"')
+  local cluster_suites consistency_suites other_suites skipped cluster_job lab_job
+  mapfile -t cluster_suites < <(suites '.name == "keelson"' | grep -vx -e --test=machines)
   mapfile -t consistency_suites < <(suites '.name == "keelson-jepsen"')
   mapfile -t other_suites < <(suites '.name != "keelson" and .name != "keelson-jepsen"')
   mapfile -t skipped < <(long_tests | sed 's/^/--skip=/')
 
-  # Most suites wait for half of their time, so two run at once.
+  # Most suites wait for much of their time, so three run at once. A lab has priority, so two would starve the rest.
   phase "running the tests; the output of the cluster's suites follows the others'"
+  run_lab_tests --exact "${skipped[@]}" >"$logs/lab" &
+  lab_job=$!
   run_tests "${cluster_suites[@]}" -- --exact "${skipped[@]}" >"$logs/cluster" &
   cluster_job=$!
   run_tests --lib --bins "${other_suites[@]}" -- --exact "${skipped[@]}" | tee "$logs/others" || status=1
   run_with_other_datastore_threads --test=server --test=ports -- --exact "${skipped[@]}" | tee -a "$logs/others" || status=1
-  run_console_tests | tee "$logs/console" || status=1
   wait "$cluster_job" || status=1
-  cat "$logs/cluster"
+  wait "$lab_job" || status=1
+  cat "$logs/cluster" "$logs/lab"
 
   # These run alone: on a busy machine too little happens to be judged.
   phase "running the consistency tests"
@@ -89,6 +99,11 @@ run_unprivileged_part() {
   cargo test --workspace --locked --no-fail-fast \
     --config "target.'cfg(all())'.runner = ['$KEELSON_ROOT/cluster/tests/unprivileged']" 2>&1 |
     tee "$logs/part-unprivileged" || status=1
+}
+
+run_console_part() {
+  phase "running the part console"
+  run_console_tests | tee "$logs/part-console" || status=1
 }
 
 run_listed_part() {
@@ -117,7 +132,7 @@ report() {
   # The reasons stand again at the end, where the tail of a log shows them.
   if [ "$status" != 0 ]; then
     grep -a -A 14 "^thread '.* panicked at " "$all" | grep -av '^ *\([0-9]*: \|at \)' | cut -c 1-700 || true
-    grep -as -A 14 '^  [0-9]*) tests/' "$logs/console" | cut -c 1-700 || true
+    grep -a -A 14 '^  [0-9]*) tests/' "$all" | cut -c 1-700 || true
   fi
   print_phase_times
   passed=$(awk '/^test result:/ { sum += $4 } END { print sum + 0 }' "$all")
@@ -172,6 +187,7 @@ for part in "${parts[@]}"; do
   case $part in
     default) run_default_part ;;
     unprivileged) run_unprivileged_part ;;
+    console) run_console_part ;;
     datastore-threads) run_datastore_threads_part ;;
     *) run_listed_part "$part" ;;
   esac

@@ -1,5 +1,6 @@
 //! Runs commands and waits for conditions. The `machines` tests use this file too.
 
+use keelson_stdx::Backoff;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
@@ -7,8 +8,8 @@ use std::time::{Duration, Instant};
 
 /// Bound of a wait when a flow gives none.
 pub const WAIT: Duration = Duration::from_secs(60);
-/// How often a wait looks again.
-const LOOK: Duration = Duration::from_millis(100);
+/// The pauses between the checks of a wait. Most checks start kubectl, which takes processor time from the other tests.
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1)).with_factor(1.25);
 
 /// What a command printed.
 #[derive(Debug)]
@@ -57,11 +58,12 @@ pub fn tool(variable: &str, name: &str) -> PathBuf {
 /// Waits until `look` finds something; fails with `what` and the last thing seen when the bound is over.
 pub fn eventually<T>(what: &str, bound: Duration, mut look: impl FnMut() -> Result<T, String>) -> T {
     let deadline = Instant::now() + bound;
+    let mut pauses = PAUSES;
     loop {
         match look() {
             Ok(t) => return t,
             Err(seen) if Instant::now() > deadline => panic!("{what}: not within {bound:?}; last seen: {seen}"),
-            Err(_) => std::thread::sleep(LOOK),
+            Err(_) => std::thread::sleep(pauses.next_pause()),
         }
     }
 }

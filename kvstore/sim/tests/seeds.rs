@@ -4,10 +4,12 @@
 use keelson_sim::{Options, run, run_seeds};
 use parking_lot::Mutex;
 
-/// Seeds of one run of the tests: two minutes on two cores. `keelson-sim --seeds` runs as many as one likes.
-const SEEDS: u64 = 60;
 /// Requests of a seed: enough for purges, snapshots and changes of members, and short enough for all the seeds.
 const STEPS: u64 = 150;
+
+fn is_full_run() -> bool {
+    std::env::var_os("KEELSON_TEST_ALL").is_some()
+}
 
 fn threads() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
@@ -15,12 +17,14 @@ fn threads() -> usize {
 
 #[test]
 fn the_first_seeds_violate_nothing() {
+    // `keelson-sim --seeds` runs as many as one likes.
+    let seeds: u64 = if is_full_run() { 60 } else { 20 };
     let options = |seed| Options {
         steps: STEPS,
         ..Options::new(seed)
     };
     let (bad, seen) = (Mutex::new(Vec::new()), Mutex::new(Vec::new()));
-    run_seeds(1..=SEEDS, threads(), options, |report| {
+    run_seeds(1..=seeds, threads(), options, |report| {
         if let Some(violation) = &report.violation {
             let tail = report.lines.join("\n");
             bad.lock().push(format!("seed {}: {violation}\n{tail}", report.seed));
@@ -33,22 +37,18 @@ fn the_first_seeds_violate_nothing() {
     // And they saw something.
     let seen = seen.into_inner();
     let sum = |count: fn(&keelson_sim::Counts) -> u64| seen.iter().map(count).sum::<u64>();
-    assert!(sum(|c| c.acked) > 50 * SEEDS);
-    assert!(sum(|c| c.unknown) > 2 * SEEDS);
-    assert!(sum(|c| c.reads) > 15 * SEEDS);
-    assert!(sum(|c| c.events) > 25 * SEEDS);
-    assert!(sum(|c| c.installs) > SEEDS / 4);
-    assert!(sum(|c| c.crashes) > 5 * SEEDS);
-    assert!(sum(|c| c.changes) > SEEDS / 7);
+    assert!(sum(|c| c.acked) > 50 * seeds);
+    assert!(sum(|c| c.unknown) > 2 * seeds);
+    assert!(sum(|c| c.reads) > 15 * seeds);
+    assert!(sum(|c| c.events) > 25 * seeds);
+    assert!(sum(|c| c.installs) > seeds / 4);
+    assert!(sum(|c| c.crashes) > 5 * seeds);
+    assert!(sum(|c| c.changes) > seeds / 7);
 }
 
 #[test]
 fn a_seed_replays_exactly() {
-    let last = if std::env::var_os("KEELSON_TEST_ALL").is_some() {
-        6
-    } else {
-        2
-    };
+    let last = if is_full_run() { 6 } else { 2 };
     for seed in 1..=last {
         let runs = [1, 2].map(|_| run(&Options::new(seed)).unwrap());
         let [first, second] = &runs;

@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 const QUICK: [&str; 2] = ["--heartbeat-interval=50", "--election-timeout=500"];
 
 /// How many kills `kills_lose_nothing` makes when `KEELSON_KILLS` does not say.
-const KILLS_DEFAULT: usize = 20;
+const KILLS_DEFAULT: usize = 6;
+/// The same number with `KEELSON_TEST_ALL`.
+const KILLS_FULL: usize = 20;
 /// A cluster that lost its leader takes writes again within this.
 const RECOVERY: Duration = Duration::from_secs(15);
 
@@ -64,7 +66,8 @@ fn start_three(flags: &[&str]) -> Cluster {
 /// kill -9 in a loop, the leader two times of three, under load and under a watch.
 #[test]
 fn kills_lose_nothing() {
-    let kills = knob("KEELSON_KILLS", KILLS_DEFAULT);
+    let is_full = std::env::var_os("KEELSON_TEST_ALL").is_some();
+    let kills = knob("KEELSON_KILLS", if is_full { KILLS_FULL } else { KILLS_DEFAULT });
     let mut cluster = start_three(&["--snapshot-count=500", "--snapshot-catchup-entries=200"]);
     let load = Load::start(&cluster, 4, "load/");
     load.wait_acks(20, RECOVERY);
