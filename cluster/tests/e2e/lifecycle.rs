@@ -99,6 +99,8 @@ fn traces() -> Traces {
         mounts: mounts
             .lines()
             .filter_map(|l| l.split(' ').nth(1))
+            // The kubelet's unit tests run at the same time, and mount volumes in their temporary directories.
+            .filter(|path| !Path::new(path).starts_with(std::env::temp_dir()))
             .map(str::to_owned)
             .collect(),
         cgroups: cgroup_roots
