@@ -76,7 +76,8 @@ run_default_part() {
   run_tests "${cluster_suites[@]}" -- --exact "${skipped[@]}" >"$logs/cluster" &
   cluster_job=$!
   run_tests --lib --bins "${other_suites[@]}" -- --exact "${skipped[@]}" | tee "$logs/others" || status=1
-  run_with_other_datastore_threads --test=server --test=ports -- --exact "${skipped[@]}" | tee -a "$logs/others" || status=1
+  # The part datastore-threads also repeats the comparisons with etcd.
+  run_with_other_datastore_threads --test=server --test=ports -- --skip=etcd "${skipped[@]}" | tee -a "$logs/others" || status=1
   wait "$cluster_job" || status=1
   wait "$lab_job" || status=1
   cat "$logs/cluster" "$logs/lab"
@@ -161,7 +162,7 @@ trap clean_up EXIT
 phase "checking this machine"
 use_build_user_path
 check_container_support
-check_build_resources debug/keelson-jepsen 20
+check_build_resources debug/keelson-jepsen 12
 
 phase "installing what is missing"
 node_packages
