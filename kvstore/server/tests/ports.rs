@@ -305,9 +305,9 @@ async fn hold_connections(addr: &str) {
 
 #[tokio::test]
 async fn ten_thousand_connections_are_served_at_once() {
-    // A user's shell usually allows 1,024. The binary raises that limit, but a server inside a test does not.
+    // The server leaves almost half of these files to its store and its peers.
     let open_files = keelson_net::raise_open_files();
-    assert!(open_files > CONNECTIONS as u64, "`ulimit -Hn` is only {open_files}");
+    assert!(open_files >= 18_000, "`ulimit -Hn` is only {open_files}");
     if let Ok(addr) = std::env::var(HOLD_AT) {
         return hold_connections(&addr).await;
     }

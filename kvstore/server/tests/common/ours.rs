@@ -7,6 +7,8 @@ use tonic::transport::Channel;
 
 /// For a member that serves clients on a port of the kernel's choice.
 pub fn options(dir: &Path) -> Options {
+    // The binary does this too. A shell usually allows 1,024, and a process's first server derives all limits from that.
+    keelson_net::raise_open_files();
     Options::new("default", dir).serve_at("127.0.0.1:0".parse().unwrap(), None)
 }
 
