@@ -29,6 +29,9 @@ for part in "${parts[@]}"; do
   [[ $'\n'$(part_names)$'\n' == *$'\n'$part$'\n'* ]] || die "there is no part '$part': $0 --list prints them"
 done
 
+# The jq condition that selects the datastore's server and its command line.
+IS_DATASTORE='.name | startswith("keelson-kvstore")'
+
 # Prints a --test option for each suite of the packages that the jq condition $1 selects.
 suites() {
   run_cargo metadata --format-version 1 --no-deps --locked |
@@ -54,30 +57,34 @@ run_with_other_datastore_threads() {
   KEELSON_DATASTORE_THREADS=$(($(nproc) > 2 ? 1 : 3)) run_tests "$@"
 }
 
-# Runs the default tests that use the lab. The arguments are those of a test binary.
-run_lab_tests() {
-  local lab_status=0
-  run_tests --test=machines -- "$@" || lab_status=1
-  run_console_tests logic.spec safety.spec repair.spec || lab_status=1
-  return "$lab_status"
+# Runs the default tests that use the lab, and then the datastore's suites. The arguments are --skip options.
+# A lab has priority over other processes, and beside it the members of a datastore could miss their heartbeats.
+run_lab_and_datastore_tests() {
+  local lane_status=0
+  local datastore_suites
+  mapfile -t datastore_suites < <(suites "$IS_DATASTORE")
+  run_tests --test=machines -- --exact "$@" || lane_status=1
+  run_console_tests logic.spec safety.spec repair.spec || lane_status=1
+  run_tests "${datastore_suites[@]}" -- --exact "$@" || lane_status=1
+  # The part datastore-threads also repeats the comparisons with etcd.
+  run_with_other_datastore_threads --test=server --test=ports -- --skip=etcd "$@" || lane_status=1
+  return "$lane_status"
 }
 
 run_default_part() {
   local cluster_suites consistency_suites other_suites skipped cluster_job lab_job
   mapfile -t cluster_suites < <(suites '.name == "keelson"' | grep -vx -e --test=machines)
   mapfile -t consistency_suites < <(suites '.name == "keelson-jepsen"')
-  mapfile -t other_suites < <(suites '.name != "keelson" and .name != "keelson-jepsen"')
+  mapfile -t other_suites < <(suites ".name != \"keelson\" and .name != \"keelson-jepsen\" and ($IS_DATASTORE | not)")
   mapfile -t skipped < <(long_tests | sed 's/^/--skip=/')
 
-  # Most suites wait for much of their time, so three run at once. A lab has priority, so two would starve the rest.
-  phase "running the tests; the output of the cluster's suites follows the others'"
-  run_lab_tests --exact "${skipped[@]}" >"$logs/lab" &
+  # Most suites wait for much of their time, so three run at once.
+  phase "running the tests; the output of the cluster's and the datastore's suites follows the others'"
+  run_lab_and_datastore_tests "${skipped[@]}" >"$logs/lab" &
   lab_job=$!
   run_tests "${cluster_suites[@]}" -- --exact "${skipped[@]}" >"$logs/cluster" &
   cluster_job=$!
   run_tests --lib --bins "${other_suites[@]}" -- --exact "${skipped[@]}" | tee "$logs/others" || status=1
-  # The part datastore-threads also repeats the comparisons with etcd.
-  run_with_other_datastore_threads --test=server --test=ports -- --skip=etcd "${skipped[@]}" | tee -a "$logs/others" || status=1
   wait "$cluster_job" || status=1
   wait "$lab_job" || status=1
   cat "$logs/cluster" "$logs/lab"
@@ -89,7 +96,7 @@ run_default_part() {
 
 run_datastore_threads_part() {
   local datastore_suites
-  mapfile -t datastore_suites < <(suites '.name | startswith("keelson-kvstore")')
+  mapfile -t datastore_suites < <(suites "$IS_DATASTORE")
   phase "running the part datastore-threads"
   run_with_other_datastore_threads "${datastore_suites[@]}" | tee "$logs/part-datastore-threads" || status=1
 }
