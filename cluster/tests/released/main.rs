@@ -3,6 +3,7 @@
 //! machines, by `data/make-machines`, and that of `data/make-bfd2512a` are opened in `../machines/released.rs`.
 #![allow(clippy::unwrap_used, clippy::print_stderr)]
 
+#[cfg(feature = "system-tests")]
 mod client;
 #[cfg(feature = "system-tests")]
 mod cluster;
