@@ -44,7 +44,7 @@ program new/rustc 'rustc 1.100.0' && program new/cargo 'cargo 1.100.0'
 on one <<'END'
   # Only the programs that the scripts need are on the PATH, whatever the host has installed.
   mkdir /run/bin
-  for name in bash sh env id dirname uname grep tr paste sort mkdir flock rm mv curl tar xz gzip sha256sum sha512sum install; do
+  for name in bash sh env id dirname uname grep tr paste sort mkdir flock nproc rm mv curl tar xz gzip sha256sum sha512sum install; do
     ln -s "$(command -v $name)" /run/bin
   done
   busybox httpd -p 127.0.0.1:8000 -h $work/mirror
