@@ -90,6 +90,7 @@ fn files_are_described_as_etcdutl_does() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn a_folder_is_restored_checked_and_served() {
     let dir = tempfile::tempdir().unwrap();
     let (member, file) = saved(dir.path());
@@ -166,6 +167,7 @@ fn hashes(clients: &[String]) -> Vec<String> {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn three_are_restored_from_one_file_and_a_fourth_is_sent_the_state() {
     let dir = tempfile::tempdir().unwrap();
     let (lone, file) = saved(dir.path());
@@ -217,6 +219,7 @@ fn three_are_restored_from_one_file_and_a_fourth_is_sent_the_state() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "system-tests"), ignore = "needs etcdctl")]
 fn damage_is_found_and_told() {
     let dir = tempfile::tempdir().unwrap();
     let (member, file) = saved(dir.path());
