@@ -270,7 +270,8 @@ fn every_key_of_k3s_acts_or_is_named() {
             k3s::Verdict::Sets(rows) => rows[0][0],
             _ => "true",
         };
-        let (text, before) = (format!("{name}: {value}"), values(&machine.state));
+        let text = format!("{name}: {value}");
+        let before = values(&machine.state);
         match machine.resolve(Some(&machine.state), &text, &[]) {
             Err(error) => assert!(
                 error

@@ -101,7 +101,8 @@ impl Config {
     /// Reads all sources, and links the data directory into place. The proxies of a service are those of its own file,
     /// so they are not remembered.
     pub fn load(layout: &Layout, command_line: &CommandLine, is_service: bool) -> Result<Config> {
-        let (mut command_line, mut ambient) = (command_line.clone(), Layer::new());
+        let mut command_line = command_line.clone();
+        let mut ambient = Layer::new();
         for (key, name) in [("server", "KEELSON_URL"), ("token", "KEELSON_TOKEN")] {
             if let Some(entry) = variable(&[name]).filter(|entry| !entry.values.is_empty()) {
                 command_line.layer.entry(key.into()).or_insert(entry);
@@ -146,7 +147,8 @@ impl Config {
     ) -> Result<Config> {
         let file = command_line.file.clone().unwrap_or_else(|| known?.config.clone());
         let mut files = layer::from_files(&file.clone().unwrap_or_else(|| usual_file(layout)), file.is_some())?;
-        let (mut line, mut notes) = (command_line.layer.clone(), Vec::new());
+        let mut line = command_line.layer.clone();
+        let mut notes = Vec::new();
         if known.is_some_and(|known| !known.is_master()) {
             // It may have been deleted after the join.
             files.retain(|key, entry| {
@@ -228,11 +230,13 @@ fn choose(
     files: Option<&Entry>,
     line: Option<&Entry>,
 ) -> Option<Vec<String>> {
-    let (now, earlier) = (files.map(|entry| entry.values.clone()), before.in_files.clone());
+    let now = files.map(|entry| entry.values.clone());
+    let earlier = before.in_files.clone();
     let line = line.map(|entry| entry.values.clone());
     if setting.merge == Merge::ByName {
         // Each of a component's flags is a setting of its own.
-        let (mut now, line) = (now.unwrap_or_default(), line.unwrap_or_default());
+        let mut now = now.unwrap_or_default();
+        let line = line.unwrap_or_default();
         now.retain(|old| line.iter().all(|new| name_of(new) != name_of(old)));
         return Some(
             earlier
@@ -252,7 +256,8 @@ fn choose(
         _ if setting.scope == Scope::Cluster && was_of_files && now == earlier => None,
         // Each master's file may name its own.
         Some(known) if setting.merge == Merge::AcrossMachines => {
-            let (gone, mut names) = (known.own_sans(), known.cluster.tls_sans.clone());
+            let gone = known.own_sans();
+            let mut names = known.cluster.tls_sans.clone();
             names.retain(|name| !gone.contains(name));
             Some(names.into_iter().chain(now.unwrap_or_default()).collect())
         }
