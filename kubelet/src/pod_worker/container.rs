@@ -38,9 +38,6 @@ impl Worker {
                 return self.failed_start(c, f.reason, f.message, f.retry_after);
             }
         };
-        if let Some(dead) = start.after.as_ref().filter(|v| v.exited()) {
-            self.crash_loops.count(c, dead.finished_at, now_nanos());
-        }
         self.remove_unstarted(&c.name).await;
         let facts = agent.facts(pod, &sandbox.ips);
         let target = match self.debug_target(pod, c) {
@@ -64,6 +61,10 @@ impl Worker {
             Ok(config) => config,
             Err(why) => return self.failed_config(pod, c, why),
         };
+        // A missing ConfigMap is no crash. If it counted as one, CrashLoopBackOff would hide the reason in the status.
+        if let Some(dead) = start.after.as_ref().filter(|v| v.exited()) {
+            self.crash_loops.count(c, dead.finished_at, now_nanos());
+        }
         let resources = config.linux.as_ref().and_then(|l| l.resources.clone());
         let log_path = config.log_path.clone();
         let id = match agent.cri.create_container(&sandbox.id, config, sandbox_config).await {

@@ -1,5 +1,5 @@
 //! Containers that die are noticed, and those that live are left alone.
-use super::{container, in_phase, until, until_runtime, when};
+use super::{container, in_phase, mounting_all, reported, until, until_runtime, when};
 use crate::fixture::{Node, path};
 use keelson_proto::cri::ContainerState;
 use serde_json::{Value, json};
@@ -72,6 +72,31 @@ async fn a_probe_that_cannot_run_says_nothing() {
     let metrics = node.ask("/metrics/cadvisor").await;
     let series = "container_memory_working_set_bytes{container=\"c\",id=\"/kubepods/besteffort/poduid-p/";
     assert!(metrics.contains(series), "{metrics}");
+}
+
+#[tokio::test]
+async fn a_restart_that_lacks_its_config_map_is_no_crash_loop() {
+    const CONFIG_MAP: &str = "/api/v1/namespaces/x/configmaps/settings";
+    let config_map = json!({"metadata": {"name": "settings"}, "data": {"KEY": "value"}});
+    let node = Node::start().await;
+    node.api.create(CONFIG_MAP, config_map.clone());
+    // The volume's event shows when the kubelet has seen the deletion.
+    let spec = json!({"volumes": [{"name": "v", "configMap": {"name": "settings"}}],
+        "containers": [{"name": "c", "image": "app:1", "envFrom": [{"configMapRef": {"name": "settings"}}]}]});
+    node.run("p", mounting_all(spec));
+    in_phase(&node, "p", "Running").await;
+    until_runtime(&node, "events are followed", |state| state.count("Subscribe", "") > 0).await;
+    node.api.delete(CONFIG_MAP, 0);
+    reported(&node, r#"configmap "settings" not found"#).await;
+
+    node.runtime.exit("c", 1);
+    let lacks_config = |pod: &Value| container(pod, "c")["state"]["waiting"]["reason"] == "CreateContainerConfigError";
+    until(&node, &path("p"), lacks_config).await;
+    node.api.create(CONFIG_MAP, config_map);
+    node.runtime.running("c").await;
+
+    let events = node.api.events();
+    assert!(events.iter().all(|(reason, _)| reason != "BackOff"), "{events:?}");
 }
 
 #[tokio::test]

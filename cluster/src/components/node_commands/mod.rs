@@ -38,7 +38,7 @@ pub async fn follow(ctx: &Context) -> Result<()> {
         if is_behind {
             is_behind = keys::apply(ctx)
                 .await
-                .inspect_err(|error| tracing::warn!(%error, "put the cluster's keys in force"))
+                .inspect_err(|error| tracing::warn!(%error, "could not apply the cluster's keys"))
                 .is_err();
         }
         let pending = nodes.store().get(name).and_then(|node| {
