@@ -7,6 +7,7 @@ use keelson_scheduler::offline::{Explanation, NodeReport, Simulator};
 use keelson_stdx::failure::{Context, Failure, Result};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -29,6 +30,18 @@ pub struct PodArgs {
     /// KubeSchedulerConfiguration file that the cluster's scheduler uses, if it has one
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+}
+
+/// Rewrites the command line `keelson explain pod/NAME`, which is how kubectl prints a pod, to `keelson explain pod NAME`.
+pub fn separate_kind_and_name(mut arguments: Vec<OsString>) -> Vec<OsString> {
+    if let [_, command, subject, ..] = arguments.as_slice()
+        && command == "explain"
+        && let Some((kind @ ("pod" | "pods" | "po"), name)) = subject.to_str().and_then(|text| text.split_once('/'))
+    {
+        let separated = [kind, name].map(OsString::from);
+        arguments.splice(2..3, separated);
+    }
+    arguments
 }
 
 pub fn run(Subject::Pod(args): Subject) -> Result<()> {

@@ -203,7 +203,8 @@ enum ImagesCommand {
 /// Parses the arguments and runs what they ask for.
 pub fn run() -> Result<()> {
     let mut command = help::grouped(Cli::command());
-    let matches = command.try_get_matches_from_mut(keelson_standalone::command_line(std::env::args_os().collect()));
+    let arguments = keelson_standalone::command_line(std::env::args_os().collect());
+    let matches = command.try_get_matches_from_mut(explain::separate_kind_and_name(arguments));
     let parsed =
         matches.and_then(|matches| Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command)));
     match parsed.unwrap_or_else(|error| error.exit()).command {

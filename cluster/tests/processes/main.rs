@@ -62,7 +62,7 @@ fn an_api_server_and_schedulers_run_on_a_store_of_their_own() {
         "pod intolerant",
         "n1    TaintToleration: node(s) had untolerated taint(s)",
     );
-    plane.explains("pod p", "Pod default/p is bound to n1");
+    plane.explains("pod/p", "Pod default/p is bound to n1");
     plane.explains("pod p -n default -o json", r#""TaintToleration": 300"#);
 }
 
