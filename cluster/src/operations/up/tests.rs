@@ -373,3 +373,26 @@ fn mistakes_are_named() {
     );
     assert_eq!(place("server: https://127.0.0.1:6443"), (Role::Master, None, 0));
 }
+
+#[test]
+fn a_flag_that_the_next_start_replaces_is_reported() {
+    let cases = [
+        ("snapshot-retention: 3", "--snapshot-retention=7", true),
+        ("snapshot-retention: 7", "--snapshot-retention=7", false),
+        ("", "--snapshot-retention=7", false),
+        ("kubelet-arg: [v=1]", "--kubelet-arg=v=2", true),
+        ("kubelet-arg: [v=2]", "--kubelet-arg=v=2", false),
+    ];
+    for (file, flag, is_replaced) in cases {
+        let mut machine = Machine::new();
+        let notes = machine.resolve(Some(&machine.state), file, &[flag]).unwrap().notes;
+        let is_reported = notes
+            .iter()
+            .any(|note| note.contains("config.yaml, which the next start"));
+        assert_eq!(is_reported, is_replaced, "{file}: {notes:?}");
+
+        let with_flag = machine.start(file, &[flag]).unwrap();
+        let without_flag = machine.start(file, &[]).unwrap();
+        assert_eq!(with_flag != without_flag, is_replaced, "{file}");
+    }
+}

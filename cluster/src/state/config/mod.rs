@@ -77,7 +77,7 @@ pub struct Config {
     pub origins: BTreeMap<String, Origin>,
     /// The file, unless it is the usual one.
     pub file: Option<PathBuf>,
-    /// For the user: what has no effect.
+    /// Messages for the user about settings that have no effect, or no lasting one.
     pub notes: Vec<String>,
     _link: Option<NewLink>,
 }
@@ -194,6 +194,7 @@ impl Config {
             if let Some(values) = choose(setting, known, &before, of_files.as_ref(), chosen.as_ref()) {
                 setting.set(&mut settings, &values)?;
             }
+            notes.extend(temporary_flag_note(setting, of_files.as_ref(), chosen.as_ref()));
             let source = match chosen.or(of_files.clone()) {
                 Some(entry) => entry.source,
                 None if (setting.is_given)(&settings) => String::new(),
@@ -220,6 +221,26 @@ impl Config {
             _link: None,
         })
     }
+}
+
+/// Returns a message for the user if the next start will replace the value of a flag by that of a file.
+/// The message has neither value, because they may be secret.
+fn temporary_flag_note(setting: &Setting, file: Option<&Entry>, flag: Option<&Entry>) -> Option<String> {
+    let file = file?;
+    let flag = flag?;
+    let is_replaced = match setting.merge {
+        Merge::Replace => flag.values != file.values,
+        Merge::ByName => flag.values.iter().any(|argument| {
+            !file.values.contains(argument) && file.values.iter().any(|other| name_of(other) == name_of(argument))
+        }),
+        Merge::AcrossMachines => false,
+    };
+    (is_replaced && setting.scope != Scope::Joining).then(|| {
+        format!(
+            "{} has another value in {}, which the next start will use: change it there too",
+            setting.key, file.source
+        )
+    })
 }
 
 /// The values that one key gets now. `None` leaves it as it is remembered.
