@@ -48,12 +48,16 @@ need_binary() {
   [ -x "$KEELSON_BINARY" ] || die "cargo left no binary at $KEELSON_BINARY"
 }
 
-# Builds the real peers of the tests, and exports each under the name by which the tests look for it: etcdctl is
-# ETCDCTL, and so on.
+# The peers that the default part of the tests needs.
+DEFAULT_PART_PEERS=(etcd etcdctl etcdutl kubectl kube-apiserver)
+
+# Builds the named peers, or those of all tests. It exports each under the name by which the tests look for it: etcdctl
+# is ETCDCTL, and so on.
 need_peers() {
   local peer built name
   need_go
-  for peer in etcd etcdctl etcdutl kubectl kube-apiserver kube-controller-manager kube-scheduler; do
+  [ $# != 0 ] || set -- "${DEFAULT_PART_PEERS[@]}" kube-controller-manager kube-scheduler
+  for peer; do
     built=$(as_build_user "$KEELSON_ROOT/bench/peers/build" --quick "$peer") || die "$peer did not build"
     name=${peer^^}
     export "${name//-/_}=$built"

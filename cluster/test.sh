@@ -180,7 +180,11 @@ need_cargo
 need_console_modules
 
 phase "building the real peers: etcd, kubectl and Kubernetes' control plane"
-need_peers
+if [ "${parts[*]}" = default ]; then
+  need_peers "${DEFAULT_PART_PEERS[@]}"
+else
+  need_peers
+fi
 
 phase "building the tests"
 target=$(target_folder)
