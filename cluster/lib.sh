@@ -21,14 +21,17 @@ export KEELSON_CACHE=${KEELSON_CACHE:-${XDG_CACHE_HOME:-$build_user_home/.cache}
 # The packages and features of the tests. A build with the same options compiles nothing twice.
 TEST_BUILD_OPTIONS=(--workspace --locked --features system-tests)
 
+# Each further unit repeats some work, and other crates keep half of the cores busy.
+export KEELSON_CODEGEN_UNITS=$((($(nproc) + 1) / 2))
+
 # A first build takes a quarter less time without incremental compilation and in few code units. Set CARGO_INCREMENTAL=1
 # for cargo's defaults, with which a build after an edit is faster.
 export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
-[ "$CARGO_INCREMENTAL" != 0 ] || export CARGO_PROFILE_DEV_CODEGEN_UNITS=${CARGO_PROFILE_DEV_CODEGEN_UNITS:-$(nproc)}
+[ "$CARGO_INCREMENTAL" != 0 ] || export CARGO_PROFILE_DEV_CODEGEN_UNITS=${CARGO_PROFILE_DEV_CODEGEN_UNITS:-$KEELSON_CODEGEN_UNITS}
 
-# Runs cargo in the clone, as the build user.
+# Runs cargo in the clone, as the build user. Huge pages make the compiler a few percent faster.
 run_cargo() {
-  (cd "$KEELSON_ROOT" && as_build_user cargo "$@")
+  (cd "$KEELSON_ROOT" && MALLOC_CONF=${MALLOC_CONF:-thp:always,metadata_thp:always} as_build_user cargo "$@")
 }
 
 # Prints the directory of cargo's output.
