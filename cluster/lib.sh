@@ -21,7 +21,8 @@ export KEELSON_CACHE=${KEELSON_CACHE:-${XDG_CACHE_HOME:-$build_user_home/.cache}
 # The packages and features of the tests. A build with the same options compiles nothing twice.
 TEST_BUILD_OPTIONS=(--workspace --locked --features system-tests)
 
-# Each further unit repeats some work, and other crates keep half of the cores busy.
+# The number of code generation units for each crate in a first build. Each further unit repeats some work, and other
+# crates keep half of the cores busy.
 export KEELSON_CODEGEN_UNITS=$((($(nproc) + 1) / 2))
 
 # A first build takes a quarter less time without incremental compilation and in few code units. Set CARGO_INCREMENTAL=1
