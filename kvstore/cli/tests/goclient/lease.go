@@ -127,6 +127,8 @@ func expiry(w *world) {
 	s.next("expired")
 	took := time.Since(began)
 	w.tell("not before its time, and soon after", took > 1900*time.Millisecond && took < 8*time.Second, nil)
+	// etcd sends the events before it raises its revision. A linearizable read waits for that, and the lease calls do not.
+	call(w, "the keys after the expiry", kv.Range, &pb.RangeRequest{Key: b("x/"), RangeEnd: b("x0")})
 	w.timeToLive("after the expiry", 21, true)
 	w.keepAlive("keep alive after the expiry", 21)
 }
