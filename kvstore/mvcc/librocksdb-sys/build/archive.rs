@@ -108,6 +108,11 @@ fn config(source: &Path, out_dir: &Path, target: &str) -> cc::Build {
         .include(source)
         .cpp_link_stdlib(None)
         .cargo_metadata(false);
+    if !is_optimized() {
+        // GCC then emits no function for each `std::move`, and collects its garbage less often. That saves a tenth.
+        config.flag_if_supported("-ffold-simple-inlines");
+        config.flag_if_supported("--param=ggc-min-heapsize=1500000");
+    }
     if let Some(lz4) = std::env::var_os("DEP_LZ4_INCLUDE") {
         config.include(lz4);
     }
